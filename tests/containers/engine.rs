@@ -7,6 +7,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::{Child, Command, Output, Stdio};
 
+use longhaul_harness::Holder;
 use nix::sys::signal::{Signal, kill};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -39,7 +40,7 @@ esac
 "#;
 
 struct Container {
-    process: Child,
+    process: Holder,
     address: String,
     interfaces: Vec<String>,
 }
@@ -113,16 +114,10 @@ impl Engine {
     /// Starts a container with this address and these labels, replacing any of the same name.
     pub(super) fn start(&mut self, name: &str, address: &str, labels: &[(&str, &str)]) {
         self.stop(name);
-        let process = Command::new("unshare")
-            .args(["--net", "sleep", "1000"])
-            .stdout(Stdio::null())
-            .spawn()
-            .unwrap();
+        let process = Holder::network();
         let pid = process.id();
-        let namespace = || fs::read_link(format!("/proc/{pid}/ns/net")).unwrap();
-        let own = fs::read_link("/proc/self/ns/net").unwrap();
-        wait_until("the container has a network", || namespace() != own);
-        self.namespaces.push(namespace().to_string_lossy().into());
+        let namespace = fs::read_link(process.path()).unwrap();
+        self.namespaces.push(namespace.to_string_lossy().into());
         self.containers.insert(
             name.to_owned(),
             Container {
@@ -220,13 +215,12 @@ impl Engine {
 
     /// Removes a container as its engine does: first the process, then the interface.
     pub(super) fn stop(&mut self, name: &str) {
-        let Some(mut container) = self.containers.remove(name) else {
+        let Some(container) = self.containers.remove(name) else {
             return;
         };
         let _ = fs::remove_file(self.path("containers").join(name));
-        let namespace = File::open(format!("/proc/{}/ns/net", container.process.id())).unwrap();
-        container.process.kill().unwrap();
-        container.process.wait().unwrap();
+        let namespace = File::open(container.process.path()).unwrap();
+        drop(container.process);
         let network = format!(
             "--net=/proc/{}/fd/{}",
             std::process::id(),
@@ -328,14 +322,5 @@ impl Engine {
         wait_until("all processes of longhaul end", || {
             left_behind(&self.namespaces).is_empty()
         });
-    }
-}
-
-impl Drop for Engine {
-    fn drop(&mut self) {
-        for (_, mut container) in std::mem::take(&mut self.containers) {
-            let _ = container.process.kill();
-            let _ = container.process.wait();
-        }
     }
 }

@@ -5,15 +5,14 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{BufRead, BufReader};
 use std::net::UdpSocket;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use longhaul::shaping::{Impairment, Selector};
 use longhaul::tc::line::{Line, LineConfig};
 use longhaul::units::Delay;
-use longhaul_harness::{namespaces, root_or_skip};
+use longhaul_harness::{Holder, namespaces, root_or_skip};
 use nix::sched::{CloneFlags, setns};
 
 /// Time after which anything in a test counts as stuck.
@@ -42,24 +41,15 @@ pub(crate) fn inside(user: User, body: impl FnOnce()) {
 /// Packets to `10.77.0.2`, `10.77.0.3` and their IPv6 equivalents are redirected; those to `.4` are
 /// not.
 pub(crate) struct Lab {
-    far: Child,
+    far: Holder,
 }
 
 impl Lab {
     /// Builds both sides.
     pub(crate) fn new() -> Self {
-        let mut far = Command::new("unshare")
-            .args(["--net", "sh", "-c", "echo ready; exec cat"])
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let mut ready = String::new();
-        BufReader::new(far.stdout.take().unwrap())
-            .read_line(&mut ready)
-            .unwrap();
-        assert_eq!(ready, "ready\n");
-        let lab = Self { far };
+        let lab = Self {
+            far: Holder::network(),
+        };
         lab.near_side();
         lab.far_side();
         lab
@@ -113,7 +103,7 @@ impl Lab {
 
     /// Returns the command line that runs `command` on the far side.
     pub(crate) fn far_args(&self, command: &str) -> Vec<String> {
-        let args = format!("nsenter --net=/proc/{}/ns/net {command}", self.far.id());
+        let args = format!("nsenter --net={} {command}", self.far.path());
         args.split_whitespace().map(str::to_owned).collect()
     }
 
@@ -124,10 +114,8 @@ impl Lab {
 
     /// Calls `open` with `address` in the far namespace.
     pub(crate) fn far<T: Send + 'static>(&self, address: &str, open: fn(&str) -> T) -> T {
-        let (namespace, address) = (
-            format!("/proc/{}/ns/net", self.far.id()),
-            address.to_owned(),
-        );
+        let namespace = self.far.path();
+        let address = address.to_owned();
         std::thread::spawn(move || {
             setns(File::open(namespace).unwrap(), CloneFlags::CLONE_NEWNET).unwrap();
             open(&address)
@@ -149,13 +137,6 @@ impl Lab {
         let socket = UdpSocket::bind(if to.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" }).unwrap();
         socket.connect(to).unwrap();
         socket
-    }
-}
-
-impl Drop for Lab {
-    fn drop(&mut self) {
-        let _ = self.far.kill();
-        let _ = self.far.wait();
     }
 }
 

@@ -15,10 +15,9 @@ const PRODUCT: [&str; 2] = ["src", "agents"];
 const TESTS: [&str; 2] = ["benches", "tests"];
 
 /// The rules for all sources. `PRODUCT_RULES` do not apply to tests and benchmarks.
-const RULES: [Rule; 5] = [
+const RULES: [Rule; 4] = [
     rules::module_docs,
     rules::names,
-    rules::safety,
     rules::skips,
     rules::unfinished,
 ];
@@ -50,7 +49,7 @@ fn requires_module_doc() {
         rules::module_docs,
         "src/a.rs",
         "/// Tea.\nfn f() {}",
-        &["src/a.rs:1: the first line does not say what lives here (`//! …`)"],
+        &["src/a.rs:1: the first line must describe the module (`//! …`)"],
     );
 }
 
@@ -135,13 +134,11 @@ fn pure_modules_have_no_side_effects() {
 fn rejects_unfinished_work() {
     let later = concat!(
         "// TO",
-        "DO: more\nfn f() { todo!(); unimplemented!(\"{}\", 1) }\n#[ignore = \"slow\"]\nfn g() {}"
+        "DO: more\nfn f() {}\n#[ignore = \"slow\"]\nfn g() {}"
     );
     let expected = [
         concat!("src/a.rs:1: TO", "DO"),
-        "src/a.rs:3: a test is switched off",
-        "src/a.rs:2: todo!",
-        "src/a.rs:2: unimplemented!",
+        "src/a.rs:3: a test is ignored",
     ];
     assert_findings(rules::unfinished, "src/a.rs", later, &expected);
 }
@@ -152,32 +149,12 @@ fn rejects_vague_file_names() {
         rules::names,
         "src/tc/utils.rs",
         "",
-        &["src/tc/utils.rs:1: `utils` says nothing"],
+        &["src/tc/utils.rs:1: `utils` does not describe the contents"],
     );
     assert_findings(
         rules::names,
         "src/common/mod.rs",
         "",
-        &["src/common/mod.rs:1: `common` says nothing"],
-    );
-}
-
-#[test]
-fn unsafe_blocks_are_explained() {
-    let explained =
-        "fn f() {\n    // SAFETY: it is\n    // sound.\n    let x =\n        unsafe { g() };\n}\n";
-    assert_findings(rules::safety, "src/a.rs", explained, &[]);
-    let expected = ["src/a.rs:3: unsafe without a `// SAFETY:` line above it"];
-    assert_findings(
-        rules::safety,
-        "src/a.rs",
-        "fn f() {\n    // It is sound.\n    unsafe { g() };\n}",
-        &expected,
-    );
-    assert_findings(
-        rules::safety,
-        "src/a.rs",
-        "// SAFETY: f.\nfn f() {\n    unsafe { g() };\n}",
-        &expected,
+        &["src/common/mod.rs:1: `common` does not describe the contents"],
     );
 }

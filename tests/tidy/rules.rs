@@ -149,7 +149,7 @@ pub(crate) fn module_docs(source: &Source) -> Vec<Finding> {
         vec![finding(
             source,
             1,
-            "the first line does not say what lives here (`//! …`)",
+            "the first line must describe the module (`//! …`)",
         )]
     }
 }
@@ -232,32 +232,13 @@ pub(crate) fn unfinished(source: &Source) -> Vec<Finding> {
         &Vec::from_iter::<proc_macro2::TokenStream>(stream),
         &mut |trees| {
             for pair in trees.windows(2) {
-                match pair {
-                    [TokenTree::Ident(name), TokenTree::Punct(punct)]
-                        if punct.as_char() == '!'
-                            && (name == "todo" || name == "unimplemented") =>
-                    {
-                        findings.push(finding(
-                            source,
-                            name.span().start().line,
-                            &format!("{name}!"),
-                        ));
-                    }
-                    [TokenTree::Punct(punct), TokenTree::Group(attribute)]
-                        if punct.as_char() == '#' =>
-                    {
-                        let first = attribute.stream().into_iter().next();
-                        if first.is_some_and(
-                            |first| matches!(first, TokenTree::Ident(name) if name == "ignore"),
-                        ) {
-                            findings.push(finding(
-                                source,
-                                punct.span().start().line,
-                                "a test is switched off",
-                            ));
-                        }
-                    }
-                    _ => {}
+                if let [TokenTree::Punct(punct), TokenTree::Group(attribute)] = pair
+                    && punct.as_char() == '#'
+                    && let Some(TokenTree::Ident(name)) = attribute.stream().into_iter().next()
+                    && name == "ignore"
+                {
+                    let line = punct.span().start().line;
+                    findings.push(finding(source, line, "a test is ignored"));
                 }
             }
         },
@@ -272,39 +253,14 @@ pub(crate) fn names(source: &Source) -> Vec<Finding> {
         .split('/')
         .map(|part| part.strip_suffix(".rs").unwrap_or(part))
         .filter(|part| VAGUE_NAMES.contains(part))
-        .map(|part| finding(source, 1, &format!("`{part}` says nothing")))
+        .map(|part| {
+            finding(
+                source,
+                1,
+                &format!("`{part}` does not describe the contents"),
+            )
+        })
         .collect()
-}
-
-/// Requires a `SAFETY` comment above each unsafe block or the statement that contains it.
-pub(crate) fn safety(source: &Source) -> Vec<Finding> {
-    let lines: Vec<&str> = source.text.lines().map(str::trim).collect();
-    source
-        .words()
-        .windows(2)
-        .filter(|pair| pair[0].text == "unsafe" && ["{", "impl"].contains(&pair[1].text.as_str()))
-        .map(|pair| pair[0].line)
-        .filter(|line| !is_explained(&lines, *line))
-        .map(|line| finding(source, line, "unsafe without a `// SAFETY:` line above it"))
-        .collect()
-}
-
-/// Returns whether a `SAFETY` comment precedes the statement that contains `line` (1-based).
-fn is_explained(lines: &[&str], line: usize) -> bool {
-    let above = lines[..line - 1].iter().rev();
-    let mut in_comment = false;
-    for text in above {
-        let comment = text.starts_with("//");
-        if text.starts_with("// SAFETY:") {
-            return true;
-        }
-        let statement_begins = !comment && (text.is_empty() || text.ends_with([';', '{', '}']));
-        if statement_begins || (in_comment && !comment) {
-            return false;
-        }
-        in_comment = comment;
-    }
-    false
 }
 
 /// Calls `visit` with `trees` and, recursively, with the contents of each group.

@@ -8,10 +8,12 @@
 
 pub mod accuracy;
 pub mod contract;
+mod holder;
 pub mod namespaces;
 pub mod programs;
 mod skip;
 
+pub use holder::Holder;
 pub use skip::{root_or_skip, skip};
 
 /// Returns whether the test runs as root, possibly of a user namespace.

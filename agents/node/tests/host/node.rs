@@ -1,10 +1,10 @@
 //! A test host: a network namespace connected to a peer, inspected with standard tools.
 
 use std::fs;
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
-use longhaul_harness::{namespaces, programs};
+use longhaul_harness::{Holder, namespaces, programs};
 
 /// The interface that faces the other node.
 pub(crate) const INTERFACE: &str = "eth0";
@@ -15,8 +15,8 @@ pub(crate) const ROLES: [&str; 3] = ["lh-keeper", "lh-worker", "lh-guardian"];
 /// A network namespace and its peer at the other end of a veth pair. Each is kept alive by a
 /// waiting process.
 pub(crate) struct Node {
-    holder: Child,
-    far: Child,
+    far: Holder,
+    holder: Holder,
     unprivileged: bool,
     /// Snapshot of the network state before the test.
     before: String,
@@ -33,20 +33,13 @@ impl Node {
         } else {
             &[]
         };
-        let holder = spawn_namespace_holder(
-            Command::new("unshare").args(user).args(["--net", "cat"]),
-            None,
-        );
+        let holder = Holder::spawn(programs::command("unshare").args(user));
         let mut node = Self {
+            far: Holder::spawn(&mut enter(&holder, unprivileged, &["unshare"])),
             holder,
-            far: Command::new("true").spawn().unwrap(),
             unprivileged,
             before: String::new(),
         };
-        let mut far = node.enter(&["unshare", "--net", "cat"]);
-        let far = spawn_namespace_holder(&mut far, Some(node.holder.id()));
-        node.far.wait().unwrap();
-        node.far = far;
         node.run("ip link set lo up");
         node.run_on_peer("ip link set lo up");
         node.plug_in();
@@ -83,13 +76,7 @@ impl Node {
     }
 
     pub(crate) fn enter(&self, args: &[&str]) -> Command {
-        let mut command = programs::command("nsenter");
-        command.args(["--target", &self.holder.id().to_string(), "--net"]);
-        if self.unprivileged {
-            command.args(["--user", "--preserve-credentials"]);
-        }
-        command.arg("--").args(args);
-        command
+        enter(&self.holder, self.unprivileged, args)
     }
 
     /// Builds a command that runs the agent in the host's namespace.
@@ -103,7 +90,7 @@ impl Node {
     }
 
     pub(crate) fn run_on_peer(&self, line: &str) -> String {
-        let net = format!("--net=/proc/{}/ns/net", self.far.id());
+        let net = format!("--net={}", self.far.path());
         succeed(line, &mut self.enter(&["nsenter", &net, "sh", "-c", line]))
     }
 
@@ -139,7 +126,7 @@ impl Node {
 
     /// Returns the processes named `name` in the host's namespace.
     pub(crate) fn processes(&self, name: &str) -> Vec<i32> {
-        let own = fs::read_link(format!("/proc/{}/ns/net", self.holder.id())).unwrap();
+        let own = fs::read_link(self.holder.path()).unwrap();
         let pids = fs::read_dir("/proc")
             .unwrap()
             .flatten()
@@ -168,13 +155,15 @@ impl Node {
     }
 }
 
-impl Drop for Node {
-    fn drop(&mut self) {
-        for child in [&mut self.far, &mut self.holder] {
-            let _ = child.kill();
-            let _ = child.wait();
-        }
+/// Builds a command that runs `args` in the namespaces of `holder`.
+fn enter(holder: &Holder, unprivileged: bool, args: &[&str]) -> Command {
+    let mut command = programs::command("nsenter");
+    command.args(["--target", &holder.id().to_string(), "--net"]);
+    if unprivileged {
+        command.args(["--user", "--preserve-credentials"]);
     }
+    command.arg("--").args(args);
+    command
 }
 
 /// Removes the one counter that tc prints among an HTB's options.
@@ -187,26 +176,6 @@ fn without_counter(shown: &str) -> String {
             _ => part.trim_start_matches(|digit: char| digit.is_ascii_digit()),
         })
         .collect()
-}
-
-/// Starts `cat` through a command that creates namespaces, and waits until they exist.
-fn spawn_namespace_holder(command: &mut Command, other_than: Option<u32>) -> Child {
-    let child = command
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let outside = [Some(std::process::id()), other_than].map(|pid| pid.and_then(net_namespace));
-    eventually("a network namespace", || {
-        net_namespace(child.id()).is_some_and(|net| !outside.contains(&Some(net)))
-            && fs::read_to_string(format!("/proc/{}/comm", child.id()))
-                .is_ok_and(|comm| comm.trim() == "cat")
-    });
-    child
-}
-
-fn net_namespace(pid: u32) -> Option<std::path::PathBuf> {
-    fs::read_link(format!("/proc/{pid}/ns/net")).ok()
 }
 
 fn succeed(line: &str, command: &mut Command) -> String {

@@ -5,7 +5,7 @@
 //! (`LONGHAUL_UML`) they are real.
 #![allow(clippy::unwrap_used)]
 
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 use std::time::Instant;
 
@@ -13,7 +13,7 @@ use super::super::contract::{Bench, row, suite, wide_row};
 use super::*;
 use crate::{ApplyError, abilities, clear, impair, sweep};
 use longhaul_core::units::{Delay, Probability, Span};
-use longhaul_harness::{namespaces, root_or_skip, skip};
+use longhaul_harness::{Holder, namespaces, root_or_skip, skip};
 use longhaul_shaping::{
     Abilities, Ability, Backend, GilbertElliott, Impairment, Jitter, Loss, Reorder, Row, RowPath,
     Share,
@@ -80,25 +80,14 @@ fn run_inside(test: &str, (kind, arguments): CaptureMethod) {
 
 /// A veth pair, with an addressed `eth0` in this namespace and in another.
 struct Lab {
-    far: Child,
+    far: Holder,
 }
 
 impl Lab {
     fn new() -> Self {
-        let far = Command::new("unshare")
-            .args(["--net", "cat"])
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let lab = Self { far };
-        let own = std::fs::read_link("/proc/self/ns/net").unwrap();
-        let far_namespace = || std::fs::read_link(format!("/proc/{}/ns/net", lab.far.id())).ok();
-        let start = Instant::now();
-        while far_namespace().is_none_or(|far_namespace| far_namespace == own) {
-            assert!(start.elapsed() < Duration::from_secs(10));
-            std::thread::yield_now();
-        }
+        let lab = Self {
+            far: Holder::network(),
+        };
         run("ip link set lo up");
         lab.there("ip link set lo up");
         lab.connect();
@@ -122,17 +111,7 @@ impl Lab {
     }
 
     fn there(&self, command: &str) -> String {
-        run(&format!(
-            "nsenter --net=/proc/{}/ns/net {command}",
-            self.far.id()
-        ))
-    }
-}
-
-impl Drop for Lab {
-    fn drop(&mut self) {
-        let _ = self.far.kill();
-        let _ = self.far.wait();
+        run(&format!("nsenter --net={} {command}", self.far.path()))
     }
 }
 

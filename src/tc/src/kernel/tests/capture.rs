@@ -13,7 +13,7 @@ fn neighbour_discovery_bypasses_impairment() {
     lab.there("ip -6 neigh flush dev eth0");
     // The far side solicits fd77::1; the reply is unicast to a captured prefix.
     let output = Command::new("nsenter")
-        .arg(format!("--net=/proc/{}/ns/net", lab.far.id()))
+        .arg(format!("--net={}", lab.far.path()))
         .args(["ping", "-6", "-c", "2", "-i", "0.2", "-W", "1", "fd77::1"])
         .output()
         .unwrap();

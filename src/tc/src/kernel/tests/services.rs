@@ -179,7 +179,7 @@ fn try_packets(
 }
 
 pub(super) fn there<T: Send + 'static>(lab: &Lab, open: impl FnOnce() -> T + Send + 'static) -> T {
-    let namespace = format!("/proc/{}/ns/net", lab.far.id());
+    let namespace = lab.far.path();
     std::thread::spawn(move || {
         setns(
             std::fs::File::open(namespace).unwrap(),
