@@ -12,42 +12,70 @@ use crate::setup::Effort;
 /// The length of a capture without packets.
 const PCAP_HEADER: usize = 24;
 
+/// The packets of a run, and the folder that has the run.
+struct Capture {
+    workspace: Workspace,
+    packets: Vec<u8>,
+}
+
 pub(super) fn measure(name: &str, plan: &str, effort: Effort) -> anyhow::Result<Vec<Row>> {
     let runs: u32 = if effort.quick { 2 } else { 20 };
     let reference = capture(plan, 0)?;
     let started = AtomicU32::new(1);
-    let count_equal = || {
-        let mut equal = 0;
-        while started.fetch_add(1, Ordering::Relaxed) < runs {
-            equal += u32::from(capture(plan, 0)? == reference);
-        }
-        anyhow::Ok(equal)
-    };
     // Run more kernels than there are CPUs, to keep the machine busy.
     let workers = 2 * thread::available_parallelism().map_or(1, usize::from);
-    let equal = thread::scope(|scope| {
-        let threads: Vec<_> = (0..workers).map(|_| scope.spawn(count_equal)).collect();
-        threads
-            .into_iter()
-            .map(|thread| thread.join().map_err(|_| anyhow!("a run has panicked"))?)
-            .sum::<anyhow::Result<u32>>()
+    let differing = thread::scope(|scope| {
+        let threads: Vec<_> = (0..workers)
+            .map(|_| scope.spawn(|| find_differing(plan, &reference, &started, runs)))
+            .collect();
+        let mut differing = Vec::new();
+        for thread in threads {
+            differing.extend(thread.join().map_err(|_| anyhow!("a run has panicked"))??);
+        }
+        anyhow::Ok(differing)
     })?;
-    let other_is_equal = capture(plan, 1)? == reference;
+    let other_is_equal = capture(plan, 1)?.packets == reference.packets;
+    let equal = runs - u32::try_from(differing.len())?;
+    if let Some(other) = differing.into_iter().next() {
+        eprintln!(
+            "{name}: captures differ; two runs are kept in {} and {}",
+            reference.workspace.keep().display(),
+            other.keep().display()
+        );
+    }
     let row =
         |what: &str, count: u32| Row::new(name, what, Unit::Runs).with_values([f64::from(count)]);
     Ok(vec![
-        row(&format!("identical captures of {runs}"), 1 + equal).at_least(f64::from(runs)),
+        row(&format!("identical captures of {runs}"), equal).at_least(f64::from(runs)),
         row("identical with another seed", other_is_equal.into()).at_most(0.0),
     ])
 }
 
+/// Repeats `plan` until all threads have `started` that many `runs`. Returns the folders of the
+/// runs whose packets differ from `reference`.
+fn find_differing(
+    plan: &str,
+    reference: &Capture,
+    started: &AtomicU32,
+    runs: u32,
+) -> anyhow::Result<Vec<Workspace>> {
+    let mut differing = Vec::new();
+    while started.fetch_add(1, Ordering::Relaxed) < runs {
+        let other = capture(plan, 0)?;
+        if other.packets != reference.packets {
+            differing.push(other.workspace);
+        }
+    }
+    Ok(differing)
+}
+
 /// Runs one repetition of `plan`, which decides the seed, and returns its packets.
-fn capture(plan: &str, repetition: u32) -> anyhow::Result<Vec<u8>> {
+fn capture(plan: &str, repetition: u32) -> anyhow::Result<Capture> {
     let workspace = Workspace::new(&[("plan.yaml", plan)])?;
     let trial = format!("p0-t0-r{repetition}-s0");
     let command = format!("run plan.yaml --record --output run --trial {trial}");
     workspace.longhaul(&command.split(' ').collect::<Vec<_>>())?;
     let packets = workspace.read(&format!("run/trials/{trial}/packets.pcap"))?;
     ensure!(packets.len() > PCAP_HEADER, "no packet was captured");
-    Ok(packets)
+    Ok(Capture { workspace, packets })
 }

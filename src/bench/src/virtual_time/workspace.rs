@@ -1,6 +1,7 @@
 //! A temporary folder in which this program runs as a user would run it.
 
 use std::fs;
+use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
@@ -38,6 +39,11 @@ impl Workspace {
     pub(super) fn script(&self, network: &str, seed: u32, script: &str) -> anyhow::Result<String> {
         let command = format!("lab run {network} --virtual --seed {seed} --memory 4096 -- sh -ec");
         self.longhaul(&command.split(' ').chain([script]).collect::<Vec<_>>())
+    }
+
+    /// Returns the path of the folder, which is then not removed.
+    pub(super) fn keep(self) -> PathBuf {
+        self.0.keep()
     }
 
     pub(super) fn read(&self, name: &str) -> anyhow::Result<Vec<u8>> {
