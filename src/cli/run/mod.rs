@@ -42,10 +42,9 @@ Examples:
   longhaul run plan.yaml --output runs/one --resume
   longhaul run plan.yaml --shard 3/20 --output parts/3
 
-A plan says where it runs: in simulation (virtual time; the same files each time), in the lab (services, proxies
-and clients as processes in network namespaces of this machine, in real time, no root needed), in such a lab in virtual time (repeatable,
-side by side), on hosts by ssh, or on
-the nodes of a Kubernetes cluster, chosen by the Kubernetes options.
+A plan says where it runs: in simulation (the same files each time), in the lab (services, proxies and clients as
+processes in network namespaces of this machine, in real time, no root needed), in such a lab in virtual time
+(repeatable, side by side), on hosts by ssh, or on the nodes of a Kubernetes cluster, chosen by the Kubernetes options.
 Ctrl-C stops the run: running simulations finish, a lab trial is abandoned. Continue with --resume.
 The lab is always removed, even if the run is killed.
 Exit code: 0 every trial ran, 1 some remain (also after Ctrl-C) or --until-decided reached its limit, 2 invalid plan or system error.")]

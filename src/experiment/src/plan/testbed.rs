@@ -45,7 +45,7 @@ impl Testbed {
     pub const ALL: [Self; 4] = [
         Self {
             name: "simulation",
-            place: "virtual time",
+            place: "simulation",
             there: "In simulation",
             nodes: None,
         },

@@ -4,8 +4,7 @@ use crate::plan::{Claim, Expectation, Points};
 use crate::run::MetricDescription;
 use longhaul_report::number;
 use longhaul_report::page::Block;
-use longhaul_report::plot::{Axis, BarGroup, Bars, Bound, Lines, Picture};
-use longhaul_report::statistics::Cells;
+use longhaul_report::plot::{Axis, Bar, BarGroup, Bars, Bound, Lines, Picture};
 
 use super::blocks::{bar, capital, figure, heights, marks};
 use super::results::Results;
@@ -43,7 +42,7 @@ fn picture(results: &Results, claim: &Claim, metric: &MetricDescription) -> Opti
     };
     let open = (f64::NEG_INFINITY, f64::INFINITY);
     let times = |(of, on): (&str, Option<&str>), bounds: (f64, f64)| {
-        let mean = side(results, claim, metric, of, on)?.1.estimate()?.mean;
+        let mean = side(results, claim, metric, of, on)?.value?;
         Some((bounds.0 * mean, bounds.1 * mean))
     };
     match &claim.expectation {
@@ -131,14 +130,14 @@ fn values(claim: &Claim) -> &[(String, String)] {
     }
 }
 
-/// Returns a strategy's index and the values that a claim is about.
+/// Returns the bar of a strategy at the point that a claim is about.
 fn side(
     results: &Results,
     claim: &Claim,
     metric: &MetricDescription,
     strategy: &str,
     topology: Option<&str>,
-) -> Option<(usize, Cells)> {
+) -> Option<Bar> {
     let (index, point) = results
         .description
         .points
@@ -150,10 +149,15 @@ fn side(
                 .all(|value| point.varied.contains(value))
         })?;
     let number = point.strategy(strategy)?;
-    let cells = results.cells(index, number, &claim.metric_key(&metric.name));
+    let key = claim.metric_key(&metric.name);
+    let cells = results.cells(index, number, &key);
     let topology = topology.and_then(|name| point.topology(name));
     let cells = topology.map_or_else(|| cells.clone(), |topology| cells.on(topology));
-    Some((number, cells))
+    let mut bar = bar(metric, number, &cells);
+    if let Some(absent) = results.absent(index, number, &key, topology) {
+        bar.text = absent.to_string();
+    }
+    Some(bar)
 }
 
 fn bars(
@@ -166,11 +170,11 @@ fn bars(
     let groups: Vec<BarGroup> = sides
         .iter()
         .filter_map(|(strategy, topology)| {
-            let (category, cells) = side(results, claim, metric, strategy, *topology)?;
+            let bar = side(results, claim, metric, strategy, *topology)?;
             let on = topology.map_or_else(String::new, |name| format!(" on {name}"));
             Some(BarGroup {
                 name: format!("{strategy}{on}"),
-                bars: vec![bar(metric, category, &cells)],
+                bars: vec![bar],
             })
         })
         .collect();

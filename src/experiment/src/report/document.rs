@@ -352,11 +352,17 @@ fn repeat(material: &Material) -> Section {
         let is_virtual = Testbed::named(&description.testbed).is_some_and(Testbed::is_virtual);
         blocks.push(Block::Table(provenance(record, is_virtual)));
     }
+    let is_repeatable = Testbed::named(&description.testbed)
+        .is_some_and(|testbed| testbed.is_virtual() || testbed == Testbed::VIRTUAL);
+    let repeats = if is_repeatable {
+        "so the same version gives the same trials"
+    } else {
+        "but trials in real time still differ from run to run"
+    };
     blocks.push(Block::Text(format!(
-        "All randomness comes from the seed {}, so that the same version gives the same trials in virtual time. The plan as \
-         given is plan.yaml of the run directory, as understood plan.json; every metric of every trial is in metrics.csv. \
-         The run directory has the files that the plan names, too: `longhaul run plan.yaml` in a copy of it repeats the run \
-         anywhere, and `longhaul report` makes this page again.",
+        "All random choices come from the seed {}, {repeats}. In the run directory, plan.yaml is the plan as given, plan.json \
+         is the plan as parsed, and metrics.csv has every metric of every trial. The files that the plan names are there too: \
+         `longhaul run plan.yaml` in a copy of the directory repeats the run, and `longhaul report` writes this page again.",
         description.seed
     )));
     let plan = vec![Block::Code(material.plan.to_owned())];

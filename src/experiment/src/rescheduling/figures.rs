@@ -10,7 +10,7 @@ use longhaul_report::page::{Block, Cell};
 use longhaul_report::plot::{Axis, Bar, BarGroup, Bars, Bound, Line, LinePoint, Lines};
 use longhaul_report::statistics::Cells;
 
-const CAVEAT: &str = "In virtual time services have cores of their own, so only capacity prevents putting all of them on one \
+const CAVEAT: &str = "In simulation each service has its own cores, so only capacity prevents putting all of them on one \
      node, and calls cost no more than the delays between nodes and the time of services.";
 
 impl Shown for ReschedulingFacts {

@@ -5,12 +5,14 @@ use super::categories::Names;
 use super::chart::{Chart, sides};
 use super::legend::areas;
 use super::svg::{GREY, INK, Num, Point, Svg, TICK, TICK_SIZE};
-use super::text::{words_fit, wrap};
+use super::text::{cut, width, words_fit, wrap};
 use super::{Bound, Paper};
 use crate::palette::category;
 
 const PLOT_HEIGHT: f64 = 280.0;
 const MAX_BAR: f64 = 64.0;
+/// Distance between a bar's label and its highest mark.
+const LABEL_GAP: f64 = 7.0;
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Bars {
@@ -44,7 +46,7 @@ pub struct Bar {
     /// The bounds of the confidence interval.
     pub interval: Option<(f64, f64)>,
     pub dots: Vec<f64>,
-    /// The label drawn above the bar, if it fits.
+    /// The label of the bar. It is omitted if the bar is narrower than a line of text is high.
     pub text: String,
 }
 
@@ -91,7 +93,7 @@ impl Bars {
 fn draw_group(svg: &mut Svg, frame: &Frame, group: &BarGroup, (middle, slot): (f64, f64)) {
     let count = group.bars.len().max(1) as f64;
     let bar_width = (slot * 0.82 / count).min(MAX_BAR);
-    // Draw either all of a group's labels or none. A single bar has space for two lines.
+    // All labels of a group have the same direction. A single bar has space for two lines.
     let (available, max_lines) = if group.bars.len() > 1 {
         (bar_width - 3.0, 1)
     } else {
@@ -104,27 +106,46 @@ fn draw_group(svg: &mut Svg, frame: &Frame, group: &BarGroup, (middle, slot): (f
     let mut x = middle - bar_width * count / 2.0;
     for bar in &group.bars {
         draw_bar(svg, frame, bar, (x, bar_width));
-        if labels_fit {
-            let ends = [bar.value, bar.interval.map(|(_, high)| high)];
-            let marks = ends.into_iter().flatten().chain(bar.dots.iter().copied());
-            let mut y = frame.y(marks.fold(0.0, f64::max)) - 7.0;
+        let ends = [bar.value, bar.interval.map(|(_, high)| high)];
+        let marks = ends.into_iter().flatten().chain(bar.dots.iter().copied());
+        let middle = x + bar_width / 2.0;
+        let mut y = frame.y(marks.fold(0.0, f64::max)) - LABEL_GAP;
+        let has_label = !bar.text.is_empty() && (labels_fit || bar_width >= TICK_SIZE);
+        if has_label && labels_fit {
             for line in wrap(&bar.text, TICK_SIZE, available).iter().rev() {
-                svg.text_with_halo((x + bar_width / 2.0, y), TICK.middle(), line);
+                svg.text_with_halo((middle, y), TICK.middle(), line);
                 y -= TICK_SIZE * 1.2;
             }
+        } else if has_label {
+            draw_vertical_label(svg, frame, (middle, y), &bar.text);
+        } else if !bar.value.is_some_and(f64::is_finite) {
+            svg.text(
+                (middle, frame.bottom - 6.0),
+                TICK.middle().colour(GREY),
+                "–",
+            );
         }
         x += bar_width;
     }
 }
 
+/// Draws a label that reads upwards from `y`, or from the foot of the bar if it would leave the
+/// plot.
+fn draw_vertical_label(svg: &mut Svg, frame: &Frame, (middle, y): Point, text: &str) {
+    let fits_above = y - width(text, TICK_SIZE) >= frame.top;
+    let start = if fits_above {
+        y
+    } else {
+        frame.bottom - LABEL_GAP
+    };
+    let text = cut(text, TICK_SIZE, start - frame.top);
+    let baseline = middle + TICK_SIZE * 0.36;
+    svg.text_with_halo((baseline, start), TICK.rotated(-90.0), &text);
+}
+
 fn draw_bar(svg: &mut Svg, frame: &Frame, bar: &Bar, (x, bar_width): Point) {
     let middle = x + bar_width / 2.0;
     let Some(value) = bar.value.filter(|value| value.is_finite()) else {
-        svg.text(
-            (middle, frame.bottom - 6.0),
-            TICK.middle().colour(GREY),
-            "–",
-        );
         return;
     };
     let top = frame.y(value);

@@ -272,6 +272,12 @@ fn every_value_is_drawn() {
     assert_eq!(count(&grid(&some_grid(2)), "cell"), 3 * 30);
 }
 
+#[test]
+fn crowded_bars_keep_their_labels() {
+    let svg = bars(&some_bars(3, 6));
+    assert_eq!(svg.matches(">93.2 %<").count(), 18);
+}
+
 /// A bar of half the axis is half as high as the plot.
 #[test]
 fn bar_height_matches_value() {

@@ -53,10 +53,10 @@ pub(super) fn expected(
             ..
         } => format!("{what} of {of} and {with}{on} cross at {low} to {high} {over}"),
         Expectation::Above { of, than, .. } => {
-            format!("{what} of {of}{on} is greater than of {than}{by}")
+            format!("{what} of {of}{on} is greater than that of {than}{by}")
         }
         Expectation::Below { of, than, .. } => {
-            format!("{what} of {of}{on} is less than of {than}{by}")
+            format!("{what} of {of}{on} is less than that of {than}{by}")
         }
     };
     match &claim.at {
