@@ -28,12 +28,12 @@ pub fn unshielded(cell: &str) -> &str {
     unescape_formula(cell)
 }
 
-/// Returns whether `text` is a formula, ignoring leading apostrophes.
+/// Returns `true` if `text` is a formula, ignoring leading apostrophes.
 fn is_formula(text: &str) -> bool {
     let text = text.trim_start_matches('\'');
     let has_formula_prefix =
         text.starts_with(['=', '+', '-', '@', '\t', '\r', '＝', '＋', '－', '＠']);
-    // A dash alone marks a missing value.
+    // A lone dash marks a missing value and is not a formula.
     has_formula_prefix && text != "-" && text.parse::<f64>().is_err()
 }
 

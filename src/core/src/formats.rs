@@ -40,9 +40,9 @@ pub const STATUS: &str = "longhaul/status/v1";
 pub const SET: &str = "longhaul/set/v1";
 /// Format of `lab list --json`.
 pub const LABS: &str = "longhaul/labs/v1";
-/// Format of `lab programs --json`, and the list in the folder of a lab.
+/// Format of `lab programs --json` and of the program list in a lab's directory.
 pub const LAB_PROGRAMS: &str = "longhaul/lab-programs/v1";
-/// Each line of `watch --json`.
+/// Format of each line of `watch --json`.
 pub const WATCH: &str = "longhaul/watch/v1";
 /// Format of `apply --dry-run --json`.
 pub const CHANGES: &str = "longhaul/changes/v1";
@@ -60,11 +60,11 @@ pub const SOCKETS: &str = "longhaul/sockets/v1";
 pub const LOAD: &str = "longhaul/load/v1";
 /// Format of `doctor --json`.
 pub const DOCTOR: &str = "longhaul/doctor/v1";
-/// Each policy of `policies --json`.
+/// Format of each policy in `policies --json`.
 pub const POLICY: &str = "longhaul/policy/v1";
 /// Format of `bench … --json`.
 pub const BENCH: &str = "longhaul/bench/v1";
-/// A delay matrix as JSON.
+/// Format of a delay matrix written as JSON.
 pub const MATRIX: &str = "longhaul/matrix/v1";
 /// Format of `matrix check --json`.
 pub const MATRIX_CHECK: &str = "longhaul/matrix-check/v1";
@@ -73,15 +73,15 @@ pub const MATRIX_STATS: &str = "longhaul/matrix-stats/v1";
 /// Format of `matrix diff --json`.
 pub const MATRIX_DIFF: &str = "longhaul/matrix-diff/v1";
 
-/// The line that `longhaul-service` prints once it listens.
+/// Format of the line that `longhaul-service` prints once it is listening.
 pub const SERVICE: &str = "longhaul/service/v1";
-/// The line that `longhaul-proxy` prints once it listens.
+/// Format of the line that `longhaul-proxy` prints once it is listening.
 pub const PROXY: &str = "longhaul/proxy/v1";
-/// The line that `longhaul-manager` prints once it listens.
+/// Format of the line that `longhaul-manager` prints once it is listening.
 pub const MANAGER: &str = "longhaul/manager/v1";
 /// Format of a manager's state. Version 1 has no `format` field.
 pub const MANAGER_STATE: &str = "longhaul/manager-state/v2";
-/// The line that `load --start-on-input` prints once it is ready.
+/// Format of the line that `load --start-on-input` prints once it is ready.
 pub const LOAD_READY: &str = "longhaul/load-ready/v1";
 
 /// A document that serializes with a leading `format` field.

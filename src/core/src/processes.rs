@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn cycle_in_table_ends() {
+    fn cyclic_process_table_terminates() {
         assert_eq!(descendants_of(2, &[(3, 2), (4, 3), (2, 4)]), [3, 4]);
     }
 

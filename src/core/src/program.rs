@@ -28,7 +28,7 @@ pub fn version() -> &'static str {
     VERSION.get().copied().unwrap_or(env!("CARGO_PKG_VERSION"))
 }
 
-/// Maximum duration that an option accepts. A sum of several such durations overflows no clock.
+/// Maximum duration that an option accepts. Adding several such durations cannot overflow a clock.
 pub const YEAR: Span = Span::from_secs(366 * 86_400);
 
 const DAY: Span = Span::from_secs(86_400);

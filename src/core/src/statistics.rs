@@ -68,7 +68,7 @@ mod tests {
         assert_eq!(nearest_rank_of_share(&[], 0.5), None);
     }
 
-    /// R: quantile(c(1, 2, 4, 8, 16, 32)) is 1, 2.5, 6, 14, 32.
+    /// In R, `quantile(c(1, 2, 4, 8, 16, 32))` returns 1, 2.5, 6, 14, 32.
     #[test]
     fn interpolated_quartiles_match_r() {
         let values = [1.0, 2.0, 4.0, 8.0, 16.0, 32.0];

@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn escapes_across_split_writes() {
+    fn escapes_characters_split_across_writes() {
         let text = "a\x1b[31m \u{9b}é\u{202e}\u{200b}👩\u{200d}🚀\tz\r\n".as_bytes();
         let expected = "a\\u{1b}[31m \\u{9b}é\\u{202e}\\u{200b}👩\u{200d}🚀\tz\\r\n";
         for split in 0..=text.len() {

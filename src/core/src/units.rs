@@ -238,7 +238,7 @@ fn decimal(number: u64, scale: u64) -> String {
     format!("{whole}.{}", fraction.trim_end_matches('0'))
 }
 
-/// Returns whether `text` is a plain zero, which needs no unit.
+/// Returns `true` if `text` is a plain zero, which needs no unit.
 pub fn is_plain_zero(text: &str) -> bool {
     let text = text.trim();
     text.contains('0')
@@ -342,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn split_keeps_odd_nanosecond() {
+    fn round_trip_split_keeps_odd_nanosecond() {
         let (there, back) = Rtt::from_nanos(7).split_evenly();
         assert_eq!((there.as_nanos(), back.as_nanos()), (4, 3));
     }
@@ -362,7 +362,7 @@ mod tests {
         }
 
         #[test]
-        fn splits_add_up(ns in 0u64..1_000_000_000_000) {
+        fn split_halves_sum_to_round_trip(ns in 0u64..1_000_000_000_000) {
             let (there, back) = Rtt::from_nanos(ns).split_evenly();
             prop_assert_eq!(there.round_trip(back), Rtt::from_nanos(ns));
         }

@@ -89,7 +89,7 @@ fn sanitize(text: &dyn Display, max_chars: usize) -> String {
     };
     // Writing fails once the line is full, which drops the rest as intended.
     let _ = write!(line, "{text}");
-    // A name of invisible characters alone would look like a missing one.
+    // A name that consists only of invisible characters would appear to be missing.
     if line
         .text
         .chars()
@@ -126,7 +126,7 @@ impl Write for BoundedLine {
     }
 }
 
-/// Returns whether a terminal interprets `c` instead of printing it: control characters, line
+/// Returns `true` if a terminal interprets `c` instead of printing it: control characters, line
 /// breaks, directional marks, and zero-width characters that no script needs.
 pub fn is_terminal_control(c: char) -> bool {
     c.is_control()
@@ -143,7 +143,7 @@ pub fn is_obeyed(c: char) -> bool {
     is_terminal_control(c)
 }
 
-/// Returns whether `c` is legitimate in text but invisible on its own: joiners, soft hyphens,
+/// Returns `true` if `c` is legitimate in text but invisible on its own: joiners, soft hyphens,
 /// variation selectors and fillers.
 fn is_invisible(c: char) -> bool {
     matches!(
@@ -194,14 +194,14 @@ mod tests {
         assert_eq!(OneLine("\u{200b}").to_string(), "\\u{200b}");
         let found = OneLine("\u{200d}\u{3164}").to_string();
         assert_eq!(found, "\\u{200d}\\u{3164}");
-        // Persian and emoji need their joiners.
+        // Persian text and emoji need their zero-width joiners and non-joiners.
         for whole in ["می\u{200c}خواهم", "👩\u{200d}🚀", "", " "] {
             assert_eq!(OneLine(whole).to_string(), whole);
         }
     }
 
     #[test]
-    fn long_paths_keep_their_end() {
+    fn long_paths_are_truncated_at_front() {
         let long = format!("/{}/net.csv", "x".repeat(10_000));
         let shown = shown_path(Path::new(&long));
         assert!(
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn long_words_lose_their_middle() {
+    fn long_words_are_elided_in_middle() {
         let long = format!(
             "cannot read {}/net.csv: there is no such file",
             "x".repeat(5_000)

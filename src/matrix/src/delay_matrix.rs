@@ -173,8 +173,8 @@ impl DelayMatrix {
     }
 }
 
-/// Halves a round trip. An odd nanosecond goes above the diagonal, so that the halves of a
-/// symmetric table add up.
+/// Halves a round-trip time. An odd nanosecond is assigned to the path above the diagonal, so that
+/// both directions of a symmetric table add up to the round trip.
 pub fn half(rtt: Rtt, above_diagonal: bool) -> Delay {
     let (larger, smaller) = rtt.split_evenly();
     if above_diagonal { larger } else { smaller }

@@ -214,7 +214,7 @@ mod tests {
         let ms = Delay::from_millis;
         let difference = Span::from_millis(6);
         let pair = (0, 2);
-        // 1→3 takes 10, over 2 only 3; 3→1 takes 4, over 2 only 1.
+        // 1→3 takes 10 directly but only 3 via node 2; 3→1 takes 4 directly but only 1 via node 2.
         let worst = Detour {
             from: 0,
             via: 1,
@@ -242,12 +242,12 @@ mod tests {
     }
 
     #[test]
-    fn line_is_symmetric_and_metric() {
+    fn line_has_no_asymmetry_or_detours() {
         let delays = (0..25u64).map(|index| (index / 5).abs_diff(index % 5));
         let statistics = Statistics::from_matrix(&matrix(5, &delays.collect::<Vec<_>>()));
         assert_eq!(statistics.asymmetry, None);
         assert_eq!(statistics.triangle.worst, None);
-        // Mean distance on a line of n is (n + 1) / 3.
+        // The mean distance between n nodes on a line is (n + 1) / 3.
         assert_eq!(statistics.mean, Delay::from_millis(2));
     }
 

@@ -66,7 +66,7 @@ impl Field {
             .unwrap_or_default()
     }
 
-    /// Returns whether `unit` is valid for this field, or `None` if the field has no units.
+    /// Returns `Some(true)` if `unit` is valid for this field, or `None` if the field has no units.
     pub fn takes(self, unit: Unit) -> Option<bool> {
         match self {
             Self::Delay
@@ -94,12 +94,12 @@ impl Field {
         }
     }
 
-    /// Returns whether the field is a one-way delay or a round-trip time.
+    /// Returns `true` if the field is a one-way delay or a round-trip time.
     pub(super) fn is_delay(self) -> bool {
         matches!(self, Self::Delay | Self::Rtt)
     }
 
-    /// Returns whether the field is a delay in either direction or a round-trip time.
+    /// Returns `true` if the field is a delay in either direction or a round-trip time.
     fn is_any_delay(self) -> bool {
         matches!(self, Self::Delay | Self::Rtt | Self::Back)
     }
@@ -114,7 +114,7 @@ impl Field {
         }
     }
 
-    /// Returns whether values of this field need a unit.
+    /// Returns `true` if values of this field need a unit.
     fn has_units(self) -> bool {
         self.takes(Unit::PerCent).is_some() || matches!(self, Self::Latitude | Self::Longitude)
     }
@@ -178,7 +178,7 @@ impl Column {
         }
         let words: Vec<String> = lowercased(&words);
         let field = match unit {
-            // A unit alone.
+            // The header consists only of a unit.
             Some(Unit::Time(_)) if words.is_empty() => Some(Field::Delay),
             Some(Unit::Rate(_)) if words.is_empty() => Some(Field::Rate),
             _ => vocabulary::field(&words),
@@ -240,7 +240,7 @@ impl Column {
         Ok(self.unit.filter(|unit| field.takes(*unit) == Some(true)))
     }
 
-    /// Returns whether the text mentions delays or round trips.
+    /// Returns `true` if the text mentions delays or round trips.
     pub fn mentions_delays(&self) -> bool {
         lower(&self.text)
             .iter()
@@ -315,7 +315,8 @@ impl Bracket {
     }
 }
 
-/// Returns whether unknown words in brackets are a remark, such as a location, rather than a unit.
+/// Returns `true` if unknown words in brackets are a remark, such as a location, rather than a
+/// unit.
 fn is_remark(inside: &str, words: &[String]) -> bool {
     let is_lower = inside.chars().all(|c| c.is_lowercase() || c == '/');
     let has_digit = words.len() == 1 && inside.contains(|c: char| c.is_ascii_digit());

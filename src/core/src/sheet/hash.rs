@@ -33,7 +33,7 @@ pub(super) fn with_names_quoted(text: &str, separator: Separator) -> Option<Stri
     is_changed.then_some(result)
 }
 
-/// Returns whether a cell is the result of a formula that failed: `#VALUE!`, `#N/A`, `#NAME?`.
+/// Returns `true` if a cell is the result of a formula that failed: `#VALUE!`, `#N/A`, `#NAME?`.
 pub fn is_formula_error(cell: &str) -> bool {
     let Some(name) = cell.strip_prefix('#') else {
         return false;
@@ -50,7 +50,7 @@ pub fn is_formula_error(cell: &str) -> bool {
 /// Properties of the rows without `#`, used to classify the rows with it.
 struct Table<'t> {
     separator: Separator,
-    /// Whether each cell of the first data row is a number.
+    /// For each cell of the first data row, true if it is a number.
     shape: Vec<bool>,
     /// The 0-based line of the first non-comment row.
     first: usize,
@@ -58,7 +58,7 @@ struct Table<'t> {
     known: HashSet<&'t str>,
     /// Number of non-comment rows that contain numbers.
     rows: usize,
-    /// Whether commas in the data are followed by spaces, as in prose.
+    /// True if commas in the data are followed by spaces, as in prose.
     has_space_after_comma: bool,
 }
 
@@ -113,7 +113,7 @@ impl<'t> Table<'t> {
         }
     }
 
-    /// Returns whether a `#` line is a data row rather than a comment or a commented-out row.
+    /// Returns `true` if a `#` line is a data row rather than a comment or a commented-out row.
     fn has_row(&self, line: &str) -> bool {
         let cells: Vec<&str> = split(line, self.separator).collect();
         let name = cells[0];

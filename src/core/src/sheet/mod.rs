@@ -51,7 +51,7 @@ use std::borrow::Cow;
 
 use crate::topology::is_invisible;
 
-/// Returns whether a character is blank or invisible.
+/// Returns `true` if a character is blank or invisible.
 fn is_blank(c: char) -> bool {
     c.is_whitespace() || is_invisible(c)
 }

@@ -72,7 +72,7 @@ pub struct Numbers {
     /// The mark declared by a `# decimal:` line.
     stated: Option<DecimalMark>,
     evidence: Evidence,
-    /// Whether a point may be a thousands separator in the absence of other evidence.
+    /// True if a point may be a thousands separator in the absence of other evidence.
     /// Semicolon-separated files come from spreadsheets with decimal commas.
     ambiguous_point: bool,
 }
@@ -165,7 +165,8 @@ impl Numbers {
         }
     }
 
-    /// Resolves the decimal mark for a number whose only mark precedes exactly three digits.
+    /// Decides whether the only separator of a number, followed by exactly three digits, is a
+    /// decimal or a thousands separator. Returns the decimal separator.
     fn mark_of(self, parts: &Parts<'_>, mark: DecimalMark) -> Result<DecimalMark, SheetProblem> {
         let is_unambiguous = self.evidence.ungrouped || !self.ambiguous_point;
         match (self.stated, self.evidence.point, self.evidence.comma) {
@@ -182,8 +183,8 @@ impl Numbers {
     }
 }
 
-/// Fast path for unambiguous plain numbers: returns whether `cell` has a decimal point, or `None`
-/// if it needs full parsing.
+/// Fast path for unambiguous plain numbers. Returns `Some(true)` if `cell` has a decimal point, or
+/// `None` if it needs full parsing.
 fn digits_and_point(cell: &str) -> Option<bool> {
     let bytes = cell.as_bytes();
     let Some(point) = bytes.iter().position(|byte| !byte.is_ascii_digit()) else {
@@ -198,7 +199,7 @@ fn digits_and_point(cell: &str) -> Option<bool> {
     (is_decimal && is_unambiguous).then_some(true)
 }
 
-/// Returns whether a cell denotes a missing value.
+/// Returns `true` if a cell denotes a missing value.
 pub fn is_missing_value(cell: &str) -> bool {
     let cell = super::trimmed(cell);
     cell.len() <= 4 && MISSING_VALUES.contains(&cell.to_ascii_lowercase().as_str())
@@ -210,12 +211,12 @@ pub fn is_nothing(cell: &str) -> bool {
     is_missing_value(cell)
 }
 
-/// Returns whether a cell was meant as a number, with or without a unit.
+/// Returns `true` if a cell was meant as a number, with or without a unit.
 pub fn is_number(cell: &str) -> bool {
     Parts::parse(cell).is_some_and(|parts| parts.has_known_unit())
 }
 
-/// Possible meanings of the marks in a number.
+/// Possible interpretations of the points and commas in a number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Shape {
     /// Only digits, possibly grouped.
@@ -231,7 +232,7 @@ struct Parts<'c> {
     negative: bool,
     /// Digits with points and commas.
     digits: Cow<'c, str>,
-    /// Whether digit groups were separated by spaces, apostrophes or underscores.
+    /// True if digit groups were separated by spaces, apostrophes or underscores.
     grouped: bool,
     exponent: i32,
     unit: &'c str,
@@ -273,7 +274,7 @@ impl<'c> Parts<'c> {
         })
     }
 
-    /// Returns whether the letters after the number are a unit, and not part of a name.
+    /// Returns `true` if the letters after the number are a unit, and not part of a name.
     fn has_known_unit(&self) -> bool {
         let unit = self.unit;
         ["bit", "bit/s", "bps"]
@@ -332,7 +333,7 @@ fn ungrouped(number: &str) -> Option<Cow<'_, str>> {
         .then(|| Cow::Owned(groups.concat() + &number[whole..]))
 }
 
-/// Returns whether the marks in `digits` separate thousands, as in `1.234.567`.
+/// Returns `true` if the marks in `digits` separate thousands, as in `1.234.567`.
 fn has_thousands_groups(digits: &str) -> bool {
     let groups: Vec<&str> = digits.split(['.', ',']).collect();
     (1..=3).contains(&groups[0].len()) && groups[1..].iter().all(|group| group.len() == 3)
@@ -480,7 +481,7 @@ mod tests {
     }
 
     #[test]
-    fn counts_treat_mark_as_thousands() {
+    fn counts_have_no_decimal_separator() {
         let numbers = Numbers::default();
         for (cell, expected) in [
             ("2.007", "2007"),

@@ -38,7 +38,7 @@ impl Row {
         }
     }
 
-    /// Returns whether the row has no cells.
+    /// Returns `true` if the row has no cells.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
@@ -101,8 +101,8 @@ impl Iterator for Rows<'_> {
     }
 }
 
-/// Returns whether a record has separators only, or is the rule below the header of a Markdown
-/// table.
+/// Returns `true` if a record contains only separators, or is the divider line below the header of
+/// a Markdown table.
 pub(super) fn is_layout(record: &StringRecord, separator: Separator) -> bool {
     let is_empty = record.iter().all(|cell| trimmed(cell).is_empty());
     is_empty || separator == Separator::Sign(b'|') && is_rule(record)

@@ -8,8 +8,8 @@ pub(super) enum Separator {
 }
 
 impl Separator {
-    /// Detects the separator by majority of `lines`, so that a title above the table does not
-    /// decide.
+    /// Detects the separator used by most of `lines`, so that a title above the table cannot
+    /// mislead the detection.
     ///
     /// Tabs and semicolons take precedence over commas, which may also occur within fields.
     pub(super) fn detect(lines: &[&str]) -> Self {
@@ -57,12 +57,12 @@ impl Separator {
     }
 }
 
-/// Returns whether `predicate` holds for more than half of `lines`.
+/// Returns `true` if `predicate` holds for more than half of `lines`.
 fn majority(lines: &[String], predicate: impl Fn(&str) -> bool) -> bool {
     2 * lines.iter().filter(|line| predicate(line)).count() > lines.len()
 }
 
-/// Returns whether a line belongs to a Markdown table. In other tables, names may also start with
+/// Returns `true` if a line belongs to a Markdown table. In other tables, names may also start with
 /// `|`.
 fn is_markdown(line: &str) -> bool {
     let signs = line.matches('|').count();
@@ -71,7 +71,7 @@ fn is_markdown(line: &str) -> bool {
         && (line.trim_end().ends_with('|') || !line.contains(['\t', ';']))
 }
 
-/// Returns whether the line consists of whitespace-separated numbers such as `0,5 1,25`.
+/// Returns `true` if the line consists of whitespace-separated numbers such as `0,5 1,25`.
 fn has_decimal_commas_between_blanks(line: &str) -> bool {
     let fields: Vec<&str> = line.split_whitespace().collect();
     fields.len() > 1

@@ -11,7 +11,7 @@ impl Sheet<'_> {
         self.rows().take(SAMPLE_ROWS + 1).collect()
     }
 
-    /// Returns whether the first column repeats the names in the first row. This identifies a
+    /// Returns `true` if the first column repeats the names in the first row. This identifies a
     /// matrix even if its nodes are called `from`, `to` and `delay`.
     pub fn repeats_names(&self) -> bool {
         let mut rows = self.rows().take(SAMPLE_ROWS + 1);

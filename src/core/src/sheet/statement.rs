@@ -12,7 +12,7 @@ use crate::wording::excerpt;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Key {
     Unit,
-    /// One-way delays or round trips.
+    /// Declares whether the values are one-way delays or round-trip times.
     Kind,
     /// The decimal separator.
     Decimal,
@@ -51,7 +51,7 @@ const COLUMNS: [&str; 4] = ["column", "columns", "col", "cols"];
 
 /// Parses the unit in a directive's value: `us`, `microseconds (us)`, `µs, one-way`.
 pub fn stated_unit(value: &str) -> Option<Unit> {
-    // `1 unit = 1 us` is the same as `unit: us`, other numbers are not.
+    // `1 unit = 1 us` is equivalent to `unit: us`. Other factors are not supported.
     let value = value.strip_prefix("1 ").unwrap_or(value);
     let has_number = value.contains(|c: char| c.is_ascii_digit());
     Unit::from_name(value).or_else(|| Column::from_header(value, 0).unit.filter(|_| !has_number))
@@ -64,9 +64,9 @@ pub struct Note {
     pub line: u64,
     /// The text, without `#` and the trailing separators that spreadsheets add.
     pub text: String,
-    /// Whether the line starts with `#`; titles and captions do not.
+    /// True if the line starts with `#`; titles and captions do not.
     pub is_comment: bool,
-    /// Whether the line precedes the first row of the table.
+    /// True if the line precedes the first row of the table.
     pub is_above: bool,
 }
 
@@ -88,7 +88,7 @@ impl Note {
         }
     }
 
-    /// Returns whether the note is a directive that affects how a matrix is parsed.
+    /// Returns `true` if the note is a directive that affects how a matrix is parsed.
     pub fn is_statement(&self) -> bool {
         matches!(
             self.stated(),
@@ -108,7 +108,7 @@ impl Note {
     /// Parses a directive into key and value: `# units: us`, `# unit = us`, `Time unit is us`, `#
     /// unit us`.
     pub fn stated(&self) -> Option<(Key, &str)> {
-        // Comment markers of other programs.
+        // Strip the comment markers that other programs use.
         let text = self.text.trim_start_matches(['%', '/', '!', ';', '*', ' ']);
         if let Some((index, _)) = find_first(text, &[":", "="]) {
             let value = trim_trailing_separators(&text[index + 1..]);
@@ -130,7 +130,7 @@ impl Note {
     pub fn title(&self) -> Column {
         let text = self.text.as_str();
         if text.len() < 2 {
-            // No word of the vocabulary is so short.
+            // Every word in the vocabulary is longer than this.
             return Column {
                 field: None,
                 unit: None,
@@ -147,7 +147,7 @@ impl Note {
         let is_plain = is_of_values(&words, text);
         let way = vocabulary::way(&lower).filter(|way| match way {
             Way::OneWay => !self.is_comment || is_plain,
-            // A comment may name the program that measured.
+            // A comment that mentions `ping` may only be naming the measuring tool.
             Way::RoundTrip => {
                 !self.is_comment
                     || mentions_delay
@@ -334,7 +334,7 @@ fn unit_key(text: &str, value: &str) -> Option<Key> {
     (mentions_unit && is_unit).then_some(Key::Unit)
 }
 
-/// Returns whether the text after a key without `:` or `=` is a valid value rather than prose.
+/// Returns `true` if the text after a key without `:` or `=` is a valid value rather than prose.
 fn is_value(key: Key, value: &str) -> bool {
     let is_word = !value.is_empty() && !value.contains(char::is_whitespace);
     match key {
@@ -358,8 +358,8 @@ fn trim_trailing_separators(value: &str) -> &str {
     }
 }
 
-/// Returns whether a text only describes the values and their unit, so that a unit may appear
-/// anywhere in it.
+/// Returns `true` if the text does nothing but describe the values and their unit. A unit is then
+/// accepted anywhere in it.
 fn is_of_values(words: &[String], text: &str) -> bool {
     let is_unit = |word: &String| {
         word.chars().count() > 1 && Unit::from_name(word).is_some() || is_country(word, text)
@@ -511,7 +511,7 @@ mod tests {
     }
 
     #[test]
-    fn titles_imply_units_but_prose_does_not() {
+    fn infers_units_from_titles_not_prose() {
         for text in [
             "latency, us",
             "values are microseconds",

@@ -178,7 +178,7 @@ impl<'t> Sheet<'t> {
         self.numbers
     }
 
-    /// Returns whether the file is a matrix written by longhaul, in which an empty corner cell
+    /// Returns `true` if the file is a matrix written by longhaul, in which an empty corner cell
     /// implies node names.
     pub fn is_own(&self) -> bool {
         self.is_own
@@ -208,7 +208,7 @@ impl<'t> Sheet<'t> {
     }
 }
 
-/// Returns whether a row contains only units and at least one blank cell. A row without blanks
+/// Returns `true` if a row contains only units and at least one blank cell. A row without blanks
 /// could consist of names that look like units.
 fn is_unit_row(row: &Row) -> bool {
     let (blank, others): (Vec<&str>, Vec<&str>) = row.cells().partition(|cell| {
@@ -265,7 +265,7 @@ fn mark(value: &str) -> Result<DecimalMark, SheetProblem> {
     }
 }
 
-/// Returns whether the notes are those of a matrix written by longhaul, which always has decimal
+/// Returns `true` if the notes are those of a matrix written by longhaul, which always has decimal
 /// points.
 fn is_own(notes: &[Note]) -> bool {
     let entries: Vec<(String, &str)> = notes
@@ -403,7 +403,8 @@ impl Scanner {
         }
         let mut columns = self.body.unwrap_or(0..0);
         if below.is_empty() {
-            // Without a header an empty first column may be a diagonal.
+            // Without a header, keep an empty first column: it may belong to a triangular matrix
+            // with an empty diagonal.
             columns.start = first.min(columns.end);
         }
         let outside: Vec<&Candidate> = self.head.iter().chain(&captions).collect();
@@ -417,8 +418,8 @@ impl Scanner {
     }
 }
 
-/// Returns whether a text row below a table of `width` columns is a caption rather than the row of
-/// one of `names`.
+/// Returns `true` if a text row below a table of `width` columns is a caption rather than the row
+/// of one of `names`.
 fn is_caption(row: &Candidate, width: usize, names: &[NodeName]) -> bool {
     let text = row.text();
     text.starts_with("{:")
@@ -429,14 +430,14 @@ fn is_caption(row: &Candidate, width: usize, names: &[NodeName]) -> bool {
             && !text.parse().is_ok_and(|name| names.contains(&name))
 }
 
-/// Returns whether a row is a note such as `Source: our own measurement, 2024`.
+/// Returns `true` if a row is a note such as `Source: our own measurement, 2024`.
 fn is_keyed_note(record: &StringRecord) -> bool {
     let first = record
         .iter()
         .map(trimmed)
         .find(|cell| !cell.is_empty())
         .unwrap_or_default();
-    // A row of a node whose name ends like a key.
+    // A data row can look like a note if its node name ends like a key.
     let is_row = record.len() > 2
         && record
             .iter()

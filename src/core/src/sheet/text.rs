@@ -162,7 +162,8 @@ fn from_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, TextProb
         .unwrap_or(text))
 }
 
-/// Decodes the bytes as Windows-1252 if no other code page in use would give other, plausible text.
+/// Decodes the bytes as Windows-1252, unless another common code page would yield different but
+/// equally plausible text.
 fn from_code_page(bytes: &[u8]) -> Option<String> {
     let (western, _) = WINDOWS_1252.decode_without_bom_handling(bytes);
     let (central, _) = WINDOWS_1250.decode_without_bom_handling(bytes);
@@ -178,7 +179,7 @@ fn from_code_page(bytes: &[u8]) -> Option<String> {
     Some(western.into_owned())
 }
 
-/// Returns whether `c` is plausible in a Latin word, rather than an artefact of another code page
+/// Returns `true` if `c` is plausible in a Latin word, rather than an artefact of another code page
 /// or script.
 fn is_plausible(before: [char; 2], c: char, next: char) -> bool {
     let last = before[1];
@@ -258,8 +259,8 @@ mod tests {
 
     #[test]
     fn rejects_ambiguous_code_pages() {
-        // São by Windows-1252 is Săo by Windows-1250; Łódź; Cyrillic; Köln by code pages 850 and
-        // Mac Roman.
+        // "São" in Windows-1252 (which is "Săo" in Windows-1250), "Łódź", Cyrillic text, and "Köln"
+        // in code page 850 and Mac Roman.
         for bytes in [
             &b"a,S\xe3o"[..],
             b"\xa3\xf3d\x9f",

@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use super::Field;
 use super::words::lower;
 
-/// Whether values are one-way delays or round-trip times.
+/// The kind of delay that the values represent: one-way or round-trip.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Way {
     /// From the sender to the receiver.
@@ -145,12 +145,12 @@ pub(super) fn is_filler(word: &str) -> bool {
     FILLERS.contains(&word)
 }
 
-/// Returns whether `word` denotes delays.
+/// Returns `true` if `word` denotes delays.
 pub(super) fn is_delay(word: &str) -> bool {
     phrases(DELAYS).any(|known| known == word)
 }
 
-/// Returns whether `word` only describes the values, rather than a location or other context.
+/// Returns `true` if `word` only describes the values, rather than a location or other context.
 pub(super) fn is_of_values(word: &str) -> bool {
     is_delay(word)
         || is_filler(word)
@@ -179,7 +179,7 @@ fn changes_quantity(word: &str) -> bool {
         || word.contains(|c: char| c.is_ascii_digit()) && !is_year(word)
 }
 
-/// Returns whether `word` occurs anywhere in the vocabulary.
+/// Returns `true` if `word` occurs anywhere in the vocabulary.
 fn is_known(word: &str) -> bool {
     static PARTS: LazyLock<HashSet<&str>> = LazyLock::new(|| {
         WORDS
@@ -193,7 +193,7 @@ fn is_known(word: &str) -> bool {
     PARTS.contains(word) || is_of_values(word)
 }
 
-/// Returns whether `words` contains any phrase of `list`.
+/// Returns `true` if `words` contains any phrase of `list`.
 pub(super) fn has(words: &[String], list: &'static str) -> bool {
     phrases(list)
         .any(|phrase| (0..words.len()).any(|start| starts_with_phrase(&words[start..], phrase)))

@@ -26,7 +26,7 @@ pub(super) fn words(text: &str) -> Vec<String> {
     words
 }
 
-/// Returns whether `c` belongs to a word. Replacement characters do, because `�s` and `?s` are
+/// Returns `true` if `c` belongs to a word. Replacement characters do, because `�s` and `?s` are
 /// garbled forms of `µs`.
 fn is_word_char(c: char, next: Option<&char>) -> bool {
     let is_garbled = c == char::REPLACEMENT_CHARACTER
@@ -56,7 +56,7 @@ pub(super) fn without_brackets(text: &str) -> (String, Vec<String>) {
     (outside + rest, inside)
 }
 
-/// Returns whether `word` is the country `US`, as in `Latency (US)` but not `DELAY_US`.
+/// Returns `true` if `word` is the country `US`, as in `Latency (US)` but not `DELAY_US`.
 pub(super) fn is_country(word: &str, text: &str) -> bool {
     word == "US" && text.contains(char::is_lowercase)
 }

@@ -85,7 +85,7 @@ pub enum FolderError {
     System(PathBuf, #[source] io::Error),
 }
 
-/// Checks that `maker` may and can write into `folder`, which need not exist.
+/// Checks that `maker` is allowed and able to write into `folder`, which need not exist.
 pub fn check(folder: &Path, maker: Maker) -> Result<(), FolderError> {
     match is_empty(folder) {
         Ok(is_empty) => {
@@ -102,7 +102,7 @@ pub fn check(folder: &Path, maker: Maker) -> Result<(), FolderError> {
     check_permissions(folder)
 }
 
-/// Returns whether `folder` is empty, ignoring temporary files left by interrupted writes.
+/// Returns `true` if `folder` is empty, ignoring temporary files left by interrupted writes.
 pub fn is_empty(folder: &Path) -> io::Result<bool> {
     Ok(fs::read_dir(folder)?
         .flatten()
@@ -118,7 +118,7 @@ fn check_permissions(folder: &Path) -> Result<(), FolderError> {
         .map_err(|error| FolderError::System(folder.to_path_buf(), error.into()))
 }
 
-/// Like [`check`], but without a directory checks that [`given_or_new`] could create one.
+/// Like [`check`], but if no directory is given, checks that [`given_or_new`] could create one.
 pub fn check_given(given: Option<&Path>, maker: Maker) -> Result<(), FolderError> {
     match given {
         Some(folder) => check(folder, maker),
@@ -371,7 +371,7 @@ mod tests {
             .unwrap();
         assert!(moved.ends_with("net.3") && fs::read_dir(&folder).unwrap().next().is_none());
 
-        // As in a mounted folder.
+        // Exercise the fallback for directories that cannot be renamed, such as mount points.
         measure("fourth");
         fs::write(folder.join("net.csv"), "mine").unwrap();
         let inside = move_inside(&folder, Maker::Verify).unwrap();

@@ -65,7 +65,8 @@ pub fn write_with(
     written.map_err(|error| WriteError::new(path, error))
 }
 
-/// Appends to a file, creating it if needed. A failed write is truncated away.
+/// Appends to a file, creating it if needed. If the write fails, the file is truncated to its
+/// previous length.
 pub fn append(path: &Path, bytes: &[u8]) -> Result<(), WriteError> {
     let written = OpenOptions::new()
         .append(true)
@@ -105,7 +106,7 @@ pub fn check(path: &Path) -> Result<(), WriteError> {
     })
 }
 
-/// Returns whether an output may overwrite `path`. Pipes, devices and new files can always be
+/// Returns `true` if an output may overwrite `path`. Pipes, devices and new files can always be
 /// written.
 pub fn may_replace(path: &Path, content: own::Content, force: bool) -> Result<bool, WriteError> {
     let Destination::File { target, existing } =
@@ -124,14 +125,14 @@ pub fn may_replace(path: &Path, content: own::Content, force: bool) -> Result<bo
     Ok(own::may_replace(&bytes, content, force))
 }
 
-/// Returns whether `path` refers to standard output under any name.
+/// Returns `true` if `path` refers to standard output under any name.
 pub fn is_output(path: &Path) -> bool {
     matches!(destination(path), Ok(Destination::Stdout))
 }
 
 /// Destination of a file's bytes.
 enum Destination {
-    /// Standard output, under any name.
+    /// Standard output, whichever path refers to it.
     Stdout,
     Stderr,
     /// A pipe, terminal or other device, which is written directly.
@@ -191,7 +192,7 @@ fn resolve_symlinks(path: &Path) -> io::Result<PathBuf> {
     let mut path = path.to_path_buf();
     for _ in 0..MAX_SYMLINKS {
         match std::fs::read_link(&path) {
-            // An absolute target replaces the folder.
+            // If the target is absolute, `join` discards the directory.
             Ok(next) => path = folder_of(&path).join(next),
             Err(_) => return Ok(path),
         }
@@ -216,7 +217,7 @@ fn stream(path: &Path, content: WriteFn<'_>) -> io::Result<()> {
 /// Writes a temporary file next to `target`, then renames it.
 fn replace(target: &Path, existing: Option<&Metadata>, content: WriteFn<'_>) -> io::Result<()> {
     if existing.is_some() {
-        // Keep a read-only file, even though its directory would allow replacing it.
+        // Fail if the file is read-only, even though its directory would allow replacing it.
         OpenOptions::new().write(true).open(target)?;
     }
     let temp = match create_temp(folder_of(target)) {

@@ -1,4 +1,5 @@
-//! Decides which files an output may replace: empty ones and longhaul's own of the same kind. Pure.
+//! Decides which files an output may overwrite: empty files, and files of the same kind that
+//! longhaul wrote. Pure.
 
 use std::fmt;
 
@@ -15,7 +16,7 @@ pub enum Content {
     Matrix(&'static [&'static str]),
     /// The request log of a load test, as CSV.
     Requests,
-    /// A placement, as `place --from` reads it.
+    /// A placement, in the format that `place --from` reads.
     Placement,
     /// An SVG, PNG or PDF picture.
     Picture,
@@ -81,12 +82,12 @@ const UNNAMED: [(&str, &[&str]); 6] = [
     (formats::MANAGER, &["leader", "manager", "services"]),
 ];
 
-/// Returns whether an output of type `content` may replace `existing`. `force` always allows it.
+/// Returns `true` if an output of type `content` may replace `existing`. `force` always allows it.
 pub fn may_replace(existing: &[u8], content: Content, force: bool) -> bool {
     force || existing.trim_ascii().is_empty() || is_own(existing, content)
 }
 
-/// Returns whether `bytes` is an output of type `content` written by longhaul.
+/// Returns `true` if `bytes` is an output of type `content` written by longhaul.
 fn is_own(bytes: &[u8], content: Content) -> bool {
     let head = String::from_utf8_lossy(&bytes[..bytes.len().min(HEAD)]);
     match content {
@@ -145,7 +146,7 @@ fn is_matrix(bytes: &[u8], head: &str) -> bool {
     matches!(notes.as_slice(), [.., unit, "# kind: one-way"] if unit.starts_with("# unit: "))
 }
 
-/// Returns whether `bytes` is an exported tcconfig row, which contains only delays, unlike the
+/// Returns `true` if `bytes` is an exported tcconfig row, which contains only delays, unlike the
 /// output of `tcshow`.
 fn is_tcconfig_row(bytes: &[u8]) -> bool {
     let Ok(serde_json::Value::Object(devices)) = serde_json::from_slice(bytes) else {

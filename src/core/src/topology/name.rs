@@ -85,7 +85,7 @@ fn canonical(text: &str) -> Cow<'_, str> {
     }
 }
 
-/// Returns whether `c` is a zero-width space, soft hyphen or directional mark.
+/// Returns `true` if `c` is a zero-width space, soft hyphen or directional mark.
 pub fn is_invisible(c: char) -> bool {
     matches!(c, '\u{ad}' | '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2060}' | '\u{2066}'..='\u{2069}' | '\u{feff}')
 }

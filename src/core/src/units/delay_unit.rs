@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::decimal;
 
-/// The unit of the plain numbers of a file.
+/// The unit of the numbers in a file that have no unit suffix.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum DelayUnit {

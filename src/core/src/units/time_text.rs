@@ -55,7 +55,7 @@ fn sum(text: &str, plain: Option<u64>) -> Option<u128> {
     ns
 }
 
-/// Formats a duration for people: `0s`, `300ms`, `10m`, `1h30m`, `2.5s`.
+/// Formats a duration in human-readable form: `0s`, `300ms`, `10m`, `1h30m`, `2.5s`.
 pub fn write_moment(span: Span) -> String {
     const MINUTE: u64 = 60_000_000_000;
     let ns = span.as_nanos();

@@ -36,7 +36,7 @@ impl Unit {
         let bytes = BYTES
             .iter()
             .find(|(names, _)| names.contains(&lower.as_str()));
-        // A header such as `rate_mbps` means megabits, as all programs but tc write them.
+        // A header such as `rate_mbps` means megabits, as it does in every program except tc.
         bytes
             .map(|(_, bytes)| Self::Bytes(*bytes))
             .or_else(|| rate_unit(text.trim()).bits().map(Self::Rate))

@@ -33,11 +33,12 @@ impl<'de> DeserializeSeed<'de> for ErasedSeed<'_> {
     }
 }
 
-/// Holds an error of the parser while a copy of its text passes through erased code.
+/// Holds the parser's original error while a text-only copy of it passes through type-erased code.
 pub(super) struct ErrorSlot<E>(Cell<Option<E>>);
 
 impl<E: Error> ErrorSlot<E> {
-    /// Calls erased code. If that fails, returns the error in the slot rather than its copy.
+    /// Calls type-erased code. On failure, returns the original error from the slot instead of the
+    /// text-only copy.
     pub(super) fn scope<T>(call: impl FnOnce(&Self) -> Result<T, E>) -> Result<T, E> {
         let slot = Self(Cell::new(None));
         call(&slot).map_err(|copy| slot.0.take().unwrap_or(copy))

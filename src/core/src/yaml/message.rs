@@ -24,7 +24,7 @@ pub(super) fn cause(error: &Error) -> &Error {
     }
 }
 
-/// Replaces the messages that are written for Rust programmers, and keeps the others.
+/// Rewords the parser messages that are aimed at Rust programmers, and keeps the others.
 fn describe(error: &Error) -> String {
     let message = match error {
         Error::Budget { breach, .. } => return describe_limit(breach),

@@ -85,7 +85,7 @@ fn search<T: DeserializeOwned>(bytes: &[u8], first: Complaint) -> Checked<T> {
     }
 }
 
-/// Returns whether `error` reports a missing field that was not deliberately skipped.
+/// Returns `true` if `error` reports a missing field that was not deliberately skipped.
 fn misses_other_field(error: &Error, skipped: &[String]) -> bool {
     match cause(error) {
         Error::SerdeMissingField { field, .. } => skipped.iter().all(|name| name != field),

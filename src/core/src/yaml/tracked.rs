@@ -83,7 +83,7 @@ struct Source<'a, A, E> {
 }
 
 impl<'a, A, E: serde::de::Error> Source<'a, A, E> {
-    /// Hands a visitor or a seed to the parser.
+    /// Passes a visitor or a seed to the parser.
     fn call<V, R>(
         self,
         visitor: V,
@@ -299,7 +299,8 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for Source<'_, A, A::Error> {
             }
             self.entries += 1;
         }
-        // The parts of a key have no paths, but its errors must keep their type.
+        // Values inside a key are not tracked by path, but their errors must still keep their
+        // original type.
         let untracked = Reading::without(&[]);
         let seed = Tracked::new(seed, &untracked, Path::new());
         let key = self.inner.next_key_seed(seed);

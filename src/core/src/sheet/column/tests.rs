@@ -62,7 +62,7 @@ fn parses_field_and_unit() {
 }
 
 #[test]
-fn quantities_units_and_styles_combine() {
+fn parses_all_quantity_and_unit_styles() {
     let delays = [
         "delay",
         "latency",
@@ -140,7 +140,7 @@ fn reports_unknown_units() {
     }
 }
 
-/// An unknown word may be a unit or change the quantity.
+/// Unknown words are reported because they may be a unit or change the quantity.
 #[test]
 fn reports_unknown_words() {
     for (text, strange) in [
