@@ -21,7 +21,7 @@ const SLICE: Span = Span::from_micros(100);
 pub(crate) struct Alarm {
     timer: TimerFd,
     armed: Option<Moment>,
-    /// Whether the timer has expired. It then stays readable until it is set again.
+    /// True if the timer has expired. It then stays readable until it is set again.
     has_expired: bool,
 }
 
@@ -96,9 +96,10 @@ struct Attributes {
 
 /// Raises the calling thread's priority as far as permitted. Returns the resulting niceness.
 pub fn raise_priority() -> i32 {
-    // SAFETY: plain numbers. A slack of one nanosecond only concerns the calling thread.
+    // SAFETY: the call takes no pointers. The timer slack of one nanosecond only affects the
+    // calling thread.
     unsafe { libc::prctl(libc::PR_SET_TIMERSLACK, 1) };
-    // SAFETY: plain numbers; process 0 is the calling thread on Linux.
+    // SAFETY: the calls take no pointers. On Linux, process ID 0 refers to the calling thread.
     let niceness = unsafe {
         libc::setpriority(libc::PRIO_PROCESS, 0, BEST_NICENESS);
         libc::getpriority(libc::PRIO_PROCESS, 0)
@@ -124,7 +125,7 @@ fn ask_for_short_slices(niceness: i32) {
         deadline: 0,
         period: 0,
     };
-    // SAFETY: the structure has the size that it names and is only read. Failure leaves the thread
-    // as it was.
+    // SAFETY: the structure's size field matches its real size, and the kernel only reads it. On
+    // failure the thread is unchanged.
     unsafe { libc::syscall(libc::SYS_sched_setattr, 0, &raw const attributes, 0) };
 }

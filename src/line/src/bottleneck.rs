@@ -1,7 +1,8 @@
-//! A queue in front of a rate limiter. Each packet is sent at the rate current at its turn. Pure.
+//! A queue in front of a rate limiter. Each packet is sent at the rate in effect when it leaves the
+//! queue. Pure.
 //!
-//! A bottleneck has no clock. Before adding a packet or changing settings at some time, the owner
-//! must take all departures up to that time.
+//! A bottleneck has no clock. Before adding a packet or changing the settings at a given time, the
+//! caller must remove all packets that depart up to that time.
 
 use longhaul_core::units::Rate;
 use longhaul_shaping::{Queue, QueueSettings};
@@ -17,7 +18,7 @@ pub(crate) struct Bottleneck<T> {
     seed: u64,
     queue: Box<dyn Discipline<T>>,
     server: Server,
-    /// The packet that is being sent. Without one, the queue is empty.
+    /// The packet that is being sent. If this is `None`, the queue is empty.
     current: Option<(Transmission, T)>,
     /// The departure time of the previous packet.
     free: Moment,
@@ -45,7 +46,8 @@ impl<T: Item> Bottleneck<T> {
         }
     }
 
-    /// Changes the rate and the queue. Waiting packets stay, even beyond a smaller limit.
+    /// Changes the rate and the queue settings. Waiting packets are kept, even if they exceed the
+    /// new limit.
     pub(crate) fn set(&mut self, now: Moment, rate: Rate, queue: Option<Queue>) {
         let old = std::mem::replace(&mut self.settings, settings(queue));
         let new = &self.settings;
@@ -55,7 +57,8 @@ impl<T: Item> Bottleneck<T> {
             let entries = self.queue.drain();
             self.queue = queues::build(new, self.seed);
             for entry in entries {
-                // No discipline drops before it has sent a packet, unless it is full.
+                // No queue discipline drops a packet before it has sent one, unless the queue is
+                // full.
                 let _ = self.queue.enqueue(now, entry, false, &mut Vec::new());
             }
         }
@@ -119,13 +122,13 @@ impl<T: Item> Bottleneck<T> {
         Some((transmission.end, item))
     }
 
-    /// Returns the time at which all waiting packets will have left, if the rate stays.
+    /// Returns the time at which all waiting packets will have left at the current rate.
     pub(crate) fn busy_until(&self) -> Moment {
         let end = self.peek().map_or(self.free, |(end, _)| end);
         end.plus(self.server.duration(self.queue.backlog().bytes))
     }
 
-    /// Removes the rate at `now`. Returns all packets with their departures.
+    /// Removes the rate limit at `now`. Returns all packets with their departure times.
     pub(crate) fn release(mut self, now: Moment) -> Vec<(Moment, T)> {
         let current = self
             .current

@@ -19,13 +19,13 @@ pub(crate) struct Slot {
     memory: NonNull<u8>,
 }
 
-// SAFETY: a slot owns its mapping alone.
+// SAFETY: a slot is the sole owner of its mapping.
 unsafe impl Send for Slot {}
 
 impl Slot {
     fn new() -> io::Result<Self> {
         let flags = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_NORESERVE;
-        // SAFETY: asks for a new mapping at an address of the kernel's choice.
+        // SAFETY: this creates a new mapping at an address that the kernel chooses.
         let memory = unsafe {
             libc::mmap(
                 ptr::null_mut(),
@@ -60,8 +60,8 @@ impl Slot {
     }
 
     pub(crate) fn release(&mut self) {
-        // SAFETY: this slot owns the mapping, which has this length. On failure the pages just
-        // stay.
+        // SAFETY: this slot owns the mapping, which has this length. On failure the pages simply
+        // remain allocated.
         unsafe { libc::madvise(self.memory.as_ptr().cast(), SLOT, libc::MADV_DONTNEED) };
     }
 }
@@ -157,7 +157,7 @@ impl Pool {
 /// Makes the allocator return freed memory to the kernel.
 pub(crate) fn release() {
     #[cfg(target_env = "gnu")]
-    // SAFETY: takes a plain number; it only concerns unused memory.
+    // SAFETY: the call takes no pointers and only affects unused memory.
     unsafe {
         libc::malloc_trim(0);
     }

@@ -24,7 +24,8 @@ use super::offload;
 use super::packet_socket as socket;
 
 pub(crate) const BATCH: usize = 32;
-/// The buffer size to request if any size is permitted. The kernel doubles it for its own overhead.
+/// The buffer size to request if the process may exceed the system limit. The kernel doubles it for
+/// its own overhead.
 const LARGE_BUFFER: c_int = 32 << 20;
 /// The target for the total buffer size of a group. Sockets roll over when three quarters full.
 const TOTAL_BUFFER: usize = 80 << 20;
@@ -58,8 +59,8 @@ pub(crate) struct Batch {
 struct Control([u8; 64]);
 
 impl Capture {
-    /// Opens sockets on `interface`. `limit` overrides the size of one buffer, as a kernel with
-    /// that limit would.
+    /// Opens the capture sockets on `interface`. `limit` caps the size of each buffer, to simulate
+    /// a kernel with that limit.
     pub(crate) fn open(
         interface: &str,
         limit: Option<usize>,
@@ -193,7 +194,7 @@ impl Capture {
                 batch.refused += 1;
                 continue;
             }
-            // SAFETY: the kernel has filled this header in, and its control buffer is still there.
+            // SAFETY: the kernel has filled in this header, and its control buffer is still alive.
             let stamp = unsafe { stamp(&header.msg_hdr) };
             let end = header.msg_len as usize;
             let start = if medium == Medium::Bare {
@@ -312,8 +313,8 @@ fn prepare(fd: BorrowedFd) -> io::Result<()> {
     socket::set(fd, libc::SOL_SOCKET, libc::SO_TIMESTAMPNS, 1 as c_int)
 }
 
-/// Opens another socket of a rollover group. It would receive duplicates between binding and
-/// joining, so it drops everything until then.
+/// Opens an additional socket for a rollover group. The socket drops all packets until it has
+/// joined the group, because it would otherwise receive duplicates.
 fn member(index: c_int, group: u16, limit: Option<usize>) -> io::Result<OwnedFd> {
     let fd = socket::open()?;
     size(fd.as_fd(), limit)?;

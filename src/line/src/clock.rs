@@ -128,7 +128,7 @@ fn nanos(clock: ClockId) -> u64 {
 mod tests {
     use super::*;
 
-    /// Real time is this much ahead of monotonic time.
+    /// Offset of the real-time clock from the monotonic clock.
     const AHEAD: u64 = 1_700_000_000_000_000_000;
 
     fn reading(at: u64, ahead: u64) -> Reading {
@@ -148,7 +148,7 @@ mod tests {
     const SECOND: u64 = 1_000_000_000;
 
     #[test]
-    fn implausible_stamps_become_now() {
+    fn implausible_timestamps_use_current_time() {
         let mut converter = Converter::new(reading(100 * SECOND, AHEAD));
         let now = 200 * SECOND;
         for (stamp, expected) in [

@@ -1,9 +1,9 @@
 //! Sends frames directly to the driver of the real interface, bypassing its qdiscs and filters.
 //!
-//! A driver rejects a large segment that it cannot split with the same error as when its queue is
-//! full. A rejected segment is therefore split here, which is right in both cases: its frames
-//! either go out or wait for the queue. Once the driver is known to lack segmentation, later
-//! segments go through the interface's egress, if that is allowed.
+//! A driver returns the same error for a large segment that it cannot split as for a full queue. A
+//! rejected segment is therefore split here, which works in both cases: its frames are either sent
+//! or wait until the queue has room. Once the driver is known to lack segmentation, later segments
+//! are sent through the interface's egress path, if that is allowed.
 #![allow(unsafe_code)] // `sendmmsg` has no safe wrapper that takes buffers of many owners.
 #![allow(clippy::cast_possible_truncation)] // Constants of the kernel and sizes of small structures.
 
@@ -42,7 +42,7 @@ pub(crate) struct Emit {
     /// The socket that sends through the interface's egress, where the kernel splits large
     /// segments. Opened on first use.
     egress: Option<OwnedFd>,
-    /// Whether `egress` may be used.
+    /// True if `egress` may be used.
     pub(crate) kernel_segments: bool,
     queue: VecDeque<Outgoing>,
     medium: Medium,
@@ -51,19 +51,19 @@ pub(crate) struct Emit {
     refused_since: Option<Moment>,
     /// For each kind of large segment, the time until which it is split without trying the driver.
     split_until: [Moment; SegmentKind::COUNT],
-    /// The kind of the last rejected and split segment, until the result of sending its frames
-    /// shows why it was rejected.
+    /// The kind of the last segment that was rejected and split. It is kept until sending the
+    /// resulting frames reveals why the segment was rejected.
     refused: Option<SegmentKind>,
-    /// Whether a frame of the current packet has been dropped.
+    /// True if a frame of the current packet has been dropped.
     broken: bool,
 }
 
 #[derive(Debug)]
 struct Outgoing {
     packet: Packet,
-    /// Whether this is the last frame of a captured packet.
+    /// True if this is the last frame of a captured packet.
     last: bool,
-    /// Whether the kernel is to split this packet.
+    /// True if the kernel should split this packet.
     by_egress: bool,
 }
 
@@ -128,7 +128,8 @@ impl Emit {
         }
     }
 
-    /// Returns whether there is a socket for the egress. Without one, segments are split here.
+    /// Opens the egress socket if necessary, and returns `true` if it is available. Without it,
+    /// segments are split in user space.
     fn open_egress(&mut self) -> bool {
         if self.egress.is_none() {
             let index = self.protocols[0].sll_ifindex;
@@ -276,7 +277,8 @@ impl Emit {
     }
 }
 
-/// Opens a socket that sends frames with offload headers on an interface, with one more option.
+/// Opens a socket that sends frames with offload headers on an interface, and sets the given socket
+/// option.
 fn open(index: c_int, (level, option): (c_int, c_int), value: c_int) -> io::Result<OwnedFd> {
     let fd = socket::open()?;
     let borrowed = fd.as_fd();

@@ -30,7 +30,7 @@ pub(crate) enum Fate {
         permit: Arc<()>,
     },
     Lost,
-    /// The packet limit is exceeded, so the packet is dropped although the path asks for no loss.
+    /// The packet is dropped because the packet limit is exceeded, not because of configured loss.
     Overflow,
 }
 
@@ -62,7 +62,7 @@ impl Fates {
         let lost = self.rng.loses(&self.netem);
         match (duplicated, lost) {
             (false, true) => (Fate::Lost, None),
-            // As in netem, the loss hits the duplicate and the original survives.
+            // As in netem, if a packet is both duplicated and lost, only the duplicate is lost.
             (true, true) | (false, false) => (self.hold(), None),
             (true, false) => {
                 let copy = if self.rng.loses(&self.netem) {

@@ -38,9 +38,9 @@ impl Medium {
 pub(crate) struct Flow {
     pub(crate) destination: IpAddr,
     pub(crate) protocol: u8,
-    /// The 32 bits in which TCP and UDP have their ports, regardless of the protocol. They are read
-    /// only directly behind an IPv6 header, or behind an IPv4 header without options in a first
-    /// fragment.
+    /// The 32 bits at the offset of the TCP and UDP ports, read regardless of the protocol. They
+    /// are only read directly after an IPv6 header, or after an IPv4 header without options in a
+    /// first fragment.
     pub(crate) ports: Option<Ports>,
 }
 
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn hash_separates_connections_not_pings() {
+    fn flow_hash_distinguishes_connections_not_pings() {
         assert_eq!(hash(1, 1), hash(1, 2));
         let buckets: std::collections::BTreeSet<u64> =
             (40_000..40_100).map(|port| hash(6, port) % 1_024).collect();
@@ -293,7 +293,7 @@ mod tests {
         }
 
         #[test]
-        fn reads_any_address(to in any::<u32>(), more in proptest::collection::vec(any::<u8>(), 0..40)) {
+        fn parses_arbitrary_destination_addresses(to in any::<u32>(), more in proptest::collection::vec(any::<u8>(), 0..40)) {
             let to = Ipv4Addr::from(to);
             let mut packet = ipv4(to);
             packet.extend(more);

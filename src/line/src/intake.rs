@@ -8,7 +8,7 @@ use super::neighbours::{Neighbours, Receivers};
 use super::schedule::{Arrival, Offered, Payload, Schedule};
 use super::segments;
 
-/// Counts of the outcomes of one round of captured packets.
+/// Counters of what happened to the packets captured in one round.
 #[derive(Debug, Default)]
 pub(crate) struct IntakeCounts {
     pub(crate) held: u64,

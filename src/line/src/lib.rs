@@ -79,7 +79,7 @@ pub fn hurry() -> i32 {
 pub struct LineConfig {
     /// The interface on which redirected packets arrive, such as `lh1`.
     pub capture: String,
-    /// The interface on which they leave, such as `eth0`.
+    /// The interface on which delayed packets are sent, such as `eth0`.
     pub emit: String,
     /// Memory limit for held packets, in bytes. Packets beyond it are dropped.
     pub memory: usize,
@@ -108,7 +108,7 @@ pub struct Line {
 
 impl Line {
     /// Opens the sockets in the network namespace of the calling thread and starts the line's
-    /// thread. Without paths everything passes through at once.
+    /// thread. Until paths are set, all packets are forwarded immediately.
     pub fn start(config: &LineConfig) -> Result<Self, LineError> {
         Self::start_among(config, &[])
     }
@@ -176,7 +176,8 @@ impl Drop for Line {
     fn drop(&mut self) {
         self.shared.stop();
         if let Some(thread) = self.thread.take() {
-            // A panic has been reported on standard error already; there is nothing left to stop.
+            // A panic has already been reported on standard error, and there is nothing left to
+            // stop.
             let _ = thread.join();
         }
     }

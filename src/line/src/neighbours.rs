@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn receivers_by_destination() {
+    fn finds_receivers_by_destination_address() {
         let sorted = [neighbour(1), neighbour(3)];
         let neighbours = Neighbours::new(&[sorted[1], sorted[0]]);
         let cases: [(&[u8], _); 6] = [

@@ -31,15 +31,15 @@ impl SegmentKind {
     }
 }
 
-/// The work left to the network card. Offsets are relative to the start of the frame.
+/// The work that is offloaded to the network card. Offsets are relative to the start of the frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Offload {
-    /// Whether the checksum is pending. It covers everything from `start` on, is stored `offset`
+    /// True if the checksum is pending. It covers everything from `start` on, is stored `offset`
     /// bytes after that, and so far holds only the pseudo-header sum.
     pub(crate) needs_checksum: bool,
     /// The kind of a large segment; `None` for a single frame.
     pub(crate) large: Option<SegmentKind>,
-    /// Whether the TCP CWR flag belongs to the first frame only.
+    /// True if the TCP CWR flag belongs to the first frame only.
     pub(crate) ecn: bool,
     /// Payload size of each frame of a large segment; 0 for a single frame.
     pub(crate) segment: usize,

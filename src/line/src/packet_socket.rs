@@ -18,9 +18,9 @@ pub(crate) const PACKET_QDISC_BYPASS: c_int = 20;
 /// Captures only received frames.
 pub(crate) const PACKET_IGNORE_OUTGOING: c_int = 23;
 
-/// The next socket takes over when one is full.
+/// Fanout mode in which packets go to the next socket when one is full.
 const FANOUT_ROLLOVER: c_int = 3;
-/// Ignores sent frames. A group does not inherit that option from its members.
+/// Makes the group ignore outgoing frames. A group does not inherit this option from its members.
 const FANOUT_FLAG_IGNORE_OUTGOING: c_int = 0x4000;
 /// The kernel chooses an identifier that is unused in the network namespace.
 const FANOUT_FLAG_UNIQUEID: c_int = 0x2000;
@@ -44,7 +44,7 @@ pub(crate) fn interface_index(interface: &str) -> Option<c_int> {
 /// Opens a packet socket, which receives nothing until it is bound.
 pub(crate) fn open() -> io::Result<OwnedFd> {
     let kind = libc::SOCK_RAW | libc::SOCK_CLOEXEC | libc::SOCK_NONBLOCK;
-    // SAFETY: takes plain numbers.
+    // SAFETY: the call takes no pointers.
     let fd = unsafe { libc::socket(libc::AF_PACKET, kind, 0) };
     if fd < 0 {
         return Err(io::Error::last_os_error());
@@ -139,7 +139,7 @@ pub(crate) fn join_rollover(socket: BorrowedFd, group: Option<u16>) -> io::Resul
     set(socket, libc::SOL_PACKET, PACKET_FANOUT, argument)?;
     let joined: c_int = get(socket, libc::SOL_PACKET, PACKET_FANOUT)?;
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
-    // The identifier is the lower half.
+    // The group ID is in the lower 16 bits.
     Ok(joined as u16)
 }
 

@@ -21,7 +21,7 @@ pub(crate) struct Paths {
     ipv6: Vec<Level<u128>>,
     /// The shortest delay, cached because the thread needs it in every round.
     shortest: Option<Delay>,
-    /// Whether any path has a queue of explicit size or an uplink.
+    /// True if any path has a queue of explicit size or an uplink.
     has_queues: bool,
 }
 
@@ -29,7 +29,7 @@ pub(crate) struct Paths {
 struct Path {
     selector: Selector,
     impairment: Impairment,
-    /// Whether the impairment is empty, so that matching packets are exempt.
+    /// True if the impairment is empty, so that matching packets are exempt.
     is_exempt: bool,
 }
 
@@ -67,8 +67,8 @@ impl Group {
         }
     }
 
-    /// Returns the path for a flow. The precedence is single port, port range, protocol, all; the
-    /// destination port goes before the source port.
+    /// Returns the path for a flow. The order of precedence is single port, port range, protocol,
+    /// all traffic. The destination port takes precedence over the source port.
     fn find(&self, flow: &Flow) -> Option<PathIndex> {
         if self.ports.is_empty() && self.protocols.is_empty() {
             return self.all;
@@ -256,7 +256,7 @@ impl Paths {
             .ok()
     }
 
-    /// Returns the most specific selector that covers all packets of `path`, and more.
+    /// Returns the most specific selector that matches a strict superset of the packets of `path`.
     fn covering(&self, path: &Path) -> Option<PathIndex> {
         let Selector { prefix, service } = path.selector;
         let length = prefix.prefix_len();

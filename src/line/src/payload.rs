@@ -38,8 +38,8 @@ pub(crate) fn length(bytes: &[u8]) -> usize {
 /// Flips one bit of a frame. A pending checksum is completed first, as it would otherwise hide the
 /// damage.
 ///
-/// Returns `None` for a large segment. The interface computes its checksums, so it is dropped here,
-/// as its receiver would drop a corrupted one.
+/// Returns `None` for a large segment, whose checksums the interface computes later. Such a segment
+/// is dropped here, just as the receiver would drop a corrupted one.
 pub(crate) fn damaged(mut bytes: Vec<u8>, damage: Damage) -> Option<Vec<u8>> {
     let Offload {
         needs_checksum,
@@ -68,7 +68,7 @@ pub(crate) fn complete_inner(bytes: &mut [u8], medium: Medium) {
     }
 }
 
-/// Returns whether a pending checksum starts anywhere but directly behind the first IP header.
+/// Returns `Some(true)` if a pending checksum does not start directly after the first IP header.
 /// Returns `None` unless the bytes are a single IP frame with a pending checksum.
 fn has_inner_checksum(bytes: &[u8], medium: Medium) -> Option<bool> {
     let offload = Offload::parse(bytes)

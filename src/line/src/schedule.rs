@@ -61,7 +61,7 @@ pub(crate) enum Offered {
     Dropped,
     /// Dropped, because the queue of a link was full.
     QueueFull,
-    /// Lost, as the path's impairment demands.
+    /// Dropped by the path's configured loss.
     Lost,
     Duplicated,
 }
@@ -84,7 +84,7 @@ pub(crate) struct Schedule<T> {
     lanes: Vec<Lane<T>>,
     /// The lane of each path.
     lane_of: Vec<Option<usize>>,
-    /// The lanes that are sending a packet, by its due time.
+    /// The lanes that are currently sending a packet, ordered by that packet's due time.
     busy_lanes: BTreeSet<(Moment, usize)>,
     /// The link that the paths share.
     uplink: Option<Bottleneck<Waiting<T>>>,
@@ -277,8 +277,8 @@ impl<T: Payload> Schedule<T> {
         }
     }
 
-    /// Offers a packet to the bottleneck of a lane. With a queue, it travels for its delay
-    /// afterwards. Without one, it does so first, as in netem.
+    /// Offers a packet to the bottleneck of a lane. If the lane has a sized queue, the delay is
+    /// applied after the bottleneck. Otherwise it is applied before, as in netem.
     fn enqueue(&mut self, now: Moment, lane: usize, mut packet: Waiting<T>) -> Offered {
         self.advance_lane(lane, now);
         let mut since = now;
@@ -375,7 +375,8 @@ impl<T: Payload> Schedule<T> {
         self.paths.lookup(flow).is_some()
     }
 
-    /// Returns whether a flow passes through a queue, which counts packets as they are on the wire.
+    /// Returns `true` if a flow passes through a queue. Queues count wire packets rather than large
+    /// segments.
     pub(crate) fn counts_segments(&self, flow: Option<&Flow>) -> bool {
         let path = flow
             .filter(|_| self.paths.has_queues())
@@ -399,7 +400,7 @@ impl<T: Payload> Schedule<T> {
         ))
     }
 
-    /// Returns the time before which no packet is due.
+    /// Returns the earliest time at which a packet can be due.
     pub(crate) fn next_due(&self) -> Option<Moment> {
         let held = self.heap.peek().map(|held| held.due);
         if self.waiting == 0 {
@@ -410,7 +411,7 @@ impl<T: Payload> Schedule<T> {
         [held, of_lanes, of_uplink].into_iter().flatten().min()
     }
 
-    /// Takes the packets out of the bottlenecks that may be due at `now`.
+    /// Removes from the bottlenecks all packets that may be due at `now`.
     fn settle(&mut self, now: Moment) {
         while let Some((departure, _)) = self.next_from_uplink().filter(|(_, due)| *due <= now) {
             self.advance_uplink(departure);
@@ -453,7 +454,7 @@ impl<T: Payload> Schedule<T> {
         self.paths.shortest()
     }
 
-    /// Frees the memory that a burst has needed.
+    /// Frees the memory that was allocated during a burst.
     pub(crate) fn shrink(&mut self) {
         if self.heap.capacity() > 1024 && self.heap.len() < self.heap.capacity() / 8 {
             self.heap.shrink_to(self.heap.len() * 2);

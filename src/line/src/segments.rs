@@ -270,7 +270,7 @@ mod tests {
         }
 
         #[test]
-        fn never_panics(
+        fn split_never_panics(
             header in prop::collection::vec(0u8..60, 10), frame in prop::collection::vec(any::<u8>(), 0..120),
             kind in prop::sample::select(vec![0u8, 1, 3, 4, 5]), four in any::<bool>(),
         ) {

@@ -1,4 +1,5 @@
-//! The server of a bottleneck: a rate, or the delivery times of a trace. Pure.
+//! Computes when a bottleneck transmits packets, from a rate or from the delivery times of a trace.
+//! Pure.
 
 use longhaul_core::units::{Rate, Span};
 use longhaul_shaping::DeliveryTimes;
@@ -39,8 +40,8 @@ struct Cursor {
 }
 
 impl Cursor {
-    /// Returns the time of the delivery that completes a packet. Deliveries up to `arrival` found
-    /// no packet, and are wasted.
+    /// Returns the time of the delivery opportunity that completes a packet. Unused opportunities
+    /// up to `arrival` are wasted.
     fn deliver(&mut self, arrival: Moment, bytes: usize) -> Moment {
         if self.origin.plus(self.times.time(self.index)) <= arrival {
             self.index = self.times.first_after(arrival.since(self.origin));
@@ -106,8 +107,8 @@ impl Server {
         Transmission { start, end, work }
     }
 
-    /// Changes the server at `now`, also for the rest of the current packet. A new trace starts
-    /// then.
+    /// Changes the rate or trace at `now`, including for the remainder of the current packet. A new
+    /// trace starts at `now`.
     pub(crate) fn set(
         &mut self,
         now: Moment,

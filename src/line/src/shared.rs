@@ -20,22 +20,22 @@ pub struct LineCounters {
     pub captured: u64,
     pub emitted: u64,
     pub held: u64,
-    /// Packets of `captured` to which no path applies; they are emitted at once.
+    /// Captured packets that match no path; they are emitted immediately.
     pub unmatched: u64,
-    /// Packets emitted more than a millisecond after their time.
+    /// Packets emitted more than a millisecond after their due time.
     pub late: u64,
-    /// Packets of `captured` that were lost as their paths demand.
+    /// Captured packets dropped by the configured loss of their path.
     pub lost: u64,
-    /// Duplicates made as paths demand.
+    /// Duplicates created by the configured duplication.
     pub duplicated: u64,
-    /// Packets of `captured` that the queue in front of a link has dropped, as their paths demand.
+    /// Captured packets dropped by the configured queue of a link.
     pub dropped_queue: u64,
-    /// The time that a packet would wait for the uplink now; `None` without one.
+    /// Current queueing delay of the uplink, or `None` if there is no uplink.
     pub uplink_wait: Option<Span>,
-    /// Packets of `captured` dropped because of the memory limit, or the packet limit of a path
-    /// whose rate has no queue.
+    /// Captured packets dropped because of the memory limit, or because of the packet limit of a
+    /// path that has a rate but no queue.
     pub dropped_memory: u64,
-    /// Packets of `captured` lost because the real interface did not take them.
+    /// Captured packets lost because the real interface did not accept them.
     pub dropped_emit: u64,
     /// Packets lost before they were captured, because the receive buffer was full.
     pub dropped_capture: u64,
@@ -44,7 +44,7 @@ pub struct LineCounters {
     pub dropped_unsupported: u64,
     /// The niceness of the line's thread: −20 where that is permitted, 0 otherwise.
     pub niceness: i32,
-    /// The sum of the receive buffers in bytes, as the kernel counts.
+    /// Total size of the receive buffers in bytes, as the kernel counts it.
     pub receive_buffer: usize,
     /// Number of sockets over which the receive buffer is split.
     pub receive_sockets: usize,
@@ -106,7 +106,7 @@ pub(crate) enum Command {
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) numbers: AtomicCounters,
-    /// Whether large segments may be sent through the interface's egress.
+    /// True if large segments may be sent through the interface's egress.
     pub(crate) kernel_segments: AtomicBool,
     commands: Mutex<Commands>,
     done: Condvar,
@@ -146,7 +146,7 @@ impl Shared {
         commands.table = Some(table);
         commands.requested += 1;
         let generation = commands.requested;
-        // The counter of the event would have to overflow for this to fail.
+        // This only fails if the eventfd counter overflows.
         let _ = self.wake.write(1);
         while commands.done < generation && commands.ended.is_none() {
             commands = self

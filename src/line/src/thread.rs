@@ -29,7 +29,7 @@ const RECEIVE_BUDGET: u64 = 256;
 /// Maximum number of packets and bytes sent before the capture is polled again.
 const BATCH_PACKETS: usize = 64;
 const BATCH_BYTES: usize = 1 << 20;
-/// Packets that leave later than this after their time are counted as late.
+/// Packets that leave more than this long after their due time are counted as late.
 const LATE: Span = Span::from_millis(1);
 /// After a packet of this size, or this many held packets, the thread frees memory once it is idle.
 const LARGE_PACKET: usize = 4096;
@@ -149,7 +149,8 @@ impl Worker {
         Ok(true)
     }
 
-    /// Sleeps as planned. Returns whether a command and whether packets have arrived.
+    /// Sleeps until the planned wake-up. Returns two flags: whether a command has arrived, and
+    /// whether packets have.
     fn sleep(&mut self) -> Result<[bool; 2], LineError> {
         let listening = self.plan.empty_at.is_none();
         let others = [
@@ -188,7 +189,7 @@ impl Worker {
         };
         let mut wait = wakeup::wait(round, wakeup::quantum(self.schedule.shortest_delay()));
         if let Some(again) = sent.again {
-            // Until then nothing can go out, whatever is due.
+            // Nothing can be sent before the retry time, even if packets are due.
             wait.until = Some(wait.empty_at.map_or(again, |empty_at| empty_at.min(again)));
             wait.exact = false;
         }
@@ -214,7 +215,7 @@ impl Worker {
         }
     }
 
-    /// Moves captured packets into the schedule. Returns whether more are waiting.
+    /// Moves captured packets into the schedule. Returns `true` if more are waiting.
     fn drain_capture(&mut self) -> Result<bool, LineError> {
         self.converter.update(clock::read());
         self.emptied = clock::now();
@@ -304,7 +305,7 @@ impl Worker {
         Ok(())
     }
 
-    /// Hands the packets that were captured to the schedule.
+    /// Passes the captured packets to the schedule.
     fn offer(&mut self, counts: &mut IntakeCounts) {
         let mut intake = Intake {
             schedule: &mut self.schedule,

@@ -52,7 +52,7 @@ pub(crate) struct Round {
     pub(crate) now: Moment,
     /// Time at which the capture queue was last emptied.
     pub(crate) emptied: Moment,
-    /// Whether the queue held several packets, none of which leaves immediately.
+    /// True if the capture queue held several packets, none of which has to leave immediately.
     pub(crate) flowing: bool,
     pub(crate) more: bool,
     pub(crate) emission: Emission,
@@ -63,14 +63,14 @@ pub(crate) struct Round {
 pub(crate) struct Wait {
     /// The time to wake up; `None` for no timer.
     pub(crate) until: Option<Moment>,
-    /// Whether a packet is due exactly at `until`.
+    /// True if a packet is due exactly at `until`.
     pub(crate) exact: bool,
     /// The time to poll the capture queue; `None` if the next packet wakes the thread.
     pub(crate) empty_at: Option<Moment>,
 }
 
 impl Wait {
-    /// Returns conditions that do not sleep at all.
+    /// Returns wake-up conditions that make the thread continue without sleeping.
     fn immediate(now: Moment, empty_at: Option<Moment>) -> Self {
         Self {
             until: Some(now),
@@ -125,10 +125,10 @@ pub(crate) struct Lead(Span);
 impl Lead {
     /// Virtual machines take up to a fifth of a millisecond to wake an idle CPU.
     const MAX: Span = Span::from_micros(250);
-    /// The thread spins for at most the reciprocal of this share of a wait.
+    /// The thread spins for at most `1 / SHARE` of each wait.
     const SHARE: u64 = 16;
-    /// The lead grows by this step when too short, and shrinks by a third of it otherwise. It thus
-    /// covers three of four wake-ups.
+    /// The lead grows by this step when it was too short, and shrinks by a third of the step
+    /// otherwise. It thus settles at the third quartile of the wake-up latency.
     const STEP_NS: u64 = 1_500;
     /// Shorter waits get no lead. They occur on a busy line, which batches packets instead.
     const MIN_SLEEP: Span = Span::from_micros(300);
@@ -251,9 +251,9 @@ mod tests {
     }
 
     #[test]
-    fn lead_tracks_third_quartile_within_bounds() {
+    fn lead_tracks_wakeup_latency_quartile() {
         let mut lead = Lead::new();
-        // Latenesses spread evenly over 0..40 µs, in an order that repeats.
+        // Wake-up latencies are spread evenly over 0..40 µs, in a repeating order.
         for at in 0..20_000u64 {
             lead.learn(Span::from_nanos(at * 7_919 % 40_000));
         }

@@ -1,8 +1,8 @@
-//! Judges measured loss, duplication, reordering and jitter against the intended values. Pure.
+//! Checks measured loss, duplication, reordering and jitter against the intended values. Pure.
 //!
-//! A share is shown with its 95 % Wilson interval. Because a verification covers hundreds of paths,
-//! it fails only if chance would produce it less than once in 16,000 times. With too few probes a
-//! value is not judged, and never counts as passed.
+//! A share of probes is shown with its 95 % Wilson interval. Because a verification covers hundreds
+//! of paths, a value fails only if it would occur by chance less than once in 16,000 times. A value
+//! with too few probes is not judged, and never counts as passed.
 
 use std::collections::BTreeMap;
 
@@ -15,9 +15,9 @@ use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Delay, Span};
 use longhaul_shaping::{Expected, SeenShare};
 
-/// Standard deviations of the displayed 95 % interval.
+/// The z-score of the displayed 95 % interval.
 const SHOWN_Z: f64 = 1.96;
-/// Standard deviations that chance exceeds once in [`FALSE_ALARM_ODDS`] times.
+/// The z-score that is exceeded by chance once in [`FALSE_ALARM_ODDS`] times.
 const JUDGED_Z: f64 = 4.0;
 const FALSE_ALARM_ODDS: f64 = 16_000.0;
 /// Maximum half-width of the judged interval, relative to the intended value.
@@ -32,9 +32,9 @@ pub struct ShareFound {
     /// Number of probes that were lost, duplicated or reordered.
     pub count: u64,
     pub of: u64,
-    /// Intended share, lower bound.
+    /// Lower bound of the intended share.
     pub intended: f64,
-    /// Intended share, upper bound: packets with a flipped bit may count as lost.
+    /// Upper bound of the intended share, which allows for corrupted packets counting as lost.
     pub intended_most: f64,
     pub low: f64,
     pub high: f64,
@@ -59,7 +59,7 @@ pub struct JitterFound {
 }
 
 impl ShareFound {
-    /// Returns whether the share passes although its 95 % interval misses the intended value.
+    /// Returns `true` if the share passes although its 95 % interval misses the intended value.
     pub fn is_inside_by_chance(&self) -> bool {
         self.judgement == Judgement::Inside
             && (self.high + ROUNDING < self.intended || self.low > self.intended_most + ROUNDING)
@@ -132,12 +132,12 @@ impl Beyond {
         }
     }
 
-    /// Returns whether any saturated link carries more or less than intended.
+    /// Returns `true` if any saturated link carries more or less than intended.
     pub fn misses_rates(&self) -> bool {
         self.rates.iter().any(RatePath::is_wrong)
     }
 
-    /// Returns whether any path drops full-size packets.
+    /// Returns `true` if any path drops full-size packets.
     pub fn drops_large(&self) -> bool {
         self.large.iter().any(|path| !path.dropped.is_empty())
     }
@@ -165,7 +165,7 @@ impl Beyond {
                 found.push(NotJudged { what, probes });
             }
         }
-        // Jitter is judged by the probes that arrive.
+        // Only probes that arrive count towards jitter, so allow for the intended loss.
         let jitter = self
             .paths
             .iter()
@@ -324,11 +324,11 @@ fn share(count: u64, total: u64, intended: SeenShare) -> ShareFound {
     }
 }
 
-/// Returns whether chance would produce this deviation less than once in [`FALSE_ALARM_ODDS`]
+/// Returns `true` if this deviation would occur by chance less than once in [`FALSE_ALARM_ODDS`]
 /// times.
 ///
 /// Uses the Chernoff bound, which holds for any number of probes. The Wilson interval is too narrow
-/// for few: at 2 % loss, two of ten probes are lost once in 62 times.
+/// for small samples: at 2 % loss, two of ten probes are lost once in 62 times.
 fn is_beyond_chance(count: u64, total: u64, intended: SeenShare) -> bool {
     let probes = total as f64 / intended.inflation.max(1.0);
     let share = count as f64 / total as f64;
@@ -401,7 +401,7 @@ fn jitter(samples: &[&Sample], expected: &Expected) -> Option<JitterFound> {
     })
 }
 
-/// Returns whether the deviation is too small to be explained by chance.
+/// Returns `true` if the deviation is too small to be explained by chance.
 ///
 /// Uses the cube root of the variance (Wilson–Hilferty), which unlike its logarithm is nearly
 /// normal even for few delays. A handful of delays thus never fails.
@@ -442,8 +442,8 @@ mod tests {
         }
     }
 
-    /// Sums the probabilities of all counts that would fail, and checks that half of a share is
-    /// detected.
+    /// Sums the probabilities of all counts that would fail a correct path, and checks that half
+    /// the intended share is detected as wrong.
     #[test]
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // Few probes.
     fn false_alarms_are_rare() {
@@ -493,7 +493,7 @@ mod tests {
 
     #[test]
     fn wilson_matches_textbook() {
-        // By the closed form of 81 of 263, as printed in textbooks: 0.2553 to 0.3662.
+        // The textbook example: 81 of 263 gives 0.2553 to 0.3662.
         let (low, high) = wilson(81, 263, 1.0, 1.96);
         assert!(
             (low - 0.2553).abs() < 1e-4 && (high - 0.3662).abs() < 1e-4,
@@ -604,7 +604,7 @@ mod tests {
         }
     }
 
-    /// Intended jitter is rarely called too narrow, even with few probes.
+    /// Correct jitter is rarely reported as too small, even with few probes.
     #[test]
     fn few_probes_rarely_fail_jitter() {
         let mut rng = ChaCha8Rng::seed_from_u64(9);
@@ -669,7 +669,7 @@ mod tests {
             assert_ne!(found.judgement, Judgement::Outside);
             missed += u32::from(found.low > share || found.high < share);
         }
-        // 5 % of 400, and five standard deviations of that count.
+        // The limit is 5 % of 400 plus five standard deviations.
         assert!(missed < 42, "{missed} of 400 intervals miss the share");
     }
 

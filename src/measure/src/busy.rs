@@ -19,7 +19,7 @@ impl Cause {
         }
     }
 
-    /// Returns whether the machine was too busy, so that measuring again may succeed.
+    /// Returns `true` if the machine was too busy, so that measuring again may succeed.
     pub const fn is_busy_machine(self) -> bool {
         matches!(
             self,
@@ -35,12 +35,12 @@ impl PathResult {
 }
 
 impl Comparison {
-    /// Accounts for packets that delay lines sent more than a millisecond late; `late` has their
+    /// Accounts for packets that delay lines sent more than a millisecond late; `late` holds their
     /// number per node.
     ///
-    /// It takes half of a path's probes to raise its median. Paths with a high median become not
-    /// measured if their senders had enough late packets to explain all of them. Low medians are
-    /// never explained this way.
+    /// Half of a path's probes must be late to raise its median. Paths whose median is too high are
+    /// marked as not measured if their senders had enough late packets to explain all such paths. A
+    /// median that is too low is never excused this way.
     #[must_use]
     pub fn with_late_packets(mut self, late: &[u64]) -> Self {
         let needed = self.late_packets_needed(late.len());
@@ -125,8 +125,8 @@ mod tests {
     fn verdicts_report_their_cause() {
         use Cause::{ArrivalsUnrecorded as Unrecorded, Delay, LineLate, Lost, ProbesLate};
         let matrix = matrix(2, |_, _| 20_000_000);
-        // Probes that arrived, were answered and were sent in time; delay error in µs; late
-        // packets.
+        // Each case lists the numbers of probes that arrived, were answered and were sent in time,
+        // the delay error in µs, and the number of late packets.
         for (what, [arrivals, answers, known], offset, late, cause) in [
             ("all is well", [10, 10, 10], 100, 0, None),
             ("answers are lost", [10, 0, 10], 100, 0, None),

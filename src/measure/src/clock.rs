@@ -117,7 +117,7 @@ impl Clock {
         }
     }
 
-    /// Returns whether the offset changed faster than clocks drift.
+    /// Returns `true` if the offset changed faster than clocks drift.
     pub fn jumped(&self) -> bool {
         let length = self.last.at_ns.saturating_sub(self.first.at_ns) as f64;
         let explained =
@@ -143,7 +143,7 @@ pub struct HostClock {
 }
 
 impl HostClock {
-    /// Returns whether the host was reached. Unreached hosts do not affect the [`Basis`].
+    /// Returns `true` if the host was reached. Unreached hosts do not affect the [`Basis`].
     pub fn is_known(&self) -> bool {
         !self.boot.is_empty() || self.clock.is_some()
     }
@@ -164,7 +164,8 @@ impl Clocks {
     /// most precise estimate.
     pub fn from_hosts(mut hosts: Vec<HostClock>) -> Self {
         if have_one_boot(&hosts) {
-            // The local clock may still differ, and schedules start by it.
+            // The local clock may still differ from the hosts' clock, and it determines when
+            // schedules start.
             let best = hosts
                 .iter()
                 .filter_map(|host| host.clock)
@@ -276,7 +277,7 @@ impl Clocks {
     }
 }
 
-/// Returns whether all known hosts share a boot ID, and thus a clock.
+/// Returns `true` if all known hosts share a boot ID, and thus a clock.
 fn have_one_boot(hosts: &[HostClock]) -> bool {
     let mut boots = hosts
         .iter()

@@ -157,14 +157,14 @@ impl Entry {
         self.arrived.is_none() && self.answered.is_none()
     }
 
-    /// Returns whether a missing probe was provably not sent, or was sent after its receiver
+    /// Returns `true` if a missing probe was provably not sent, or was sent after its receiver
     /// stopped listening.
     fn is_unheard(&self, sender: Listener, receiver: Listener) -> bool {
         self.sent
             .map_or(sender.until.is_some(), |_| self.is_too_late(receiver))
     }
 
-    /// Returns whether the probe was sent after its receiver stopped listening.
+    /// Returns `true` if the probe was sent after its receiver stopped listening.
     fn is_too_late(&self, receiver: Listener) -> bool {
         self.sent
             .zip(receiver.until)
@@ -370,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn early_end_uses_common_cutoff() {
+    fn early_stop_uses_common_cutoff() {
         let reports = [
             with_cutoff(report(
                 &[(1, 0, 100, None), (1, 1, 200, None), (1, 2, 300, None)],

@@ -13,10 +13,10 @@ use super::sample::{
     overall_verdict,
 };
 
-/// Probability that a measurement of correct paths fails one, or cannot judge it with the suggested
-/// number of probes.
+/// Accepted probability that a measurement fails a correct path, or cannot judge it with the
+/// suggested number of probes.
 const CHANCE: f64 = 1e-3;
-/// Statistical tests per path: median too low, median too high, and packets not delayed.
+/// Number of statistical tests per path: median too low, median too high, and packets not delayed.
 const TESTS_PER_PATH: f64 = 3.0;
 
 /// Judges `samples` against the constant delays in `intended`.
@@ -381,7 +381,7 @@ mod tests {
     }
 
     #[test]
-    fn fails_below_half_arrivals() {
+    fn path_fails_if_under_half_arrive() {
         assert_eq!(
             (verdict_with_arrivals(5), verdict_with_arrivals(4)),
             (Verdict::Pass, Verdict::Fail)
@@ -396,7 +396,7 @@ mod tests {
     }
 
     #[test]
-    fn explained_total_loss_does_not_fail() {
+    fn expected_total_loss_does_not_fail() {
         let lost: Vec<Sample> = (0..20)
             .map(|seq| {
                 sample(
@@ -462,7 +462,7 @@ mod tests {
     }
 
     #[test]
-    fn median_interval_of_ten_probes() {
+    fn computes_median_interval_for_ten_probes() {
         let delays: Vec<u64> = (1..=10).rev().map(|ms| ms * 1_000_000).collect();
         let path = &compare(&matrix(2, |_, _| 5_000_000), &both_ways(&delays), TOLERANCE).paths[0];
         let expected = Some((Delay::from_millis(2), Delay::from_millis(9)));
@@ -470,7 +470,7 @@ mod tests {
     }
 
     #[test]
-    fn subtracts_base_where_known() {
+    fn subtracts_baseline_where_known() {
         let base = BaseMatrix::from_samples(
             2,
             &[

@@ -17,7 +17,7 @@ use super::echo::FRAME;
 use super::rank::percentile;
 use super::sample::Tolerance;
 
-/// Standard deviations that chance exceeds once in 16,000 times.
+/// The z-score that is exceeded by chance once in 16,000 times.
 const DEVIATIONS: f64 = 4.0;
 
 const IPV6_EXTRA_BYTES: usize = 20;
@@ -125,15 +125,15 @@ impl PathExpectation {
         }
     }
 
-    /// Returns whether `arrived` of `sent` probes represent the rest: at least half of the expected
-    /// ones arrived, or chance explains the difference.
+    /// Returns `true` if `arrived` of `sent` probes are a representative sample: at least half of
+    /// the expected number arrived, or the shortfall is within random variation.
     pub(crate) fn enough(&self, arrived: usize, sent: usize) -> bool {
         let expected = sent as f64 * self.arriving;
         let chance = DEVIATIONS * (expected * (1.0 - self.arriving) * self.bursts.max(1.0)).sqrt();
         arrived as f64 >= (expected / 2.0).min(expected - chance)
     }
 
-    /// Returns whether every packet should be lost.
+    /// Returns `true` if every packet should be lost.
     pub(crate) fn is_cut(&self) -> bool {
         self.arriving <= 0.0
     }
@@ -177,8 +177,8 @@ impl PathExpectation {
         }
     }
 
-    /// Checks that enough probes were held; `short` of the `arrived` ones were not. Returns `None`
-    /// if so.
+    /// Checks that enough probes were delayed, and returns `None` if so. `short` is the number of
+    /// `arrived` probes that were not.
     fn presence(&self, arrived: usize, short: usize, sent: usize, chance: f64) -> Option<Finding> {
         if self.arriving <= 0.0 {
             return None;
@@ -220,7 +220,7 @@ impl PathExpectation {
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // above zero, and a float saturates
     fn probes_needed(&self, sent: usize, chance: f64) -> u64 {
         let held = probes_for_half(self.share_held(), chance) * self.ahead.inflation.max(1.0);
-        // Enough probes that half of the expected arrivals almost surely occur.
+        // Use enough probes that at least half of the expected number almost surely arrive.
         let arrivals = probes_for_half(self.arriving, chance) * self.bursts.max(1.0);
         let least_arriving = if self.arriving < 1.0 {
             self.arriving / 2.0

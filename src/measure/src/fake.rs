@@ -96,7 +96,7 @@ mod tests {
     use longhaul_core::units::Span;
 
     #[test]
-    fn perfect_links_measure_as_intended() {
+    fn fake_prober_reports_intended_delays() {
         for nodes in [2, 5, 8] {
             let delays = matrix(nodes, |from, to| (from * nodes + to) as u64 * 1_000_000);
             let mut prober = FakeProber::new(delays.clone());

@@ -26,13 +26,13 @@ use super::stop_signal::{Phase, StopSignal};
 const FINISH_INTERVAL: Duration = Duration::from_millis(50);
 /// Maximum number of unanswered `Finished` messages to a peer.
 const MAX_FINISH_MESSAGES: u32 = 20;
-/// Time without arrivals after which unfinished peers are given up.
+/// Time without incoming packets after which the prober stops waiting for unfinished peers.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum time that received packets stay unread while probes are sent. They already have kernel
 /// timestamps, and waking up for each would waste CPU time with many nodes.
 const MAX_READ_LAG: Duration = Duration::from_millis(20);
-/// Above this many nodes, they probably share a machine. A prober that then lags by
-/// [`MAX_SEND_LAG`] lowers its priority, so that delay lines do not wait for it.
+/// With more nodes than this, the nodes probably share one machine. A prober that then lags by
+/// [`MAX_SEND_LAG`] lowers its priority, so that it does not hold up the delay lines.
 const MANY_NODES: usize = 50;
 const MAX_SEND_LAG: Duration = Duration::from_millis(100);
 /// Maximum number of overdue probes that are sent together.
@@ -376,7 +376,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Reads a batch of pending packets, and returns whether there were any.
+    /// Reads a batch of pending packets. Returns `true` if there were any.
     fn drain(&mut self) -> bool {
         let run = self.order.run;
         let me = wire_index(self.order.me);
@@ -438,7 +438,7 @@ mod tests {
 
     #[test]
     fn ping_sockets_measure_round_trips() {
-        // No capability is left, so there are neither raw sockets nor larger buffers.
+        // The process has no capabilities, so it gets neither raw sockets nor larger buffers.
         let script = r#"ip link set lo up; echo "0 0" > /proc/sys/net/ipv4/ping_group_range
             exec setpriv --bounding-set=-all --inh-caps=-all --no-new-privs "$@""#;
         let arguments = [namespaces::UNPRIVILEGED, &["sh", "-c", script, "sh"]].concat();
@@ -480,8 +480,9 @@ mod tests {
     }
 
     proptest! {
-        /// For any order of events, those of other runs, other or unknown nodes, or unplanned
-        /// probes are ignored. Nothing counts twice except the recorded second arrival.
+        /// Events are ignored, in any order, if they belong to other runs, to other or unknown
+        /// nodes, or to unplanned probes. Nothing is counted twice, except that a second arrival is
+        /// recorded.
         #[test]
         fn ignores_foreign_and_unplanned_events(
             plan in [0u8..3, 0u8..3, 0u8..4], events in prop::collection::vec([0u8..4, 6u8..8, 0u8..5, 0u8..5, 0u8..4, 0u8..3], 0..60),

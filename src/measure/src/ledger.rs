@@ -42,7 +42,7 @@ struct Peer {
     arrived: u32,
     answered: u32,
     finished: bool,
-    /// Whether the peer has acknowledged this node's `Finished` message.
+    /// True if the peer has acknowledged this node's `Finished` message.
     notified: bool,
 }
 
@@ -165,7 +165,7 @@ impl Ledger {
         self.arrived + self.answered
     }
 
-    /// Returns whether all answers and all peers' probes have arrived.
+    /// Returns `true` if all answers and all peers' probes have arrived.
     pub(super) fn complete(&self) -> bool {
         let expected = self.partners * self.probes as usize;
         self.answered == expected && (self.answers_only || self.arrived == expected)
@@ -197,8 +197,8 @@ impl Ledger {
             .collect()
     }
 
-    /// Returns whether an unfinished peer may still send probes. Peers that have sent nothing count
-    /// only if `silent` is set.
+    /// Returns `true` if an unfinished peer may still send probes. Peers that have sent nothing
+    /// count only if `silent` is set.
     pub(super) fn awaits(&self, silent: bool) -> bool {
         if self.answers_only {
             return false;
@@ -293,7 +293,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn first_send_stamp_counts() {
+    fn keeps_first_send_timestamp() {
         let mut ledger = Ledger::new(0, 2, 1);
         ledger.sending(1, 0, 1_000, 1_040);
         ledger.stamped(1, 0, 1_050);
@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn falls_back_to_user_stamp() {
+    fn falls_back_to_userspace_timestamp() {
         let mut ledger = Ledger::new(0, 2, 2);
         ledger.sending(1, 0, 1_000, 1_040);
         ledger.sending(1, 1, 2_000, 2_010);
@@ -355,7 +355,7 @@ mod tests {
     }
 
     #[test]
-    fn reports_first_refusal() {
+    fn reports_first_send_error() {
         let mut ledger = Ledger::new(1, 2, 2);
         for seq in 0..2 {
             ledger.sending(0, seq, 1_000, 1_000);
@@ -390,7 +390,7 @@ mod tests {
     }
 
     #[test]
-    fn complete_ignores_duplicates() {
+    fn duplicates_do_not_complete_run() {
         let mut ledger = Ledger::new(0, 3, 1);
         for peer in 1..3 {
             ledger.sending(peer, 0, 1, 1);

@@ -76,7 +76,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn counting_agrees_with_brute_force(delays in prop::collection::vec(prop::option::of(0u64..60), 0..30)) {
+        fn reordering_matches_brute_force(delays in prop::collection::vec(prop::option::of(0u64..60), 0..30)) {
             let samples: Vec<Sample> =
                 (0u32..).zip(&delays).map(|(seq, delay)| sample(1, seq, u64::from(seq) * 10, *delay)).collect();
             let passed = |probe: &Sample| {

@@ -34,7 +34,7 @@ impl Comparison {
         self
     }
 
-    /// Fails all paths of the `missing` nodes, and with them the comparison.
+    /// Marks all paths of the `missing` nodes as failed, which also fails the comparison.
     #[must_use]
     pub fn without(mut self, missing: Missing) -> Self {
         for path in &mut self.paths {
@@ -54,7 +54,8 @@ impl Comparison {
         self.missing.concerns(path.from, path.to)
     }
 
-    /// Returns whether the intended one-way delay and the intended round trip are known.
+    /// Returns two flags: whether the intended one-way delay is known, and whether the intended
+    /// round-trip time is.
     pub fn intention_known(&self, path: &PathResult) -> (bool, bool) {
         let there = self.missing.knows_row(path.from);
         (there, there && self.missing.knows_row(path.to))
@@ -68,7 +69,7 @@ mod tests {
     use crate::fixtures::{TOLERANCE, matrix, sample};
 
     #[test]
-    fn only_missing_nodes_paths_fail() {
+    fn missing_node_fails_only_its_paths() {
         let matrix = matrix(3, |_, _| 0);
         let samples: Vec<_> = matrix
             .paths()

@@ -1,7 +1,7 @@
 //! Lowers the scheduling priority of the calling thread.
 #![allow(unsafe_code)] // The niceness of a single thread has no safe wrapper.
 
-/// The highest nice value, which still gets some CPU time.
+/// The highest nice value. A thread with this value still gets some CPU time.
 const MAX_NICE: libc::c_int = 19;
 
 pub(super) fn give_way() {

@@ -1,5 +1,5 @@
 //! An ICMP socket with kernel timestamps, shared by all destinations of a family.
-// An ICMP filter and the number of dropped packets are socket options that no safe wrapper offers.
+// The socket options for the ICMP filter and the drop count have no safe wrapper.
 #![allow(unsafe_code)]
 
 use std::io;
@@ -21,7 +21,7 @@ use super::probe::ProbeError;
 /// `SOF_TIMESTAMPING_TX_SCHED`: stamp a packet before it enters the queueing discipline, and before
 /// the egress hook.
 const TX_SCHED: u32 = 1 << 8;
-/// `SOF_TIMESTAMPING_OPT_CMSG`: allow stamps beside other control messages.
+/// `SOF_TIMESTAMPING_OPT_CMSG`: allows timestamps together with other control messages.
 const OPT_CMSG: u32 = 1 << 10;
 /// Socket option numbers of the two filters; they happen to be equal.
 const ICMP_FILTER: libc::c_int = 1;
@@ -130,7 +130,7 @@ impl RawSocket {
     }
 
     /// Passes pending probes and timestamps to `take`, at most [`BURST`] of each, and discards
-    /// other packets. Returns whether anything was pending.
+    /// other packets. Returns `true` if anything was pending.
     pub(super) fn drain(&mut self, mut take: impl FnMut(Event)) -> bool {
         let mut taken = false;
         for queue in [MsgFlags::MSG_ERRQUEUE, MsgFlags::empty()] {
@@ -215,8 +215,8 @@ fn software_stamp(mut messages: impl Iterator<Item = ControlMessageOwned>) -> Op
     })
 }
 
-/// Enables timestamps. Send timestamps come with the packet (no `OPT_TSONLY`), which identifies its
-/// probe; a counter would go out of step when the kernel rejects a send.
+/// Enables timestamps. Each send timestamp is returned with its packet (no `OPT_TSONLY`), which
+/// identifies the probe. A counter would get out of sync when the kernel rejects a send.
 fn request_stamps(fd: &OwnedFd) -> nix::Result<()> {
     let known = TimestampingFlag::SOF_TIMESTAMPING_SOFTWARE
         | TimestampingFlag::SOF_TIMESTAMPING_RX_SOFTWARE;

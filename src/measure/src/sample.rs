@@ -43,7 +43,7 @@ pub struct Tolerance {
 }
 
 impl Tolerance {
-    /// Returns whether a path with the `intended` delay may deviate by `error`.
+    /// Returns `true` if a path with the `intended` delay may deviate by `error`.
     pub fn allows(&self, intended: Delay, error: Span) -> bool {
         let relative = intended.as_nanos() as f64 * self.relative;
         error <= self.absolute || error.as_nanos() as f64 <= relative
@@ -148,7 +148,7 @@ pub struct Comparison {
     pub latest: Span,
     /// Planned time for one more probe on every path, if known.
     pub each_probe: Span,
-    /// Whether the measurement was interrupted, leaving paths with fewer probes than planned.
+    /// True if the measurement was interrupted, leaving paths with fewer probes than planned.
     pub interrupted: bool,
 }
 

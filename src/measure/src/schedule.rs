@@ -39,7 +39,7 @@ pub struct Plan {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Sequence {
     WarmUp(u32),
-    /// A counted probe, from 0.
+    /// A counted probe, with its zero-based sequence number.
     Probe(u32),
     /// A notice that the sender has sent all probes to this peer, and that they have had time to
     /// arrive.
@@ -174,8 +174,8 @@ impl Tournament {
         })
     }
 
-    /// Returns a sender's offset within a turn. It differs for every sender of a round, if the turn
-    /// has enough nanoseconds.
+    /// Returns a sender's time offset within a turn. Each sender of a round gets a different
+    /// offset, provided that the turn is long enough.
     fn phase_ns(self, turn_ns: u64, number: usize, second: bool) -> u64 {
         let half = turn_ns / 2;
         let matches = self.rounds().div_ceil(2) as u64;
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn duration_of_thirty_nodes() {
+    fn computes_duration_for_thirty_nodes() {
         let found = plan(30, 10, 1, 10_000).duration();
         assert_eq!(found, Span::from_millis(29 * 3 + 29 * 100));
     }
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_and_lone_nodes_idle() {
+    fn unknown_and_lone_nodes_send_nothing() {
         assert_eq!(plan(4, 5, 1, 1_000).slots_of(4).count(), 0);
         assert_eq!(plan(1, 5, 1, 1_000).slots_of(0).count(), 0);
         assert_eq!(plan(0, 5, 1, 1_000).duration(), Span::ZERO);
@@ -316,7 +316,7 @@ mod tests {
         }
 
         #[test]
-        fn steady_probes_once_per_interval(
+        fn steady_pattern_probes_once_per_interval(
             nodes in 2usize..12, probes in 1u32..6, interval_us in 100u64..50_000
         ) {
             let plan = Plan { pattern: Pattern::Steady, ..plan(nodes, probes, 0, interval_us) };
@@ -336,7 +336,7 @@ mod tests {
         }
 
         #[test]
-        fn absurd_plans_saturate(nodes in 2usize..5, probes in 1u32..4, interval_ns in u64::MAX / 2..u64::MAX) {
+        fn huge_plans_do_not_overflow(nodes in 2usize..5, probes in 1u32..4, interval_ns in u64::MAX / 2..u64::MAX) {
             for pattern in [Pattern::Rounds, Pattern::Steady] {
                 let plan = Plan { nodes, probes, warm_up: 1, interval: Span::from_nanos(interval_ns), pattern };
                 prop_assert_eq!(plan.slots_of(0).count(), (nodes - 1) * (probes as usize + 1));

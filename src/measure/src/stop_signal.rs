@@ -1,4 +1,4 @@
-//! Ends a measurement early: at once, or with a report of the probes so far.
+//! Stops a measurement early, either immediately or with a report of the probes so far.
 
 use std::os::fd::AsFd;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use super::raw_socket::RawSocket;
 pub struct StopSignal {
     /// Ends the run without a report.
     stop: Arc<EventFd>,
-    /// Ends the sending, but keeps the report.
+    /// Stops sending, but still produces a report.
     finish: Arc<EventFd>,
 }
 
@@ -57,7 +57,7 @@ impl StopSignal {
     }
 
     /// Waits up to `timeout` for data on a socket, or for a signal that ends this `phase`. Returns
-    /// whether there is data.
+    /// `true` if there is data.
     pub(super) fn poll(
         &self,
         phase: Phase,

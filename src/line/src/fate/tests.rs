@@ -1,4 +1,5 @@
-//! Compares loss, jitter and reordering with their closed forms. All draws are seeded.
+//! Compares loss, jitter and reordering with their closed-form expectations. All random numbers are
+//! seeded.
 
 #![allow(clippy::unwrap_used)]
 
@@ -65,7 +66,7 @@ fn assert_share(count: usize, total: usize, share: f64) {
 }
 
 #[test]
-fn random_loss_is_binomial() {
+fn random_loss_count_is_binomial() {
     for (text, share) in [("0.1%", 0.001), ("5%", 0.05), ("50%", 0.5), ("100%", 1.0)] {
         let lost = losses(Loss::Random(Share::new(percent(text))), PACKETS);
         let count = lost.iter().filter(|lost| **lost).count();
@@ -74,7 +75,7 @@ fn random_loss_is_binomial() {
 }
 
 #[test]
-fn gilbert_loss_matches_share_and_burst_length() {
+fn gilbert_loss_matches_rate_and_burst_length() {
     let chain = GilbertElliott {
         to_bad: percent("1%"),
         to_good: percent("20%"),
@@ -262,7 +263,7 @@ fn reorders_one_packet_per_gap() {
 }
 
 #[test]
-fn duplication_and_corruption_match_shares() {
+fn duplication_and_corruption_match_probabilities() {
     let impairment = Impairment {
         duplicate: Share::new(percent("10%")),
         corrupt: Share::new(percent("3%")),
@@ -283,7 +284,7 @@ fn duplication_and_corruption_match_shares() {
 
 proptest! {
     #[test]
-    fn same_seed_gives_same_fates(seed in any::<u64>()) {
+    fn same_seed_gives_same_decisions(seed in any::<u64>()) {
         let impairment = Impairment {
             seed: Some(seed),
             jitter: Jitter { span: Span::from_millis(5), distribution: Distribution::Normal, ..Jitter::default() },

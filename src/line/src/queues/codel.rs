@@ -6,7 +6,7 @@ use longhaul_shaping::QueueSettings;
 use super::{Backlog, Discipline, Entry, FULL_FRAME, Fifo, Item};
 use crate::moment::Moment;
 
-/// Congestion that returns within this many intervals resumes the previous drop rate.
+/// If congestion recurs within this many intervals, dropping resumes at the previous rate.
 const MEMORY_INTERVALS: u64 = 16;
 
 #[derive(Debug)]
@@ -15,7 +15,7 @@ pub(super) struct Codel<T> {
     target: Span,
     interval: Span,
     ecn: bool,
-    /// The time at which waits will have exceeded the target for a whole interval.
+    /// The time at which the queueing delay will have exceeded the target for a whole interval.
     tolerated_until: Option<Moment>,
     is_dropping: bool,
     next_drop: Moment,
@@ -75,7 +75,8 @@ impl<T: Item> Codel<T> {
         Some(entry)
     }
 
-    /// Removes a packet, and returns whether waits have been too long for an interval.
+    /// Removes a packet. The flag is `true` if the queueing delay has exceeded the target for a
+    /// whole interval.
     fn pop(&mut self, now: Moment, other_bytes: usize) -> Option<(Entry<T>, bool)> {
         let Some(entry) = self.fifo.pop() else {
             self.tolerated_until = None;

@@ -21,7 +21,7 @@ const MAX_BATCH: usize = 64;
 struct Flow<T> {
     codel: Codel<T>,
     credit: isize,
-    /// Whether the flow is in the list of new or old flows.
+    /// True if the flow is in the list of new or old flows.
     is_listed: bool,
 }
 
@@ -115,7 +115,8 @@ impl<T: Item> Discipline<T> for FqCodel<T> {
                 list.push_front(bucket);
                 return Some(entry);
             }
-            // An emptied new flow passes through the old ones, so that it cannot starve them.
+            // A new flow that becomes empty moves to the list of old flows, so that it cannot
+            // starve them.
             if is_new && !self.old.is_empty() {
                 self.old.push_back(bucket);
             } else {

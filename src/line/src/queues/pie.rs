@@ -56,12 +56,12 @@ impl<T> Pie<T> {
         }
     }
 
-    /// Makes the periodic updates that were due by `now`.
+    /// Runs the periodic updates that were due by `now`.
     fn catch_up(&mut self, now: Moment) {
         while self.next_update <= now {
             let before = (self.probability.to_bits(), self.previous_wait);
             self.update();
-            // Once an update changes nothing, neither do the later ones.
+            // Once an update changes nothing, later ones would not either.
             let is_steady = before == (self.probability.to_bits(), self.previous_wait);
             self.next_update = if is_steady { now } else { self.next_update }.plus(self.interval);
         }
@@ -101,7 +101,7 @@ impl<T> Pie<T> {
         wait.as_nanos() < self.target.as_nanos() / 2
     }
 
-    /// Returns whether the next arrival is to be dropped or marked.
+    /// Returns `true` if the next arriving packet should be dropped or marked.
     fn signals_congestion(&mut self) -> bool {
         let is_mild = self.is_short(self.wait) && self.probability < 0.2;
         if self.allowance > Span::ZERO || is_mild || self.fifo.bytes < 2 * FULL_FRAME {

@@ -1,4 +1,4 @@
-//! Tests of the disciplines and servers in a bottleneck, in simulated time.
+//! Tests of a bottleneck's queue disciplines and rate limiters, in simulated time.
 #![allow(clippy::unwrap_used)]
 
 use std::collections::VecDeque;
@@ -50,7 +50,7 @@ fn stream(flow: u64, gap_us: u64, count: u64) -> Vec<Packet> {
         .collect()
 }
 
-/// Returns the packets that get through, with their departures in microseconds.
+/// Returns the packets that are delivered, with their departure times in microseconds.
 fn run(rate: &str, queue: Queue, mut packets: Vec<Packet>) -> Vec<(u64, Packet)> {
     let mut bottleneck =
         Bottleneck::new(at(0), rate.parse().unwrap(), Some(queue), Medium::Bare, 1);
@@ -147,7 +147,7 @@ fn light_load_is_not_dropped() {
 }
 
 #[test]
-fn codel_marks_at_inverse_square_root() {
+fn codel_marks_follow_control_law() {
     let mut packets = stream(0, 500, 1_000);
     for packet in &mut packets {
         packet.supports_ecn = true;
@@ -158,7 +158,8 @@ fn codel_marks_at_inverse_square_root() {
         .iter()
         .filter(|(_, packet)| packet.is_marked)
         .map(|(departure, _)| departure / 1_000 - 1);
-    // Waits reach 5 ms after 10 ms. The gaps are 100 ms divided by 1, 1, √2, √3 and √4.
+    // The queueing delay reaches 5 ms after 10 ms. The gaps between marks are 100 ms divided by 1,
+    // 1, √2, √3 and √4.
     assert_eq!(
         marked.take(5).collect::<Vec<_>>(),
         [111, 211, 282, 340, 390]

@@ -36,9 +36,10 @@ impl<T: Payload> Item for Waiting<T> {
 #[derive(Debug)]
 pub(super) struct Lane<T> {
     pub(super) fates: Fates,
-    /// `None` without a rate.
+    /// The rate limiter and its queue, or `None` if the impairment has no rate.
     pub(super) bottleneck: Option<Bottleneck<Waiting<T>>>,
-    /// The due time of the last packet from the bottleneck, which later ones do not overtake.
+    /// The due time of the last packet that left the bottleneck. Later packets must not overtake
+    /// it.
     pub(super) last_due: Moment,
 }
 
@@ -60,7 +61,8 @@ impl<T: Payload> Lane<T> {
         }
     }
 
-    /// Takes over the waiting packets of the lane that its paths had before, which requires a rate.
+    /// Takes over the waiting packets of the `previous` lane of the same paths. This lane must have
+    /// a rate.
     pub(super) fn take_over(&mut self, now: Moment, previous: Self) {
         let impairment = *self.fates.impairment();
         self.fates.take_over(previous.fates);

@@ -1,4 +1,4 @@
-//! Replaces the table of a schedule that holds packets. Pure.
+//! Replaces the path table of a schedule while it holds packets. Pure.
 
 use std::collections::HashMap;
 
@@ -18,8 +18,8 @@ struct Planned {
 }
 
 impl<T: Payload> Schedule<T> {
-    /// Replaces the table at `now`. Packets in a bottleneck leave by its new rate, or at once if it
-    /// has none any more. All others keep their due time.
+    /// Replaces the path table at `now`. Packets in a bottleneck leave at its new rate, or
+    /// immediately if the rate was removed. All other packets keep their due time.
     pub(crate) fn replace(&mut self, paths: Paths, now: Moment) {
         self.advance_uplink(now);
         for lane in 0..self.lanes.len() {
@@ -41,9 +41,9 @@ impl<T: Payload> Schedule<T> {
         self.set_uplink(now);
     }
 
-    /// Returns the lanes of a new table, and the lane of each path. A lane with an unchanged
-    /// impairment is kept. Any other takes over the previous lane of its path, if that is still
-    /// free.
+    /// Returns the lanes of a new table, and the lane of each path. A lane whose impairment is
+    /// unchanged is kept. Every other lane takes over the previous lane of its path, unless that
+    /// one is already taken.
     fn plan_lanes(
         &self,
         paths: &Paths,
@@ -62,7 +62,7 @@ impl<T: Payload> Schedule<T> {
             let Some(mut impairment) = paths.impairment(path).filter(Impairment::has_memory) else {
                 continue;
             };
-            // The uplink has a bottleneck of its own.
+            // The uplink has a separate bottleneck.
             impairment.uplink = None;
             *lane = Some(*indices.entry(impairment).or_insert_with(|| {
                 planned.push(Planned {

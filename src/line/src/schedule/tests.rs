@@ -1,4 +1,4 @@
-//! Tests of the schedule, by example and against a simple model.
+//! Example-based and model-based tests of the schedule.
 
 #![allow(clippy::unwrap_used)]
 
@@ -92,7 +92,7 @@ fn unmatched_packets_leave_immediately() {
 }
 
 #[test]
-fn packets_wait_for_complete_capture() {
+fn packets_wait_until_capture_is_drained() {
     let mut schedule = schedule(&[("10.0.0.1/32", 10)]);
     schedule.offer(arrival(105, "10.0.0.1", 2));
     assert!(schedule.pop_due(at(200), at(104)).is_none());
@@ -232,7 +232,7 @@ const PREFIXES: [&str; 5] = [
 
 #[derive(Debug, Clone)]
 enum Step {
-    /// Time passes, in µs; packets leave.
+    /// Advances time by this many µs and removes the packets that are due.
     Pass(u64),
     /// A packet arrives that the kernel captured `age` µs ago.
     Arrive { destination: usize, age: u64 },
@@ -253,7 +253,8 @@ struct Known {
     destination: usize,
     stamp: u64,
     earliest: u64,
-    /// Number of tables so far that lacked its destination; `None` if the current one lacks it.
+    /// Number of tables so far that had no entry for the packet's destination; `None` if the
+    /// current table has none.
     matched: Option<u32>,
 }
 
@@ -296,7 +297,7 @@ fn uplink_precedes_path_delay() {
         let to = format!("10.0.0.{host}");
         schedule.offer(arrival(1_000, &to, host))
     });
-    // The third waits for 1.6 ms, the fourth would for 2.4.
+    // The third packet waits 1.6 ms; the fourth would have to wait 2.4 ms.
     let full = Offered::QueueFull;
     let held = Offered::Held;
     assert_eq!(offered, [held, held, held, full, full]);
@@ -304,7 +305,7 @@ fn uplink_precedes_path_delay() {
     // Unmatched packets do not wait.
     let alone = schedule.offer(arrival(1_000, "10.0.0.9", 9));
     assert_eq!(alone, Offered::Unmatched);
-    // A new table does not free the link.
+    // Replacing the table does not clear the uplink's backlog.
     schedule.replace(behind_uplink("100ms"), at(1_000));
     schedule.offer(arrival(1_000, "10.0.0.1", 1));
     let left = leave(&mut schedule, Moment::END);
@@ -314,7 +315,7 @@ fn uplink_precedes_path_delay() {
     );
 }
 
-/// A flood of 10 Mbit/s meets a rate of 1 Mbit/s that changes a little every 10 ms, as in a trace.
+/// Sends 10 Mbit/s into a 1 Mbit/s rate limit that changes slightly every 10 ms, as in a trace.
 #[test]
 fn rate_change_keeps_backlog() {
     for queue in [None, Some("20ms"), Some("25"), Some("2500B")] {
@@ -343,7 +344,8 @@ fn rate_change_keeps_backlog() {
     }
 }
 
-/// Returns a table whose path has a delay of 10 ms, and this rate and queue if they are not empty.
+/// Returns a table with one path that has a delay of 10 ms. An empty `rate` or `queue` is left
+/// unset.
 fn with_rate(rate: &str, queue: &str) -> Paths {
     let impairment = Impairment {
         rate: rate.parse().ok(),
@@ -371,7 +373,8 @@ fn rate_spaces_packets_exactly() {
     }
 }
 
-/// A stream of 100 kbit/s meets 10 kbit/s for one second, and then the rate that each case names.
+/// Sends 100 kbit/s into a rate limit of 10 kbit/s, which changes after one second to the rate of
+/// the test case.
 #[test]
 fn backlog_leaves_at_the_new_rate() {
     for (rate, queue) in [("1mbit", ""), ("1mbit", "1000"), ("", "")] {
@@ -393,7 +396,7 @@ fn backlog_leaves_at_the_new_rate() {
             .map(|(due, packet)| due - u64::from(*packet) * 8_000)
             .max()
             .unwrap();
-        // The 13th packet, sent after 96 ms, is the first that is not through after a second.
+        // The 13th packet, sent at 96 ms, is the first one that has not left after one second.
         assert!(
             (904_000..915_000).contains(&longest),
             "{rate} {queue}: {longest}"
@@ -402,7 +405,7 @@ fn backlog_leaves_at_the_new_rate() {
 }
 
 #[test]
-fn losses_behind_an_uplink_are_counted_later() {
+fn loss_after_uplink_is_counted_later() {
     let mut schedule = impaired(Impairment {
         uplink: Some(Link {
             rate: "1mbit".parse().unwrap(),
@@ -435,7 +438,7 @@ const QUEUES: [&str; 7] = [
 ];
 
 proptest! {
-    /// Tables change between rates, queues and uplinks, while one flow keeps sending.
+    /// One flow keeps sending while the table switches between different rates, queues and uplinks.
     #[test]
     fn bottlenecks_keep_order_and_counts(
         steps in prop::collection::vec((0u64..900, prop::option::weighted(0.1, (0u64..4, 0..QUEUES.len(), any::<bool>()))), 1..300),

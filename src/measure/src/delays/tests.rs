@@ -13,7 +13,7 @@ const TOLERANCE: Tolerance = Tolerance {
     relative: 0.05,
     absolute: Span::from_millis(1),
 };
-/// The allowance for two nodes.
+/// The permitted error for a measurement between two nodes.
 const ALLOWANCE: Allowance = Allowance {
     tolerance: TOLERANCE,
     chance: 1e-3 / 6.0,

@@ -55,13 +55,13 @@ pub struct Sent {
 }
 
 impl Sent {
-    /// Returns whether the loss exceeds what `intended_loss` explains. Up to `together` packets can
-    /// be lost at once.
+    /// Returns `true` if the loss exceeds what `intended_loss` explains. Up to `together` packets
+    /// can be lost at once.
     fn is_dropped(self, intended_loss: f64, together: u32) -> bool {
         let sent = f64::from(self.sent);
         let lost = f64::from(self.lost);
-        // Four standard deviations above the intended loss, which chance exceeds once in 16,000
-        // times.
+        // Allow four standard deviations above the intended loss, which is exceeded by chance once
+        // in 16,000 times.
         let chance =
             sent * intended_loss + 4.0 * (sent * intended_loss * (1.0 - intended_loss)).sqrt();
         let all_by_chance = intended_loss.powf(f64::from(self.lost.div_ceil(together)));

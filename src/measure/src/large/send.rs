@@ -1,5 +1,5 @@
 //! The sender of full-size packets.
-// The state of a TCP connection is a socket option that no safe wrapper offers.
+// Reading the state of a TCP connection needs a socket option that has no safe wrapper.
 #![allow(unsafe_code)]
 
 use std::io::{self, IoSlice, Read, Write};
@@ -20,8 +20,8 @@ const SINGLES: u32 = 8;
 /// Number of offloaded datagrams; each is cut into [`SEGMENTS`].
 const LARGE: u32 = 2;
 pub(super) const SEGMENTS: u32 = 4;
-/// Number of unchanged replies after which missing datagrams count as lost, since the queries have
-/// overtaken them.
+/// Number of identical replies after which missing datagrams count as lost, because the queries
+/// that were sent after them have arrived.
 const MAX_UNCHANGED: u32 = 5;
 /// Maximum datagram size; larger ones would overflow the receiver's buffer.
 const MAX_DATAGRAM: usize = 9_000;
@@ -67,7 +67,7 @@ fn stream(order: &LargeOrder) -> io::Result<(Sent, usize)> {
     stream.write_all(&vec![0; STREAM_BYTES])?;
     match stream.read(&mut [0]) {
         Ok(0) => return Err(io::ErrorKind::ConnectionReset.into()),
-        // Even if the end never arrives, the kernel knows the number of delivered bytes.
+        // A timeout is not an error: the kernel still knows how many bytes were delivered.
         Err(error)
             if !matches!(
                 error.kind(),
@@ -112,7 +112,7 @@ fn tcp_info(stream: &TcpStream) -> io::Result<libc::tcp_info> {
             "this kernel does not count delivered segments",
         ));
     }
-    // SAFETY: integers only, for which zeros and whatever the kernel wrote are values.
+    // SAFETY: the structure contains only integers, for which any bit pattern is valid.
     Ok(unsafe { info.assume_init() })
 }
 

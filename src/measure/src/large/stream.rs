@@ -109,7 +109,7 @@ impl RatePath {
         }
     }
 
-    /// Returns whether the measured rate is outside the tolerance; `false` if there is none.
+    /// Returns `true` if the measured rate is outside the tolerance; `false` if there is none.
     pub fn is_wrong(&self) -> bool {
         let intended = self.intended.bits_per_second() as f64;
         self.found
@@ -182,8 +182,8 @@ fn send_for(socket: &UdpSocket, datagram: &[u8], interval: Duration, time: Durat
     let started = Instant::now();
     let mut sent = 0;
     while started.elapsed() < time {
-        // A machine that cannot keep the pace never catches up, so the end is checked after each
-        // datagram.
+        // A machine that is too slow for the rate never catches up, so the deadline is checked
+        // after each datagram.
         if interval * sent <= started.elapsed() {
             // A send error is just another drop by a full queue.
             let _ = socket.send(datagram);
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn rate_needs_saturated_link() {
+    fn rate_measurement_needs_saturated_link() {
         let report = StreamReport {
             offered: mbit(15),
             received: Some(mbit(10)),
@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn counts_round_trip() {
+    fn stream_counts_round_trip() {
         let counted = Counted {
             datagrams: 5,
             micros: 1_000_000,
