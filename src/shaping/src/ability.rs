@@ -312,7 +312,7 @@ mod tests {
             "the netem back-end does not work here: no netem: the kernel was built without CONFIG_NET_SCH_NETEM \
              (modprobe sch_netem)"
         );
-        // The capture program needs no hook.
+        // The BPF capture program does not need the `clsact` hook.
         for abilities in [without_netem(), without_hook] {
             let message = explain(BackendChoice::Userspace, &abilities);
             assert_eq!(message, "userspace: asked for");

@@ -71,7 +71,7 @@ pub struct Verdicts {
 pub struct Verdict {
     /// Specificity of the selector within the profile.
     pub rank: u32,
-    /// Whether the packet is redirected to the delay line.
+    /// True if the packet is redirected to the delay line.
     pub taken: bool,
 }
 

@@ -37,8 +37,8 @@ impl fmt::Display for ClassId {
     }
 }
 
-/// HTB parameters of a class. longhaul's classes only sort packets, so their rate and burst exceed
-/// what a node can send.
+/// HTB parameters of a class. longhaul only uses classes to classify packets, so their rate and
+/// burst exceed what a node can send.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ClassShape {
     pub rate: Rate,

@@ -223,7 +223,8 @@ fn check_overlaps(outcomes: &Outcomes) -> Result<(), ShapingError> {
             continue;
         };
         let group = (selector.prefix, transport, ports.width());
-        // A one-sided port is only compared with the same port on both sides.
+        // A port that matches on one side only is compared only with the same port that matches on
+        // both sides.
         let low = match ports.side() {
             Some(_) => lower.get(&group).copied(),
             None => lower.insert(group, (ports, *selector)),
@@ -326,8 +327,8 @@ fn kernel_version(kernel: &str) -> Option<(u32, u32)> {
 fn netem(outcomes: &Outcomes, current: &State) -> Result<State, ShapingError> {
     let patterns = patterns(outcomes.keys());
     let mut wanted: BTreeMap<Pattern, Impairment> = BTreeMap::new();
-    // A class cannot copy a packet for each receiver, so such packets go to a delay line next to
-    // netem.
+    // An HTB class cannot copy a packet for each receiver, so such packets are sent to a delay line
+    // that runs alongside netem.
     let mut rules = Rules::new();
     for (pattern, selector) in &patterns {
         match outcomes.get(selector).copied().flatten() {
@@ -456,7 +457,8 @@ mod tests {
         }
     }
 
-    /// Returns the abilities of a kernel whose netem only duplicates on nodes with one path.
+    /// Returns the abilities of a kernel whose netem supports duplication only on nodes with a
+    /// single path.
     fn refusing() -> Abilities {
         Abilities {
             netem_duplicate: Ability::missing("it said no", "none"),
@@ -606,7 +608,7 @@ mod tests {
     }
 
     #[test]
-    fn streams_separate_equal_impairments() {
+    fn stream_ids_separate_equal_impairments() {
         let limited = Impairment {
             rate: Some("10mbit".parse().unwrap()),
             ..plain()

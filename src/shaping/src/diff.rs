@@ -69,7 +69,7 @@ pub fn diff(current: &State, wanted: &State) -> Vec<Operation> {
     operations
 }
 
-/// Returns whether the device must change its kind: both kinds have the same name, so they cannot
+/// Returns `true` if the device must change its kind: both kinds have the same name, so they cannot
 /// coexist.
 fn replaces_device(current: &State, wanted: &State) -> bool {
     match (current.device_kind(), wanted.device_kind()) {

@@ -14,10 +14,11 @@ use super::own_table::{OwnTable, entry};
 pub const TABLE_SCALE: i16 = 8192;
 /// Number of entries in a named table. netem accepts up to 16,384.
 const TABLE_SIZE: usize = 4096;
-/// Shape of the Pareto distribution. At 3 the variance is finite, but the tail exceeds the range of
-/// a table.
+/// Shape parameter of the Pareto distribution. With shape 3 the variance is finite, but the tail
+/// exceeds the range of a table.
 const PARETO_SHAPE: f64 = 3.0;
-/// Scale of the Pareto distribution in jitters, as in iproute2. Unit variance would need 1.15.
+/// Scale of the Pareto distribution in multiples of the jitter, as in iproute2. Unit variance would
+/// need 1.15.
 const PARETO_UNIT: f64 = 4.0 / 3.0;
 /// Steps per unit for integrating the normal density; also the grid of iproute2's normal quantiles.
 const STEPS: f64 = 20_000.0;
@@ -37,10 +38,10 @@ pub enum Distribution {
     /// The normal distribution; the jitter is its standard deviation.
     Normal,
     /// The Pareto distribution of shape 3, shifted to mean 0. Its standard deviation in the table
-    /// is 0.82 jitters.
+    /// is 0.82 times the jitter.
     Pareto,
-    /// One quarter of the normal deviate and three quarters of the Pareto deviate of the same rank:
-    /// 0.83 jitters.
+    /// One quarter of the normal deviate plus three quarters of the Pareto deviate of the same
+    /// rank. Its standard deviation is 0.83 times the jitter.
     ParetoNormal,
     /// A custom table, in units of the jitter.
     Own(OwnTable),
@@ -209,7 +210,7 @@ mod tests {
         for (distribution, mean, deviation, within) in [
             (Distribution::Uniform, 0.0, 1.0 / 3f64.sqrt(), 0.001),
             (Distribution::Normal, 0.0, 1.0, 0.002),
-            // iproute2's own pareto.dist and paretonormal.dist.
+            // These values are those of iproute2's `pareto.dist` and `paretonormal.dist`.
             (Distribution::Pareto, -0.0335, 0.8197, 0.0001),
             (Distribution::ParetoNormal, -0.0253, 0.8339, 0.0001),
         ] {

@@ -21,10 +21,11 @@ pub struct Expected {
     /// Kurtosis of the delay (3 for a normal distribution), which determines the error of a
     /// measured deviation.
     pub kurtosis: f64,
-    /// Packets that do not arrive.
+    /// Expected share of packets that do not arrive.
     pub lost: SeenShare,
     pub doubled: SeenShare,
-    /// Packets that arrive in less than `held_from`, because of reordering or jitter.
+    /// Expected share of packets that arrive in less than `held_from`, because of reordering or
+    /// jitter.
     pub ahead: SeenShare,
     /// Minimum delay at which a packet counts as delayed rather than reordered.
     pub held_from: Delay,
@@ -36,7 +37,8 @@ pub struct SeenShare {
     pub least: f64,
     /// Upper bound. It can exceed `least`, since a corrupted packet may or may not count as lost.
     pub most: f64,
-    /// Variance of correlated draws relative to independent ones: bursts count as fewer packets.
+    /// Variance of correlated draws relative to independent ones. Bursts reduce the effective
+    /// sample size.
     pub inflation: f64,
 }
 
@@ -205,8 +207,8 @@ impl Share {
         }
     }
 
-    /// Returns whether both probability and correlation are strictly between 0 and 1. Otherwise the
-    /// share is taken as configured.
+    /// Returns `true` if both probability and correlation are strictly between 0 and 1. Otherwise
+    /// the share is taken as configured.
     fn is_correlated(self) -> bool {
         [self.probability, self.correlation]
             .iter()

@@ -153,7 +153,7 @@ impl Impairment {
         }
     }
 
-    /// Returns whether the impairment has no effect on packets.
+    /// Returns `true` if the impairment has no effect on packets.
     pub fn is_nothing(&self) -> bool {
         *self
             == Self {
@@ -163,8 +163,8 @@ impl Impairment {
             }
     }
 
-    /// Returns whether packets depend on random draws or on earlier packets, so that the path needs
-    /// its own stream and bottleneck.
+    /// Returns `true` if the treatment of a packet depends on random draws or on earlier packets.
+    /// Such a path needs a dedicated random stream and bottleneck.
     pub fn has_memory(&self) -> bool {
         *self
             != Self {
@@ -175,7 +175,7 @@ impl Impairment {
             }
     }
 
-    /// Returns whether a seed is set but netem is still not reproducible: it starts correlated
+    /// Returns `true` if a seed is set but netem is still not reproducible: it starts correlated
     /// draws from an unseeded number, and picks corrupted bits without the seed.
     pub fn escapes_seed_in_netem(&self) -> bool {
         let shares = self.shares().map(|(_, share)| share.correlation);
@@ -298,7 +298,8 @@ impl Impairment {
         }
     }
 
-    /// Returns the maximum delay, excluding queueing for a rate limit: the mean plus four jitters.
+    /// Returns the maximum delay, excluding queueing for a rate limit: the mean plus four times the
+    /// jitter.
     pub fn longest_delay(&self) -> Delay {
         let spread = self.jitter.span.as_nanos().saturating_mul(4);
         Delay::from_nanos(self.delay.as_nanos().saturating_add(spread))

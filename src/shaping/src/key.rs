@@ -81,11 +81,11 @@ pub enum Family {
     V6,
 }
 
-/// A group of Neighbour Discovery messages (`ICMPv6` types 133 to 137) that one masked comparison
-/// matches.
+/// A group of Neighbour Discovery messages (`ICMPv6` types 133 to 137) that a single masked
+/// comparison matches.
 ///
-/// Delaying them would add another delay to the first packet to each neighbour, and make neighbours
-/// appear unreachable.
+/// Delaying these messages would add an extra delay to the first packet to each neighbour, and make
+/// neighbours appear unreachable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Exempt {
     /// Type 133.
@@ -161,7 +161,7 @@ impl FilterKey {
 }
 
 impl Key {
-    /// Returns whether the object diverts packets. Other objects have no effect without one that
+    /// Returns `true` if the object diverts packets. Other objects have no effect without one that
     /// does.
     pub const fn takes_packets(&self) -> bool {
         matches!(

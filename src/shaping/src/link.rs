@@ -21,8 +21,8 @@ pub(crate) const MIN_DOWNLINK_RATE: Rate = Rate::from_bits_per_second(8_000);
 
 /// Capacity of the queue of a rate limit, excluding the packet being sent.
 ///
-/// A queue may also stand for [`QueueSettings`](crate::QueueSettings). Call [`size`](Self::size)
-/// before matching on one.
+/// A value may also be a handle for [`QueueSettings`](crate::QueueSettings). Call
+/// [`size`](Self::size) before matching on it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "WrittenQueue", into = "WrittenQueue")]
 pub enum Queue {
@@ -120,8 +120,8 @@ enum QueueErrorKind {
 }
 
 impl QueueError {
-    /// Wraps the error of another rule field. The released enum of trace problems cannot grow, and
-    /// this is the only extensible type in it.
+    /// Wraps the error of another rule field. Adding a variant to the public enum of trace problems
+    /// would be a breaking change, and this is the only extensible type in it.
     pub(crate) fn from_field_error(message: String) -> Self {
         Self(QueueErrorKind::Field(message))
     }
@@ -137,7 +137,7 @@ impl Link {
         Ok(self)
     }
 
-    /// As [`Self::checked`], for a downlink, whose queue is the kernel's `tbf`.
+    /// Like [`Self::checked`], but for a downlink, whose queue is the kernel's `tbf`.
     pub(crate) fn checked_as_downlink(self) -> Result<Self, ImpairmentError> {
         if self.queue != self.queue.size() {
             return Err(ImpairmentError::Needs {
@@ -185,7 +185,8 @@ impl Queue {
         }
     }
 
-    /// Returns whether the queue has zero capacity, so packets are dropped while the link is busy.
+    /// Returns `true` if the queue has zero capacity, so packets are dropped while the link is
+    /// busy.
     pub fn is_empty(self) -> bool {
         matches!(
             self.size(),

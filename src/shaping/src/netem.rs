@@ -86,8 +86,8 @@ impl Netem {
         }
     }
 
-    /// Encodes settings that the kernel does not report into a number that it does: distribution,
-    /// presence of a seed, stream, and the tag of a custom table.
+    /// Packs the settings that the kernel does not report back into a number that it does report:
+    /// the distribution, the presence of a seed, the stream, and the tag of a custom table.
     pub fn mark(&self) -> u32 {
         let tag = match self.distribution {
             Distribution::Own(table) => table.tag(),
@@ -99,8 +99,8 @@ impl Netem {
             | u32::from(self.distribution.code())
     }
 
-    /// Completes a netem read from the kernel with the settings in its mark. A seed that the kernel
-    /// chose itself is dropped.
+    /// Restores the settings encoded in `mark` to a netem that was read from the kernel. A seed
+    /// that the kernel chose itself is dropped.
     #[must_use]
     #[allow(clippy::cast_possible_truncation)] // the mark has 16 bits of stream
     pub fn marked(self, mark: u32) -> Self {

@@ -127,7 +127,7 @@ impl OwnTable {
             .map(|index| entry(offsets[(2 * index + 1) * offsets.len() / (2 * size)]))
             .collect();
         #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
-        // above zero, and delays end at a minute
+        // The cast is safe: `unit` is positive, and delays are at most one minute.
         let own = Span::from_nanos(unit.round() as u64);
         Ok((Self::new(name, entries)?, jitter.unwrap_or(own)))
     }
@@ -186,7 +186,7 @@ impl OwnTable {
         Ok(Self { digest })
     }
 
-    /// Returns whether the table is interned in this process.
+    /// Returns `true` if the table is interned in this process.
     pub(super) fn is_known(self) -> bool {
         tables().contains_key(&self.digest)
     }
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn identity_is_name_and_entries() {
+    fn tables_compare_by_name_and_entries() {
         let table = ramp("equal-a", 0);
         let same = ramp("equal-a", 0);
         assert!(Arc::ptr_eq(&table.entries(), &same.entries()));

@@ -34,7 +34,7 @@ pub enum Side {
     Source,
 }
 
-/// Ports whose leading bits are equal.
+/// An aligned block of ports that share their leading bits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PortBlock {
     first: u16,
@@ -248,7 +248,7 @@ mod tests {
         }
 
         #[test]
-        fn narrowest_range_owns_port(ranges in prop::collection::vec(any_range(), 0..6), port in 0u16..100) {
+        fn narrowest_port_range_wins(ranges in prop::collection::vec(any_range(), 0..6), port in 0u16..100) {
             let pieces = without_overlap(&ranges);
             let found: Vec<PortRange> =
                 pieces.iter().filter(|(first, last, _)| (*first..=*last).contains(&port)).map(|piece| piece.2).collect();

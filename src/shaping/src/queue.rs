@@ -1,9 +1,9 @@
-//! Queues that have more than a size: a discipline, or delivery times.
+//! Queues with settings beyond a size: a queue discipline, or delivery times.
 //!
-//! [`Queue`] was released as an exhaustive enum, and the types around it with only public fields,
-//! so none of them can grow. [`QueueSettings`] are therefore interned, and the byte counts from
-//! 2^63 on, which no real queue has, serve as their handles. Handles never leave the process: text
-//! and JSON spell the settings out.
+//! [`Queue`] was released as an exhaustive enum, and the types that contain it have only public
+//! fields, so extending any of them would be a breaking change. [`QueueSettings`] are therefore
+//! interned, and byte counts of 2^63 and above, which no real queue has, serve as their handles.
+//! Handles never leave the process: text and JSON contain the full settings.
 
 mod syntax;
 #[cfg(test)]
@@ -54,13 +54,13 @@ pub struct QueueSettings {
     pub kind: Discipline,
     /// The size, beyond which packets are dropped regardless of the discipline.
     pub limit: Queue,
-    /// Whether to mark ECN-capable packets instead of dropping them.
+    /// True if to mark ECN-capable packets instead of dropping them.
     pub ecn: bool,
-    /// The waiting time that the discipline aims at.
+    /// The target queueing delay of the discipline.
     pub target: Span,
     /// The time for which `CoDel` tolerates a longer wait, or the time between updates of PIE.
     pub interval: Span,
-    /// The times at which packets leave, in place of the rate.
+    /// The times at which packets leave. If set, they replace the rate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deliveries: Option<DeliveryTimes>,
 }
@@ -97,7 +97,8 @@ impl QueueSettings {
     pub const MIN_TIME: Span = Span::from_micros(100);
     pub const MAX_TIME: Span = Span::from_millis(60_000);
 
-    /// Returns the defaults of Linux, except that every discipline has room for 1,000 packets.
+    /// Returns the Linux defaults for `kind`, except that every discipline gets a limit of 1,000
+    /// packets.
     pub fn new(kind: Discipline) -> Self {
         let (target, interval) = if kind == Discipline::Pie {
             (15, 15)
@@ -225,7 +226,7 @@ impl TryFrom<WrittenQueue> for Queue {
 }
 
 impl Queue {
-    /// Returns the queue of this size, which is never mistaken for a handle.
+    /// Returns a queue of `bytes` bytes that cannot be mistaken for a handle of interned settings.
     pub(super) fn from_bytes(bytes: u64) -> Self {
         Self::Bytes(bytes.min(FIRST_HANDLE - 1))
     }

@@ -72,12 +72,12 @@ impl PathDice {
         Self::new(netem, self.rng)
     }
 
-    /// Returns whether the next packet is duplicated.
+    /// Returns `true` if the next packet is duplicated.
     pub fn doubles(&mut self, netem: &Netem) -> bool {
         hit(netem.duplicate, &mut self.duplicate, &mut self.rng)
     }
 
-    /// Returns whether the next packet is lost.
+    /// Returns `true` if the next packet is lost.
     pub fn loses(&mut self, netem: &Netem) -> bool {
         match netem.chain {
             None => hit(netem.loss, &mut self.loss, &mut self.rng),
@@ -112,7 +112,7 @@ impl PathDice {
         })
     }
 
-    /// Returns whether a candidate for reordering skips the delay.
+    /// Returns `true` if a candidate for reordering skips the delay.
     pub fn sends_ahead(&mut self, netem: &Netem) -> bool {
         hit(netem.reorder, &mut self.reorder, &mut self.rng)
     }
@@ -172,8 +172,8 @@ fn next_of_four(state: LossState, [p13, p31, p32, p14, p23]: [u32; 5], draw: u32
     }
 }
 
-/// Returns whether an event with the `wanted` probability occurs. Probability 0 consumes no random
-/// number.
+/// Returns `true` if an event with the `wanted` probability occurs. Probability 0 consumes no
+/// random number.
 fn hit(wanted: LossShare, draws: &mut Correlated, rng: &mut ChaCha8Rng) -> bool {
     wanted.share != 0 && wanted.share >= draws.draw(rng)
 }

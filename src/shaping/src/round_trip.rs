@@ -5,9 +5,9 @@ use super::{Impairment, Jitter, Loss, Share};
 use longhaul_core::units::{Delay, Probability, Span};
 
 impl Impairment {
-    /// Moves the delay, the jitter and the random loss of the `opposite` direction into this one,
-    /// so that a round trip keeps its mean, its variance and its chance of success. Also returns
-    /// what is left of the opposite direction.
+    /// Merges the delay, jitter and random loss of the `opposite` direction into this one,
+    /// preserving the mean, variance and delivery probability of a round trip. Also returns the
+    /// remaining impairment of the opposite direction.
     #[doc(hidden)]
     #[must_use]
     pub fn absorb(self, opposite: Self) -> (Self, Self) {
@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn rate_keeps_its_direction() {
+    fn rate_is_not_merged_across_directions() {
         let mut opposite = path(30, 0, "0%");
         opposite.rate = Some("1mbit".parse().unwrap());
         let (both, rest) = path(40, 0, "0%").absorb(opposite);

@@ -240,7 +240,7 @@ impl Row {
                     .iter()
                     .map(|old| (*old, Vec::from_iter(new.next()))),
             );
-            // Addresses that a node has gained are treated as its last one.
+            // Addresses that a node has gained inherit the rules of its last previous address.
             if let Some(last) = before.prefixes().pop() {
                 moves.entry(last).or_default().extend(new);
             }
@@ -291,7 +291,7 @@ impl Row {
         Impairment::default()
     }
 
-    /// Returns whether any service to `address` has its own rule.
+    /// Returns `true` if any service to `address` has its own rule.
     pub fn has_rules_for_services_to(&self, address: std::net::IpAddr) -> bool {
         let prefix = IpNet::from(address);
         self.paths
@@ -379,7 +379,7 @@ impl PathIntent {
         }
     }
 
-    /// Returns whether any service has its own rule, so that pings are not representative.
+    /// Returns `true` if any service has its own rule, so that pings are not representative.
     pub fn has_rules_for_services(&self) -> bool {
         !self.services.is_empty() || !self.except.is_empty()
     }
@@ -422,7 +422,7 @@ pub struct NetworkIntent {
 }
 
 impl NetworkIntent {
-    /// Returns whether there are only per-path impairments: no service rules, exceptions, node
+    /// Returns `true` if there are only per-path impairments: no service rules, exceptions, node
     /// networks or downlinks.
     pub fn is_plain(&self) -> bool {
         self.networks.is_empty()
@@ -477,7 +477,7 @@ pub(super) fn with_own_stream(
         };
     }
     let path = service << 60 | (from as u64) << 32 | (to as u64 + 1);
-    // A matrix has 4,096 nodes at most, which leaves the stream three bits for services.
+    // A matrix has at most 8,192 nodes, which leaves three bits of the stream ID for the service.
     let stream = u16::try_from(to as u64 + 1 + ((service % 8) << 13)).unwrap_or(u16::MAX);
     Impairment {
         seed: impairment.seed.map(|seed| mixed(seed ^ mixed(path))),
@@ -530,7 +530,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_follow_nodes_to_new_addresses() {
+    fn readdressing_updates_row_selectors() {
         let before = nodes(3);
         let mut now = before.clone();
         // Nodes 2 and 3 swap IPv4 addresses, and node 3 loses its IPv6 address.
@@ -556,7 +556,7 @@ mod tests {
         };
         assert_eq!(row.readdressed(&before, &now), expected);
         assert_eq!(row.readdressed(&before, &before), row);
-        // The second joins another network.
+        // The second node joins another network.
         let mut now = before.clone();
         now[1].networks.push("10.1.0.2/32".parse().unwrap());
         let joined = row.readdressed(&before, &now);

@@ -56,7 +56,7 @@ impl RowChange {
         }
     }
 
-    /// Returns whether the change is a no-op for every row.
+    /// Returns `true` if the change is a no-op for every row.
     pub fn is_empty(&self) -> bool {
         matches!(self, Self::Paths(set) if set.paths.is_empty())
     }

@@ -48,7 +48,7 @@ impl Row {
         });
     }
 
-    /// Returns whether `prefix` lies strictly within the prefix of some path.
+    /// Returns `true` if `prefix` lies strictly within the prefix of some path.
     fn has_path_around(&self, prefix: &IpNet) -> bool {
         self.paths
             .iter()
@@ -86,7 +86,7 @@ impl Row {
         }
     }
 
-    /// Returns whether the row uses queues or access links, which older agents do not support.
+    /// Returns `true` if the row uses queues or access links, which older agents do not support.
     pub fn has_queues(&self) -> bool {
         if self.downlink.is_some() || self.as_applied().downlink.is_some() {
             return true;

@@ -170,7 +170,7 @@ impl PortRange {
         self.side
     }
 
-    /// Returns whether these ports match on this side of a packet.
+    /// Returns `true` if these ports match on this side of a packet.
     #[doc(hidden)]
     pub fn matches_on(self, side: Side) -> bool {
         self.side.is_none_or(|only| only == side)
@@ -235,7 +235,7 @@ impl FromStr for Selector {
 }
 
 impl Service {
-    /// Returns whether this service includes `other`.
+    /// Returns `true` if this service includes `other`.
     pub fn covers(&self, other: &Self) -> bool {
         let ipv4 = IpNet::V4(Ipv4Net::default());
         match (self, other) {
@@ -413,7 +413,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn text_round_trips(four: u32, six: u128, length in 0u8..=32, service in any_service()) {
+        fn selector_text_round_trips(four: u32, six: u128, length in 0u8..=32, service in any_service()) {
             let nets = [IpNet::new(std::net::Ipv4Addr::from(four).into(), length), IpNet::new(std::net::Ipv6Addr::from(six).into(), length * 4)];
             for net in nets {
                 let selector = Selector { prefix: net.unwrap(), service };
@@ -426,7 +426,7 @@ mod tests {
     }
 
     #[test]
-    fn parses_examples() {
+    fn parses_example_selectors() {
         for (text, shown) in [
             ("10.0.0.2", "10.0.0.2/32"),
             ("fd00::2", "fd00::2/128"),
@@ -449,7 +449,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_name_the_mistake() {
+    fn invalid_selectors_give_specific_errors() {
         let ports = "are not ports; write one from 1 to 65535, or two with the lower first, such as 5000-5010";
         let no_ports = "has ports, which are supported for tcp and udp only";
         for (service, problem) in [("icmp:8", no_ports), ("tcp:9-8", ports), ("tcp:+9", ports)] {

@@ -31,7 +31,7 @@ pub enum Target {
     /// Redirect packets to the device (for rules on the interface). Rules of earlier releases also
     /// store a class in the packet's priority.
     Detour(Option<ClassId>),
-    /// A foreign target. Only occurs in state read from the kernel.
+    /// A target that longhaul did not create. Only occurs in state read from the kernel.
     Elsewhere,
 }
 

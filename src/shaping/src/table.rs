@@ -196,7 +196,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn above_inverts_below(steps in prop::collection::vec((any::<u8>(), 0u8..16), 0..6)) {
+        fn subtable_leads_back_to_parent(steps in prop::collection::vec((any::<u8>(), 0u8..16), 0..6)) {
             let mut chain = vec![Table::for_length(Family::V6, 128)];
             for (bucket, byte) in steps {
                 let Some(below) = chain.last().unwrap().below(bucket, byte) else { break };

@@ -12,8 +12,8 @@ pub trait TrafficControl {
     /// Executes the operations in order. After an error, any subset of them may have taken effect.
     fn execute(&mut self, operations: &[Operation]) -> Result<(), TcError>;
 
-    /// Does the reads for the next [`execute`](Self::execute) in advance, leaving it only the
-    /// writes.
+    /// Performs the reads for the next [`execute`](Self::execute) in advance, so that it only has
+    /// to write.
     fn get_ready(&mut self) -> Result<(), TcError> {
         Ok(())
     }
@@ -75,8 +75,8 @@ pub fn prepare_device(
         return Ok(before);
     }
     let wanted = desired(row, backend, abilities, &before)?;
-    // `clsact` is deferred too: it is quick to add, may belong to another program, and only counts
-    // as longhaul's together with its rules.
+    // The `clsact` qdisc is deferred too: it is quick to add, may belong to another program, and is
+    // only recognised as longhaul's once longhaul's rules are attached to it.
     let passive: State = wanted
         .iter()
         .filter(|(key, _)| !key.takes_packets() && **key != Key::Clsact)

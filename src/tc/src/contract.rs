@@ -34,8 +34,8 @@ impl Bench<'_> {
         desired(row, self.backend, &self.abilities, &State::default())
     }
 
-    /// Applies a row twice and asserts that the second time is a no-op. Returns the first time's
-    /// number of operations.
+    /// Applies a row twice and asserts that the second application is a no-op. Returns the number
+    /// of operations of the first.
     fn impair_twice(&mut self, row: &Row) -> usize {
         let operations = self.impair(row);
         assert_eq!(self.impair(row), 0, "{row:?}");
@@ -129,7 +129,7 @@ fn changes_delays_in_place(bench: &mut Bench<'_>) {
     }
 }
 
-/// Returns whether `state` captures all packets to a prefix, by program or by filter.
+/// Returns `true` if `state` captures all packets to a prefix, by program or by filter.
 fn captures(state: &State, program: bool, prefix: &str) -> bool {
     let prefix = prefix.parse().unwrap();
     state.contains(&if program {
@@ -146,7 +146,7 @@ fn captures(state: &State, program: bool, prefix: &str) -> bool {
 fn adds_and_removes_destinations(bench: &mut Bench<'_>) {
     let two = [("10.0.0.2/32", 10), ("10.0.0.3/32", 20)];
     bench.impair(&row(&two));
-    // A neighbour in a bucket that is in use, together with a new table.
+    // Add a host to a bucket that is already in use, and a prefix that needs a new table.
     let neighbours = [("10.7.0.2/32", 20), ("10.8.0.0/16", 20)];
     bench.impair(&row(&[two, neighbours].concat()));
     let four = [("10.0.0.4/32", 30), ("fd00::4/128", 30)];

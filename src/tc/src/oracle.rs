@@ -23,7 +23,7 @@ pub(super) struct Probe {
     source_port: u16,
     destination_port: u16,
     options: bool,
-    /// For an IPv4 fragment, whether it is a later one.
+    /// For an IPv4 fragment, true if it is not the first one. `None` for an unfragmented packet.
     fragment: Option<bool>,
 }
 
@@ -113,7 +113,7 @@ impl Probe {
         (transport.number() == self.protocol).then_some(port)
     }
 
-    /// Returns whether a rule for `pattern` matches the packet.
+    /// Returns `true` if a rule for `pattern` matches the packet.
     pub(super) fn fits(&self, pattern: &Pattern) -> bool {
         let carries = match pattern.portion {
             Portion::All => true,

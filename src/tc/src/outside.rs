@@ -34,8 +34,8 @@ pub fn htb_class(bytes: &[u8]) -> Result<(), String> {
     same(&Ok(read), &htb::parse_class(&htb::class_options(&read)))
 }
 
-/// Checks a sequence of u32 objects, each encoded as handle, length and options, and their
-/// recognition.
+/// Parses a sequence of u32 objects, each encoded as handle, length and options, and checks that
+/// they are recognised consistently.
 pub fn u32_objects(mut bytes: &[u8]) -> Result<(), String> {
     let mut objects = Vec::new();
     while let Some((&[a, b, c, d, low, high], rest)) = bytes.split_first_chunk() {

@@ -117,7 +117,8 @@ fn specificity(selector: &Selector, packet: &Packet) -> Option<(u8, u8, u32)> {
     }
 }
 
-/// Returns whether the selectors take the packet; `None` if two equally specific ones disagree.
+/// Returns `Some(true)` if the selectors capture the packet, or `None` if two equally specific ones
+/// disagree.
 fn specified(taken: &BTreeMap<Selector, bool>, packet: &Packet) -> Option<bool> {
     let mut matches: Vec<_> = taken
         .iter()
@@ -152,7 +153,7 @@ fn match_length(packet: &Packet, block: Block, port: Option<u16>) -> Option<u8> 
     }
 }
 
-/// Returns whether the program would take the packet with the current tables.
+/// Returns `true` if the program would capture the packet with the current tables.
 fn taken_by(state: &State, packet: &Packet) -> bool {
     let prefixes = state
         .iter()

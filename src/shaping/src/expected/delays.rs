@@ -2,8 +2,8 @@
 
 use longhaul_core::units::{Delay, Span};
 
-/// Upper bound on the noise that a machine adds to most packets, in nanoseconds. Later packets
-/// count as delayed.
+/// Upper bound on the latency that the machine itself adds to most packets, in nanoseconds. Packets
+/// that take longer count as delayed.
 const MAX_NOISE: f64 = 10e6;
 /// Approximate number of bins per distribution in a convolution.
 const BINS: f64 = 24.0;

@@ -1,7 +1,8 @@
-//! Options of an [`Impairment`] that have no field of their own.
+//! Options of an [`Impairment`] that have no dedicated field.
 //!
-//! The type was released with only public fields, so it cannot grow. Each option is encoded as an
-//! otherwise meaningless value of a related field, known only to this module.
+//! The struct was released with only public fields, so adding one would be a breaking change. Each
+//! option is encoded as an otherwise meaningless value of a related field, known only to this
+//! module.
 
 use super::{Impairment, Reorder, Share};
 use crate::Queue;
@@ -20,9 +21,9 @@ const UNLIMITED: Rate = Rate::from_gigabits(1_000_000);
 const PER_PACKET: Queue = Queue::Packets(u32::MAX);
 
 impl Impairment {
-    /// Returns a marker that stands for the path to the packet's receiver, as identified by its
-    /// hardware address. Only a lab's delay line can resolve it; others pass such packets
-    /// unchanged.
+    /// Returns a placeholder that selects the path to the packet's receiver, as identified by its
+    /// hardware address. Only a lab's delay line can resolve it; other delay lines forward such
+    /// packets unchanged.
     #[doc(hidden)]
     pub fn by_receiver() -> Self {
         Self {
@@ -31,7 +32,7 @@ impl Impairment {
         }
     }
 
-    /// Returns whether jitter is kept from reordering packets, even without a rate.
+    /// Returns `true` if packets keep their order despite jitter, even without a rate limit.
     pub fn keeps_order(&self) -> bool {
         self.reorder == Some(IN_ORDER)
     }
@@ -58,12 +59,12 @@ impl Impairment {
         self.rate.or(self.keeps_order().then_some(UNLIMITED))
     }
 
-    /// Returns whether large segments are split, so that each wire packet is impaired separately.
+    /// Returns `true` if large segments are split, so that each wire packet is impaired separately.
     pub fn is_per_packet(&self) -> bool {
         self.queue.is_some() || self.uplink.is_some()
     }
 
-    /// Returns whether splitting was requested explicitly, rather than implied by a queue.
+    /// Returns `true` if splitting was requested explicitly, rather than implied by a queue.
     pub(crate) fn asks_per_packet(&self) -> bool {
         self.queue == Some(PER_PACKET)
     }
@@ -75,7 +76,7 @@ impl Impairment {
         Self { queue, ..self }
     }
 
-    /// Returns the queue in front of the rate, if it has a size or a discipline.
+    /// Returns the queue of the rate limit, if it has an explicit size or discipline.
     pub fn sized_queue(&self) -> Option<Queue> {
         self.queue.filter(|queue| *queue != PER_PACKET)
     }

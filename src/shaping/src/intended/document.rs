@@ -41,7 +41,7 @@ pub(super) struct Document {
     /// Path rules; later rules override earlier ones field by field.
     #[serde(default)]
     pub(super) paths: Vec<Rule>,
-    /// Programs that a lab starts; experiments read them.
+    /// Programs that a lab starts. They are ignored here and parsed by experiments.
     pub(super) programs: Option<IgnoredAny>,
 }
 

@@ -1,8 +1,8 @@
-//! The fields of a rule, listed once.
+//! The single definition of all rule fields.
 //!
-//! The list generates the keys of impairment files and plans, the options of `longhaul set` and the
-//! columns of traces. Cluster objects carry the resulting impairments whole. To add a field, add a
-//! line here and implement it in `rule.rs`.
+//! The keys of impairment files and plans, the options of `longhaul set` and the columns of traces
+//! are generated from this list. Cluster objects carry the resulting impairments as a whole. To add
+//! a field, add a line here and implement it in `rule.rs`.
 
 use std::fmt::Display;
 use std::str::FromStr;
@@ -155,7 +155,7 @@ impl<T: FromStr<Err: Display> + Display> Value for Text<T> {
 
 impl Value for bool {
     fn parse(text: &str) -> Result<Self, String> {
-        // Spreadsheets write capitals.
+        // Spreadsheets write booleans in upper case.
         from_str(&text.to_lowercase()).map_err(|_| "write true or false".to_owned())
     }
 

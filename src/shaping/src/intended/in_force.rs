@@ -327,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn link_resets_only_with_whole_node() {
+    fn link_reset_requires_all_node_paths() {
         let down = set(
             &applied(),
             ["n1", "*"],

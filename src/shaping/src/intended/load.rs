@@ -273,7 +273,7 @@ impl Matrices {
 }
 
 impl SideFiles {
-    /// Replaces each file for which `overrides` has one.
+    /// Replaces each file with the corresponding one in `overrides`, if that is set.
     pub(super) fn under(self, overrides: &Self) -> Self {
         Self {
             jitter: overrides.jitter.clone().or(self.jitter),

@@ -57,13 +57,13 @@ use longhaul_matrix::{DelayMatrix, MatrixError};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Intended {
     matrix: DelayMatrix,
-    /// Impairments beyond delay, by path; other paths have their delay only.
+    /// Impairments other than delay, by path. Paths that are not listed only have a delay.
     paths: BTreeMap<(NodeIndex, NodeIndex), PathIntent>,
     /// Networks that are reached through each node, in addition to its addresses.
     networks: BTreeMap<NodeIndex, Vec<IpNet>>,
     /// Downlink of each node that has one.
     downlinks: BTreeMap<NodeIndex, Link>,
-    /// The `queue` under `defaults`, also for paths that get their rate from a trace.
+    /// The `queue` under `defaults`. It also applies to paths that get their rate from a trace.
     default_queue: Option<Queue>,
     /// Traffic to each node that is excluded on every path.
     protected: Vec<Vec<Selector>>,
@@ -72,7 +72,7 @@ pub struct Intended {
     within: Vec<Option<Delay>>,
     /// Number of leading entries that are regions, in a table that also has the services in them.
     region_entries: usize,
-    /// Whether the file lists programs for a lab to start.
+    /// True if the file lists programs for a lab to start.
     has_programs: bool,
     mtu: Option<Mtu>,
 }
@@ -103,7 +103,7 @@ impl Intended {
         }
     }
 
-    /// Returns whether the file has programs, which labs start.
+    /// Returns `true` if the file lists programs for a lab to start.
     pub const fn has_programs(&self) -> bool {
         self.has_programs
     }
@@ -369,7 +369,7 @@ fn with_delay(
     })
 }
 
-/// Returns whether a file name is that of an impairment file; other files are matrices.
+/// Returns `true` if a file name is that of an impairment file; other files are matrices.
 pub fn is_impairment_file(path: &Path) -> bool {
     let extension = path.extension().unwrap_or_default();
     extension.eq_ignore_ascii_case("yaml") || extension.eq_ignore_ascii_case("yml")

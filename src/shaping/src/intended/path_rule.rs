@@ -25,13 +25,13 @@ use longhaul_core::yaml::{At, Spot, Text};
 use longhaul_formats::ReadError;
 use longhaul_matrix::{DelayMatrix, MatrixError};
 
-/// A rule that changes running paths. A rule with endpoints only resets its paths.
+/// A rule that changes paths at run time. A rule that has nothing but endpoints resets its paths.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(transparent)]
 pub struct PathRule(Rule);
 
 impl PathRule {
-    /// Returns whether the rule resets its paths to the applied state.
+    /// Returns `true` if the rule resets its paths to the applied state.
     pub fn puts_back(&self) -> bool {
         let ends = Rule {
             from: self.0.from.clone(),
@@ -103,7 +103,7 @@ impl PathRule {
             .map_err(|error| FileProblem::Form(error.to_string()))
     }
 
-    /// Returns whether both endpoints are chosen at random.
+    /// Returns `true` if both endpoints are chosen at random.
     pub fn is_random(&self) -> bool {
         self.0
             .between
@@ -217,7 +217,7 @@ impl Rule {
 }
 
 impl PathRule {
-    /// Returns whether the rule changes the access links of nodes.
+    /// Returns `true` if the rule changes the access links of nodes.
     pub(super) fn changes_links(&self) -> bool {
         self.0.uplink.is_some() || self.0.downlink.is_some()
     }

@@ -127,7 +127,8 @@ impl Nodes {
         Self::in_groups(names, None, document)
     }
 
-    /// As [`Self::new`], with `groups` that exist already. The file's regions may list those.
+    /// Like [`Self::new`], but with predefined `groups`, which the file's regions may list as
+    /// members.
     pub(super) fn in_groups(
         names: &[NodeName],
         groups: Option<Regions>,

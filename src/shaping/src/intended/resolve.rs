@@ -52,7 +52,7 @@ impl<T: longhaul_formats::Quantity> Side<T> {
 #[derive(Debug, Default)]
 pub(super) struct Sides {
     pub(super) jitter: Option<Side<Span>>,
-    /// Whether the jitter values are standard deviations.
+    /// True if the jitter values are standard deviations.
     pub(super) is_jitter_deviation: bool,
     pub(super) loss: Option<Side<Probability>>,
     pub(super) rate: Option<Side<Rate>>,
@@ -64,10 +64,10 @@ impl Rule {
     }
 }
 
-/// Paths that do more than delay packets.
+/// The paths that have impairments other than delay.
 pub(super) type Intents = BTreeMap<(NodeIndex, NodeIndex), PathIntent>;
 
-/// Resolver of each path's impairment from the matrix, tables and rules.
+/// Resolves each path's impairment from the matrix, tables and rules.
 pub(super) struct Resolver<'a> {
     file: &'a str,
     document: &'a Document,
@@ -191,8 +191,8 @@ impl<'a> Resolver<'a> {
         IntendedError::new(self.file, spot, problem)
     }
 
-    /// Returns whether a path is within one region of a table of regions. Only rules that name both
-    /// ends apply there.
+    /// Returns `true` if a path is within one region of a table of regions. Only rules that name
+    /// both ends apply there.
     fn is_local(&self, (from, to): (NodeIndex, NodeIndex)) -> bool {
         self.homes.is_some_and(|homes| homes[from] == homes[to])
     }

@@ -142,8 +142,8 @@ impl Rule {
         Ok(())
     }
 
-    /// Returns the new queue. Removing the rate removes the queue, and a new rate ends a delivery
-    /// trace.
+    /// Returns the new queue. Removing the rate also removes the queue, and setting a new rate
+    /// replaces a delivery trace.
     fn queue(&self, below: Option<Queue>) -> Option<Queue> {
         let inherited = match self.rate {
             Some(rate) => rate.value.0.and(below).map(Queue::without_deliveries),

@@ -19,7 +19,7 @@ pub(super) struct Step<'a> {
     pub(super) rule: &'a Rule,
     from: Vec<bool>,
     to: Vec<bool>,
-    /// Whether the rule also applies in the reverse direction.
+    /// True if the rule also applies in the reverse direction.
     both_ways: bool,
     shape: Option<Prepared>,
 }
@@ -64,12 +64,12 @@ impl<'a> Step<'a> {
         self.from[from] && self.to[to] || self.both_ways && self.from[to] && self.to[from]
     }
 
-    /// Returns whether the rule matches any path from this node.
+    /// Returns `true` if the rule matches any path from this node.
     pub(super) fn matches_from(&self, from: NodeIndex) -> bool {
         self.from[from] || self.both_ways && self.to[from]
     }
 
-    /// Returns whether the rule covers all packets of a service.
+    /// Returns `true` if the rule covers all packets of a service.
     pub(super) fn is_for(&self, service: Service) -> bool {
         self.rule
             .service

@@ -1,5 +1,5 @@
-//! An [`Intended`] as a lookup table for nodes that come and go: its entries are regions, services
-//! or nodes.
+//! Uses an [`Intended`] as a lookup table for a changing set of nodes. Its entries are regions,
+//! services or nodes.
 
 use std::collections::BTreeMap;
 
@@ -82,7 +82,8 @@ impl Intended {
         })
     }
 
-    /// Returns the delays between nodes, each of which has the impairments of one entry.
+    /// Builds the network between `nodes`, each of which is given with the table entry whose
+    /// impairments it gets.
     #[doc(hidden)]
     pub fn for_nodes(&self, nodes: &[(NodeName, NodeIndex)]) -> Result<Self, MatrixError> {
         let mut spread = self.spread(nodes)?;
@@ -91,7 +92,7 @@ impl Intended {
             spread
                 .downlinks
                 .extend(self.downlink(*entry).map(|link| (node, link)));
-            // A network is behind one node only.
+            // A network can be behind only one node, so the first node of an entry gets it.
             spread
                 .networks
                 .extend(networks.remove(entry).map(|networks| (node, networks)));
@@ -118,7 +119,7 @@ impl Intended {
         Ok(self)
     }
 
-    /// Renames the entries, of which there must be as many as names.
+    /// Renames the entries. `names` must have one name per entry.
     #[doc(hidden)]
     pub fn renamed(mut self, names: Vec<NodeName>) -> Result<Self, MatrixError> {
         self.matrix = DelayMatrix::new(names, self.matrix.delays().to_vec())?;
@@ -129,7 +130,7 @@ impl Intended {
 /// A table in a form that can be sent to another process of the same version.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct EncodedTable {
-    /// Carries the custom distributions, which must be known before the paths that use them.
+    /// Carries the custom distributions, which must be deserialized before the paths that use them.
     distributions: Row,
     names: Vec<NodeName>,
     delays: Vec<Delay>,

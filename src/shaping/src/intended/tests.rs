@@ -64,7 +64,7 @@ fn later_rules_win_field_by_field() {
 }
 
 #[test]
-fn far_end_folds_both_delays() {
+fn far_end_moves_delay_to_sender() {
     let plain = load(
         &format!("{HEAD}paths: [{{from: a1, to: b1, loss: 1%}}]\n"),
         &[],
@@ -129,7 +129,7 @@ fn notes(rules: &str) -> Vec<String> {
 }
 
 #[test]
-fn notes_distorted_shares() {
+fn warns_when_correlation_distorts_probability() {
     assert!(notes("defaults: {loss: 1%, duplicate: 2%}").is_empty());
     assert_eq!(
         notes("defaults: {loss: 1%, lossCorrelation: 25%}"),
@@ -147,7 +147,7 @@ fn notes_distorted_shares() {
 }
 
 #[test]
-fn absolute_and_relative_delays() {
+fn applies_absolute_and_relative_delays() {
     let rules = "defaults: {delay: +1ms}\npaths:\n  - {from: a1, delay: 7ms}\n  - {from: a2, delay: -5ms}\n";
     let intended = load(&format!("{HEAD}{rules}"), &[]).unwrap();
     assert_eq!(
@@ -236,7 +236,7 @@ fn changed(first: &str, changes: &[&str]) -> Result<Vec<String>, String> {
 }
 
 #[test]
-fn changes_keep_unnamed_fields() {
+fn changes_keep_unspecified_fields() {
     let first = "regions: {left: [a*]}\ndefaults: {loss: 1%}\npaths: [{from: a1, service: 'tcp:80', delay: 5ms}]\n";
     let all = |changes: &[&str]| changed(first, changes).unwrap().join(", ");
     let untouched = "a2>b1 30ms loss 1%, b1>a1 20ms loss 1%, b1>a2 30ms loss 1%";
@@ -344,7 +344,7 @@ fn loads_distributions_from_files() {
         panic!()
     };
     assert_eq!((own.entries().len(), own.entries()[99]), (100, 7920));
-    // The deviation of evenly spread samples is their width over the root of twelve.
+    // The standard deviation of evenly spread samples is their range divided by √12.
     let width = intended.path(1, 0).jitter.span.as_millis_f64();
     assert!((width - 2.0 / 12f64.sqrt()).abs() < 0.01, "{width}");
     assert_eq!(intended.path(2, 0).jitter.span.to_string(), "3ms");

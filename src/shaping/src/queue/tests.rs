@@ -1,4 +1,4 @@
-//! Tests of the forms of queue settings, and of delivery times.
+//! Tests of the text, YAML and JSON forms of queue settings, and of delivery times.
 #![allow(clippy::unwrap_used)]
 
 use proptest::prelude::*;
@@ -51,7 +51,7 @@ fn byte_sizes_never_become_handles() {
 }
 
 #[test]
-fn errors_name_the_mistake() {
+fn invalid_queues_give_specific_errors() {
     for (text, message) in [
         ("cake", "is not a queue"),
         ("codel flows 8", "`flows` is not an option"),
@@ -71,7 +71,7 @@ fn errors_name_the_mistake() {
 
 proptest! {
     #[test]
-    fn deliveries_repeat_and_survive_json(gaps_ms in prop::collection::vec(0u32..4, 1..20), micros in 0u64..200_000) {
+    fn delivery_times_repeat_and_round_trip(gaps_ms in prop::collection::vec(0u32..4, 1..20), micros in 0u64..200_000) {
         let Ok(times) = DeliveryTimes::try_from(WrittenDeliveries { run: 7, gaps_ms }) else { return Ok(()) };
         let json = serde_json::to_string(&times).unwrap();
         prop_assert_eq!(&serde_json::from_str::<DeliveryTimes>(&json).unwrap(), &times);

@@ -38,8 +38,8 @@ pub struct TimelineStep {
     pub at: Span,
     /// Display name: the file of its matrix, or the lines of the trace.
     pub name: String,
-    /// The paths that the step changes, with their new impairments for pings. The first step starts
-    /// from unimpaired paths.
+    /// The paths that the step changes, each with the new impairment that applies to pings. The
+    /// first step starts from unimpaired paths.
     pub paths: ChangedPaths,
 }
 
@@ -83,12 +83,13 @@ impl Timeline {
         Self::from_networks(names, networks)
     }
 
-    /// Returns whether any step has service rules, exceptions, node networks or downlinks.
+    /// Returns `true` if any step has service rules, exceptions, node networks or downlinks.
     pub fn has_more_than_paths(&self) -> bool {
         self.has_whole_networks() || !self.downlinks.is_empty()
     }
 
-    /// Returns whether any step comes from an impairment file with more than per-path impairments.
+    /// Returns `true` if any step comes from an impairment file with more than per-path
+    /// impairments.
     pub fn has_whole_networks(&self) -> bool {
         !self.whole.is_empty()
     }
@@ -225,7 +226,8 @@ impl Timeline {
         self.pace
     }
 
-    /// Returns whether the first step follows the last one, in a second pass.
+    /// Returns `true` if the timeline wraps around from its last step to the first for a second
+    /// pass.
     pub fn begins_again(&self) -> bool {
         self.pace.length.is_some() && self.switches().nth(self.steps.len()).is_some()
     }

@@ -5,7 +5,8 @@ use std::time::UNIX_EPOCH;
 use super::MomentError;
 use super::moment::parse_nanos;
 
-/// Times from this many seconds on (the year 2001) are Unix times; no replay lasts that long.
+/// Values of at least this many seconds (the year 2001) are treated as Unix times, since no replay
+/// lasts that long.
 const FIRST_CLOCK_SECOND: u128 = 1_000_000_000;
 
 /// A timestamp in a trace, in nanoseconds.
@@ -51,7 +52,7 @@ impl Timestamp {
         ns
     }
 
-    /// Returns whether the timestamp is absolute.
+    /// Returns `true` if the timestamp is absolute.
     pub(super) fn is_clock(self) -> bool {
         matches!(self, Self::Clock(_))
     }

@@ -44,7 +44,8 @@ impl Deliveries {
     }
 }
 
-/// Reads the instants of a trace, in milliseconds. They ascend, and the last is not 0.
+/// Parses the delivery times of a trace, in milliseconds. They must be in ascending order, and the
+/// last must not be 0.
 #[doc(hidden)]
 pub fn parse_delivery_instants(file: &str, text: &str) -> Result<Vec<u64>, TraceError> {
     let mut instants: Vec<u64> = Vec::new();
@@ -65,8 +66,8 @@ pub fn parse_delivery_instants(file: &str, text: &str) -> Result<Vec<u64>, Trace
     }
 }
 
-/// Returns the rate of each window; a delivery at its end belongs to it. A longer pause is a window
-/// of its own, whose rate delivers one packet at its end.
+/// Returns the rate of each window, counting a delivery at the end of a window as part of it. A
+/// longer pause becomes a separate window, whose rate delivers one packet at its end.
 fn rates(instants: &[u64], length: u64) -> Vec<(Span, Rate)> {
     let mut rates: Vec<(Span, Rate)> = Vec::new();
     let mut start = 0;
@@ -213,7 +214,7 @@ mod tests {
             .collect::<Vec<_>>()
             .join("\n");
         assert_eq!(describe(&each_ms), "0ms 12mbit of 250ms");
-        // 2 in 100 ms, then one after 2.9 s, then 3 in the last 50 ms.
+        // Two deliveries in 100 ms, then one after 2.9 s, then three in the last 50 ms.
         assert_eq!(
             describe("0\n50\n3000\n3010\n3020\n3050\n"),
             "0ms 240kbit, 100ms 4.137kbit, 3s 720kbit of 3.05s"
@@ -274,7 +275,7 @@ mod tests {
             .map(|entry| entry.at.as_nanos() / 1_000_000)
             .collect();
         assert_eq!(ats, [0, 100, 200, 300, 400]);
-        // The same rate again is no change.
+        // Repeating the same rate does not count as a change.
         let to_c = trace
             .entries()
             .iter()

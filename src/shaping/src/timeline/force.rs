@@ -1,4 +1,4 @@
-//! [`Force`]: relates the send times of probes to the switches of a replay.
+//! [`Force`]: determines which switch of a replay was in effect when a probe was sent.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,9 +11,9 @@ pub struct SwitchStamp {
     pub number: u64,
     pub step: usize,
     pub planned_ns: u64,
-    /// Start of the first write.
+    /// Time at which the first write started.
     pub begun_ns: u64,
-    /// Acknowledgement of the last write, or time of the failure.
+    /// Time at which the last write was acknowledged, or time of the failure.
     pub done_ns: u64,
     pub operations: usize,
     /// Cause of a failure, after which the previous state stays in effect.
@@ -45,7 +45,7 @@ pub struct Force {
 pub struct InForce {
     /// The number of the switch; 0 before the first.
     pub number: u64,
-    /// Whether the probe overlapped a switch of its path: it was in flight when the switch began,
+    /// True if the probe overlapped a switch of its path: it was in flight when the switch began,
     /// was sent during it, or was sent while older, slower packets were still in flight.
     pub straddles: bool,
 }
@@ -91,7 +91,7 @@ impl Force {
             && stamp.done_ns.saturating_add(REACH_NS) >= sent_ns
     }
 
-    /// Returns whether a probe sent at `sent_ns` overlapped the switch at `index`.
+    /// Returns `true` if a probe sent at `sent_ns` overlapped the switch at `index`.
     fn overlaps(&self, index: usize, sent_ns: u64, delay: impl Fn(u64) -> Delay) -> bool {
         let stamp = &self.stamps[index];
         let old = delay(self.number_before(index)).as_nanos();
@@ -127,7 +127,8 @@ mod tests {
             stamp(3, 3_000, 3_010),
             failed,
         ]);
-        // 100 ns until the second switch, 40 after it; the third does not touch the path.
+        // The delay is 100 ns until the second switch and 40 ns after it. The third switch does not
+        // affect the path.
         let delay =
             |number: u64| Delay::from_nanos([0, 100, 40, 40][usize::try_from(number).unwrap_or(0)]);
         for (sent, number, straddles) in [

@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_name_the_mistake() {
+    fn invalid_instants_give_specific_errors() {
         for case in [
             "soon => `soon` is not a time; write seconds, or a number and a unit such as 300ms, 90s, 10m or 2h",
             " => `` is not a time; write seconds, or a number and a unit such as 300ms, 90s, 10m or 2h",

@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 use super::TimelineError;
 use longhaul_core::units::Span;
 
-/// Maximum number of switches in a replay; each node receives all of its own in one message.
+/// Maximum number of switches in a replay. Each node receives all of its switches in a single
+/// message.
 pub const MAX_SWITCHES: usize = 250_000;
 
 /// Maximum ratio between the lengths of the longest and the shortest packet-delivery trace.
@@ -134,7 +135,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn latest_matches_enumerated_switches(
+        fn latest_switch_matches_enumeration(
             mut instants in prop::collection::btree_set(0u64..50, 1..5),
             times in 1u32..5,
             longer in 1u64..20,
@@ -159,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn latest_handles_endless_replay() {
+    fn latest_switch_handles_endless_replay() {
         let pace = Pace {
             length: Some(Span::from_nanos(2)),
             repeat: Repeat::Forever,

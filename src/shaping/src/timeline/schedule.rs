@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn parses_both_forms() {
+    fn parses_both_schedule_forms() {
         for case in [
             "timeline:\n  - {at: 10m, matrix: b.csv}\n  - {at: 0, matrix: a.csv}\n => 0ms a.csv, 600s b.csv, length - \
              repeat 1 until -",
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_name_the_mistake() {
+    fn invalid_schedules_give_specific_errors() {
         for case in [
             "timeline: []\n => day.yaml: `timeline` is empty",
             "every: 10m\n => day.yaml: write either `timeline`",

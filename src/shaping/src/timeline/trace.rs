@@ -59,7 +59,7 @@ pub(super) struct NodeEntry {
     pub(super) line: u64,
     pub(super) at: Span,
     pub(super) node: NodeName,
-    /// `None` if the trace has no such column.
+    /// The uplink rate, or `None` if the trace has no such column.
     pub(super) up: Option<RateOrNone>,
     pub(super) down: Option<RateOrNone>,
     pub(super) queue: Option<Queue>,
@@ -125,7 +125,8 @@ pub fn parse_trace(file: &str, text: &str) -> Result<Trace, TraceError> {
     })
 }
 
-/// Returns the earliest timestamp if they are absolute, or 0 if they are relative. Fails on a mix.
+/// Returns the earliest timestamp if all timestamps are absolute, or 0 if all are relative. Fails
+/// if they are mixed.
 fn start(sheet: &Sheet<'_>, lines: &[(Timestamp, Line)]) -> Result<u128, TraceError> {
     let Some((first, entry)) = lines.first() else {
         return Ok(0);

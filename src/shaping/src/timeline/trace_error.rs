@@ -34,7 +34,7 @@ impl TraceError {
         }
     }
 
-    /// Returns whether the file lacks a time column, and thus is not a trace at all.
+    /// Returns `true` if the file lacks a time column, and thus is not a trace at all.
     pub fn is_no_trace(&self) -> bool {
         matches!(*self.problem, TraceProblem::NoHeader("time"))
     }
@@ -110,7 +110,7 @@ pub enum TraceProblem {
     #[error("this time {}, and the one in line {first} {}; use one format for all", counting(*.is_clock), counting(!is_clock))]
     TwoClocks {
         first: u64,
-        /// Whether this line's time is the absolute one.
+        /// True if this line's time is absolute and the time in line `first` is relative.
         is_clock: bool,
     },
     #[error("`{time}` is before the start at `{start}`")]

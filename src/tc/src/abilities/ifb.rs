@@ -30,8 +30,8 @@ pub(super) fn load(connection: &mut Connection) -> Ability {
     )
 }
 
-/// Returns whether the driver is loaded, without loading it. The kernel filters a link dump by kind
-/// only if it knows that kind; otherwise the dump contains `lo`.
+/// Returns `true` if the driver is loaded, without loading it. The kernel filters a link dump by
+/// kind only if it knows that kind; otherwise the dump contains `lo`.
 fn is_loaded(connection: &mut Connection) -> Result<bool, NetlinkError> {
     let mut message = LinkMessage::default();
     message

@@ -14,7 +14,7 @@ use longhaul_shaping::{Abilities, Ability, ClassShape, LossShare, Netem};
 
 /// The loopback interface, which every namespace has.
 const LOOPBACK: u32 = 1;
-/// Packages in which distributions ship optional modules.
+/// Hint that names the packages in which distributions ship optional kernel modules.
 const EXTRA: &str = "distributions keep it in kernel-modules-extra or linux-modules-extra";
 
 /// Runs all probes in the calling thread's network namespace, which must be a scratch one.
@@ -75,7 +75,8 @@ fn to_ability(result: Result<(), NetlinkError>, config: &str, module: &str) -> A
     Ability::missing(error.to_string(), remedy)
 }
 
-/// Replaces the remedy if netem works but rejects duplication, since no module fixes that.
+/// Replaces the suggested remedy if netem works but rejects duplication, since loading a module
+/// cannot fix that.
 fn duplicate(result: Ability) -> Ability {
     match result {
         Ability::Missing { why, .. } if why.contains("duplicating") => Ability::missing(

@@ -140,7 +140,8 @@ mod tests {
             .collect()
     }
 
-    /// Both ways of probing agree, except on privileges of the initial user namespace.
+    /// Probing in a thread and in a child process gives the same results, except for privileges of
+    /// the initial user namespace.
     #[test]
     fn thread_and_process_probes_agree() {
         let root = probe();
@@ -192,7 +193,7 @@ mod tests {
 
         /// The probed abilities match what `ip` and `tc` can do in a fresh namespace.
         #[test]
-        fn iproute2_agrees() {
+        fn probed_abilities_match_iproute2() {
             namespaces::require();
             let abilities = probe();
             for (command, ability) in [

@@ -54,7 +54,8 @@ pub(super) fn large_buffers() -> Ability {
 }
 
 pub(super) fn priority() -> Ability {
-    // SAFETY: changes the calling thread, which ends after the probe; takes no pointers.
+    // SAFETY: the call takes no pointers. It only affects the calling thread, which exits after the
+    // probe.
     let result = unsafe { libc::setpriority(libc::PRIO_PROCESS, 0, HIGHEST) };
     to_ability(
         "priority -20",

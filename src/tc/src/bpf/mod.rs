@@ -33,7 +33,7 @@ use self::tables::{Tables, name};
 const PROGRAM_NAME: &str = "longhaul";
 /// The kernel requires a licence string. The program uses no GPL-only helpers.
 const LICENSE: &std::ffi::CStr = c"Apache-2.0";
-/// Grace period for the program of an exiting process.
+/// Time to wait for the BPF program of an exiting process to be detached.
 const EXIT_GRACE: Duration = Duration::from_millis(500);
 const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(2);
 const LOG_LINES: usize = 6;
@@ -196,8 +196,9 @@ pub(super) fn try_on(interface: u32) -> Result<(), BpfError> {
     Capture::new()?.attach(interface, interface, false)
 }
 
-/// Detaches all capture programs from `interface`, for supervisors of an unresponsive process.
-/// Without the privilege for this, they stay until their process exits.
+/// Detaches all capture programs from `interface`, so that a supervisor can clean up after an
+/// unresponsive process. Without the required privilege, the programs stay attached until their
+/// process exits.
 pub(super) fn sweep(interface: u32) -> Result<(), BpfError> {
     for attached in capture_programs(interface)? {
         let link = syscall::link_by_id(attached.link)
@@ -207,12 +208,14 @@ pub(super) fn sweep(interface: u32) -> Result<(), BpfError> {
     Ok(())
 }
 
-/// Returns whether any capture program is on `interface`; false if listing is not permitted.
+/// Returns `true` if a capture program is attached to `interface`. Returns `false` if listing
+/// programs is not permitted.
 pub(super) fn is_on(interface: u32) -> bool {
     capture_programs(interface).is_ok_and(|captures| !captures.is_empty())
 }
 
-/// Returns whether other tools have programs on `interface`; false if listing is not permitted.
+/// Returns `true` if other tools have attached programs to `interface`. Returns `false` if listing
+/// programs is not permitted.
 pub(super) fn has_others(interface: u32) -> bool {
     let all = syscall::attached(interface).map_or(0, |all| all.len());
     all > capture_programs(interface).map_or(0, |captures| captures.len())

@@ -23,7 +23,7 @@ pub(super) struct Parts {
     pub(super) ipv6: RawFd,
     pub(super) services: RawFd,
     pub(super) device: u32,
-    /// Whether packets lack a link header. The device only accepts Ethernet frames, so one is
+    /// True if packets lack a link header. The device only accepts Ethernet frames, so one is
     /// added.
     pub(super) bare: bool,
 }
@@ -99,7 +99,8 @@ pub(super) fn assemble(parts: &Parts) -> Vec<Instruction> {
     code.set(R0, TO_DRIVER);
     code.exit();
     code.label(FRESH);
-    // A VLAN tag means another network, and the delay line could not restore it.
+    // A packet with a VLAN tag belongs to another network, and the delay line could not restore the
+    // tag.
     code.load(Width::Word, R2, R6, SKB_VLAN_PRESENT);
     code.jump_if(R2, Condition::Differs, 0, LEAVE);
     code.load(Width::Word, R2, R6, SKB_PROTOCOL);
@@ -226,7 +227,7 @@ fn look_up_prefix(code: &mut Assembler, map: RawFd) {
 /// Emits the service lookup: of the matching services of profile `R9`, the highest rank wins.
 fn services(code: &mut Assembler, parts: &Parts) {
     code.store(Width::Word, R10, SERVICE_PROFILE, R9);
-    // The protocol has two bytes of the key, the first of which is 0.
+    // The protocol occupies two bytes of the key, the first of which is 0.
     code.store_number(Width::Word, R10, SERVICE_PROTOCOL, 0);
     code.store(Width::Byte, R10, SERVICE_PROTOCOL + 1, R8);
     code.jump_if(R7, Condition::Equal, 0, NO_PORTS);

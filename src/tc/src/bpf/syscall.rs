@@ -23,7 +23,7 @@ const LINK_DETACH: i32 = 34;
 const PROGRAM_TYPE_CLASSIFIER: u32 = 3;
 const TCX_EGRESS: u32 = 47;
 const LOG_SIZE: usize = 1 << 16;
-/// Attempts to load a program; the kernel aborts loading when a signal arrives.
+/// Number of attempts to load a program, since the kernel aborts loading when a signal arrives.
 const LOAD_ATTEMPTS: usize = 5;
 /// Upper bound on the number of programs on one interface.
 const MAX_PROGRAMS: usize = 64;
@@ -145,8 +145,8 @@ pub(super) struct ProgramInfo {
 /// `T` must be the start of `union bpf_attr` for `command`, and every address in it must be valid
 /// for that command.
 pub(super) unsafe fn call<T>(command: i32, attributes: &mut T) -> Result<i32, Errno> {
-    // SAFETY: the kernel reads and writes at most the given size of the structure; the rest is the
-    // caller's promise.
+    // SAFETY: the kernel reads and writes at most the given size of the structure. The caller
+    // guarantees the rest.
     let result = unsafe {
         libc::syscall(
             libc::SYS_bpf,
@@ -163,7 +163,7 @@ pub(super) unsafe fn call<T>(command: i32, attributes: &mut T) -> Result<i32, Er
 /// # Safety
 /// `descriptor` must have no other owner.
 pub(super) unsafe fn own(descriptor: i32) -> OwnedFd {
-    // SAFETY: the caller's promise.
+    // SAFETY: the caller guarantees that the descriptor has no other owner.
     unsafe { OwnedFd::from_raw_fd(descriptor) }
 }
 
@@ -232,7 +232,7 @@ pub(super) fn attach(program: BorrowedFd<'_>, interface: u32) -> Result<OwnedFd,
         attach_type: TCX_EGRESS,
         ..LinkCreate::default()
     };
-    // SAFETY: the structure has no addresses; a new descriptor is returned.
+    // SAFETY: the structure contains no pointers, and the call returns a new descriptor.
     unsafe { call(LINK_CREATE, &mut attributes).map(|descriptor| own(descriptor)) }
 }
 
@@ -243,14 +243,14 @@ pub(super) fn replace(link: BorrowedFd<'_>, program: BorrowedFd<'_>) -> Result<(
         flags: 0,
         old_program: 0,
     };
-    // SAFETY: the structure has no addresses.
+    // SAFETY: the structure contains no pointers.
     unsafe { call(LINK_UPDATE, &mut attributes).map(drop) }
 }
 
 /// Detaches a link's program from its interface, even if other processes hold the link.
 pub(super) fn detach(link: BorrowedFd<'_>) -> Result<(), Errno> {
     let mut attributes = number(link);
-    // SAFETY: the structure has no addresses.
+    // SAFETY: the structure contains no pointers.
     unsafe { call(LINK_DETACH, &mut attributes).map(drop) }
 }
 
@@ -270,7 +270,7 @@ fn by_id(command: i32, id: u32) -> Result<OwnedFd, Errno> {
         next: 0,
         flags: 0,
     };
-    // SAFETY: the structure has no addresses; a new descriptor is returned.
+    // SAFETY: the structure contains no pointers, and the call returns a new descriptor.
     unsafe { call(command, &mut attributes).map(|descriptor| own(descriptor)) }
 }
 

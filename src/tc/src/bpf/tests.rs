@@ -18,7 +18,7 @@ use longhaul_shaping::{
     desired,
 };
 
-/// `TC_ACT_REDIRECT`; passing is `TCX_NEXT`, −1.
+/// The `TC_ACT_REDIRECT` verdict. A packet that is not captured gets `TCX_NEXT` (−1).
 const TAKEN: i32 = 7;
 const PASSED: i32 = -1;
 
@@ -114,7 +114,7 @@ fn instructions_match_golden_file() {
 }
 
 #[test]
-fn longest_prefix_decides() {
+fn longest_prefix_wins() {
     let Some(capture) = capture() else { return };
     let program = load(&capture);
     let found = verdict(&program, &Packet::to("10.1.2.3"));
@@ -270,7 +270,8 @@ fn fill(capture: &Capture, prefixes: &Prefixes, services: &Services) {
     }
 }
 
-/// Compares the kernel's verdicts for random rows and packets with trying every selector.
+/// Compares the kernel's verdicts for random rows and packets with a linear search over all
+/// selectors.
 #[test]
 fn verdicts_match_oracle() {
     if capture().is_none() {
@@ -317,7 +318,8 @@ fn both_ways(rank: u32, taken: bool) -> Verdicts {
     }
 }
 
-/// The oracle's rows only have narrow port ranges; this covers the upper half of all ports.
+/// The oracle's rows only have narrow port ranges, so this test uses a range that spans the upper
+/// half of all ports.
 #[test]
 fn higher_rank_wins_for_wide_blocks() {
     let Some(capture) = capture() else { return };

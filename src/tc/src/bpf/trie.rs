@@ -70,7 +70,7 @@ impl<const KEY: usize> Trie<KEY> {
             name,
             ..MapCreate::default()
         };
-        // SAFETY: the structure has no addresses; a new descriptor is returned.
+        // SAFETY: the structure contains no pointers, and the call returns a new descriptor.
         unsafe { call(MAP_CREATE, &mut attributes).map(|descriptor| Self(own(descriptor))) }
     }
 
@@ -95,7 +95,7 @@ impl<const KEY: usize> Trie<KEY> {
         let mut last = [0; KEY];
         loop {
             let (count, more) = self.batch(after.as_ref(), &mut last, &mut keys, &mut values)?;
-            // With the key's own length, the longest match is the key itself.
+            // A lookup with the key's own prefix length matches the key itself.
             entries.extend(keys.iter().copied().zip(values.iter().copied()).take(count));
             if !more {
                 return Ok(entries);
@@ -124,8 +124,8 @@ impl<const KEY: usize> Trie<KEY> {
             element_flags: 0,
             flags: 0,
         };
-        // SAFETY: keys and values are of the sizes that the map was made with, there is room for
-        // `count` of them, and all outlive the call.
+        // SAFETY: the keys and values have the sizes that the map was created with, the buffers
+        // have room for `count` of them, and all buffers outlive the call.
         let more = match unsafe { call(MAP_LOOKUP_BATCH, &mut attributes) } {
             Ok(_) => true,
             Err(Errno::ENOENT) => false,
@@ -145,8 +145,9 @@ impl<const KEY: usize> Trie<KEY> {
             value,
             flags: 0,
         };
-        // SAFETY: all callers above give addresses of live keys of `KEY` bytes and of values, which
-        // are the sizes that the map was made with, and writable ones where the command writes.
+        // SAFETY: all callers pass pointers to live keys of `KEY` bytes and to live values,
+        // matching the sizes that the map was created with. The pointers are writable where the
+        // command writes.
         unsafe { call(command, &mut attributes).map(drop) }
     }
 }

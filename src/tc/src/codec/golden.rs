@@ -38,7 +38,7 @@ fn rule(location: u32, keys: Vec<KeyMatch>, verdict: Verdict) -> Vec<u8> {
 /// `tc filter add dev e0 egress protocol ip pref 19528 handle 120: u32 divisor 256`, the whole
 /// message.
 #[test]
-fn whole_filter_message() {
+fn filter_message_matches_iproute2() {
     let object = Object {
         interface: 3,
         handle: Handle(0x1200_0000),
@@ -61,7 +61,7 @@ fn whole_filter_message() {
 
 /// `tc qdisc add dev lh0 root handle 10: htb default 0`
 #[test]
-fn htb_root() {
+fn htb_root_matches_iproute2() {
     let expected = bytes("18000200 030000000a000000000000000000000000000000");
     assert_eq!(htb::root_options(), expected);
 }
@@ -69,7 +69,7 @@ fn htb_root() {
 /// `tc class add dev lh0 parent 10: classid 10:10 htb rate 100gbit ceil 100gbit burst 1250000
 /// cburst 1250000 quantum 60000`, without the rate tables, which kernels do not need since 3.9.
 #[test]
-fn htb_class() {
+fn htb_class_matches_iproute2() {
     let encoded = htb::class_options(&ClassShape::UNLIMITED);
     let expected = bytes(
         "0c000600 00dd0ee902000000 0c000700 00dd0ee902000000 \
@@ -105,7 +105,7 @@ fn assert_same_netem(captured: &str, netem: &Netem) {
 
 /// `tc qdisc add dev lh0 parent 10:10 handle 1001: netem delay 10ms limit 10417`
 #[test]
-fn netem_delay() {
+fn netem_delay_matches_iproute2() {
     let netem = Netem {
         limit: 10_417,
         ..Netem::delay(Delay::from_millis(10))
@@ -118,7 +118,7 @@ fn netem_delay() {
 
 /// `tc qdisc add dev lh0 root netem delay 10ms 2ms 25% loss 0.5% limit 5000`
 #[test]
-fn netem_jitter_and_loss() {
+fn netem_jitter_and_loss_match_iproute2() {
     let netem = Netem {
         delay: Delay::from_millis(10),
         jitter: Span::from_millis(2),
@@ -143,7 +143,7 @@ fn share(share: u32, correlation: u32) -> LossShare {
 /// `tc qdisc add dev lh0 parent 10:10 handle 1001: netem delay 10ms 2ms 25% loss 0.5% 10% duplicate
 /// 1% 5% corrupt 0.1% 2% reorder 3% 4% gap 5 rate 100mbit 10 53 5 limit 5000`
 #[test]
-fn netem_with_everything() {
+fn all_netem_options_match_iproute2() {
     let netem = Netem {
         delay: Delay::from_millis(10),
         jitter: Span::from_millis(2),
@@ -171,7 +171,7 @@ fn netem_with_everything() {
 
 /// `tc qdisc add dev lh0 parent 10:10 handle 1001: netem delay 10ms rate 100gbit limit 5000`
 #[test]
-fn netem_rate_beyond_32_bits() {
+fn netem_64_bit_rate_matches_iproute2() {
     let rate = RateShape {
         rate: Rate::from_gigabits(100),
         packet_overhead: 0,
@@ -218,7 +218,7 @@ fn second_decoder_reads_netem() {
 /// `… handle 120:2:1 u32 ht 120:2: match u32 0x0a000002 0xffffffff at 16 action mirred egress
 /// redirect dev lh0`
 #[test]
-fn capture_rule() {
+fn capture_rule_matches_iproute2() {
     let key = KeyMatch::new(0xffff_ffff, 0x0a00_0002, 16);
     let encoded = rule(0x1200_2000, vec![key], REDIRECT_TO_4);
     let expected = bytes(
@@ -236,7 +236,7 @@ fn capture_rule() {
 /// `… handle 120:2:2 u32 ht 120:2: match u32 0x0a000102 0xffffffff at 16 action skbedit priority
 /// 10:20 pipe action mirred egress redirect dev lh0`
 #[test]
-fn capture_rule_with_class() {
+fn capture_rule_with_class_matches_iproute2() {
     let key = KeyMatch::new(0xffff_ffff, 0x0a00_0102, 16);
     let verdict = Verdict::Redirect {
         priority: Some(Handle::new(0x10, 0x20)),
@@ -253,7 +253,7 @@ fn capture_rule_with_class() {
 
 /// `… handle 120:3:fff u32 ht 120:3: match u32 0 0 at 0 link 303: hashkey mask 0x0000ff00 at 16`
 #[test]
-fn link_rule() {
+fn link_rule_matches_iproute2() {
     let verdict = Verdict::Link {
         table: 0x3030_0000,
         hash: Hash {
@@ -276,7 +276,7 @@ fn exact_word(value: u32, offset: i32) -> KeyMatch {
 /// u32 0xfd000000 0xffffffff at 24 match u32 0 0xffffffff at 28 match u32 0 0xffffffff at 32 match
 /// u32 2 0xffffffff at 36 classid 10:10`
 #[test]
-fn classify_rule() {
+fn classify_rule_matches_iproute2() {
     let keys = vec![
         exact_word(0xfd00_0000, 24),
         exact_word(0, 28),

@@ -12,8 +12,8 @@ const TCA_TBF_PARMS: u16 = 1;
 const TCA_TBF_RATE64: u16 = 4;
 const TCA_TBF_PRATE64: u16 = 5;
 const TCA_TBF_PBURST: u16 = 7;
-/// A peak rate too high to delay anything. It is set because the kernel splits segments that exceed
-/// its burst.
+/// A peak rate too high to delay anything. It is set only because the kernel splits segments that
+/// exceed the peak rate's burst.
 const PEAK: Rate = Rate::from_bits_per_second(1_000_000_000_000);
 /// Size of `struct tc_ratespec`.
 const RATE_STRUCTURE: usize = 12;
@@ -25,7 +25,7 @@ const RATE_STRUCTURE: usize = 12;
 pub(crate) fn options(bucket: &Bucket, burst: u32, split_above: Option<u32>) -> Vec<u8> {
     let bytes = bucket.rate.bytes_per_second();
     let time = u128::from(burst) * 1_000_000_000 / u128::from(bytes.max(1));
-    // Rounded up, or the packet would be longer than the burst.
+    // Round up, because otherwise the largest packet would exceed the burst.
     let ticks = u32::try_from(time / u128::from(TICK_NS) + 1).unwrap_or(u32::MAX);
     let mut parms = rate_structure(bucket.rate);
     let mut writer = Writer::default().attribute(TCA_TBF_RATE64, &bytes.to_ne_bytes());

@@ -163,8 +163,8 @@ impl Rule {
             let value = fields.network()?;
             let offset = fields.signed()?;
             let next_header = fields.number()?;
-            // longhaul never compares relative to the next header, so such keys get an offset that
-            // matches none of its own.
+            // longhaul never matches relative to the next header, so such keys get an offset that
+            // none of longhaul's keys has.
             keys.push(KeyMatch::new(
                 mask,
                 value,

@@ -56,7 +56,8 @@ fn unchanged_paths_are_untouched() {
         operations.iter().map(ToString::to_string).collect()
     };
     change(10, 10);
-    // The first of two that share a class gets another delay; the others keep class and leaf.
+    // The first of two paths that share a class gets a new delay; the other paths keep their class
+    // and leaf qdisc.
     let split = [
         "add HTB class 30",
         "add the netem of class 30",

@@ -14,7 +14,7 @@ fn abilities(tcx: bool) -> Abilities {
     if tcx { Abilities::all() } else { without_tcx() }
 }
 
-/// Returns whether `table` and all its parents are linked.
+/// Returns `true` if `table` and all its parents are linked.
 fn is_linked(state: &State, table: Table) -> bool {
     std::iter::successors(Some(table), |table| table.above().map(|(above, _)| above))
         .all(|table| state.contains(&Key::Capture(FilterKey::Link(table))))
@@ -35,8 +35,8 @@ fn rules(state: &State) -> Vec<(Pattern, Table, bool)> {
         .collect()
 }
 
-/// Returns whether a packet is captured by the program or, if that passes it, by the first matching
-/// rule.
+/// Returns `true` if a packet is captured by the program or, if that passes it, by the first
+/// matching rule.
 fn takes(state: &State, rules: &[(Pattern, Table, bool)], probe: &Probe) -> bool {
     let fitting = rules.iter().filter(|(pattern, ..)| probe.fits(pattern));
     // Longest prefix first; then by table, because subtables come after the rules of their bucket;
@@ -111,7 +111,7 @@ fn services_take(state: &State, profile: Profile, probe: &Probe) -> bool {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
-    /// Any sequence of rows yields valid operations, reaches its goal and is idempotent.
+    /// Any sequence of rows yields valid operations, reaches the desired state, and is idempotent.
     #[test]
     fn any_row_sequence_applies(rows in prop::collection::vec((any_row(), any::<bool>(), any::<bool>()), 1..6)) {
         let mut tc = FakeTc::new();
@@ -127,7 +127,7 @@ proptest! {
     /// A packet that is treated the same before and after a change is treated that way after every
     /// single operation, for all combinations of capture methods.
     #[test]
-    fn changes_are_seamless(
+    fn updates_never_misroute_packets(
         before in any_row(), after in any_row(), tcx: [bool; 2], probes in prop::collection::vec(any_probe(), 30),
     ) {
         let mut tc = FakeTc::new();

@@ -2,8 +2,8 @@
 //!
 //! u32 reads 32 bits at fixed offsets from the IP header, so ports are only matched after an IPv4
 //! header without options (except in later fragments) or directly after an IPv6 header. Header
-//! fields are compared first, because a key that reads past the end of a packet aborts the whole
-//! list for it. Exclusion rules exploit exactly that.
+//! fields are compared first, because a key that reads past the end of a packet makes the kernel
+//! skip the rest of the filter list. Exclusion rules rely on this behaviour.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 

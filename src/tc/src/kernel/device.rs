@@ -47,7 +47,7 @@ impl Names {
         }
     }
 
-    /// Returns whether `name` is `lh0` or `lh0-INDEX`.
+    /// Returns `true` if `name` is `lh0` or `lh0-INDEX`.
     pub(super) fn is_near(name: &str) -> bool {
         match name.split_once('-') {
             Some((first, index)) => first == NAME && index.parse::<u32>().is_ok(),
@@ -68,7 +68,7 @@ pub(super) struct Device {
     pub(super) link: Link,
     pub(super) kind: DeviceKind,
     pub(super) complete: bool,
-    /// Whether longhaul created the interface's `clsact` qdisc, and must therefore remove it.
+    /// True if longhaul created the interface's `clsact` qdisc, and must therefore remove it.
     pub(super) owns_hook: bool,
 }
 
@@ -157,7 +157,8 @@ pub(super) fn make(
     let mut near = None;
     for name in ends {
         let made = existing(connection, name)?;
-        // The alias comes last before `up`: a device that is up and marked is complete.
+        // Set the alias just before bringing the device up, so that a device that is up and has the
+        // alias is known to be complete.
         connection.execute(&[
             link::set_attributes(&made, pass_through_attributes(kind)),
             link::set_attributes(

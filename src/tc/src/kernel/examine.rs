@@ -13,8 +13,8 @@ const AGGREGATE_KINDS: [&str; 2] = ["bond", "team"];
 /// packets, so later programs and filters see none.
 const CILIUM: &str = "cilium_host";
 
-/// Checks that `interface` can be impaired and that no foreign object is in longhaul's way. Changes
-/// nothing.
+/// Checks that `interface` can be impaired and that no object of another program conflicts with
+/// longhaul's. Changes nothing.
 pub fn examine(interface: &str) -> Result<(), TcError> {
     examine_with(&device::Names::only(), interface)
 }
@@ -88,7 +88,7 @@ pub(super) fn examine_with(names: &device::Names, interface: &str) -> Result<(),
     Ok(())
 }
 
-/// Returns whether the interface exists and is up.
+/// Returns `true` if the interface exists and is up.
 pub fn is_up(interface: &str) -> Result<bool, TcError> {
     Ok(link::find(&mut Connection::open()?, interface)?.is_some_and(|link| link.up))
 }

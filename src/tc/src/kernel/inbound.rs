@@ -23,15 +23,17 @@ use longhaul_shaping::{Bucket, DeviceKind, Family, Key, Operation, Setting};
 const NAME: &str = "lhin0";
 /// First field of the device's alias, followed by the interface.
 const MARK: &str = "longhaul-in";
-/// Preference of the IPv4 list, after commonly chosen ones. The IPv6 list uses the next.
+/// The tc preference of the IPv4 filter list, which sorts after commonly used values. The IPv6 list
+/// uses the next value.
 const PREFERENCE: u16 = 49_150;
 const QUEUE: Handle = Handle::new(0x6c68, 0);
 const ETHERNET_HEADER: u32 = 14;
 const USUAL_MTU: u32 = 1_500;
 /// Maximum lateness of kernel timers on a busy machine, in milliseconds.
 const MAX_TIMER_LAG_MS: u64 = 2;
-/// Queues of up to this many bytes split all segments, as they would otherwise drop a whole one of
-/// which a part fits. In longer queues that hardly matters, and splitting would limit their rate.
+/// Queues of up to this many bytes split all large segments, because they would otherwise drop a
+/// whole segment even if part of it fits. In longer queues this hardly matters, and splitting would
+/// limit their throughput.
 const MAX_SPLITTING_QUEUE: u32 = 4 << 20;
 
 /// The parts of the downlink that exist in the kernel.
@@ -130,7 +132,7 @@ pub(super) fn execute(
                 Operation::Change(..) => Request::change(message, what),
                 _ => Request::create(message, what),
             })?;
-            // Set it up last: a device that is up counts as complete.
+            // Bring the device up last, because a device that is up counts as complete.
             connection.execute_one(link::set_up_without_arp(&device))?;
             inbound.device = Some(Link { up: true, ..device });
             Ok(())
@@ -258,7 +260,7 @@ fn sender(object: &Object, rule: &Rule, device: u32) -> Option<IpNet> {
     (keys(&net) == rule.keys).then_some(net)
 }
 
-/// Returns whether an ingress filter is in one of longhaul's lists.
+/// Returns `true` if an ingress filter is in one of longhaul's lists.
 pub(super) fn is_ours(object: &Object) -> bool {
     let preferences = Family::ALL.map(|family| PREFERENCE + family as u16);
     object.kind == KIND && preferences.contains(&object.preference())
@@ -309,10 +311,11 @@ fn longest_frame(connection: &mut Connection, interface: &str) -> Result<u32, Tc
     Ok(mtu.unwrap_or(USUAL_MTU).max(USUAL_MTU) + ETHERNET_HEADER)
 }
 
-/// Removes the filters and the device in whatever state, and returns the interface that they
-/// served.
+/// Removes the filters and the device, even if they are incomplete, and returns the interface that
+/// they served.
 ///
-/// With `only`, those of another interface are kept. `dry` changes nothing.
+/// If `only` is given, filters and devices of other interfaces are kept. If `dry` is set, nothing
+/// is changed.
 pub(super) fn remove(
     connection: &mut Connection,
     only: Option<&str>,

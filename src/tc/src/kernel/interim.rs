@@ -150,7 +150,8 @@ pub(super) fn remove(
     Ok(connection.execute_one(link::delete(device))?)
 }
 
-/// Hands `clsact` over to the regular state if that uses it, or removes it if it is unused.
+/// Transfers ownership of the `clsact` qdisc to the regular state if that state uses it, or removes
+/// the qdisc if it is unused.
 fn leave_hook(connection: &mut Connection, outer: &Link) -> Result<(), TcError> {
     let filters = filters_at(connection, outer.index, Handle::EGRESS)?;
     let is_used = filters
@@ -174,8 +175,8 @@ fn delete_filters(connection: &mut Connection, outer: &Link) -> Result<(), TcErr
     Ok(())
 }
 
-/// Builds the filter that redirects all packets of a family to `device`; without one, the list that
-/// holds it.
+/// Builds the filter that redirects all packets of a family to `device`. If `device` is `None`,
+/// builds the filter list that contains it.
 fn filter(interface: u32, family: Family, device: Option<u32>) -> Object {
     let options = device.map(|interface| {
         let rule = Rule {
@@ -217,7 +218,7 @@ fn paths(row: &Row) -> Result<BTreeMap<Selector, Impairment>, TcError> {
     Ok(exclusions.chain(lines).collect())
 }
 
-/// Returns whether `sockets`, the content of `/proc/net/packet`, lists a socket bound to
+/// Returns `true` if `sockets`, the content of `/proc/net/packet`, lists a socket bound to
 /// `interface`.
 fn listens(sockets: &str, interface: u32) -> bool {
     sockets

@@ -22,7 +22,7 @@ pub(super) struct RunningLine {
 }
 
 impl RunningLine {
-    /// Returns whether the device is gone, or it or the interface was replaced by one of the same
+    /// Returns `true` if the device is gone, or it or the interface was replaced by one of the same
     /// name. A missing interface does not count, since no new line could be started without it.
     pub(super) fn is_stale(&self, snapshot: &Snapshot) -> bool {
         snapshot
@@ -33,7 +33,8 @@ impl RunningLine {
 }
 
 impl KernelTc {
-    /// Creates the veth pair next to netem if one of the operations needs it.
+    /// Creates the veth pair for a delay line that runs alongside netem, if one of the operations
+    /// needs it.
     pub(super) fn make_side_for(
         &mut self,
         operations: &[Operation],

@@ -56,7 +56,7 @@ pub(super) fn detect(connection: &mut Connection, interface: &str) -> Result<Med
     })
 }
 
-/// Returns whether `interface` is a veth without a qdisc, as in labs and containers. It then
+/// Returns `true` if `interface` is a veth without a qdisc, as in labs and containers. It then
 /// preserves the order of packets that take different routes to its driver, and clears their
 /// priority.
 pub(super) fn is_direct(connection: &mut Connection, interface: &str) -> Result<bool, TcError> {
@@ -100,8 +100,8 @@ fn is_fixed(remote: Option<IpAddr>) -> bool {
     remote.is_some_and(|remote| !remote.is_unspecified())
 }
 
-/// Returns whether a tunnel takes its far end from the route of each packet: made `external`, or
-/// without a fixed far end.
+/// Returns `true` if a tunnel takes its remote endpoint from each packet's route, because it is
+/// `external` or has no fixed remote address.
 fn needs_route(tunnel: &InfoData) -> bool {
     match tunnel {
         InfoData::Vxlan(infos) => infos.contains(&InfoVxlan::CollectMetadata(true)),
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn supports_only_self_contained_packets() {
+    fn rejects_interfaces_needing_routes_or_headers() {
         use LinkLayerType::{Ether, Infiniband, Ipgre, None as Headless, Ppp, Tunnel, Tunnel6};
         let vxlan = |any| Some(InfoData::Vxlan(vec![InfoVxlan::CollectMetadata(any)]));
         let geneve = Some(InfoData::Geneve(vec![InfoGeneve::CollectMetadata]));

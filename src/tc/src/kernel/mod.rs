@@ -83,10 +83,10 @@ pub struct KernelTc {
     line: Option<RunningLine>,
     /// The other nodes on the interface's link, if known.
     neighbours: Vec<Neighbour>,
-    /// The last snapshot and the time at which reading it began, until it is used.
+    /// The last snapshot and the time at which reading it began. It is cleared when it is used.
     read: Option<(Instant, Snapshot)>,
     capture: Option<Capture>,
-    /// Whether the capture program lets the line's packets pass, on an interface without a qdisc.
+    /// True if the capture program lets the line's packets pass, on an interface without a qdisc.
     kernel_segments: bool,
     /// Snapshot for the next execution.
     ready: Option<Snapshot>,
@@ -97,8 +97,8 @@ impl KernelTc {
         Self::open_with(interface, |_| device::Names::only())
     }
 
-    /// Opens one of several interfaces that are impaired in the same network namespace. Each gets
-    /// its own device; once this value is gone, only [`remove_all`] finds it.
+    /// Opens one of several interfaces that are impaired in the same network namespace. Each gets a
+    /// separate device, which only [`remove_all`] can find once this value is dropped.
     pub fn open_one_of_several(interface: &str) -> Result<Self, TcError> {
         Self::open_with(interface, device::Names::for_interface)
     }
@@ -275,7 +275,7 @@ impl KernelTc {
         };
         let now = self.snapshot()?;
         if now.capture.others + now.ingress.others > 0 || !now.capture.handles.is_empty() {
-            // Other programs use it now, so give up ownership.
+            // Other programs now use the hook, so give up ownership of it.
             return device::note_hook(&mut self.connection, device, &self.interface, false);
         }
         let message = RouteNetlinkMessage::DelQueueDiscipline(clsact.to_message());

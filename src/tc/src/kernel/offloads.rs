@@ -61,7 +61,7 @@ fn disable_features(device: &str, datagrams: bool) -> io::Result<()> {
     ethtool(&socket, device, &mut switch_off(&names, datagrams))
 }
 
-/// Returns whether this kernel's packet sockets support UDP segmentation. An unparsable release
+/// Returns `true` if this kernel's packet sockets support UDP segmentation. An unparsable release
 /// counts as old.
 fn describes_datagrams(release: &str) -> bool {
     let numbers: Vec<u32> = release

@@ -7,10 +7,10 @@ use crate::TcError;
 use crate::bpf::{Capture, Place};
 use longhaul_shaping::{Abilities, Ability, Caught, Key, Operation, Setting, State, Target};
 
-/// Adjusts `abilities` to the foreign filters on `interface`.
+/// Adjusts `abilities` for the filters that other programs have attached to `interface`.
 ///
-/// The capture program would take packets before those filters see them, although they may
-/// translate addresses or do accounting. longhaul's filters run after them.
+/// The capture program would redirect packets before those filters see them, although they may
+/// translate addresses or do accounting. longhaul's tc filters run after them instead.
 pub fn beside_others(interface: &str, mut abilities: Abilities) -> Abilities {
     let others = KernelTc::open(interface)
         .and_then(|mut tc| Ok(tc.snapshot()?.capture))
@@ -78,8 +78,8 @@ impl KernelTc {
         Ok(())
     }
 
-    /// Sets whether the packets of the line, or of one started later, may pass the egress hook
-    /// again. Filters would capture them a second time.
+    /// Sets whether packets emitted by the delay line, including a line started later, may pass
+    /// through the egress hook again. Capture filters would capture such packets a second time.
     fn let_kernel_segment(&mut self, is_allowed: bool) {
         self.kernel_segments = is_allowed;
         if let Some(running) = &self.line {

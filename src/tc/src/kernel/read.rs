@@ -20,7 +20,7 @@ pub(super) enum Hook {
     Absent,
     /// A `clsact` qdisc, created by longhaul or another program.
     Clsact,
-    /// The older ingress qdisc, which excludes `clsact`.
+    /// The older ingress qdisc, which cannot coexist with `clsact`.
     Ingress,
 }
 
@@ -35,7 +35,7 @@ pub(super) struct FilterBook {
     pub(super) others: usize,
     /// Number of `others` that belong to an [`Interim`](super::Interim).
     pub(super) passing: usize,
-    /// Whether one of the `others` is a u32 filter, whose tables share numbers with longhaul's.
+    /// True if one of the `others` is a u32 filter, whose tables share numbers with longhaul's.
     pub(super) other_u32: bool,
 }
 
@@ -209,8 +209,8 @@ fn hook(connection: &mut Connection, qdiscs: &mut Qdiscs, interface: u32) -> Res
     })
 }
 
-/// Counts the foreign ingress filters. longhaul's own also occupy table numbers, and keep all
-/// tables of the hook alive.
+/// Counts the ingress filters of other programs. longhaul's own filters are not counted, but they
+/// also occupy table numbers and keep all tables of the hook alive.
 fn others_among(ingress: &[Object]) -> FilterBook {
     let mut book = FilterBook::default();
     for object in ingress {

@@ -1,6 +1,6 @@
 //! [`remove_all`]: removes all longhaul state from a network namespace and reports what it found.
 //!
-//! It serves emergencies, and interfaces that were renamed.
+//! It is meant for emergencies, and for interfaces that were renamed.
 
 use std::thread::sleep;
 use std::time::Instant;
@@ -22,7 +22,7 @@ use longhaul_shaping::{Family, FilterKey};
 pub struct Removal {
     /// Objects that were removed, or would be in a dry run.
     pub removed: Vec<String>,
-    /// Foreign objects among longhaul's, which were kept.
+    /// Objects of other programs that were found among longhaul's and were kept.
     pub left: Vec<String>,
     /// Objects that could not be removed, with the reason.
     pub stuck: Vec<String>,
@@ -30,7 +30,8 @@ pub struct Removal {
 
 /// Removes all longhaul state from every interface of the calling thread's network namespace.
 ///
-/// With `only`, does nothing if longhaul's device serves another interface. `dry` changes nothing.
+/// If `only` is given, does nothing if longhaul's device serves another interface. If `dry` is set,
+/// nothing is changed.
 pub fn remove_all(only: Option<&str>, dry: bool) -> Result<Removal, TcError> {
     let mut connection = Connection::open()?;
     let links = link::list(&mut connection)?;
@@ -193,8 +194,8 @@ impl Sweeper<'_> {
         Ok(())
     }
 
-    /// Removes longhaul's objects from the list at its preference. Returns whether the list
-    /// existed.
+    /// Removes longhaul's objects from the filter list at longhaul's tc preference. Returns `true`
+    /// if the list existed.
     fn list(
         &mut self,
         link: &Link,
@@ -258,7 +259,7 @@ impl Sweeper<'_> {
             while let Err(error) = self.connection.execute_one(request.clone()) {
                 match error.errno() {
                     Some(libc::EBUSY) if Instant::now() < deadline => sleep(GRACE_POLL),
-                    // Another program was faster.
+                    // Another program has already deleted the object.
                     Some(libc::ENOENT | libc::ENODEV) => break,
                     Some(errno) => {
                         let why = nix::Error::from_raw(errno).desc();

@@ -13,12 +13,13 @@ use crate::codec::u32::{Hash, KeyMatch, Options, Rule, TOP, Verdict};
 use crate::codec::{Handle, Object, htb};
 use longhaul_shaping::{ClassId, Exempt, Family, FilterKey, Rank, Table, Target, Treatment};
 
-/// Preference of the IPv4 list; the IPv6 list uses the next.
+/// The tc preference of the IPv4 filter list. The IPv6 list uses the next value.
 const PREFERENCE: u16 = 19_528;
-/// Preference of an interim's IPv4 filter, before the regular lists; IPv6 uses the next.
+/// The tc preference of the interim delay line's IPv4 filter, which runs before the regular lists.
+/// IPv6 uses the next value.
 pub(super) const INTERIM_PREFERENCE: u16 = 19_526;
-/// First number of each family's top-level tables. All are below 0x800, where the kernel's own
-/// begin.
+/// First number of each family's top-level tables. All are below 0x800, where kernel-assigned
+/// numbers begin.
 const LENGTH_TABLES: [u32; 2] = [0x100, 0x200];
 /// Numbers available for subtables.
 pub(super) const SUBTABLES: RangeInclusive<u32> = 0x300..=0x7ff;
@@ -47,7 +48,7 @@ pub(super) fn family_of(found: u16) -> Option<Family> {
         .find(|family| preference(*family) == found)
 }
 
-/// Returns whether a filter belongs to an interim.
+/// Returns `true` if a filter belongs to an interim delay line.
 pub(super) fn is_interim_filter(object: &Object) -> bool {
     Family::ALL
         .iter()
@@ -304,7 +305,7 @@ impl Tables {
         Some(FilterKey::Rule(table, pattern, treatment))
     }
 
-    /// Returns whether `key` would have been written exactly like this.
+    /// Returns `true` if the object is exactly what longhaul would write for `key`.
     fn is_as_written(
         &self,
         key: &FilterKey,

@@ -42,7 +42,8 @@ pub fn sweep(interface: &str) -> Result<(), TcError> {
     Ok(connection.execute_one(link::delete(&device.link))?)
 }
 
-/// Detaches capture programs; that of a hung process would keep redirecting to the deleted device.
+/// Detaches the capture programs, because the program of a hung process would keep redirecting
+/// packets to the deleted device.
 fn detach_programs(interface: &str) {
     let index =
         Connection::open().and_then(|mut connection| link::find(&mut connection, interface));

@@ -78,7 +78,8 @@ fn run_inside(test: &str, (kind, arguments): CaptureMethod) {
     namespaces::rerun(arguments, test, kind);
 }
 
-/// A veth pair, with an addressed `eth0` in this namespace and in another.
+/// A veth pair whose ends are both named `eth0` and have addresses: one in this namespace and one
+/// in another.
 struct Lab {
     far: Holder,
 }

@@ -49,7 +49,7 @@ impl Covered {
         }
     }
 
-    /// Returns whether `filter` is a rule whose table is deleted.
+    /// Returns `true` if `filter` is a rule in a table that is being deleted.
     fn goes_with_table(&self, wrap: fn(FilterKey) -> Key, filter: &FilterKey) -> bool {
         match filter {
             FilterKey::Rule(table, ..) => self.tables.contains(&wrap(FilterKey::Table(*table))),

@@ -8,11 +8,12 @@ use super::Namespace;
 pub(super) enum Cause {
     NoProc,
     Unsupported(Namespace),
-    /// The value of the limit is missing if it was set outside this user namespace.
+    /// A limit on the number of namespaces was reached. Its value is `None` if it was set outside
+    /// this user namespace.
     Limit(Namespace, Option<u64>),
     UsernsClone,
     AppArmorRestriction,
-    /// The symptoms are those of the restriction, but its sysctl is not visible.
+    /// The symptoms match AppArmor's restriction of user namespaces, but its sysctl is not visible.
     LikelyAppArmorRestriction,
     AppArmorProfile(String),
     SeLinux(String),

@@ -1,4 +1,4 @@
-//! Commands that remove each [`Cause`]. Pure.
+//! Commands that fix each [`Cause`]. Pure.
 
 use std::fmt::{self, Write};
 use std::os::unix::ffi::OsStrExt;
@@ -45,7 +45,7 @@ impl fmt::Display for Cure {
     }
 }
 
-/// Returns the cures for a cause, the simplest first. There is at least one.
+/// Returns the fixes for a cause, simplest first. There is always at least one.
 pub(super) fn cures(cause: &Cause, facts: &Facts) -> Vec<Cure> {
     let cure = match cause {
         Cause::NoProc => Cure::new("To mount it", "sudo mount -t proc proc /proc"),
@@ -126,11 +126,11 @@ fn sysctl(purpose: &str, setting: &str, facts: &Facts) -> Cure {
     )
 }
 
-/// Lifts the sandbox of a container or a service. `settings` are the lines that do so in a systemd
-/// unit, as a format of `printf`.
+/// Returns the fix that disables the sandbox of a container or a service. `settings` are the
+/// systemd unit lines that do so, as a `printf` format string.
 ///
-/// A container has several barriers in a row (seccomp, a security module, a read-only
-/// `/proc/sys`), and only the privileged mode lifts them all.
+/// A container has several layers of restrictions (seccomp, a security module, a read-only
+/// `/proc/sys`), and only privileged mode disables them all.
 fn leave_sandbox(settings: &str, facts: &Facts) -> Cure {
     const CONTAINER: &str = "Start the container with privileges";
     let (unit, root, sudo, systemctl) = match &facts.launcher {
@@ -166,7 +166,8 @@ fn leave_sandbox(settings: &str, facts: &Facts) -> Cure {
     .then(format!("{systemctl} restart {unit}"))
 }
 
-/// Installs a profile that confines nothing and allows user namespaces to the program at one path.
+/// Returns the fix that installs an unconfined AppArmor profile, which allows the program at one
+/// path to create user namespaces.
 fn apparmor_profile(facts: &Facts) -> Cure {
     let mut name = String::new();
     let mut pattern = String::new();
@@ -175,13 +176,14 @@ fn apparmor_profile(facts: &Facts) -> Cure {
             pattern.push(char::from(byte));
             name.push(if byte == b'/' { '.' } else { char::from(byte) });
         } else {
-            // Such a byte may have a meaning in AppArmor's patterns or in the shell.
+            // Escape bytes that may be special in AppArmor patterns or in the shell.
             let _ = write!(pattern, r"\x{byte:02x}");
             name.push('_');
         }
     }
     let name = name.trim_start_matches('.');
-    // Two profiles for one path would cancel each other, so this one replaces that of the package.
+    // Two profiles for the same path would conflict, so reuse the name of the packaged profile to
+    // replace it.
     let label = if pattern == "/usr/bin/longhaul" {
         "longhaul"
     } else {

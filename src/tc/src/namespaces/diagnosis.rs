@@ -15,7 +15,8 @@ const RESTRICTED_PROFILE: &str = "unprivileged_userns";
 /// The limit of a new user namespace. The limits of enclosing namespaces still apply.
 const UNLIMITED: u64 = i32::MAX as u64;
 
-/// A failure with its cause and its cures. It is displayed with each command on a line of its own.
+/// A failure with its cause and suggested fixes. Its `Display` output puts each command on a
+/// separate line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Diagnosis {
     failure: Failure,
@@ -49,14 +50,16 @@ fn find_cause(Failure { step, errno }: Failure, facts: &Facts) -> Cause {
         (Step::MapIds | Step::WriteSysctl, Errno::EROFS) => Cause::ReadOnlySysctls,
         (Step::Create(Namespace::User), Errno::EPERM) => cause_of_refused_user_namespace(facts),
         (_, Errno::EPERM | Errno::EACCES) => cause_of_denial(step, errno, facts),
-        // A filter can return any error number.
+        // A seccomp filter can return any error number.
         (Step::Create(_) | Step::Mount, _) if facts.has_seccomp_filter => Cause::Seccomp,
         _ => Cause::Unknown,
     }
 }
 
-/// Security modules answer with `EACCES`, so none of them is the cause here. A seccomp filter comes
-/// last because it may well allow the call, whereas the other two certainly refuse it.
+/// Finds out why creating a user namespace was refused.
+///
+/// Security modules return `EACCES`, so they cannot be the cause here. A seccomp filter is
+/// considered last because it may allow the call, whereas the sysctl and a chroot always refuse it.
 fn cause_of_refused_user_namespace(facts: &Facts) -> Cause {
     if facts.userns_clone == Some(false) && !facts.is_privileged() {
         Cause::UsernsClone
@@ -98,7 +101,8 @@ fn missing_capability(step: Step, errno: Errno, facts: &Facts) -> Option<&'stati
         return None;
     }
     match step {
-        // Mapping root takes CAP_SETFCAP. With CAP_SYS_ADMIN no user namespace would be needed.
+        // Mapping the root user requires `CAP_SETFCAP`. With `CAP_SYS_ADMIN`, no user namespace
+        // would be needed.
         Step::MapIds if errno == Errno::EPERM && !facts.has(Capability::SetFcap) => {
             Some("CAP_SYS_ADMIN and CAP_SETFCAP")
         }
@@ -117,7 +121,7 @@ impl Diagnosis {
         format!("{}: {}", self.failure, self.cause)
     }
 
-    /// Returns the first cure, on one line.
+    /// Returns the first suggested fix, on one line.
     pub fn remedy(&self) -> String {
         self.cures.first().map(Cure::one_line).unwrap_or_default()
     }

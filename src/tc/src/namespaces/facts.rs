@@ -66,7 +66,8 @@ impl Facts {
         })
     }
 
-    /// `read` returns the text of a file, which is empty if the file exists but is unreadable.
+    /// Parses the facts. `read` returns the text of a file, which is empty if the file exists but
+    /// is unreadable.
     pub(super) fn parse(
         program: PathBuf,
         in_pod: bool,
@@ -114,7 +115,7 @@ impl Facts {
         self.capabilities & (1 << capability as u32) != 0
     }
 
-    /// Returns whether this process is exempt from the restrictions on unprivileged user
+    /// Returns `true` if this process is exempt from the restrictions on unprivileged user
     /// namespaces.
     pub(super) const fn is_privileged(&self) -> bool {
         self.in_initial_user_namespace && self.has(Capability::SysAdmin)

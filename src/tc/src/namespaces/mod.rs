@@ -125,7 +125,7 @@ impl Failure {
         Self::new(step, errno)
     }
 
-    /// Returns whether the step failed for lack of permission.
+    /// Returns `true` if the step failed for lack of permission.
     pub const fn is_denied(self) -> bool {
         matches!(self.errno, Errno::EPERM | Errno::EACCES | Errno::EROFS)
     }

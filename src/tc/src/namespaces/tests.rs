@@ -1,4 +1,5 @@
-//! Systems that refuse namespaces, each given by the files in which it differs from an open one.
+//! Tests on simulated systems that refuse namespaces. Each is described by the files in which it
+//! differs from an unrestricted system.
 
 use nix::errno::Errno::{self, EACCES, EINVAL, ENOENT, ENOSPC, ENOSYS, EPERM, EROFS};
 
@@ -72,7 +73,7 @@ fn check(files: &[File], step: Step, errno: Errno, cause: &str, cure: &str) {
 }
 
 #[test]
-fn message_on_ubuntu() {
+fn ubuntu_message_suggests_apparmor_fixes() {
     let expected = r#"cannot map the user into a user namespace (Permission denied): AppArmor restricts the user namespaces of ordinary users, as Ubuntu 24.04 and later do by default
 To lift the restriction until the next boot:
     sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
@@ -84,7 +85,7 @@ Or, to exempt only this program, and permanently:
 }
 
 #[test]
-fn apparmor_restriction_at_every_step() {
+fn diagnoses_apparmor_at_every_step() {
     let transitioned = file(LABEL, "unprivileged_userns (enforce)\n");
     for (step, errno) in [
         (Create(User), EACCES),
@@ -147,7 +148,7 @@ fn diagnoses_namespace_limits() {
 }
 
 #[test]
-fn refused_user_namespace() {
+fn diagnoses_refused_user_namespace() {
     let unmounted = file(MOUNTS, "52 30 0:5 / /proc rw\n");
     let mounted = file(MOUNTS, "41 30 8:2 / / rw\n");
     let user_service = file(
@@ -226,7 +227,7 @@ fn diagnoses_missing_kernel_features() {
     check(&[], Create(User), EINVAL, "no setting", "as root");
     let files = [(STATUS, None)];
     check(&files, Step::OpenProc, ENOENT, "not mounted", "-t proc");
-    // A process that has joined only the mounts of a lab is not in the lab's `/proc`.
+    // A process that has joined only a lab's mount namespace does not appear in the lab's `/proc`.
     check(
         &files,
         Create(User),
@@ -237,7 +238,7 @@ fn diagnoses_missing_kernel_features() {
 }
 
 #[test]
-fn facts_of_this_process() {
+fn reads_facts_of_current_process() {
     let facts = Facts::read();
     assert!(facts.has_proc);
     assert_eq!(facts.is_root, nix::unistd::geteuid().is_root());

@@ -88,7 +88,7 @@ impl Connection {
         socket
             .connect(&SocketAddr::new(0, 0))
             .map_err(io_error("connect"))?;
-        // Both only enrich errors; kernels without them still answer.
+        // Both options only improve error replies, so it does not matter if the kernel lacks them.
         let _ = socket.set_ext_ack(true);
         let _ = socket.set_cap_ack(true);
         setsockopt(
@@ -211,8 +211,8 @@ impl Connection {
         Ok(count)
     }
 
-    /// Reads replies until that to the batch's last request, which means that the whole batch is
-    /// done.
+    /// Reads replies until the one for the batch's last request arrives, which means that the whole
+    /// batch is done.
     fn await_answers(
         &mut self,
         batch: &[Request],

@@ -23,7 +23,7 @@ pub struct Link {
     pub up: bool,
     /// Free-text alias, set by administrators or by longhaul.
     pub alias: Option<String>,
-    /// Whether this is the loopback interface.
+    /// True if this is the loopback interface.
     pub loopback: bool,
     /// Index of the bridge, bond or similar device that the link is a port of.
     pub controller: Option<u32>,
@@ -220,7 +220,7 @@ pub(super) fn address_of(object: &RouteNetlinkMessage, index: u32) -> Option<IpA
     let temporary = message.attributes.iter().any(
         |attribute| matches!(attribute, AddressAttribute::Flags(flags) if flags.contains(AddressFlags::Secondary)),
     );
-    // On a point-to-point link the first address is its own, the second the peer's.
+    // On a point-to-point link, the first address is the local one and the second is the peer's.
     let mut own = None;
     for attribute in &message.attributes {
         match attribute {

@@ -122,7 +122,7 @@ impl<'s> Reader<'s> {
         Ok((self.roster.into_names(), self.base))
     }
 
-    /// Applies the notes above `line`.
+    /// Applies the notes that precede `line`.
     fn apply_notes_before(&mut self, line: u64) -> Result<(), TraceError> {
         while let Some(note) = self.notes.next_if(|note| note.line < line) {
             self.apply_note(note)
@@ -405,7 +405,7 @@ fn parse_header(
     Ok((columns, links, further))
 }
 
-/// Returns whether a note gives a unit to the column of times: `times in ms`.
+/// Returns `true` if a note declares the unit of the time column, as in `times in ms`.
 fn gives_time_unit(note: &Note) -> bool {
     let title = note.title();
     title.unit.is_some()
@@ -418,7 +418,7 @@ fn gives_time_unit(note: &Note) -> bool {
 
 const TIMES: [&str; 4] = ["time", "times", "timestamp", "timestamps"];
 
-/// Returns whether a `# kind:` note declares one-way or round-trip delays.
+/// Returns the kind of delay (one-way or round-trip) that a `# kind:` note declares.
 fn way(note: &Note) -> Option<Way> {
     match note.stated() {
         Some((Key::Kind, kind)) => way_of(kind),

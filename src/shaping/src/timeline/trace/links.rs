@@ -10,7 +10,7 @@ use crate::link::MIN_DOWNLINK_RATE;
 use crate::queue::is_discipline;
 use crate::{Link, Queue};
 
-/// Headers, for messages.
+/// The header names, for error messages.
 pub(super) const NAMES: &str = "queue, node, up, down";
 
 /// A problem with the index and name of its column.

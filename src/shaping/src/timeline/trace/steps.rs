@@ -101,7 +101,7 @@ impl<'a> Network<'a> {
         })
     }
 
-    /// Applies the lines for paths of one instant.
+    /// Applies the path lines that share one instant.
     fn set_paths(&mut self, entries: &[TraceEntry]) -> Result<(), TraceError> {
         let mut seen = BTreeMap::new();
         for entry in entries {
@@ -134,7 +134,7 @@ impl<'a> Network<'a> {
         Ok(())
     }
 
-    /// Applies the lines for nodes of one instant, and returns the downlinks that they set.
+    /// Applies the node lines that share one instant, and returns the downlinks that they set.
     fn set_links(
         &mut self,
         entries: &[NodeEntry],

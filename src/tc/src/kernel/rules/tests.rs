@@ -19,7 +19,7 @@ enum Answer {
     Decided(Verdict),
 }
 
-/// A list as the kernel holds it: rules by their whole handle.
+/// A filter list as the kernel stores it, with rules indexed by their full handle.
 struct List(BTreeMap<u32, Options>);
 
 impl List {
@@ -195,7 +195,7 @@ fn stray(number: u16) -> Found {
 }
 
 #[test]
-fn unlinked_table_is_stray() {
+fn unlinked_table_is_recognised_as_stray() {
     let table = Options::Table { divisor: 256 };
     let rule = Options::Rule(Rule {
         keys: keys(&whole("10.0.0.1/32")),
@@ -290,7 +290,7 @@ fn exempts_only_neighbour_discovery() {
 }
 
 #[test]
-fn longer_prefixes_link_first() {
+fn longer_prefixes_are_linked_first() {
     let book = FilterBook::default();
     let node = |key| *location(&key, &book).unwrap().1.start();
     let link = |bits| node(FilterKey::Link(Table::for_length(Family::V6, bits)));

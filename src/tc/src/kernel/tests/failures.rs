@@ -49,7 +49,7 @@ fn vanished_interface_is_reported() {
         assert!(error.contains(message), "{error}");
         clear(tc).unwrap();
         assert!(!run("ip -o link").contains("lh0"));
-        // Rules of an interface that was renamed meanwhile are removed once it has its name again.
+        // If the interface was renamed, its rules are removed once it gets its original name back.
         rename("wan0", "eth0");
         clear(tc).unwrap();
         assert_eq!(run("tc filter show dev eth0 egress"), "");
@@ -61,13 +61,14 @@ fn vanished_interface_is_reported() {
 }
 
 #[test]
-fn batch_reports_every_refusal() {
+fn batch_reports_every_rejected_request() {
     let Some(_lab) = lab(FILTERS) else { return };
     run("tc qdisc add dev eth0 root handle 6c68: htb");
     run("tc class add dev eth0 parent 6c68: classid 6c68:1 htb rate 1gbit");
     let mut connection = Connection::open().unwrap();
     let interface = link::find(&mut connection, "eth0").unwrap().unwrap().index;
-    // The first and last of a batch, one in between, and the very last all add an existing class.
+    // These requests add a class that already exists: the first and last of a batch, one in
+    // between, and the very last.
     let refused = [0, 127, 128, 200, 299];
     let requests: Vec<Request> = (0..300)
         .map(|index| {

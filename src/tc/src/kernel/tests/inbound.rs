@@ -19,7 +19,7 @@ fn with_downlink(rate: &str, row: Row) -> Row {
 }
 
 #[test]
-fn downlink_limits_senders_and_clears() {
+fn downlink_limits_rate_until_cleared() {
     let Some(lab) = lab(BOTH) else { return };
     let before = everything();
     let mut tc = KernelTc::open("eth0").unwrap();

@@ -71,7 +71,7 @@ fn adopts_tree_of_earlier_release() {
     run("tc qdisc add dev eth0 clsact");
     let list = "tc filter add dev eth0 egress protocol ip prio 19528";
     run(&format!("{list} handle 120: u32 divisor 256"));
-    // Kernels without this action had a second list.
+    // On kernels without `skbedit`, the earlier release used a second filter list instead.
     let named = abilities::probe().skbedit.is_present();
     let name = if named {
         "action skbedit priority 10:10 pipe"
@@ -128,7 +128,7 @@ fn partial_failure_rolls_back() {
 /// Sends numbered datagrams every 200 µs on an unchanged path, while a thousand other paths are
 /// changed, removed and excluded. All must arrive in order, on both back-ends.
 #[test]
-fn flow_survives_thousand_changes() {
+fn flow_is_undisturbed_by_other_changes() {
     let Some(lab) = lab(BOTH) else { return };
     for (backend, mut tc) in real_backends() {
         let stays = row(&[("10.77.0.2/32", 5)]).paths.remove(0);

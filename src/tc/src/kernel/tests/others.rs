@@ -23,7 +23,7 @@ fn foreign_objects_are_untouched() {
         apply(tc, &some_row(), backend);
         clear(tc).unwrap();
         assert_eq!(everything(), before, "{backend}");
-        // And the tables are free again for the next time.
+        // The table numbers were freed, so the row can be applied again.
         apply(tc, &some_row(), backend);
         clear(tc).unwrap();
     });

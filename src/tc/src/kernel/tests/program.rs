@@ -61,7 +61,7 @@ fn foreign_egress_filters_disable_tcx() {
 
 /// The two capabilities that an agent keeps suffice for everything, including reads.
 #[test]
-fn two_capabilities_are_enough() {
+fn agent_capabilities_are_sufficient() {
     const FEW: CaptureMethod = (
         BY_PROGRAM.0,
         &[
@@ -107,7 +107,7 @@ fn recreated_interface_is_captured_again() {
     apply(&mut tc, &some_row(), Backend::Userspace);
     assert_eq!(tc.current().unwrap(), wanted);
     assert!(fastest_ping("10.77.0.2") > 20.0);
-    // The pair may go too.
+    // The veth pair may be deleted as well.
     run("ip link delete lh0");
     let gone = tc.current().unwrap();
     assert!(!gone.contains(&Key::Device(DeviceKind::Veth)));
@@ -189,7 +189,7 @@ fn cost_of_sending(to: &str) -> f64 {
 #[test]
 fn capture_overhead_is_small() {
     let Some(_lab) = lab(PROGRAM) else { return };
-    // The far side drops what is not for its own hardware address.
+    // The peer drops frames that are not addressed to its hardware address.
     for host in [88, 99] {
         run(&format!(
             "ip neighbour add 10.77.0.{host} lladdr 02:00:00:00:00:07 dev eth0 nud permanent"
@@ -220,7 +220,7 @@ fn capture_overhead_is_small() {
 }
 
 #[test]
-fn an_interface_that_cilium_serves_is_refused() {
+fn rejects_interface_managed_by_cilium() {
     let Some(_lab) = lab(PROGRAM) else { return };
     let _program = bpf::other_program("cil_to_netdev", index_of("eth0"));
     crate::examine("eth0").unwrap();

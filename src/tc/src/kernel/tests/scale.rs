@@ -54,7 +54,7 @@ fn timed(what: &str, mut body: impl FnMut() -> usize) -> usize {
     operations
 }
 
-/// Applies, applies again, changes everything, and clears; prints the times.
+/// Applies a row, reapplies it, changes every path and clears it, printing the time of each step.
 fn time_lifecycle(tc: &mut dyn TrafficControl, backend: Backend, what: &str, rows: [&Row; 2]) {
     let what = format!("{what} by {backend}");
     let mut step = |step: &str, row| timed(&format!("{what}: {step}"), || apply(tc, row, backend));

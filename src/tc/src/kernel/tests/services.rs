@@ -54,7 +54,8 @@ impl RawSockets {
     }
 }
 
-/// Returns whether a row covers IPv6 multicast, whose background traffic would disturb the counts.
+/// Returns `true` if a row covers IPv6 multicast, whose background traffic would disturb the
+/// counts.
 fn takes_multicast(row: &Row) -> bool {
     row.paths
         .iter()
@@ -201,8 +202,8 @@ fn serve(listener: TcpListener) {
     });
 }
 
-/// Asserts whether `time` includes the 150 ms delay. An undelayed case gets three tries, since a
-/// busy machine can be late.
+/// Asserts that `time` includes the 150 ms delay if and only if `delayed` is set. An undelayed case
+/// gets three tries, since a busy machine can be slow.
 fn assert_delayed(delayed: bool, what: &str, mut time: impl FnMut() -> Duration) {
     let slow = Duration::from_millis(150);
     let quick = Duration::from_millis(100);
@@ -260,7 +261,7 @@ fn exclusion_covers_both_directions() {
             }
             let to_here = listeners.each_ref().map(local_address);
             let to_far = far_listeners.each_ref().map(local_address);
-            // The first of two is excluded.
+            // The first of each pair of ports is excluded.
             let mut row = row(&[(prefix, 150)]);
             row.exclusions = [
                 format!("{prefix} tcp:{}", to_here[0].port()),

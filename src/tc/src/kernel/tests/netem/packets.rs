@@ -35,7 +35,7 @@ fn pings_show_configured_delay() {
 
 /// Covers jumbo frames and fragmented pings.
 #[test]
-fn long_packets_pass() {
+fn large_packets_are_delivered() {
     let Some(lab) = lab(BOTH) else { return };
     run("ip link set eth0 mtu 9000");
     lab.there("ip link set eth0 mtu 9000");
@@ -309,7 +309,8 @@ fn loss_models_and_tables_affect_pings() {
         let path = with(delay, |path| path.jitter = jitter);
         let path = RowPath::to(&["10.77.0.2/32".parse().unwrap()], path);
         apply(&mut tc, &Row::from_iter([path]), backend);
-        // Check single pings: a brief stall can distort the mean, but cannot make a ping early.
+        // Check individual pings: a brief stall can distort the mean, but cannot make a ping arrive
+        // early.
         let jittered = each_ping("-c 300 -l 30");
         assert_eq!(jittered.len(), 300);
         let least = jittered.iter().copied().fold(f64::INFINITY, f64::min);
@@ -323,8 +324,8 @@ fn loss_models_and_tables_affect_pings() {
     }
 }
 
-/// The interface's own qdisc classifies delayed packets like any others: by default or by their
-/// priority, whatever its handle. Such a priority does not change the delay.
+/// The interface's own qdisc classifies delayed packets like any others, into its default class or
+/// by their priority, regardless of its handle. A packet's priority does not change its delay.
 #[test]
 fn delayed_packets_keep_interface_class() {
     let Some(_lab) = lab(FILTERS) else { return };
