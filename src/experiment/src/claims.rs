@@ -16,7 +16,7 @@ pub struct JudgedRun {
     /// Path of its plan, relative to the page; `None` if no file matches the plan that was run.
     pub file: Option<String>,
     pub claims: Vec<Claim>,
-    /// Verdicts on these claims, in their order.
+    /// One verdict per claim, in the same order as the claims.
     pub judged: Vec<Judged>,
 }
 
@@ -32,12 +32,12 @@ struct Row<'a> {
 
 type Claims<'a> = BTreeMap<Id<'a>, Vec<Row<'a>>>;
 
-/// Claims by publication. Those without one are the experimenter's own, and those without an id are
-/// left out.
+/// Claims grouped by publication. Claims without a publication are the experimenter's own, and
+/// claims without an ID are omitted.
 type Papers<'a> = BTreeMap<Option<&'a str>, Claims<'a>>;
 
-/// The verdicts on a claim as a whole. It holds partly if one of its rows holds and another does
-/// not.
+/// The possible overall verdicts on a claim. A claim holds partly if one of its rows holds and
+/// another does not.
 const OUTCOMES: [&str; 6] = [
     "held",
     "partly",
@@ -140,7 +140,7 @@ fn sort_key(id: &str) -> Id<'_> {
     (prefix, number.unwrap_or(0), id)
 }
 
-/// Returns the one of [`OUTCOMES`] that sums up the rows of a claim.
+/// Returns the entry of [`OUTCOMES`] that summarizes the rows of a claim.
 fn outcome(rows: &[Row]) -> &'static str {
     let [held, depends, not_held, unclear] = [
         Verdict::Held,
@@ -159,7 +159,7 @@ fn outcome(rows: &[Row]) -> &'static str {
     }
 }
 
-/// Adds the number of claims with each outcome, by publication.
+/// Appends a summary that counts the claims by publication and outcome.
 fn overview(text: &mut String, papers: &Papers) {
     let _ = write!(
         text,
@@ -225,7 +225,7 @@ impl Row<'_> {
 /// Escapes text for a Markdown table cell.
 #[doc(hidden)]
 pub fn cell(text: &str) -> String {
-    // Brackets are a link only beside these. Intervals, which have many, then stay readable.
+    // Escape brackets only if they could form a link, so that intervals stay readable.
     let may_link = text.contains("](") || text.contains("][");
     let mut escaped = String::new();
     for character in text.chars() {
@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn claims_sort_numerically_and_prefer_tested() {
+    fn page_sorts_ids_and_prefers_tested_rows() {
         let runs = [
             run(
                 "one",
@@ -326,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn summary_counts_claims_of_papers_only() {
+    fn summary_counts_only_published_claims() {
         let rows = [
             ("T1", "a", Verdict::Held),
             ("T1", "b", Verdict::NotHeld),

@@ -4,7 +4,8 @@ use crate::report::{Given, TrialTables, extent, mean_point};
 use longhaul_report::plot::{Line, LinePoint};
 use longhaul_report::statistics::Cells;
 
-/// With fewer trials an interval is several times as wide as their range, and would fill the plot.
+/// Minimum number of trials for a confidence interval. With fewer, the interval is several times as
+/// wide as the range of the values and would fill the plot.
 const MIN_INTERVAL_TRIALS: usize = 5;
 
 /// One value per trial, keyed by topology and repetition and grouped by strategy.
@@ -34,8 +35,8 @@ impl<'a, T> Curves<'a, T> {
         }
     }
 
-    /// Keeps only the first topology if the topologies differ in size. For a value that grows with
-    /// the number of nodes, their common band would fill the plot.
+    /// Keeps only the first topology if the topologies differ in size. Otherwise, the confidence
+    /// band of a value that grows with the number of nodes would fill the plot.
     pub(crate) fn of_one_size(mut self) -> Self {
         let topologies = &self.given.point.topologies;
         if topologies

@@ -60,7 +60,7 @@ pub(crate) fn time_in_words(time: ServiceTime) -> String {
     }
 }
 
-/// A stage of a load as written.
+/// A load stage as written in a plan.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct StageDocument {
@@ -225,7 +225,7 @@ pub(crate) fn event_matrix(part: &Part, path: &Path, spot: Spot) -> Result<NewDe
 /// Delays that replace those of the topology.
 #[derive(Debug, Clone, PartialEq)]
 pub struct NewDelays {
-    /// Name of their file.
+    /// Name of the file that the delays were read from.
     pub file: String,
     pub matrix: DelayMatrix,
 }

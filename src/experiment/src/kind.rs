@@ -68,7 +68,7 @@ pub trait Scenario: Any + Debug + Send + Sync {
     /// Describes the scenario as name-value pairs.
     fn words(&self) -> Vec<(String, String)>;
 
-    /// Returns the parameters that the report needs.
+    /// Returns the scenario parameters that the report needs.
     fn facts(&self) -> Facts;
 
     /// Returns why trials cannot run on `testbed` and what to use instead, or `None` if they can.
@@ -94,8 +94,8 @@ pub trait Scenario: Any + Debug + Send + Sync {
     /// Runs a trial without a testbed.
     fn simulate(&self, trial: &Trial, clock: Clock) -> Result<Simulated, String>;
 
-    /// Runs a trial whose policy is a program; `None` if strategies of this kind cannot be
-    /// programs.
+    /// Runs a trial whose policy is an external program. Returns `None` if this kind does not
+    /// support external programs.
     fn simulate_program(
         &self,
         _trial: &Trial,
@@ -105,7 +105,7 @@ pub trait Scenario: Any + Debug + Send + Sync {
         None
     }
 
-    /// Returns whether policies are timed while they compute; such trials run one at a time.
+    /// Returns `true` if the strategy's computing time is measured. Such trials run one at a time.
     fn is_timed(&self, _strategy: &Strategy) -> bool {
         false
     }
@@ -143,7 +143,7 @@ pub enum Unplayed {
 /// A policy that a strategy may name.
 #[derive(Debug, Clone, Copy)]
 pub struct Policy {
-    /// The kind of experiment that it is for.
+    /// The experiment kind that the policy belongs to.
     pub kind: &'static str,
     pub name: &'static str,
     pub what: &'static str,
@@ -180,7 +180,7 @@ pub struct Simulated {
     pub events: u64,
 }
 
-/// Reading of a clock.
+/// A reading of the wall clock and the CPU clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Reading {
     /// Wall time since an arbitrary origin.

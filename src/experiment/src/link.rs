@@ -25,7 +25,7 @@ pub(crate) type ChangedPath = ((NodeIndex, NodeIndex), PathIntent);
 /// Reads a file that a rule names.
 type Reader<'a> = &'a dyn Fn(&Path) -> Result<Vec<u8>, ReadError>;
 
-/// Number of recent path lists that are kept for sharing between events.
+/// Number of recent path lists that are cached, so that events can share them.
 const RECENT_LISTS: usize = 8;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,7 +34,8 @@ pub struct Link {
     lasts: Lifetime,
     /// Changed paths per topology. Events with the same effect share a list.
     changed: Vec<Arc<[ChangedPath]>>,
-    /// The rule with the drawn nodes of each topology; empty if none are drawn.
+    /// The rule as text for each topology, with its randomly chosen nodes. Empty if no nodes are
+    /// chosen at random.
     drawn: Vec<String>,
 }
 
@@ -137,7 +138,7 @@ impl Event for Link {
 pub(crate) struct Paths<'a> {
     part: &'a Part<'a>,
     states: Vec<State>,
-    /// Number of links that were drawn.
+    /// Number of links chosen at random so far.
     drawn: u64,
 }
 
@@ -147,7 +148,7 @@ struct State {
     now: Intended,
     /// The paths before any of the changes in `since`.
     before: Intended,
-    /// Changes since the oldest temporary change that is in force, without changes that have ended.
+    /// The changes since the oldest active temporary change, excluding those that have ended.
     since: Vec<Applied>,
     recent: VecDeque<Arc<[ChangedPath]>>,
 }
@@ -286,7 +287,8 @@ impl State {
         }
     }
 
-    /// Remembers a lasting event if a temporary change is in force, whose end must not undo it.
+    /// Records a permanent event while a temporary change is active, so that ending the change does
+    /// not undo the event.
     fn remember(&mut self, effect: Effect, spot: Spot) {
         if !self.since.is_empty() {
             self.since.push(Applied {
@@ -297,7 +299,7 @@ impl State {
         }
     }
 
-    /// Returns the rule of the temporary change `number`, if it is in force.
+    /// Returns the rule of the temporary change `number`, if it is still active.
     fn temporary(&self, number: usize) -> Option<&PathRule> {
         let applied = self
             .since
@@ -386,7 +388,7 @@ impl Applied {
     }
 }
 
-/// Draws two nodes.
+/// Picks two nodes at random.
 fn draw_two_nodes<'a>(matrix: &'a DelayMatrix, rng: &mut ChaCha8Rng) -> [&'a NodeName; 2] {
     let names = matrix.names();
     let first = random_index(rng, names.len());
@@ -438,7 +440,7 @@ mod tests {
     }
 
     #[test]
-    fn ending_change_keeps_later_override() {
+    fn ending_temporary_change_keeps_later_ones() {
         let mut state = state();
         change(&mut state, "{loss: 100%}", Lifetime::From(0));
         change(&mut state, "{}", Lifetime::Always);

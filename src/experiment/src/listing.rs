@@ -1,12 +1,12 @@
-//! Presents the list of a folder's files as a file in it, so that a run stores the list like any
-//! other input and can be repeated without the folder.
+//! Exposes a folder's listing as a virtual file in that folder. A run stores the listing like any
+//! other input, so it can be repeated without the folder.
 
 use std::path::Path;
 
 /// Name of the virtual listing file.
 pub(crate) const NAME: &str = ".longhaul-files";
 
-/// Returns the sorted names of the files beside `path`, one per line, if `path` is a listing.
+/// If `path` is a listing, returns the sorted names of the files in its folder, one per line.
 pub(crate) fn read(path: &Path) -> Option<Vec<u8>> {
     let folder = path.parent().filter(|_| path.ends_with(NAME))?;
     let mut names = Vec::new();

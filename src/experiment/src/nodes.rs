@@ -17,17 +17,18 @@ use longhaul_policies::placement::problem::{Host, Resource};
 /// Maximum number of nodes that a description lists by name.
 const MAX_NAMED: usize = 5;
 
-/// Bytes of a mebibyte.
+/// Bytes per mebibyte.
 const MEBIBYTE: u64 = 1 << 20;
 
-/// Capacities as written.
+/// Node capacities as written in a plan.
 #[derive(Debug)]
 pub(crate) enum NodesDocument {
     File(PathBuf),
     Fields(Ordered<At<FieldDocument>>),
 }
 
-/// A number for all nodes (`cpu`, `memory`, `slack`), or the capacity of one.
+/// Either a number that applies to all nodes (`cpu`, `memory`, `slack`), or the capacity of a
+/// single node.
 #[derive(Debug)]
 pub(crate) enum FieldDocument {
     Whole(u64),
@@ -117,9 +118,9 @@ impl<'de> Visitor<'de> for FieldVisitor {
 /// A node's capacity and its background usage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Capacity {
-    /// Thousandths of a core.
+    /// CPU capacity in thousandths of a core.
     pub cpu: u64,
-    /// Mebibytes.
+    /// Memory capacity in mebibytes.
     pub memory: u64,
     /// CPU and memory already used by other workloads, in the same units.
     pub used: (u64, u64),
@@ -144,7 +145,7 @@ impl fmt::Display for Capacity {
 pub struct Capacities {
     /// Default capacity; `None` if every node has its own.
     pub each: Option<Capacity>,
-    /// Nodes with a capacity of their own.
+    /// Nodes with an individual capacity.
     pub own: Vec<(NodeName, Capacity)>,
 }
 

@@ -48,7 +48,7 @@ impl Outcome {
 /// Metric of an experiment.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Metric {
-    /// Its name in plans and files.
+    /// The metric's name in plans and files.
     pub name: Cow<'static, str>,
     /// Description for tables and axes, without the unit.
     pub what: Cow<'static, str>,
@@ -164,7 +164,7 @@ pub(crate) fn limits(name: &str, unit: MetricUnit) -> (f64, f64) {
             MetricUnit::Share,
             "busiest" | "cpuAllocated" | "memoryAllocated" | "missed" | "voteSpread",
         ) => (0.0, f64::INFINITY),
-        // A strategy can be better than fixed weights.
+        // Regret is negative if a strategy beats the oracle's fixed weights.
         (MetricUnit::Share, "regret") => (-1.0, 1.0),
         (MetricUnit::Share | MetricUnit::Index, _) => (0.0, 1.0),
         (MetricUnit::Factor, "ratio" | "roundTrips") => (1.0, f64::INFINITY),

@@ -13,7 +13,7 @@ pub struct Table {
     pub name: String,
     /// The columns' names, with their units.
     pub columns: Vec<String>,
-    /// As many cells in each row as there are columns.
+    /// The rows, each with one cell per column.
     pub rows: Vec<Vec<String>>,
 }
 
@@ -81,7 +81,7 @@ impl Table {
     /// Formats the table as CSV with a header line.
     pub fn to_csv(&self) -> String {
         let mut writer = csv::Writer::from_writer(Vec::new());
-        // Writing to a `Vec` cannot fail, and every row has its columns.
+        // Writing to a `Vec` cannot fail, and every row has the right number of cells.
         let _ = writer.write_record(&self.columns);
         for row in &self.rows {
             let _ = writer.write_record(row.iter().map(|cell| escape_formula(cell).into_owned()));

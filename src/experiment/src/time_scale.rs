@@ -32,7 +32,7 @@ impl TimeScale {
         self.0
     }
 
-    /// Returns whether there is no dilation.
+    /// Returns `true` if there is no dilation.
     pub fn is_one(self) -> bool {
         (self.0 - 1.0).abs() < 1e-12
     }
@@ -98,7 +98,7 @@ impl TimeScale {
                     .clamp(QueueSettings::MIN_TIME, QueueSettings::MAX_TIME);
             }
         }
-        // Only thousands of different queues could make this fail.
+        // This fails only if there are thousands of distinct queues.
         settings.into_queue().unwrap_or(queue)
     }
 
@@ -187,7 +187,7 @@ mod tests {
                 (plan, live) => assert_eq!(plan, live, "{name}"),
             }
         }
-        // Ten seconds become hours.
+        // At this scale, ten seconds of plan time take hours.
         let slow = TimeScale::new(0.001).expect("a scale");
         let refused = slow
             .parameters_on_testbed(policy, &plan)

@@ -249,7 +249,7 @@ fn instances(
                         };
                         placed.push((node(&name.value, name.spot, topologies)?, own));
                     }
-                    // The fields of a value that is set or varied are sorted.
+                    // Sort by name, because overrides and sweeps also sort the fields of a value.
                     placed.sort();
                 }
             }

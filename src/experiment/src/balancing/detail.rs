@@ -6,7 +6,7 @@ pub(super) type Count = (u32, u32);
 /// Minimum share of a node's requests that an instance must receive to count as used.
 const USED: f64 = 0.05;
 
-/// Distance from the final level at which a run counts as settled.
+/// Maximum distance from the final share of good requests at which a run counts as settled.
 const NEAR: f64 = 0.01;
 
 /// Returns the settling time in seconds and the fluctuation of the rolling share of good requests.
@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn settles_when_near_final_level() {
+    fn convergence_reports_settling_time() {
         let good = [0, 2, 5, 9, 10, 10, 10, 10, 10, 10];
         let seconds = good.map(|good| (10, good));
         assert_eq!(convergence(&seconds, 1), (5.0, 0.0));
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn used_instances_need_five_percent() {
+    fn used_ignores_instances_below_five_percent() {
         let used = used(&[vec![95, 5, 0], vec![99, 1], Vec::new()]);
         assert!((used - 1.5).abs() < 1e-9);
         assert_eq!(extremes(&[300, 60, 0], 30.0), (10.0, 0.0));

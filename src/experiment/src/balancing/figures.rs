@@ -218,7 +218,7 @@ fn instance_bars(
                 Some(((0, *repetition), read(rows.get(instance)?)))
             });
             let cells = Cells::new(values);
-            // An interval of two or three repetitions would be longer than the axis.
+            // With only two or three repetitions, the confidence interval would exceed the axis.
             let five =
                 FiveNumberSummary::from_samples(&cells.values()).filter(|_| cells.trials() > 1);
             groups[instance].bars.push(Bar {
@@ -375,7 +375,8 @@ fn node_index(names: &[NodeName], name: &str) -> Option<usize> {
 mod tests {
     use super::*;
 
-    /// Ten requests a second; from second 3 on half of them are good, in second 6 there are none.
+    /// The input has ten requests per second. From second 3 on, half of them are good, and second 6
+    /// has no requests.
     #[test]
     fn windows_cover_preceding_seconds() {
         let counts: Vec<SecondRow> = [10, 10, 10, 5, 5, 5, 0, 5]

@@ -1,4 +1,4 @@
-//! Places instances by greedy k-center, and groups of clients by the topology's seed.
+//! Places instances by greedy k-center, and groups of clients at random using the topology's seed.
 
 use std::cmp::Reverse;
 
@@ -33,7 +33,7 @@ pub(super) fn find(matrix: &DelayMatrix, name: &NodeName) -> Option<NodeIndex> {
     matrix.names().iter().position(|other| other == name)
 }
 
-/// Returns the nodes of a crowd in matrix order. The index of the `event` selects the random
+/// Returns the nodes of a client group in matrix order. The index of the `event` selects the random
 /// stream.
 pub(super) fn crowd(
     nodes: &Nodes,

@@ -30,7 +30,7 @@ use longhaul_policies::balance::Qos;
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Balancing {
-    /// Time during which requests are sent.
+    /// Length of the period in which clients send requests.
     pub duration: Span,
     /// Warm-up, excluded from the figures.
     pub warm_up: Span,
@@ -114,7 +114,7 @@ pub struct TracedRequest {
 }
 
 impl Clients {
-    /// Returns whether a node has such clients.
+    /// Returns `true` if these clients run on `node`.
     fn are_on(&self, node: &NodeName) -> bool {
         self.on.as_ref().is_none_or(|names| names.contains(node))
     }
@@ -174,7 +174,7 @@ pub struct Crowd {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Nodes {
-    /// This number of nodes, drawn by the topology's seed.
+    /// The given number of nodes, chosen at random using the topology's seed.
     Drawn(usize),
     Named(Vec<NodeName>),
 }

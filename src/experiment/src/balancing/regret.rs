@@ -17,7 +17,8 @@ use super::{Balancing, Discipline, Source};
 /// Utilization limits that the oracle tries, each applied to all instances. The best one wins.
 const LOADS: [f64; 10] = [0.5, 0.55, 0.6, 0.65, 0.7, 0.75, 0.8, 0.85, 0.9, 0.95];
 
-/// Size limit of the linear program; a larger one takes longer than the trial.
+/// Maximum number of weights in the linear program. Solving a larger one would take longer than the
+/// trial.
 const MAX_WEIGHTS: usize = 10_000;
 
 /// Returns the share of requests (0 to 1) that the oracle expects to be answered in time.
@@ -177,12 +178,12 @@ mod tests {
         let far = 20.0;
         let own = [[0.5, 20.0], [20.0, 0.5]];
         for (on, rtts, each, within, ms) in [
-            // Both nodes have a local instance; both use n1; the same with a limit below the round
-            // trip.
+            // First, each node has a local instance. Second, both use instances on n1. Third, the
+            // same with a latency limit below the round trip.
             ("n1, n2", own, 1, "80ms", 80.0),
             ("n1, n1", [[near, near], [far, far]], 1, "80ms", 80.0),
             ("n1, n1", [[near, near], [far, far]], 1, "12ms", 12.0),
-            // Twice as many requests as both can take, with little time to wait.
+            // The load is twice the capacity of both instances, and the latency limit is tight.
             ("n1, n2", own, 40, "30ms", 30.0),
             ("n1, n1", [[near, near], [far, far]], 40, "80ms", 80.0),
         ] {
@@ -201,15 +202,15 @@ mod tests {
             let found = found.expect("an oracle");
             assert!((found - expected).abs() < 1e-4, "{found}, not {expected}");
         }
-        // n2 is 20 ms away from the only instance, so none of its requests is done within 12 ms; of
-        // those of n1 is, at load 0.5, 1 − 0.5 e^(−6.5 / 5).
+        // Node n2 is 20 ms away from the only instance, so none of its requests finishes within 12
+        // ms. At load 0.5, the share of n1's requests that do is 1 − 0.5 e^(−6.5 / 5).
         near(
             oracle(&world("n1", 1, "12ms")),
             (1.0 - 0.5 * (-6.5f64 / 5.0).exp()) / 2.0,
         );
-        // 800 requests a second for 400: each instance serves its own node's at the load L that
-        // makes L · c(L) greatest, which is 0.8 with c = 1 − 0.8 e^(−24.5 · 0.4 / 5); that is 160
-        // of each node's 400.
+        // The load is 800 requests/s and the capacity 400. Each instance serves its own node at the
+        // load L that maximizes L · c(L), where c is the share answered in time. That is L = 0.8
+        // with c = 1 − 0.8 e^(−24.5 · 0.4 / 5), or 160 of each node's 400 requests/s.
         near(
             oracle(&world("n1, n2", 40, "30ms")),
             0.4 * (1.0 - 0.8 * (-24.5f64 * 0.4 / 5.0).exp()),

@@ -59,7 +59,7 @@ pub(super) struct Sending<'a> {
 #[derive(Debug, Clone, Copy)]
 struct Next {
     at: Moment,
-    /// Service time, if a trace has it.
+    /// Service time of the next request, if the trace specifies one.
     work: Option<Span>,
 }
 

@@ -43,9 +43,9 @@ enum Next {
     Maintain(u32),
     /// A node's balancer measures its round trips to the instances.
     Probe(u32),
-    /// A program is asked for the weights of a node.
+    /// Queries the external program for a node's weights.
     Ask(u32),
-    /// The decision of a program for a node takes effect.
+    /// The external program's decision for a node takes effect.
     Decided(u32),
     /// Pauses the event loop for a step of the plan.
     Pause,
@@ -148,7 +148,7 @@ struct VirtualWorld<'a> {
     clients: Vec<Client<'a>>,
     requests: Requests,
     tally: Tally,
-    /// Open connections; `None` if there are always enough.
+    /// Pools of idle connections; `None` if a connection is always available.
     opened: Option<Opened>,
 }
 

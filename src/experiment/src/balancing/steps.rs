@@ -50,7 +50,7 @@ pub(super) enum Action {
     Delays(usize),
     /// Apply the link change of this event.
     Link(usize),
-    /// Cut a node off, or join it again.
+    /// Cut a node off from the network, or reconnect it.
     Cut(NodeIndex, bool),
     /// Add or remove the clients of this event.
     Load(usize),

@@ -68,14 +68,14 @@ pub(super) struct Tally {
     warm_up: Moment,
     seconds: usize,
     clients: Vec<NodeIndex>,
-    /// Counts per client and second of sending.
+    /// Request counts per client, bucketed by the second in which they were sent.
     cells: Vec<Count>,
     instances: Vec<NodeIndex>,
-    /// Processing times by instance, µs.
+    /// Processing times per instance, in microseconds.
     processing: Vec<Vec<u32>>,
     /// Requests per node and instance. Dense rows avoid a lookup in a huge map for every request.
     routed: Vec<Vec<u64>>,
-    /// Latencies of all answered requests, µs.
+    /// Latencies of all answered requests, in microseconds.
     latencies: Vec<u32>,
     failures: u64,
     requests: u64,
@@ -358,7 +358,8 @@ fn ascending_ms(mut micros: Vec<u32>) -> Vec<f64> {
 mod tests {
     use super::*;
 
-    /// GOLDEN: ten instances at four rates, and one at 40 beside nine at 128.9.
+    /// GOLDEN: four instances with different rates, and one instance at 40 requests/s with nine at
+    /// 128.9.
     #[test]
     fn jain_index_matches_golden_values() {
         assert!((jain(&[10, 20, 30, 40]) - 0.833_33).abs() < 1e-5);
@@ -377,8 +378,8 @@ mod tests {
         let mut tally = Tally::new(qos, Span::from_secs(1), Span::from_secs(5));
         let client = tally.client(0);
         let instance = tally.instance(0);
-        // One request in each of the seconds 0 to 4; the first in the warm-up, that of second 2 too
-        // slow, of 4 lost.
+        // One request is sent in each of the seconds 0 to 4. The first falls in the warm-up, the
+        // one in second 2 is too slow, and the one in second 4 is lost.
         for (second, ms, answered) in [
             (0, 500, true),
             (1, 10, true),
@@ -402,7 +403,8 @@ mod tests {
         for (name, value) in [
             ("clientsOk", 0.0),
             ("requestsOk", 0.5),
-            // Windows of two seconds with requests: 0-1 (good), 1-2, 2-3, 3-4: one of four.
+            // Of the four two-second windows with requests (0-1, 1-2, 2-3, 3-4), only the first is
+            // good.
             ("windowsOk", 0.25),
             ("finalOk", 0.0),
             ("failures", 0.25),

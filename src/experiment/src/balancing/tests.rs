@@ -57,14 +57,14 @@ fn run(plan: &Plan) -> Simulated {
     simulate(balancing, policy, &trial)
 }
 
-/// Answers of n2 to n1 are lost in bursts, everything else arrives.
+/// Impairments that drop packets from n2 to n1 in bursts, and no others.
 const BURSTS: &str = "apiVersion: longhaul/v1\nmatrix: m.csv\npaths:\n\
                       \x20 - {from: n2, to: n1, bursts: {toBad: 10%, toGood: 50%, badLoss: 100%}}\n";
 
 const STEADY: &str = "  service: {time: {fixed: 5ms}}\n  instances: {on: [n1, n2]}\n\
                       \x20 clients: {each: 1, rate: 10/s, arrivals: fixed}\n";
 
-/// The fields of a value that is set or varied are sorted.
+/// The order must match that of overrides and sweeps, which sort the fields of a value.
 #[test]
 fn instance_map_is_sorted_by_name() {
     let unequal = STEADY.replace("[n1, n2]", "{n2: {cores: 4}, n1: {cores: 1}}");
@@ -77,17 +77,18 @@ fn instance_map_is_sorted_by_name() {
     });
 }
 
-/// Both clients send to n2; one direction of n1's link there loses everything from 5 s to 10 s.
+/// Both clients send to n2. One direction of the link between n1 and n2 drops all packets from 5 s
+/// to 10 s.
 #[test]
 fn link_loss_lasts_until_reset() {
     let on_n2 = STEADY.replace("[n1, n2]", "[n2]");
-    // Requests that were late or had no answer, by client.
+    // Count each client's late or unanswered requests.
     for link in [
         "{from: n1, to: n2, loss: 100%}",
         "{from: n2, to: n1, loss: 100%}",
     ] {
         let bad = bad_requests_with_link(&on_n2, link);
-        // Ten a second; one may be under way at the start.
+        // The client sends ten requests per second, and one may be in flight when the loss starts.
         assert!(
             (50..=51).contains(&bad[0]) && bad[1] == 0,
             "{link}: {bad:?}"
@@ -110,15 +111,15 @@ fn bad_requests_with_link(on_n2: &str, link: &str) -> Vec<u32> {
 #[test]
 fn temporary_changes_restore_previous_state() {
     let on_n2 = STEADY.replace("[n1, n2]", "[n2]");
-    // Half a second of loss at 5, 10 and 15 s: five requests each, or six.
+    // Half a second of loss at 5, 10 and 15 s affects five or six requests each time.
     let repeated = "{every: 5s, until: 19s, for: 500ms, do: {link: {between: random, loss: 100%}}}";
     let lost = bad_requests_of_first_client(&on_n2, repeated);
     assert!((15..=18).contains(&lost), "{lost}");
-    // Too far from 3 s on, also after the loss.
+    // From 3 s on, the delay makes every request late, even after the temporary loss has ended.
     let far = "{at: 3s, do: {link: {delay: 40ms}}}";
     let late = bad_requests_of_first_client(&on_n2, &format!("{repeated}, {far}"));
     assert!((169..=171).contains(&late), "{late}");
-    // The first of two that overlap ends, the second lasts until 8 s.
+    // Two changes overlap. When the first ends, the second stays in effect until 8 s.
     let two =
         "{at: 5s, for: 2s, do: {link: {loss: 100%}}}, {at: 6s, for: 2s, do: {link: {delay: 40ms}}}";
     let lost = bad_requests_of_first_client(&on_n2, two);
@@ -136,7 +137,7 @@ fn later_path_event_wins() {
     let on_n2 = STEADY.replace("[n1, n2]", "[n2]");
     let link = "{at: 0s, do: {link: {between: [n1, n2], delay: +20ms}}}";
     let matrix = "{at: 0s, do: {matrix: m.csv}}";
-    // Twice 10 ms, and 5 ms of work.
+    // 10 ms in each direction, plus 5 ms of service time.
     assert_p99(&on_n2, "", 25.0);
     assert_p99(&on_n2, link, 65.0);
     assert_p99(&on_n2, &format!("{link}, {matrix}"), 25.0);
@@ -155,9 +156,10 @@ fn idle_latency_is_rtt_plus_service() {
     let metrics = &simulated.outcome.metrics;
     assert!((metrics["requestsOk"] - 1.0).abs() < 1e-12);
     assert!((metrics["jain"] - 1.0).abs() < 1e-3);
-    // Half of the requests go to the own node (0.5 + 5 ms), half to the other (20 + 5 ms).
+    // Half of the requests go to the local instance (0.5 + 5 ms), and half to the remote one (20 +
+    // 5 ms).
     assert!((metrics["p50"] - 5.5).abs() < 1e-9, "{metrics:?}");
-    // Unless they meet one that came just before.
+    // A request may also queue behind one that arrived just before it.
     assert!((25.0..=30.0).contains(&metrics["p90"]), "{metrics:?}");
     // 2 clients, 200 requests each, round robin.
     let instances: Vec<InstanceRow> = simulated.outcome.rows();
@@ -169,14 +171,14 @@ fn idle_latency_is_rtt_plus_service() {
 fn new_connection_costs_one_round_trip() {
     let opened = "  connections: opened\n";
     let ready = "  connections: ready\n";
-    // 20 requests, of which two are the first to the other node: 20 + 20 + 5 ms, and up to 5 ms
-    // behind another one.
+    // Two of the 20 requests open a connection to the other node. They take 20 + 20 + 5 ms, plus up
+    // to 5 ms of queueing.
     let (p99, _) = p99_and_events(opened, 1);
     assert!((45.0..=50.0).contains(&p99), "{p99}");
     let (p99, events) = p99_and_events(ready, 1);
     assert!((25.0..=30.0).contains(&p99), "{p99}");
     assert_eq!(p99_and_events("", 1), (p99, events));
-    // Four pairs: an event for each that opens, and no further one.
+    // Each of the four node-instance pairs opens one connection, which adds one event.
     assert_eq!(p99_and_events(opened, 1).1, events + 4);
     assert_eq!(
         p99_and_events(opened, 19).1,
@@ -189,7 +191,7 @@ fn p99_and_events(more: &str, seconds: u64) -> (f64, u64) {
     (simulated.outcome.metrics["p99"], simulated.events)
 }
 
-/// 400 requests a second are twice what one core can take, and half of what four can.
+/// 400 requests/s is twice the capacity of one core, and half that of four cores.
 #[test]
 fn instance_cores_override_default() {
     let text = STEADY.replace("each: 1, rate: 10/s", "each: 20, rate: 10/s");
@@ -203,7 +205,7 @@ fn good_share_on(text: &str, on: &str) -> f64 {
 }
 
 #[test]
-fn clients_vary_by_node_and_time() {
+fn client_rates_vary_by_node_and_time() {
     let text = "  service: {time: {fixed: 5ms}}\n  instances: {on: [n1]}\n  clients:\n\
                 \x20   - {each: 1, rate: 10/s, arrivals: fixed}\n\
                 \x20   - {on: [n2], each: 2, rate: 10/s, arrivals: fixed, stages: [{for: 10s, to: 30/s}, {for: 0s, to: 1/s}]}\n\
@@ -213,7 +215,8 @@ fn clients_vary_by_node_and_time() {
         .iter()
         .map(|client| (client.node.as_str(), client.requests))
         .collect();
-    // 200 in 20 s; 200 in 10 s and 10 more; those of the file within the 20 s.
+    // A steady client sends 200 requests in 20 s. A staged client sends 200 in the first 10 s and
+    // 10 afterwards. A traced client sends the requests that fall within the 20 s.
     let expected = [
         ("n1", 200),
         ("n1", 2),
@@ -266,10 +269,10 @@ fn processor_sharing_answers_all_requests() {
 
 #[test]
 fn timeline_events_affect_metrics() {
-    // Requests on their way to a removed instance are answered.
+    // Requests in flight to a removed instance are still answered.
     assert!(failures("  - {at: 10s, do: {remove: i2}}\n") <= 0.0);
-    // A node that is cut off: its client reaches its own instance half of the time, the other
-    // client reaches only its own.
+    // When a node is cut off, each client can reach only its local instance, which gets half of its
+    // requests.
     let cut = failures("  - {at: 10s, do: {cut: n2}}\n");
     assert!((cut - 0.25).abs() < 0.01, "{cut}");
     let back = failures("  - {at: 10s, do: {cut: n2}}\n  - {at: 15s, do: {rejoin: n2}}\n");
@@ -327,17 +330,17 @@ fn loss_retransmits_after_rtt_plus_200ms() {
         let text = REMOTE_INSTANCE.replace("{fixed: 5ms}", &format!("{{fixed: 5ms}}{discipline}"));
         let plan = plan_on("matrix: m.csv, loss: 20%", &text, "");
         let metrics = run_for(plan, 2_000).outcome.metrics;
-        // Neither the request nor its answer is lost.
+        // A request is good if neither it nor its response is lost.
         assert_good(&metrics, 0.64);
-        // One of both is lost once, which takes 20 + 200 ms beside 20 + 5 ms and what it waits for
-        // the core.
+        // A single loss of the request or the response adds 20 + 200 ms to the usual 20 + 5 ms and
+        // any queueing.
         assert!((245.0..=max).contains(&metrics["p90"]), "{metrics:?}");
     }
 }
 
 #[test]
 fn burst_loss_matches_stationary_share() {
-    // 10 % into a burst, 50 % out of it: 1 / 6 of the answers.
+    // A burst starts with probability 10 % and ends with 50 %, so 1 / 6 of the responses are lost.
     let plan = plan_on("impairments: bursts.yaml", REMOTE_INSTANCE, "");
     assert_good(&run_for(plan, 2_000).outcome.metrics, 5.0 / 6.0);
 }
@@ -355,7 +358,7 @@ fn jitter_is_bounded_and_reproducible() {
     let first = run(&plan);
     assert_eq!(first, run(&plan));
     let metrics = &first.outcome.metrics;
-    // The longest way is 15 ms there and back, and the other node's request may be in front.
+    // The delay is at most 15 ms each way, and a request may queue behind one from the other node.
     assert!((25.5..=40.0).contains(&metrics["p99"]), "{metrics:?}");
     let mut other = plan.clone();
     other.seed += 1;

@@ -45,7 +45,7 @@ fn combine(records: impl Iterator<Item = Value>) -> Option<Value> {
     let last = parts.last()?.clone();
     parts.retain(|part| part["trials"] != 0);
     let mut whole = parts.last().unwrap_or(&last).clone();
-    // The last command has the values that the run has now.
+    // Keep the last command, because it has the run's current settings.
     whole["command"] = last["command"].clone();
     if parts.len() < 2 {
         return Some(whole);
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn totals_cover_each_part_once() {
+    fn combine_counts_each_part_once() {
         let first = combine([part("a", 3, 0.2), part("b", 4, 0.0)].into_iter()).expect("a record");
         let whole =
             combine([first, part("b", 4, 0.0), part("c", 0, 0.9)].into_iter()).expect("a record");

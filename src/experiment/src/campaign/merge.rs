@@ -1,4 +1,4 @@
-//! Merges runs of one plan into one.
+//! Merges several runs of the same plan into a single run.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -91,7 +91,7 @@ pub fn merge(sources: &[PathBuf], output: &Path) -> Result<Merged, MergeError> {
         .chain(sources.iter().map(PathBuf::as_path))
         .map(Run::open)
         .collect::<Result<Vec<_>, _>>()?;
-    // The first of the largest plans.
+    // Use the largest plan, or the first of them if there is a tie.
     let largest = runs
         .iter()
         .rev()
@@ -164,7 +164,7 @@ fn check_trials(runs: &[Run], points: &[Vec<Vec<usize>>]) -> Result<Vec<String>,
     Ok(Vec::from_iter((differing > 0).then_some(note)))
 }
 
-/// Returns the settings of virtual time, which all runs must share.
+/// Returns the virtual-time settings, which all runs must share.
 fn common_machine(runs: &[Run]) -> Result<Option<Record>, MergeError> {
     let mut first: Option<(&Run, Record)> = None;
     for run in runs {
@@ -178,7 +178,7 @@ fn common_machine(runs: &[Run]) -> Result<Option<Record>, MergeError> {
     Ok(first.map(|(_, record)| record))
 }
 
-/// Returns a note for each installed program that is not the same file on all machines.
+/// Returns a note for each installed program whose binary differs between machines.
 fn differing_programs(runs: &[Run]) -> Result<Vec<String>, DirectoryError> {
     let mut digests = BTreeMap::new();
     let mut notes = BTreeMap::new();

@@ -31,7 +31,8 @@ pub fn pending<'a>(
         .collect())
 }
 
-/// Copies the results of trials to those with the same inputs, which [`pending`] left out.
+/// Copies results to the duplicate trials that [`pending`] skipped because their inputs are
+/// identical.
 pub fn complete(directory: &RunDirectory) -> Result<(), DirectoryError> {
     directory.copy_twins()
 }
@@ -45,7 +46,7 @@ pub fn missing(directory: &RunDirectory, description: &Description) -> Vec<Trial
         .collect()
 }
 
-/// Lists the first few trials, and counts the others.
+/// Formats the first few trial IDs, followed by a count of the rest.
 pub fn list(trials: &[TrialId]) -> String {
     const SHOWN: usize = 12;
     let names: Vec<String> = trials.iter().take(SHOWN).map(ToString::to_string).collect();

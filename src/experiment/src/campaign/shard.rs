@@ -9,7 +9,7 @@ use crate::plan::{Outline, Plan, Trial};
 /// One of `count` parts of a plan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Shard {
-    /// From 1 to `count`.
+    /// The shard's number, from 1 to `count`.
     number: usize,
     count: usize,
 }
@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shards_count_from_one() {
+    fn shard_numbers_start_at_one() {
         assert_eq!(
             "20/20".parse::<Shard>().map(|shard| shard.to_string()),
             Ok("20/20".to_owned())

@@ -20,7 +20,8 @@ const CARBON: [f64; 10] = [
     161.0, 228.5, 422.0, 451.0, 108.7, 327.0, 422.0, 24.0, 567.0, 28.0,
 ];
 
-/// Watts of a busy core: a host of the study takes 20 W idle and 200 W with all its 24 cores.
+/// Power draw of a busy core in watts. A host in the mesh scheduling study draws 20 W when idle and
+/// 200 W with all 24 cores busy.
 const CORE_POWER: f64 = 180.0 / 24.0;
 
 /// Maximum number of hosts.

@@ -33,9 +33,10 @@ pub(super) struct ChainsDocument {
     pub(super) actors: Option<At<usize>>,
     /// Service time on one core.
     pub(super) work: Text<Span>,
-    /// Bytes of a request between services.
+    /// Size in bytes of a request between services.
     pub(super) message_bytes: u32,
-    /// One-way latency between hosts of a region; by default that of the nearest region.
+    /// One-way latency between hosts in the same region. Defaults to the smallest delay between two
+    /// regions.
     pub(super) within_region: Option<Text<Span>>,
     pub(super) bandwidth: Option<Text<Rate>>,
     pub(super) latency_factor: Option<At<f64>>,
@@ -49,7 +50,7 @@ pub(super) struct ChainsDocument {
     pub(super) warm_up: Option<At<Text<Span>>>,
     /// Carbon intensity per region, in g/kWh.
     pub(super) carbon: Option<At<Vec<f64>>>,
-    /// Watts of a busy core.
+    /// Power draw of a busy core, in watts.
     pub(super) core_power: Option<f64>,
 }
 

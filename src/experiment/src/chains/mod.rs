@@ -40,15 +40,15 @@ pub struct Chains {
     /// Maximum total latency of a path, for policies that enforce a bound.
     pub within: Span,
     pub load: Profile,
-    /// Time during which requests are sent.
+    /// Length of the period in which requests are sent.
     pub duration: Span,
     /// Warm-up, excluded from the figures.
     pub warm_up: Span,
     /// Carbon intensity per region, in g/kWh.
     pub carbon: Vec<f64>,
-    /// Power that a busy core takes, in watts.
+    /// Power draw of a busy core, in watts.
     pub core_power: f64,
-    /// Changes of paths between regions.
+    /// Scheduled changes to the links between regions.
     pub(crate) events: Vec<(Moment, LinkEvent)>,
 }
 

@@ -163,7 +163,7 @@ impl Calendar {
         u32::try_from(overlapping.count()).unwrap_or(u32::MAX)
     }
 
-    /// Adds a visit, and forgets those that are over.
+    /// Records a planned visit and drops the visits that have finished.
     pub(super) fn enter(&mut self, host: usize, now: Moment, arrival: Moment) {
         let arrivals = &mut self.arrivals[host];
         while arrivals

@@ -24,7 +24,7 @@ use crate::plan::Trial;
 enum Next {
     Send,
     Decided(u32),
-    /// The path that a program chose for a request takes effect.
+    /// The path that the external program chose for a request takes effect.
     Chosen(u32),
     /// Retransmits a request that has been lost the given number of times.
     Again(u32, u32),
@@ -46,7 +46,7 @@ struct Request {
     hop: u32,
     /// The current or next host.
     host: u32,
-    /// The region that it came from.
+    /// The region that the request was sent from.
     from: u32,
 }
 
@@ -65,7 +65,7 @@ struct World<'a> {
     topology: usize,
     network: Network,
     streams: Streams,
-    /// Whether links have changed since the schedulers last saw them.
+    /// True if links have changed since the schedulers last saw them.
     has_changed: bool,
     map: Map,
     hosts: Vec<Host>,
@@ -101,7 +101,8 @@ pub(super) fn simulate(plan: &Chains, policy: &Policy, trial: &Trial, clock: Clo
         }
         Place::Sidecars(sidecars) if sidecars.is_measured => {
             sidecars.takes = choice_time(&mut map, &mut *chooser, clock);
-            // The client chooses the first host, and each sidecar but the last the next one.
+            // The client chooses the first host, and every sidecar except the last chooses the next
+            // host.
             let all = sidecars.takes.as_nanos() * plan.services as u64;
             measured = Some(Span::from_nanos(all));
         }
@@ -113,7 +114,7 @@ pub(super) fn simulate(plan: &Chains, policy: &Policy, trial: &Trial, clock: Clo
     world.simulated(schedulers, measured)
 }
 
-/// Runs a trial in which a program chooses.
+/// Runs a trial in which an external program chooses the hosts.
 pub(super) fn simulate_program(
     plan: &Chains,
     trial: &Trial,
@@ -188,7 +189,7 @@ impl<'a> World<'a> {
         {
             self.queue.after(refresh, Next::Refresh);
         }
-        // Requests under way at the end count as unfinished.
+        // Requests still in flight at the end count as unfinished.
         while let Some((now, next)) = self.queue.next_until(Moment::START + self.plan.duration) {
             self.step(now, next);
             if matches!(&self.decider, Decider::Program(program) if program.has_failed()) {
@@ -385,7 +386,7 @@ impl<'a> World<'a> {
                 .choose_by_belief(chooser, region, hop)
                 .map(|replica| (replica, Span::ZERO)),
         };
-        // Without a choice the program has failed, which ends the trial.
+        // A missing choice means that the program failed, which ends the trial.
         let Some((replica, took)) = chosen else {
             return;
         };
@@ -406,7 +407,7 @@ fn transfers(plan: &Chains, delays: &[Vec<Span>]) -> Vec<Vec<Span>> {
         .collect()
 }
 
-/// Returns a function that draws an index below its argument.
+/// Returns a function that draws a random index less than its argument.
 fn random_index(rng: &mut ChaCha8Rng) -> impl FnMut(usize) -> usize + '_ {
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // below the factor
     |below| (unit_interval(rng) * below as f64) as usize

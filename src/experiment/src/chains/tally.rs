@@ -71,8 +71,8 @@ pub(super) fn outcome(
     schedulers: usize,
     measured: Option<Span>,
 ) -> Outcome {
-    // The last requests cannot have finished. Three times the unloaded latency suffices for all
-    // earlier ones.
+    // Requests sent just before the end cannot have finished. Three times the unloaded latency is
+    // enough time for all earlier ones.
     let alone = plan.transfer(plan.link.within_region) + plan.work;
     let grace = Span::from_nanos(alone.as_nanos() * 3 * plan.services as u64);
     let end = (Moment::START + plan.duration)
@@ -116,7 +116,8 @@ pub(super) fn outcome(
     Outcome {
         metrics: metrics
             .into_iter()
-            // Without requests, omit the latencies so that they do not read as saturated.
+            // If no request was sent, omit the latencies so that the trial is not reported as
+            // saturated.
             .filter(|(name, _)| sent > 0 || !TIMES.contains(name))
             .map(|(name, value)| (name.to_owned(), value))
             .collect(),

@@ -29,7 +29,8 @@ fn run(strategy: &str, chains: &str) -> Outcome {
         .outcome
 }
 
-/// GOLDEN: ten times 50 ms and 7.81425 ms, and what schedulers add.
+/// GOLDEN: ten hops of 50 ms service time and 7.81425 ms transfer time, plus the scheduling
+/// overhead.
 #[test]
 fn unloaded_latency_matches_closed_form() {
     let quiet = "  load: {rate: 1/s, arrivals: fixed}\n  duration: 20s\n";

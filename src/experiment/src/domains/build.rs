@@ -16,7 +16,7 @@ use crate::plan::{
 };
 use crate::timeline::timeline;
 
-/// Maximum number of managers. Each one sends to all others.
+/// Maximum number of managers. It is limited because every manager sends messages to all others.
 pub const MAX_DOMAINS: usize = 200;
 
 #[doc(hidden)]
@@ -100,7 +100,7 @@ fn too_far(topology: &Topology, timeout: Span) -> Option<String> {
     let matrix = &topology.matrix;
     let nodes = matrix.len();
     let name = &topology.name;
-    // For each node the round trips to all others, ascending.
+    // For each node, the round trips to all other nodes in ascending order.
     let trips: Vec<Vec<Rtt>> = (0..nodes)
         .map(|from| {
             let mut trips: Vec<Rtt> = (0..nodes)

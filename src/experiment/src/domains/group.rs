@@ -35,7 +35,7 @@ pub(super) struct Logged {
 }
 
 impl Logged {
-    /// Returns whether the manager reports itself as the leader.
+    /// Returns `true` if the manager reports itself as the leader.
     pub(super) fn leads(&self) -> bool {
         let domain = Some(self.by);
         matches!(self.what, Entry::Reported(Event::Leader { domain: other, .. }) if other == domain)
@@ -139,7 +139,7 @@ pub(super) fn settings(plan: &Managing, trial: &Trial) -> Vec<Settings> {
 }
 
 fn placeholder_address(domain: usize) -> SocketAddr {
-    // There are 200 at most.
+    // There are at most 200 domains, so the conversion cannot fail.
     let number = u32::try_from(domain).unwrap_or_default();
     SocketAddr::from((Ipv4Addr::from_bits(0x0a00_0000 + number), PORT))
 }

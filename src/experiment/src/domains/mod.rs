@@ -38,7 +38,8 @@ pub struct Managing {
     /// Time between the proposals of a leader.
     pub every: Span,
     pub timeout: Span,
-    /// Number of seed managers, whose addresses all know; gossip finds the rest. `None` means all.
+    /// Number of seed managers, whose addresses every manager knows. The others are discovered by
+    /// gossip. `None` means that all are seeds.
     pub seeds: Option<usize>,
     /// Simulated time to persist a record. Testbeds use the real disk.
     pub disk: Span,
@@ -49,7 +50,7 @@ pub struct Managing {
 pub enum Application {
     File {
         name: String,
-        /// Services by topology, as these number their nodes differently.
+        /// The services for each topology, since topologies number their nodes differently.
         domains: Vec<Domains>,
     },
     /// Random services, different in each repetition.

@@ -35,7 +35,7 @@ pub(super) struct OrderRow {
     #[serde(with = "Decimals::<3>")]
     pub(super) simulation_s: f64,
     pub(super) event: String,
-    /// Why they differ; empty if they do not.
+    /// The reason why the two decisions differ; empty if they match.
     pub(super) why: String,
 }
 
@@ -147,7 +147,8 @@ fn reason(lab: &[Decision], simulated: &[Decision], index: usize) -> String {
         .zip(simulated)
         .map(|(decision, other)| (decision.at_s - other.at_s).abs())
         .fold(0.001, f64::max);
-    // Events of a plan have fixed times; `leader` in a plan means the manager that leads then.
+    // Plan events have fixed times, and `leader` in a plan refers to whichever manager leads at
+    // that time.
     let later = simulated[index..]
         .iter()
         .find(|decision| decision.event == in_lab.event);
@@ -158,7 +159,7 @@ fn reason(lab: &[Decision], simulated: &[Decision], index: usize) -> String {
         }
         None => return "unknown".to_owned(),
     };
-    // Each of the two may be off in its direction.
+    // The two decisions may each be off by `off`, in opposite directions.
     if apart > 2.0 * off {
         return "unknown".to_owned();
     }

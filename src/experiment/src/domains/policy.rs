@@ -87,7 +87,7 @@ pub const POLICIES: &[Policy] = &[
     },
 ];
 
-/// The central placement, which needs no managers.
+/// Name of the centralized placement policy, which needs no managers.
 pub(super) const SAGA: &str = "saga";
 
 /// The policy parameters of a trial.

@@ -54,7 +54,7 @@ pub(super) static METRICS: [Metric; 11] = [
 /// Time within which all managers learn of a migration.
 const SETTLED: Span = Span::from_secs(2);
 
-/// The affinity between domains from `at_s` on.
+/// A table row with the affinity between domains from time `at_s` onwards.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub(super) struct CutRow {
     #[serde(with = "Decimals::<3>")]
@@ -137,7 +137,7 @@ pub(super) fn central(plan: &Managing, trial: &Trial) -> Outcome {
         ("least", smallest(&domains, &homes)),
         ("migrations", migrations.len() as f64),
     ];
-    // Only the end counts: services move all at once.
+    // Keep only the initial and final values, because all services move at once.
     let ends = cuts.first().into_iter().chain(cuts.last()).copied();
     Outcome::new(metrics, vec![Table::from_rows(ends)])
 }
@@ -164,8 +164,8 @@ fn smallest(domains: &Domains, homes: &Homes) -> f64 {
     f64::from(sizes.into_iter().min().unwrap_or(0))
 }
 
-/// Returns the migrations in commit order, and the largest number that a live manager lacks or has
-/// out of order.
+/// Returns the migrations in commit order, and the largest number of them that any live manager is
+/// missing or has out of order.
 ///
 /// Migrations that a restarted manager reports again count once.
 fn committed(log: &[Logged], alive: &[bool], end: Moment) -> (Vec<(Moment, Migration)>, usize) {
@@ -184,7 +184,7 @@ fn committed(log: &[Logged], alive: &[bool], end: Moment) -> (Vec<(Moment, Migra
             _ => {}
         }
     }
-    // The last ones may still be on their way.
+    // The most recent migrations may not have reached every manager yet.
     let settled = longest
         .iter()
         .filter(|(at, _)| *at + SETTLED <= end)
@@ -216,9 +216,9 @@ fn cut_over_time(domains: &Domains, migrations: &[(Moment, Migration)]) -> (Vec<
 /// A proposal that was committed.
 struct Vote {
     by: usize,
-    /// Time until its proposer knew it to be committed.
+    /// Time until the proposer learned that the proposal was committed.
     took: Span,
-    /// Managers that were dead or cut off when it was made.
+    /// Managers that were down or cut off when the proposal was made.
     away: BTreeSet<usize>,
 }
 

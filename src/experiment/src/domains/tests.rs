@@ -165,7 +165,7 @@ fn gossip_discovers_unlisted_managers() {
     let timeline = "{at: 10s, do: {fail: us-east4}}, {at: 25s, do: {restart: us-east4}}, \
                     {at: 30s, do: {cut: us-east4}}, {at: 50s, do: {rejoin: us-east4}}";
     let outcome = &run(&load("{policy: dreams}", "file: ten.yaml", timeline).unwrap())[0];
-    // The others learn of it through the seed manager.
+    // The other managers discover the unlisted one through the seed manager.
     let first = outcome.metrics["noticed"];
     let last = outcome.metrics["registration"];
     assert!(
@@ -174,8 +174,8 @@ fn gossip_discovers_unlisted_managers() {
         outcome.metrics
     );
     let log: Vec<LogRow> = outcome.rows();
-    // Both others: after the start, the restart and the return; and before the last two they missed
-    // it.
+    // Both other managers see it after its start, its restart and its reconnection. They report it
+    // missing before each of the last two.
     assert_eq!(
         (
             count_events(&log, "sees us-east4"),

@@ -1,4 +1,4 @@
-//! [`Conduct`]: how closely a testbed followed the plan, and the caveats that result.
+//! [`Conduct`]: how closely a testbed followed the plan, and the resulting caveats.
 
 use serde::{Deserialize, Serialize};
 
@@ -61,7 +61,7 @@ fn increase(now: u64, then: u64) -> u64 {
     now.checked_sub(then).unwrap_or(now)
 }
 
-/// How closely a testbed kept to the plan.
+/// Measurements of how closely a testbed followed the plan.
 #[derive(Debug, Default)]
 pub(crate) struct Conduct {
     /// Fraction of CPU time stolen by other virtual machines, 0 to 1.
@@ -242,8 +242,8 @@ mod tests {
         let good = counts(1_000, Some(0), 10, 0);
         let unknown = counts(1_000, None, 11, 1);
         let dropping = counts(1_000, Some(1), 10, 0);
-        // Lateness of all requests in milliseconds, share of the machine that others took, and the
-        // emulation.
+        // Each case gives the lateness of all requests in milliseconds, the share of stolen CPU
+        // time, the emulation counters and the expected caveats.
         for (late, steal, emulation, caveats) in [
             (1, 0.01, good, &[][..]),
             (5, 0.2, good, &["above 4ms", "more than 5 %"]),

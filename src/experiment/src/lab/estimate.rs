@@ -11,10 +11,10 @@ use longhaul_testbed::MeasureOptions;
 /// Startup time per program, when many start at once.
 const START: Duration = Duration::from_millis(60);
 
-/// Overhead of a trial besides its programs and its own duration.
+/// Overhead of a trial, excluding program startup and the trial's own duration.
 const TRIAL_OVERHEAD: Duration = Duration::from_secs(2);
 
-/// Overhead of starting and measuring a lab besides the probes.
+/// Overhead of starting and measuring a lab, excluding the probes.
 const LAB: Duration = Duration::from_secs(3);
 
 /// Estimates the duration of `trials`, including the labs of their topologies.
@@ -35,7 +35,7 @@ pub fn estimate(plan: &Plan, trials: &[Trial]) -> Duration {
 fn trial_duration(plan: &Plan, trial: &Trial) -> Duration {
     let live = trial.point.scenario.live();
     let duration = live.map_or(Span::ZERO, Live::duration);
-    // A proxy and a load generator per node, and services on some.
+    // Each node runs a proxy and a load generator, and some also run services.
     let programs = u32::try_from(2 * trial.topology.matrix.len()).unwrap_or(u32::MAX);
     plan.time_scale.on_testbed(duration).as_duration() + TRIAL_OVERHEAD + START * programs
 }
@@ -81,7 +81,7 @@ mod tests {
         let plan =
             Plan::load(Path::new("plan.yaml"), |_| Ok(text.as_bytes().to_vec())).expect("a plan");
         let trials: Vec<Trial> = plan.trials().collect();
-        // 2 strategies × 3 repetitions × 20 s, four times as long.
+        // 2 strategies × 3 repetitions × 20 s, stretched by a factor of four.
         let min = Duration::from_secs(480);
         let estimate = estimate(&plan, &trials);
         assert!(

@@ -65,7 +65,7 @@ impl Files {
         Ok(Self::Remote(servers.into_iter().map(Mutex::new).collect()))
     }
 
-    /// Returns whether the nodes share this machine's file system.
+    /// Returns `true` if the nodes share this machine's file system.
     pub(crate) fn are_local(&self) -> bool {
         matches!(self, Self::Local(_))
     }
@@ -164,7 +164,7 @@ impl Files {
         }
     }
 
-    /// Replaces a file for all nodes at once, as far as that is possible.
+    /// Replaces a file on all nodes, as close to simultaneously as possible.
     pub(super) fn replace(&self, name: &str, text: &str) -> anyhow::Result<()> {
         match self {
             Self::Local(folder) => {
@@ -242,8 +242,8 @@ impl Files {
 
 impl Server {
     fn start(mut command: Command, mark: Option<&'static str>) -> anyhow::Result<Self> {
-        // Use a separate process group, so that Ctrl-C reaches only the run, which then shuts this
-        // down.
+        // Use a separate process group, so that Ctrl-C reaches only the parent, which then shuts
+        // the server down.
         command
             .process_group(0)
             .stdin(Stdio::piped())

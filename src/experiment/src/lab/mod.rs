@@ -60,7 +60,7 @@ pub trait Live {
     fn play(&self, trial: &Trial, lab: LabTrial) -> anyhow::Result<Outcome>;
 }
 
-/// The user asked to stop.
+/// The error returned when the user interrupts a run.
 #[derive(Debug, thiserror::Error)]
 #[error("interrupted")]
 pub(crate) struct Interrupted;
@@ -73,7 +73,7 @@ pub type Steps = Box<dyn Fn(&str) + Send + Sync>;
 /// Use it from a single thread: programs die with the thread that started them.
 pub struct LabExecutor {
     scale: TimeScale,
-    /// Whether each trial is also simulated, for the cross-check.
+    /// True if each trial is also simulated, for the cross-check.
     simulates: bool,
     directory: RunDirectory,
     /// The folder of the plan.
@@ -81,10 +81,10 @@ pub struct LabExecutor {
     stop: Arc<AtomicBool>,
     /// Progress callback.
     steps: Steps,
-    /// Brings up hosts, in place of labs.
+    /// Starts remote hosts to use instead of a local lab.
     remote: Option<BringUp>,
     kubectl: Option<Kubectl>,
-    /// Whether to record the packets and output of all nodes. Requires root.
+    /// True if the packets and output of all nodes are recorded. Requires root.
     records: bool,
     stage: Mutex<Option<LabSetup>>,
 }
@@ -137,7 +137,7 @@ impl LabExecutor {
         ));
         let work = self.directory.path().join(WORK);
         recreate(&work)?;
-        // Programs are started from other folders too.
+        // Use an absolute path, because programs also start in other folders.
         let folder = fs::canonicalize(&work).with_context(|| format!("find {}", work.display()))?;
         // The folder is empty for a plan in the current directory.
         let plan_folder = std::path::absolute(Path::new(".").join(&self.folder))

@@ -11,7 +11,7 @@ use super::files::Files;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::wording::shown_path;
 
-/// Folder of a node in which the program is started, below that of the trial.
+/// Subfolder of the trial's folder in which the program starts on a node.
 const FOLDER: &str = "policy";
 
 /// Maximum number of bytes copied to each node.
@@ -42,7 +42,7 @@ pub(crate) fn provide(
     }
     let needed = needed(plan_folder, command)?;
     if needed.is_empty() {
-        // A program of the node without files of its own starts in the trial's folder.
+        // A program that is installed on the node and needs no files starts in the trial's folder.
         return Ok(PathBuf::from("."));
     }
     let size: u64 = needed
@@ -67,8 +67,8 @@ pub(crate) fn provide(
 
 /// Returns the files that a command names and their siblings, relative to the plan's folder.
 ///
-/// A program in a subfolder takes that folder along recursively. The plan's own folder also holds
-/// runs, so its subfolders contribute only [`modules`]. Hidden files are skipped.
+/// For a program in a subfolder, that folder is included recursively. The plan's own folder also
+/// holds runs, so its subfolders contribute only [`modules`]. Hidden files are skipped.
 pub(crate) fn needed(folder: &Path, command: &[String]) -> anyhow::Result<BTreeSet<PathBuf>> {
     let mut files = BTreeSet::new();
     // `--table=a.csv` names a file, too.
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn needed_includes_sibling_files() {
+    fn needed_files_include_siblings() {
         let folder = tempfile::tempdir().unwrap();
         for file in [
             "plan.yaml",

@@ -24,7 +24,7 @@ const MAX_LINE_LENGTH: usize = 4_096;
 /// Maximum number of characters of a program's last line that errors quote.
 pub(crate) const MAX_QUOTED_CHARS: usize = 400;
 
-/// Timeout for the rest of a line that has begun.
+/// Timeout for reading the rest of a partially received line.
 const LINE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A program of a trial.
@@ -35,7 +35,7 @@ pub(crate) struct Program {
     output: ChildStdout,
     is_ready: bool,
     errors: PathBuf,
-    /// Whether the program runs on another machine, with its standard input forwarded.
+    /// True if the program runs on another machine, with its standard input forwarded.
     is_remote: bool,
     /// Marker line that precedes a remote program's own output.
     mark: Option<&'static str>,
@@ -58,8 +58,8 @@ impl Program {
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::from(file));
-        // Use a separate process group, so that Ctrl-C reaches only the run, which then shuts this
-        // down.
+        // Use a separate process group, so that Ctrl-C reaches only the parent, which then shuts
+        // the program down.
         command.process_group(0);
         let mut child = command.spawn().with_context(|| format!("start {name}"))?;
         let input = child.stdin.take();
@@ -109,11 +109,11 @@ impl Program {
         Ok(())
     }
 
-    /// Returns whether the program has reported readiness, without waiting for it.
+    /// Returns `true` if the program has reported readiness, without waiting for it.
     pub(crate) fn is_ready(&mut self) -> anyhow::Result<bool> {
         let mut fds = [PollFd::new(self.output.as_fd(), PollFlags::POLLIN)];
         if !self.is_ready && poll(&mut fds, PollTimeout::ZERO)? > 0 {
-            // The rest of the line comes at once.
+            // The rest of the line follows immediately.
             self.ready(Instant::now() + LINE_TIMEOUT)?;
         }
         Ok(self.is_ready)
@@ -161,7 +161,7 @@ impl Program {
     /// Asks the program to shut down gracefully.
     pub(crate) fn finish(&mut self) {
         if self.is_remote {
-            // If this fails, closing the connection stops it.
+            // If this write fails, closing the connection stops the program.
             let _ = self.tell(FINISH);
             return;
         }

@@ -19,13 +19,13 @@ use longhaul_core::host::monotonic_ns;
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_core::units::{Moment, Span};
 
-/// File of the instances that proxies know.
+/// Name of the file that lists the instances for the proxies.
 const INSTANCES: &str = "instances.yaml";
 
 /// Address on which each node's proxy accepts local requests.
 pub(crate) const PROXY: &str = "127.0.0.1:8080";
 
-/// Port of the first instance; each further one is a port higher.
+/// Port of the first instance. Later instances use the following ports.
 const SERVICE_PORT: u16 = 10_000;
 
 /// A limit that no trial reaches, so that no request is refused for lack of capacity.
@@ -50,9 +50,9 @@ pub(crate) struct Programs {
     pub(crate) services: BTreeMap<usize, Program>,
     pub(crate) proxies: Vec<Program>,
     loads: Vec<(NodeIndex, Program)>,
-    /// The number in the names of each load's files.
+    /// The number that each load generator has in its file names.
     load_numbers: Vec<usize>,
-    /// Number of times that the file of instances was written.
+    /// Number of times that the instance file has been written.
     pub(crate) generation: u64,
 }
 
@@ -63,7 +63,7 @@ impl Drop for Programs {
 }
 
 impl Programs {
-    /// Kills the proxies, and all that their policies have started.
+    /// Kills the proxies and all processes that their policies have started.
     fn end_proxies(&mut self) {
         let pids: Vec<u32> = self.proxies.iter().filter_map(Program::local_pid).collect();
         self.proxies.clear();
@@ -204,7 +204,8 @@ impl Programs {
     /// Stops proxies and services, and returns all request records with the number of their load
     /// generator. That number defaults to its node's index.
     pub(crate) fn records(&mut self, lab: &LabTrial) -> anyhow::Result<Vec<(NodeIndex, Record)>> {
-        // On a cluster their folder is removed with `lab`, and the next trial needs their ports.
+        // Stop the proxies now: on a cluster, their folder is removed with `lab`, and the next
+        // trial needs their ports.
         self.end_proxies();
         self.services.clear();
         let mut all = Vec::new();
@@ -309,9 +310,9 @@ pub(crate) struct Record {
     /// Index of the client on its node.
     pub(crate) client: usize,
     pub(crate) intended: Moment,
-    /// Delay of the departure.
+    /// How much later than planned the request was sent.
     pub(crate) lateness: Span,
-    /// Time from the intended departure to completion.
+    /// Time from the planned send time to completion.
     pub(crate) latency: Span,
     /// Outcome as reported by the load generator: ok, refused, failed, timed out, not sent.
     pub(crate) outcome: String,
@@ -319,7 +320,7 @@ pub(crate) struct Record {
     pub(crate) instance: Option<String>,
     /// Time spent at the instance.
     pub(crate) processing: Option<Span>,
-    /// Kind of the request, where there are several.
+    /// The request kind, if there are several.
     pub(crate) request: Option<String>,
 }
 

@@ -30,7 +30,7 @@ pub(crate) fn followed<T>(pending: &mut Vec<Pending<T>>, files: &Files) -> Optio
     nodes.sort_unstable();
     nodes.dedup();
     for node in nodes {
-        // A busy proxy is asked again.
+        // A proxy that is too busy to answer is polled again later.
         let Ok(status) = files.instances(node) else {
             continue;
         };
@@ -44,8 +44,8 @@ pub(crate) fn followed<T>(pending: &mut Vec<Pending<T>>, files: &Files) -> Optio
     Some(pending.remove(done).then)
 }
 
-/// Returns whether a proxy has read the file of that generation, or a later one, and neither knows
-/// the instance nor has requests there.
+/// Returns `true` if a proxy has read the given generation of the file or a later one, has dropped
+/// the instance, and has no requests in flight to it.
 fn is_done(status: &Value, generation: u64, name: &str) -> bool {
     let Some(services) = status.as_array().filter(|services| !services.is_empty()) else {
         return false;
@@ -65,7 +65,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn done_requires_generation_and_drain() {
+    fn is_done_requires_new_generation_and_drain() {
         for (status, done) in [
             (proxy_status(&json!(3), &["i2"]), true),
             (proxy_status(&json!(4), &[]), true),

@@ -32,7 +32,7 @@ pub(super) const FILES: [&str; 2] = ["packets.pcap", "all.log"];
 const SNAP_LENGTH: u32 = 2_048;
 const MAX_CAPTURED: usize = 64 << 20;
 
-/// A socket in a node, and the index of the node's interface.
+/// A capture socket in a node, and the index of the node's interface.
 struct Tap(OwnedFd, usize);
 
 struct Packet {
@@ -54,7 +54,7 @@ pub(super) struct Recorder {
 }
 
 impl Recorder {
-    /// Starts to record into `folder`, whose subfolder of logs it follows.
+    /// Starts recording into `folder`, and tails the logs in its log subfolder.
     pub(super) fn start(stage: &Stage, folder: &Path) -> anyhow::Result<Self> {
         let Stage::Lab(_, nodes) = stage else {
             bail!("only labs are recorded");
@@ -145,7 +145,7 @@ fn record(taps: &[Tap], mut logs: Logs, stopped: &PipeReader, capture: &Path) ->
     fs::write(capture, pcap(packets.make_contiguous()))
 }
 
-/// Returns `None` for a packet that the node sends, or that passes another interface.
+/// Receives a packet. Returns `None` if it is outgoing or belongs to another interface.
 fn receive(Tap(tap, interface): &Tap) -> nix::Result<Option<Packet>> {
     let mut bytes = vec![0; SNAP_LENGTH as usize];
     let mut parts = [IoSliceMut::new(&mut bytes)];

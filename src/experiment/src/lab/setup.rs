@@ -30,7 +30,7 @@ use longhaul_testbed::{MeasureOptions, Testbed};
 /// Probes per path on the bare and on the delayed network, and the interval between probes.
 pub(super) const MEASURING: ((u32, u32), Span) = ((3, 10), Span::from_millis(8));
 
-/// Deviation of a path above which trials have a caveat: the default of `longhaul verify`.
+/// Path deviation above which trials get a caveat. It equals the default of `longhaul verify`.
 const TOLERANCE: Tolerance = Tolerance {
     relative: 0.05,
     absolute: Span::from_millis(1),
@@ -52,9 +52,9 @@ pub(super) struct LabSetup {
     pub(super) nodes: Vec<Node>,
     /// A caveat if the measured delays are not as intended.
     pub(super) caveat: Option<String>,
-    /// Whether the delays differ from those of the topology.
+    /// True if the delays differ from those of the topology.
     changed: bool,
-    /// Whether a path has had per-segment loss since the topology was last restored.
+    /// True if a path has had per-segment loss since the topology was last restored.
     loses_segments: bool,
     _awake: Option<Awake>,
 }
@@ -117,7 +117,8 @@ impl LabSetup {
         setup.changed = false;
         progress("measure the delays");
         let caveat = setup.measure(matrix, MEASURING.0.1, "measured", scale, directory)?;
-        // With jitter and loss, the medians of a few probes deviate anyway.
+        // With jitter or loss, the median of a few probes is expected to deviate, so omit the
+        // caveat.
         setup.caveat = caveat.filter(|_| situation.beyond.is_none());
         if !has_plain_tcp {
             setup.caveat.get_or_insert_with(|| PACED.to_owned());
@@ -259,7 +260,7 @@ fn loses_segments(impairment: &Impairment) -> bool {
     share > 0.0 && share < 1.0 && !impairment.is_per_packet()
 }
 
-/// Locks the delays of hosts until the last trial.
+/// Locks the hosts so that their delays cannot be changed by others until the last trial ends.
 fn reserved(mut remote: RemoteNodes) -> anyhow::Result<RemoteNodes> {
     let mut nodes = remote.hosts.nodes().iter();
     if let Some(node) = nodes.find(|node| node.ipv4.is_none()) {
@@ -270,7 +271,7 @@ fn reserved(mut remote: RemoteNodes) -> anyhow::Result<RemoteNodes> {
     Ok(remote)
 }
 
-/// Switches a node to TCP Reno, which every kernel has, and returns whether that worked.
+/// Switches a node to TCP Reno, which every kernel has, and returns `true` if that worked.
 ///
 /// BBR, the default on some machines, paces multi-packet messages and so adds unplanned delay.
 fn make_tcp_plain(node: &NodeNamespaces) -> io::Result<bool> {

@@ -11,13 +11,13 @@ use longhaul_matrix::{DelayMatrix, MatrixError};
 use longhaul_shaping::intended::Intended;
 use longhaul_shaping::{Downlink, Impairment, Loss, PathIntent, Row, Share};
 
-/// Wanted state of the network.
+/// The desired state of the network.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Situation {
     pub(crate) matrix: DelayMatrix,
-    /// Impairments beyond delay, in plan time.
+    /// Impairments other than delay, in plan time.
     pub(crate) beyond: Option<Intended>,
-    /// Paths that events have changed, in plan time; their delays are those of the matrix.
+    /// Paths that events have changed, in plan time. Their delays come from the matrix.
     changed: BTreeMap<(NodeIndex, NodeIndex), PathIntent>,
     scale: TimeScale,
     /// Nodes that are cut off from all others.
@@ -59,7 +59,7 @@ impl Situation {
         !self.changed.is_empty()
     }
 
-    /// Cuts a node off, or joins it again.
+    /// Cuts a node off from the network, or reconnects it.
     pub(crate) fn cut(&mut self, node: NodeIndex, apart: bool) {
         self.cut.retain(|other| *other != node);
         self.cut.extend(apart.then_some(node));

@@ -14,7 +14,7 @@ use longhaul_testbed::lab::{Lab, NodeNamespaces, own_program, place_in};
 /// `programs` of [`longhaul_dataplane::remote`].
 pub type Reach = Box<dyn Fn(&[&str]) -> Command + Send>;
 
-/// Hosts, and how each of them is reached.
+/// Remote hosts, with the command builder that reaches each of them.
 pub struct RemoteNodes {
     pub hosts: Hosts,
     pub reach: Vec<Reach>,
@@ -22,7 +22,7 @@ pub struct RemoteNodes {
     pub mark: Option<&'static str>,
 }
 
-/// Brings up hosts for a topology.
+/// A function that starts remote hosts for a topology.
 pub type BringUp = Box<dyn Fn(&DelayMatrix) -> anyhow::Result<RemoteNodes> + Send + Sync>;
 
 /// Nodes that trials run on.

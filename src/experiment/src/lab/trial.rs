@@ -28,10 +28,10 @@ pub struct LabTrial<'a> {
     folder: PathBuf,
     /// Folder for logs and results.
     kept: PathBuf,
-    /// The folder of the plan, where programs of strategies are started.
+    /// The plan's folder, in which the strategies' external programs start.
     pub(crate) plan_folder: PathBuf,
     pub(crate) files: Files,
-    /// `None` unless the nodes are those of a cluster.
+    /// Access to the cluster; `None` unless the nodes are cluster nodes.
     pub(crate) kubectl: Option<Kubectl>,
     pub(crate) scale: TimeScale,
     /// Start of the load.
@@ -89,7 +89,7 @@ impl<'a> LabTrial<'a> {
         Self { kept, ..self }
     }
 
-    /// Returns the flag that says whether the user asked to stop.
+    /// Returns the flag that is set when the user asks to stop.
     pub(crate) fn stop_flag(&self) -> &'a AtomicBool {
         self.stop
     }

@@ -11,7 +11,8 @@ use longhaul_report::statistics::Cells;
 /// Number of sample points per line.
 const TIMES: usize = 90;
 
-/// Lower end of a logarithmic axis, relative to the best: smaller differences are invisible.
+/// Lower end of the logarithmic axis, as excess over the best cost. Smaller differences are not
+/// visible.
 const MIN_EXCESS: f64 = 1e-4;
 
 /// A trial's best cost over time, as `(ms, multiple of the best known cost)` sorted by time.
@@ -135,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn point_averages_trials_so_far() {
+    fn point_averages_best_costs_across_trials() {
         let trials = [
             trial(0, &[(1.0, 3.0), (10.0, 2.0)]),
             trial(1, &[(2.0, 2.0), (20.0, 1.0)]),

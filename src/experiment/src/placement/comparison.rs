@@ -1,5 +1,5 @@
-//! Compares a placement with all known ones of the same problem: from other strategies, and from
-//! other points of the sweep, such as those with more time.
+//! Compares a placement with all other known placements for the same problem. They come from other
+//! strategies and other sweep points, such as those with a longer time limit.
 
 use std::collections::BTreeMap;
 

@@ -30,9 +30,10 @@ pub(super) struct Course {
 }
 
 impl Course {
-    /// Records a placement if it is feasible and cheaper than all before.
+    /// Records a placement if it is feasible and cheaper than all earlier ones.
     ///
-    /// It replaces the last entry if that is too close, so that times err on the late side.
+    /// It replaces the last entry if the two are too close in time, so recorded times are never too
+    /// early.
     pub(super) fn record(&mut self, now: Span, rank: Rank) {
         let cost = rank.cost.as_kb_ms();
         if !rank.is_allowed() || self.entries.last().is_some_and(|(_, best)| cost >= *best) {
@@ -89,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn close_entries_merge_into_later() {
+    fn nearby_entries_keep_the_later_one() {
         let all = [
             (100, 9.0, 0.0),
             (101, 8.0, 0.0),

@@ -20,10 +20,10 @@ pub(super) struct PlacementDocument {
     /// hard.
     pub(super) overload_price: Option<At<f64>>,
     pub(super) weights: Option<At<WeightsDocument>>,
-    /// Whether each direction counts the round trip, as TraDE's measurer does.
+    /// True if each direction is charged the full round trip, as in TraDE's measurements.
     #[serde(default)]
     pub(super) round_trips: bool,
-    /// The delay between two services of one node.
+    /// The delay between two services on the same node.
     pub(super) same_node: Option<Text<Delay>>,
 }
 
@@ -40,10 +40,10 @@ pub(super) enum ServicesDocument {
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(super) struct GeneratedDocument {
     pub(super) services: usize,
-    /// Number of services that call each one, or `all`.
+    /// Number of callers per service, or `all`.
     pub(super) callers: Text<CallersText>,
-    /// Number of services per application, whose services call each other only; all services by
-    /// default.
+    /// Number of services per application. Services call only others in the same application. By
+    /// default, all services form one application.
     pub(super) application: Option<usize>,
     /// Maximum traffic in each direction of a call, in kilobytes.
     pub(super) kilobytes: u32,
@@ -77,10 +77,10 @@ impl std::str::FromStr for CallersText {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(super) struct AlikeDocument {
-    /// Count: one number for all topologies, or one for each.
+    /// Number of services: a single value for all topologies, or one per topology.
     pub(super) count: At<Vec<usize>>,
     pub(super) cpu: u64,
-    /// Mebibytes.
+    /// Requested memory in mebibytes.
     pub(super) memory: u64,
     /// Traffic from each service to each other one, in kilobytes; 0 by default.
     #[serde(default)]

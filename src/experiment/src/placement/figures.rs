@@ -36,7 +36,7 @@ pub(crate) fn figures(facts: &PlacementFacts, given: &Given) -> Vec<Block> {
         let pictures = group(facts, given, number);
         let title = topology.name.clone();
         if number + 1 == topologies.len() {
-            // Only the last, largest topology is shown unfolded.
+            // Only the last, largest topology is shown expanded.
             blocks.push(Block::Heading(title));
             blocks.extend(pictures);
         } else {

@@ -10,15 +10,16 @@ use longhaul_sim::unit_interval;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Generated {
     pub services: usize,
-    /// Number of services per application, whose services call each other only.
+    /// Number of services per application. Services call only others in the same application.
     pub application: usize,
-    /// Number of earlier services of its application that call each one; `None` if all call all.
+    /// Number of callers per service, chosen among the earlier services of its application. `None`
+    /// means that every service calls every other.
     pub callers: Option<usize>,
     /// Maximum traffic in each direction of a call, in kilobytes. Traffic is uniform from 0 to
     /// this.
     pub kilobytes: u32,
-    /// Maximum CPU demand in thousandths of a core. Demand is uniform from a quarter of this up to
-    /// it.
+    /// Maximum CPU demand in thousandths of a core. Demand is uniform between a quarter of this
+    /// value and the full value.
     pub cpu: u32,
 }
 
@@ -71,7 +72,7 @@ impl Generated {
     }
 }
 
-/// Draws an integer below `bound`.
+/// Returns a random integer less than `bound`.
 #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // a share of the bound
 pub(super) fn below(rng: &mut ChaCha8Rng, bound: u64) -> u64 {
     ((unit_interval(rng) * bound as f64) as u64).min(bound.saturating_sub(1))

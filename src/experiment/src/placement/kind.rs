@@ -79,7 +79,7 @@ impl Kind for PlacementKind {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PlacementFacts {
-    /// Whether all services are identical members of one group, like the pods of the network-aware
+    /// True if all services are identical members of one group, like the pods of the network-aware
     /// scheduler study.
     pub alike: bool,
     /// Number of services on each topology.

@@ -40,9 +40,9 @@ pub struct Placing {
     /// hard.
     pub overload_price: Option<f64>,
     pub weights: Weights,
-    /// Whether each direction counts the round trip.
+    /// True if each direction is charged the full round trip.
     pub round_trips: bool,
-    /// The delay between two services of one node.
+    /// The delay between two services on the same node.
     pub same_node: Delay,
 }
 
@@ -75,15 +75,15 @@ pub enum Capacity {
 pub enum Start {
     /// Round-robin over the nodes.
     Spread,
-    /// Each on a random node.
+    /// Each service starts on a random node.
     Random,
-    /// Each on a random node with enough free capacity.
+    /// Each service starts on a random node with enough free capacity.
     Fitting,
     Nowhere,
 }
 
 impl Placing {
-    /// Returns whether the services are one group of identical ones.
+    /// Returns `true` if all services are identical members of one group.
     pub fn is_alike(&self) -> bool {
         matches!(self.services, Services::Alike { .. })
     }

@@ -48,7 +48,7 @@ pub static ALIKE_METRICS: [Metric; 9] = [
     FEASIBLE,
 ];
 
-/// Measured by the clock, so it differs from run to run.
+/// The placement time. It is measured by the wall clock, so it differs from run to run.
 pub(super) const TIME: Metric = Milliseconds.less("time", "time to place all services");
 const PROCESSOR_TIME: Metric =
     Milliseconds.less("processorTime", "processor time to place all services");
@@ -198,7 +198,7 @@ fn regions(problem: &Problem, counts: &[u64]) -> Table {
         .filter(|(_, count)| **count > 0)
     {
         let region = region(&host.name);
-        // By length first, so that r2 comes before r10.
+        // Sort by name length first, so that r2 comes before r10.
         *sums.entry((region.len(), region)).or_default() += count;
     }
     Table::from_rows(sums.into_iter().map(|((_, region), services)| UsedRegion {

@@ -69,8 +69,8 @@ fn rows<R: TableRow>(outcome: &Outcome) -> Vec<R> {
     table.expect("is there").read().expect("rows")
 }
 
-/// GOLDEN: the specification's example begins at 180,585 KB·ms one way and at 355,866 there and
-/// back.
+/// GOLDEN: the specification's example has an initial cost of 180,585 KB·ms with one-way delays,
+/// and 355,866 with round trips.
 #[test]
 fn social_network_matches_golden_cost() {
     let there = "  weights: {request: 1, response: 0}\n";
@@ -92,15 +92,15 @@ fn social_network_matches_golden_cost() {
     }
 }
 
-/// Five pods, two to a node: Kubernetes spreads them over three nodes that are 10, 20 and 30 ms
+/// Kubernetes spreads five pods, at most two per node, over three nodes that are 10, 20 and 30 ms
 /// apart.
 #[test]
 fn pod_latencies_follow_node_delays() {
     let placement = "  services: {alike: {count: [5], cpu: 1000, memory: 1024}}\n\
                      \x20 nodes: {cpu: 2000, memory: 2048}\n  start: nowhere\n  sameNode: 0.5ms\n";
     let outcome = first(&text("{matrix: m.csv}", "{policy: kubernetes}", placement));
-    // Two nodes with two pods and one with one; ordered pairs: 2 + 2 within nodes, 8 and 4 and 4
-    // between them.
+    // Two nodes have two pods and one node has one. That gives 2 + 2 ordered pairs within nodes,
+    // and 8, 4 and 4 between nodes.
     let pairs = rows::<Pairs>(&outcome).into_iter();
     let pairs: Vec<(f64, u64)> = pairs.map(|row| (row.latency_ms, row.pairs)).collect();
     assert_eq!(pairs, [(0.5, 4), (10.0, 8), (20.0, 4), (30.0, 4)]);
@@ -155,7 +155,7 @@ fn slack_scales_total_capacity() {
     ));
     let nodes = rows::<UsedNode>(&outcome);
     let shares: f64 = nodes.iter().map(|node| node.cpu_share).sum();
-    // All nodes together have one and a half times what all services ask for.
+    // The total capacity is 1.5 times the total demand.
     assert!((shares - 3.0 / 1.5).abs() < 0.01, "{nodes:?}");
 }
 
@@ -233,7 +233,7 @@ fn errors_have_source_locations() {
     }
 }
 
-/// Otherwise the report would show the fallback's results under the policy's name.
+/// Without the caveat, the report would present the fallback's results as those of the policy.
 #[test]
 fn oversized_ilp_adds_caveat() {
     assert!(ilp_outcome(12).caveats.is_empty());

@@ -1,4 +1,5 @@
-//! Parses the bounds of claims in the unit of their metric, telling fractions from percentages.
+//! Parses the bounds of claims in the unit of their metric, distinguishing fractions from
+//! percentages.
 
 use longhaul_core::units::{Rate, Span};
 use longhaul_core::wording::excerpt;
@@ -182,7 +183,7 @@ impl<'a> Bounds<'a> {
     }
 }
 
-/// Checks that a metric can have this value: `90` may be meant as a percentage.
+/// Checks that the value does not exceed the metric's maximum. This catches `90` written for `90%`.
 fn possible(metric: &Metric, spot: Spot, text: &str, value: f64) -> Result<(), LocatedProblem> {
     let (_, max) = limits(&metric.name, metric.unit);
     if value <= max {
@@ -223,7 +224,8 @@ pub(super) fn for_crossing(
     let touches = |factor: f64| {
         range.is_some_and(|(from, to, _)| low * factor <= to && from <= high * factor)
     };
-    // 0.9 where the values are 80% to 99%, or 90 where they are 0.8 to 0.99.
+    // Reject a mix-up of fractions and percentages, such as 0.9 for a sweep from 80% to 99%, or 90
+    // for one from 0.8 to 0.99.
     if range.is_some_and(|(_, to, unit)| unit == "%" && high <= 1.0 || unit.is_empty() && to <= 1.0)
         && !touches(1.0)
         && (touches(100.0) || touches(0.01))
@@ -233,7 +235,7 @@ pub(super) fn for_crossing(
     ascending(written, (low, high))
 }
 
-/// Returns whether a text is a number or a percentage.
+/// Returns `true` if a text is a number or a percentage.
 pub(super) fn is_number(text: &str) -> bool {
     share(text).is_some()
 }

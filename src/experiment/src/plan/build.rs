@@ -1,5 +1,5 @@
-//! Builds a [`Plan`] from its document: resolves all names and validates each sweep point as a plan
-//! of its own.
+//! Builds a [`Plan`] from its document: resolves all names and validates each sweep point as a
+//! separate plan.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -26,7 +26,7 @@ use super::{Plan, Point, Strategy, Testbed, Topology, claim, cross_check, figure
 /// The version of the format.
 const VERSION: &str = "longhaul/v1";
 
-/// A plan as it is written.
+/// A parsed plan that has not been validated yet.
 struct Written<'a> {
     bytes: &'a [u8],
     fields: Fields,
@@ -130,7 +130,7 @@ impl<'a> Written<'a> {
         if let Some(version) = &document.api_version
             && version.value != VERSION
         {
-            // Another version may have other fields.
+            // Stop here, because another format version may have different fields.
             return Err((version.spot, PlanProblem::Version(version.value.clone())).into());
         }
         errors.extend(field_errors.into_iter().chain(syntax_errors));
@@ -198,7 +198,7 @@ impl<'a> Written<'a> {
         }
     }
 
-    /// Returns whether trials are simulated, possibly in addition to a testbed.
+    /// Returns `true` if trials are simulated, possibly in addition to a testbed.
     fn is_simulated(&self) -> bool {
         self.document
             .testbed()

@@ -23,7 +23,7 @@ pub struct Claim {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<Source>,
     pub says: String,
-    /// Difference between this experiment and the published one.
+    /// How this experiment differs from the published one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deviation: Option<String>,
     pub expectation: Expectation,
@@ -32,7 +32,7 @@ pub struct Claim {
     pub request: Option<String>,
     /// Restricts the claim to this topology.
     pub topology: Option<String>,
-    /// Points of the sweep on which it is judged; `None` for the plan as written.
+    /// The sweep points at which the claim is judged; `None` for the plan as written.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at: Option<Points>,
 }
@@ -52,12 +52,12 @@ impl Claim {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Source {
     pub paper: String,
-    /// Section, figure or table.
+    /// The section, figure or table that makes the claim.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub place: Option<String>,
 }
 
-/// Points of a sweep.
+/// A selection of sweep points.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Points {
@@ -67,7 +67,7 @@ pub enum Points {
     With(Vec<(String, String)>),
 }
 
-/// Expected result of a claim. An open end of bounds is infinite, and `null` in files.
+/// The expected result of a claim. An open bound is infinite, and is stored as `null` in files.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Expectation {
@@ -151,7 +151,7 @@ impl Expectation {
         }
     }
 
-    /// Returns whether this is a crossing, which concerns the whole sweep.
+    /// Returns `true` if this is a crossing, which concerns the whole sweep.
     pub fn is_crossing(&self) -> bool {
         matches!(self, Self::Crossing { .. })
     }
@@ -188,8 +188,8 @@ mod open_ends {
     }
 }
 
-/// The names that claims may refer to. A list that another error makes unknown is `None` and not
-/// checked.
+/// The names that claims may refer to. A list that is unknown because of another error is `None`
+/// and is not checked.
 pub(super) struct Names<'a> {
     /// The experiment's metrics.
     pub(super) metrics: Option<&'a [Metric]>,

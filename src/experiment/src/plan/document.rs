@@ -31,7 +31,7 @@ pub(super) const FIELDS: [&str; 14] = [
     "claims",
     "figures",
 ];
-/// The field of events, which each experiment kind parses itself.
+/// Name of the field that holds the events, which each experiment kind parses itself.
 pub(super) const TIMELINE: &str = "timeline";
 
 /// Fields that every plan has.
@@ -61,7 +61,7 @@ pub(super) struct Document {
     pub(super) testbed: Option<At<String>>,
     pub(super) seed: Option<At<u64>>,
     pub(super) repetitions: Option<At<u32>>,
-    /// Plan seconds per second of a testbed with its own clock.
+    /// Plan seconds per testbed second, for testbeds that have their own clock.
     pub(super) time_scale: Option<At<f64>>,
     #[serde(default, deserialize_with = "present")]
     pub(super) topologies: Option<At<Vec<TopologyDocument>>>,
@@ -71,7 +71,7 @@ pub(super) struct Document {
     pub(super) sweep: Vec<AxisDocument>,
     /// Maximum deviation of the lab's metrics from those of a simulation.
     pub(super) cross_check: Option<At<Ordered<At<String>>>>,
-    /// Claims to judge by this run.
+    /// Claims that this run tests.
     #[serde(default)]
     pub(super) claims: Vec<At<ClaimDocument>>,
     #[serde(default)]
@@ -138,7 +138,7 @@ pub(super) struct TopologyDocument {
     pub(super) per_packet: Option<At<serde_json::Value>>,
     pub(super) rate: Option<At<serde_json::Value>>,
     pub(super) queue: Option<At<serde_json::Value>>,
-    /// Values that replace those of the impairment file, by their paths in it.
+    /// Overrides for values in the impairment file, keyed by their path in that file.
     pub(super) set: Option<At<Ordered<serde_json::Value>>>,
 }
 
@@ -150,7 +150,7 @@ pub(super) struct RandomDocument {
     pub(super) addition: Text<Delay>,
 }
 
-/// The generator of regions on a line.
+/// Parameters of the generator that places regions along a line.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct RegionsDocument {
@@ -171,7 +171,7 @@ pub(super) struct UniformDocument {
 pub(super) struct StrategyDocument {
     pub(super) name: Option<At<String>>,
     pub(super) policy: Option<At<String>>,
-    /// Command of a program that decides in place of a policy.
+    /// Command line of an external program that replaces a built-in policy.
     pub(super) program: Option<At<Vec<String>>>,
     #[serde(default)]
     pub(super) parameters: Ordered<At<String>>,
@@ -211,8 +211,8 @@ pub(super) struct AxisDocument {
     pub(super) label: Option<String>,
 }
 
-/// Values of a sweep with their names: a list, whose values are their own names, or a map of names
-/// to values.
+/// The named values of a sweep axis: either a list, in which each value is its own name, or a map
+/// from names to values.
 #[derive(Debug)]
 pub(super) struct ValuesDocument(pub(super) Vec<(String, serde_json::Value)>);
 
@@ -257,7 +257,7 @@ pub(super) struct ClaimDocument {
     pub(super) id: Option<At<String>>,
     pub(super) source: Option<SourceDocument>,
     pub(super) says: String,
-    /// Difference between this experiment and the published one.
+    /// How this experiment differs from the published one.
     pub(super) deviation: Option<String>,
     pub(super) metric: Option<At<String>>,
     /// Restricts the metric to this kind of request.
@@ -282,22 +282,23 @@ pub(super) struct ClaimDocument {
     pub(super) topology: Option<At<String>>,
     /// Makes the bounds apply to the ratio to the mean on another topology or sweep point.
     pub(super) relative_to: Option<At<RelativeDocument>>,
-    /// Points of the sweep on which it is judged, instead of the plan as written.
+    /// The sweep points at which the claim is judged, instead of the plan as written.
     pub(super) at: Option<At<PointsDocument>>,
     /// The reason why the claim cannot be tested here.
     pub(super) not_testable: Option<String>,
 }
 
-/// Publication of a claim.
+/// The publication that makes a claim.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct SourceDocument {
     pub(super) paper: At<String>,
-    /// Section, figure or table.
+    /// The section, figure or table that makes the claim.
     pub(super) place: Option<At<String>>,
 }
 
-/// Points of a sweep: `everywhere`, or those with these values by their labels.
+/// A selection of sweep points: `everywhere`, or the points that match the given value for each
+/// label.
 #[derive(Debug)]
 pub(super) enum PointsDocument {
     Everywhere,

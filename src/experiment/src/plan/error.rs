@@ -65,12 +65,12 @@ impl PlanError {
         }
     }
 
-    /// Returns whether the error depends on a topology's nodes.
+    /// Returns `true` if the error depends on a topology's nodes.
     pub(super) fn is_about_nodes(&self) -> bool {
         matches!(self, Self::Plan { problem, .. } if problem.is_about_nodes())
     }
 
-    /// Returns whether both errors are equal apart from their location.
+    /// Returns `true` if both errors are equal apart from their location.
     pub(super) fn is_same(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Plan { problem: own, .. }, Self::Plan { problem, .. }) => {
@@ -179,7 +179,7 @@ pub(crate) fn out_of_range(
 }
 
 impl PlanProblem {
-    /// Returns whether the problem depends on a topology's nodes, and so may be caused by an
+    /// Returns `true` if the problem depends on a topology's nodes, and so may be caused by an
     /// invalid topology.
     pub(super) fn is_about_nodes(&self) -> bool {
         match self {

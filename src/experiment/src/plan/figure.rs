@@ -10,22 +10,23 @@ use super::name::folder_name;
 use super::value::plain_text;
 use longhaul_core::yaml::At;
 
-/// The dimensions that every plan has, beside the labels of its sweep.
+/// The dimensions that every plan has, in addition to its sweep labels.
 pub(crate) const STRATEGY: &str = "strategy";
 pub(crate) const TOPOLOGY: &str = "topology";
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Figure {
-    /// The name of its files.
+    /// Base name of the figure's files.
     pub(crate) name: String,
     pub(crate) x: String,
-    /// The metric.
+    /// The metric on the y axis.
     pub(crate) y: String,
-    /// The first of these dimensions chooses a line's colour, and the others its dashes.
+    /// The dimensions that distinguish lines. The first selects the colour, and the others the dash
+    /// pattern.
     pub(crate) series: Vec<String>,
     pub(crate) panels: Option<String>,
-    /// Dimensions of which only these values are drawn.
+    /// Filters that restrict a dimension to the listed values.
     pub(crate) at: Vec<(String, Vec<String>)>,
     pub(crate) x_scale: Option<Scale>,
     pub(crate) y_scale: Option<Scale>,
@@ -129,7 +130,8 @@ fn twice(what: &'static str, name: &At<String>) -> LocatedProblem {
     )
 }
 
-/// Checks that the figures name only what the plan has, and that their files differ.
+/// Checks that the figures refer only to names defined in the plan, and that their file names are
+/// unique.
 pub(super) fn check(documents: &[FigureDocument], names: &Names) -> Result<(), Failure> {
     all(documents.iter().map(|document| document.check(names)))?;
     let files: Vec<_> = documents

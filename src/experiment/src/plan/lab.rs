@@ -1,4 +1,5 @@
-//! Checks a plan against its testbed: fields that only a lab has, and features that a lab lacks.
+//! Checks a plan against its testbed, rejecting lab-only fields elsewhere and features that a lab
+//! does not support.
 
 use std::fmt::Display;
 

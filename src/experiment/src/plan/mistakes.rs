@@ -22,7 +22,7 @@ impl ErrorCollector {
         self.add_near(Spot::File, error);
     }
 
-    /// Adds an error. If it concerns another file, it is sorted at `near`.
+    /// Adds an error. An error in another file is sorted as if it were located at `near`.
     pub(super) fn add_near(&mut self, near: Spot, error: impl Into<Failure>) {
         for error in error.into().each() {
             let spot = match &error {

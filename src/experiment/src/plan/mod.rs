@@ -59,7 +59,7 @@ use longhaul_policies::parameters::Parameters;
 /// Maximum number of trials in a plan.
 pub const MAX_TRIALS: u64 = 100_000;
 
-/// Maximum number of sweep points. Each is held in memory as a plan of its own.
+/// Maximum number of sweep points. Each is held in memory as a separate plan.
 pub const MAX_POINTS: u64 = 10_000;
 
 /// Maximum number of repetitions of a plan or of a periodic event.
@@ -72,20 +72,21 @@ pub struct Plan {
     pub question: String,
     pub testbed: Testbed,
     pub seed: u64,
-    /// Number of repetitions of each strategy on each topology, each with other random draws.
+    /// Number of repetitions of each strategy on each topology, each with different random numbers.
     pub repetitions: u32,
-    /// Plan seconds per second of a testbed with its own clock.
+    /// Plan seconds per testbed second, for testbeds that have their own clock.
     pub time_scale: TimeScale,
     /// Points of the sweep; the first is the plan as written.
     pub points: Vec<Point>,
     pub claims: Vec<Claim>,
-    /// Maximum deviation of the lab from simulation; with any bound, trials are simulated, too.
+    /// Maximum deviations of lab results from simulation. If there are any, trials are also
+    /// simulated.
     pub cross_check: Vec<Bound>,
     /// The folder that contains the plan.
     pub folder: PathBuf,
     /// The contents of the files that the plan refers to.
     pub files: BTreeMap<PathBuf, Vec<u8>>,
-    /// The text as given, for the run directory.
+    /// The plan's original text, which is stored in the run directory.
     pub text: String,
     /// Overrides of the run, as `(path, value)` pairs.
     pub settings: Vec<(String, String)>,
@@ -105,12 +106,12 @@ pub struct Point {
 #[derive(Debug, Clone)]
 pub struct Strategy {
     pub name: String,
-    /// The policy, of the kind that the plan is about.
+    /// The policy, which belongs to the plan's experiment kind.
     pub policy: Policy,
     pub parameters: Parameters,
     /// Uninterpreted parameters, which are passed on to programs.
     pub free: Vec<(String, String)>,
-    /// Command of the program that decides in place of a policy of longhaul.
+    /// Command line of the external program that replaces a built-in policy.
     pub program: Option<Vec<String>>,
 }
 

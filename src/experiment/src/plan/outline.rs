@@ -31,12 +31,12 @@ const IRRELEVANT: [&str; 6] = [
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Outline {
-    /// A digest of the inputs of each point. A point that repeats the plan as written has its
-    /// digest.
+    /// A digest of the inputs of each point. A sweep point that equals the plan as written has the
+    /// same digest as the base point.
     pub(crate) digests: Vec<String>,
     /// The swept values in the plan as written, if all of them are known.
     pub(crate) written: Vec<(String, String)>,
-    /// The sizes of claimed differences, by the index of their claim.
+    /// The bounds on claimed differences, keyed by claim index.
     pub(crate) margins: BTreeMap<usize, Margin>,
     pub(crate) figures: Vec<Figure>,
     /// Number of interim analyses by `--until-decided`; 0 without that option.
@@ -104,12 +104,12 @@ impl Outline {
         })
     }
 
-    /// Returns the point of the sweep that repeats the plan as written.
+    /// Returns the sweep point that is identical to the plan as written, if any.
     pub(crate) fn twin(&self) -> Option<usize> {
         (1..self.digests.len()).find(|point| self.digests[*point] == self.digests[0])
     }
 
-    /// Returns the trial that has the same inputs as `id` and comes first.
+    /// Returns the first trial that has the same inputs as `id`.
     pub(crate) fn original(&self, id: TrialId) -> TrialId {
         if self
             .digests
@@ -150,7 +150,8 @@ fn hex(bytes: impl Iterator<Item = u8>) -> String {
     format!("{:016x}", fnv1a(bytes))
 }
 
-/// Hashes the text of each point with the plan's files, except those that only other points name.
+/// Hashes each point's text together with the plan's files, excluding files that only other points
+/// refer to.
 fn digests(texts: &[String], plan: &Plan, scripts: &BTreeMap<String, String>) -> Vec<String> {
     let files: Vec<_> = plan
         .files
@@ -164,7 +165,7 @@ fn digests(texts: &[String], plan: &Plan, scripts: &BTreeMap<String, String>) ->
     let mut seen: BTreeMap<&str, usize> = BTreeMap::new();
     let mut digests = Vec::new();
     for text in texts {
-        // A sweep may have the same values twice, and then runs them twice.
+        // A sweep may list the same values twice, in which case both points are run.
         let earlier = seen.entry(text).or_default();
         let hashes = files
             .iter()
@@ -181,7 +182,7 @@ fn digests(texts: &[String], plan: &Plan, scripts: &BTreeMap<String, String>) ->
     digests
 }
 
-/// Returns the label of an axis, and the name that it has or would have for the written value.
+/// Returns an axis' label, and the name on that axis of the value in the plan as written.
 fn written_value(axis: &AxisDocument, plan_tree: &Value, plan: &Plan) -> Option<(String, String)> {
     let path = &axis.vary.value;
     let value = match sweep::in_impairment_file(path) {

@@ -14,7 +14,7 @@ use crate::listing;
 use longhaul_core::wording::excerpt;
 use longhaul_core::yaml::{self, At, MAX_ERRORS, Ordered, Spot};
 
-/// A plan as a kind of experiment sees it.
+/// The view of a plan that an experiment kind gets.
 #[derive(Clone, Copy)]
 pub struct Part<'a> {
     pub(super) bytes: &'a [u8],
@@ -22,7 +22,7 @@ pub struct Part<'a> {
     pub topologies: &'a [Topology],
     pub(crate) read: Reader<'a>,
     pub(crate) seed: u64,
-    /// Whether trials are simulated, possibly in addition to a testbed.
+    /// True if trials are simulated, possibly in addition to a testbed.
     pub(crate) simulated: bool,
 }
 
@@ -37,7 +37,8 @@ impl Part<'_> {
         self.fields.value(field).unwrap_or_default()
     }
 
-    /// Rejects a timeline, jitter and loss, for kinds that compute their results.
+    /// Rejects a timeline, jitter and loss, for kinds that compute their results instead of
+    /// simulating traffic.
     pub fn undisturbed(&self) -> Result<(), Failure> {
         let timeline: Timeline = self.parse()?;
         let impaired = self
@@ -72,7 +73,7 @@ struct Timeline {
     timeline: Vec<At<IgnoredAny>>,
 }
 
-/// The first field of every plan.
+/// The version field, with which every plan starts.
 #[derive(Deserialize)]
 struct Version {
     #[serde(rename = "apiVersion")]

@@ -59,7 +59,7 @@ impl Setting {
         )
     }
 
-    /// Reads a setting that a run has recorded.
+    /// Parses a setting that was recorded in a run directory.
     #[doc(hidden)]
     pub fn from_words((path, text): &(String, String)) -> Self {
         Self::new(
@@ -149,8 +149,8 @@ fn as_overrides(settings: &[Setting]) -> Option<Overrides> {
     Some(overrides)
 }
 
-/// Attributes errors: those of the original plan keep their location, and the others name the
-/// settings.
+/// Assigns each error to its source. Errors in the original plan keep their location, and the
+/// others are blamed on the settings.
 fn locate(error: Failure, bytes: &[u8], read: Reader, settings: &[Setting]) -> Failure {
     let mut base_errors = build::plan(bytes, Overrides::default(), read)
         .err()

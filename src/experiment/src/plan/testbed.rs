@@ -29,7 +29,7 @@ impl Testbed {
         nodes: Some("Nodes are hosts of their own, with whatever else runs there;"),
     };
 
-    /// A lab in a kernel of its own, whose clock jumps from event to event.
+    /// A lab inside a dedicated kernel, whose clock jumps from event to event.
     pub const VIRTUAL: Self = Self {
         name: "virtual",
         place: "a lab in virtual time",
@@ -70,12 +70,13 @@ impl Testbed {
         Self::all().find(|testbed| testbed.name == name)
     }
 
-    /// Returns whether trials are simulated. Those of [`VIRTUAL`](Self::VIRTUAL) are not.
+    /// Returns `true` if trials are simulated. This is `false` for [`VIRTUAL`](Self::VIRTUAL),
+    /// which runs real processes.
     pub fn is_virtual(self) -> bool {
         self.nodes.is_none()
     }
 
-    /// Returns whether its nodes are other machines.
+    /// Returns `true` if the testbed's nodes are remote machines.
     pub fn is_elsewhere(self) -> bool {
         [Self::HOSTS, Self::KUBERNETES].contains(&self)
     }

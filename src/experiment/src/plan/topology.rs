@@ -1,4 +1,4 @@
-//! Topologies of a plan: from a file or a generator, scaled.
+//! Builds a plan's topologies from a file or a generator, and scales them.
 
 use std::path::Path;
 
@@ -22,7 +22,7 @@ use super::tree::Tree;
 pub struct Topology {
     pub name: String,
     pub matrix: DelayMatrix,
-    /// Impairments beyond delay, if there are any.
+    /// Impairments other than delay, if there are any.
     pub impaired: Option<Intended>,
     /// Groups of nodes that events may name.
     pub regions: intended::Regions,
@@ -102,7 +102,7 @@ fn impairment_file(
 }
 
 impl TopologyDocument {
-    /// Returns the fields that mean the same as in a rule of an impairment file.
+    /// Returns the fields that have the same meaning as in a rule of an impairment file.
     fn rule_fields(&self) -> impl Iterator<Item = (&'static str, &At<Value>)> {
         let fields = [
             ("rate", &self.rate),

@@ -8,7 +8,7 @@ use longhaul_sim::Streams;
 /// Identifies a trial within a plan. All indices are zero-based.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TrialId {
-    /// The point of the sweep.
+    /// Index of the sweep point.
     pub point: usize,
     pub topology: usize,
     pub repetition: u32,
@@ -29,14 +29,14 @@ impl fmt::Display for TrialId {
 #[derive(Debug, Clone, Copy)]
 pub struct Trial<'a> {
     pub id: TrialId,
-    /// The point of the sweep.
+    /// The trial's sweep point.
     pub point: &'a Point,
     pub topology: &'a Topology,
     pub strategy: &'a Strategy,
     /// Random streams. All strategies of a topology and repetition share them at every point, so
     /// they see the same clients, instances and service times.
     pub streams: Streams,
-    /// Random draws for positions on the topology: the same in all repetitions.
+    /// Random streams for choosing positions in the topology. They are the same in all repetitions.
     pub layout: Streams,
 }
 

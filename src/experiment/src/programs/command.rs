@@ -12,11 +12,12 @@ pub(super) const NAMES: [&str; 6] = [
     "node", "address", "scratch", "results", "duration", "warmUp",
 ];
 
-/// Names of the trial's values. A parameter of the same name takes precedence, as older plans may
-/// have one.
+/// Placeholder names for per-trial values. A parameter of the same name takes precedence, since
+/// older plans may define one.
 pub(super) const TRIAL_NAMES: [&str; 2] = ["seed", "repetition"];
 
-/// Name of the Unix time at which the load starts. Only loads and events have it.
+/// Placeholder name for the Unix time at which the load starts. It is only available to loads and
+/// events.
 pub(super) const START: &str = "start";
 
 /// The subset of [`NAMES`] that lab files can use; the others are times of a plan.
@@ -25,12 +26,12 @@ pub(super) const NAMES_IN_LABS: [&str; 4] = ["node", "address", "scratch", "resu
 /// A command and the nodes that it runs on.
 #[derive(Debug, Clone)]
 pub(super) struct Command {
-    /// Name of its logs, as in `load-1`.
+    /// Name used for the command's log files, such as `load-1`.
     pub(super) name: String,
     /// The command line as written, without line breaks.
     pub(super) text: String,
     pub(super) line: Line,
-    /// `None` for all nodes.
+    /// The nodes to run on; `None` for all nodes.
     pub(super) on: Option<Vec<NodeName>>,
     pub(super) environment: Vec<(String, Word)>,
     pub(super) user: Option<String>,
@@ -53,11 +54,11 @@ pub(super) struct Ready {
 
 #[derive(Debug, Clone)]
 pub(super) enum Test {
-    /// This command ends with exit code 0.
+    /// The program is ready once this command exits with code 0.
     Run(Box<Command>),
-    /// Connections to this port are accepted.
+    /// The program is ready once this port accepts connections.
     Port(u16),
-    /// The program's output matches this pattern.
+    /// The program is ready once its output matches this pattern.
     Log(Regex),
 }
 

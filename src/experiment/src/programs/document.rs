@@ -19,7 +19,7 @@ pub(super) struct Sections {
     pub(super) strategies: Vec<At<StrategyDocument>>,
 }
 
-/// The part of a strategy that fills command lines.
+/// The fields of a strategy that provide placeholder values for command lines.
 #[derive(Deserialize)]
 pub(super) struct StrategyDocument {
     #[serde(default)]
@@ -88,12 +88,12 @@ pub(super) struct MetricDocument {
     pub(super) better: Option<At<String>>,
     pub(super) from: Option<At<PathBuf>>,
     pub(super) column: Option<At<String>>,
-    /// Path of the values in a JSON file, in place of a column.
+    /// Path of the values in a JSON file, used instead of a column.
     pub(super) path: Option<At<String>>,
     /// Unit that the program writes, if it is not `unit`.
     #[serde(rename = "sourceUnit")]
     pub(super) source_unit: Option<At<String>>,
-    /// Column with the time, to draw the metric over it.
+    /// The time column, for plotting the metric over time.
     pub(super) over: Option<At<String>>,
     #[serde(rename = "where", default)]
     pub(super) only: Ordered<At<String>>,
@@ -118,7 +118,7 @@ pub(super) struct EventDocument {
     pub(super) user: Option<At<String>>,
 }
 
-/// Names of nodes: one, or a list.
+/// A single node name or a list of node names.
 pub(super) type Nodes = Words;
 
 /// A word or a list of words.

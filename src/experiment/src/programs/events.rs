@@ -35,7 +35,7 @@ pub(super) struct Action {
     pub(super) verb: Verb,
     /// Index of the program in `start`.
     pub(super) program: usize,
-    /// `None` for all nodes that it runs on.
+    /// The nodes to act on; `None` for all nodes that the program runs on.
     pub(super) on: Option<Vec<NodeName>>,
 }
 

@@ -33,7 +33,7 @@ pub(super) fn figures(facts: &ProgramsFacts, given: &Given) -> Vec<Block> {
     blocks
 }
 
-/// Draws a metric in each second of the load, and the number of its values, which shows outages.
+/// Plots a metric for each second of the load, along with its sample count, which reveals outages.
 fn over_time(facts: &ProgramsFacts, given: &Given, metric: &str, axis: &str) -> Vec<Block> {
     let end = facts.duration.as_secs_f64();
     let seconds = facts.duration.as_nanos().div_ceil(1_000_000_000);

@@ -1,4 +1,4 @@
-//! Reads the values at paths of a JSON file as the columns of a table.
+//! Extracts values from a JSON file by path and returns them as table columns.
 
 use serde_json::Value;
 
@@ -21,8 +21,8 @@ pub(super) enum JsonError {
     Uneven(String, String),
 }
 
-/// Returns a table with a column for each path that `column` names. The text may have several
-/// documents, such as one on each line.
+/// Returns a table with one column for each path that `column` names. The text may contain several
+/// documents, as in JSON Lines.
 pub(super) fn table(column: &Column, text: &str) -> Result<Table, JsonError> {
     let mut columns = vec![column.name.clone()];
     columns.extend(column.over.clone());
@@ -55,7 +55,7 @@ pub(super) fn table(column: &Column, text: &str) -> Result<Table, JsonError> {
     })
 }
 
-/// Returns the values at a path of keys and indices. `*` stands for all entries.
+/// Returns the values at a path of keys and indices. `*` matches all entries.
 fn select<'a>(document: &'a Value, path: &str) -> Result<Vec<&'a Value>, JsonError> {
     let mut values = vec![document];
     for part in path.split('.') {
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn paths_become_columns() {
+    fn json_paths_become_table_columns() {
         assert_eq!(read("end.rate", None, TEXT).expect("a table").rows, [["7"]]);
         assert_eq!(
             read("steps.1.at", None, TEXT).expect("a table").rows,
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_name_the_path() {
+    fn errors_include_the_json_path() {
         let error = read("end.bits", None, TEXT).expect_err("no such key");
         assert_eq!(
             error.to_string(),

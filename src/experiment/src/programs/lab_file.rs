@@ -46,9 +46,9 @@ struct LabFile {
 pub struct LabProgram {
     pub program: String,
     pub node: String,
-    /// File with its output.
+    /// Path of the program's log file.
     pub log: PathBuf,
-    /// Exit code, once it has ended.
+    /// The exit code, once the program has exited.
     #[serde(rename = "exitCode")]
     pub exit_code: Option<i32>,
 }

@@ -14,16 +14,16 @@ use longhaul_core::wording::excerpt;
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Measure {
     pub(super) name: String,
-    /// Description with its unit.
+    /// Axis title: the description and its unit.
     pub(super) axis: String,
     pub(super) source: Source,
-    /// Converts what programs write to the unit of the metrics.
+    /// Factor that converts the programs' values to the unit of the metrics.
     pub(super) factor: f64,
     pub(super) metrics: Vec<(Metric, Statistic)>,
 }
 
 impl Measure {
-    /// Returns whether the column is drawn over time.
+    /// Returns `true` if the column is drawn over time.
     pub(super) fn is_drawn(&self) -> bool {
         matches!(&self.source, Source::Column(column) if column.over.is_some())
     }
@@ -41,7 +41,7 @@ pub(super) enum Source {
 pub(super) struct Column {
     pub(super) file: String,
     pub(super) name: String,
-    /// Whether the file is JSON, in which case column names are paths.
+    /// True if the file is JSON, in which case column names are paths.
     pub(super) is_json: bool,
     /// The time column (Unix time or seconds since the load's start), if values are plotted over
     /// time.
@@ -62,7 +62,7 @@ pub(super) enum Statistic {
     Count,
     /// Share of rows that have this value.
     Share(String),
-    /// Longest time between two values, from the start to the end of the load.
+    /// Longest gap between two consecutive values, from the start to the end of the load.
     LongestGap,
 }
 
@@ -98,7 +98,7 @@ impl Statistic {
         }
     }
 
-    /// Returns whether it counts rows, whatever the unit of their values is.
+    /// Returns `true` if the statistic counts rows, so that the unit of their values is irrelevant.
     pub(super) fn is_of_rows(&self) -> bool {
         matches!(self, Self::Count | Self::Share(_))
     }
@@ -119,10 +119,10 @@ impl Statistic {
     }
 }
 
-/// The time in which the load ran.
+/// The period during which the load ran.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Period {
-    /// Unix time of its start, in seconds.
+    /// Start time in Unix seconds.
     pub(super) start: f64,
     pub(super) duration: Span,
 }
@@ -301,14 +301,14 @@ impl Column {
     }
 }
 
-/// Returns whether a cell has this value, as a text or as a number.
+/// Returns `true` if a cell equals `value`, either as text or as a number.
 fn is_same(cell: &str, value: &str) -> bool {
     let cell = cell.trim();
     cell == value
         || matches!((cell.parse::<f64>(), value.parse::<f64>()), (Ok(a), Ok(b)) if a.total_cmp(&b).is_eq())
 }
 
-/// A line of a program's output that is a metric.
+/// A line of program output that reports a metric.
 #[derive(Deserialize)]
 struct MetricLine {
     metric: String,
@@ -376,14 +376,14 @@ mod tests {
             ("latency_ms", &[], "median", 20.0),
             ("ok", &[], "share", 0.25),
             ("ok", &[("ok", "1")], "count", 3.0),
-            // After the last good one until the end.
+            // The longest gap is from the last good row to the end of the load.
             ("at_s", &[("ok", "1")], "longestGap", 16.0),
             ("at_s", &[], "longestGap", 11.0),
         ] {
             let seen = metric(column, only, take, PUT).expect("a value");
             assert!((seen - value).abs() < 1e-9, "{column} {take}: {seen}");
         }
-        // A load may end a minute late.
+        // A load may write values up to a minute after its planned end.
         let late = metric("a", &[], "longestGap", "a\n5\n79\n").expect("a value");
         assert!((late - 15.0).abs() < 1e-9, "{late}");
         let nothing = metric("latency_ms", &[("ok", "2")], "mean", PUT).expect("no rows");
@@ -391,7 +391,7 @@ mod tests {
     }
 
     #[test]
-    fn seconds_have_mean_and_count() {
+    fn each_second_has_mean_and_count() {
         let column = Column {
             file: "put.csv".to_owned(),
             name: "latency_ms".to_owned(),

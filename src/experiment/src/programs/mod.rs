@@ -25,12 +25,12 @@ use self::measure::Measure;
 use crate::outcome::Metric;
 use longhaul_core::units::{Moment, Span};
 
-/// Programs of a plan, and what happens to them.
+/// The programs of a plan and the events that affect them.
 #[derive(Debug, Clone)]
 pub struct Programs {
     /// Commands that run before the clock starts, in order.
     prepare: Vec<Preparation>,
-    /// Time from the readiness of all programs to the start of the clock.
+    /// Time between all programs being ready and the start of the trial's clock.
     warm_up: Span,
     /// Time during which the load runs.
     duration: Span,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::iter::Peekable;
 use std::str::Chars;
 
-/// An argument as written.
+/// A command-line argument before placeholder expansion.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct Word(Vec<Piece>);
 
@@ -27,9 +27,9 @@ pub(super) struct Values(pub(super) BTreeMap<String, String>);
 /// All values that are available when expanding a command line.
 pub(super) struct Scope<'a> {
     pub(super) own: &'a Values,
-    /// The nodes of the entry.
+    /// The placeholder values for each node that the entry runs on.
     pub(super) each: &'a [Values],
-    /// The nodes of each program of `start`.
+    /// The placeholder values for each node of each program in `start`.
     pub(super) programs: &'a BTreeMap<String, Vec<Values>>,
 }
 
@@ -46,7 +46,7 @@ pub(super) enum SyntaxError {
     MalformedEach,
 }
 
-/// Splits a command line as a shell does, without replacing anything.
+/// Splits a command line as a shell does, without expanding placeholders.
 pub(super) fn split(line: &str) -> Result<Vec<Word>, SyntaxError> {
     let mut words = Vec::new();
     let mut reader = Reader::new(line);
@@ -124,7 +124,7 @@ impl Word {
 
 struct Reader<'a> {
     chars: Peekable<Chars<'a>>,
-    /// Whether the reader is inside `{each: …}`, which cannot be nested.
+    /// True if the reader is inside `{each: …}`, which cannot be nested.
     is_in_each: bool,
 }
 
@@ -200,7 +200,7 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    /// Reads what follows `{each`.
+    /// Parses the rest of an `{each` placeholder.
     fn each(&mut self) -> Result<Piece, SyntaxError> {
         let mut program = String::new();
         if std::mem::replace(&mut self.is_in_each, true) {
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_split_before_expansion() {
+    fn lines_are_split_before_expansion() {
         for (line, words) in [
             ("etcd --name {node}", &["etcd", "--name", "a"][..]),
             (
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn names_include_those_in_each() {
+    fn names_include_nested_placeholders() {
         let words = split("{a} {each db: \"{b}\"} {{c}").expect("a line");
         let names: Vec<&str> = words.iter().flat_map(Word::names).collect();
         assert_eq!(names, ["a", "b"]);

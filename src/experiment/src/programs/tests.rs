@@ -91,7 +91,7 @@ fn overrides_keep_parameters_verbatim() {
 }
 
 #[test]
-fn mentioned_lists_programs_and_files() {
+fn referenced_programs_and_files_are_listed() {
     let plan = plan();
     let point = &plan.points[0];
     let needed = point.scenario.mentioned(&point.strategies[1]);

@@ -81,7 +81,8 @@ pub(crate) fn mean_point(x: f64, cells: &Cells, (min, max): (f64, f64)) -> LineP
     match cells.estimate() {
         Some(estimate) => {
             let (low, high) = estimate.bounds();
-            // Axes are fitted to the interval, so it must contain the mean whatever the limits.
+            // Axes are fitted to the interval, so it must contain the mean even if the mean is
+            // outside the limits.
             let interval = (
                 low.max(min).min(estimate.mean),
                 high.min(max).max(estimate.mean),
@@ -140,7 +141,7 @@ pub(crate) fn wide_axis(title: &str, values: impl IntoIterator<Item = f64>) -> A
     }
 }
 
-/// Returns whether the numbers span orders of magnitude.
+/// Returns `true` if the numbers span orders of magnitude.
 pub(super) fn is_wide(values: &[f64]) -> bool {
     let positive = values.iter().copied().filter(|value| *value > 0.0);
     positive.clone().fold(0.0, f64::max) > WIDE * positive.fold(f64::INFINITY, f64::min)

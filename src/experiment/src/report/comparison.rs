@@ -1,7 +1,7 @@
 //! Compares two runs trial by trial.
 //!
 //! Trials are paired by their swept values, topology, strategy and repetition. With equal seeds,
-//! the two of a pair have the same random numbers.
+//! both trials of a pair use the same random numbers.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -38,7 +38,7 @@ pub enum ComparisonError {
     TooFew(String),
 }
 
-/// The largest change for the worse that is not a regression.
+/// The largest deterioration that does not count as a regression.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Tolerance {
     /// A share of the earlier mean.
@@ -106,7 +106,7 @@ impl Change {
         }
     }
 
-    /// Judges the interval of a change in which more is worse.
+    /// Judges the confidence interval of a change, where higher values are worse.
     fn judge((low, high): (f64, f64), tolerance: Option<f64>) -> Self {
         match tolerance {
             Some(tolerance) if low > tolerance => Self::Regression,
@@ -128,7 +128,7 @@ pub struct Row {
     pub pairs: usize,
     pub before: Option<f64>,
     pub after: Option<f64>,
-    /// The 95 % interval of after minus before.
+    /// The 95 % confidence interval of the difference, after minus before.
     pub interval: Option<(f64, f64)>,
     pub change: Change,
     /// The formatted values before and after, and their difference.
@@ -152,7 +152,7 @@ pub struct Comparison {
     pub notes: Vec<String>,
 }
 
-/// Compares `metrics`, or else the main ones of the earlier run.
+/// Compares two runs on `metrics`, which default to the main metrics of the earlier run.
 pub fn compare(
     before: &Path,
     after: &Path,
@@ -238,8 +238,8 @@ fn choose_metrics<'a>(
 /// The swept values and the name of a strategy.
 type Key = (String, String);
 
-/// Returns the point and strategy of each case. With `once`, a repeat of the written plan is left
-/// out.
+/// Returns the point and strategy of each case. If `once` is set, a sweep point that duplicates the
+/// plan as written is skipped.
 fn cases(results: &Results, once: bool) -> Vec<(Key, (usize, usize))> {
     let twin = results.conditions.outline.twin().filter(|_| once);
     let mut cases = Vec::new();
@@ -271,8 +271,8 @@ fn cases(results: &Results, once: bool) -> Vec<(Key, (usize, usize))> {
     cases
 }
 
-/// Returns the values of both runs, numbered as in the earlier one, and how many of the earlier
-/// values belong to trials that the later plan has too.
+/// Returns the values of both runs, indexed as in the earlier run, and the number of earlier values
+/// whose trials also exist in the later plan.
 ///
 /// Repetitions beyond those of the later run are left out. A strategy, point or topology that the
 /// later plan lacks is kept, so that it is reported as missing.
@@ -382,7 +382,7 @@ impl Comparison {
                     index as f64,
                     (low * factor, high * factor),
                 ));
-                // A gap keeps the points apart.
+                // Insert a gap, so that no line connects the points.
                 points.push(LinePoint::level(f64::NAN, f64::NAN, (0.0, 0.0)));
             }
             let title = format!(

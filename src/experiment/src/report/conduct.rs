@@ -21,7 +21,7 @@ enum Aggregate {
 enum Alarm {
     Never,
     AboveZero,
-    /// Above another quantity of the same trial.
+    /// Flagged if it exceeds another quantity of the same trial.
     Above(Quantity),
 }
 
@@ -67,7 +67,7 @@ const DEPARTURE_COLUMNS: [Column; 6] = [
     maximum(Quantity::LatenessBoundMs, "99th percentile allowed (ms)", 3),
 ];
 
-/// Load of the machine and counters of the emulation.
+/// Columns for the machine's load and the emulation's counters.
 const MACHINE_COLUMNS: [Column; 6] = [
     Column {
         factor: 100.0,
@@ -147,7 +147,7 @@ pub(super) fn section(trials: &[TrialTables], point: &PointDescription) -> Optio
     let around = "What the machine and the emulated network did while requests were sent";
     let by_strategy = ["strategy", "trials"];
     let by_trial = ["strategy", "topology", "repetition"];
-    // Programs of users send requests that longhaul does not count.
+    // User programs send their own requests, which longhaul does not count.
     let has_requests = noted
         .iter()
         .any(|(_, notes)| value(notes, Quantity::Requests).is_some_and(|count| count > 0.0));

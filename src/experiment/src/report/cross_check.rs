@@ -22,7 +22,7 @@ struct Comparison<'a> {
 }
 
 impl Comparison<'_> {
-    /// Returns whether the difference of the means is within the plan's bound.
+    /// Returns `true` if the difference of the means is within the plan's bound.
     fn is_within(&self) -> bool {
         self.difference.mean.abs() <= self.max
     }

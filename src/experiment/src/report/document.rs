@@ -45,7 +45,7 @@ struct Drawn<'a> {
 pub(super) fn page(material: &Material) -> Page {
     let results = material.results;
     let description = results.description;
-    // An unknown testbed of a newer version is shown by name.
+    // A testbed that only a newer version knows is shown by its name.
     let name = description.testbed.as_str();
     let place = Testbed::named(name).map_or(name, |testbed| testbed.place);
     let mut lead = vec![format!(
@@ -135,7 +135,7 @@ pub(super) fn versions(results: &Results) -> Option<String> {
 pub(super) fn progress(results: &Results) -> Option<String> {
     let done = results.records.len();
     let planned = results.planned();
-    // A run restricted to some strategies is finished once all their trials are.
+    // A run restricted to some strategies is finished once all trials of those strategies are done.
     let is_whole_part = results.conditions.left == Some(0) && done == results.planned_of_begun();
     (done < planned && !is_whole_part).then(|| {
         format!("{done} of {planned} trials have finished; all numbers are based on those")
@@ -505,7 +505,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nodes_with_the_same_program_share_a_row() {
+    fn identical_programs_share_one_row() {
         let record = json!({"programs": {
             "etcd on a": tool("3.4"),
             "etcd on b": tool("3.5"),

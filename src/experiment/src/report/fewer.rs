@@ -6,7 +6,7 @@ use crate::run::{Description, MetricDescription, TrialRecord};
 
 use super::results::{Conditions, Results, TrialTables};
 
-/// Maximum number of strategies that figures can tell apart.
+/// Maximum number of strategies that remain distinguishable in a figure.
 pub const MAX_PICTURED: usize = 30;
 
 #[doc(hidden)]

@@ -137,7 +137,7 @@ pub(super) fn charts(results: &Results, figure: &Figure) -> Vec<Lines> {
             (x.clone(), Axis::percent("")),
             lines,
         );
-        // Titles are left out for papers, so the axis says which panel this is.
+        // Figures for papers have no titles, so the axis title identifies the panel.
         if !panel.is_empty() {
             chart.x.title = format!("{}; {}", x.title, label(panel, value));
         }
@@ -207,8 +207,8 @@ fn samples<'a>(results: &'a Results, figure: &Figure) -> Vec<Sample<'a>> {
     samples
 }
 
-/// Returns whether the base point extends a swept line: it has a new numeric `x`, and swept values
-/// otherwise.
+/// Returns `true` if the base point adds a point to a swept line: its `x` is a number that the
+/// sweep lacks, and its other values match a sweep point.
 fn extends_a_line(results: &Results, x: &str) -> bool {
     let swept = &results.description.points[1..];
     let written = results.values(0);
@@ -239,8 +239,8 @@ fn values<'a>(samples: &[Sample<'a>], dimension: &str) -> Vec<&'a str> {
     values
 }
 
-/// Returns the dimensions that tell lines apart, with their values: those that the figure names,
-/// and then all others that vary.
+/// Returns the dimensions that distinguish lines, with their values. Those that the figure names
+/// come first, followed by all others that vary.
 fn series<'a>(figure: &'a Figure, samples: &[Sample<'a>]) -> Vec<(&'a str, Vec<&'a str>)> {
     let mut names: Vec<&str> = figure.series.iter().map(String::as_str).collect();
     let all = samples
@@ -359,7 +359,8 @@ fn x_axis<'a>(figure: &Figure, texts: Vec<&'a str>) -> (Axis, BTreeMap<&'a str, 
 }
 
 fn y_axis(figure: &Figure, metric: &MetricDescription, points: &[LinePoint]) -> Axis {
-    /// Values that are closer together than this share would be flat lines on an axis from zero.
+    /// Minimum relative spread of the values. With less, lines would look flat on an axis that
+    /// starts at zero.
     const FLAT: f64 = 0.5;
     let title = figure.y_label.clone().unwrap_or_else(|| metric.heading());
     let points: Vec<&LinePoint> = points

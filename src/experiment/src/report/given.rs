@@ -14,7 +14,7 @@ pub struct Given<'a> {
     pub trials: &'a [TrialTables],
     /// The delays of its first topology.
     pub matrix: &'a DelayMatrix,
-    /// Description of the sample that intervals over all topologies are based on.
+    /// Describes the sample behind confidence intervals that cover all topologies.
     pub over: &'a str,
 }
 
@@ -71,7 +71,7 @@ impl<'a> Given<'a> {
     /// Returns subtitle lines for a topology, such as "scenario-1" and "5 repetitions".
     pub(crate) fn subtitle_for(self, topology: usize) -> Vec<String> {
         let name = self.point.topologies.get(topology);
-        // In a run of some strategies, the first may have no trials.
+        // If only some strategies were run, the first strategy may have no trials.
         let counts =
             (0..self.point.strategies.len()).map(|strategy| self.on(topology, strategy).count());
         vec![

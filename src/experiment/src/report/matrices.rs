@@ -1,4 +1,5 @@
-//! Heat maps of a run's delays: intended and, on a testbed, measured and their error.
+//! Heat maps of a run's delays: the intended ones and, on a testbed, the measured ones and their
+//! errors.
 
 use longhaul_matrix::DelayMatrix;
 use longhaul_report::page::{Block, Cell, PageTable, Tone};
@@ -15,10 +16,11 @@ pub(super) struct Delays {
     pub(super) measured: Option<DelayMatrix>,
 }
 
-/// Number of topologies that are shown unfolded.
+/// Number of topologies that are shown expanded.
 const SHOWN: usize = 1;
 
-/// Builds an overview table and heat maps. All but the first topology's are folded.
+/// Builds an overview table and heat maps. The heat maps of all but the first topology are
+/// collapsed.
 pub(super) fn blocks(all: &[Delays]) -> Vec<Block> {
     let mut blocks = vec![Block::Table(overview(all))];
     for (index, delays) in all.iter().enumerate() {

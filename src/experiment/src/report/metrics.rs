@@ -15,7 +15,8 @@ const COLUMNS: [&str; 8] = [
     "unit",
 ];
 
-/// Returns the table. Each swept value has a column of its own, and one for its unit if it has one.
+/// Builds the table. Each swept value gets a column, plus a second column for its unit if it has
+/// one.
 pub(super) fn table(results: &Results) -> Table {
     let points = &results.description.points;
     let mut columns = COLUMNS.map(str::to_owned).to_vec();

@@ -84,7 +84,7 @@ pub struct Report {
     page: Page,
     /// Tables for papers, with the names of their files.
     tables: Vec<(&'static str, PageTable)>,
-    /// Figures of several panels, which the page shows one by one, with the names of their files.
+    /// Multi-panel figures with their file names. The page shows their panels separately.
     panels: Vec<(String, Vec<Lines>)>,
 }
 

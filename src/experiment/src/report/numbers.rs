@@ -1,4 +1,4 @@
-//! Reads the values of a sweep as numbers of one unit.
+//! Parses the values of a sweep as numbers with a common unit.
 
 use crate::plan::number_and_unit;
 use longhaul_core::units::{Rate, Span};
@@ -6,12 +6,13 @@ use longhaul_core::units::{Rate, Span};
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Numbers {
     pub(super) values: Vec<f64>,
-    /// Empty for plain numbers.
+    /// The common unit; empty for plain numbers.
     pub(super) unit: String,
 }
 
 impl Numbers {
-    /// Returns `None` unless all texts are quantities of one kind. A plain 0 fits any unit.
+    /// Parses the texts. Returns `None` unless all are quantities of the same kind. A plain 0
+    /// matches any unit.
     pub(super) fn parse(texts: &[&str]) -> Option<Self> {
         Self::parse_with(texts, "", |text| {
             text.parse().ok().filter(|value: &f64| value.is_finite())
@@ -66,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_share_one_unit() {
+    fn parse_requires_a_common_unit() {
         for (texts, values, unit) in [
             (["1", "2.5"], [1.0, 2.5], ""),
             (["0", "0.5 %"], [0.0, 0.5], "%"),

@@ -26,7 +26,7 @@ pub struct Results<'a> {
     pub conditions: Conditions,
 }
 
-/// Facts of `run.json` and `campaign.json` about the run as a whole.
+/// Information about the whole run, from `run.json` and `campaign.json`.
 #[derive(Debug, Clone, Default)]
 pub struct Conditions {
     /// Number of requested trials that are missing.
@@ -97,7 +97,7 @@ pub(super) struct Absent {
 }
 
 impl Absent {
-    /// Returns whether the value is absent in all of at least two trials.
+    /// Returns `true` if there are at least two trials and the value is absent in all of them.
     pub(super) fn is_certain(self) -> bool {
         self.total > 1 && self.count == self.total
     }
@@ -139,8 +139,8 @@ impl Results<'_> {
             .filter(move |record| record.strategy == strategy)
     }
 
-    /// Returns the swept values of a point. The plan as written has them only if it is not repeated
-    /// in the sweep, so that no trial counts twice.
+    /// Returns the swept values of a point. The base point has values only if no sweep point
+    /// duplicates it, so that no trial counts twice.
     pub(super) fn values(&self, point: usize) -> &[(String, String)] {
         let outline = &self.conditions.outline;
         match point {
@@ -168,7 +168,8 @@ impl Results<'_> {
         cells(self.records_for(point, strategy), metric).at_look(self.conditions.outline.look)
     }
 
-    /// Counts the trials whose value is meaningfully absent, on one topology or on all.
+    /// Counts the trials whose value is absent for a reason such as saturation, on one topology or
+    /// on all.
     pub(super) fn absent(
         &self,
         point: usize,
@@ -329,8 +330,8 @@ impl MetricDescription {
         }
     }
 
-    /// Returns the decimals that show two digits of the interval's half-width, or the unit's
-    /// default.
+    /// Returns the number of decimals needed for two significant digits of the interval's
+    /// half-width, or the unit's default.
     fn decimals(&self, half: Option<f64>) -> usize {
         let (usual, max) = match self.unit {
             MetricUnit::Share => (1, 2),
@@ -378,7 +379,8 @@ impl MetricDescription {
         matches!(self.unit, MetricUnit::Share | MetricUnit::Index)
     }
 
-    /// Returns whether two modes differ enough to report. Shares must differ by five points.
+    /// Returns `true` if two modes differ enough to be reported. Shares must differ by five
+    /// percentage points.
     fn tells_apart(&self, [(first, _), (second, _)]: &[Mode; 2]) -> bool {
         !self.is_bounded() || (first - second).abs() >= 0.05
     }

@@ -32,7 +32,8 @@ pub(super) fn sweep(results: &Results, metrics: &[&MetricDescription]) -> Vec<Bl
     blocks
 }
 
-/// Returns lines over one swept value, and a grid too if two values are swept about equally.
+/// Returns line charts over one sweep axis, plus a grid if two axes have a similar number of
+/// values.
 fn metric_blocks(results: &Results, metric: &MetricDescription) -> Vec<Block> {
     let points = &results.description.points;
     let varied: Vec<_> = points.iter().map(|point| point.varied.clone()).collect();
@@ -97,7 +98,7 @@ fn axes(varied: &[Vec<(String, String)>]) -> Vec<usize> {
     }
 }
 
-/// Returns whether the values of `axis` are numeric, and enough for a curve.
+/// Returns `true` if the values of `axis` are numeric, and enough for a curve.
 fn is_curve(varied: &[Vec<(String, String)>], axis: usize) -> bool {
     let values: Vec<&str> = distinct_values(varied, axis).into_iter().collect();
     values.len() >= MIN_CURVE_VALUES && Numbers::parse(&values).is_some()

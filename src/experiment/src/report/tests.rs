@@ -194,7 +194,7 @@ fn verdicts_appear_in_page_and_summary() {
     }
 }
 
-/// The three strategies recover never, always, and in one of two trials.
+/// One strategy never recovers, one always does, and one recovers in one of its two trials.
 #[test]
 fn unreached_target_has_no_mean() {
     let text = "apiVersion: longhaul/v1\nname: it\nquestion: who?\ntestbed: simulation\nrepetitions: 2\n\
@@ -349,7 +349,7 @@ fn unfinished_run_reports_progress() {
 }
 
 #[test]
-fn short_run_explains_missing_line() {
+fn report_notes_run_shorter_than_window() {
     let folder = tempfile::tempdir().expect("a folder");
     run_plan(&HEAD.replace("window: 5s", "window: 30s"), 1, folder.path());
     let page = compose(folder.path()).2;

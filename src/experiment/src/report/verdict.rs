@@ -16,11 +16,11 @@ pub enum Verdict {
     Held,
     /// The whole interval is outside the bounds.
     NotHeld,
-    /// It held at one point of the sweep, and did not at another.
+    /// The claim held at one sweep point but not at another.
     Depends,
     /// The interval straddles a bound, or there are too few trials for an interval.
     Unclear,
-    /// The plan says that it cannot be tested here.
+    /// The plan marks the claim as not testable here.
     NotTestable,
 }
 
@@ -31,7 +31,7 @@ pub struct Judged {
     /// The publication and the location in it, as text.
     pub source: Option<String>,
     pub says: String,
-    /// Difference between this experiment and the published one.
+    /// How this experiment differs from the published one.
     pub deviation: Option<String>,
     pub expected: String,
     /// The observed value as text, with the sample size.
@@ -44,7 +44,7 @@ pub struct Judged {
 struct Finding {
     verdict: Verdict,
     seen: String,
-    /// Whether the value is above its bounds or below them, if it is outside.
+    /// `Some(true)` if the value is above its bounds, and `Some(false)` if it is below them.
     is_above: Option<bool>,
 }
 
@@ -163,9 +163,9 @@ fn find(claim: &Claim, metric: &MetricDescription, results: &Results) -> Finding
 
 /// Combines the findings at several points.
 ///
-/// The first point decides, unless the claim held there and failed elsewhere. If it is made for
-/// `all` points, it also depends if it held only at a later point, and one unclear point makes it
-/// unclear.
+/// The first point decides, unless the claim held there and failed elsewhere. If the claim applies
+/// to `all` points, the verdict is also `Depends` if it held only at a later point, and a single
+/// unclear point makes the verdict unclear.
 fn over_points(mut judged: Vec<(String, Finding)>, all: bool) -> Finding {
     if judged.is_empty() {
         return Finding::new(Verdict::Unclear, "this run has no such point of the sweep");
@@ -185,7 +185,8 @@ fn over_points(mut judged: Vec<(String, Finding)>, all: bool) -> Finding {
                 Some((Verdict::Unclear, found))
             }),
         Verdict::NotHeld if all => {
-            // Between a point above the bounds and one below them, there is one within.
+            // If one point is above the bounds and another below, the claim holds somewhere between
+            // them.
             let opposite = judged.iter().find(|(_, other)| {
                 first
                     .is_above
@@ -245,7 +246,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn opposite_misses_yield_depends() {
+    fn results_above_and_below_bounds_give_depends() {
         let finding = over_points(failed_points([99.4, 39.5]), true);
         assert_eq!(
             (finding.verdict, finding.seen.as_str()),

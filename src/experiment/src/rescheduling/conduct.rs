@@ -42,7 +42,7 @@ pub(super) trait Running {
     /// Replaces all delays with `matrix`.
     fn set_delays(&mut self, matrix: &DelayMatrix) -> Result<(), Self::Error>;
 
-    /// Changes single links.
+    /// Changes individual links.
     fn set_link(&mut self, link: &Link) -> Result<(), Self::Error>;
 
     /// Returns the cumulative counters.
@@ -51,7 +51,7 @@ pub(super) trait Running {
     /// Measures the row-major matrix of delays between nodes.
     fn measure(&mut self) -> Result<Vec<Delay>, Self::Error>;
 
-    /// Returns whether time stops while a program decides.
+    /// Returns `true` if time is paused while an external program decides.
     fn is_virtual(&self) -> bool;
 }
 
@@ -67,8 +67,8 @@ pub(super) enum HistoryEvent {
     Delays,
     /// Individual links changed, as the text describes.
     Links(String),
-    /// Services were placed anew: why, the cost before and after, the number of moves, and the time
-    /// that it took.
+    /// A new placement was computed. Holds the reason, the cost before and after, the number of
+    /// moves, and the computing time.
     Placed(Reason, (Cost, Cost), usize, Span),
     /// A service has moved.
     Moved(Move),

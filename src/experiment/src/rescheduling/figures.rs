@@ -64,7 +64,7 @@ impl Shown for ReschedulingFacts {
 /// Returns the mean response time in the window that ends at each second, for one request kind or
 /// all. It is NaN where nothing was answered.
 fn rolling(facts: &ReschedulingFacts, trial: &TrialTables, kind: Option<&str>) -> Vec<f64> {
-    // Good requests of each second and the sum of their times.
+    // For each second, the number of good requests and the sum of their response times.
     let mut seconds = vec![(0.0, 0.0); seconds(facts.duration).len()];
     for row in trial.rows::<SecondRow>() {
         if kind.is_none_or(|kind| kind == row.request)

@@ -1,7 +1,7 @@
-//! The settings of single services, and the node of the clients.
+//! Per-service settings, and the node that the clients run on.
 //!
-//! Policies place *replicas*. The first replica of a service has the service's own index, and
-//! further ones follow those of all services.
+//! Policies place *replicas*. The first replica of a service has the same index as the service.
+//! Additional replicas are numbered after all first replicas.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -42,14 +42,14 @@ struct Settings {
     cores: Option<usize>,
     /// Initial nodes, assigned to the replicas round-robin.
     start: Vec<NodeName>,
-    /// The nodes that it may run on; all if empty.
+    /// The nodes that the service may run on; empty means all nodes.
     nodes: Vec<NodeName>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Replica {
     pub(super) service: ServiceIndex,
-    /// Its position among the replicas of the service.
+    /// Index of this replica among those of its service.
     pub(super) number: usize,
     pub(super) start: Option<NodeIndex>,
     pub(super) allowed: Option<Vec<NodeIndex>>,

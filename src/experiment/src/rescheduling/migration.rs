@@ -21,13 +21,13 @@ pub(super) enum Command {
 /// A state change of an instance.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum InstanceEvent {
-    /// It can answer requests.
+    /// The instance can serve requests.
     Ready(Instance),
-    /// Every balancer sends requests to it.
+    /// Every balancer routes requests to the instance.
     Known(Instance),
-    /// It has been withdrawn and has drained.
+    /// The instance has been withdrawn and has drained.
     Idle(Instance),
-    /// It exited unexpectedly, or did not become ready in time.
+    /// The instance exited unexpectedly, or did not become ready in time.
     Failed(Instance, String),
 }
 
@@ -71,7 +71,7 @@ impl Migration {
         &self.progress
     }
 
-    /// Returns whether the migration has finished or failed.
+    /// Returns `true` if the migration has finished or failed.
     pub(super) fn is_over(&self) -> bool {
         matches!(self.progress, Progress::Done | Progress::Stayed(_))
     }
@@ -163,7 +163,7 @@ mod tests {
     proptest! {
         /// For any sequence of events, at least one instance receives requests.
         #[test]
-        fn one_instance_is_always_open(events in prop::collection::vec((0..4u8, 0..2usize), 0..20)) {
+        fn some_instance_always_receives_requests(events in prop::collection::vec((0..4u8, 0..2usize), 0..20)) {
             let (mut migration, first) = Migration::begin(0, 1);
             let mut open = [true, false];
             prop_assert_eq!(first, Command::Start(1));

@@ -35,7 +35,7 @@ use longhaul_policies::placement::trade::trigger::Rule;
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Rescheduling {
-    /// Time during which requests are sent.
+    /// Length of the period in which requests are sent.
     pub duration: Span,
     /// Warm-up, excluded from the figures.
     pub warm_up: Span,
@@ -48,11 +48,11 @@ pub struct Rescheduling {
     pub pinned: Vec<ServiceIndex>,
     pub start: Start,
     pub load: Load,
-    /// Time that a service takes for a request, without its calls.
+    /// Processing time of a request at a service, excluding the calls that the service makes.
     pub time: ServiceTime,
     pub cores: usize,
     pub timeout: Span,
-    /// The round trip between services of the same node.
+    /// The round trip between services on the same node.
     pub local_rtt: Rtt,
     /// Simulated startup time of a new instance. Testbeds use the real one.
     pub start_time: Span,
@@ -100,11 +100,11 @@ impl Rescheduling {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Start {
-    /// As Kubernetes places pods one after the other.
+    /// Placed one after the other, as the Kubernetes scheduler places pods.
     Kubernetes,
     /// Round-robin over the nodes.
     Spread,
-    /// Each on a random node.
+    /// Each service starts on a random node.
     Random,
 }
 
@@ -134,7 +134,7 @@ pub struct Watch {
     /// Sliding window over which requests and traffic are counted.
     pub window: Span,
     pub rule: Rule,
-    /// Unit in which policies get the traffic.
+    /// The unit in which traffic is passed to policies.
     pub traffic: Traffic,
 }
 

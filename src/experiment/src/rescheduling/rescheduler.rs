@@ -20,7 +20,7 @@ use crate::plan::Trial;
 /// Traffic between services, by caller and service.
 pub(super) type Flows = BTreeMap<(ServiceIndex, ServiceIndex), Flow>;
 
-/// Traffic from a service to another.
+/// Traffic from one service to another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct Flow {
     pub calls: u64,
@@ -137,7 +137,7 @@ pub(super) struct Decision {
     pub moves: Vec<Move>,
     /// Traffic cost of the current placement.
     pub before: Cost,
-    /// Cost after the moves that the policy wants.
+    /// Traffic cost after the moves that the policy proposes.
     pub after: Cost,
 }
 
@@ -232,7 +232,7 @@ impl Rescheduler {
 
     /// Returns the traffic between services in the window.
     pub(super) fn traffic(&self) -> StressGraph {
-        // A kilobyte each way for each call.
+        // Count each call as one kilobyte in each direction.
         let each_call: Part = |flow| flow.calls * KILOBYTE;
         let (received, sent): (Part, Part) = match self.watch.traffic {
             Traffic::Bytes => (|flow| flow.request, |flow| flow.response),
@@ -379,7 +379,7 @@ mod tests {
     fn trigger_uses_sliding_window() {
         let mut rescheduler = Rescheduler::new(watch(0.0));
         assert_eq!(rescheduler.observe(at(5), counted(100, 50), false), None);
-        // 100 more requests, together 30 s more.
+        // 100 more requests, with a total response time of 30 s.
         assert_eq!(
             rescheduler.observe(at(10), counted(200, 175), true),
             None,

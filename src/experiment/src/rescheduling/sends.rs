@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn drawn_follows_cumulative_shares() {
+    fn draw_selects_by_cumulative_share() {
         let shares = [0.25, 0.0, 0.75, 0.0];
         assert_eq!(
             [0.0, 0.249, 0.25, 0.999, 1.0].map(|at| drawn(&shares, at)),

@@ -84,7 +84,8 @@ struct Call {
 struct Request {
     kind: usize,
     sent: Moment,
-    /// Work of each call. Drawn beforehand, so that a request costs the same wherever services run.
+    /// Service time of each call. It is drawn in advance, so that a request costs the same wherever
+    /// the services run.
     works: Vec<Span>,
 }
 
@@ -138,7 +139,7 @@ struct Virtual<'a> {
     /// Index of the topology.
     topology: usize,
     streams: Streams,
-    /// True if a program decides.
+    /// True if an external program decides the placement.
     has_program: bool,
     now: Moment,
     queue: Queue<Next>,
@@ -447,7 +448,7 @@ impl Running for Virtual<'_> {
         Ok(self.counted.clone())
     }
 
-    /// Built-in policies get half of each round trip, as TraDE's pings give it. Programs get
+    /// Built-in policies get half of each round trip, as with TraDE's pings. External programs get
     /// one-way delays, as in a lab.
     fn measure(&mut self) -> Result<Vec<Delay>, Unplayed> {
         let nodes = self.network.nodes();

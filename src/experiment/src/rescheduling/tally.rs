@@ -53,7 +53,7 @@ pub(super) static METRICS: [Metric; 15] = [
 pub(crate) struct Ended {
     pub(super) kind: usize,
     pub(super) sent: Moment,
-    /// Response time; `None` without a good answer.
+    /// Response time; `None` if there was no successful response.
     pub(super) took: Option<Span>,
 }
 
@@ -85,7 +85,7 @@ impl Sum {
     }
 }
 
-/// Requests of a kind.
+/// A table row with the statistics of one request kind.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct KindRow {
     pub(super) request: String,
@@ -121,7 +121,7 @@ impl KindRow {
     }
 }
 
-/// Requests of a kind that were sent in a second.
+/// A table row with the requests of one kind that were sent during one second.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct SecondRow {
     pub(super) second: usize,

@@ -95,7 +95,7 @@ fn run(plan: &Plan) -> Vec<Outcome> {
         .collect()
 }
 
-/// Links that lose everything for 10 s: clients give up, then answers come again.
+/// The links drop all packets for 10 s. Clients time out, and responses resume afterwards.
 #[test]
 fn total_loss_fails_requests() {
     let lossy = PLAN.replace(
@@ -105,8 +105,8 @@ fn total_loss_fails_requests() {
     let quiet = PLAN.replace("  - {at: 20s, do: {matrix: heavy.csv}}\n", "  []\n");
     let quiet = &run(&load(&quiet).unwrap())[0];
     let stay = &run(&load(&lossy).unwrap())[0];
-    // 20 requests a second, of which those of the last 3 s may be answered after the end of the
-    // loss.
+    // The load is 20 requests/s. Requests sent in the last 3 s of the loss may still be answered
+    // after it ends.
     let lost = stay.metrics["lost"];
     assert!((100.0..=240.0).contains(&lost), "{lost}");
     assert!(quiet.metrics["lost"] < 0.5);
@@ -157,7 +157,7 @@ fn idle_latency_matches_model() {
 }
 
 #[test]
-fn moves_restore_target_without_loss() {
+fn migrations_restore_target_without_losing_requests() {
     let plan = load(PLAN).unwrap();
     let [stay, search] = &run(&plan)[..] else {
         panic!("two strategies")
@@ -177,7 +177,7 @@ fn moves_restore_target_without_loss() {
         "{:?}",
         search.metrics
     );
-    // All strategies meet the same requests, and each is answered.
+    // All strategies receive the same requests, and every request is answered.
     let kinds = stay.rows::<KindRow>().into_iter().zip(search.rows());
     let mut requests = 0;
     for (stay, search) in kinds {
@@ -330,7 +330,7 @@ fn per_service_settings_apply() {
             "pinned: {a: n1}\n  services: {b: {nodes: [n2, n3]}}",
             [22.0, 22.0],
         ),
-        // Only one replica fits beside `a`.
+        // Only one replica fits on the node of `a`.
         (
             "pinned: {a: n1}\n  services: {b: {replicas: 2, start: [n2, n3]}}",
             [22.0, 12.0],

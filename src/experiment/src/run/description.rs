@@ -17,11 +17,11 @@ pub struct Description {
     pub version: String,
     pub name: String,
     pub question: String,
-    /// `simulation` or `lab`.
+    /// Name of the testbed, such as `simulation` or `lab`.
     pub testbed: String,
     pub seed: u64,
     pub repetitions: u32,
-    /// Plan seconds per second.
+    /// Plan seconds per testbed second.
     pub time_scale: f64,
     /// The points of the sweep; the first is the plan as written.
     pub points: Vec<PointDescription>,
@@ -54,7 +54,7 @@ pub struct TopologyDescription {
     pub nodes: usize,
     /// Path of its delay matrix in the run directory.
     pub file: String,
-    /// Impairments beyond delay, as text.
+    /// Impairments other than delay, as text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub beyond: Option<String>,
 }
@@ -64,7 +64,7 @@ pub struct StrategyDescription {
     pub name: String,
     pub policy: String,
     pub parameters: Map<String, Value>,
-    /// Command of the program that decides.
+    /// Command line of the external program, if the strategy uses one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub program: Option<Vec<String>>,
 }
@@ -147,9 +147,9 @@ impl Description {
         .to_json()
     }
 
-    /// Returns whether trials of this plan can join those of `kept`.
+    /// Returns `true` if this plan's trials can be added to the run described by `kept`.
     ///
-    /// The longhaul version is ignored. With `same_text`, another version may also word
+    /// The longhaul version is ignored. If `same_text` is set, another version may also word
     /// descriptions differently and have more parameters and metrics.
     pub fn goes_on(&self, kept: &Self, same_text: bool) -> bool {
         // Round-trip through JSON like `kept`, since that can change the last digit of numbers.
@@ -187,7 +187,7 @@ impl PointDescription {
             .position(|topology| topology.name == name)
     }
 
-    /// Returns whether both points run the same experiment, ignoring wording.
+    /// Returns `true` if both points run the same experiment, ignoring wording.
     pub(super) fn goes_on(&self, kept: &Self) -> bool {
         self.facts == kept.facts
             && self.topologies.len() == kept.topologies.len()

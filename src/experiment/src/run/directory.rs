@@ -31,7 +31,7 @@ use crate::table::Table;
 use longhaul_core::formats::{self, Named};
 use longhaul_core::storage::{self, folder};
 
-/// The file of the [`Outline`].
+/// Name of the file that stores the [`Outline`].
 pub(super) const OUTLINE: &str = "campaign.json";
 
 pub(crate) const TRIALS: &str = "trials";
@@ -50,7 +50,7 @@ pub struct RunDirectory {
     path: PathBuf,
     /// The version of longhaul that is writing or, when reading, that began the run.
     version: String,
-    /// The folder of the plan, with programs of strategies.
+    /// The plan's folder, which contains the strategies' external programs.
     plan_folder: PathBuf,
     outline: Outline,
 }
@@ -167,7 +167,7 @@ impl RunDirectory {
         Ok(description)
     }
 
-    /// Returns the values that were set for the run in `path`.
+    /// Returns the overrides that were recorded for the run in `path`.
     #[doc(hidden)]
     pub fn recorded_settings(path: &Path) -> Result<Vec<Setting>, DirectoryError> {
         if !path.join("plan.json").exists() {
@@ -215,7 +215,7 @@ impl RunDirectory {
         Ok(())
     }
 
-    /// Returns whether a trial's results exist.
+    /// Returns `true` if a trial's results exist.
     pub fn has(&self, id: TrialId) -> bool {
         let folder = self.path.join(TRIALS).join(id.to_string());
         folder.join("trial.json").exists()
@@ -336,7 +336,7 @@ impl RunDirectory {
         Ok(records)
     }
 
-    /// Returns whether a trial has wall-clock metrics.
+    /// Returns `true` if a trial has wall-clock metrics.
     pub(crate) fn is_timed(&self, record: &TrialRecord) -> bool {
         let trial = self.path.join(TRIALS).join(&record.id);
         trial.join(CLOCK).exists()
@@ -370,7 +370,7 @@ fn move_all(from: &Path, folder: &Path) -> Result<(), DirectoryError> {
     fs::create_dir_all(folder).map_err(file_error("create", folder))?;
     for entry in entries.flatten() {
         let to = folder.join(entry.file_name());
-        // A run that was killed may have left one.
+        // A killed run may have left a folder at the destination.
         let _ = fs::remove_dir_all(&to);
         fs::rename(entry.path(), &to).map_err(file_error("move", &entry.path()))?;
     }

@@ -17,7 +17,7 @@ use crate::plan::Plan;
 use longhaul_core::formats::{self, Named};
 use longhaul_testbed::lab::program;
 
-/// The folder of the copies.
+/// Name of the folder that holds the copied files.
 pub(crate) use longhaul_testbed::lab::program::INPUTS;
 pub use longhaul_testbed::lab::program::Tool;
 
@@ -27,9 +27,9 @@ pub(super) const RECORD: &str = "programs.json";
 /// Files and programs of a run.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Inputs {
-    /// Digests of the copied files by their paths below the plan.
+    /// Digests of the copied files, keyed by their path relative to the plan.
     pub files: BTreeMap<String, String>,
-    /// Programs of this machine by their names in commands.
+    /// Programs installed on this machine, keyed by their name in commands.
     pub programs: BTreeMap<String, Tool>,
 }
 
@@ -239,7 +239,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn inputs_must_be_below_plan() {
+    fn inputs_must_be_inside_plan_folder() {
         let folder = tempfile::tempdir().expect("a folder");
         let plan = folder.path().join("plan");
         fs::create_dir_all(plan.join("sub")).expect("made");

@@ -19,10 +19,11 @@ pub(super) const CLOCK: &str = "clock.json";
 #[serde(rename_all = "camelCase")]
 pub struct TrialRecord {
     pub id: String,
-    /// The version of longhaul that ran it; missing where that is the version of `plan.json`.
+    /// The longhaul version that ran the trial. It is omitted if it equals the version in
+    /// `plan.json`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
-    /// The point of the sweep.
+    /// Index of the sweep point.
     pub point: usize,
     pub topology: usize,
     pub repetition: u32,
@@ -31,7 +32,7 @@ pub struct TrialRecord {
     pub metrics: BTreeMap<String, Option<f64>>,
     pub caveats: Vec<String>,
     pub tables: Vec<String>,
-    /// Hash of the files of the program that decided.
+    /// Hash of the files of the strategy's external program.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub program: Option<String>,
 }
@@ -112,7 +113,7 @@ pub(crate) fn with_other_program<'a>(
 }
 
 /// Returns the longhaul versions that ran trials, with their trial counts. Records without a
-/// version count as `began`.
+/// version are attributed to the version `began`.
 pub fn versions<'a>(began: &'a str, records: &'a [TrialRecord]) -> Vec<(&'a str, usize)> {
     let versions = records.iter().map(|record| record.version.as_deref());
     occurrences(versions.map(|version| version.unwrap_or(began)))

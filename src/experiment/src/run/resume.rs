@@ -17,11 +17,11 @@ use super::record::program_hash;
 use super::sources::Sources;
 use crate::plan::{Outline, Plan};
 
-/// The new plan's files are being written. The run is still untouched.
+/// Phase in which the new plan's files are written. The run is still untouched.
 const PREPARING: &str = ".extension-preparing";
-/// Trials are moving to their new numbers.
+/// Phase in which trials are moved to their new numbers.
 const MOVING: &str = ".extension-moving";
-/// The folder's entries are replacing those of the run.
+/// Phase in which the subfolder's entries replace those of the run.
 const REPLACING: &str = ".extension-replacing";
 
 pub(super) fn is_interrupted(run: &Path) -> bool {
@@ -100,8 +100,8 @@ impl RunDirectory {
         )
     }
 
-    /// Returns whether `plan` has every trial of the run. Equal digests are not enough, as another
-    /// version may understand the same text differently.
+    /// Returns `true` if `plan` contains every trial of the run. Equal digests are not enough, as
+    /// another version may interpret the same text differently.
     fn is_contained(
         &self,
         plan: &Plan,
@@ -172,7 +172,7 @@ impl RunDirectory {
         kept: &Description,
     ) -> Result<(), DirectoryError> {
         let mut next = Self::at(&self.path().join(PREPARING), &kept.version, &plan.folder);
-        // Trials that name no version are those of the one that began the run.
+        // Keep the version that began the run, since trials without a version are attributed to it.
         next.begin(
             plan,
             &Description {
@@ -180,7 +180,7 @@ impl RunDirectory {
                 ..description.clone()
             },
         )?;
-        // The run's own record has the programs' versions too.
+        // Keep the run's existing record, which also has the programs' versions.
         remove(&next.path().join(RECORD))?;
         let look = self.outline().look;
         let look = look + u32::from(look > 0 && description.repetitions > kept.repetitions);
@@ -192,7 +192,7 @@ impl RunDirectory {
         self.finish_extension()
     }
 
-    /// Completes an extension that was begun, and reads the outline. Each step can be repeated.
+    /// Completes any interrupted extension and reads the outline. Each step is idempotent.
     fn finish_extension(&mut self) -> Result<(), DirectoryError> {
         let [preparing, moving, replacing] =
             [PREPARING, MOVING, REPLACING].map(|name| self.path().join(name));

@@ -15,7 +15,7 @@ pub trait Executor: Sync {
     fn execute(&self, trial: &Trial) -> Result<Outcome, ExecuteError>;
 }
 
-/// A trial that was not run to its end.
+/// The reason why a trial did not complete.
 #[derive(Debug, thiserror::Error)]
 pub enum ExecuteError {
     #[error("{0}")]
@@ -52,7 +52,7 @@ pub enum RunError {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Ended {
     pub run: usize,
-    /// Trials left after the user asked to stop, or after a failure of their program.
+    /// Number of trials that remain because the user asked to stop or their program failed.
     pub left: usize,
     /// Trials whose program failed.
     pub failed: Vec<FailedTrial>,

@@ -71,7 +71,7 @@ pub(crate) fn simulated(trial: &Trial, folder: &Path) -> anyhow::Result<Simulate
     simulated.map_err(anyhow::Error::msg)
 }
 
-/// Runs a trial with the program of its strategy.
+/// Runs a trial with its strategy's external program.
 fn by_program(
     trial: &Trial,
     command: &[String],

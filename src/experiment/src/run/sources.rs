@@ -67,7 +67,7 @@ impl Sources {
         read_json(&file).map(Some)
     }
 
-    /// Returns whether the files that a plan names are still those that its run began with.
+    /// Returns `true` if the files that a plan names are unchanged since its run began.
     pub(super) fn are_same(plan: &Plan, run: &Path) -> Result<bool, DirectoryError> {
         let Some(kept) = Self::beside(run)? else {
             return Ok(true);
@@ -160,8 +160,8 @@ fn commands(plan: &Plan) -> BTreeSet<&[String]> {
         .collect()
 }
 
-/// Returns a relative path for the copy of `name` that no different content occupies. It drops `..`
-/// components and adds a number if necessary.
+/// Returns a relative path for the copy of `name` that is either unused or holds the same content.
+/// It drops `..` components and adds a number if necessary.
 fn free_path(folder: &Path, name: &Path, bytes: &[u8]) -> PathBuf {
     let down = name.components().filter_map(|part| match part {
         Component::Normal(part) => Some(part),

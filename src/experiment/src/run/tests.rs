@@ -61,7 +61,7 @@ fn files(folder: &Path) -> BTreeMap<String, Vec<u8>> {
 }
 
 #[test]
-fn output_is_independent_of_workers() {
+fn output_is_independent_of_worker_count() {
     let first = tempfile::tempdir().expect("one");
     let second = tempfile::tempdir().expect("other");
     let plan = plan(PLAN);
@@ -69,8 +69,8 @@ fn output_is_independent_of_workers() {
     run_all(&plan, second.path(), 3);
     let written = files(first.path());
     assert_eq!(written, files(second.path()));
-    // 3 points × 1 topology × 2 repetitions × 2 strategies, each a record and five tables; the plan
-    // twice and the list of its files; a matrix per point.
+    // There are 3 points × 1 topology × 2 repetitions × 2 strategies, each with a record and five
+    // tables. In addition, there are two plan files, the list of inputs, and one matrix per point.
     assert_eq!(written.len(), 12 * 6 + 3 + 4);
 }
 

@@ -1,6 +1,6 @@
-//! Copies trials between runs whose points may have different numbers.
+//! Copies trials between runs whose points may be numbered differently.
 //!
-//! `points` always lists, for each point of the source, the points of the target with its inputs.
+//! Throughout, `points` maps each source point to the target points that have the same inputs.
 
 use std::fs;
 use std::io;
@@ -31,7 +31,7 @@ impl RunDirectory {
         Ok(Self::existing(to)?.0)
     }
 
-    /// Shares trials between the base point and the sweep point that repeats it.
+    /// Copies trials between the base point and the sweep point that duplicates it.
     pub(crate) fn copy_twins(&self) -> Result<(), DirectoryError> {
         if let Some(points) = self
             .outline()
@@ -44,7 +44,8 @@ impl RunDirectory {
         Ok(())
     }
 
-    /// Copies the trials that this run lacks, with the failures of those that neither has.
+    /// Copies the trials that this run lacks, and the failure logs of trials that neither run has
+    /// completed.
     pub(crate) fn copy_trials(
         &self,
         source: &Self,
@@ -156,7 +157,8 @@ impl RunDirectory {
     }
 }
 
-/// Edits the text of a record, as parsing and printing it could change the last digit of a metric.
+/// Renumbers a record by editing its text, since parsing and printing it could change the last
+/// digit of a metric.
 fn renumber(text: &str, old: TrialId, new: TrialId) -> String {
     text.replacen(&format!("\"{old}\""), &format!("\"{new}\""), 1)
         .replacen(

@@ -29,7 +29,8 @@ const PROBE_PORT: u16 = 9_091;
 /// network change as soon as a simulated balancer, which sends five probes at once.
 const PROBES: u64 = 5;
 
-/// Returns the instance list for the proxies. Until `is_open`, they only probe the instances.
+/// Returns the instance list for the proxies. While `is_open` is false, the proxies only probe the
+/// instances.
 pub(super) fn instances(
     script: &Script,
     present: &[usize],

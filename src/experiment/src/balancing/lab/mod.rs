@@ -109,7 +109,7 @@ impl Live for Balancing {
     }
 }
 
-/// A lab as a [`World`].
+/// The [`World`] implementation for a lab.
 struct LabWorld<'a> {
     plan: &'a Balancing,
     trial: &'a Trial<'a>,
@@ -118,7 +118,7 @@ struct LabWorld<'a> {
     programs: Programs,
     /// Instances that are announced to the balancers.
     present: Vec<usize>,
-    /// Whether balancers may route to the instances.
+    /// True if balancers may route to the instances.
     is_open: bool,
     /// Removed instances that have not been stopped yet.
     leaving: Vec<Pending<usize>>,

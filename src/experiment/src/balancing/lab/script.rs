@@ -32,12 +32,12 @@ pub(super) struct Script {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Instance {
-    /// Name in files, zero-padded so that names sort numerically.
+    /// Name used in generated files, zero-padded so that names sort numerically.
     pub(super) name: String,
     pub(super) node: NodeIndex,
-    /// Whether the instance starts before the first request.
+    /// True if the instance starts before the first request.
     pub(super) started: bool,
-    /// Whether balancers know the instance from the start.
+    /// True if balancers know the instance from the start.
     pub(super) announced: bool,
 }
 

@@ -141,9 +141,9 @@ fn compare_with_simulation(plan: &Plan, clients: usize) {
     });
     assert_eq!(lab, virtual_time);
     assert_eq!(script.clients.len(), clients + 2 * 3);
-    // Every single request is kept beside the tables.
+    // The outcome stores every individual request in addition to the tables.
     assert_eq!(live.evidence[0].rows.len(), requests.len());
-    // Service times are as drawn, four times as long: a mean of 20 ms.
+    // The drawn service times are stretched by a factor of four, to a mean of 20 ms.
     let mean = script
         .traces
         .iter()
@@ -155,7 +155,7 @@ fn compare_with_simulation(plan: &Plan, clients: usize) {
 }
 
 #[test]
-fn instances_have_their_own_cores() {
+fn instances_use_configured_core_counts() {
     let plan = plan_of(UNEQUAL);
     let (balancing, _, script) = trial(&plan);
     let cores = [0, 1].map(|number| {
@@ -198,7 +198,7 @@ fn instances_deploy_before_announcement() {
 }
 
 #[test]
-fn network_is_scaled_and_cut_isolates() {
+fn delays_are_scaled_and_cuts_isolate_nodes() {
     let plan = plan();
     let (_, trial, _) = trial(&plan);
     let mut situation = Situation::new(trial.topology, plan.time_scale).expect("delays");
@@ -253,7 +253,7 @@ fn configs_use_testbed_time() {
         (&service["qos"]["window"], "40s"),
         (&service["parameters"]["interval"], "20s"),
         (&config["timeouts"]["request"], "4s"),
-        // Five in every 5 s of the plan.
+        // Five probes per 5 s of plan time.
         (&config["probes"]["interval"], "4s"),
     ] {
         assert_eq!(value, expected);

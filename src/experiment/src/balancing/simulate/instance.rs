@@ -47,7 +47,8 @@ impl Instance {
         self.failed = self.failed.or(Some(now));
     }
 
-    /// Returns whether an answer due at `done` was never sent.
+    /// Returns `true` if the instance failed before `done`, so that a response due then was never
+    /// sent.
     pub(super) fn lost(&self, done: Moment) -> bool {
         self.failed.is_some_and(|failed| failed < done)
     }
@@ -74,7 +75,7 @@ impl Instance {
         }
     }
 
-    /// Returns whether the instance is alive and unchanged since `version`.
+    /// Returns `true` if the instance is alive and unchanged since `version`.
     pub(super) fn is_current(&self, version: u32) -> bool {
         self.version == version && self.failed.is_none()
     }

@@ -45,11 +45,11 @@ struct Node {
     shares: Shares,
     /// Requests completed since the last query, per instance.
     done: Vec<Done>,
-    /// Whether a decision is pending.
+    /// True if a decision is pending.
     is_busy: bool,
     /// Weights of the pending decision.
     decided: Option<(Vec<InstanceId>, Vec<f64>)>,
-    /// Whether a query was postponed because a decision was pending.
+    /// True if a query was postponed because a decision was pending.
     is_due: bool,
     /// Requests without an instance. `picked` is the pending choice for the first of them.
     waiting: VecDeque<Waiting>,
@@ -314,7 +314,7 @@ impl VirtualWorld<'_> {
         }
     }
 
-    /// Puts a decision into effect.
+    /// Applies the program's pending decision for a node.
     pub(super) fn decided(&mut self, now: Moment, node: NodeIndex) {
         let Some(program) = &mut self.program else {
             return;
@@ -337,7 +337,8 @@ impl VirtualWorld<'_> {
         self.serve_waiting(now, node);
     }
 
-    /// Dispatches waiting requests until a decision takes virtual time.
+    /// Dispatches waiting requests, stopping at the first decision that has a non-zero decision
+    /// time.
     fn serve_waiting(&mut self, now: Moment, node: NodeIndex) {
         while let Some(program) = self
             .program

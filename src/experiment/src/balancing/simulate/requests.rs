@@ -27,9 +27,9 @@ pub(super) struct Request {
     pub(super) work: Span,
     pub(super) arrived: Moment,
     pub(super) done: Moment,
-    /// Whether the balancer has seen the outcome.
+    /// True if the balancer has seen the outcome.
     pub(super) ended: bool,
-    /// Whether the instance has completed the request, or never received it.
+    /// True if the instance has completed the request, or never received it.
     pub(super) served: bool,
     /// Number of scheduled events that refer to this request. A processor-sharing instance may
     /// answer before or after the timeout.

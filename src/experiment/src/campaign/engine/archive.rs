@@ -1,4 +1,5 @@
-//! Packs a folder as Base64 of a ZIP archive, which fits a `ConfigMap` or the log of a pod.
+//! Packs a folder as a Base64-encoded ZIP archive, which can be stored in a `ConfigMap` or a pod's
+//! log.
 
 use std::fs::{self, File};
 use std::io::{self, Cursor};
@@ -33,7 +34,7 @@ pub(super) fn pack(folder: &Path) -> io::Result<String> {
     Ok(BASE64_STANDARD.encode(writer.finish()?.into_inner()))
 }
 
-/// Unpacks into `folder`. Entries that lead out of it are refused.
+/// Unpacks an archive into `folder`. Entries whose paths escape the folder are rejected.
 pub(super) fn unpack(text: &str, folder: &Path) -> io::Result<()> {
     let bytes = BASE64_STANDARD
         .decode(text.trim())

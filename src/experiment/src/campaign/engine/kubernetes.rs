@@ -1,4 +1,5 @@
-//! Runs shards as an Indexed Job. The plan travels in a `ConfigMap`, so no shared volume is needed.
+//! Runs shards as an Indexed Job. The plan is passed in a `ConfigMap`, so no shared volume is
+//! needed.
 
 use std::fs;
 use std::path::Path;
@@ -62,7 +63,8 @@ impl Engine for Kubernetes {
             Some(&manifest(name, request)),
         )
         .inspect_err(|_| drop(kubectl.run(&["delete", "configmap", name], None)))?;
-        // Deleting the job by hand then deletes the plan too. `remove` does not rely on it.
+        // Make the job own the `ConfigMap`, so that deleting the job manually deletes the plan too.
+        // `remove` does not rely on this.
         let owner = json!({"metadata": {"ownerReferences": [
             {"apiVersion": "batch/v1", "kind": "Job", "name": name, "uid": job["metadata"]["uid"]},
         ]}});
@@ -95,7 +97,7 @@ impl Engine for Kubernetes {
     fn poll(&self, job: &Job) -> Result<Status, EngineError> {
         let kubectl = scoped(job);
         let id = &job.handle.id;
-        // The job first: if it has ended, the list of pods after it is final.
+        // Read the job first. If it has ended, the pod list that is read afterwards is final.
         let jobs = read(
             &kubectl,
             &[
@@ -168,7 +170,7 @@ fn manifest(name: &str, request: &Request) -> Value {
             "backoffLimit": MAX_RETRIES * request.shards,
             "podFailurePolicy": {"rules": [
                 {"action": "Ignore", "onPodConditions": [{"type": "DisruptionTarget", "status": "True"}]},
-                // The input or the image is wrong, which no retry changes.
+                // The input or the image is wrong, so a retry would not help.
                 {"action": "FailJob", "onExitCodes": {"operator": "In", "values": [2]}},
             ]},
             "template": {"spec": {
@@ -209,7 +211,7 @@ fn follow(
     match text(&pod["status"]["phase"]) {
         "Running" => {
             status.running += 1;
-            // The pod may be deleted at any time. The next poll shows what became of it.
+            // The pod may be deleted at any time. The next poll will report its state.
             let last = output(kubectl, &["logs", name, "--tail=1"]).unwrap_or_default();
             if last.trim() == WAITING {
                 if !shard.exists() {
@@ -221,7 +223,7 @@ fn follow(
                         &shard,
                     )?;
                 }
-                // It may exit before `exec` returns.
+                // The pod may exit before `exec` returns.
                 let _ = kubectl.run(
                     &["exec", name, "--", "longhaul", pod::COMMAND, "release"],
                     None,

@@ -80,7 +80,7 @@ pub trait Engine: Sync {
     /// Polls the job's status and fetches the shards that have finished.
     fn poll(&self, job: &Job) -> Result<Status, EngineError>;
 
-    /// Stops the job if it runs, and removes what it leaves in the cluster.
+    /// Stops the job if it is running, and removes its resources from the cluster.
     fn remove(&self, job: &Job) -> Result<(), EngineError>;
 }
 
@@ -91,21 +91,22 @@ pub struct Request {
     pub shards: usize,
     /// Number of CPUs per shard.
     pub workers: u16,
-    /// Whether trials run in a lab, in real time.
+    /// True if trials run in a lab, in real time.
     pub is_real_time: bool,
-    /// Further arguments of each shard's `longhaul run`.
+    /// Extra arguments for each shard's `longhaul run`.
     pub arguments: Vec<String>,
-    /// Further arguments of the engine's own command.
+    /// Extra arguments for the engine's submit command.
     pub engine_options: Vec<String>,
     pub image: Option<String>,
     pub kubectl: Kubectl,
 }
 
-/// Identifies a job to its engine.
+/// The identifier by which the engine knows a job.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Handle {
     pub id: String,
-    /// Arguments that choose the cluster and namespace, which may not be the defaults later.
+    /// Arguments that select the cluster and namespace. They are stored because the defaults may
+    /// change later.
     #[serde(default)]
     pub scope: Vec<String>,
 }
@@ -152,7 +153,7 @@ impl Job {
             .map(|record| record.id + "\n")
             .collect();
         directory.copy_plan(&run.join(PLAN))?.write(DONE, &done)?;
-        // Errors of an earlier job must not be taken for those of this one.
+        // Errors in an earlier job's logs must not be mistaken for errors of this job.
         let logs = run.join(LOGS);
         if logs.exists() {
             remove(&run.join(EARLIER_LOGS))?;
@@ -176,7 +177,7 @@ impl Job {
                 handle: job.handle.clone(),
             },
         };
-        // A job without a record could not be attached to.
+        // Without its record, no later command could attach to the job.
         directory
             .write(RECORD, &record.to_json())
             .inspect_err(|_| drop(engine.remove(&job)))?;
@@ -207,12 +208,12 @@ impl Job {
         }))
     }
 
-    /// Counts the finished trials of the shards that are here.
+    /// Counts the finished trials of the shards that are available locally.
     pub fn local_trials(&self) -> usize {
         self.shards().iter().map(|shard| count_trials(shard)).sum()
     }
 
-    /// Merges the shards into the run, and removes the job. Their logs stay.
+    /// Merges the shards into the run and removes the job. The shard logs are kept.
     pub fn collect(self) -> Result<Merged, EngineError> {
         let shards = self.shards();
         let merged = if shards.is_empty() {
@@ -251,7 +252,7 @@ fn count_trials(run: &Path) -> usize {
         .count()
 }
 
-/// Returns the first error in the logs of a run's shards, with its log.
+/// Returns the first error in the logs of a run's shards, with the path of that log.
 pub fn first_error(run: &Path) -> Option<(PathBuf, String)> {
     let mut logs: Vec<PathBuf> = fs::read_dir(run.join(LOGS))
         .ok()?

@@ -1,7 +1,8 @@
-//! Runs a shard in a pod of a Kubernetes job, and hands its results over.
+//! Runs a shard in a pod of a Kubernetes job and delivers its results.
 //!
-//! Small results go into the pod's log, which outlasts the pod. The kubelet rotates a log at 10
-//! MiB, so a pod with large results waits until they are fetched with `kubectl exec`.
+//! Small results are written to the pod's log, which remains after the pod exits. The kubelet
+//! rotates a log at 10 MiB, so a pod with large results waits until they are fetched with `kubectl
+//! exec`.
 
 use std::io::Write;
 use std::os::unix::process::ExitStatusExt;

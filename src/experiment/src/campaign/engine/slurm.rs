@@ -47,7 +47,7 @@ impl Engine for Slurm {
         ];
         arguments.extend_from_slice(&request.engine_options);
         let printed = run("sbatch", &arguments, Input::Text(script(&program, request)))?;
-        // A federation appends the name of the cluster.
+        // In a federation, Slurm appends the cluster name to the job ID.
         let (id, cluster) = printed
             .trim()
             .split_once(';')
@@ -93,8 +93,8 @@ impl Engine for Slurm {
 
 /// Returns the batch script, which runs in the run directory.
 ///
-/// Slurm itself requeues a shard whose node fails or is needed. For one whose process is killed,
-/// the script asks for that. The shard then resumes.
+/// Slurm itself requeues a shard whose node fails or is preempted. If the shard's process is
+/// killed, the script requests the requeue. The shard then resumes.
 fn script(program: &Path, request: &Request) -> String {
     let mut text = "#!/bin/sh\n".to_owned();
     if let Some(kernel) =
@@ -128,7 +128,7 @@ fn script(program: &Path, request: &Request) -> String {
     text
 }
 
-/// Reads a state and a reason for each task that has not ended.
+/// Parses the state and reason of each unfinished task.
 fn status(printed: &str) -> Status {
     let tasks: Vec<_> = printed
         .lines()
@@ -155,7 +155,7 @@ fn run(
     input: Input,
 ) -> Result<String, EngineError> {
     let mut command = Command::new(program);
-    // These would change which tasks `squeue` lists.
+    // These environment variables would change which tasks `squeue` lists.
     command
         .args(arguments)
         .env_remove("SQUEUE_STATES")

@@ -1,4 +1,4 @@
-//! An external program as all sidecars or as the central scheduler of a simulation.
+//! Uses an external program as the sidecars or the central scheduler of a simulation.
 //!
 //! Virtual time stops while the program computes, and then advances by the decision time that it
 //! reports.
@@ -29,7 +29,7 @@ pub(super) struct Program<'a> {
     sent: u64,
     /// Requests without a path, by slot.
     waiting: VecDeque<u32>,
-    /// Whether a decision is pending.
+    /// True if a decision is pending.
     is_busy: bool,
     /// The error that stopped the program.
     error: Option<Trouble>,
@@ -89,7 +89,8 @@ impl<'a> Program<'a> {
         Ok(program)
     }
 
-    /// Returns where the program decides. Decision times come from its replies.
+    /// Returns the program's role: sidecars or central scheduler. Decision times come from its
+    /// replies.
     pub(super) fn place(&self) -> Place {
         match self.asks {
             QueryKind::Picks { every } => Place::Sidecars(Sidecars {
@@ -221,7 +222,8 @@ impl World<'_> {
         }
     }
 
-    /// Queries the paths of waiting requests until a decision takes virtual time.
+    /// Queries the paths of waiting requests, stopping at the first decision that has a non-zero
+    /// decision time.
     fn ask_paths(&mut self, now: Moment) {
         while let Decider::Program(program) = &mut self.decider
             && !program.is_busy

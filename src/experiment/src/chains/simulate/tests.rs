@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::kind::{Reading, Simulated, Unplayed};
 use crate::plan::Plan;
 
-/// A program that takes the first of the least loaded instances.
+/// A program that picks the least loaded instance, or the first of them on a tie.
 struct First {
     /// Reply to the handshake.
     ready: Value,

@@ -74,8 +74,8 @@ pub(super) fn config(settings: &Settings, nodes: &[Node], seed: u64) -> Value {
             "voters": rules.voters,
         },
         "state": format!("manager-{}.state", settings.own + 1),
-        // Nodes share a disk, whose queue would delay votes. Managers are killed here, not the
-        // machine.
+        // Skip syncing, because the nodes share one disk whose queue would delay votes. This is
+        // safe because trials kill only managers, not the machine.
         "sync": false,
         "log": log_name(settings.own),
         "seed": seed,

@@ -76,7 +76,7 @@ struct LabGroup<'a> {
     domains: Domains,
     lab: LabTrial<'a>,
     managers: BTreeMap<NodeIndex, Program>,
-    /// Kills, restarts and cuts.
+    /// Log of the kills, restarts and network cuts applied to managers.
     done: Vec<Logged>,
     /// Start of the trial on the monotonic clock, which the managers' logs use.
     start_ns: u64,

@@ -1,4 +1,4 @@
-//! Runs one trial inside the kernel, in an ordinary lab.
+//! Runs one trial in an ordinary lab inside the guest kernel.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -34,8 +34,8 @@ pub fn main(request: &str) -> anyhow::Result<()> {
         .trials()
         .find(|trial| trial.id.to_string() == request.trial)
         .context("the plan has no such trial")?;
-    // A trial asks the programs for versions that are unknown, and must not depend on earlier
-    // trials.
+    // A trial queries every program version that is not yet known. Clear them all, so that it does
+    // not depend on earlier trials.
     if let Some(mut inputs) = Inputs::read_in(&folder)? {
         inputs
             .programs

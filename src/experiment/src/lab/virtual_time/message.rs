@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::outcome::Outcome;
 use crate::table::Table;
 
-/// The file of the answer, among those that the guest returns.
+/// Name of the response file, one of the files that the guest returns.
 pub(super) const ANSWER: &str = "answer.json";
 
 #[derive(Debug, Serialize, Deserialize)]

@@ -1,4 +1,5 @@
-//! Trials in virtual time: each in a lab in a kernel of its own, which gets a seed from the trial.
+//! Runs trials in virtual time. Each runs in a lab inside a dedicated kernel, which is seeded from
+//! the trial.
 //!
 //! The guest reads the plan from a copy of the run directory, always at the same path, so that
 //! neither later edits nor the name of the run's folder can change a trial.
@@ -44,7 +45,7 @@ const READ: [&str; 5] = [
 /// The virtual time that a trial may take beyond its duration.
 const MAX_OVERHEAD: Span = Span::from_secs(3_600);
 
-/// Which trials keep a capture of their packets and a merged log.
+/// Selects the trials that keep a packet capture and a merged log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Recording {
     None,
@@ -57,12 +58,12 @@ pub enum Recording {
 pub struct VirtualExecutor<'a> {
     pub machine: &'a Machine,
     pub recording: Recording,
-    /// Whether to set `stop` at the first trial whose program fails.
+    /// True if `stop` is set at the first trial whose program fails.
     pub stops_at_failure: bool,
     plan: &'a Plan,
     directory: &'a RunDirectory,
     stop: &'a AtomicBool,
-    /// Held while files are written that all trials share.
+    /// Lock held while writing files that all trials share.
     shared_files: Mutex<()>,
 }
 
@@ -97,7 +98,8 @@ impl<'a> VirtualExecutor<'a> {
                 .map(|name| (self.directory.path().join(name), Path::new(RUN).join(name)))
                 .into(),
             returns_changes: false,
-            // The same at every point of a sweep, whose numbers change when it is extended.
+            // The seed ignores the sweep point, because points are renumbered when a sweep is
+            // extended.
             seed: fnv1a(
                 self.plan.seed.to_le_bytes().into_iter().chain(
                     TrialId {

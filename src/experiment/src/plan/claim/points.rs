@@ -1,4 +1,4 @@
-//! Points of the sweep that a claim names.
+//! Resolves the sweep points that a claim refers to.
 
 use super::{Names, Points, known};
 use crate::plan::document::{ClaimDocument, PointsDocument};

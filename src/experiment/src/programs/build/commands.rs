@@ -14,7 +14,7 @@ use longhaul_core::yaml::{At, Spot};
 use longhaul_policies::placement::files::parse_amount;
 use longhaul_testbed::lab::program::Limits;
 
-/// Builds the command of an entry. `name` names its logs.
+/// Builds the command of an entry. `name` is used for its log files.
 pub(super) fn command(
     document: &CommandDocument,
     entry: Spot,

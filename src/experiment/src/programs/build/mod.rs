@@ -114,7 +114,7 @@ fn names_of(documents: &[At<CommandDocument>]) -> Result<Vec<&str>, LocatedProbl
     Ok(names)
 }
 
-/// Checks that each event finds its program in a state that allows it.
+/// Checks that each event is allowed in the state that its program is in at that time.
 fn check_order(part: &Part, own: &Sections, built: &Programs) -> Result<(), LocatedProblem> {
     for topology in part.topologies {
         let names = topology.matrix.names();

@@ -59,7 +59,7 @@ pub(super) fn check(own: &Sections, built: &Programs) -> Result<(), LocatedProbl
     Ok(())
 }
 
-/// Returns whether a command is a load or an event.
+/// Returns `true` if the command belongs to a load or an event.
 fn follows_start(command: &Command, built: &Programs) -> bool {
     let events = built.events.iter().filter_map(|(_, change)| match change {
         Change::Run(command, _) => Some(command),
@@ -94,7 +94,7 @@ struct Known<'a> {
     strategy: Option<&'a str>,
 }
 
-/// Returns whether a command uses the placeholder `name`. For shell lines, any occurrence of the
+/// Returns `true` if a command uses the placeholder `name`. For shell lines, any occurrence of the
 /// variable's name counts.
 fn uses(command: &Command, name: &str) -> bool {
     let is_in_line = match &command.line {

@@ -36,13 +36,13 @@ use longhaul_core::units::{Moment, Span};
 /// Grace period for a load to exit after the plan's duration.
 pub(super) const LOAD_GRACE: Duration = Duration::from_secs(60);
 
-/// Further grace period for the commands of events.
+/// Additional grace period for commands started by events.
 const EVENT_GRACE: Duration = Duration::from_secs(5);
 
 /// Caveat of a trial in which a program exited unexpectedly.
 const ENDED: &str = "A program ended though no event asked it to; the trial went on without it.";
 
-/// Caveat of a trial with a failed command of an event.
+/// Caveat for a trial in which an event's command failed.
 const EVENT_FAILED: &str =
     "A command of the timeline failed or did not end; its log is in the folder of the trial.";
 
@@ -156,7 +156,7 @@ impl TableRow for EndRow {
     const TABLE: &'static str = "ends";
 }
 
-/// Extra lead time per load, which each needs to start.
+/// Extra lead time per load, to allow for its startup.
 const LEAD_PER_LOAD: Duration = Duration::from_millis(20);
 
 /// The programs of a trial.
@@ -166,7 +166,7 @@ struct Stage<'a> {
     /// Running programs, by index in `start` and node.
     services: BTreeMap<(usize, NodeIndex), Running<'a>>,
     loads: Vec<Running<'a>>,
-    /// Commands of events.
+    /// Commands started by events.
     commands: Vec<Running<'a>>,
     ends: Vec<EndRow>,
 }
@@ -250,7 +250,7 @@ impl<'a> Stage<'a> {
         Ok(())
     }
 
-    /// Returns whether all loads have ended; fails if one has failed.
+    /// Returns `true` if all loads have exited. Returns an error if one of them failed.
     fn check_loads(&mut self) -> anyhow::Result<bool> {
         let mut have_ended = true;
         for load in &mut self.loads {
@@ -333,7 +333,7 @@ impl<'a> Stage<'a> {
         Ok(())
     }
 
-    /// Waits for the commands of events; returns whether all of them succeeded.
+    /// Waits for the commands started by events. Returns `true` if all of them succeeded.
     fn finish_commands(&mut self) -> anyhow::Result<bool> {
         let deadline = Instant::now() + EVENT_GRACE;
         let mut have_succeeded = true;

@@ -57,7 +57,7 @@ pub(super) fn outcome(plan: &Programs, site: &Site) -> anyhow::Result<Outcome> {
     Ok(outcome)
 }
 
-/// The mean of a metric's column in a second of the load.
+/// A table row with the mean of a metric's column during one second of the load.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(in crate::programs) struct CourseRow {
     pub(in crate::programs) metric: String,
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn course_rows_keep_small_values() {
+    fn time_series_rows_keep_small_values() {
         let row = CourseRow {
             metric: "put".to_owned(),
             second: 3,

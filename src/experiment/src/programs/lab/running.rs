@@ -21,7 +21,8 @@ const KILL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Polling interval for a program's exit.
 pub(super) const TICK: Duration = Duration::from_millis(10);
 
-/// Exit codes for a program that is missing, not executable, or whose limits or user are refused.
+/// Exit codes which mean that a program is missing or not executable, or that its limits or user
+/// could not be applied.
 const NOT_RUN: std::ops::RangeInclusive<i32> = 125..=NOT_FOUND;
 
 /// A program on a node.
@@ -29,7 +30,7 @@ pub(super) struct Running<'a> {
     /// Display name, such as `etcd on a`.
     name: String,
     holder: Holder<'a>,
-    /// Its exit code, once it has ended.
+    /// The exit code, once the program has exited.
     code: Option<i32>,
     /// The last output line of a remote program.
     last_line: String,
@@ -43,11 +44,11 @@ enum Holder<'a> {
     Remote(&'a RefCell<HostPrograms>, u64),
 }
 
-/// Advice for a program that a host lacks.
+/// Hint for a program that is not installed on a host.
 const MISSING_ON_HOST: &str =
     "install it on that host, or put it beside the plan and name it as in ./tool";
 
-/// Advice for a program that the image of a cluster's pods lacks.
+/// Hint for a program that is missing from the pod image in a cluster.
 const MISSING_IN_IMAGE: &str = "the image of the testbed's pods lacks it: add it as `Own programs` in docs/kubernetes.md says, or put it beside \
                                 the plan and name it as in ./tool";
 
@@ -79,7 +80,7 @@ impl<'a> Running<'a> {
         })
     }
 
-    /// Returns the exit code once all its processes have exited.
+    /// Returns the exit code once all of the program's processes have exited.
     pub(super) fn ended(&mut self) -> anyhow::Result<Option<i32>> {
         if self.code.is_none() {
             self.code = match &mut self.holder {
@@ -96,7 +97,7 @@ impl<'a> Running<'a> {
         Ok(self.code)
     }
 
-    /// Returns whether its port accepts connections.
+    /// Returns `true` if the program's port accepts connections.
     pub(super) fn accepts(&mut self) -> anyhow::Result<bool> {
         match &mut self.holder {
             Holder::Local(program) => program.is_ready(),
@@ -114,7 +115,7 @@ impl<'a> Running<'a> {
         ProgramFailure::new(error.to_string()).into()
     }
 
-    /// Describes its exit, with the last line that it wrote.
+    /// Returns an error that describes the program's exit and quotes its last line of output.
     fn describe_exit(&self, code: i32) -> anyhow::Error {
         let what = format!("has ended with exit code {code}");
         let (programs, id) = match &self.holder {
@@ -149,16 +150,16 @@ impl<'a> Running<'a> {
         Ok(())
     }
 
-    /// Asks all its processes to exit, without waiting.
+    /// Asks all of the program's processes to exit, without waiting.
     pub(super) fn terminate(&mut self) {
         match &mut self.holder {
             Holder::Local(program) => program.finish(),
-            // Programs of a lost node end by themselves.
+            // Ignore errors, since the programs on a lost node exit by themselves.
             Holder::Remote(programs, id) => drop(programs.borrow_mut().kill(*id)),
         }
     }
 
-    /// Kills all its processes, and returns when they are gone.
+    /// Kills all of the program's processes and waits until they have exited.
     pub(super) fn kill(&mut self) {
         if self.code.is_some() {
             return;

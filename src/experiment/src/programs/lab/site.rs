@@ -50,13 +50,13 @@ pub(super) struct Site {
     values: Vec<Values>,
     /// Unix time at which the load starts, in seconds, once that is known.
     pub(super) start: Cell<Option<f64>>,
-    /// Values on the nodes of each program.
+    /// The placeholder values for each node of each program.
     programs: BTreeMap<String, Vec<Values>>,
 }
 
 impl Site {
-    /// Creates a trial's folders in its empty working folder. Nodes get the plan's names, whatever
-    /// their hosts are called.
+    /// Creates a trial's folders in its empty working folder. Nodes use the names from the plan,
+    /// regardless of their host names.
     pub(super) fn new(
         plan: &Programs,
         parameters: &[(String, String)],
@@ -300,7 +300,7 @@ fn results_of(kept: &Path, name: &str) -> PathBuf {
     kept.join(RESULTS).join(name)
 }
 
-/// Makes the folders of a lab's nodes.
+/// Creates the folders for the nodes of a local lab.
 fn prepare_local(
     work: &Path,
     kept: &Path,

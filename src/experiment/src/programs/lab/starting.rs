@@ -15,7 +15,8 @@ use longhaul_core::topology::NodeIndex;
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 impl<'a> Stage<'a> {
-    /// Starts the programs of each entry together, once those of the entry before are ready.
+    /// Starts the programs entry by entry. Those of one entry start together, once the previous
+    /// entry is ready.
     pub(super) fn start_all(&mut self, lab: &LabTrial) -> anyhow::Result<()> {
         self.prepare(lab, None)?;
         for (number, service) in self.plan.start.iter().enumerate() {
@@ -57,7 +58,7 @@ impl<'a> Stage<'a> {
         Ok(())
     }
 
-    /// Lets programs run before the load.
+    /// Waits for the warm-up period before the load starts.
     pub(super) fn warm_up(&mut self, lab: &LabTrial) -> anyhow::Result<()> {
         let end = Instant::now() + self.plan.warm_up.as_duration();
         loop {
@@ -146,7 +147,7 @@ impl<'a> Stage<'a> {
 struct Attempt<'a> {
     node: NodeIndex,
     running: Option<Running<'a>>,
-    /// Time of the next run.
+    /// Time at which the check runs next.
     next: Instant,
     /// Description of the last failure, for messages.
     why: String,
@@ -162,7 +163,7 @@ impl<'a> Attempt<'a> {
         }
     }
 
-    /// Polls the readiness command, restarting it after a failure. Returns whether it has
+    /// Polls the readiness command, restarting it after a failure. Returns `true` if it has
     /// succeeded.
     fn succeeds(
         &mut self,

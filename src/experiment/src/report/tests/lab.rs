@@ -85,7 +85,8 @@ fn conduct_section_flags_excess_values() {
     assert_eq!(happened[1].join(" "), "remove <i2> 10.0 4 4.5 30.0");
     let each = table_below(&text, "When requests left, by trial");
     assert_eq!(each.len(), 5);
-    // Only what is above what is allowed is marked: once for the strategy, once for the trial.
+    // Only the value above its limit is marked, once in the strategy table and once in the trial
+    // table.
     let document = parsed(&text);
     let marked = document
         .descendants()

@@ -101,7 +101,7 @@ fn ordered(
 ) -> Finding {
     let [first, second] = sides;
     let mut finding = match (first.absent, second.absent) {
-        // A target that was never reached takes longer than one that was.
+        // A target that was never reached counts as slower than one that was reached.
         (Some(never), None) if never.is_certain() && second.cells.trials() > 1 => {
             Finding::new(order.verdict(true), format!("{of}: {never}"))
         }
@@ -139,7 +139,7 @@ fn ordered(
 #[derive(Default)]
 struct Side {
     cells: Cells,
-    /// Trials whose value is meaningfully absent.
+    /// Trials whose value is absent for a reason such as saturation.
     absent: Option<Absent>,
 }
 
@@ -238,7 +238,7 @@ fn difference(metric: &MetricDescription, order: Order, first: &Cells, second: &
         return Finding::new(Verdict::Unclear, "no pair of trials yet");
     };
     let (low, high) = estimate.bounds();
-    // Equal means hold neither order.
+    // If the means are equal, neither `above` nor `below` holds.
     let verdict = match (estimate.half, order) {
         (Some(_), _) if low > 0.0 => order.verdict(true),
         (Some(_), _) if high < 0.0 => order.verdict(false),
@@ -356,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn unreached_counts_as_infinite() {
+    fn unreached_target_counts_as_infinite_time() {
         for (count, bounds, verdict) in [
             (2, (10_000.0, f64::INFINITY), Held),
             (2, (0.0, 10_000.0), NotHeld),
@@ -374,7 +374,7 @@ mod tests {
     }
 
     #[test]
-    fn growth_pairs_by_repetition() {
+    fn growth_pairs_trials_by_repetition() {
         let small = on(0, &[0.1, 0.12, 0.1]);
         let large = on(1, &[0.2, 0.245, 0.2]);
         let Finding { verdict, seen, .. } = growth(&metric(), (1.5, 2.5), (&large, &small));
@@ -391,10 +391,10 @@ mod tests {
     }
 
     #[test]
-    fn ratio_uses_means() {
+    fn ratio_is_computed_from_means() {
         let at_least = (1.4, f64::INFINITY);
         for (first, second, bounds, verdict) in [
-            // Most trials have a ratio of 5, the means one of 0.46.
+            // Most trials have a ratio of 5, but the ratio of the means is 0.46.
             (
                 &[0.1; 5][..],
                 &[0.02, 0.02, 0.02, 0.02, 1.0][..],

@@ -81,7 +81,7 @@ struct ApplicationDocument {
     requests: Ordered<At<String>>,
 }
 
-/// Returns whether the application of a plan is given as manifests.
+/// Returns `true` if the application of a plan is given as manifests.
 pub(super) fn has_manifests(part: &Part) -> bool {
     #[derive(Deserialize)]
     struct Plan {
@@ -101,9 +101,9 @@ pub(super) fn has_manifests(part: &Part) -> bool {
 
 #[derive(Debug)]
 pub(super) struct InCluster {
-    /// The load, the trigger and the timeline. The only service of its graph is the entry.
+    /// The load, the trigger and the timeline. Its graph contains only the entry service.
     plan: Rescheduling,
-    /// The name and the text of each file.
+    /// The name and content of each manifest file.
     manifests: Vec<(PathBuf, String)>,
     entry: String,
     port: Option<u16>,
@@ -119,7 +119,7 @@ fn invalid<T>(at: &At<T>, message: &str) -> LocatedProblem {
 }
 
 impl ApplicationDocument {
-    /// Returns the graph with a kind of request for each path, and the paths.
+    /// Returns the service graph, which has one request kind per path, together with the paths.
     fn requests(&self) -> Result<(ServiceGraph, Vec<String>), LocatedProblem> {
         let mut requests = Vec::new();
         for (name, path) in &self.requests.0 {
@@ -157,7 +157,8 @@ impl ApplicationDocument {
     }
 }
 
-/// Reads files, and those in folders that `kubectl apply --filename` would take.
+/// Reads the named files and, from named folders, the files that `kubectl apply --filename` would
+/// read.
 fn read_manifests(part: &Part, names: &[At<String>]) -> Result<Vec<(PathBuf, String)>, Failure> {
     let mut manifests = Vec::new();
     for name in names {
@@ -359,7 +360,7 @@ impl Scenario for InCluster {
         );
         words.add("requests", plan.requests_in_words());
         words.add("services are placed anew when", plan.trigger_in_words());
-        // These are worded as for synthetic services.
+        // These entries use the same wording as for synthetic services.
         let shared = [
             "clients wait",
             "services run at",

@@ -1,4 +1,4 @@
-//! Tests of plans with manifests that need no cluster.
+//! Tests of manifest-based plans that run without a cluster.
 #![allow(clippy::unwrap_used)]
 
 use std::fs;
@@ -36,7 +36,7 @@ fn folder_with_plan(plan: &str) -> tempfile::TempDir {
 }
 
 #[test]
-fn stored_inputs_replace_the_folder() {
+fn plan_reloads_from_stored_inputs() {
     let folder = folder_with_plan(PLAN);
     let path = folder.path().join("plan.yaml");
     let plan = Plan::load(&path, read_bytes).unwrap();

@@ -149,7 +149,7 @@ impl Running for LabApplication<'_> {
                 self.wait_for_proxies(InstanceEvent::Idle(number), name);
             }
             Command::End(number) => {
-                // It has drained or failed, so it can be killed.
+                // The instance has drained or failed, so it can be killed.
                 self.starting.remove(&number);
                 self.programs.services.remove(&number);
             }

@@ -25,7 +25,7 @@ enum Order {
         mean: Option<f64>,
     },
     Unsure(Option<f64>),
-    /// One trial has no interval.
+    /// The difference in a single trial, which has no confidence interval.
     Single(f64),
     Unmeasured,
 }
@@ -245,8 +245,8 @@ mod tests {
         (verdict, seen)
     }
 
-    /// 437.5 is where a queue of one scheduler takes as long as nine sidecars; the curve is not
-    /// straight between measured values.
+    /// At 437.5 requests/s, one queueing scheduler is as slow as nine sidecars. The curve is not
+    /// linear between the measured values.
     #[test]
     fn crossing_is_bracketed_by_order_change() {
         let coarse = sides(&[300.0, 420.0, 460.0]);
@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn constant_order_is_no_crossing() {
+    fn unchanged_order_has_no_crossing() {
         for (case, before, after, verdict) in [
             ("never", cells(&[1.0; 3]), cells(&[2.0; 3]), NotHeld),
             ("one has no end", cells(&[-1.0; 3]), endless(), Held),
