@@ -20,9 +20,9 @@ const INTERVAL_RANGE_MS: (f64, f64) = (1.0, 3_600_000.0);
 /// The kind of query that a program subscribes to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum QueryKind {
-    /// Shares of instances, at this interval and after changes.
+    /// The program provides weights for the instances, at this interval and after changes.
     Weights { every: Span },
-    /// The instance for each request.
+    /// The program picks the instance for each request.
     Picks,
 }
 
@@ -93,7 +93,7 @@ pub fn ready(reply: &str) -> Result<QueryKind, Trouble> {
     }
 }
 
-/// Changes of the instances that a node knows.
+/// Changes to the set of instances that a node knows.
 #[derive(Debug, Clone, Default)]
 pub struct Changes<'a> {
     pub add: Vec<(&'a str, Option<Rtt>)>,

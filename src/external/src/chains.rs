@@ -32,19 +32,19 @@ pub struct Site<'a> {
     pub regions: Vec<&'a str>,
     /// Services in the order in which requests visit them.
     pub services: &'a [String],
-    /// Instances that each service has.
+    /// The instances of a service, which are the same for every service.
     pub instances: Vec<(&'a str, Instance<'a>)>,
     /// Processing time of a request at one service.
     pub work: Span,
 }
 
-/// An instance, which is the same for all services.
+/// The properties of an instance, which are the same for all services.
 #[derive(Debug, Clone, Copy, Serialize)]
 pub struct Instance<'a> {
     pub region: &'a str,
-    /// Number of requests that it can process concurrently.
+    /// Number of requests that the instance can process concurrently.
     pub places: usize,
-    /// Carbon intensity of its region, in grams per kilowatt-hour.
+    /// Carbon intensity of the instance's region, in grams per kilowatt-hour.
     #[serde(serialize_with = "plain")]
     pub carbon: f64,
 }

@@ -44,9 +44,9 @@ pub struct Failure {
     /// The program's command line.
     pub program: String,
     pub cause: Trouble,
-    /// The last question.
+    /// The last query sent to the program.
     pub question: Option<String>,
-    /// The reply to the last question, if any.
+    /// The reply to the last query, if any.
     pub answer: Option<String>,
     /// The tail of the program's standard error.
     pub errors: String,

@@ -26,6 +26,6 @@ pub trait Partner: Send {
     /// Sends a notification. It may be buffered until the next question.
     fn tell(&mut self, line: &str);
 
-    /// Asks a question and waits for the answer.
+    /// Sends a query and waits for the reply.
     fn ask(&mut self, line: &str) -> Result<String, Trouble>;
 }

@@ -61,11 +61,11 @@ pub struct Live {
     shares: Shares,
     /// The instances that the pending weight query covers, with their names at that time.
     asked_about: Vec<(InstanceId, String)>,
-    /// Whether a weight query is still unanswered.
+    /// True if a weight query is still unanswered.
     is_open: bool,
     /// Changes not yet sent to the program.
     pending: PendingChanges,
-    /// Whether instances have changed since the last weight query.
+    /// True if instances have changed since the last weight query.
     is_due: bool,
     questions: u64,
     late: u64,
@@ -129,7 +129,7 @@ impl Live {
         }
     }
 
-    /// Sends pending changes to the program. Returns whether they call for a new weight query.
+    /// Sends pending changes to the program. Returns `true` if they require a new weight query.
     fn flush_changes(&mut self, now: Moment) -> bool {
         let mut pending = std::mem::take(&mut self.pending);
         let is_changed = !pending.add.is_empty() || !pending.remove.is_empty();
@@ -222,8 +222,8 @@ impl Live {
         }
     }
 
-    /// Returns whether the program is queried for each request. If so, callers that must not block
-    /// can use [`ask`](Self::ask) and [`choose`](Self::choose).
+    /// Returns `true` if the program is queried for each request. In that case, callers that must
+    /// not block can use [`ask`](Self::ask) and [`choose`](Self::choose).
     pub fn asks_for_picks(&self) -> bool {
         self.asks == QueryKind::Picks
     }
@@ -298,8 +298,8 @@ impl Balancer for Live {
     }
 
     fn remove(&mut self, now: Moment, instance: InstanceId) {
-        // Flush first, in case its addition is still pending. The next request sends the weight
-        // query.
+        // Flush first, in case the program has not been notified of this instance yet. The next
+        // request sends the weight query.
         let is_due = self.flush_changes(self.pace.moment(now));
         self.is_due |= is_due;
         self.shares.remove(instance);

@@ -24,7 +24,7 @@ pub struct Decision<T> {
     pub took: Span,
 }
 
-/// Milliseconds that serialize without decimals if they are whole.
+/// A duration in milliseconds that serializes without decimals if it is a whole number.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Millis(f64);
 
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn took_is_limited_to_one_minute() {
+    fn decision_time_is_at_most_one_minute() {
         assert_eq!(took(None), Ok(Span::ZERO));
         assert_eq!(took(Some(0.05)), Ok(Span::from_micros(50)));
         assert_eq!(took(Some(60_000.0)), Ok(Span::from_secs(60)));

@@ -103,7 +103,7 @@ fn amounts<'a>(
         .iter()
         .zip(amounts)
         .map(|(resource, amount)| {
-            // The unit of a resource in bytes is a GiB.
+            // Resources that are measured in bytes have a unit of one GiB.
             let step = if resource.unit == 1 << 30 { 1 << 20 } else { 1 };
             (resource.name.as_str(), divide(*amount, step))
         })
@@ -243,7 +243,7 @@ pub struct ProgramPlacer<'a> {
     /// Delay after which the last placement takes effect.
     took: Span,
     error: Option<Trouble>,
-    /// Whether a placement that increases overload is rejected.
+    /// True if placements that increase the overload are rejected.
     keeps_capacity: bool,
 }
 

@@ -103,7 +103,7 @@ impl Process {
 
     fn spawn(command: &[String], folder: &Path, timeout: Duration) -> Result<Self, SpawnError> {
         let (program, arguments) = command.split_first().ok_or(SpawnError::EmptyCommand)?;
-        // The folder of a plan in the current directory is the empty path.
+        // For a plan in the current directory, `folder` is the empty path.
         let folder = std::path::absolute(Path::new(".").join(folder))?;
         let path = if program.contains('/') {
             folder.join(program).into_os_string()
@@ -146,8 +146,8 @@ impl Process {
         self.conversation.text()
     }
 
-    /// Stops recording the transcript, except for the last question and answer. For long-running
-    /// programs.
+    /// Stops recording the transcript, except for the last question and answer. Use this for
+    /// long-running programs.
     pub fn forget_conversation(&mut self) {
         self.conversation.forget();
     }
@@ -292,8 +292,8 @@ impl Process {
         Trouble::Ended("closed its standard output".to_owned())
     }
 
-    /// Reads until the program closes standard output and error, or until `timeout`. Returns
-    /// whether there was any output.
+    /// Reads until the program closes standard output and error, or until `timeout`. Returns `true`
+    /// if there was any output.
     fn drain(&mut self, timeout: Duration) -> bool {
         let deadline = Instant::now() + timeout;
         let mut is_open = true;

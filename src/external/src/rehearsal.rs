@@ -38,7 +38,7 @@ pub struct RehearsalSummary {
     pub questions: usize,
     /// Number of answers that differ from the recorded ones.
     pub differing: usize,
-    /// Answers by node, in their order.
+    /// The program's answers for each node, in order.
     pub answers: BTreeMap<String, Vec<Value>>,
 }
 
@@ -258,18 +258,18 @@ fn without_time(reply: &str) -> Value {
     answer
 }
 
-/// Returns whether a message expects an answer.
+/// Returns `true` if a message expects an answer.
 fn is_question(message: &Value) -> bool {
     let questions = ["hello", "done", "pick", "path", "services"];
     questions.iter().any(|field| message.get(field).is_some())
 }
 
-/// Returns whether a program that subscribed to `asks` receives the message.
+/// Returns `true` if a program that subscribed to `asks` receives the message.
 fn is_wanted(message: &Value, asks: Option<Subscription>) -> bool {
     let Some(subscription) = asks else {
         return true;
     };
-    // Only programs that pick are notified of single completions.
+    // Only programs that pick instances are notified of individual completions.
     let is_end = subscription.name() == "weights" && message.get("end").is_some();
     let mut others = CHOICES
         .iter()

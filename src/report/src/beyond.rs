@@ -26,8 +26,9 @@ const MAX_INTERVAL_RATIO: u64 = 10;
 /// Formats one row per impairment of each path, with its intended and measured value. Returns
 /// `None` if there are no impairments.
 ///
-/// Beyond `max_rows` rows, only the worst are shown: outside, then not judged, then inside. The
-/// interval column is dropped if the table would be wider than `columns`.
+/// Beyond `max_rows` rows, only the worst are shown: first those outside the tolerance, then
+/// unjudged ones, then those within it. The interval column is dropped if the table would be wider
+/// than `columns`.
 pub fn beyond_table(
     names: &[NodeName],
     beyond: &Beyond,
@@ -317,7 +318,8 @@ mod tests {
         );
     }
 
-    /// The interval of a standard deviation from two probes ends at 32 times the measured one.
+    /// With only two probes, the upper confidence bound of a standard deviation is 32 times the
+    /// measured value.
     #[test]
     fn omits_uninformative_interval() {
         let mut beyond = three();

@@ -20,13 +20,13 @@ use longhaul_measure::{
     PathResult, RttSummary, Sample, ShareFound, Verdict,
 };
 
-/// Error of turning measurements into a delay matrix.
+/// An error from converting measurements into a delay matrix.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum MeasuredMatrixError {
     /// Paths on which no probe arrived.
     #[error("{} of the paths have no measurement, the first from `{}` to `{}`", .0.len(), .0[0].0, .0[0].1)]
     Unmeasured(Vec<(NodeName, NodeName)>),
-    /// The medians do not make a matrix.
+    /// The medians do not form a valid matrix.
     #[error("make a matrix of the measured medians: {0}")]
     Matrix(#[from] MatrixError),
 }
@@ -84,7 +84,7 @@ struct ResultFile<'a> {
     nodes: &'a [NodeName],
     tolerance: ToleranceEntry,
     summary: Summary,
-    /// The nodes that were not measured, or not to the end, and why.
+    /// The nodes that were not measured, or only partly, each with the reason.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     missing: BTreeMap<String, String>,
     paths: Vec<PathEntry<'a>>,
@@ -150,13 +150,13 @@ struct ToleranceEntry {
 
 #[derive(Serialize)]
 struct Summary {
-    /// Whether errors and verdicts refer to one-way delays or round trips.
+    /// The basis of errors and verdicts: one-way delays or round trips.
     basis: Basis,
     error_ms: Option<ErrorEntry>,
     sent: u64,
     lost: u64,
     verdict: Verdict,
-    /// Whether the measurement was interrupted.
+    /// True if the measurement was interrupted.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     incomplete: bool,
     /// Number of paths that could not be measured.
@@ -216,7 +216,7 @@ struct PathEntry<'a> {
     /// A human-readable description of `cause`.
     #[serde(skip_serializing_if = "Option::is_none")]
     why: Option<String>,
-    /// Whether one of the path's nodes is missing.
+    /// True if one of the path's nodes is missing.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     missing: bool,
 }

@@ -11,15 +11,15 @@ use longhaul_measure::{Comparison, PathResult};
 /// The type of colour scale.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HeatMapKind {
-    /// From zero (or the range given) up: delays.
+    /// A scale that rises from zero, or over a given range. Used for delays.
     Sequential,
-    /// Around zero, with a symmetric range: errors.
+    /// A scale that is symmetric around zero. Used for errors.
     Diverging,
 }
 
 const DELAYS: (&str, HeatMapKind) = ("ms", HeatMapKind::Sequential);
 
-/// Error of making a heat map.
+/// An error from building a heat map.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum HeatMapError {
     /// Too few or too many nodes.
@@ -46,7 +46,7 @@ pub struct HeatMap {
 /// Content of a cell, which may be the average of a block.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Cell {
-    /// A node to itself.
+    /// The path from a node to itself.
     Diagonal,
     /// No path of the block was measured.
     Missing,
@@ -286,7 +286,7 @@ impl HeatMap {
         }
     }
 
-    /// Returns whether any cell covers only the diagonal when blocks are `block` values wide.
+    /// Returns `true` if any cell covers only the diagonal when blocks are `block` values wide.
     pub(super) fn shows_diagonal(&self, block: usize) -> bool {
         block == 1 || self.names.len() % block == 1
     }
@@ -490,7 +490,7 @@ mod tests {
     }
 
     #[test]
-    fn heat_maps_share_scale() {
+    fn two_heat_maps_share_one_scale() {
         let five = map(2, vec![Some(5.0); 4]);
         assert_eq!(five.clone().with_range(3.0, 3.0).range(), (0.0, 5.0));
         let (first, second) = five.on_one_scale(map(2, vec![Some(20.0); 4]));
@@ -506,7 +506,7 @@ mod tests {
     }
 
     #[test]
-    fn counts_have_commas() {
+    fn counts_have_thousands_separators() {
         assert_eq!(
             [0, 999, 1_000, 999_000, 16_773_120].map(|count: u32| thousands(count)),
             ["0", "999", "1,000", "999,000", "16,773,120"]
@@ -538,7 +538,7 @@ mod tests {
         }
 
         #[test]
-        fn ticks_are_few_round_and_inside(low in -1e4f64..1e4, span in 1e-3f64..1e5, wanted in 2usize..9) {
+        fn ticks_are_round_and_within_range(low in -1e4f64..1e4, span in 1e-3f64..1e5, wanted in 2usize..9) {
             let (marks, decimals) = ticks(low, low + span, wanted);
             prop_assert!(marks.len() <= wanted + 1);
             for mark in marks {

@@ -62,12 +62,12 @@ fn listed(what: &str, all: &[String]) -> String {
     format!("{what}: {shown}{more}")
 }
 
-/// Large packets of one path.
+/// The result of the large-packet check for one path.
 #[derive(Serialize)]
 pub(super) struct LargeEntry<'a> {
     from: &'a str,
     to: &'a str,
-    /// Whether any kind of packet could be tested.
+    /// True if any kind of packet could be tested.
     tried: bool,
     /// The kinds of packets that were dropped.
     dropped: Vec<DroppedEntry>,

@@ -13,10 +13,10 @@ const LINE_LENGTH: usize = 54;
 /// The space between two columns, in characters.
 const GAP: usize = 2;
 
-/// Renders a table for `\input`. The caption becomes a comment, as papers have their own.
+/// Renders a table for `\input`. The caption becomes a comment, since papers write their own.
 ///
-/// A table that may be wider than a column gets paragraph columns, which share `\linewidth`. If
-/// even its words do not fit side by side, it is scaled down.
+/// A table that may be wider than a page column uses paragraph columns, which share `\linewidth`.
+/// If even the longest words of its columns do not fit side by side, the table is scaled down.
 pub fn latex(table: &PageTable) -> String {
     let columns = columns(table);
     let available = LINE_LENGTH.saturating_sub(GAP * columns.len().saturating_sub(1));
@@ -129,7 +129,8 @@ fn length(text: impl Iterator<Item = char>) -> usize {
     .div_ceil(2)
 }
 
-/// Gives each column room for its longest word, and the rest to those with the most lines.
+/// Returns the column widths. Each column gets room for its longest word, and the remaining space
+/// goes to the columns that wrap into the most lines.
 fn widths(columns: &[Column], available: usize) -> Vec<usize> {
     let mut widths: Vec<usize> = columns.iter().map(|column| column.longest_word).collect();
     for _ in widths.iter().sum()..available {

@@ -2,13 +2,13 @@
 
 use std::fmt;
 
-/// A colour, 8 bits a channel, sRGB.
+/// An sRGB colour with 8 bits per channel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Rgb(pub u8, pub u8, pub u8);
 
-/// Black: text on light cells.
+/// Black, used for text on light cells.
 pub(super) const BLACK: Rgb = Rgb(0, 0, 0);
-/// White: text on dark cells.
+/// White, used for text on dark cells.
 pub(super) const WHITE: Rgb = Rgb(255, 255, 255);
 
 /// Eleven points of viridis, interpolated linearly. Reversed so that longer delays are darker.
@@ -26,8 +26,8 @@ const SEQUENTIAL: [Rgb; 11] = [
     Rgb(68, 1, 84),
 ];
 
-/// Blue, white, orange. The blue end is darker than the orange one, so that the ends differ in
-/// print without colour too.
+/// Blue, white, orange. The blue end is darker than the orange one, so that the ends also differ in
+/// greyscale.
 const DIVERGING: [Rgb; 9] = [
     Rgb(8, 40, 100),
     Rgb(22, 92, 165),
@@ -129,14 +129,14 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    /// The rounding of a channel to 8 bits may bend a monotone curve by this much.
+    /// Maximum deviation from a monotonic curve that rounding a channel to 8 bits can cause.
     const ROUNDING: f64 = 0.004;
 
     #[test]
     fn luminance_matches_published_values() {
         assert!((Rgb(255, 0, 0).luminance() - 0.2126).abs() < 1e-9);
         assert!((BLACK.contrast(WHITE) - 21.0).abs() < 1e-9);
-        // #767676 is the well-known lightest grey that reads on white at 4.5.
+        // #767676 is known as the lightest grey with a contrast ratio of 4.5 on white.
         assert!((4.5..4.6).contains(&Rgb(0x76, 0x76, 0x76).contrast(WHITE)));
     }
 
@@ -179,7 +179,7 @@ mod tests {
         }
 
         #[test]
-        fn farther_from_zero_is_darker(a in 0.0f64..=0.5, b in 0.0f64..=0.5) {
+        fn diverging_colours_darken_away_from_zero(a in 0.0f64..=0.5, b in 0.0f64..=0.5) {
             let near = a.min(b);
             let far = a.max(b);
             for side in [-1.0, 1.0] {

@@ -282,7 +282,8 @@ mod tests {
         path.intended_median = Delay::from_micros(19_500);
         path.error = Some(Deviation::from_nanos(4_000_000));
         path.chance = (Span::from_millis(90), Span::from_millis(1));
-        // 1 ms by the tolerance and 1 ms by chance, on this side.
+        // On this side of the median, the allowed error is 1 ms of tolerance plus 1 ms of sampling
+        // error.
         let share = comparison.share_of_allowed(&comparison.paths[4]);
         assert_eq!(share, Some(2.0));
         let lines = round_lines(&names, &round(comparison));

@@ -21,7 +21,7 @@ pub struct RunRecord {
     pub kernel: String,
     pub machine: Machine,
     pub uid: u32,
-    /// Whether the user is root outside any user namespace.
+    /// True if the user is root outside any user namespace.
     pub root: bool,
     /// The delay backend of each node, in matrix order.
     pub backends: Vec<NodeBackend>,
@@ -38,10 +38,10 @@ pub struct RunRecord {
     pub tolerance: String,
     /// Delays without impairments, as text, if they were measured.
     pub base_path: Option<String>,
-    /// The nodes that were not measured, or not to the end, and why.
+    /// The nodes that were not measured, or only partly, each with the reason.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub missing: BTreeMap<String, String>,
-    /// Whether the measurement was interrupted, leaving paths with fewer probes or none.
+    /// True if the measurement was interrupted, leaving paths with fewer probes or none.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub incomplete: bool,
     /// Quality of the probing.
@@ -57,7 +57,8 @@ pub struct Probing {
     pub user_stamped: u64,
     /// Number of duplicate probes and replies.
     pub duplicates: u64,
-    /// Number of arrivals timestamped before their sending, which indicates unsynchronized clocks.
+    /// Number of probes whose arrival timestamp precedes their send timestamp, which indicates
+    /// unsynchronized clocks.
     pub backwards: u64,
     /// Number of records of probes that were not scheduled.
     pub unexpected: u64,

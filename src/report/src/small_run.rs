@@ -14,7 +14,7 @@ fn rank<T: Copy>(values: &[T], percent: usize) -> T {
     values[(percent * values.len()).div_ceil(100).max(1) - 1]
 }
 
-/// Judges `samples` against `matrix` by the larger of 5 % and 1 ms.
+/// Compares `samples` with `matrix`, using a tolerance of 5 % or 1 ms, whichever is larger.
 pub(super) fn comparison(matrix: &DelayMatrix, samples: &[Sample]) -> Comparison {
     let tolerance = Tolerance {
         relative: 0.05,

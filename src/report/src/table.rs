@@ -93,7 +93,7 @@ fn pair_cell(comparison: &Comparison, (from, to): (usize, usize), decimals: usiz
     format!("{}/{measured}{mark}", shortest(intended))
 }
 
-/// Returns whether the intended delay that a path is judged against is known.
+/// Returns `true` if the intended delay that a path is judged against is known.
 pub(super) fn is_known(comparison: &Comparison, path: &PathResult) -> bool {
     let (there, both) = comparison.intention_known(path);
     match comparison.basis {
@@ -226,7 +226,7 @@ fn columns_table(comparison: &Comparison, rows: &[[String; 12]], dropped: &[usiz
         .any(|path| comparison.shifted_ms(path).is_some());
     let kept: Vec<usize> = (0..HEADER.len())
         .filter(|column| {
-            // The basis of the error is never omitted.
+            // Never drop the columns that the error is computed from.
             let needed = round_trips && [8, 9].contains(column);
             let relevant = (round_trips || *column != CLOCKS) && (shifted || *column != EXPECTED);
             (needed || !dropped.contains(column)) && relevant
@@ -362,7 +362,7 @@ mod tests {
     use crate::small_run::{self, three_nodes};
 
     #[test]
-    fn pairs_show_intended_and_measured() {
+    fn matrix_table_shows_intended_and_measured() {
         let (names, _, comparison) = three_nodes();
         insta::assert_snapshot!(matrix_table(&names, &comparison, 80).unwrap(), @r#"
         from\to         Paris      Oslo  Rome, "IT"

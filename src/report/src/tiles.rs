@@ -24,11 +24,11 @@ pub struct Tile {
     pub background: Option<Rgb>,
     /// A text colour that is legible on the background.
     pub foreground: Option<Rgb>,
-    /// Whether any path in the tile is outside the tolerance.
+    /// True if any path in the tile is outside the tolerance.
     pub outside: bool,
 }
 
-/// The tiles that fit.
+/// The tiles that fit on the screen.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Board {
     /// The column names, padded to the cell width; empty if the cells are too narrow.
@@ -276,7 +276,7 @@ mod tests {
         if index / n == index % n { 0 } else { delay }
     }
 
-    /// Path from → to takes from + to ms; every error is zero.
+    /// Builds a comparison in which each path's delay is `from + to` ms and every error is zero.
     fn sums(n: usize) -> (Vec<NodeName>, Comparison) {
         let names = numbered(n);
         let delays: Vec<u64> = (0..n * n)

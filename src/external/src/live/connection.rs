@@ -163,12 +163,12 @@ impl Connection {
     }
 
     fn wake(&self) {
-        // A full pipe wakes the thread as well.
+        // Ignore errors: if the pipe is full, the thread wakes up anyway.
         let _ = (&self.waker).write_all(&[0]);
     }
 
-    /// Returns whether the program has failed or a query is older than `limit`, in which case a new
-    /// one would be late too.
+    /// Returns `true` if the program has failed or a query is older than `limit`, in which case a
+    /// new one would be late too.
     pub(super) fn is_behind(&self, limit: Duration) -> bool {
         let shared = lock(&self.shared);
         let oldest = shared.pending.front();

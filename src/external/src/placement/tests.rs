@@ -125,7 +125,7 @@ fn overload_error(problem: &Problem, keeps_capacity: bool) -> Option<Trouble> {
 }
 
 #[test]
-fn added_overload_is_rejected_if_enforced() {
+fn capacity_check_rejects_added_overload() {
     let problem = problem();
     assert_eq!(overload_error(&problem, false), None);
     let expected = "`n1` has 1000 of cpu, and the services there ask for 1050";

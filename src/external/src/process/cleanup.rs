@@ -10,7 +10,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
 
-/// Environment variable with the mark.
+/// Name of the environment variable that holds the mark.
 pub(super) const VARIABLE: &str = "LONGHAUL_POLICY";
 
 /// Maximum number of kill passes. Several are needed because processes may fork meanwhile.
@@ -22,7 +22,7 @@ static STARTED: AtomicU64 = AtomicU64::new(0);
 /// Marks of the running programs.
 static RUNNING: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
-/// Whether this process is about to exit.
+/// True if this process is about to exit.
 static IS_ENDING: AtomicBool = AtomicBool::new(false);
 
 /// Kills all programs of this process and their descendants. The caller must exit next, because
@@ -80,7 +80,7 @@ impl Mark {
     /// Kills the program, its process group and all processes with its mark.
     pub(super) fn end_all(&self, child: &Child) {
         if let Ok(pid) = i32::try_from(child.id()) {
-            // This fails if they have all exited.
+            // This fails if all processes in the group have already exited.
             let _ = killpg(Pid::from_raw(pid), Signal::SIGKILL);
         }
         kill_marked(|mark| mark == self.0);

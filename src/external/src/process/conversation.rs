@@ -47,7 +47,7 @@ impl Conversation {
         &self.text
     }
 
-    /// Returns whether longhaul has sent anything.
+    /// Returns `true` if longhaul has sent anything.
     pub(super) fn has_begun(&self) -> bool {
         !self.question.is_empty()
     }

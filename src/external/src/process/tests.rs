@@ -70,7 +70,7 @@ fn failure_reports_exit_and_stderr() {
 }
 
 #[test]
-fn flooding_or_deaf_program_cannot_block() {
+fn flooding_or_stalled_program_cannot_block() {
     assert_eq!(
         ask_and_fail("yes | tr -d '\\n'", REPLY_TIMEOUT).0,
         Trouble::Endless
@@ -112,7 +112,7 @@ fn start_error(word: &str) -> String {
 }
 
 #[test]
-fn missing_program_error_names_it() {
+fn spawn_error_names_missing_program() {
     assert!(start_error("./no-such").starts_with("`./no-such` cannot be started: No such file"));
     assert!(
         start_error("etc").contains("write ./etc"),

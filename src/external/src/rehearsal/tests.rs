@@ -37,7 +37,7 @@ fn weigh_i2(question: &Value) -> Value {
 }
 
 #[test]
-fn weights_program_gets_no_picks() {
+fn weights_subscriber_gets_no_pick_queries() {
     let rehearsed = play(&balancing(), weigh_i2).expect("right answers");
     assert_eq!(rehearsed.questions, 1 + 2 * 10);
     assert_eq!(rehearsed.answers["Oslo"].len(), 10);
@@ -98,7 +98,7 @@ fn move_b_to_n1(question: &Value) -> Value {
 }
 
 #[test]
-fn replacement_must_respect_capacity() {
+fn rescheduling_reply_must_respect_capacity() {
     let text = "→ {\"hello\":\"longhaul/policy/v1\",\"kind\":\"placement\"}\n\
                 → {\"why\":{\"targetMs\":170},\"nodes\":{\"n1\":{\"cpu\":1000,\"memory\":64},\"n2\":{\"cpu\":1000,\"memory\":64}},\
                 \"services\":{\"a\":{\"on\":\"n1\",\"cpu\":1000,\"memory\":1,\"fixed\":false},\

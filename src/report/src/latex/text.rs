@@ -7,7 +7,8 @@ use unicode_normalization::UnicodeNormalization;
 /// Maximum number of characters without a line break opportunity.
 pub(super) const MAX_WORD: usize = 16;
 
-/// The small Greek letters from alpha to omega. Omicron is an o, and there are two sigmas.
+/// The lowercase Greek letters from alpha to omega. Omicron is written as `o`, and sigma has two
+/// forms.
 const GREEK: [&str; 25] = [
     r"\alpha",
     r"\beta",
@@ -92,7 +93,8 @@ const TEXT: [(char, &str); 29] = [
     ('§', r"\S{}"),
     ('£', r"\pounds{}"),
     ('€', r"\texteuro{}"),
-    // At the start of a row these would be arguments of the command before it.
+    // At the start of a row, LaTeX would read these characters as arguments of the preceding
+    // command.
     ('[', "{[}"),
     ('*', "{*}"),
     ('\u{a0}', "~"),

@@ -35,7 +35,7 @@ pub enum Block {
     Code(String),
     Table(PageTable),
     Figure(Box<PageFigure>),
-    /// Content that is collapsed on screen; printed only where the reader has opened it.
+    /// Content that is collapsed on screen. It is printed only if the reader has expanded it.
     Fold(String, Vec<Block>),
 }
 
@@ -97,7 +97,7 @@ impl Cell {
 pub struct PageFigure {
     /// The file name, without directory or extension.
     pub name: String,
-    /// Description, and how to read it.
+    /// The caption, which describes the figure and how to read it.
     pub caption: String,
     pub picture: Picture,
 }

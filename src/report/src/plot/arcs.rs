@@ -10,7 +10,7 @@ use crate::palette::sequential;
 pub struct Arcs {
     pub title: String,
     pub subtitle: String,
-    /// Rows from top to bottom. Those of one zone and of one node are adjacent.
+    /// Rows from top to bottom. Rows of the same zone or node are adjacent.
     pub rows: Vec<ArcRow>,
     pub arcs: Vec<Arc>,
 }
@@ -44,7 +44,7 @@ const MAX_STROKE: f64 = 8.0;
 const LABELS: usize = 12;
 const SMALL: Style = Style::new(10.0, INK);
 
-/// Maps a share of the longest round trip to a colour that shows on white.
+/// Maps a fraction of the longest round trip to a colour that is visible on white.
 fn colour(share: f64) -> Rgb {
     sequential(0.15 + 0.7 * share)
 }
@@ -142,7 +142,7 @@ fn draw_key(svg: &mut Svg, longest: Option<f64>) {
     }
 }
 
-/// Draws the names and their groups. Returns where the arcs begin.
+/// Draws the row names and their groups. Returns the x coordinate at which the arcs begin.
 fn draw_rows(svg: &mut Svg, rows: &[ArcRow]) -> f64 {
     let columns: [fn(&ArcRow) -> &String; 2] = [|row| &row.zone, |row| &row.node];
     let mut x = MARGIN;

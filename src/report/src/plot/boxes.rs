@@ -13,7 +13,8 @@ use crate::statistics::FiveNumberSummary;
 const PLOT_HEIGHT: f64 = 300.0;
 /// Horizontal and vertical spacing of the dots.
 const DOT: f64 = 3.4;
-/// Fewer values have no meaningful quartiles, and get only their median.
+/// Minimum number of values for a box. Fewer values have no meaningful quartiles, so only their
+/// median is drawn.
 const MIN_BOX_VALUES: usize = 5;
 
 #[derive(Debug, Clone, PartialEq)]

@@ -205,7 +205,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn curve_rises_to_share_within_axis(mut values in prop::collection::vec(-1e4f64..1e4, 1..400)) {
+        fn cdf_ends_at_share_of_visible_values(mut values in prop::collection::vec(-1e4f64..1e4, 1..400)) {
             values.sort_by(f64::total_cmp);
             let ends = ends(&values);
             let points = steps(&values, ends, 0.0);

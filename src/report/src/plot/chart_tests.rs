@@ -263,11 +263,11 @@ fn gap_splits_line_and_band() {
 #[test]
 fn every_value_is_drawn() {
     let svg = bars(&some_bars(6, 1));
-    // The fourth has no value.
+    // The fourth bar has no value.
     assert_eq!((count(&svg, "bar"), count(&svg, "dot")), (5, 25));
     let svg = boxes(&some_boxes(3));
     assert_eq!((count(&svg, "box"), svg.matches("h0").count()), (3, 360));
-    // One of ten parts of a bar is empty.
+    // One of each bar's ten segments is empty.
     assert_eq!(count(&stacks(&some_stacks()), "part"), 2 * 6 * 9);
     assert_eq!(count(&grid(&some_grid(2)), "cell"), 3 * 30);
 }
@@ -278,7 +278,7 @@ fn crowded_bars_keep_their_labels() {
     assert_eq!(svg.matches(">93.2 %<").count(), 18);
 }
 
-/// A bar of half the axis is half as high as the plot.
+/// A bar whose value is half the axis range is half as high as the plot.
 #[test]
 fn bar_height_matches_value() {
     let mut picture = some_bars(1, 1);

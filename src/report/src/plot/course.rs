@@ -11,7 +11,7 @@ use crate::Rgb;
 /// The height of a panel.
 const PANEL: f64 = 150.0;
 const NAME_HEIGHT: f64 = 26.0;
-/// Colours that differ in lightness too, for print without colour.
+/// Colours that also differ in lightness, so that they work in greyscale.
 const MEASURED: Rgb = Rgb(0, 90, 160);
 const INTENDED: Rgb = Rgb(214, 96, 0);
 const MARKED: Rgb = Rgb(150, 150, 150);
@@ -21,13 +21,13 @@ const MARKED: Rgb = Rgb(150, 150, 150);
 pub struct CoursePoint {
     /// Seconds since the start of the replay.
     pub at: f64,
-    /// Milliseconds; `None` when it did not arrive.
+    /// The delay in milliseconds; `None` if the probe was lost.
     pub delay: Option<f64>,
-    /// Whether the probe was in flight when its path's delay changed.
+    /// True if the probe was in flight when its path's delay changed.
     pub straddles: bool,
 }
 
-/// One path over time.
+/// The intended and measured delays of one path over time.
 #[derive(Debug, Clone, PartialEq)]
 pub struct CoursePath {
     /// The panel title, such as "n1 → n2".

@@ -26,7 +26,7 @@ pub(super) static FONTS: LazyLock<Arc<fontdb::Database>> = LazyLock::new(|| {
 /// Maximum width or height of a PNG, in pixels.
 const MAX_SIDE: f32 = 16_384.0;
 
-/// Error of converting an SVG.
+/// An error from converting an SVG.
 #[derive(Debug, thiserror::Error)]
 pub enum PlotError {
     /// The text is not an SVG document.

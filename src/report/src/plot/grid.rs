@@ -44,10 +44,10 @@ pub enum GridCell {
     Number(Option<f64>),
     /// No category is better than another.
     Even,
-    /// Best category; hatched if that is uncertain.
+    /// The best category. The cell is hatched if the result is uncertain.
     Best {
         category: usize,
-        /// Whether the confidence interval of the difference to the runner-up excludes zero.
+        /// True if the confidence interval of the difference to the runner-up excludes zero.
         sure: bool,
     },
 }

@@ -10,7 +10,7 @@ pub(super) const MARGIN: f64 = 16.0;
 const TITLE: (f64, f64) = (17.0, 21.25);
 const SUBTITLE: (f64, f64) = (11.5, 15.5);
 
-/// Title and subtitle in lines that fit the page.
+/// A title and subtitle, wrapped to fit the page.
 pub(super) struct Heading {
     title: Vec<String>,
     subtitle: Vec<String>,

@@ -30,11 +30,11 @@ pub(super) const BAR: f64 = 16.0;
 pub(super) const BAR_GAP: f64 = 22.0;
 
 pub(super) struct Layout {
-    /// Nodes per side of a cell.
+    /// Number of nodes that one cell covers in each direction.
     pub(super) block: usize,
     /// Cells per side of the plot.
     pub(super) cells: usize,
-    /// The sides of a cell and of the plot.
+    /// The side lengths of a cell and of the plot.
     pub(super) cell: f64,
     pub(super) side: f64,
     pub(super) names: Names,

@@ -15,20 +15,20 @@ const SCALE: Point = (240.0, 12.0);
 /// Height of a colour scale including its labels.
 pub(super) const SCALE_HEIGHT: f64 = SCALE.1 + 14.0 + TICK_SIZE;
 
-/// Symbol beside a name.
+/// The symbol that is drawn next to a name in a legend.
 #[derive(Debug, Clone)]
 pub(super) enum Key {
     /// A category's line, and whether it has a marker.
     Line(usize, bool),
     /// An area with this fill.
     Area(String),
-    /// The line of a bound.
+    /// A threshold line.
     Bound,
     /// The cross that marks a lost probe.
     Lost,
 }
 
-/// Keys and names in rows.
+/// Legend symbols and their names, arranged in rows.
 pub(super) struct Legend {
     rows: Vec<Vec<(Key, String)>>,
 }
@@ -108,7 +108,7 @@ pub(super) fn draw_lost(svg: &mut Svg, data: &str) {
     ));
 }
 
-/// Line style of a bound.
+/// Line style of a threshold line.
 pub(super) const BOUND: &str = "stroke-width=\"1.2\" stroke-dasharray=\"3 3\"";
 
 /// Draws a colour bar with its tick labels and title, within `max_width`.
@@ -142,7 +142,8 @@ fn style_index(number: usize) -> usize {
     (number + number / CATEGORY_COUNT) % 5
 }
 
-/// Returns the category that has the colour of one category, and the dashes and sign of another.
+/// Returns a category that has the colour of category `colour`, and the dash pattern and marker of
+/// category `dashes`.
 #[doc(hidden)]
 pub fn mixed_category(colour: usize, dashes: usize) -> usize {
     (0..5)

@@ -28,7 +28,8 @@ pub struct Lines {
     /// Events on the horizontal axis.
     pub events: Vec<(f64, String)>,
     pub bounds: Vec<Bound>,
-    /// Whether to draw markers and error bars instead of bands, which suits few points.
+    /// True if markers and error bars are drawn instead of bands, which suits lines with few
+    /// points.
     pub signs: bool,
 }
 

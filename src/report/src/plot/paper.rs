@@ -5,7 +5,7 @@
 pub struct Paper {
     /// The width in SVG units (96 per inch).
     pub width: f64,
-    /// Whether to draw the title and subtitle. In a publication, the caption replaces them.
+    /// True if the title and subtitle are drawn. In a publication, the caption replaces them.
     pub has_heading: bool,
 }
 

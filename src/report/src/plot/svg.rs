@@ -71,7 +71,7 @@ impl Style {
     }
 }
 
-/// A coordinate or length: at most two decimals, none where they are zero.
+/// Displays a coordinate or length with at most two decimals and no trailing zeros.
 pub(super) struct Num(pub(super) f64);
 
 impl Display for Num {
@@ -120,7 +120,7 @@ impl Svg {
         }
     }
 
-    /// Adds markup as it is.
+    /// Adds raw markup without escaping it.
     pub(super) fn raw(&mut self, markup: impl Display) {
         // Writing to a string cannot fail.
         let _ = writeln!(self.body, "{markup}");
@@ -154,7 +154,7 @@ impl Svg {
         self.raw("</g>");
     }
 
-    /// Adds a straight line; `extra` is further attributes.
+    /// Adds a straight line. `extra` holds additional attributes.
     pub(super) fn line(&mut self, from: Point, to: Point, colour: Rgb, extra: &str) {
         let [x1, y1, x2, y2] = [from.0, from.1, to.0, to.1].map(Num);
         self.raw(format_args!(
@@ -167,7 +167,7 @@ impl Svg {
         self.line(from, to, INK, "stroke-width=\"0.8\"");
     }
 
-    /// Adds a rectangle; `extra` is further attributes.
+    /// Adds a rectangle. `extra` holds additional attributes.
     pub(super) fn rect(&mut self, (x, y): Point, (width, height): Point, extra: impl Display) {
         let [x, y, width, height] = [x, y, width, height].map(Num);
         self.raw(format_args!(

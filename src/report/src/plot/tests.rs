@@ -55,7 +55,8 @@ fn region_delay(n: usize, regions: usize, from: usize, to: usize) -> f64 {
     1.0 + 12.0 * hops + 4.0 * noise(from * n + to)
 }
 
-/// `probes` probes on each path of Table I, late by about 40 µs, some much later, a few lost.
+/// Plots the errors of `probes` probes on each path of Table I. Most are about 40 µs late, some
+/// much later, and a few are lost.
 fn errors_of(probes: u32) -> String {
     let delays = TABLE_1.iter().flatten().map(|delay| u64::from(*delay));
     let matrix = matrix(&numbered(9), &delays.collect::<Vec<_>>());
@@ -80,7 +81,7 @@ fn errors_of(probes: u32) -> String {
     error_cdf(&ErrorCdf::new(title, source, &samples, &comparison))
 }
 
-/// Errors that are negative and skewed to the left, from five probes.
+/// Plots the errors of five probes, which are negative and skewed to the left.
 fn early() -> String {
     let matrix = matrix(&numbered(2), &[0, 10, 10, 0]);
     let delays = (0..).zip([9_000, 9_900, 9_960, 9_980, 9_990]);
@@ -325,7 +326,7 @@ fn channel(fill: &str, at: usize) -> u32 {
 }
 
 #[test]
-fn rows_run_down_and_darker_is_higher() {
+fn heat_map_orders_rows_and_shades_values() {
     let svg = heat_map(&table_1());
     let document = Document::parse(&svg).unwrap();
     let cells = inside(&document, "cells", "rect");
@@ -420,7 +421,7 @@ fn cdf_reports_probe_count() {
     let (_, samples, comparison) = three_nodes();
     let svg = error_cdf(&ErrorCdf::new("Error", "a & b", &samples, &comparison));
     assert!(svg.contains("n = 9 probes on 5 paths · 3 lost"), "{svg}");
-    // The medians of the paths have no band.
+    // The line of per-path medians has no confidence band.
     assert_eq!(svg.matches("class=\"line\"").count(), 2);
     assert_eq!(svg.matches("class=\"band\"").count(), 1);
 }

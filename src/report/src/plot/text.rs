@@ -65,7 +65,7 @@ pub(super) fn wrap(text: &str, size: f64, max_width: f64) -> Vec<String> {
     lines
 }
 
-/// Returns whether every word of `text` fits `max_width`.
+/// Returns `true` if every word of `text` fits `max_width`.
 pub(super) fn words_fit(text: &str, size: f64, max_width: f64) -> bool {
     text.split_whitespace()
         .all(|word| width(word, size) <= max_width)

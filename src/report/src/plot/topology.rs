@@ -18,7 +18,7 @@ pub struct Topology {
     pub links: Vec<TopologyLink>,
 }
 
-/// A node and what runs there.
+/// A node and the services that run on it.
 #[derive(Debug, Clone, PartialEq)]
 pub struct TopologyNode {
     pub name: String,
@@ -397,7 +397,7 @@ mod tests {
 
     /// Uses the thickest possible link.
     #[test]
-    fn labels_clear_their_links() {
+    fn link_labels_do_not_overlap_links() {
         let link = TopologyLink {
             from: 0,
             to: 1,

@@ -21,9 +21,9 @@ pub struct Labelled {
     pub number: u64,
     /// Index of the step; `None` before the first.
     pub step: Option<usize>,
-    /// Whether the probe overlapped a switch of its path, and so counts for neither step.
+    /// True if the probe overlapped a switch of its path, and so counts for neither step.
     pub straddles: bool,
-    /// Whether the probe arrived after a later one on its path.
+    /// True if the probe arrived after a later one on its path.
     pub overtaken: bool,
 }
 
@@ -157,7 +157,7 @@ pub struct Circumstances<'a> {
     pub clocks: &'a Clocks,
     /// The nodes whose paths are not judged.
     pub missing: &'a Missing,
-    /// Paths that do not exist, by sender and receiver.
+    /// Disconnected paths, as (sender, receiver) pairs.
     pub apart: &'a BTreeSet<(NodeIndex, NodeIndex)>,
     /// Allowed deviation of medians.
     pub tolerance: Tolerance,
@@ -165,11 +165,11 @@ pub struct Circumstances<'a> {
     pub late: &'a [u64],
     /// Maximum send lateness of any probe.
     pub latest: Span,
-    /// Whether the probes use IPv6.
+    /// True if the probes use IPv6.
     pub ipv6: bool,
 }
 
-/// Result of one switch.
+/// The measurement result for one switch.
 #[derive(Debug, Clone, PartialEq)]
 pub struct StepResult {
     /// The 1-based switch number.
@@ -331,7 +331,8 @@ mod tests {
         }
     }
 
-    /// Two nodes, 50 ms and then 20 ms each way, switched at 1 s and 2 s (after 1 ms of writes).
+    /// Returns a replay on two nodes. The one-way delay switches to 50 ms at 1 s and to 20 ms at 2
+    /// s, and each switch takes 1 ms to write.
     fn replayed() -> (Timeline, Vec<Vec<SwitchStamp>>) {
         let networks = [(0, 50), (1_000, 20)].map(|(at, ms)| {
             (
@@ -353,7 +354,8 @@ mod tests {
             .to_vec()
     }
 
-    /// A perfect path: what is sent before 2,001 ms takes 50 ms, what is sent later 20 ms.
+    /// Returns the samples of an ideal path: probes sent before 2,001 ms take 50 ms, and later ones
+    /// 20 ms.
     fn samples() -> Vec<Sample> {
         (0..200u32)
             .map(|seq| {
@@ -414,19 +416,20 @@ mod tests {
     }
 
     #[test]
-    fn labels_probes_and_excludes_straddlers() {
+    fn probes_overlapping_a_switch_are_excluded() {
         let (timeline, stamps) = replayed();
         let labelled = labelled(&timeline, &stamps, &samples());
-        // The probe at 1,000 ms leaves during the first switch. Those from 1,950 to 2,000 ms are in
-        // flight at the second, and those up to 2,030 ms leave before these have arrived.
+        // The probe at 1,000 ms leaves during the first switch. Probes sent from 1,950 to 2,000 ms
+        // are in flight during the second switch, and those sent up to 2,030 ms leave before they
+        // have arrived.
         let expected = [0, 95, 96, 97, 98, 99, 100, 101, 102, 103];
         assert_eq!(straddling(&labelled), expected);
         let position = |seq: usize| (labelled[seq].number, labelled[seq].step);
         assert_eq!(position(0), (0, None));
         assert_eq!([position(1), position(100)], [(1, Some(0)); 2]);
         assert_eq!([position(101), position(199)], [(2, Some(1)); 2]);
-        // 1,990 arrives at 2,040 and 2,000 at 2,050, behind the probes of 2,010 (2,030) and 2,020
-        // (2,040).
+        // The probes sent at 1,990 and 2,000 ms arrive at 2,040 and 2,050 ms. They are overtaken by
+        // those sent at 2,010 and 2,020 ms, which arrive at 2,030 and 2,040 ms.
         let overtaken = labelled.iter().filter(|probe| probe.overtaken);
         assert!(overtaken.map(|probe| probe.sample.seq).eq([99, 100]));
         let results = judged(&timeline, &Clocks::One, &Missing::default(), &labelled);
@@ -508,7 +511,7 @@ mod tests {
     }
 
     #[test]
-    fn busy_machine_gives_not_measured() {
+    fn busy_machine_is_reported_as_unmeasured() {
         let (timeline, stamps) = replayed();
         let mut samples = samples();
         // Half of the probes of the first step take longer than they should.
@@ -534,7 +537,7 @@ mod tests {
             let (lines, verdict) = results_lines(&results, labelled);
             (lines[0].clone(), verdict)
         };
-        // Too few late packets explain nothing.
+        // Ten late packets are too few to explain the slow probes.
         assert_eq!(found(10, 0, &labelled).1, Verdict::Fail);
         let line = "NOT MEASURED: 1 of 1 judged switches within tolerance; 400 probes sent";
         let expected = (line.to_owned(), Verdict::NotMeasured);

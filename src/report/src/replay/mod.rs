@@ -37,7 +37,7 @@ pub struct SwitchSummary {
     pub step: usize,
     /// Planned time, from the start of the replay.
     pub at: Span,
-    /// Maximum delay of a node's start.
+    /// Maximum time by which any node started the switch late.
     pub late: Span,
     /// Maximum duration of a node's writes.
     pub took: Span,
@@ -45,9 +45,9 @@ pub struct SwitchSummary {
     pub skew: Span,
     /// Total number of writes on all nodes.
     pub operations: usize,
-    /// Nodes at which it failed, and why.
+    /// The nodes on which the switch failed, each with the reason.
     pub failed: Vec<(NodeIndex, String)>,
-    /// Nodes that had been lost before.
+    /// The nodes that had been lost before this switch.
     pub lost: Vec<NodeIndex>,
 }
 
@@ -65,9 +65,9 @@ pub struct Lost {
 pub struct Replayed {
     /// Start time by the controller's clock, in nanoseconds since the Unix epoch.
     pub start_ns: u64,
-    /// Start by the clock of each node.
+    /// Start time according to each node's clock.
     pub starts_ns: Vec<u64>,
-    /// The stamps of each node, by its own clock.
+    /// Each node's switch timestamps, according to its own clock.
     pub stamps: Vec<Vec<SwitchStamp>>,
     /// Gaps in the replay of each node, by its own clock.
     pub gaps: Vec<Vec<ReplayGap>>,

@@ -156,9 +156,9 @@ mod tests {
         );
     }
 
-    /// R: quantile(c(1, 2, 4, 8, 16, 32)) is 1, 2.5, 6, 14, 32.
+    /// Reference values from R: `quantile(c(1, 2, 4, 8, 16, 32))` gives 1, 2.5, 6, 14, 32.
     #[test]
-    fn quartiles_match_r() {
+    fn quartiles_match_r_reference_values() {
         let summary =
             FiveNumberSummary::from_samples(&[32.0, 1.0, 4.0, 2.0, 16.0, 8.0]).expect("six values");
         assert_eq!(

@@ -13,7 +13,7 @@ pub struct Printed<'a> {
     pub unit: &'a str,
     /// The minimum and maximum possible value.
     pub limits: (f64, f64),
-    /// Whether to print a plus sign, as for differences.
+    /// True if a plus sign is printed, as for differences.
     pub signed: bool,
 }
 
@@ -28,7 +28,7 @@ impl Printed<'_> {
         let (low, high) = estimate.bounds();
         let min = self.limits.0.min(estimate.mean);
         let max = self.limits.1.max(estimate.mean);
-        // Ignore an excess that disappears in rounding.
+        // Ignore a limit violation that is too small to show after rounding.
         let rounding = 0.5 * 10f64.powi(-i32::try_from(self.decimals).unwrap_or(0)) / self.factor;
         if low >= min - rounding && high <= max + rounding {
             return format!("{mean} ± {}{unit}", self.format(half, false));

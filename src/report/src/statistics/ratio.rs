@@ -7,7 +7,7 @@ use super::Estimate;
 use super::student::factor;
 use crate::heat::number;
 
-/// Ratio of the means of two quantities that are not negative.
+/// The ratio of the means of two non-negative quantities.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Ratio {
     /// Number of pairs.
@@ -20,7 +20,8 @@ pub struct Ratio {
 }
 
 impl Ratio {
-    /// Estimates from independent pairs of dividend and divisor; `None` without pairs.
+    /// Estimates the ratio from independent `(dividend, divisor)` pairs. Returns `None` if there
+    /// are no pairs.
     pub fn from_pairs(pairs: &[(f64, f64)]) -> Option<Self> {
         Self::at_look(pairs, 0)
     }

@@ -47,7 +47,7 @@ fn series(cosine: f64, first: usize, last: usize) -> f64 {
 
 /// Returns the 97.5th percentile, the critical value for a two-sided 95 % interval.
 pub fn quantile_975(degrees: usize) -> f64 {
-    // With one degree it is tan(0.475 π) = 12.7, and it falls from there on.
+    // The quantile is largest for one degree of freedom, where it is tan(0.475 π) = 12.7.
     bisect(0.975, degrees, (0.475 * 2.0 * FRAC_PI_2).tan() + 1e-6)
 }
 
@@ -82,13 +82,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn later_looks_have_wider_intervals() {
+    fn later_interim_analyses_have_wider_intervals() {
         // Tables give 2.634 for 98.75 % and 3.169 for 99.5 % at ten degrees of freedom.
         assert!((factor(10, 1) - 2.634).abs() < 1e-3);
         assert!(factor(10, 2) > 3.169 && factor(10, 3) > factor(10, 2));
     }
 
-    /// The table that every textbook has (95 %, two-sided), to its three decimals.
+    /// Compares with the standard table of two-sided 95 % critical values, to three decimals.
     #[test]
     fn quantiles_match_textbook_table() {
         let table = [
@@ -152,7 +152,7 @@ mod tests {
     fn cdf_matches_integrated_density() {
         for degrees in [2usize, 3, 5, 8, 13, 29] {
             let v = degrees as f64;
-            // Everything to the right of 0 is half; the tail beyond 4,000 is too thin to see.
+            // The area to the right of 0 is one half. The tail beyond 4,000 is negligible.
             let half = density_area(v, 40.0) + tail_area(v, 40.0);
             for t in [0.3, 1.0, 2.5] {
                 let expected = 0.5 + 0.5 * density_area(v, t) / half;
