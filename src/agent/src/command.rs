@@ -63,10 +63,10 @@ struct GuardArgs {
     pods: bool,
 }
 
-/// The interface of a lab's node that faces the others.
+/// The interface that connects a lab node to the other nodes.
 pub const NODE_INTERFACE: &str = "eth0";
 
-/// The `--interface` value that selects the interface by the routes.
+/// The `--interface` value that selects the interface from the routing table.
 const AUTO: &str = "auto";
 
 #[derive(Debug, Args)]
@@ -170,7 +170,8 @@ pub fn command() -> ExitCode {
     }
 }
 
-/// Returns the interface of a session. `pod_interface` is that of the entered pod, if any.
+/// Returns the interface that a session uses. `pod_interface` is the interface of the entered pod,
+/// if any.
 fn choose_interface(args: &SessionArgs, pod_interface: Option<String>) -> io::Result<String> {
     if args.interface != AUTO {
         return Ok(args.interface.clone());
@@ -181,7 +182,7 @@ fn choose_interface(args: &SessionArgs, pod_interface: Option<String>) -> io::Re
     let mut kernel = Connection::open().map_err(io::Error::other)?;
     let found = match route::interface_toward(&mut kernel, &args.toward) {
         Err(TowardError::NoAddress) => route::only_interface(&mut kernel),
-        // A container in an internal network has no route to the others.
+        // A container in an internal network has no route to the other nodes.
         Err(error @ TowardError::NoRoute { .. }) if args.netns.is_some() => {
             route::only_interface(&mut kernel).map_err(|_| error)
         }
@@ -191,9 +192,9 @@ fn choose_interface(args: &SessionArgs, pod_interface: Option<String>) -> io::Re
 }
 
 /// Returns the interface name of the keeper to join. A keeper for all interfaces cannot coexist
-/// with another, so an existing one takes precedence.
+/// with another keeper, so an existing keeper takes precedence.
 fn join_keeper(interface: String) -> String {
-    // The list of sockets is available wherever containers are.
+    // Errors are ignored, as the socket list is readable on any system that runs containers.
     interface_lock::all()
         .unwrap_or_default()
         .into_iter()
@@ -202,8 +203,8 @@ fn join_keeper(interface: String) -> String {
         .unwrap_or(interface)
 }
 
-/// Serves one session of a lab, as its holder starts it: `--interface eth0 --node 0 --nodes 3`, and
-/// `--gateway` if the lab has one.
+/// Serves one session of a lab node. The lab's holder passes the arguments `--interface eth0 --node
+/// 0 --nodes 3`, plus `--gateway` if the lab has a gateway.
 pub fn serve_lab_node() -> ExitCode {
     let interface = option_value("--interface").unwrap_or_else(|| NODE_INTERFACE.to_owned());
     let has_gateway = std::env::args().any(|arg| arg == "--gateway");
@@ -211,7 +212,7 @@ pub fn serve_lab_node() -> ExitCode {
     let link = node
         .zip(nodes)
         .map(|(node, nodes)| LabLink::new(node, nodes, has_gateway));
-    // A keeper started in a lab's node must not take over the node.
+    // Hold the interface lock, so that a keeper started inside the lab node cannot take it over.
     let _lock = interface_lock::hold(&interface);
     // Probing the kernel needs privileges that are dropped next.
     let abilities = given_abilities().unwrap_or_else(tc::abilities::probe);
@@ -258,8 +259,8 @@ pub fn rescue() {
     let _ = tc::sweep(NODE_INTERFACE);
 }
 
-/// Environment variable that passes the kernel's capabilities to a lab's agents. They are the same
-/// for all, and probing them would dominate each agent's start-up time.
+/// Environment variable that passes the kernel's capabilities to a lab's agents. The capabilities
+/// are the same for all agents, and probing them would dominate each agent's start-up time.
 const ABILITIES: &str = "LONGHAUL_ABILITIES";
 
 /// Maximum size of a lab whose nodes capture packets with BPF programs. The kernel attaches and
@@ -285,7 +286,8 @@ fn in_lab(mut abilities: Abilities, nodes: usize) -> Abilities {
     abilities
 }
 
-/// Reads the capabilities that the holder has passed. Only lab agents may trust this variable.
+/// Reads the kernel capabilities that the lab's holder passed in the environment. Only lab agents
+/// may trust this variable.
 fn given_abilities() -> Option<Abilities> {
     serde_json::from_str(&std::env::var(ABILITIES).ok()?).ok()
 }
@@ -299,14 +301,14 @@ mod tests {
     }
 
     #[test]
-    fn large_labs_capture_by_filters() {
+    fn large_labs_avoid_bpf_programs() {
         assert!(has_programs(Abilities::all(), MAX_NODES_WITH_PROGRAMS));
         assert!(!has_programs(Abilities::all(), MAX_NODES_WITH_PROGRAMS + 1));
         let without = Abilities {
             tcx: Ability::missing("old kernel", "none"),
             ..Abilities::all()
         };
-        // The kernel's own reason takes precedence.
+        // If the kernel lacks the capability anyway, its reason is kept.
         assert_eq!(in_lab(without.clone(), 1000).tcx, without.tcx);
     }
 }

@@ -9,7 +9,7 @@ use super::interface_lock::{self, Held, Peer};
 use super::join::ask;
 use super::process::Process;
 
-/// Timeout for a live keeper to clear and exit.
+/// Timeout for a responsive keeper to clear the node and exit.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -47,7 +47,7 @@ pub(crate) fn evict(held: &Held, dry_run: bool) -> Result<String, EvictError> {
             holder.keeper, holder.testbed, holder.user, holder.since
         )
     });
-    // Try this even without a description, as the keeper may be of a later version.
+    // Ask the keeper to exit even if it gave no description, as it may be a newer version.
     let has_ended = !dry_run && end(held);
     match description {
         Some(keeper) if dry_run => return Ok(format!("would end: {keeper}")),
@@ -81,7 +81,8 @@ pub(crate) fn evict(held: &Held, dry_run: bool) -> Result<String, EvictError> {
     }
 }
 
-/// Asks a keeper to exit, and returns whether it has. Keepers of other users are not asked.
+/// Asks a keeper to exit, and returns `true` if it has exited. Keepers of other users are not
+/// asked.
 fn end(held: &Held) -> bool {
     let Ok(Some(stream)) = interface_lock::connect(&held.interface) else {
         return false;
@@ -125,7 +126,7 @@ fn holders_of(inode: u64) -> Vec<Process> {
         .collect()
 }
 
-/// Returns whether a process has a descriptor whose link in `/proc` is `wanted`.
+/// Returns `true` if a process has a descriptor whose link in `/proc` is `wanted`.
 fn has_open(pid: i32, wanted: &str) -> bool {
     let Ok(files) = fs::read_dir(format!("/proc/{pid}/fd")) else {
         return false;

@@ -24,7 +24,7 @@ pub struct Failure {
 pub enum FailureCode {
     /// The node was not ready by the common start time. A later start may succeed.
     StartMissed,
-    /// The agent does not know the request. Another version may.
+    /// The agent does not support the request, although another version might.
     UnknownRequest,
     /// Any other failure, including codes added by later versions.
     #[default]
@@ -92,7 +92,7 @@ impl fmt::Display for Failure {
     }
 }
 
-/// Version 0.1.0 sends no codes, so they are derived from these message prefixes.
+/// Version 0.1.0 sends no failure codes, so the codes are derived from these message prefixes.
 const START_MISSED: &str = "the common start was missed";
 const UNKNOWN_REQUEST: &str = "the request cannot be read";
 
@@ -136,7 +136,7 @@ mod tests {
                 "{text}"
             );
             assert_eq!(serde_json::from_str::<Failure>(&text).unwrap(), failure);
-            // The same failure as 0.1.0 sends it.
+            // The same failure in the format of version 0.1.0.
             let text = serde_json::json!({ "message": failure.message }).to_string();
             assert_eq!(serde_json::from_str::<Failure>(&text).unwrap(), failure);
         }

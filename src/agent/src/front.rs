@@ -31,9 +31,9 @@ const POD_ENDED: &str = "the pod has ended";
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Options {
-    /// Whether to replace an existing keeper first.
+    /// True if an existing keeper should be replaced first.
     pub(crate) renew: bool,
-    /// Whether to keep the CPUs awake while packets are delayed, until the keeper exits.
+    /// True if the CPUs should be kept awake while packets are delayed, until the keeper exits.
     pub(crate) keep_awake: bool,
 }
 
@@ -74,7 +74,7 @@ struct Unanswered {
     rest: Vec<u8>,
 }
 
-/// The ID of a request or response. Other lines are answered with ID 0.
+/// The ID of a request or response. Lines without an ID are answered with ID 0.
 #[derive(Deserialize)]
 struct Numbered {
     id: u64,
@@ -148,7 +148,7 @@ fn relay(
             let bytes = read_some(input)?;
             unanswered.record(&bytes);
             is_open = !bytes.is_empty();
-            // A failure shows as the end of the connection.
+            // A write error is detected later, when the connection closes.
             let _ = keeper.write_bytes(&bytes);
         }
         let written = keeper.flush();
@@ -213,7 +213,8 @@ fn record_remaining(input: &File, unanswered: &mut Unanswered) -> io::Result<()>
     Ok(())
 }
 
-/// Reads the available bytes, blocking if there are none. Returns none at the end of the input.
+/// Reads the available bytes, blocking if there are none. Returns an empty vector at the end of the
+/// input.
 fn read_some(mut input: &File) -> io::Result<Vec<u8>> {
     let mut bytes = vec![0u8; 16 * 1024];
     loop {
@@ -227,7 +228,8 @@ fn read_some(mut input: &File) -> io::Result<Vec<u8>> {
     }
 }
 
-/// Answers every request with the reason why there is no session, until the input ends.
+/// Rejects every request with the message `why`, until the input ends. Used when no session could
+/// be opened.
 fn refuse(why: &str, input: &File, output: &mut dyn Write) -> io::Result<i32> {
     let _ = writeln!(io::stderr(), "error: {why}");
     let mut unanswered = Unanswered::default();

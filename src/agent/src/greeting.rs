@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 use super::protocol::read_if;
 use super::version::Protocols;
 
-/// The version of this handshake, with which fronts can join keepers of every release. A later
-/// front that needs another version first sends [`Greeting::Who`] to learn the supported range.
+/// The handshake version that keepers of every release accept. A future front that needs another
+/// version first sends [`Greeting::Who`] to query the supported range.
 pub(crate) const PROTOCOL: u32 = 1;
 
 pub(crate) const SUPPORTED: Protocols = Protocols {
@@ -26,24 +26,24 @@ pub(crate) enum Greeting {
         lease_ms: u64,
     },
     Who,
-    /// Clear the node and exit, even if sessions want their delays.
+    /// Clear the node and exit, even if sessions still need their delays.
     End,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Welcome {
-    /// The session protocol follows.
+    /// The session was admitted, and the session protocol starts with the next line.
     Joined,
     Refused {
         message: String,
     },
     Holder(Holder),
-    /// The keeper is exiting. The connection stays open until it has.
+    /// The keeper is exiting. The connection stays open until it has exited.
     Ending,
 }
 
-/// A reply to a greeting that does not fit it.
+/// The error for a handshake reply that does not match the greeting that was sent.
 #[derive(Debug, thiserror::Error)]
 #[error("the keeper sent an unexpected response: {0:?}")]
 pub(crate) struct UnexpectedWelcome(pub(crate) Box<Welcome>);
@@ -82,7 +82,8 @@ pub(crate) struct Holder {
 }
 
 impl Holder {
-    /// Returns the message for refusing another testbed, with a remedy.
+    /// Returns the error message for a session of another testbed, including how to resolve the
+    /// conflict.
     pub(crate) fn refusal(&self) -> String {
         let sessions = match self.sessions {
             0 => "no session".to_owned(),
@@ -110,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn refusal_names_holder_and_remedy() {
+    fn refusal_message_includes_holder_and_fix() {
         let holder = Holder {
             interface: "eth0".to_owned(),
             testbed: "alpha".to_owned(),

@@ -1,4 +1,5 @@
-//! Keeps the routes by which a lab's node reaches IPv4 multicast groups and the limited broadcast.
+//! Maintains the routes through which a lab's node reaches IPv4 multicast groups and the limited
+//! broadcast address.
 //!
 //! The kernel removes them when the interface goes down, and unlike the route to the interface's
 //! own network it does not restore them.
@@ -22,7 +23,7 @@ const DESTINATIONS: [(Ipv4Addr, u8); 2] =
 /// A low priority, so that a route added by the user neither conflicts nor is shadowed.
 const METRIC: u32 = 1_024;
 
-/// Adds the routes, and starts a thread that does so again whenever the interface changes.
+/// Adds the routes, and starts a thread that adds them again whenever the interface changes.
 pub(crate) fn keep(interface: &str) -> anyhow::Result<()> {
     let mut monitor = LinkMonitor::open()?;
     add(interface)?;

@@ -12,7 +12,7 @@ use super::{interface_lock, pods};
 use longhaul_tc::netlink::{Connection, link};
 use longhaul_tc::{DEVICE, remove_all};
 
-/// Interval between checks. Delays without a keeper in two consecutive checks are orphaned, as a
+/// Interval between checks. Delays count as orphaned if two consecutive checks find no keeper, as a
 /// keeper takes its lock before it changes anything.
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 /// A shorter first interval, as a restarted guard may have died together with a keeper.
@@ -45,7 +45,7 @@ pub(super) fn run(watch_pods: bool) -> anyhow::Result<Infallible> {
     }
 }
 
-/// Returns whether the current network namespace has delays without a process that keeps them.
+/// Returns `true` if the current network namespace has delays that no process owns.
 fn is_orphaned() -> anyhow::Result<bool> {
     let mut kernel = Connection::open().context("open a connection to the kernel")?;
     let device = link::find(&mut kernel, DEVICE).context("look for a device of longhaul")?;

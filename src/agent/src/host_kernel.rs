@@ -27,7 +27,7 @@ pub(super) struct LinuxHostKernel {
     probed: Option<Abilities>,
     abilities: Option<Abilities>,
     monitor: Option<LinkMonitor>,
-    /// The interface's index at the last lookup, by which a rename is detected.
+    /// The interface's index at the last lookup, used to detect a rename.
     index: Option<u32>,
 }
 
@@ -69,7 +69,7 @@ impl HostKernel for LinuxHostKernel {
     }
 
     fn work(&mut self, stream: UnixStream) -> i32 {
-        // Remains of an earlier keeper have no owner and are removed before the first request.
+        // Remove any state left by an earlier keeper before serving the first request.
         let _ = self.sweep();
         let (Ok(stop), Ok(input)) = (StopSignal::new(), stream.try_clone()) else {
             return 2;
@@ -91,8 +91,8 @@ impl HostKernel for LinuxHostKernel {
     fn sweep(&mut self) -> Result<(), SweepError> {
         // Try a regular clear first, which lets a delay line send the packets that it holds.
         let _ = KernelTc::open(&self.interface).map(|mut kernel| tc::clear(&mut kernel));
-        // Partial state, rules mixed with those of others, and rules under another interface name
-        // would lead packets into a deleted device.
+        // Then remove the rest: partial state, rules mixed with those of other programs, and rules
+        // under another interface name would redirect packets to a deleted device.
         let only = (!self.is_several()).then_some(self.interface.as_str());
         let removal = tc::remove_all(only, false)?;
         if removal.stuck.is_empty() {

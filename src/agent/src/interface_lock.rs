@@ -82,7 +82,7 @@ impl Peer {
         })
     }
 
-    /// Returns whether the peer is this user or root.
+    /// Returns `true` if the peer is this user or root.
     pub fn is_trusted(&self) -> bool {
         self.uid.is_root() || self.uid == Uid::effective()
     }
@@ -122,8 +122,8 @@ fn parse(list: &str) -> Vec<Held> {
     found
 }
 
-/// Parses one socket. Connections to a keeper have its name too, so only unconnected sockets are
-/// locks.
+/// Parses one line of the socket list. Connections to a keeper are listed under the same name as
+/// its lock, so only unconnected sockets count as locks.
 fn parse_line(line: &str) -> Option<Held> {
     const ACCEPTS: u32 = 0x1_0000;
     const UNCONNECTED: &str = "01";

@@ -9,9 +9,9 @@ use super::process::{Process, close_all_but, fork_off, leave_starter, outlast_si
 use longhaul_shaping::Row;
 use longhaul_tc::TcError;
 
-/// Maximum time to wait for held packets. Packets with a longer delay are sent early.
+/// Maximum time to wait for queued packets to drain. Packets with a longer delay are sent early.
 const MAX_DRAIN: Duration = Duration::from_secs(10);
-/// Timeout for the process to exit after that.
+/// Timeout for the interim process to exit after draining.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, thiserror::Error)]
@@ -35,8 +35,8 @@ pub(super) struct Interim {
 }
 
 impl Interim {
-    /// Starts the process and waits until it applies `row`. It also exits if this process is
-    /// killed.
+    /// Starts the interim process and waits until it has applied `row`. The interim process also
+    /// exits if the caller is killed.
     pub(super) fn start(host: &mut dyn HostKernel, row: &Row) -> Result<Self, InterimError> {
         let (read_status, status) = io::pipe()?;
         let (until, lifeline) = io::pipe()?;

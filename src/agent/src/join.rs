@@ -14,7 +14,8 @@ use super::lines::{read_only_line, write_json};
 use super::privilege;
 use super::process::{close_all_but, fork_off, leave_starter, set_name};
 
-/// Timeout for joining, in addition to the lease after which a hanging keeper is replaced.
+/// Timeout for joining a keeper. It is added to the lease, which is the time after which a hung
+/// keeper is replaced.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Interval between attempts while a process holds the interface but accepts no connections.
@@ -87,7 +88,7 @@ pub(super) fn join(
             let status = spawn_keeper(config, host).map_err(JoinError::Spawn)?;
             match status.as_str() {
                 READY => {}
-                // Another front was faster, or a keeper is just exiting.
+                // Another front started a keeper first, or a keeper is currently exiting.
                 TAKEN => std::thread::sleep(RETRY_INTERVAL),
                 "" => return Err(JoinError::Exited),
                 _ => return Err(JoinError::Keeper(status)),

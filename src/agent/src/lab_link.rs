@@ -12,7 +12,8 @@ use longhaul_tc::line::Neighbour;
 /// The IPv4 network of every lab.
 pub const IPV4_NETWORK: Ipv4Net = Ipv4Net::new_assert(Ipv4Addr::new(10, 77, 0, 0), 16);
 
-/// The destinations of IGMP and MLD reports. Like ARP, they are for the link and not for a node.
+/// The destination addresses of IGMP and MLD reports. Like ARP, these reports are addressed to the
+/// link and not to a node.
 const REPORTS: [IpAddr; 2] = [
     IpAddr::V4(Ipv4Addr::new(224, 0, 0, 22)),
     IpAddr::V6(Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 0x16)),
@@ -29,11 +30,11 @@ pub fn addresses(node: NodeIndex) -> Neighbour {
     }
 }
 
-/// The link as one node sees it.
+/// The lab's shared link, from the point of view of one node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct LabLink {
     pub(crate) neighbours: Vec<Neighbour>,
-    /// Whether IPv4 packets may come from outside the lab.
+    /// True if IPv4 packets may come from outside the lab.
     has_gateway: bool,
 }
 

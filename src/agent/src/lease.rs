@@ -20,7 +20,7 @@ pub struct Leases {
 struct Lease {
     length: Duration,
     until: Moment,
-    /// Time for which the applied state outlasts this session.
+    /// How long the applied state is kept after this session ends.
     after: Option<Duration>,
 }
 
@@ -61,7 +61,7 @@ impl Leases {
         self.detached = self.detached.max(Some(until));
     }
 
-    /// Ends all detached leases, as the state was cleared on request.
+    /// Ends all detached leases. Called when a request has cleared the node.
     pub fn cleared(&mut self) {
         self.detached = None;
         for lease in self.sessions.values_mut() {
@@ -139,19 +139,19 @@ mod tests {
         let mut leases = Leases::default();
         leases.join(1, at(10), at(0));
         assert_eq!(leases.detach(1, at(60)), at(60));
-        // The time runs from the end of the session.
+        // The detached lease starts when the session ends.
         assert_eq!(leases.next(), Some(at(10)));
         leases.leave(1, at(5));
         assert!(leases.wanted(at(64)) && !leases.wanted(at(65)));
         assert_eq!(leases.next(), Some(at(65)));
-        // A later session adds nothing of its own, and cannot shorten it by leaving.
+        // A later session neither extends the detached lease nor shortens it by leaving.
         leases.join(2, at(10), at(20));
         leases.leave(2, at(30));
         assert_eq!(leases.detached_until(), Some(at(65)));
         leases.join(3, at(10), at(40));
         leases.detach(3, at(5));
         leases.leave(3, at(41));
-        // The longer one counts.
+        // The longer detached lease wins.
         assert_eq!(leases.detached_until(), Some(at(65)));
     }
 
@@ -178,8 +178,8 @@ mod tests {
     }
 
     proptest! {
-        /// After any sequence of events, nothing is wanted once the longest lease and the longest
-        /// detachment have passed.
+        /// After any sequence of events, the delays are released once the longest session lease and
+        /// the longest detached lease have elapsed.
         #[test]
         fn all_leases_eventually_expire(events in prop::collection::vec((0u8..5, 0u64..4, 1u64..50), 0..60)) {
             let mut leases = Leases::default();

@@ -5,7 +5,7 @@
 
 #[cfg(test)]
 extern crate self as longhaul;
-// Shared test code names this crate by its path in the library `longhaul`.
+// Shared test code refers to crates by their module paths in the `longhaul` library.
 #[cfg(test)]
 use {crate as agent, longhaul_shaping as shaping};
 

@@ -87,7 +87,7 @@ pub fn read_line(input: &mut impl BufRead, limit: usize) -> io::Result<Option<Li
 pub struct Lines {
     stream: UnixStream,
     read_buffer: Vec<u8>,
-    /// Length of the prefix of `read_buffer` without a line end.
+    /// Number of bytes at the start of `read_buffer` that are known to contain no newline.
     scanned: usize,
     write_buffer: Vec<u8>,
     received: u64,

@@ -53,7 +53,8 @@ fn is_own(target: &File) -> io::Result<bool> {
 }
 
 fn enter_as_owner(target: &File) -> nix::Result<()> {
-    // SAFETY: the call takes no argument beside its number, and returns a new descriptor.
+    // SAFETY: the ioctl takes no argument other than the request number, and returns a new
+    // descriptor.
     let owner = Errno::result(unsafe { libc::ioctl(target.as_raw_fd(), GET_OWNER) })?;
     // SAFETY: the kernel has just created this descriptor for this call.
     let owner = unsafe { OwnedFd::from_raw_fd(owner) };

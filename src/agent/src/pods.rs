@@ -29,7 +29,7 @@ fn join(file: &Path) -> io::Result<()> {
 }
 
 /// Moves the calling thread into the network namespace of the pod with this address. Returns the
-/// interface that has it.
+/// interface that has the address.
 pub fn enter(address: IpAddr) -> anyhow::Result<String> {
     let mut found: Option<(PathBuf, String)> = None;
     for file in files()? {
@@ -56,7 +56,8 @@ pub fn enter(address: IpAddr) -> anyhow::Result<String> {
     Ok(interface)
 }
 
-/// Returns whether a pod's network has been torn down. The calling thread must be in its namespace.
+/// Returns `true` if a pod's network has been torn down. The calling thread must be in its
+/// namespace.
 pub(crate) fn is_gone(address: IpAddr) -> bool {
     matches!(interface_with(address), Ok(None))
 }
@@ -70,7 +71,7 @@ pub(crate) fn in_each(mut work: impl FnMut(&Path) -> anyhow::Result<()>) -> anyh
             outcome = outcome.and(work(&file));
         }
     }
-    // Staying would keep the namespace of a deleted pod alive.
+    // Switch back, as staying in a pod's namespace would keep it alive after the pod is deleted.
     setns(own.as_fd(), CloneFlags::CLONE_NEWNET).context("return to the own network namespace")?;
     outcome
 }

@@ -16,8 +16,8 @@ const NEEDED: [(u32, &str); 2] = [
     ),
 ];
 
-/// Optional capabilities, kept if present: `CAP_SYS_NICE` for punctuality on a busy machine, and
-/// `CAP_PERFMON` and `CAP_BPF` to load BPF programs.
+/// Optional capabilities, kept if present: `CAP_SYS_NICE` for accurate timing on a busy machine,
+/// and `CAP_PERFMON` and `CAP_BPF` to load BPF programs.
 const USEFUL: [u32; 3] = [23, 38, 39];
 
 /// `_LINUX_CAPABILITY_VERSION_3`.
@@ -32,7 +32,7 @@ struct Header {
     pid: i32,
 }
 
-/// 32 bits of each capability set. The kernel takes two of these.
+/// One 32-bit half of each capability set. The kernel expects an array of two such structs.
 #[repr(C)]
 #[derive(Clone, Copy, Default)]
 struct Part {
@@ -61,11 +61,12 @@ pub(crate) fn reduce() -> anyhow::Result<()> {
         .map_err(io::Error::from)
         .context("forbid new privileges")?;
     for number in 0..MAX_CAPABILITIES {
-        // SAFETY: takes numbers only. Refused without CAP_SETPCAP, and beyond the last capability
-        // of this kernel; without the first, `no_new_privs` alone keeps lost capabilities lost.
+        // SAFETY: the call takes only integers. It fails without CAP_SETPCAP, and for capabilities
+        // unknown to this kernel. Without CAP_SETPCAP, `no_new_privs` alone prevents regaining
+        // dropped capabilities.
         let _ = unsafe { libc::prctl(libc::PR_CAPBSET_DROP, libc::c_ulong::from(number), 0, 0, 0) };
     }
-    // SAFETY: takes numbers only; kernels that do not know it have no ambient set.
+    // SAFETY: the call takes only integers. Kernels that do not support it have no ambient set.
     let _ = unsafe {
         libc::prctl(
             libc::PR_CAP_AMBIENT,
@@ -100,7 +101,8 @@ fn permitted() -> anyhow::Result<u64> {
         pid: 0,
     };
     let mut parts = [Part::default(); 2];
-    // SAFETY: version 3 reads the header and writes two parts, which is what there is room for.
+    // SAFETY: with version 3, the kernel reads the header and writes two `Part`s, which fit in the
+    // array.
     let answer = unsafe { libc::syscall(libc::SYS_capget, &raw const header, parts.as_mut_ptr()) };
     Errno::result(answer)
         .map_err(io::Error::from)
@@ -120,7 +122,8 @@ fn keep(set: u64) -> anyhow::Result<()> {
         version: VERSION,
         pid: 0,
     };
-    // SAFETY: version 3 reads the header and two parts, which are there.
+    // SAFETY: with version 3, the kernel reads the header and two `Part`s, which are all
+    // initialised.
     let answer = unsafe { libc::syscall(libc::SYS_capset, &raw const header, parts.as_ptr()) };
     Errno::result(answer)
         .map_err(io::Error::from)

@@ -43,8 +43,8 @@ pub fn close_all_but(kept: &[RawFd]) {
     for fd in kept.into_iter().chain([u32::MAX]) {
         if fd > first {
             let last = if fd == u32::MAX { fd } else { fd - 1 };
-            // SAFETY: the caller gives up all other files: it is a fresh child whose parent has its
-            // own copies.
+            // SAFETY: the caller is a newly forked child that uses none of the other descriptors,
+            // and its parent has its own copies.
             let _ = unsafe { libc::syscall(libc::SYS_close_range, first, last, 0) };
         }
         first = fd.saturating_add(1);
@@ -98,15 +98,17 @@ pub fn keep_freed_memory() {
         (libc::M_MMAP_THRESHOLD, LARGEST_ON_HEAP),
         (libc::M_TOP_PAD, HEAP_STEP),
     ] {
-        // SAFETY: sets one number of the allocator; a value that it does not take changes nothing.
+        // SAFETY: the call sets one integer parameter of the allocator, and an invalid value has no
+        // effect.
         let _ = unsafe { libc::mallopt(parameter, bytes) };
     }
 }
 
-/// Freed memory that a process keeps at the end of its heap.
+/// Maximum number of freed bytes that a process keeps at the top of its heap.
 #[cfg(target_env = "gnu")]
 const KEPT_MEMORY: i32 = 64 << 20;
-/// Larger allocations are mapped separately and unmapped when freed. This is glibc's maximum.
+/// Size above which allocations are mapped separately and unmapped when freed. This is glibc's
+/// maximum.
 #[cfg(target_env = "gnu")]
 const LARGEST_ON_HEAP: i32 = 32 << 20;
 /// Extra bytes by which the heap grows beyond each request.
@@ -122,7 +124,7 @@ pub struct Process {
 
 impl Process {
     pub fn open(pid: Pid) -> io::Result<Self> {
-        // SAFETY: the call takes numbers only.
+        // SAFETY: the call takes only integers.
         let fd = unsafe { libc::syscall(libc::SYS_pidfd_open, pid.as_raw(), 0) };
         let fd = RawFd::try_from(Errno::result(fd)?).map_err(io::Error::other)?;
         // SAFETY: the kernel has just created this descriptor for this call.
@@ -148,7 +150,7 @@ impl Process {
         PollFd::new(self.file.as_fd(), PollFlags::POLLIN)
     }
 
-    /// Waits for the exit; returns false on `timeout`.
+    /// Waits for the process to exit. Returns `false` if `timeout` elapses first.
     pub fn ends_within(&self, timeout: Duration) -> bool {
         let mut fds = [self.poll_fd()];
         matches!(poll(&mut fds, poll_timeout(timeout)), Ok(count) if count > 0)

@@ -37,7 +37,7 @@ pub(super) fn read_if<T: DeserializeOwned>(line: &[u8], prefix: &[u8]) -> Option
     is_meant.then(|| serde_json::from_slice(line).ok())?
 }
 
-/// A line that cancels an earlier request. It has no response of its own.
+/// A line that cancels an earlier request. The line itself gets no response.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct CancelLine {
     pub cancel: u64,
@@ -74,10 +74,10 @@ impl BeatLine {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Request {
-    /// Requests the agent's version, addresses and capabilities. Only commands of
+    /// Requests the agent's version, addresses and capabilities. Only clients of
     /// [`FIRST_RELEASE`](super::version::FIRST_RELEASE) expect their own version in the response.
     Hello,
-    /// The same as [`Request::Hello`], from a later version.
+    /// Equivalent to [`Request::Hello`], but sent by later versions.
     Handshake {
         protocols: Protocols,
     },
@@ -92,7 +92,7 @@ pub enum Request {
     /// Remove all longhaul state from the node.
     Clear,
     Status,
-    /// Probe the other nodes by this plan. Other requests are answered meanwhile.
+    /// Probe the other nodes according to this plan. Other requests are answered meanwhile.
     Probe(ProbeOrder),
     /// End this measurement early. Its response then has the results so far.
     FinishProbe {
@@ -122,7 +122,7 @@ pub enum Request {
         start_realtime_ns: u64,
     },
     Switches {
-        /// The number of the first switch whose timestamps are wanted.
+        /// The number of the first switch whose timestamps should be returned.
         from: u64,
     },
     /// Stop the replay. The current row stays in place.
@@ -149,7 +149,8 @@ pub enum Request {
 }
 
 impl Request {
-    /// Returns the first protocol that has this request, or `None` if every version supports it.
+    /// Returns the first protocol version that supports this request, or `None` if every version
+    /// supports it.
     pub fn protocol(&self) -> Option<u32> {
         match self {
             Self::Hello
@@ -160,7 +161,7 @@ impl Request {
             | Self::Release => None,
             Self::Apply { row, .. } | Self::Compare { row, .. } if row.has_queues() => Some(5),
             Self::Replay(order) if order.has_queues() => Some(5),
-            // Earlier agents would forget the row that was applied.
+            // Older agents would not remember the row's `applied` field.
             Self::Apply { row, .. } if row.applied.is_some() => Some(3),
             Self::HandOver => Some(4),
             Self::Handshake { .. } | Self::OpenSink { .. } | Self::SendLarge(_) => Some(2),
@@ -239,7 +240,7 @@ pub const ALL_INTERFACES: &str = "all";
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Place {
-    /// The interface that faces the other nodes, or [`ALL_INTERFACES`].
+    /// The interface that connects to the other nodes, or [`ALL_INTERFACES`].
     pub interface: String,
     /// The interface's addresses, except link-local and temporary ones.
     pub addresses: Vec<IpAddr>,
@@ -276,9 +277,9 @@ pub struct NodeStatus {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Traffic {
     pub packets: u64,
-    /// Packets that the delay element had to drop: an error of the emulation, not of the network.
+    /// Packets that the delay element had to drop. These are emulation errors, not intended losses.
     pub dropped: u64,
-    /// Whether the number of drops is unknown, because netem also counts intended losses. `dropped`
+    /// True if the number of drops is unknown, because netem also counts intended losses. `dropped`
     /// is then 0.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub drops_unknown: bool,
@@ -289,11 +290,12 @@ pub struct Traffic {
     /// uplink.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub uplink_wait_ns: Option<u64>,
-    /// The same for the downlink.
+    /// The time that a packet would wait for the downlink now, in nanoseconds; `None` without a
+    /// downlink.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub downlink_wait_ns: Option<u64>,
-    /// Packets that left the user-space line more than a millisecond late, because the machine was
-    /// too busy. netem does not report this.
+    /// Packets that left the user-space delay line more than a millisecond late, because the
+    /// machine was too busy. netem does not report this.
     #[serde(default)]
     pub late: u64,
 }
@@ -308,9 +310,11 @@ fn is_zero(count: &u64) -> bool {
 pub struct Compared {
     pub backend: Backend,
     pub reason: String,
-    /// Descriptions of the operations that lead from the current state to the row, in order.
+    /// Descriptions of the operations that would change the current state to match the row, in
+    /// order.
     pub operations: Vec<String>,
-    /// Changes by destination: rules and line paths that are added, changed and deleted.
+    /// Changes by destination: the rules and delay line paths that would be added, changed and
+    /// deleted.
     pub destinations: Destinations,
     pub applied: Option<Row>,
     /// Missing and surplus objects for that row, as text; empty if all is as desired.
@@ -342,7 +346,7 @@ pub struct ReplayStep {
     pub at: Span,
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub name: String,
-    /// Change of the row; the first step has the whole row.
+    /// The change relative to the previous row. The first step contains the whole row.
     pub change: RowChange,
 }
 
@@ -366,7 +370,7 @@ pub struct ReplayState {
     pub phase: ReplayPhase,
     /// The timestamps of the requested switches so far.
     pub stamps: Vec<SwitchStamp>,
-    /// Gaps in which nothing was switched, because an agent was lost.
+    /// Periods in which no switch was made because an agent was lost.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gaps: Vec<ReplayGap>,
 }
@@ -379,7 +383,7 @@ pub struct TakeUp {
     /// The start time, in nanoseconds since the Unix epoch on the node's clock. It may be in the
     /// future.
     pub start_realtime_ns: u64,
-    /// The request that applied the row from before the replay, if there was one.
+    /// The request that applied the row in force before the replay started, if there was one.
     #[serde(default)]
     pub before: Option<Request>,
     /// Gaps so far; the last one ends with this request.

@@ -10,19 +10,20 @@ pub struct Protocols {
 }
 
 impl Protocols {
-    /// The range of this program. Later releases keep `oldest` at 1 for as long as they can.
+    /// The versions that this program supports. Later releases keep `oldest` at 1 for as long as
+    /// they can.
     pub const OWN: Self = Self {
         oldest: 1,
         newest: 6,
     };
 
-    /// The range of a program that reports none.
+    /// The range assumed for a program that does not report one.
     pub const FIRST: Self = Self {
         oldest: 1,
         newest: 1,
     };
 
-    /// Returns whether the two ranges overlap.
+    /// Returns `true` if the two ranges overlap.
     pub const fn meet(self, other: Self) -> bool {
         self.oldest <= other.newest && other.oldest <= self.newest
     }

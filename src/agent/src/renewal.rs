@@ -108,10 +108,11 @@ fn replace(
         .map(|_| ())
 }
 
-/// Waits until the old keeper holds no packets, which it would send early or drop on exit.
+/// Waits until the old keeper has no queued packets, as it would send them early or drop them on
+/// exit.
 ///
-/// Its filters see no packets once the interim process runs. A capture program precedes the
-/// interim's filters, but lets packets pass once its row is empty.
+/// The old keeper's filters see no packets once the interim process runs. Its capture program runs
+/// before the interim's filters, but lets packets pass once its row is empty.
 fn drain(
     config: &KeeperConfig,
     host: &mut dyn HostKernel,

@@ -19,13 +19,14 @@ use longhaul_core::units::Span;
 use longhaul_shaping::Row;
 use longhaul_shaping::timeline::{ReplayGap, Switch, SwitchStamp};
 
-/// How long in advance a step is prepared. It is several times what a thousand paths take.
+/// How long in advance a step is prepared. This is several times as long as preparing a thousand
+/// paths takes.
 const PREPARE_AHEAD: Duration = Duration::from_secs(1);
 
 /// Maximum time to sleep before rereading the clock, which may have been set.
 const MAX_SLEEP: Duration = Duration::from_secs(5);
 
-/// Maximum number of stamps; older ones are dropped.
+/// Maximum number of switch stamps to keep; older ones are dropped.
 const MAX_STAMPS: usize = 100_000;
 
 pub trait Switching: Send + 'static {
@@ -54,7 +55,7 @@ fn nanos(time: Duration) -> u64 {
 pub struct Replay {
     accepted: Option<ReplayOrder>,
     schedule: Option<Arc<Schedule>>,
-    /// Whether the replay was started by this agent and has not been stopped.
+    /// True if the replay was started by this agent and has not been stopped.
     is_running: bool,
     thread: Option<JoinHandle<()>>,
     shared: Arc<Shared>,
@@ -307,7 +308,7 @@ impl Replay {
         self.schedule = None;
     }
 
-    /// Returns the phase of the replay, with the stamps from number `from` on.
+    /// Returns the phase of the replay, with the stamps of the switches numbered `from` or higher.
     pub fn state(&self, from: u64) -> ReplayState {
         let progress = lock(&self.shared.progress);
         let stamps = progress.stamps.iter();
@@ -444,7 +445,7 @@ mod tests {
     use longhaul_shaping::timeline::{Pace, Repeat};
     use longhaul_shaping::{BackendChoice, Impairment, RowChange, RowPath};
 
-    /// Reports every row that is switched to, and fails on a delay of 13 ms.
+    /// A fake node that reports every row it switches to, and fails on a delay of 13 ms.
     struct Reporting {
         switched: Sender<(Delay, u64)>,
         prepared: Option<Delay>,
@@ -561,7 +562,7 @@ mod tests {
         let state = replay.state(0);
         assert_eq!(state.phase, ReplayPhase::Stopped);
         let done = state.stamps.iter().filter(|stamp| stamp.error.is_none());
-        // The count ends only because the thread has exited.
+        // Counting terminates only because the replay thread has exited.
         assert_eq!(done.count(), switched.iter().count() + 1);
     }
 
@@ -586,7 +587,8 @@ mod tests {
         assert!(switched.recv().is_err());
     }
 
-    /// A node that takes until the given time to prepare a step, and counts the preparations.
+    /// A fake node that blocks until the given time when preparing a step, and counts the
+    /// preparations.
     struct Slow(u64, usize);
 
     impl Switching for Slow {
@@ -615,7 +617,7 @@ mod tests {
             .begin(Arc::clone(&node), now_ns() + 800_000_000)
             .unwrap();
         assert_eq!(lock(&node).1, 2, "not ready");
-        // For a later start, the first step is prepared in time.
+        // If the start is far in the future, the first step is not prepared yet.
         replay
             .begin(Arc::clone(&node), now_ns() + 3_600_000_000_000)
             .unwrap();

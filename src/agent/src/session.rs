@@ -23,7 +23,7 @@ pub trait NodeControl {
     fn place(&mut self) -> Result<Place, Failure>;
     /// Replaces the node's delays by `row`.
     fn apply(&mut self, row: &Row, backend: BackendChoice) -> Result<Applied, Failure>;
-    /// Removes everything; returns the number of operations.
+    /// Removes all delays from the node, and returns the number of operations.
     fn clear(&mut self) -> Result<usize, Failure>;
     fn status(&mut self) -> Result<NodeStatus, Failure>;
     /// Previews [`apply`](Self::apply).
@@ -31,7 +31,7 @@ pub trait NodeControl {
     /// Validates and stores a timeline. Returns the response to [`Request::Replay`].
     fn replay(&mut self, order: ReplayOrder) -> Result<Response, Failure>;
     fn begin_replay(&mut self, start_realtime_ns: u64) -> Result<(), Failure>;
-    /// Returns the phase of the replay, with the stamps from number `from` on.
+    /// Returns the phase of the replay, with the stamps of the switches numbered `from` or higher.
     fn switches(&mut self, from: u64) -> ReplayState;
     fn stop_replay(&mut self);
     /// Resumes a replay that another agent started.
@@ -113,8 +113,8 @@ impl<W: Write + Send + 'static, I: Fn(Interrupt) + Send + Sync + 'static> Sessio
     /// Reads the input, handles cancellations and pings, and queues all other requests.
     fn read_all(&self, mut input: impl BufRead, requests: &mpsc::Sender<String>) {
         while let Ok(Some(line)) = read_line(&mut input, MAX_LINE) {
-            // Invalid UTF-8 gets an error, like any malformed request. A failed write shows as the
-            // end of the input, too.
+            // Invalid UTF-8 gets an error, like any malformed request. Write errors are ignored, as
+            // the input then ends too.
             let line = match line {
                 Line::Whole(line) => String::from_utf8_lossy(&line).into_owned(),
                 Line::TooLong(beginning) => {
@@ -222,7 +222,7 @@ impl<W: Write + Send + 'static, I: Fn(Interrupt) + Send + Sync + 'static> Sessio
                     Err(failure) => Response::Failed(failure),
                 },
             };
-            // A failed write shows as the end of the input, too.
+            // Write errors are ignored, as the input then ends too.
             let _ = self.answer(id, response);
         }
     }

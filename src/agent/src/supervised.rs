@@ -44,13 +44,13 @@ impl Supervised {
         (lines, written.is_err() || end.is_some())
     }
 
-    /// Returns whether the process hangs. Sends it the ping `beat` if it has been silent for a
+    /// Returns `true` if the process is hung. Sends it the ping `beat` if it has been silent for a
     /// while.
     pub fn hangs(&mut self, now: Moment, beat: u64) -> bool {
         let finding = self.heartbeat.check(now);
         if finding == Finding::Ask {
             self.heartbeat.asked(now);
-            // A failure shows as the end of the connection.
+            // A write error is detected later, when the connection closes.
             let _ = self.lines.write_json(&BeatLine { beat });
         }
         finding == Finding::Hangs

@@ -10,8 +10,8 @@ use super::failure::{Failure, FailureCode};
 use super::protocol::Request;
 pub use super::protocol_range::Protocols;
 
-/// The release whose commands know only protocol 1. They refuse any agent that reports another
-/// version, and only they start with [`Request::Hello`].
+/// The release whose clients support only protocol 1. They refuse any agent that reports another
+/// version, and they are the only clients that start with [`Request::Hello`].
 pub const FIRST_RELEASE: &str = "0.1.0 (607e6beabea3)";
 
 /// The version of a peer, as it reports it.
@@ -24,7 +24,7 @@ pub struct Program {
 }
 
 impl Default for Program {
-    /// Returns the version of a program that reports none.
+    /// Returns the version assumed for a program that does not report one.
     fn default() -> Self {
         Self {
             version: FIRST_RELEASE.to_owned(),
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_request_names_both_versions() {
+    fn unknown_request_error_includes_both_versions() {
         let unknown = Failure::unknown_request("unknown field `x`");
         let message = program(1, 1).explain(unknown.clone(), "use --push").message;
         assert!(

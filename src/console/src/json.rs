@@ -1,4 +1,5 @@
-//! The `--json` option: alone it prints JSON, and with a file it writes the JSON there.
+//! The `--json` option, which prints JSON to standard output or, given a file, writes it to that
+//! file.
 
 use std::ffi::{OsStr, OsString};
 use std::io::Write;
@@ -57,8 +58,8 @@ impl JsonFile {
 }
 
 impl JsonText {
-    /// Writes the JSON document, if it was requested. Returns whether it went to `out`, replacing
-    /// the text.
+    /// Writes the JSON document, if it was requested. Returns `true` if it was written to `out`, in
+    /// which case it replaces the text output.
     pub fn write_instead_of_text(
         &self,
         out: &mut dyn Write,
@@ -75,7 +76,8 @@ impl JsonText {
         Ok(false)
     }
 
-    /// Like [`JsonText::write_instead_of_text`], but appends one line of many.
+    /// Like [`JsonText::write_instead_of_text`], but appends a single line to a stream of JSON
+    /// lines.
     pub fn write_line_instead_of_text(
         &self,
         out: &mut dyn Write,
@@ -92,7 +94,7 @@ impl JsonText {
         Ok(false)
     }
 
-    /// Returns whether `--json` was given.
+    /// Returns `true` if `--json` was given.
     pub fn is_wanted(&self) -> bool {
         self.json.is_some()
     }
@@ -117,7 +119,7 @@ fn put(file: &Path, text: &str) -> Result<(), WriteError> {
     }
 }
 
-/// Parses `arguments` with those from `flag` up to `next` replaced by `--json=VALUE`.
+/// Parses `arguments` after replacing the range from `flag` up to `next` with `--json=VALUE`.
 fn parse_with_json<C: Parser>(
     arguments: &[OsString],
     flag: usize,
@@ -136,9 +138,9 @@ fn parse_with_json<C: Parser>(
 
 /// Parses a command line, deciding whether the argument after `--json` is its file.
 ///
-/// It is taken as positional if the command line is valid that way, and as the file otherwise. An
-/// argument that ends in `.json` is tried as the file first, since no policy or lab has such a
-/// name.
+/// The argument is treated as positional if the command line is valid that way, and as the file
+/// otherwise. An argument that ends in `.json` is tried as the file first, since no policy or lab
+/// has such a name.
 pub fn parse<C: Parser>(arguments: &[OsString]) -> Result<(C, ArgMatches), clap::Error> {
     let end = arguments
         .iter()
@@ -240,7 +242,7 @@ mod tests {
     #[test]
     fn json_file_is_optional() {
         for (line, matrix, json) in [
-            // As released.
+            // Forms that earlier releases accept.
             ("verify net.csv --json out.json", "net.csv", "out.json"),
             ("verify --json out.json net.csv", "net.csv", "out.json"),
             ("verify net.csv --json -", "net.csv", "-"),
@@ -255,7 +257,7 @@ mod tests {
             ("check --json net.json", "net.json", "-"),
             ("status --json", "", "-"),
             ("policies --json search", "search", "-"),
-            // The other form.
+            // Forms with an omitted file or with `=`.
             ("verify net.csv --json", "net.csv", "-"),
             ("verify --json net.csv", "net.csv", "-"),
             ("verify --json=out.json net.csv", "net.csv", "out.json"),

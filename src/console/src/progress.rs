@@ -69,7 +69,8 @@ impl Progress {
                 let passed = u64::try_from(bar.elapsed().as_millis()).unwrap_or(total);
                 bar.set_position(passed.min(total));
                 if passed >= total {
-                    // Late answers are still awaited; the duration depends on the longest path.
+                    // The command is still waiting for late replies, for a time that depends on the
+                    // longest path.
                     bar.set_message(format!("{waited}: wait for the last answers"));
                     break;
                 }

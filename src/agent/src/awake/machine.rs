@@ -23,23 +23,23 @@ pub fn setting() -> Result<Option<bool>, InvalidSetting> {
     }
 }
 
-/// Returns whether measurements on this machine should keep its CPUs awake.
+/// Returns `true` if measurements on this machine should keep its CPUs awake.
 pub fn is_wanted() -> Result<bool, InvalidSetting> {
     let is_enabled = setting()?
         .unwrap_or_else(|| is_guest(&std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default()));
     Ok(is_enabled && !has_quota())
 }
 
-/// Returns whether `cpuinfo` is that of a virtual machine. User-Mode Linux is excluded: it shows
-/// its host's flags, and its clock may advance only while it is idle.
+/// Returns `true` if `cpuinfo` describes a virtual machine. User-Mode Linux is excluded: it reports
+/// its host's CPU flags, and its clock may advance only while it is idle.
 fn is_guest(cpuinfo: &str) -> bool {
     cpuinfo.lines().any(|line| {
         line.starts_with("flags") && line.split_whitespace().any(|flag| flag == "hypervisor")
     }) && !cpuinfo.contains("User Mode Linux")
 }
 
-/// Returns whether a cgroup limits the CPU time of this process. Spinning threads would use up the
-/// quota.
+/// Returns `true` if a cgroup limits the CPU time of this process. Spinning threads would use up
+/// the quota.
 pub fn has_quota() -> bool {
     let groups = std::fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     has_quota_in(&groups, |file| std::fs::read_to_string(file).ok())

@@ -40,7 +40,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum When {
     Always,
-    /// While packets pass any interface of the network namespace.
+    /// While packets pass through any interface of the network namespace.
     Busy,
 }
 
@@ -49,7 +49,7 @@ pub enum When {
 pub struct Awake(Child);
 
 impl Awake {
-    /// Starts `program`, which must be `longhaul`.
+    /// Starts the keep-awake process by running `program`, which must be `longhaul`.
     pub fn start(mut program: Command, when: When) -> io::Result<Self> {
         program
             .arg(COMMAND)
@@ -72,7 +72,7 @@ impl Drop for Awake {
     }
 }
 
-/// Runs the subcommand until its standard input ends.
+/// Runs the keep-awake subcommand until its standard input is closed.
 pub fn main() -> io::Result<()> {
     let input = io::stdin();
     // Do not keep the caller's files open, such as a pipe that another process reads to its end.
@@ -101,7 +101,7 @@ pub(crate) fn start_beside(keeper: Pid) -> io::Result<()> {
         lock => lock?,
     };
     let keeper = Process::open(keeper)?;
-    // The second fork leaves the process to init.
+    // Fork twice, so that init adopts the process.
     let parent = fork_off(|| {
         i32::from(fork_off(|| i32::from(run_beside(&lock, &keeper).is_err())).is_err())
     })?;
@@ -109,7 +109,7 @@ pub(crate) fn start_beside(keeper: Pid) -> io::Result<()> {
     Ok(())
 }
 
-/// Runs the process that [`start_beside`] has forked. It keeps `lock` open.
+/// Main function of the process forked by [`start_beside`]. Keeps `lock` open while it runs.
 fn run_beside(lock: &UnixListener, keeper: &Process) -> io::Result<()> {
     close_all_but(&[lock.as_raw_fd(), keeper.as_fd().as_raw_fd()]);
     leave_starter()?;
@@ -119,8 +119,8 @@ fn run_beside(lock: &UnixListener, keeper: &Process) -> io::Result<()> {
     })
 }
 
-/// Activates the spinners while packets pass an interface, until `lifeline` is readable. Interface
-/// index 0 means all interfaces.
+/// Activates the spinners while packets pass through an interface, until `lifeline` becomes
+/// readable. Interface index 0 means all interfaces.
 fn follow_packets(
     spinners: &Spinners,
     lifeline: BorrowedFd<'_>,
@@ -135,7 +135,7 @@ fn follow_packets(
             Duration::ZERO
         },
     )? {
-        // A tap copies every packet, so it stays open only until the first one.
+        // A packet socket copies every packet, so keep it open only until the first packet arrives.
         let Some(tap) = interface().and_then(|index| open_tap(index).ok()) else {
             spinners.set_active(false);
             is_readable(lifeline, CHECK_INTERVAL)?;
@@ -165,7 +165,8 @@ fn is_readable(file: BorrowedFd<'_>, timeout: Duration) -> io::Result<bool> {
     Ok(!ready(vec![((), PollFd::new(file, PollFlags::POLLIN))], timeout)?.is_empty())
 }
 
-/// Opens a socket that is readable once a packet passes the interface, or the interface is gone.
+/// Opens a packet socket that becomes readable when a packet passes through the interface or the
+/// interface is removed.
 #[allow(unsafe_code)] // `nix` has no safe way to build the address of a packet socket.
 fn open_tap(index: u32) -> io::Result<OwnedFd> {
     if index == 0 {

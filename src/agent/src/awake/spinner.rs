@@ -19,7 +19,7 @@ use nix::unistd::Pid;
 const CONTENDED: Duration = Duration::from_millis(1);
 const MAX_PAUSE: Duration = Duration::from_millis(64);
 
-/// The PID that means the calling thread in scheduler calls.
+/// The PID that refers to the calling thread in scheduler system calls.
 const THIS_THREAD: Pid = Pid::from_raw(0);
 
 /// One spinning thread per CPU that this process may use. The threads run until the process exits.
@@ -29,7 +29,7 @@ pub(super) struct Spinners {
 }
 
 impl Spinners {
-    /// Starts inactive threads. The process must have a session of its own.
+    /// Starts the threads in the inactive state. The process must run in a separate session.
     pub(super) fn start() -> io::Result<Self> {
         lower_session_weight();
         let is_active = Arc::new(AtomicBool::new(false));
@@ -97,7 +97,7 @@ fn spin(cpu: usize, is_active: &AtomicBool) -> nix::Result<()> {
         }
         let start = Instant::now();
         let switches = preemptions()?;
-        // Leaves the core to a sibling hardware thread for a few microseconds.
+        // Yield the core to a sibling hardware thread for a few microseconds.
         for _ in 0..64 {
             std::hint::spin_loop();
         }
@@ -115,7 +115,7 @@ fn preemptions() -> nix::Result<i64> {
     Ok(getrusage(UsageWho::RUSAGE_THREAD)?.involuntary_context_switches())
 }
 
-/// Decides how long a spinner leaves its CPU to others.
+/// Computes how long a spinner sleeps when other threads need its CPU.
 #[derive(Debug, Default)]
 struct Backoff {
     pause: Duration,
@@ -124,8 +124,8 @@ struct Backoff {
 }
 
 impl Backoff {
-    /// Records one iteration and returns the time to sleep, if any. It doubles while others keep
-    /// the CPU busy.
+    /// Records one iteration and returns the time to sleep, if any. The sleep time doubles while
+    /// other threads keep the CPU busy.
     fn next(&mut self, elapsed: Duration, was_preempted: bool) -> Option<Duration> {
         if !was_preempted {
             self.alone += elapsed;

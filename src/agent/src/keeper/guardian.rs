@@ -19,9 +19,9 @@ use crate::process::{
 /// A heartbeat of the keeper, followed by its silence limit in milliseconds. The guardian echoes
 /// the byte.
 const BEAT: u8 = b'b';
-/// Announces a worker. Its PID follows, and its pidfd is attached.
+/// Message that registers a worker. It is followed by the worker's PID and has its pidfd attached.
 const WORKER: u8 = b'w';
-/// The keeper is exiting normally, and so should the guardian.
+/// Message that makes the guardian exit, sent when the keeper exits normally.
 const SHUT_DOWN: u8 = b'x';
 
 /// Timeout for a killed worker to exit; the node is cleared in any case.
@@ -34,8 +34,8 @@ pub(super) struct Guardian {
 }
 
 impl Guardian {
-    /// Forks a guardian. It also holds the listener, so that no other keeper can lock the interface
-    /// before it has cleared the node.
+    /// Forks a guardian. The guardian inherits the listener, so that no other keeper can lock the
+    /// interface until the node has been cleared.
     pub(super) fn start(
         listener: &UnixListener,
         host: &mut dyn HostKernel,
@@ -74,7 +74,7 @@ impl Guardian {
         PollFd::new(self.socket.as_fd(), PollFlags::POLLIN)
     }
 
-    /// Sends a heartbeat, after which the keeper may be silent for `limit`.
+    /// Sends a heartbeat, which promises the next one within `limit`.
     pub(super) fn beat(&self, limit: Duration) {
         let milliseconds = u32::try_from(limit.as_millis())
             .unwrap_or(u32::MAX)
@@ -82,7 +82,7 @@ impl Guardian {
         send(&self.socket, &[&[BEAT][..], &milliseconds].concat(), &[]);
     }
 
-    /// Passes the worker to the guardian, which kills it if the keeper cannot.
+    /// Registers the worker with the guardian, which kills the worker if the keeper cannot.
     pub(super) fn watch(&self, worker: &Process) {
         let pid = worker.pid().as_raw().to_le_bytes();
         let file = worker.as_fd().as_raw_fd();
@@ -95,7 +95,7 @@ impl Guardian {
         let _ = self.process.end(Duration::from_secs(1));
     }
 
-    /// Reads the guardian's heartbeats. Returns `false` if it is gone.
+    /// Reads the guardian's heartbeats. Returns `false` if the guardian has exited.
     pub(super) fn read_beats(&mut self, now: Duration) -> bool {
         loop {
             match receive_files(self.socket.as_fd(), MsgFlags::MSG_DONTWAIT) {
@@ -122,7 +122,8 @@ fn guard(socket: &OwnedFd, keeper: &Process, limit: Duration, host: &mut dyn Hos
         let until = match heartbeat.check(now) {
             Finding::Hangs => break,
             Finding::Ask => {
-                // The keeper sends heartbeats unprompted, so only start the timeout.
+                // The keeper sends heartbeats without being pinged, so this only starts the
+                // timeout.
                 heartbeat.asked(now);
                 continue;
             }
@@ -135,7 +136,8 @@ fn guard(socket: &OwnedFd, keeper: &Process, limit: Duration, host: &mut dyn Hos
             break;
         };
         let is_dead = ready.contains(&true);
-        // Read even if the keeper is dead, as its last worker may still be queued in the socket.
+        // Read the socket even if the keeper is dead, as the registration of its last worker may
+        // still be queued.
         match receive_messages(socket, &mut worker, &mut heartbeat, start) {
             Message::ShutDown => return,
             Message::Gone => break,

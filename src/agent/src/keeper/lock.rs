@@ -31,7 +31,7 @@ const CHANGES: [&str; 6] = [
 ];
 
 impl Keeper<'_> {
-    /// Answers requests about the lock and holds, and changes that another session's lock forbids.
+    /// Answers lock and hold requests, and rejects changes while another session has the lock.
     /// Returns `None` for all other requests.
     pub(super) fn answer_lock_request(
         &mut self,

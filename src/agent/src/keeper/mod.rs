@@ -63,7 +63,8 @@ pub(crate) trait HostKernel {
     fn work(&mut self, stream: UnixStream) -> i32;
     /// Removes all longhaul state, even if it is inconsistent or the interface is gone.
     fn sweep(&mut self) -> Result<(), SweepError>;
-    /// Applies `row` temporarily while `meanwhile` runs, which is passed the longest delay.
+    /// Applies `row` for the duration of the callback `meanwhile`, which receives the row's longest
+    /// delay.
     fn stand_in(&mut self, row: &Row, meanwhile: &mut dyn FnMut(Delay)) -> Result<(), TcError>;
     /// Removes the leftovers of a process that was killed during [`stand_in`](Self::stand_in).
     fn tidy(&mut self) -> Result<(), TcError>;
@@ -71,7 +72,7 @@ pub(crate) trait HostKernel {
     fn index(&mut self) -> Option<u32>;
     /// Returns a descriptor that is readable when any interface changes, if that can be monitored.
     fn events(&self) -> Option<BorrowedFd<'_>>;
-    /// Reads those changes, and returns whether they affect the delays.
+    /// Reads the pending interface changes, and returns `true` if they affect the delays.
     fn changed(&mut self) -> bool;
 }
 
@@ -81,8 +82,8 @@ pub(crate) struct KeeperConfig {
     pub testbed: String,
     /// Time within which failures are detected while there is no session.
     pub lease: Duration,
-    /// Whether detached delays end with the interface. A container never gets the same interface
-    /// back, and the keeper would pin its old namespace.
+    /// True if detached delays end with the interface. A container never gets the same interface
+    /// back, and the keeper would keep its old namespace alive.
     pub ends_with_interface: bool,
 }
 
@@ -171,7 +172,7 @@ impl<'a> Keeper<'a> {
         Ok(keeper)
     }
 
-    /// Runs until no delays are wanted and the node is clear.
+    /// Runs until no session or detached lease needs the delays, and the node has been cleared.
     pub(crate) fn run(&mut self) -> anyhow::Result<()> {
         loop {
             for source in self.wait().context("wait")? {
@@ -274,9 +275,9 @@ impl<'a> Keeper<'a> {
     }
 }
 
-/// Timeout of the guardian for slow steps, regardless of the lease: starting, and clearing a node
-/// that has no worker.
+/// The guardian's timeout for slow steps, regardless of the lease. These steps are starting up, and
+/// clearing a node that has no worker.
 const SLOW_STEP_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Placeholder for the first session until it connects.
+/// Placeholder session ID whose lease keeps the keeper alive until the first session connects.
 const FIRST_SESSION: u64 = 0;

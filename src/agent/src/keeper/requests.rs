@@ -16,7 +16,7 @@ pub(super) enum Pending {
     Forwarded {
         session: u64,
         id: u64,
-        /// The part of the request that the keeper remembers.
+        /// The part of the request that the keeper needs to handle the response.
         kind: RequestKind,
     },
     /// The keeper's own request to reapply the row.
@@ -27,7 +27,7 @@ pub(super) enum Pending {
     Clear,
 }
 
-/// The kind of a session's request, with the parts that concern the keeper.
+/// The kind of a session's request, with the data that the keeper needs from it.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum RequestKind {
     /// Applies a row. Contains the whole request.
@@ -39,7 +39,7 @@ pub(super) enum RequestKind {
     Stop,
     /// Queries the progress of a replay.
     Switches,
-    /// Queries the status, to which the keeper adds its restarts.
+    /// Queries the status. The keeper adds the list of worker restarts to the response.
     Status,
     Other,
 }
@@ -114,7 +114,7 @@ impl Keeper<'_> {
         };
         for (number, pending) in &self.pending {
             if is_cancelled(pending) {
-                // As with requests, a failure shows as the worker's end.
+                // As with requests, a write error is detected later as the worker's exit.
                 let _ = worker.lines.write_json(&CancelLine { cancel: *number });
             }
         }
@@ -206,12 +206,12 @@ impl Keeper<'_> {
         }
     }
 
-    /// Updates the desired state from the response to a session's request, and adds what only the
-    /// keeper knows.
+    /// Updates the desired state from the response to a session's request, and adds the keeper's
+    /// own information to the response.
     fn track_response(&mut self, kind: RequestKind, response: &mut Value) {
         match (kind, failure(response)) {
             (RequestKind::Apply(request), None) => self.upkeep.applied(request),
-            // A failed apply may have changed something, so check.
+            // A failed apply may have made partial changes, so check that the delays are intact.
             (RequestKind::Apply(_), Some(_)) => {
                 self.upkeep.stopped(response);
                 self.upkeep.needs_check = true;

@@ -18,9 +18,9 @@ pub(super) struct Session {
     pub(super) lines: Lines,
     peer: Peer,
     pub(super) joined: bool,
-    /// Whether the session has closed its input. Pending responses are still sent.
+    /// True if the session has closed its input. Pending responses are still sent.
     pub(super) ended: bool,
-    /// Whether the session is waiting for the keeper to exit.
+    /// True if the session is waiting for the keeper to exit.
     waits: bool,
 }
 
@@ -41,7 +41,7 @@ impl Keeper<'_> {
                     waits: false,
                 };
                 self.sessions.insert(self.next_session, session);
-                // Silent connections are closed soon.
+                // Give the connection a lease, so that it is closed soon if it sends nothing.
                 self.leases.join(self.next_session, self.limit, self.now());
             }
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
@@ -200,8 +200,8 @@ impl Keeper<'_> {
         self.cancel_pending(|pending| pending.session() == Some(number));
     }
 
-    /// Closes an ended session once it has all its responses. The last session stays open until the
-    /// node is clear.
+    /// Closes a session whose input has ended, once all its requests are answered. The last session
+    /// stays open until the node has been cleared.
     pub(super) fn close_if_answered(&mut self, number: u64) {
         let Some(session) = self.sessions.get(&number) else {
             return;
@@ -254,7 +254,7 @@ impl Keeper<'_> {
         self.drop_session(number);
     }
 
-    /// Sends a response that the keeper has made itself.
+    /// Sends a response that comes from the keeper itself rather than from the worker.
     pub(super) fn answer(&mut self, number: u64, id: u64, response: Response) {
         self.send_line(number, &ResponseLine { id, response });
     }

@@ -12,7 +12,7 @@ pub(super) struct SavedReplay {
     /// The timeline as unparsed JSON. It may be long, and is parsed only when needed.
     order: String,
     start_ns: u64,
-    /// The request that applied the row from before the replay.
+    /// The request that applied the row in force before the replay started.
     before: Option<Value>,
     gaps: Vec<ReplayGap>,
 }
@@ -49,7 +49,7 @@ impl SavedReplay {
         }
     }
 
-    /// Takes over the gaps from the response of a worker that has resumed the replay.
+    /// Updates the gaps from the response of a worker that has resumed the replay.
     pub(super) fn resumed(&mut self, response: &Value) {
         if let Some(gaps) = response
             .pointer("/switched/gaps")
@@ -67,8 +67,8 @@ impl SavedReplay {
         } })
     }
 
-    /// Returns the request that applies the replay's row at `now_ns` on its own, or `None` if there
-    /// is no row.
+    /// Returns a plain apply request for the row that the replay has at `now_ns`, or `None` if
+    /// there is no row.
     pub(super) fn row(&self, now_ns: u64) -> Option<Value> {
         let order: ReplayOrder = serde_json::from_str(&self.order).ok()?;
         let number = order.latest(self.start_ns, now_ns);

@@ -1,4 +1,5 @@
-//! Maintains the desired state, reapplying it after a worker is lost or others change the node.
+//! Maintains the desired state, reapplying it after a worker is lost or other programs change the
+//! node.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
@@ -24,7 +25,7 @@ const MAX_RESTARTS: usize = 8;
 pub(super) struct Upkeep {
     /// The desired state, if any.
     pub(super) wanted: Option<Wanted>,
-    /// A timeline that was accepted and may begin.
+    /// A timeline that was accepted and is ready to start.
     ordered: Option<String>,
     /// The interface's index at the last check.
     pub(super) index: Option<u32>,
@@ -32,17 +33,17 @@ pub(super) struct Upkeep {
     pub(super) retry_at: Option<Moment>,
     /// The reasons for restarts, oldest first.
     restarts: Vec<String>,
-    /// Progress of the final clearing.
+    /// Progress of clearing the node before the keeper exits.
     clearing: Clearing,
 }
 
-/// A row, or a timeline of rows, that sessions want.
+/// The desired state that sessions have requested: a row, or a timeline of rows.
 #[derive(Debug)]
 pub(super) struct Wanted {
     state: State,
     /// Why the desired state is not in place; `None` if it is.
     missing: Option<String>,
-    /// Number of workers lost while applying it.
+    /// Number of workers that were lost while applying this state.
     attempts: u32,
 }
 
@@ -128,7 +129,7 @@ impl Upkeep {
         self.wanted.as_mut()?.timeline()
     }
 
-    /// Returns the reason if there is a timeline that no worker has resumed.
+    /// Returns the reason why a replay is interrupted, if no worker has resumed it yet.
     pub(super) fn unresumed_replay(&mut self) -> Option<&str> {
         self.timeline()?;
         self.missing()
@@ -211,7 +212,8 @@ impl Upkeep {
         self.wanted.as_ref()?.missing.as_deref()
     }
 
-    /// Adds the keeper's restarts and any missing row to a status response.
+    /// Adds the worker restarts to a status response, and reports if the desired row is not in
+    /// place.
     pub(super) fn extend_status(&self, response: &mut Value) {
         let missing = self
             .missing()
@@ -279,7 +281,7 @@ impl Keeper<'_> {
                     self.lose_worker(Some(&format!("{interface} was deleted or renamed")));
                 }
                 (_, None) => {}
-                // Wait first, as the failed attempt may itself have caused this change.
+                // Wait before retrying, as the failed attempt may itself have caused this change.
                 _ if self.upkeep.missing().is_some() => {
                     self.upkeep.retry_at = Some(now + self.limit / 10);
                 }
@@ -298,7 +300,7 @@ impl Keeper<'_> {
         }
     }
 
-    /// Sends one of the keeper's own requests, unless the same is already pending.
+    /// Sends one of the keeper's own requests, unless an equal request is already pending.
     fn send_once(&mut self, pending: Pending, request: Value) {
         if !self.pending.values().any(|other| *other == pending) {
             self.send(pending, request);

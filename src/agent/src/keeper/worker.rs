@@ -55,7 +55,7 @@ impl Keeper<'_> {
             return;
         };
         if worker.process.ends_within(Duration::ZERO) {
-            // Handle its last responses first.
+            // Handle the worker's remaining responses first.
             self.serve_worker();
             return self.lose_worker(None);
         }
@@ -66,8 +66,8 @@ impl Keeper<'_> {
         }
     }
 
-    /// Clears the node after the worker has failed to. The worker is killed first, as its delay
-    /// line may hold packets.
+    /// Clears the node when the worker has failed to do so. The worker is killed first, as its
+    /// delay line may hold packets.
     pub(super) fn clear_without_worker(&mut self) {
         if let Some(worker) = self.worker.take() {
             let _ = worker.process.end(Duration::ZERO);

@@ -65,8 +65,9 @@ fn by_selector(row: &Row) -> BTreeMap<Selector, Impairment> {
     impairments
 }
 
-/// Chooses one back-end that supports every step of a timeline. Also returns the first reason that
-/// differs from that for an empty row.
+/// Chooses one back-end that supports every step of a timeline, and returns it with the reason for
+/// the choice. The reason comes from the first step whose choice differs from that for an empty
+/// row.
 fn choose_for_all(order: &ReplayOrder, abilities: &Abilities) -> Result<(Backend, String), String> {
     let mut row = Row::default();
     let plain = choose_for(order.backend, abilities, &row).map_err(text)?;
@@ -90,7 +91,7 @@ fn choose_for_all(order: &ReplayOrder, abilities: &Abilities) -> Result<(Backend
     Ok(chosen)
 }
 
-/// Returns whether a timeline changes or removes the rate of any path.
+/// Returns `true` if a timeline changes or removes the rate of any path.
 fn changes_a_rate(order: &ReplayOrder) -> bool {
     let mut row = Row::default();
     let mut rates = BTreeMap::new();
@@ -116,7 +117,7 @@ fn changes_a_rate(order: &ReplayOrder) -> bool {
     false
 }
 
-/// Describes the operations that lead from `current` to `wanted`.
+/// Describes the operations that turn `current` into `wanted`.
 fn describe_diff(current: &State, wanted: &State) -> Vec<String> {
     diff(current, wanted).iter().map(text).collect()
 }
@@ -137,7 +138,7 @@ impl Interface {
         }
     }
 
-    /// Returns whether nothing is applied, and nothing prepared for a replay.
+    /// Returns `true` if nothing is applied, and nothing prepared for a replay.
     pub(super) fn is_unused(&self) -> bool {
         self.applied.is_none() && self.device.is_empty()
     }
@@ -154,8 +155,8 @@ impl Interface {
             .clone()
     }
 
-    /// Returns whether the drop counter includes intended losses, as netem's does. It then cannot
-    /// indicate emulation errors.
+    /// Returns `true` if the drop counter includes intended losses, as netem's does. Such a counter
+    /// cannot reveal emulation errors.
     fn counts_intended_loss(&self) -> bool {
         let Some(AppliedRow { row, backend }) = &self.applied else {
             return false;
@@ -164,7 +165,7 @@ impl Interface {
         *backend == Backend::Netem && paths.any(|path| path.impairment.expected_loss() > 0.0)
     }
 
-    /// Returns the row to give to the kernel, which in a lab is extended to all addresses.
+    /// Returns the row to apply to the kernel. In a lab, `row` is extended to cover all addresses.
     fn extend<'a>(&self, row: &'a Row) -> Cow<'a, Row> {
         self.link
             .as_ref()
@@ -182,8 +183,8 @@ impl Interface {
         Ok(self.tc.insert(tc))
     }
 
-    /// Removes the devices that a deleted interface has left. Returns false if the interface exists
-    /// or something stays.
+    /// Removes the devices left behind by a deleted interface. Returns `false` if the interface
+    /// still exists or something could not be removed.
     pub(super) fn sweep_without_interface(&mut self) -> bool {
         let found = Connection::open().and_then(|mut kernel| link::find(&mut kernel, &self.name));
         if !matches!(found, Ok(None)) {
@@ -319,8 +320,8 @@ impl Interface {
         }
     }
 
-    /// Removes the device prepared for a first step that never ran. Any leftovers show in the
-    /// status.
+    /// Removes the device prepared for a first step that never ran. Any leftovers are reported in
+    /// the status.
     pub(super) fn end_replay(&mut self) {
         if self.applied.is_none() {
             let _ = self.clear();

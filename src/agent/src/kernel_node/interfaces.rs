@@ -1,6 +1,6 @@
 //! The interfaces of a node: usually one, or one per network of a container.
 //!
-//! Each gets the whole row, and delays the packets that leave through it.
+//! Each interface gets the whole row, and delays the packets that leave through it.
 
 use super::interface::Interface;
 use super::text;
@@ -30,7 +30,7 @@ pub(crate) fn links(kernel: &mut Connection, name: &str) -> Result<Vec<Link>, Ne
     Ok(links)
 }
 
-/// Returns whether a link attaches the container to a network.
+/// Returns `true` if a link attaches the container to a network.
 ///
 /// Engines rename an interface before bringing it up, so only links that are up count. Bridge ports
 /// lead to nested containers, and longhaul's own devices get their alias before they are up.
@@ -83,7 +83,7 @@ impl Interfaces {
     }
 
     /// Looks up a container's networks again, unless delays are applied. In that case the keeper
-    /// replaces this agent when they change.
+    /// replaces this agent when the networks change.
     fn refresh(&mut self) -> Result<(), String> {
         if self.name != ALL_INTERFACES || !self.all.iter().all(Interface::is_unused) {
             return Ok(());
@@ -118,8 +118,8 @@ impl Interfaces {
             .try_fold(work(first)?, |sum, next| Ok(join(sum, work(next)?)))
     }
 
-    /// Rejects an uplink or downlink on several interfaces, as each would get its own instead of
-    /// sharing one.
+    /// Rejects a row with an uplink or downlink if there are several interfaces, as each interface
+    /// would get a separate link instead of sharing one.
     fn check(&self, row: &Row) -> Result<(), String> {
         let has_uplink = row
             .paths

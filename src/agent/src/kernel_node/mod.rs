@@ -22,8 +22,8 @@ use longhaul_tc::netlink::{Connection, link};
 pub(crate) struct KernelNode {
     kernel: Arc<Mutex<Interfaces>>,
     replay: Replay,
-    /// Whether to report a down interface as a difference. Not under a keeper, which would try to
-    /// repair it although only an administrator can.
+    /// True if an interface that is down is reported as a difference. This is false under a keeper,
+    /// which would try to repair it although only an administrator can.
     expects_link: bool,
 }
 
@@ -52,7 +52,8 @@ impl KernelNode {
     }
 
     fn kernel(&self) -> MutexGuard<'_, Interfaces> {
-        // Partial changes after a panic show as differences, and the next application repairs them.
+        // Ignore poisoning: partial changes after a panic are reported as differences, and the next
+        // apply repairs them.
         lock(&self.kernel)
     }
 
