@@ -15,15 +15,16 @@ use std::time::Duration;
 /// A point in time, as the offset from an arbitrary earlier instant.
 type Moment = Duration;
 
-/// How long the server must be silent before the delays are suspected.
+/// How long the server must be silent before the delays are suspected as the cause.
 const SILENCE: Duration = Duration::from_secs(30);
 /// Length of a trial without delays. Including the time to remove and reapply them, it stays below
 /// 5 s.
 const TRIAL: Duration = Duration::from_secs(3);
 /// How long the server has to respond after the delays are restored.
 const PROOF: Duration = Duration::from_secs(8);
-/// Number of answered trials, with silence under delays in between, that confirm the suspicion. One
-/// is not enough, because a server may recover during a trial.
+/// Number of answered trials needed to conclude that the delays cut the node off. The server must
+/// be silent whenever the delays are restored in between. One trial is not enough, because a server
+/// may recover during a trial.
 const TRIALS: u32 = 3;
 /// Initial interval between trials while the server is down. It doubles after each trial.
 const NEXT_TRIAL: Duration = Duration::from_secs(5 * 60);
@@ -69,7 +70,7 @@ impl Contact {
         }
     }
 
-    /// Advances the state to `now` and returns whether packets may be delayed.
+    /// Advances the state to `now` and returns `true` if packets may be delayed.
     pub(crate) fn allows_delays(&mut self, now: Moment) -> bool {
         if self.time_left(now).is_zero() {
             self.phase = match self.phase {
@@ -98,17 +99,17 @@ impl Contact {
         end.saturating_sub(now)
     }
 
-    /// Returns whether the delays are known to have cut the node off.
+    /// Returns `true` if the delays are known to have cut the node off.
     pub(crate) fn is_cut_off(&self) -> bool {
         self.phase == Phase::CutOff
     }
 
-    /// Returns whether the delays are off while waiting for a response.
+    /// Returns `true` if the delays are off while waiting for a response.
     pub(crate) const fn is_on_trial(&self) -> bool {
         matches!(self.phase, Phase::Trial(..))
     }
 
-    /// Returns whether no check is in progress: the server responds, or the verdict is final.
+    /// Returns `true` if no check is in progress: the server responds, or the verdict is final.
     pub(crate) const fn is_fine(&self) -> bool {
         matches!(self.phase, Phase::Heard(_) | Phase::CutOff)
     }
@@ -137,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn isolating_delays_stay_off() {
+    fn delays_blocking_server_stay_off() {
         let (off, contact) = simulate(1_000, |_, is_delayed| !is_delayed);
         assert!(contact.is_cut_off());
         assert_eq!(

@@ -232,8 +232,8 @@ impl NodeDelaysSpec {
 }
 
 impl Path {
-    /// Builds the path's impairment. `number` gives a path with random draws or a rate limit its
-    /// own state.
+    /// Builds the path's impairment. `number` identifies the path, so that its random draws and
+    /// rate limit have separate state.
     fn impairment(&self, number: u16) -> Result<Impairment, ImpairmentError> {
         path_impairment(self.delay, self.jitter, self.loss, self.rate, number)
     }

@@ -7,14 +7,15 @@ use longhaul_shaping::{Row, Service};
 
 /// Maximum number of peers to ping.
 const MAX_PEERS: usize = 3;
-/// Smaller delays cannot be distinguished from the network's own latency.
+/// Minimum delay that can be verified. Smaller delays cannot be distinguished from the network's
+/// own latency.
 const MIN_DELAY: Delay = Delay::from_millis(1);
 
 /// A delayed peer to be pinged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Peer {
     pub(crate) address: IpAddr,
-    /// Shortest delay of a packet to it.
+    /// The shortest delay of a packet to this peer.
     pub(crate) delay: Delay,
 }
 
@@ -143,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn effective_needs_late_counted_pings() {
+    fn effective_requires_delayed_and_counted_pings() {
         let peers = [(2, 8), (3, 20)].map(|(last, ms)| Peer {
             address: [10, 0, 0, last].into(),
             delay: Delay::from_millis(ms),

@@ -33,7 +33,7 @@ pub struct ExtenderArgs {
     pub node_names: Vec<String>,
 }
 
-/// Go writes `null` for an empty list.
+/// Deserializes `null` as an empty list, because Go writes empty lists that way.
 fn or_empty<'a, D: Deserializer<'a>>(deserializer: D) -> Result<Vec<String>, D::Error> {
     Option::deserialize(deserializer).map(Option::unwrap_or_default)
 }
@@ -265,7 +265,7 @@ mod tests {
             (&["a"][..], &["a", "b", "c"][..], &[10, 8, 0][..]),
             // x was not measured.
             (&["a", "c"], &["b", "x"], &[10, 0]),
-            // The first pod may be anywhere.
+            // The first pod of a group may run on any node.
             (&[], &["a", "b"], &[0, 0]),
             (&["gone"], &["a", "b"], &[0, 0]),
         ] {

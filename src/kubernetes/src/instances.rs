@@ -35,11 +35,11 @@ pub(crate) struct Setup<'a> {
     pub instances_file: &'a str,
     /// Wildcard address to listen on, in a family that the kernel supports.
     pub any: IpAddr,
-    /// Whether the proxy's own address is an IPv6 address.
+    /// True if the proxy's own address is an IPv6 address.
     pub has_ipv6: bool,
 }
 
-/// The proxy's files as JSON, which it reads as YAML.
+/// The proxy's files as JSON, which the proxy parses as YAML.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Files {
     /// Configuration; `None` while there is no service.
@@ -64,19 +64,19 @@ fn conditions(endpoint: &Endpoint) -> EndpointConditions {
     endpoint.conditions.clone().unwrap_or_default()
 }
 
-/// Returns whether the endpoint is ready for requests.
+/// Returns `true` if the endpoint is ready for requests.
 pub(crate) fn is_ready(endpoint: &Endpoint) -> bool {
     conditions(endpoint).ready.unwrap_or(true)
 }
 
-/// Returns whether the pod is terminating but still serving.
+/// Returns `true` if the pod is terminating but still serving.
 fn is_draining(endpoint: &Endpoint) -> bool {
     let conditions = conditions(endpoint);
     conditions.terminating == Some(true) && conditions.serving == Some(true)
 }
 
 fn is_ipv6(endpoint: &Endpoint) -> bool {
-    // Further addresses are for future use.
+    // Only the first address matters, as Kubernetes reserves the others for future use.
     endpoint
         .addresses
         .first()
@@ -338,7 +338,7 @@ mod tests {
             ([old.clone(), new.clone()], false, &["10.0.0.1:80"][..]),
             ([new.clone(), old.clone()], false, &["10.0.0.1:80"]),
             ([old, new.clone()], true, &["[fd00::1]:80"]),
-            // A single family is used, whichever it is.
+            // If there is only one address family, it is used regardless of the proxy's family.
             ([new.clone(), new], false, &["[fd00::1]:80"]),
         ] {
             let setup = Setup { has_ipv6, ..SETUP };

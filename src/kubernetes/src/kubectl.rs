@@ -65,7 +65,7 @@ pub enum KubectlError {
     Malformed(serde_json::Error),
 }
 
-/// A `kubectl` with the user's choice of a cluster.
+/// A `kubectl` runner, configured for the cluster that the user selected.
 #[derive(Debug, Clone, Default)]
 pub struct Kubectl {
     /// Program to run instead of `kubectl`.
@@ -205,7 +205,7 @@ impl Kubectl {
     pub fn measuring_nodes(&self) -> Result<BTreeSet<String>, KubectlError> {
         let selector = "--selector=app.kubernetes.io/name=longhaul-agent";
         let pods = self.list(&["pods", "--namespace=longhaul", selector])?;
-        // Pods of a node that is gone stay for a while.
+        // The pods of a deleted node are still listed for a while.
         let nodes: BTreeSet<String> = self
             .list(&["nodes"])?
             .iter()
@@ -263,7 +263,7 @@ impl Kubectl {
         ))
     }
 
-    /// Returns whether the testbed was installed so recently that its pods may be missing.
+    /// Returns `true` if the testbed was installed so recently that its pods may be missing.
     fn is_new_testbed(&self) -> bool {
         let sets = self.list(&["daemonsets", "--namespace", TESTBED]);
         sets.is_ok_and(|sets| sets.iter().any(is_new))
@@ -320,7 +320,8 @@ impl Kubectl {
             .collect())
     }
 
-    /// Reads the `NodeDelays` objects of all nodes. Returns none if the cluster lacks the kind.
+    /// Reads the `NodeDelays` objects of all nodes. Returns an empty list if the cluster lacks the
+    /// kind.
     pub fn delays(&self) -> Result<Vec<Declared>, KubectlError> {
         let kind = format!("{DELAYS_PLURAL}.{GROUP}");
         match self.list(&[&kind]) {
@@ -443,7 +444,7 @@ mod tests {
     }
 
     #[test]
-    fn running_lists_nodes_or_explains() {
+    fn running_returns_nodes_or_helpful_error() {
         let node = json!({
             "metadata": {"name": "a", "uid": "7"},
             "spec": {"podCIDRs": ["10.244.0.0/24"]},

@@ -12,9 +12,9 @@ use longhaul_core::units::Span;
 pub enum Set {
     /// Agents that measure periodically.
     Measure,
-    /// Pods for a testbed.
+    /// Agent pods that make the nodes a testbed.
     Testbed,
-    /// Agents that enter pods.
+    /// Agents that apply delays inside pods.
     Pods,
     /// A second kube-scheduler with longhaul as its extender.
     Scheduler,
@@ -22,7 +22,7 @@ pub enum Set {
     Metrics,
     /// Costs for the network-aware plug-ins of scheduler-plugins.
     NetworkTopology,
-    /// Labels with groups of near nodes.
+    /// Node labels that identify groups of nearby nodes.
     NodeLabels,
     /// An admission policy that lets each agent write only its own node's objects.
     OwnNodeOnly,
@@ -71,7 +71,8 @@ impl Release {
     /// The earliest release that longhaul supports.
     const EARLIEST: Self = Self(20);
 
-    /// The earliest with `pod-deletion-cost` and version 1 of the eviction API, which moves need.
+    /// The earliest release with `pod-deletion-cost` and version 1 of the eviction API, which pod
+    /// moves need.
     pub(crate) const WITH_MOVES: Self = Self(22);
 
     /// Returns the API version of kube-scheduler's configuration in this release.
@@ -131,7 +132,7 @@ pub const DEFAULT_IMAGE: &str = concat!("longhaul:", env!("CARGO_PKG_VERSION"));
 /// Default image of kube-scheduler.
 pub const DEFAULT_SCHEDULER_IMAGE: &str = "registry.k8s.io/kube-scheduler:v1.34.0";
 
-/// The text in the manifests that is replaced by the options, as are the constants below.
+/// This constant and the following ones are the strings in the manifests that the options replace.
 pub(crate) const IMAGE: &str = concat!("image: longhaul:", env!("CARGO_PKG_VERSION"));
 const INTERVAL: &str = "--interval=600s";
 const SCHEDULER_IMAGE: &str = "image: registry.k8s.io/kube-scheduler:v1.34.0";

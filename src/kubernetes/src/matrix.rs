@@ -9,10 +9,10 @@ use longhaul_matrix::{DelayMatrix, Metadata};
 use super::objects::Row;
 use super::peers::MAX_FULL_MESH_NODES;
 
-/// Measurements that a node may miss before its row counts as missing.
+/// Number of measurements that a node may miss before its row counts as missing.
 const STALE_INTERVALS: u32 = 3;
 
-/// Latest result of a cluster.
+/// The latest measured latencies of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Latencies {
     /// One-way delays (half of each round trip) between the completely measured nodes. `None` if
@@ -87,7 +87,7 @@ fn measured_at(row: &Row) -> Option<SystemTime> {
     humantime::parse_rfc3339(row.status.as_ref()?.measured_at.as_ref()?).ok()
 }
 
-/// Returns whether a node has become unreachable: no peer gets answers from it, and some peer
+/// Returns `true` if a node has become unreachable: no peer gets answers from it, and some peer
 /// measured after the node's own last result.
 fn is_lost(row: &Row, all: &[&Row]) -> bool {
     let own = measured_at(row);

@@ -38,7 +38,7 @@ pub(crate) struct Observed<'a> {
     pub delays: &'a [DelaysObject],
     /// The `PodDelays` objects of all namespaces.
     pub pod_delays: &'a [Value],
-    /// Whether to export a series for each pair of nodes.
+    /// True if a series is exported for each pair of nodes.
     pub with_pairs: bool,
     /// The current time, used to skip expired delays.
     pub now: SystemTime,
@@ -196,7 +196,8 @@ fn pod_delays(registry: &mut Registry, all: &[Value], now: SystemTime) {
         if task.as_ref().is_some_and(|task| !task.is_active(now)) {
             continue;
         }
-        // Prometheus renames a label `namespace`, as it has one for the scraped pod.
+        // Prometheus would rename a label called `namespace`, as it uses that name for the scraped
+        // pod's namespace.
         let labels = [
             ("object_namespace", text(object, "/metadata/namespace")),
             ("object", text(object, "/metadata/name")),

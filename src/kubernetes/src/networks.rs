@@ -14,7 +14,7 @@ const CALICO: [&str; 2] = [
     "blockaffinities.projectcalico.org",
 ];
 
-/// Result of checking the pod networks, as far as the user may read them.
+/// Result of checking the pod networks, limited to the objects that the user may read.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PodNetworks {
     /// A pod whose address is outside its node's networks, if any.
@@ -62,7 +62,7 @@ impl Kubectl {
         let pods = self.list(&["pods", "--all-namespaces", running])?;
         Ok(PodNetworks {
             stray: stray(nodes, &pods),
-            // Both kinds have the same blocks.
+            // Both kinds list the same blocks, so reading either one is enough.
             caveat: caveat.filter(|_| !is_known),
         })
     }

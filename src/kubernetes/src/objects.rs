@@ -1,4 +1,5 @@
-//! The `NodeLatencies` custom resource. Refresh writes its spec, and the node's agent its status.
+//! The `NodeLatencies` custom resource. The refresh controller writes its spec, and the node's
+//! agent writes its status.
 
 use std::net::IpAddr;
 
@@ -49,7 +50,7 @@ pub struct NodeLatenciesSpec {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Peer {
     pub node: String,
-    /// Address of its agent.
+    /// Address of the peer's agent.
     pub address: IpAddr,
 }
 
@@ -170,7 +171,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn read_row_names_invalid_parts() {
+    fn read_row_reports_invalid_parts() {
         let peers = json!([{"node": "b", "address": "10.0.0.2"}]);
         let valid = json!({"interval": "10m", "probes": 10, "peers": peers});
         let measured = json!({"paths": [{"to": "b", "p50": "1ms", "lost": 0}]});

@@ -33,7 +33,7 @@ pub struct PodDelaysSpec {
     /// Expiry time of the delays, RFC 3339.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires: Option<String>,
-    /// Whether the delays never expire.
+    /// True if the delays never expire.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub permanent: bool,
     #[serde(default, skip_serializing_if = "is_default")]
@@ -72,7 +72,7 @@ pub struct RegionPath {
     pub impairment: Option<Impairment>,
 }
 
-/// State of the delays, by node: each agent writes its own.
+/// State of the delays on each node. Each agent writes the entry for its node.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct PodDelaysStatus {
     #[serde(default)]
@@ -208,7 +208,7 @@ impl RegionDelays {
         })
     }
 
-    /// Returns whether any path names the region with this label.
+    /// Returns `true` if any path names the region with this label.
     pub fn knows(&self, region: &str) -> bool {
         region_of(&self.regions, region).is_some()
     }
@@ -284,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn pods_delay_packets_by_region() {
+    fn pod_delays_depend_on_region() {
         let (end, delays) = spec().task().unwrap();
         assert_eq!(end, None);
         let pods = [

@@ -33,8 +33,8 @@ fn uid_prefix(pod: &RegionPod) -> &str {
 }
 
 impl PodDelaysStatus {
-    /// Returns whether every node with selected pods already delays packets to the starting `pod`,
-    /// under this generation.
+    /// Returns `true` if every node with selected pods already delays packets to the starting
+    /// `pod`, under this generation.
     pub(crate) fn covers(&self, generation: i64, pod: &RegionPod, pods: &[RegionPod]) -> bool {
         // The agent of a dead node no longer reports, and its pods are terminating.
         let nodes: BTreeSet<&str> = pods

@@ -24,7 +24,7 @@ const POD: &str = "pod:";
 #[serde(default)]
 struct Extras {
     suspend: bool,
-    /// Only checked here; [`namespaces`] reads them.
+    /// Deserialized only for validation; [`namespaces`] reads the values.
     #[serde(rename = "namespaces")]
     _namespaces: Vec<String>,
     overrides: Vec<RegionPath>,
@@ -41,12 +41,12 @@ pub(crate) struct PodTask {
     pub(crate) end: Option<SystemTime>,
     pub(crate) is_suspended: bool,
     pub(crate) delays: RegionDelays,
-    /// Paths that `longhaul set` has changed. Later ones win.
+    /// Paths that `longhaul set` has changed. Later entries take precedence.
     pub(crate) overrides: Vec<([String; 2], Impairment)>,
 }
 
-/// Returns the namespaces whose pods an object selects, even if it is invalid: its own, then the
-/// listed ones.
+/// Returns the namespaces whose pods an object selects, even if the object is invalid. Its own
+/// namespace comes first, followed by the listed ones.
 pub(crate) fn namespaces(object: &Value) -> Vec<String> {
     let mut all = vec![text(object, "/metadata/namespace").to_owned()];
     for name in object["spec"]["namespaces"]
@@ -107,7 +107,7 @@ impl PodTask {
         self.end.is_some_and(|end| end <= now)
     }
 
-    /// Returns whether the object is neither suspended nor expired at `now`.
+    /// Returns `true` if the object is neither suspended nor expired at `now`.
     pub(crate) fn is_active(&self, now: SystemTime) -> bool {
         !self.is_suspended && !self.has_expired(now)
     }
@@ -163,7 +163,7 @@ pub(crate) mod tests {
         }
     }
 
-    /// An object with 40 ms from `eu` to `us`, 30 ms back and 1 ms within each.
+    /// Returns an object with 40 ms from `eu` to `us`, 30 ms back and 1 ms within each region.
     pub(crate) fn object() -> Value {
         let paths = [
             ("eu", "us", "40ms"),

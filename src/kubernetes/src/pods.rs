@@ -18,7 +18,7 @@ use super::region_pod::RegionPod;
 pub const PODS: &str = "longhaul-pods";
 /// Pod label that names the pod's region.
 pub const REGION: &str = "longhaul.dev/region";
-/// The same label as compose files spell it.
+/// The spelling of the region label in compose files.
 const SHORT_REGION: &str = "longhaul.region";
 /// Node label that gives the default region of the node's pods.
 pub(crate) const NODE_REGION: &str = "topology.kubernetes.io/region";
@@ -90,7 +90,7 @@ pub(crate) fn own_region(pod: &Value) -> Option<String> {
     label(pod, REGION).or_else(|| label(pod, SHORT_REGION))
 }
 
-/// Returns whether a pod has terminated for good.
+/// Returns `true` if a pod has terminated for good.
 pub(crate) fn has_ended(pod: &Value) -> bool {
     matches!(text(pod, "/status/phase"), "Succeeded" | "Failed")
 }
@@ -229,7 +229,7 @@ impl Kubectl {
         }
     }
 
-    /// Looks up the chosen pods. With `waits` it first waits for those that are starting.
+    /// Looks up the chosen pods. If `waits` is set, first waits for pods that are starting.
     pub(crate) fn select_pods(
         &self,
         choice: &PodChoice,
@@ -277,8 +277,8 @@ impl Kubectl {
         Ok(selected)
     }
 
-    /// Lists objects in these namespaces, separated by commas, or else in that of kubectl's
-    /// context.
+    /// Lists the objects in the given comma-separated namespaces, or by default in the namespace of
+    /// kubectl's context.
     pub(crate) fn list_in(
         &self,
         namespaces: Option<&str>,
@@ -314,7 +314,7 @@ impl Kubectl {
             .transpose()
     }
 
-    /// Deletes the default `PodDelays` object of `namespace`. Returns whether it existed.
+    /// Deletes the default `PodDelays` object of `namespace`. Returns `true` if it existed.
     pub fn delete_pod_delays(&self, namespace: Option<&str>) -> Result<bool, KubectlError> {
         if self.pod_delays(namespace)?.is_none() {
             return Ok(false);
@@ -334,7 +334,7 @@ impl Kubectl {
             return Vec::new();
         };
         let namespace = format!("--namespace={}", first.namespace);
-        // This only feeds a hint, so users who may not list Services go without it.
+        // The result is only used for a hint, which is omitted if the user may not list Services.
         let services = self.list(&["services", &namespace]).unwrap_or_default();
         services
             .iter()

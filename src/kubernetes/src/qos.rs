@@ -79,7 +79,7 @@ pub(crate) fn read(
         ));
     }
     if valid.len() == given.len() {
-        // Each label is valid on its own.
+        // Each label is valid on its own, so their combination must be invalid.
         valid.clear();
         faults.push(format!(
             "the labels contradict each other: {reason}; {}",

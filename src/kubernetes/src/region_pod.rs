@@ -14,9 +14,9 @@ pub struct RegionPod {
     pub region: String,
     pub labels: BTreeMap<String, String>,
     pub addresses: Vec<IpAddr>,
-    /// Whether the pod is still pending, so that its main containers have not started.
+    /// True if the pod is still pending, so that its main containers have not started.
     pub is_starting: bool,
-    /// Whether the pod has been deleted. Its containers may still run.
+    /// True if the pod has been deleted. Its containers may still run.
     pub is_ending: bool,
 }
 

@@ -65,7 +65,7 @@ fn selectors() -> [Regex; 2] {
     [paths, schema("/properties/except/items")].map(|schema| pattern(&schema))
 }
 
-/// Returns whether longhaul accepts a path whose `field` has this value.
+/// Returns `true` if longhaul accepts a path whose `field` has this value.
 fn is_accepted(field: &str, value: &str) -> bool {
     let mut path = json!({"to": "b", "selectors": ["10.0.0.2"], "delay": "8ms"});
     path[field] = if field == "selectors" {
@@ -107,7 +107,7 @@ fn schema_and_parser_agree_on_selectors() {
 
 /// Uses the forms that `longhaul apply` writes and the documentation shows.
 #[test]
-fn released_objects_fit_the_schema() {
+fn schema_accepts_released_objects() {
     let path = json!({"to": "worker-b", "selectors": ["10.0.1.8/32", "10.42.2.0/24"], "delay": "8ms", "jitter": "1ms", "loss": "0.5%", "rate": "100mbit"});
     let spec = json!({"expires": "2026-12-24T18:00:00Z", "paths": [path], "except": ["10.0.1.8/32 tcp:10250"]});
     assert!(parse_spec::<NodeDelaysSpec>(&spec).is_ok());

@@ -83,7 +83,7 @@ pub(crate) fn frontends<'a>(
 struct Backends<'a> {
     frontend: &'a Frontend,
     ports: BTreeMap<NodeIndex, BTreeSet<u16>>,
-    /// Whether each client has the same path to all backends, and all backends are selected pods.
+    /// True if each client has the same path to all backends, and all backends are selected pods.
     are_equally_far: bool,
 }
 
@@ -180,7 +180,8 @@ fn classify<'a>(
             });
         }
     }
-    // A pod's replies cannot carry the round trip for one Service and half of it for another.
+    // A pod's replies cannot carry the whole round-trip delay for one Service and half of it for
+    // another.
     loop {
         let carriers: BTreeSet<NodeIndex> = services
             .iter()
@@ -196,10 +197,11 @@ fn classify<'a>(
     }
 }
 
-/// Returns the impairment of a direct request, and that of a reply which carries the round trip.
+/// Returns the impairments of a direct request and of its reply, with the whole round-trip delay
+/// moved onto the reply.
 fn split(request: Impairment, reply: Impairment) -> (Impairment, Impairment) {
     let (whole, mut direct) = reply.absorb(request);
-    // A cut stops direct requests as well.
+    // A path with 100 % loss must drop direct requests as well.
     if request.loss == Loss::from(Probability::ONE) {
         direct.loss = request.loss;
     }
@@ -216,7 +218,7 @@ fn set_port(path: &mut PathIntent, port: u16, side: Side, impairment: Impairment
     path.services.sort_unstable_by_key(|(service, _)| *service);
 }
 
-/// Returns the source ports whose replies carry the round trip on `path`.
+/// Returns the source ports whose replies carry the whole round-trip delay on `path`.
 fn reply_ports(path: &PathIntent) -> Vec<u16> {
     path.services
         .iter()
@@ -229,7 +231,7 @@ fn reply_ports(path: &PathIntent) -> Vec<u16> {
         .collect()
 }
 
-/// Moves the round trip onto the replies again after applied paths were changed.
+/// Moves the round-trip delay back onto the replies after the applied paths have been changed.
 pub(crate) fn reroute(nodes: &[Node], rows: &mut [Row]) {
     for server in 0..nodes.len() {
         for client in (0..nodes.len()).filter(|client| *client != server) {
@@ -259,7 +261,7 @@ mod tests {
     use crate::pod_task::PodTask;
     use crate::pod_task::tests::{object, pod};
 
-    /// Routes a Service whose backends have these last address bytes.
+    /// Routes a Service whose backends' addresses end in the given bytes.
     fn routed(backends: &[u8], protocol: &str) -> (NetworkIntent, Vec<String>) {
         let pods = [
             pod("a", "eu", 1),
@@ -300,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn replies_carry_round_trip_otherwise() {
+    fn unequal_backends_delay_only_replies() {
         for backends in [[2, 3], [3, 99]] {
             let (network, notes) = routed(&backends, "TCP");
             assert!(network.networks.is_empty() && notes.is_empty());

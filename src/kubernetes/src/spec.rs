@@ -137,7 +137,7 @@ mod tests {
         | null | spec | write for example spec: {permanent: true"#;
 
     #[test]
-    fn errors_name_field_and_fix() {
+    fn errors_include_field_and_fix() {
         for line in MISTAKES.trim().lines() {
             let mut parts = line.split('|').map(str::trim);
             let [pointer, value, field, fix] = [(); 4].map(|()| parts.next().unwrap());

@@ -92,7 +92,7 @@ fn cost_list(rounds: &[Round], key: &str, labels: &NodeLabels, scale: f64) -> Va
     let mut origins: BTreeMap<String, Vec<Value>> = BTreeMap::new();
     for ((from, to), delay) in medians(rounds, labels) {
         #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
-        // a cast from f64 saturates
+        // A cast from `f64` saturates.
         let cost = (delay.as_millis_f64() * scale).round().max(1.0) as u64;
         origins
             .entry(from)

@@ -24,7 +24,7 @@ pub(super) enum Outcome {
     Invalid(SpecError),
     /// The object's end time has passed.
     Expired,
-    /// The object suspends its delays.
+    /// The object's spec suspends the delays.
     Suspended,
     /// The delays are off, to test whether they make the API server unreachable.
     CheckingContact,
@@ -44,7 +44,7 @@ pub(super) struct Gaps {
     count: u32,
     total: Duration,
     last: Option<(SystemTime, Duration)>,
-    /// Whether the last gap was caused by an agent restart.
+    /// True if the last gap was caused by an agent restart.
     is_restart: bool,
 }
 
@@ -158,8 +158,8 @@ pub(super) fn stopped_at(before: &NodeDelaysStatus) -> Option<SystemTime> {
     instant(&stopped.last_transition_time)
 }
 
-/// Returns the `Interrupted` condition. One written by a previous agent is kept until the object
-/// changes.
+/// Returns the `Interrupted` condition. A condition written by a previous agent is kept until the
+/// object changes.
 fn interruption(
     gaps: &Gaps,
     generation: i64,
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn reports_gaps_until_object_changes() {
+    fn gaps_are_reported_until_object_changes() {
         let now = SystemTime::UNIX_EPOCH + Duration::from_secs(100);
         let mut gaps = Gaps::default();
         let before = status(held(), &gaps, 3, now, &NodeDelaysStatus::default());

@@ -36,7 +36,7 @@ pub(super) async fn run(
     node: &str,
     shutdown: impl Future<Output = ()>,
 ) -> anyhow::Result<()> {
-    // A killed predecessor may have left delays.
+    // A previous agent that was killed may have left delays behind.
     sweep_node();
     let api = objects::<NodeDelays>(client);
     let (sender, object) = watch::channel(None);
@@ -51,7 +51,7 @@ pub(super) async fn run(
 }
 
 /// Waits until the object is deleted, replaced or gets a new spec. Ignores status changes, which
-/// are the agent's own.
+/// the agent itself makes.
 async fn replaced(
     object: &mut watch::Receiver<Option<DynamicObject>>,
     desired: &Desired,
@@ -110,7 +110,7 @@ struct Reconciler<'a> {
     holder: Holder,
     start: Instant,
     contact: Contact,
-    /// Whether the API server responded to the last poll.
+    /// True if the API server responded to the last poll.
     is_answering: bool,
     /// Version of the object that `contact`, `gaps` and `proof` refer to.
     current_version: Option<(Option<String>, i64)>,
@@ -208,8 +208,8 @@ impl<'a> Reconciler<'a> {
             return;
         }
         if outcome == Outcome::CheckingContact {
-            // A response restores the delays immediately. Requests may also fail immediately, so
-            // avoid a busy loop.
+            // Return without the usual sleep, so that a response restores the delays at once.
+            // Requests may also fail immediately, so pause briefly to avoid a busy loop.
             if self.contact.is_on_trial() {
                 tokio::time::sleep(RETRY_INTERVAL / 10).await;
             }
@@ -280,8 +280,8 @@ impl<'a> Reconciler<'a> {
     /// the object has changed or was deleted.
     async fn poll_server(&mut self, desired: &Desired) -> bool {
         if self.contact.is_on_trial()
-            // A connection that lost packets retransmits late. A new one shows immediately whether
-            // the server is reachable.
+            // A connection that lost packets retransmits late. A new connection shows immediately
+            // whether the server is reachable.
             && let Ok(client) = client(Busy::Return).await
         {
             self.api = objects::<NodeDelays>(client);

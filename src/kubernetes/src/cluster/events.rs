@@ -14,7 +14,7 @@ use crate::instances::Fault;
 const MAX_NOTE_CHARS: usize = 1_000;
 
 /// Records `fault` as an event on its service. The proxies of all nodes find the same fault, so the
-/// event's name is a hash of it, which prevents duplicates.
+/// event's name is a hash of the fault, which prevents duplicates.
 pub(super) async fn write_fault(client: Client, fault: Fault) {
     let mut hasher = DefaultHasher::new();
     fault.hash(&mut hasher);

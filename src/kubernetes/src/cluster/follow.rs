@@ -64,8 +64,8 @@ pub(super) struct UnknownKindTimer {
 }
 
 impl UnknownKindTimer {
-    /// Records the error of a watch event, or `None` for a successful one. Returns whether the kind
-    /// now counts as deleted.
+    /// Records the error of a watch event, or `None` for a successful one. Returns `true` if the
+    /// kind now counts as deleted.
     pub(super) fn record(&mut self, error: Option<&watcher::Error>) -> bool {
         if !error.is_some_and(is_unknown) {
             self.since = None;
@@ -75,7 +75,7 @@ impl UnknownKindTimer {
     }
 }
 
-/// Returns whether `error` means that the server does not know the watched kind.
+/// Returns `true` if `error` means that the server does not know the watched kind.
 fn is_unknown(error: &watcher::Error) -> bool {
     let cause = match error {
         watcher::Error::InitialListFailed(cause) | watcher::Error::WatchStartFailed(cause) => cause,

@@ -98,8 +98,8 @@ impl Holder {
         Ok(Some(backend))
     }
 
-    /// Returns whether the delays ended unexpectedly, because the agent exited or a command removed
-    /// them.
+    /// Returns `true` if the delays ended unexpectedly, because the agent exited or a command
+    /// removed them.
     pub(super) fn is_lost(&mut self) -> bool {
         let held = self.held.as_mut();
         held.is_some_and(|held| {
@@ -108,18 +108,20 @@ impl Holder {
         })
     }
 
-    /// Returns whether applied delays are no longer in force. If so, the next [`hold`](Self::hold)
-    /// applies them again.
+    /// Returns `true` if applied delays are no longer in force. If so, the next
+    /// [`hold`](Self::hold) applies them again.
     pub(super) fn take_interruption(&mut self) -> bool {
         self.held.take_if(|held| !held.is_in_force()).is_some()
     }
 
-    /// Removes the delays unless another session has replaced them. Returns whether any were held.
+    /// Removes the delays unless another session has replaced them. Returns `true` if any were
+    /// held.
     pub(super) fn release(&mut self) -> bool {
         let Some(mut held) = self.held.take() else {
             return false;
         };
-        // Other sessions, such as a measurement, would keep the delays.
+        // Clear the delays explicitly, as other sessions, such as a measurement, would keep them in
+        // place.
         if held.is_in_force()
             && let Err(error) = held.hosts.clear()
         {
@@ -206,8 +208,8 @@ fn interface_toward(row: &Row) -> anyhow::Result<String> {
     Ok(route::interface_toward(&mut Connection::open()?, &toward)?.name)
 }
 
-/// Pings `peers` from the node or from a pod. The latter needs its own thread, which stays in the
-/// pod's network namespace.
+/// Pings `peers` from the node or from a pod. Pinging from a pod needs a dedicated thread, which
+/// stays in the pod's network namespace.
 fn ping_from(pod: Option<IpAddr>, peers: &[Peer]) -> anyhow::Result<Vec<Option<Rtt>>> {
     let Some(pod) = pod else {
         return ping(peers);
@@ -222,7 +224,7 @@ fn ping(peers: &[Peer]) -> anyhow::Result<Vec<Option<Rtt>>> {
     let longest = peers.iter().map(|peer| peer.delay.as_nanos()).max();
     // The return path may be equally slow.
     let grace = Span::from_nanos(2 * longest.unwrap_or_default() + 500_000_000);
-    // Index 0 stands for the node itself; its address is never used.
+    // Index 0 represents the node itself; its address is never used.
     let addresses = peers
         .first()
         .into_iter()

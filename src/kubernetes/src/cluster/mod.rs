@@ -107,7 +107,7 @@ pub fn command() -> ExitCode {
     }
     let Cli { command, health } = Cli::parse();
     finish(|_| {
-        // This needs no cluster.
+        // This subcommand does not need a cluster connection.
         if let ClusterCommand::Remote(command) = &command {
             return remote::run(
                 command,

@@ -131,7 +131,7 @@ fn measured_at(status: &NodeLatenciesStatus) -> Option<SystemTime> {
     humantime::parse_rfc3339(status.measured_at.as_deref()?).ok()
 }
 
-/// Returns whether the new status differs enough from the previous one to be written.
+/// Returns `true` if the new status differs enough from the previous one to be written.
 pub(super) fn needs_write(before: &NodeLatenciesStatus, now: &NodeLatenciesStatus) -> bool {
     let is_old = match (measured_at(before), measured_at(now)) {
         (Some(before), Some(now)) => now
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn result_skips_own_index() {
+    fn result_maps_probe_indices_to_peers() {
         let start = at("2026-12-21T10:10:00Z");
         let before = NodeLatenciesStatus::default();
         let measured = |answers: &[(NodeIndex, u64)]| {
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn only_changes_are_written() {
+    fn status_is_written_only_on_change() {
         let none = NodeLatenciesStatus::default();
         let measured = |us, time, before: &NodeLatenciesStatus| {
             result(&spec(&["a"]), "b", &report(&[(0, us)]), at(time), before)
@@ -247,7 +247,7 @@ mod tests {
             (1_000, 1_110, "2026-12-21T10:20:00Z", true),
             // The status is half an hour old.
             (1_000, 1_000, "2026-12-21T10:40:00Z", true),
-            // 40 µs is below the absolute threshold.
+            // A change of 40 µs is below the absolute threshold.
             (100, 140, "2026-12-21T10:20:00Z", false),
         ] {
             let mut before = measured(before_us, "2026-12-21T10:10:00Z", &none);

@@ -162,7 +162,8 @@ impl Balancer {
         }
     }
 
-    /// Writes the files if they have changed, and starts the proxy with the first service.
+    /// Writes the files if they have changed, and starts the proxy once there is at least one
+    /// service.
     async fn update(&mut self, slices: &[EndpointSlice]) -> anyhow::Result<()> {
         let setup = Setup {
             instances_file: INSTANCES,
@@ -223,7 +224,7 @@ fn strip_location(message: &str) -> String {
     rest.map_or(message, |(_, rest)| rest).to_owned()
 }
 
-/// Returns whether this pod's address, or failing that the API server's, is an IPv6 address.
+/// Returns `true` if this pod's address, or failing that the API server's, is an IPv6 address.
 fn has_ipv6() -> bool {
     let own = ["POD_IP", "KUBERNETES_SERVICE_HOST"]
         .iter()
@@ -231,7 +232,7 @@ fn has_ipv6() -> bool {
     own.is_some_and(|address: IpAddr| address.is_ipv6())
 }
 
-/// Returns whether this node can take requests: the services are known and, if there are any, the
+/// Returns `true` if this node can take requests: the services are known and, if there are any, the
 /// proxy is listening.
 async fn is_ready(stage: Stage) -> bool {
     match stage {

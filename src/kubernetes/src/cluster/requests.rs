@@ -40,7 +40,7 @@ pub(super) struct ResponseTimeout(Duration);
 pub(super) enum Busy {
     /// Let kube retry with backoff.
     Retry,
-    /// Return them to the caller.
+    /// Return such responses to the caller.
     Return,
 }
 
@@ -79,11 +79,13 @@ async fn send_with_timeout(
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Conflicts {
     Log,
-    /// For objects that several agents write, where conflicts are normal.
+    /// Ignore the conflict. Use this for objects that several agents write, where conflicts are
+    /// normal.
     Ignore,
 }
 
-/// Applies a merge patch to an object's status. Returns whether it succeeded; failures are logged.
+/// Applies a merge patch to an object's status. Returns `true` if it succeeded; failures are
+/// logged.
 pub(super) async fn patch_status(
     api: &Api<DynamicObject>,
     name: &str,
@@ -101,7 +103,7 @@ pub(super) async fn patch_status(
     false
 }
 
-/// Returns whether `error` proves that the API server is reachable, because it refused the
+/// Returns `true` if `error` proves that the API server is reachable, because it refused the
 /// connection or the request.
 pub(super) fn is_answer(error: &Error) -> bool {
     if matches!(

@@ -33,7 +33,8 @@ use crate::extender::{
 };
 use crate::objects::CONFIG_MAP;
 
-/// How long a decision counts before the pod is observed on its node.
+/// How long a scheduling decision is remembered while its pod has not yet been observed on the
+/// node.
 const DECISION_TTL: Duration = Duration::from_secs(30);
 /// Maximum request size in bytes. The names of 5,000 nodes take a quarter of it.
 const MAX_REQUEST: usize = 4 << 20;

@@ -17,7 +17,7 @@ use super::server::{Answer, any_address, serve};
 const NAMESPACES: &str = "/run/netns";
 
 pub(super) async fn run() -> anyhow::Result<()> {
-    // Each pod takes two descriptors.
+    // Raise the open file limit, as each pod needs two descriptors.
     let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE)?;
     setrlimit(Resource::RLIMIT_NOFILE, hard, hard)?;
     let observer = Observer::start(Path::new(NAMESPACES))

@@ -27,14 +27,15 @@ use longhaul_testbed::inventory::{Host, Interface, Inventory, Reach, SshTarget};
 use longhaul_testbed::port::{Event, Gap, Identity, mismatch};
 use longhaul_testbed::{ErrorKind, TestbedError};
 
-/// Lock token of `NodeDelays` objects. `apply --for` uses the same one, to hand its delays over.
+/// Lock token of `NodeDelays` objects. `apply --for` uses the same token, so that it can hand its
+/// delays over to the objects.
 pub(crate) const NODE_DELAYS_TOKEN: &str = "NodeDelays";
 
 /// Timeout for the agents to apply an object.
 const AGENT_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
-/// Time between look-ups of the membership while a command holds delays.
+/// Interval between lookups of the selection's members while a command holds delays.
 const MEMBERSHIP_INTERVAL: Duration = Duration::from_secs(2);
 
 impl From<KubectlError> for TestbedError {
@@ -106,15 +107,15 @@ struct Newcomers {
 
 /// A node that matches a selection and has no delays.
 struct Newcomer {
-    /// Distinguishes it from a later node of the same name.
+    /// An ID that distinguishes this node from a later node of the same name.
     id: String,
     name: String,
     cause: String,
 }
 
 impl Newcomers {
-    /// Calls `look_up` if a check is due or `is_final`. Only the final check fails if the cluster
-    /// is unreachable, because delays outlast an outage of the API server.
+    /// Calls `look_up` if a check is due or `is_final` is set. Only the final check fails if the
+    /// cluster is unreachable, because delays outlast an outage of the API server.
     fn report(
         &mut self,
         is_final: bool,

@@ -123,7 +123,7 @@ impl NodeObjects<'_> {
     }
 }
 
-/// Returns the choice that keeps a node on its current backend.
+/// Returns the backend choice that keeps a node on its current backend.
 pub(super) const fn backend_choice(backend: Option<Backend>) -> BackendChoice {
     match backend {
         None => BackendChoice::Auto,
@@ -132,7 +132,8 @@ pub(super) const fn backend_choice(backend: Option<Backend>) -> BackendChoice {
     }
 }
 
-/// Returns whether an object is neither expired nor suspended. An invalid object counts as active.
+/// Returns `true` if an object is neither expired nor suspended. An invalid object counts as
+/// active.
 pub(super) fn is_active(object: &Declared, now: SystemTime) -> bool {
     let task = object.spec.as_ref().map(|spec| spec.task(now));
     !matches!(task, Ok(Ok(Task::Expired | Task::Suspended)))
@@ -160,7 +161,7 @@ fn receiver(nodes: &[Node], path: &RowPath) -> Option<String> {
         .map(|node| node.name.to_string())
 }
 
-/// Returns whether `known` equals `wanted`, except that it may expire early by up to 1 % of the
+/// Returns `true` if `known` equals `wanted`, except that it may expire early by up to 1 % of the
 /// remaining time.
 fn is_equivalent(known: &NodeDelaysSpec, wanted: &NodeDelaysSpec, now: SystemTime) -> bool {
     let [Some(known_end), Some(wanted_end)] =
@@ -185,7 +186,7 @@ fn object(node: &TestbedNode, spec: &NodeDelaysSpec) -> Value {
     })
 }
 
-/// Returns whether the status refers to the current generation of the spec.
+/// Returns `true` if the status refers to the current generation of the spec.
 fn is_status_current(object: &Declared) -> bool {
     let status = object.status.as_ref();
     status.is_some_and(|status| Some(status.observed_generation) == object.metadata.generation)
@@ -203,7 +204,7 @@ fn condition<'a>(object: &'a Declared, kind: &str) -> Option<(&'a str, &'a str)>
     Some((&found.status, detail))
 }
 
-/// Returns whether any required condition is false.
+/// Returns `true` if any required condition is false.
 pub(super) fn has_failed(object: &Declared) -> bool {
     REQUIRED_CONDITIONS
         .iter()
@@ -273,7 +274,7 @@ mod tests {
             (wanted.clone(), true),
             (ends("2026-12-22T13:58:48Z"), true),
             (ends("2026-12-22T13:58:47Z"), false),
-            // A shorter time is wanted.
+            // The requested lifetime is shorter.
             (ends("2026-12-22T14:00:01Z"), false),
             (permanent, false),
             (other, false),

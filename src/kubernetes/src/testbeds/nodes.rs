@@ -35,14 +35,14 @@ pub struct NodeSelection {
     pub selector: Option<String>,
     /// Mapping from matrix nodes to cluster nodes; `None` matches them by name.
     pub map: Option<NodeMap>,
-    /// Impair the nodes' vital services too.
+    /// True if the nodes' vital services are impaired too.
     pub no_protect: bool,
-    /// Leave the packets of pods alone.
+    /// True if the packets of pods are not impaired.
     pub nodes_only: bool,
 }
 
 impl NodeSelection {
-    /// Returns whether the cluster has running pods of a testbed.
+    /// Returns `true` if the cluster has running pods of a testbed.
     pub fn has_agents(&self) -> Result<bool, TestbedError> {
         match self.kubectl.testbed(self.selector.as_deref()) {
             Ok(_) => Ok(true),
@@ -275,8 +275,8 @@ impl NodeAdapter {
         self.selection.objects_of(&self.nodes)
     }
 
-    /// Returns the matching nodes that are not connected, each with a flag for whether that is
-    /// intended. The agents tolerate no taints, so control-plane nodes have none.
+    /// Returns the matching nodes that are not connected, each with a flag that is true if this is
+    /// intended. The agents tolerate no taints, so control-plane nodes have no agent.
     fn unconnected(&self) -> Result<Vec<(Value, bool)>, TestbedError> {
         let mut nodes = self.selection.matching()?;
         nodes.retain(|node| {
@@ -339,7 +339,7 @@ impl NodeAdapter {
     }
 }
 
-/// Returns whether the agent cannot run on a node, because of a custom taint or because it runs
+/// Returns `true` if the agent cannot run on a node, because of a custom taint or because it runs
 /// Windows.
 fn repels_agents(node: &Value) -> bool {
     let mut taints = node["spec"]["taints"].as_array().into_iter().flatten();
@@ -353,7 +353,7 @@ fn repels_agents(node: &Value) -> bool {
 impl Adapter for NodeAdapter {
     fn aliases(&self, in_file: &[NodeName], nodes: Vec<NodeName>) -> Vec<NodeName> {
         match &self.selection.map {
-            // As if the matrix had the names of the nodes.
+            // Treat the matrix's names as the names of the nodes, in order.
             Some(NodeMap::Sorted) if in_file.len() == nodes.len() => in_file.to_vec(),
             Some(NodeMap::Pairs(pairs)) => pairs.iter().map(|(own, _)| own.clone()).collect(),
             _ => nodes,

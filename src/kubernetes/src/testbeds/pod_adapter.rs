@@ -18,7 +18,8 @@ use longhaul_testbed::{ErrorKind, Testbed, TestbedError};
 use serde_json::json;
 use std::cell::RefCell;
 
-/// The first session protocol version with rules for one side of a port, which Services need.
+/// The first session protocol version whose rules can match only the source or only the destination
+/// port, which Services need.
 const ONE_SIDED_PORTS: u32 = 6;
 
 pub(super) struct PodAdapter {
@@ -26,9 +27,9 @@ pub(super) struct PodAdapter {
     pods: Vec<RegionPod>,
     names: Vec<NodeName>,
     obstacles: Vec<(String, PodError)>,
-    /// Whether the agents can delay requests to Services.
+    /// True if the agents can delay requests to Services.
     can_route: bool,
-    /// Notes about Services from the last fitted table.
+    /// Notes about Services, collected when a table was last fitted to the pods.
     caveats: RefCell<Option<Vec<String>>>,
     newcomers: Newcomers,
 }

@@ -51,7 +51,7 @@ pub(super) fn list_visible(kubectl: &Kubectl) -> Result<Vec<PodObject>, KubectlE
     }
 }
 
-/// Describes the objects that delay pods anywhere in the cluster, and how to end each.
+/// Describes the objects that delay pods anywhere in the cluster, and how to remove each one.
 pub(super) fn describe_active(kubectl: &Kubectl) -> Result<Vec<String>, TestbedError> {
     let objects = list_visible(kubectl)?;
     Ok(objects
@@ -111,14 +111,14 @@ impl PodObject {
         )
     }
 
-    /// Returns whether the object is neither expired nor suspended. An invalid object counts as
+    /// Returns `true` if the object is neither expired nor suspended. An invalid object counts as
     /// active.
     pub(super) fn is_active(&self) -> bool {
         PodTask::read(&self.0).map_or(true, |task| task.is_active(SystemTime::now()))
     }
 
-    /// Asks the API server for the UIDs of the pods that it selects; `None` if its selector is
-    /// invalid.
+    /// Asks the API server for the UIDs of the pods that this object selects. Returns `None` if its
+    /// selector is invalid.
     pub(super) fn selected(
         &self,
         kubectl: &Kubectl,

@@ -1,7 +1,7 @@
-//! `longhaul set` on delays that a `PodDelays` object keeps. Pure.
+//! Implements `longhaul set` for delays that a `PodDelays` object keeps. Pure.
 //!
-//! The rule is applied to the pods that run now and to two imaginary pods per region, which stand
-//! for those that start later. The paths of the imaginary pods give the overrides between regions.
+//! The rule is applied to the running pods and to two imaginary pods per region, which represent
+//! pods that start later. The paths of the imaginary pods determine the overrides between regions.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
@@ -15,7 +15,8 @@ use longhaul_shaping::{Impairment, Row};
 use longhaul_testbed::port::mismatch;
 use longhaul_testbed::{ErrorKind, TestbedError};
 
-/// `2001:db8::/32` is reserved for documentation, so no pod has an address in it.
+/// Base address of the imaginary pods. `2001:db8::/32` is reserved for documentation, so no real
+/// pod has an address in it.
 const IMAGINARY: u128 = 0x2001_0db8 << 96;
 
 /// Applies `rule` and returns the resulting overrides and the changed paths between `pods`. `names`

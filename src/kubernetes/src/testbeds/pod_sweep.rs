@@ -1,4 +1,4 @@
-//! Removes the delays of all pods of a cluster, whatever has selected them.
+//! Removes the delays of all pods of a cluster, regardless of which command or object applied them.
 
 use super::AGENT_TIMEOUT;
 use super::pod_objects;

@@ -1,4 +1,4 @@
-//! Pods as a testbed: each is a node of its own, in a region.
+//! Pods as a testbed. Each pod is a separate testbed node and belongs to a region.
 
 use std::time::{Duration, SystemTime};
 
@@ -111,7 +111,7 @@ impl Selection for PodSelection {
         let mut lines = self.delete_objects()?;
         let selected = self.select(Purpose::Inspect)?;
         if !selected.pods.is_empty() {
-            // A pod whose node has no agent has no delays either: they end with the agent.
+            // A pod whose node has no agent needs no clearing, as delays end when the agent exits.
             lines.extend(self.connect_pods(selected)?.clear()?.lines);
         } else if lines.is_empty() {
             return Err(self.choice(false).no_pods().into());

@@ -40,10 +40,10 @@ pub struct PodSelection {
     pub object_name: Option<String>,
 }
 
-/// An object that affects a selection.
+/// A `PodDelays` object that affects the selected pods.
 pub(super) struct Related {
     pub(super) object: PodObject,
-    /// Whether it selects exactly the same pods, even with a differently written selector.
+    /// True if the object selects exactly the same pods, even with a differently written selector.
     pub(super) is_same: bool,
 }
 
@@ -82,7 +82,7 @@ impl PodSelection {
         if let Some(names) = &self.namespaces {
             return Ok(names.split(',').map(str::to_owned).collect());
         }
-        // Inside a pod kubectl has no context, and takes the pod's namespace.
+        // Inside a pod kubectl has no context, and uses the pod's namespace.
         let context = [
             "config",
             "view",
@@ -224,7 +224,8 @@ impl PodSelection {
         Ok(())
     }
 
-    /// Creates the object, or replaces the one for the same pods. Refuses pods of another object.
+    /// Creates the object, or replaces the one for the same pods. Fails if some of the pods belong
+    /// to another object.
     pub(super) fn write(&self, mut object: Value) -> Result<PodObject, TestbedError> {
         let (related, others) = self.related()?;
         let own_namespace = self.namespace_names()?.swap_remove(0);
@@ -335,7 +336,8 @@ pub(super) fn replace(
     Ok(())
 }
 
-/// Returns the obstacles that matter. Pods without an address send nothing, so they are skipped.
+/// Returns the relevant pods that cannot be delayed. Pods without an address send nothing, so they
+/// are skipped.
 pub(super) fn undelayable(
     obstacles: &[(String, PodError)],
 ) -> impl Iterator<Item = &(String, PodError)> {

@@ -38,8 +38,8 @@ fn classify(error: &KubectlError) -> ApiError {
 }
 
 impl Kubectl {
-    /// Returns the user's `kubectl` for a context and a configuration file, with the program and
-    /// the timeout that the environment names.
+    /// Returns the user's `kubectl` for a context and a configuration file. Environment variables
+    /// may override the program and the timeout.
     #[doc(hidden)]
     pub fn from_environment(
         context: Option<&str>,

@@ -1,4 +1,4 @@
-//! Renders the manifests of the sets `traffic` and `rescheduler`. Pure.
+//! Renders the `traffic` and `rescheduler` manifest sets. Pure.
 
 use std::collections::BTreeSet;
 
@@ -50,7 +50,8 @@ pub fn rescheduler_manifests(
     );
     let mut arguments = vec![format!("--namespaces={}", namespaces.join(","))];
     arguments.extend(prometheus.map(|endpoint| format!("--prometheus={endpoint}")));
-    // JSON strings are YAML strings, also for a namespace such as `no` or `1`.
+    // Quote the arguments as JSON, so that YAML reads even a namespace such as `no` or `1` as a
+    // string.
     let arguments: Vec<String> = arguments
         .into_iter()
         .map(|argument| Value::from(argument).to_string())

@@ -17,7 +17,8 @@ use longhaul_rescheduler::api::{Api, ApiError, list};
 
 use crate::{GROUP, PLURAL, VERSION, latencies, read_row};
 
-/// Returns the delays that the set `measure` has found, if it is installed and has a matrix.
+/// Returns the delay matrix that the `measure` manifest set has published, if it is installed and
+/// has one.
 pub fn measured_delays(api: &dyn Api) -> Result<Option<DelayMatrix>, ApiError> {
     let objects: Vec<Value> = match list(api, &format!("/apis/{GROUP}/{VERSION}/{PLURAL}")) {
         Err(ApiError::NotFound(_)) => return Ok(None),

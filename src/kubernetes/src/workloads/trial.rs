@@ -89,7 +89,8 @@ impl Objects {
             }
             object["metadata"]["namespace"] = json!(TRIAL_NAMESPACE);
         }
-        // Pods see the Services that exist at their start.
+        // Create objects with pod templates last, as pods only see the Services that exist when
+        // they start.
         objects.sort_by_key(|object| !object["spec"]["template"].is_null());
         Ok(Self(objects))
     }
@@ -109,8 +110,8 @@ impl Objects {
             .collect()
     }
 
-    /// Keeps all pods on `nodes`, and gives Deployments a preference for their start nodes. It has
-    /// the least weight, so the steering of a move outweighs it.
+    /// Restricts all pods to `nodes`, and gives Deployments a preference for their start nodes. The
+    /// preference has the lowest weight, so that the rescheduler's moves override it.
     fn confine(&mut self, nodes: Option<&[String]>, start: &BTreeMap<String, Vec<String>>) {
         for object in self
             .0
@@ -179,7 +180,7 @@ fn on_node(term: &Value, node: &str) -> Value {
     narrowed
 }
 
-/// The work of the rescheduler in a trial.
+/// A summary of the rescheduler's activity in a trial.
 #[derive(Debug)]
 pub struct Summary {
     pub moves: Vec<PodMove>,
@@ -265,13 +266,14 @@ impl<'a> TrialNamespace<'a> {
 
     fn request_deletion(&self) -> Result<(), ApiError> {
         match self.kubectl.delete(&namespace_path()) {
-            // A conflict means that it is already being deleted.
+            // A conflict means that the namespace is already being deleted.
             Err(ApiError::NotFound(_) | ApiError::Conflict(_)) => Ok(()),
             result => result,
         }
     }
 
-    /// Polls until `pending` returns `None`. On timeout, returns the last error that it gave.
+    /// Polls until `pending` returns `None`. On timeout, returns the last error that `pending`
+    /// returned.
     fn wait(
         &self,
         pending: impl Fn() -> Result<Option<TrialError>, TrialError>,
@@ -376,7 +378,8 @@ impl<'a> TrialNamespace<'a> {
             Some(ready) => Some(text(ready, "/message").to_owned()),
             None => Some("it has not looked at the namespace".to_owned()),
         };
-        // The moves of one rollback are barred at the same instant.
+        // All moves of one rollback are barred with the same timestamp, so count distinct
+        // timestamps.
         let mut rollbacks: Vec<&Value> = status["budget"]["barred"]
             .as_array()
             .into_iter()
@@ -412,7 +415,7 @@ fn reads_prometheus(kubectl: &Kubectl) -> Result<bool, KubectlError> {
 
 impl Drop for TrialNamespace<'_> {
     fn drop(&mut self) {
-        // The next trial deletes what remains.
+        // If this fails, the next trial deletes the leftovers.
         let _ = self.request_deletion();
     }
 }

@@ -45,7 +45,7 @@ pub(super) struct Group {
     generation: i64,
     interruption: Option<String>,
     proof: Option<(Instant, Proof)>,
-    /// Whether this generation has been applied at least once.
+    /// True if this generation has been applied at least once.
     has_applied: bool,
 }
 
@@ -253,7 +253,7 @@ impl Group {
     }
 
     /// Delays this node's pods, reports that, and opens the gates of the pods that all nodes know
-    /// about. Returns whether reconciliation is complete.
+    /// about. Returns `true` if reconciliation is complete.
     async fn apply(&mut self, task: &PodTask, snapshot: &Snapshot, object: &DynamicObject) -> bool {
         let pods = &snapshot.pods;
         let mut network = task.network(pods);
@@ -320,8 +320,8 @@ impl Group {
             && waiting.is_empty()
     }
 
-    /// Returns whether a verification is due. An unsuccessful one is repeated sooner, as peers may
-    /// have started since.
+    /// Returns `true` if a verification is due. An unsuccessful one is repeated sooner, as peers
+    /// may have started since.
     fn needs_proof(&self) -> bool {
         self.proof.as_ref().is_none_or(|(at, proof)| {
             at.elapsed()

@@ -30,8 +30,8 @@ pub(super) struct Outcome {
 }
 
 impl HeldPods {
-    /// Creates an empty set. `object` names the owner in the error that others get when they try to
-    /// claim its pods.
+    /// Creates an empty set. `object` is the owner's name, shown in the error that others get when
+    /// they try to claim these pods.
     pub(super) fn new(object: String) -> Self {
         Self {
             claim: hold::Holder {
@@ -78,7 +78,7 @@ impl HeldPods {
         }
         let gone = std::mem::take(&mut self.holders);
         if !gone.is_empty() {
-            // Their sessions may take a while to end.
+            // Drop the sessions on a blocking thread, as they may take a while to end.
             tokio::task::spawn_blocking(move || drop(gone));
         }
         let mut outcome = Outcome::default();
@@ -86,7 +86,7 @@ impl HeldPods {
             match done {
                 Ok((pod, Ok(holder), was_lost, is_late)) => {
                     if was_lost {
-                        // A new network namespace needs a gate of its own.
+                        // A new network namespace needs a new gate.
                         self.gates.remove(&pod.uid);
                     }
                     if was_lost || is_late {
@@ -103,7 +103,7 @@ impl HeldPods {
                     }
                     self.holders.insert(pod.uid, holder);
                 }
-                // Its network may be gone already.
+                // The network of a terminating pod may already be gone.
                 Ok((pod, Err(_), ..)) if pod.is_ending => {}
                 Ok((pod, Err(error), ..)) => outcome
                     .failures
@@ -116,7 +116,7 @@ impl HeldPods {
         outcome
     }
 
-    /// Lets the containers of `pods` start. Returns whether all gates could be opened.
+    /// Lets the containers of `pods` start. Returns `true` if all gates could be opened.
     pub(super) async fn open_gates(&mut self, pods: Vec<RegionPod>) -> bool {
         let mut tasks = JoinSet::new();
         for pod in pods

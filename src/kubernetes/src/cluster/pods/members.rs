@@ -62,7 +62,7 @@ pub(super) struct Members {
     stores: Vec<Store>,
 }
 
-/// The selected pods at one moment.
+/// A snapshot of the selected pods.
 #[derive(Debug, Default)]
 pub(super) struct Snapshot {
     /// Pods that can be delayed, ordered by namespace and name.
@@ -226,7 +226,7 @@ impl Members {
 }
 
 impl Store {
-    /// Applies a watch event. Returns whether the stored objects have changed.
+    /// Applies a watch event. Returns `true` if the stored objects have changed.
     fn apply(&mut self, event: Option<Event<(String, Value)>>) -> bool {
         match event {
             Some(Event::Apply((name, object))) => {
@@ -250,7 +250,8 @@ impl Store {
                 self.known = Some(std::mem::take(&mut self.listed));
                 true
             }
-            // The service account of an earlier release may only watch pods. Delay them anyway.
+            // The service account of an earlier release may only watch pods. Delay the pods even
+            // without the other objects.
             None if self.kind != Kind::Pod && self.known.is_none() => {
                 self.known = Some(BTreeMap::new());
                 true

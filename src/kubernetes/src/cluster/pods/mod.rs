@@ -50,7 +50,7 @@ pub(super) async fn run(
     node: &str,
     shutdown: impl Future<Output = ()>,
 ) -> anyhow::Result<()> {
-    // A killed predecessor may have left delays.
+    // A previous agent that was killed may have left delays behind.
     sweep_pods();
     let mut groups = Groups {
         client,

@@ -17,13 +17,13 @@ use crate::pod_peers::peers;
 pub(super) struct NodeReport {
     #[serde(flatten)]
     pub(super) state: NodeState,
-    /// The result of the last pings from one of its pods.
+    /// The result of the last pings from one of the node's pods.
     #[serde(default)]
     pub(super) proof: Option<Proof>,
-    /// Describes the last time at which one of its pods was without delays.
+    /// Describes the last time that one of the node's pods ran without delays.
     #[serde(default)]
     pub(super) interruption: Option<String>,
-    /// The time at which the agent ended, RFC 3339.
+    /// The time at which the agent exited, in RFC 3339 format.
     #[serde(default)]
     pub(super) stopped: Option<String>,
 }
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn conditions_follow_the_reports() {
+    fn conditions_reflect_node_reports() {
         assert_eq!(conditions(|_, _| {}), "2: True Held, True Pings");
         assert_eq!(
             conditions(|status, _| _ = status.nodes.remove("node-us")),
@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn conditions_follow_the_pods() {
+    fn conditions_reflect_pod_state() {
         assert_eq!(
             conditions(|_, now| now.pods.clear()),
             "0: False NoPods, Unknown NoProbes"

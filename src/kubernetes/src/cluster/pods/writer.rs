@@ -41,8 +41,8 @@ impl Writer {
         }
     }
 
-    /// Writes or removes the report of this node. Returns whether the object's status now reflects
-    /// it.
+    /// Writes or removes the report of this node. Returns `true` if the object's status now
+    /// reflects it.
     pub(super) async fn report(&self, object: &DynamicObject, report: Option<NodeReport>) -> bool {
         status(object).nodes.get(&self.node) == report.as_ref()
             || self
@@ -50,7 +50,7 @@ impl Writer {
                 .await
     }
 
-    /// Updates the summary if it is stale. Returns whether it was already up to date.
+    /// Updates the summary if it is stale. Returns `true` if it was already up to date.
     pub(super) async fn summarise(&mut self, object: &DynamicObject, phase: Phase<'_>) -> bool {
         let status = status(object);
         let generation = object.metadata.generation.unwrap_or_default();

@@ -1,5 +1,5 @@
-//! Optional add-ons of refresh. Each is enabled by the presence of a `ConfigMap`, which holds its
-//! settings.
+//! Optional add-ons of the refresh controller. Each is enabled by the presence of a `ConfigMap`,
+//! which holds its settings.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -19,7 +19,8 @@ use crate::topology::LATENCY_GROUP;
 pub(super) const METRICS: &str = "longhaul-metrics";
 pub(super) const TOPOLOGY: &str = "longhaul-network-topology";
 pub(super) const LABELS: &str = "longhaul-node-labels";
-/// Namespace of the add-ons. Every cluster has it, so an add-on needs none of its own.
+/// Namespace of the add-ons. Every cluster has it, so an add-on does not need a dedicated
+/// namespace.
 pub(super) const ADDON_NAMESPACE: &str = "default";
 
 /// Maximum number of nodes that are labelled concurrently.
@@ -36,13 +37,14 @@ pub(super) struct Settings {
 impl Settings {
     /// Reads the settings of an add-on. Returns `None` if it is not installed.
     pub(super) async fn read(client: &Client, name: &str) -> kube::Result<Option<Self>> {
-        // Earlier releases keep the add-ons in refresh's own namespace.
+        // Earlier releases keep the add-ons in the refresh controller's namespace.
         for namespace in [ADDON_NAMESPACE, client.default_namespace()] {
             let found = match Api::<ConfigMap>::namespaced(client.clone(), namespace)
                 .get_opt(name)
                 .await
             {
-                // Their service account may not read other namespaces.
+                // The service account of an earlier release may lack permission to read other
+                // namespaces.
                 Err(kube::Error::Api(status))
                     if status.is_forbidden() && namespace == ADDON_NAMESPACE =>
                 {
@@ -219,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_name_config_map_and_key() {
+    fn errors_mention_config_map_and_key() {
         for (value, scale) in [("2", 2.0), (" 0.5\n", 0.5)] {
             assert!((settings("scale", value).scale().unwrap() - scale).abs() < 1e-9);
         }

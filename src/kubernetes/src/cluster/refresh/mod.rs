@@ -97,7 +97,7 @@ impl Refresh {
         tokio::time::sleep(pause).await;
     }
 
-    /// Updates all objects. Returns whether every node has a recent result.
+    /// Updates all objects. Returns `true` if every node has a recent result.
     async fn refresh(&mut self) -> anyhow::Result<bool> {
         let slices = match &self.slices {
             Some(slices) => slices,
@@ -141,7 +141,7 @@ impl Refresh {
     }
 
     /// Writes changed or unreadable specs, and deletes the objects of nodes that are gone. Returns
-    /// whether there was anything to change.
+    /// `true` if there was anything to change.
     async fn write_rows(
         &self,
         agents: &[Agent],
@@ -217,7 +217,7 @@ impl Refresh {
             return self.rows.patch(node, &options, &patch).await.map(drop);
         }
         let mut row = NodeLatencies::new(node, spec.clone());
-        // The cluster deletes the object with its node.
+        // The owner reference makes Kubernetes delete the object together with its node.
         let owner = json!([{ "apiVersion": "v1", "kind": "Node", "name": node, "uid": uid }]);
         row.metadata.owner_references = serde_json::from_value(owner).ok();
         self.rows.create(&PostParams::default(), &row).await?;

@@ -33,7 +33,7 @@ use crate::topology::{
 
 /// Port of the metrics endpoint.
 const PORT: u16 = 9_100;
-/// How long node labels are cached at most.
+/// Maximum time for which node labels are cached.
 const MAX_LABEL_AGE: Span = Span::from_secs(60);
 
 pub(super) struct Outputs {
@@ -44,7 +44,7 @@ pub(super) struct Outputs {
     nodes_listed_at: Option<Instant>,
     label_cache_ttl: Duration,
     missing: Option<Vec<String>>,
-    /// Text shared with the metrics server, once that has been started.
+    /// The metrics text shared with the metrics server; `None` until the server has been started.
     metrics: Option<Arc<Mutex<Option<String>>>>,
     /// Last written state of the scrape annotation.
     is_scraped: Option<bool>,
@@ -279,7 +279,7 @@ impl Outputs {
     }
 
     /// Sets or removes the annotation that makes Prometheus scrape the metrics. Earlier releases
-    /// set it in their manifests and may not write it.
+    /// set it in their manifests and lack permission to change it.
     async fn annotate_for_scraping(&mut self, is_scraped: bool) {
         if self.is_scraped == Some(is_scraped) {
             return;

@@ -1,5 +1,5 @@
-//! Detects immediately that node labels are no longer wanted. Uninstalling refresh revokes its
-//! permissions within a fraction of a second.
+//! Watches for the removal of the node label add-on. This must be detected immediately, as
+//! uninstalling the refresh controller revokes its permissions within a fraction of a second.
 
 use std::fmt::Debug;
 use std::time::Duration;
@@ -19,14 +19,14 @@ use crate::topology::LATENCY_GROUP;
 const SETTLE_TIME: Duration = Duration::from_secs(1);
 
 /// Removes the add-on and the node labels. The Helm chart runs this before uninstalling, because
-/// Helm revokes the permissions of refresh in its own order.
+/// Helm revokes the refresh controller's permissions in its own order.
 pub(in crate::cluster) async fn remove_labels(client: Client) -> anyhow::Result<()> {
     let additions = Api::<ConfigMap>::namespaced(client.clone(), ADDON_NAMESPACE);
     additions
         .delete_opt(LABELS, &DeleteParams::default())
         .await?;
     let nodes = Api::<Node>::all(client);
-    // Refresh may be writing labels just now.
+    // Run twice, as the refresh controller may be writing labels at the same time.
     for _ in 0..2 {
         tokio::time::sleep(SETTLE_TIME).await;
         let labelled = nodes
@@ -44,7 +44,7 @@ pub(in crate::cluster) async fn remove_labels(client: Client) -> anyhow::Result<
     Ok(())
 }
 
-/// Yields an item whenever the add-on, or the namespace of refresh, is deleted.
+/// Yields an item whenever the add-on, or the refresh controller's namespace, is deleted.
 pub(super) fn removals(client: &Client) -> impl Stream<Item = ()> + use<> {
     let own = client.default_namespace().to_owned();
     let addition = watch(
@@ -61,7 +61,7 @@ where
     let config = watcher::Config::default().fields(&format!("metadata.name={name}"));
     watcher(api, config)
         .default_backoff()
-        // The service account of an earlier release may not watch these.
+        // The service account of an earlier release may lack permission to watch these objects.
         .take_while(|event| std::future::ready(!event.as_ref().is_err_and(is_forbidden)))
         .filter_map(|event| std::future::ready(event.ok().filter(is_removal).map(|_| ())))
 }

@@ -1,4 +1,5 @@
-//! The rescheduler's process: its servers on the runtime, and its loops on threads of their own.
+//! The rescheduler process. Its servers run on the async runtime, and its loops on dedicated
+//! threads.
 
 mod api;
 mod webhook;
@@ -93,7 +94,7 @@ pub(super) async fn run(
     });
     start_servers(&shared, health).await?;
 
-    // None of the loops returns, so the end of one is a panic.
+    // The loops never return, so one that finishes has panicked.
     let mut loops = JoinSet::new();
     let (wake, wakeups) = mpsc::sync_channel(1);
     for namespace in shared.namespaces.clone() {
@@ -143,7 +144,7 @@ async fn watch_moves(client: Client, namespace: String, wake: mpsc::SyncSender<(
     let api = kube::Api::<DynamicObject>::namespaced_with(client, &namespace, &resource);
     let mut events = watcher(api, watch_config()).default_backoff().boxed();
     while events.next().await.is_some() {
-        // A full channel holds a wake-up already.
+        // If the channel is full, a wake-up is already pending.
         let _ = wake.try_send(());
     }
 }

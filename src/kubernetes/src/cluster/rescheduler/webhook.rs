@@ -19,7 +19,8 @@ use longhaul_rescheduler::moves::NAME;
 use super::Shared;
 use crate::cluster::server::{Answer, accept, serve_connection};
 
-/// An object has at most 3 MiB, and a review holds two versions of it.
+/// Maximum size of an admission review. An object takes at most 3 MiB, and a review holds two
+/// versions of it.
 const MAX_REVIEW_BYTES: usize = 7 << 20;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
