@@ -54,7 +54,7 @@ impl Broker {
             .stdin(OwnedFd::from(remote))
             .stdout(Stdio::null())
             .current_dir("/")
-            // It must survive a signal to the test's process group.
+            // The broker must survive a signal sent to the test's process group.
             .process_group(0)
             .spawn()?;
         let mut broker = Self { stream, child };
@@ -64,7 +64,7 @@ impl Broker {
         Ok(broker)
     }
 
-    /// Has the programs in this network namespace killed when the connection ends.
+    /// Makes the broker kill the programs in this network namespace when the connection ends.
     pub(crate) fn watch(&mut self, network: &OwnedFd) -> io::Result<()> {
         self.request(WATCH, network).map(drop)
     }
@@ -119,7 +119,7 @@ fn receive(stream: BorrowedFd<'_>) -> io::Result<Option<(u8, Option<OwnedFd>)>> 
 /// Identifies a namespace by its device and inode.
 type NamespaceId = (u64, u64);
 
-/// The files keep the kernel from reusing the inodes.
+/// The watched namespaces. Keeping their files open prevents the kernel from reusing the inodes.
 type Watched = BTreeMap<NamespaceId, File>;
 
 /// Serves the requests on standard input until it ends, then kills the programs.
@@ -129,7 +129,7 @@ pub(crate) fn main() -> io::Result<()> {
     setrlimit(Resource::RLIMIT_NOFILE, limit, limit)?;
     let mut watched = Watched::new();
     let result = serve(io::stdin().as_fd(), &mut watched);
-    // A program may fork while the list of processes is read.
+    // Repeat, as a program may fork while the list of processes is being read.
     while !watched.is_empty() && kill_programs(&watched) {}
     result
 }
@@ -162,11 +162,12 @@ fn handle(code: u8, namespace: OwnedFd, watched: &mut Watched) -> io::Result<Opt
     Ok(None)
 }
 
-/// Kills all other processes in the watched namespaces. Returns whether one has exited.
+/// Kills all other processes in the watched namespaces. Returns `true` if at least one has exited.
 fn kill_programs(watched: &Watched) -> bool {
     let mut killed = Vec::new();
     for pid in processes::all() {
-        // Opened before the check, so that a reused process ID cannot get the signal.
+        // Open the pidfd before the check, so that a process that reuses the PID cannot get the
+        // signal.
         if pid != Pid::this()
             && let Ok(process) = Process::open(pid)
             && let Ok(network) = fs::metadata(format!("/proc/{pid}/ns/net"))

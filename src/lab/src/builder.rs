@@ -13,7 +13,7 @@ use longhaul_matrix::DelayMatrix;
 use longhaul_shaping::intended::Intended;
 use longhaul_testbed::lab::addressing::MAX_LAB_NODES;
 
-/// The name of [`Builder::yaml`]'s text in errors.
+/// The file name that error messages show for the text passed to [`Builder::yaml`].
 const INLINE_FILE: &str = "inline.yaml";
 
 /// The description of a lab, created by [`Lab::builder`].
@@ -44,7 +44,8 @@ struct Change {
 }
 
 impl Builder {
-    /// Names the nodes, of which there may be 2 to 1,000. Their paths have no delay at first.
+    /// Sets the names of the nodes. A lab has 2 to 1,000 nodes, and their paths initially have no
+    /// delay.
     pub fn nodes(mut self, names: impl IntoIterator<Item = impl AsRef<str>>) -> Self {
         let names = names.into_iter().map(|name| name.as_ref().to_owned());
         self.sources.push(Source::Nodes(names.collect()));
@@ -82,7 +83,7 @@ impl Builder {
     }
 
     /// Sets the one-way delay between `a` and `b` in both directions, so a round trip takes twice
-    /// as long. The ends are written as for [`Lab::impair`].
+    /// as long. `a` and `b` use the same syntax as in [`Lab::impair`].
     pub fn delay(self, a: &str, b: &str, delay: Duration) -> Self {
         self.impair(a, b, &Impairment::new().delay(delay))
     }

@@ -16,8 +16,8 @@ use nix::unistd::{AccessFlags, access, sethostname};
 
 use longhaul_testbed::lab::NodeNamespaces;
 
-/// Makes `command` enter the node before it executes. It fails to start if `node` is an error, or
-/// once `lab` is gone.
+/// Makes `command` enter the node before it executes. The command fails to start if `node` is an
+/// error, or once `lab` is gone.
 pub(crate) fn start_in(
     command: &mut Command,
     node: io::Result<NodeNamespaces>,
@@ -55,11 +55,12 @@ fn enter(namespaces: &NodeNamespaces, host_name: &str) -> nix::Result<()> {
     // The lab's mount namespace has the hosts file with the names of the nodes.
     setns(&namespaces.mount, CloneFlags::CLONE_NEWNS)?;
     unshare(CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWUTS)?;
-    // Its `/proc` shows the lab's own processes, and covers the machine's.
+    // The lab's `/proc` shows only the lab's processes, so unmount it to expose the machine's.
     if access(c"/proc/self", AccessFlags::F_OK).is_err() {
         umount2(c"/proc", MntFlags::MNT_DETACH)?;
     }
-    // Best effort: containers may forbid these, and few programs need them.
+    // Best effort: containers may forbid mounting `/sys` and setting the host name, and few
+    // programs need either.
     let _ = mount(
         Some(c"sysfs"),
         c"/sys",

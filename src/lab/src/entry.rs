@@ -36,8 +36,9 @@ extern "C" fn run_if_lab_process() {
     }
     lab::set_own_name(NAME);
     keep_freed_memory();
-    // SAFETY: neither disposition installs a handler. The first is what Rust sets before `main`;
-    // with an inherited `SIG_IGN` for the second, no child could be waited for.
+    // SAFETY: neither disposition installs a handler. Rust sets the first one before `main` too.
+    // The second is needed because an inherited `SIG_IGN` would make it impossible to wait for
+    // children.
     unsafe {
         let _ = signal(Signal::SIGPIPE, SigHandler::SigIgn);
         let _ = signal(Signal::SIGCHLD, SigHandler::SigDfl);
@@ -55,7 +56,7 @@ extern "C" fn run_if_lab_process() {
 
 /// Prepares this executable for being started as a process of a lab.
 pub(crate) fn install() -> Result<(), Error> {
-    // Other C libraries give no arguments to constructors.
+    // C libraries other than glibc pass no arguments to constructors.
     if !cfg!(target_env = "gnu") {
         return Err(Error::System(
             "labs need glibc; build the tests for a `-gnu` target".to_owned(),
@@ -78,8 +79,8 @@ type Environment = Vec<(String, String)>;
 
 /// Returns the variables that tell the agents of a lab what the kernel supports.
 ///
-/// The probe forks, which is not safe among the threads of a test harness, so it gets a process of
-/// its own. The result is cached.
+/// The probe forks, which is not safe among the threads of a test harness, so it runs in a separate
+/// process. The result is cached.
 pub(crate) fn agent_environment(nodes: usize) -> Result<Environment, Error> {
     static CACHE: [OnceLock<Environment>; 2] = [OnceLock::new(), OnceLock::new()];
     let is_large = nodes > longhaul_agent::command::MAX_NODES_WITH_PROGRAMS;

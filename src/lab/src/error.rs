@@ -9,7 +9,7 @@ use longhaul_testbed::{ErrorKind, TestbedError};
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// This user may not create namespaces. The message names the cause and the cure.
+    /// This user may not create namespaces. The message explains the cause and how to fix it.
     #[error("{0}")]
     NoUserNamespaces(String),
     /// The lab has no node of this name.
@@ -36,7 +36,8 @@ impl Error {
         Self::Invalid(error.to_string())
     }
 
-    // Not `From`, which would make the testbed's error a part of this crate's API.
+    // This is not a `From` impl, which would make the testbed's error type part of this crate's
+    // API.
     pub(crate) fn testbed(error: impl Into<TestbedError>) -> Self {
         let error = error.into();
         match error.kind() {

@@ -31,7 +31,7 @@ pub struct Impairment {
 }
 
 impl Impairment {
-    /// Creates a change without any property.
+    /// Creates an empty change, which sets no properties.
     pub fn new() -> Self {
         Self::default()
     }

@@ -22,26 +22,27 @@ pub struct Lab {
     name: String,
     nodes: Vec<topology::Node>,
     settings: Settings,
-    // Dropped in this order: no more programs start, those that run are killed, the network goes.
+    // The fields are dropped in this order: first prevent new programs from starting, then kill the
+    // running ones, then remove the network.
     alive: Arc<()>,
     access: Mutex<Access>,
     control: Mutex<Control>,
 }
 
-/// Opens sockets and namespaces, also while [`Control`] is busy with a verification.
+/// Opens sockets and namespaces, even while [`Control`] is busy with a verification.
 struct Access {
     broker: Option<Broker>,
     connection: Connection,
 }
 
-/// Changes and measures the network. The lab ends with this connection.
+/// Changes and measures the network. Closing this connection stops the lab.
 struct Control {
     connection: Connection,
     network: Network,
 }
 
 impl Lab {
-    /// Returns an empty description of a lab.
+    /// Returns a builder for a new lab.
     pub fn builder() -> Builder {
         Builder::default()
     }
@@ -105,10 +106,10 @@ impl Lab {
         (0..self.nodes.len()).map(|index| Node::new(self, index))
     }
 
-    /// Changes the paths between `a` and `b` in both directions. Open connections stay.
+    /// Changes the paths between `a` and `b` in both directions. Existing connections stay open.
     ///
-    /// Each end is a node, a pattern such as `eu-*` or `*`, a region of the lab's file, or several
-    /// of these separated by commas. After an error the network is as it was.
+    /// Each of `a` and `b` is a node, a pattern such as `eu-*` or `*`, a region of the lab's file,
+    /// or several of these separated by commas. On error, the network is left unchanged.
     pub fn impair(&self, a: &str, b: &str, impairment: &Impairment) -> Result<(), Error> {
         let rule = impairment.rule([a, b], true)?;
         self.change(|network| network.impair(&rule))
@@ -127,8 +128,8 @@ impl Lab {
 
     /// Silently drops all packets between two groups of nodes, until [`heal`](Self::heal).
     ///
-    /// Partitions add up. Nodes in neither group still reach both. Packets that are already on
-    /// their way still arrive.
+    /// Partitions accumulate. Nodes in neither group still reach both groups. Packets that are
+    /// already in flight still arrive.
     pub fn partition(
         &self,
         left: impl IntoIterator<Item = impl AsRef<str>>,
@@ -139,7 +140,8 @@ impl Lab {
         self.change(|network| network.partition(&left, &right))
     }
 
-    /// Removes all partitions. Impairments stay, including those that were set meanwhile.
+    /// Removes all partitions. Impairments are kept, including those that were set during a
+    /// partition.
     pub fn heal(&self) -> Result<(), Error> {
         self.change(|network| {
             network.heal();
@@ -147,7 +149,7 @@ impl Lab {
         })
     }
 
-    /// Restores the network with which the lab started.
+    /// Restores the network to its state when the lab started.
     pub fn reset(&self) -> Result<(), Error> {
         self.change(|network| {
             network.reset();
@@ -155,10 +157,10 @@ impl Lab {
         })
     }
 
-    /// Measures every path and compares it with what this lab was told to do.
+    /// Measures every path and compares it with the configured impairments.
     ///
-    /// A partitioned path passes if nothing arrives. Rate limits are checked by filling a link of
-    /// each node for some seconds, which disturbs other traffic on it. Paths that a busy machine
+    /// A partitioned path passes if nothing arrives. Rate limits are checked by saturating a link
+    /// of each node for some seconds, which disturbs other traffic on it. Paths that a busy machine
     /// has disturbed are measured up to three times. Changes to the lab wait until this returns.
     pub fn verify(&self) -> Result<Verification, Error> {
         let mut control = lock(&self.control);

@@ -59,7 +59,7 @@ impl Network {
         *self = Self::new(self.initial.clone());
     }
 
-    /// Returns what the paths must do now.
+    /// Returns the intended behaviour of all paths, including the current partitions.
     pub(crate) fn intended(&self) -> Intended {
         self.impaired.clone().cutting(self.cuts.iter().copied())
     }
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn partitions_add_up_until_healed() {
+    fn partitions_accumulate_until_healed() {
         let names = (1..=3).map(NodeName::numbered).collect();
         let matrix = DelayMatrix::new(names, vec![Delay::ZERO; 9]).expect("a valid matrix");
         let mut network = Network::new(Intended::plain(matrix));

@@ -13,16 +13,16 @@ use longhaul_agent::lab_link;
 use longhaul_core::topology::NodeIndex;
 use longhaul_testbed::lab::addressing::known_names;
 
-/// The standard library's limit of pending connections.
+/// The listen backlog, the same as the standard library uses.
 const BACKLOG: i32 = 128;
 
 /// A node of a [`Lab`].
 ///
-/// Its sockets are ordinary ones that any thread can use. Any port may be bound, also below 1024,
-/// and no port conflicts with another node, another lab or the machine.
+/// Its sockets are ordinary ones that any thread can use. Any port may be bound, including those
+/// below 1024, and no port conflicts with another node, another lab or the machine.
 ///
-/// The test itself stays in the machine's network: a library that opens its own sockets reaches
-/// the lab only in a program that [`command`](Self::command) has started.
+/// The test itself stays in the machine's network: a library that opens its own sockets reaches the
+/// lab only in a program that [`command`](Self::command) has started.
 #[derive(Clone, Copy)]
 pub struct Node<'lab> {
     lab: &'lab Lab,

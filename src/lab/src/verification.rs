@@ -57,12 +57,12 @@ impl Settings {
     }
 }
 
-/// Whether a path or a lab does what it should. The verdict of a lab is the greatest of its paths.
+/// The result of verifying a path or a lab. The verdict of a lab is the worst verdict of its paths.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Verdict {
     /// Everything that was measured is within the tolerance.
     Pass,
-    /// The machine was too busy, or there were too few probes, to tell.
+    /// The result is inconclusive, because the machine was too busy or there were too few probes.
     NotMeasured,
     /// Something is outside the tolerance.
     Fail,
@@ -198,7 +198,8 @@ fn fault_beyond_delay(path: &PathResult, beyond: &Beyond) -> Option<&'static str
     .find_map(|(judgement, reason)| (judgement == Some(Judgement::Outside)).then_some(reason))
 }
 
-/// The result of [`Lab::verify`](crate::Lab::verify). It displays the worst paths and the notes.
+/// The result of [`Lab::verify`](crate::Lab::verify). Its `Display` output shows the worst paths
+/// and the notes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[must_use = "call `assert_pass`, or look at the verdict"]
 pub struct Verification {

@@ -9,8 +9,8 @@ use crate::error::{UmlError, at};
 
 /// Copies a file, a link or a folder, if it exists. Sockets, pipes and devices are left out.
 ///
-/// Entries are created in the order of their names and with new times, so a copy on a tmpfs does
-/// not depend on the file system of the original.
+/// Entries are created in the order of their names and with new timestamps, so a copy on a tmpfs
+/// does not depend on the file system of the original.
 pub fn copy_tree(from: &Path, to: &Path) -> Result<(), UmlError> {
     let metadata = match fs::symlink_metadata(from) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
@@ -33,8 +33,8 @@ pub fn copy_tree(from: &Path, to: &Path) -> Result<(), UmlError> {
     }
 }
 
-/// Copies a file or a symlink, creating the parent folders. A file keeps only whether it is
-/// executable.
+/// Copies a file or a symlink, creating the parent folders. Of a file's permissions, only the
+/// executable bit is preserved.
 fn copy_entry(from: &Path, to: &Path, metadata: &fs::Metadata) -> io::Result<()> {
     if let Some(parent) = to.parent() {
         fs::create_dir_all(parent)?;

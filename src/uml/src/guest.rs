@@ -24,17 +24,18 @@ use longhaul_tc::netlink::{Connection, link};
 /// The hidden subcommand that runs [`main`].
 pub const COMMAND: &str = "virtual-init";
 
-/// A job starts at 2026-01-01T00:00:00Z.
+/// The wall-clock time at which a job starts: 2026-01-01T00:00:00Z.
 const START_TIME: Duration = Duration::from_secs(1_767_225_600);
 
-/// The kernel boots earlier, as programs such as `ping` take an uptime of 0 s for "never".
+/// The wall-clock time at which the kernel boots. It precedes the job's start, as programs such as
+/// `ping` interpret an uptime of 0 s as "never".
 pub(crate) const BOOT_TIME: Duration = START_TIME.saturating_sub(Duration::from_secs(100));
 
 /// The folder that the host shares.
 const HOST: &str = "/run/longhaul/host";
 /// The upper layer of the root overlay, with everything written over the host's files.
 const CHANGES: &str = "/run/longhaul/changes";
-/// A folder in `PATH` with this program.
+/// A folder in `PATH` that contains this program.
 const BIN: &str = "/run/longhaul/bin";
 const TEMPORARY: &str = "/run/tmp";
 
@@ -47,7 +48,7 @@ pub fn main(shared: &Path) -> ExitCode {
     let exit = mount_all(shared)
         .and_then(|()| run())
         .unwrap_or_else(|error| Exit::Failed(format!("{error:#}")));
-    // Without this file the host reports the kernel's log.
+    // If this file is missing, the host reports the kernel's log instead.
     let _ = fs::write(
         Path::new(HOST).join(shared::EXIT),
         serde_json::to_vec(&exit).unwrap_or_default(),
@@ -65,7 +66,7 @@ fn is_guest() -> bool {
 
 #[allow(unsafe_code)] // The safe wrapper is behind a feature that nothing else needs.
 fn power_off() -> nix::Result<()> {
-    // SAFETY: the call takes only a number.
+    // SAFETY: the call takes only an integer.
     nix::errno::Errno::result(unsafe { nix::libc::reboot(nix::libc::RB_POWER_OFF) }).map(drop)
 }
 

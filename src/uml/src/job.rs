@@ -27,7 +27,7 @@ pub(crate) mod shared {
     pub(crate) const EXIT: &str = "exit.json";
 }
 
-/// Returns whether this process runs in virtual time.
+/// Returns `true` if this process runs in virtual time.
 pub fn is_inside() -> bool {
     std::env::var_os(INSIDE_VARIABLE).is_some()
 }
@@ -63,7 +63,7 @@ pub struct Job {
     /// Files and folders of the host, each with the path of its copy below [`WORK`].
     #[serde(skip)]
     pub inputs: Vec<(PathBuf, PathBuf)>,
-    /// Whether to also return the files written below the working directory.
+    /// True if the files written below the working directory are returned too.
     pub returns_changes: bool,
     pub seed: u64,
     /// The virtual time after which the job is killed.
@@ -79,7 +79,7 @@ pub(crate) struct JobConfig {
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Exit {
-    /// The exit code, or 128 plus the signal.
+    /// The job's exit code, or 128 plus the number of the signal that killed it.
     Code {
         code: u8,
         elapsed: Span,

@@ -9,7 +9,7 @@ use crate::error::{UmlError, at, system};
 use longhaul_core::random::fnv1a;
 use longhaul_core::wording::excerpt;
 
-/// The environment variable that names a kernel.
+/// The environment variable that overrides the kernel's path.
 const VARIABLE: &str = "LONGHAUL_KERNEL";
 
 /// Suffix of the release string of a compatible kernel.
@@ -114,7 +114,7 @@ impl Kernel {
         &self.path
     }
 
-    /// Returns what `uname -r` prints inside, such as `7.3.8-longhaul1`.
+    /// Returns what `uname -r` prints in the guest, such as `7.3.8-longhaul1`.
     pub fn release(&self) -> &str {
         &self.release
     }
@@ -142,8 +142,8 @@ fn cached_path() -> Option<PathBuf> {
     Some(cache.join(format!("longhaul/kernel/linux-{hash:016x}")))
 }
 
-/// Returns whether this CPU supports `cpuid` faulting. Without it, programs can detect the hardware
-/// random generator, and those that use it are not reproducible.
+/// Returns `true` if this CPU supports `cpuid` faulting. Without it, programs can detect the
+/// hardware random generator, and those that use it are not reproducible.
 pub fn can_hide_rdrand() -> bool {
     fs::read_to_string("/proc/cpuinfo")
         .is_ok_and(|text| text.split_whitespace().any(|flag| flag == "cpuid_fault"))

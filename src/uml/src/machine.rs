@@ -51,7 +51,7 @@ pub struct Machine {
 pub struct Finished {
     /// The exit code, or 128 plus the signal that killed the job.
     pub code: u8,
-    /// The virtual time that it took.
+    /// The virtual time that the job took.
     pub elapsed: Span,
     /// Reasons why the result may be misleading or not reproducible.
     pub caveats: Vec<String>,
@@ -77,8 +77,8 @@ impl Machine {
         let mut cpus: Vec<usize> = (0..CpuSet::count())
             .filter(|cpu| allowed.is_set(*cpu) == Ok(true))
             .collect();
-        // The scheduler has already spread concurrent commands, so each starts with its current
-        // CPU.
+        // The scheduler has already spread concurrent commands across CPUs, so each command tries
+        // its current CPU first.
         let current = cpus.iter().position(|cpu| Ok(*cpu) == sched_getcpu());
         cpus.rotate_left(current.unwrap_or(0));
         let cpus = Mutex::new(cpus.into_iter().map(|cpu| (cpu, 0)).collect());
@@ -205,13 +205,13 @@ impl Machine {
             .stdin(Stdio::null())
             .stdout(log.try_clone().map_err(at("write into", shared))?)
             .stderr(log)
-            // The kernel signals its whole group when it halts.
+            // Use a separate process group, as the kernel signals its whole group when it halts.
             .process_group(0);
         Ok(command)
     }
 
-    /// Reserves the least used CPU. A kernel and its programs alternate, which is about four times
-    /// slower across CPUs.
+    /// Reserves the least used CPU. Execution alternates between a kernel and its programs, which
+    /// is about four times slower across CPUs.
     fn take_cpu(&self) -> Slot<'_> {
         let mut cpus = self.cpus.lock().unwrap_or_else(PoisonError::into_inner);
         let least_used = cpus.iter_mut().min_by_key(|(_, kernels)| *kernels);
@@ -223,7 +223,7 @@ impl Machine {
     }
 }
 
-/// The use of a CPU by one kernel, released on drop.
+/// A CPU reservation for one kernel, released on drop.
 struct Slot<'a> {
     machine: &'a Machine,
     cpu: usize,
@@ -275,7 +275,8 @@ fn supervise(
         command.pre_exec(move || {
             prctl::set_pdeathsig(Signal::SIGKILL)?;
             SigSet::empty().thread_set_mask()?;
-            // A panic aborts the kernel, and its core would be as large as its memory.
+            // Disable core dumps: a panic aborts the kernel, and the dump would be as large as its
+            // memory.
             setrlimit(Resource::RLIMIT_CORE, 0, 0)?;
             Ok(sched_setaffinity(Pid::from_raw(0), &only)?)
         });
@@ -351,7 +352,7 @@ fn memory_folder(memory_mib: u32) -> Result<PathBuf, UmlError> {
         .ok_or(UmlError::NoMemoryFolder(memory_mib))
 }
 
-/// Returns whether `folder` is writable, has `memory_mib` free, and allows execution.
+/// Returns `true` if `folder` is writable, has `memory_mib` free, and allows execution.
 fn can_hold_memory(folder: &Path, memory_mib: u32) -> bool {
     access(folder, AccessFlags::W_OK).is_ok()
         && statvfs(folder).is_ok_and(|system| {

@@ -1,9 +1,9 @@
 //! Detects a kernel whose clock cannot advance.
 //!
-//! Nothing interrupts a program in virtual time. One that waits for a flag in memory never enters
-//! the kernel again, and so the thread that would set the flag never runs. From outside, the kernel
-//! then sleeps while the host's process for that program runs. A signal to that process makes the
-//! kernel put the program to sleep for a moment.
+//! Nothing interrupts a program in virtual time. A program that waits for a flag in memory never
+//! enters the kernel again, and so the thread that would set the flag never runs. From outside, the
+//! kernel then sleeps while the host's process for that program runs. A signal to that process
+//! makes the kernel put the program to sleep for a moment.
 
 use std::fs;
 use std::time::{Duration, Instant};
@@ -25,14 +25,15 @@ const MAX_INTERRUPTIONS: u32 = 1_000;
 /// run.
 const MAX_IDLE_CHECKS: u32 = 6_000;
 
-/// Listing the processes is worth it only after the kernel has slept for this long.
+/// How long the kernel must have slept before the watchdog lists its processes.
 const SUSPICIOUS: Duration = Duration::from_secs(1);
 
 pub(crate) struct Watchdog {
     kernel: Pid,
     /// The kernel's counts of context switches, and the time at which they last changed.
     switches: (String, Instant),
-    /// The process that has been running since then, with its CPU time when it was first seen.
+    /// The process that has been running since the last context switch, with its CPU time when it
+    /// was first seen.
     suspect: Option<(Pid, u64)>,
     interrupted: Option<Pid>,
     interruptions: u32,
@@ -91,7 +92,7 @@ impl Watchdog {
                 return Err(UmlError::Spinning(spinner()));
             }
             self.interrupted = Some(process);
-            // It may just have exited.
+            // The process may have just exited.
             let _ = kill(process, Signal::SIGALRM);
         }
         Ok(())

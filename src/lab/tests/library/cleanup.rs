@@ -1,4 +1,4 @@
-//! Nothing outlives a lab, however the test ends.
+//! Tests that a lab leaves nothing behind, regardless of how its owner exits.
 
 use std::io::{BufRead, BufReader, Write};
 use std::os::unix::process::CommandExt;
@@ -12,10 +12,11 @@ use tempfile::TempDir;
 
 use crate::{TIMEOUT, ms, two_nodes};
 
-/// Set in the copy of the test that owns the lab. All its descendants inherit it.
+/// Environment variable that is set in the test process that owns the lab. All its descendants
+/// inherit it.
 const MARKER: &str = "LONGHAUL_TEST_OWNER";
 
-/// Starts a lab with a daemon, and ends as a line on standard input says.
+/// Starts a lab with a daemon in it, then exits in the way that a line on standard input requests.
 fn own_a_lab() {
     let lab = two_nodes(ms(5));
     let daemon = "setsid sh -c 'trap \"\" TERM HUP; sleep 600 & sleep 600' > /dev/null 2>&1 &";
@@ -39,7 +40,7 @@ struct Owner {
 }
 
 impl Owner {
-    /// Runs the calling test again as the owner. In that copy, this returns `None`.
+    /// Reruns the calling test in a child process that owns the lab. Returns `None` in that child.
     fn start() -> Option<Self> {
         if env::var_os(MARKER).is_some() {
             own_a_lab();
@@ -98,7 +99,7 @@ impl Owner {
         }
     }
 
-    /// Sends a line, and returns whether the owner's test has passed.
+    /// Sends a line, and returns `true` if the owner's test has passed.
     fn finish(&mut self, line: &str) -> bool {
         writeln!(self.process.stdin.as_ref().unwrap(), "{line}").unwrap();
         self.process.wait().unwrap().success()
@@ -131,7 +132,7 @@ fn panic_leaves_nothing() {
 #[test]
 fn sigkill_leaves_nothing() {
     if let Some(mut owner) = Owner::start() {
-        // The whole group, as nextest does after a timeout.
+        // Kill the whole process group, as nextest does after a timeout.
         killpg(
             Pid::from_raw(owner.process.id().cast_signed()),
             Signal::SIGKILL,

@@ -1,4 +1,4 @@
-//! Uses the crate as another project's tests do.
+//! Integration tests that use the crate as another project's tests would.
 #![allow(clippy::unwrap_used)]
 
 mod cleanup;
@@ -16,7 +16,7 @@ use std::time::Duration;
 use longhaul_harness::namespaces::{self, NOBODY};
 use longhaul_lab::{Builder, Lab};
 
-/// Limits waits for something that must happen.
+/// Timeout for events that are expected to happen.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 fn ms(millis: u64) -> Duration {

@@ -1,4 +1,4 @@
-//! Invalid input is refused, and changes nothing.
+//! Tests that invalid input is rejected and changes nothing.
 
 use std::io::ErrorKind;
 use std::time::Duration;
@@ -20,7 +20,7 @@ fn pair() -> Builder {
 }
 
 #[test]
-fn invalid_descriptions_do_not_start() {
+fn start_rejects_invalid_descriptions() {
     let file = "apiVersion: longhaul/v1\nregions: {all: [a, b]}\ndelays: {all: {all: 1ms}}\n";
     let misspelt = format!("{file}defaults: {{dely: 1ms}}");
     let programs = format!("{file}programs: {{start: [{{name: x, on: a, run: 'sleep 1'}}]}}");
@@ -43,7 +43,7 @@ fn invalid_descriptions_do_not_start() {
 }
 
 #[test]
-fn invalid_changes_keep_the_network() {
+fn invalid_changes_leave_network_unchanged() {
     let lab = two_nodes(ms(20));
     let slow = Impairment::new().delay(ms(90));
     for (impairment, text) in [
@@ -77,6 +77,6 @@ fn invalid_changes_keep_the_network() {
 
 #[test]
 #[should_panic(expected = "the lab has no node `oslo`; it has paris, tokyo")]
-fn unknown_node_panics_with_the_names() {
+fn unknown_node_panic_lists_known_names() {
     two_nodes(ms(1)).node("oslo");
 }

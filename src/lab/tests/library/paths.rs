@@ -19,7 +19,7 @@ fn assert_round_trip(lab: &Lab, from: &str, to: &str, millis: f64) {
     });
 }
 
-/// Returns whether `from` gets an answer from a closed TCP port of `to`.
+/// Returns `true` if `from` gets an answer from a closed TCP port of `to`.
 fn reaches(lab: &Lab, from: &str, to: &str, is_expected: bool) -> bool {
     let timeout = if is_expected { TIMEOUT } else { ms(300) };
     match lab
@@ -105,7 +105,7 @@ paths:
 }
 
 #[test]
-fn one_way_impairments_leave_the_way_back() {
+fn one_way_impairment_skips_reverse_path() {
     let lab = two_nodes(ms(5));
     let [paris, tokyo] = ["paris", "tokyo"].map(|name| {
         let socket = lab
@@ -136,7 +136,7 @@ fn one_way_impairments_leave_the_way_back() {
 }
 
 #[test]
-fn every_typed_impairment_is_accepted() {
+fn all_impairment_setters_are_accepted() {
     let all = Impairment::new()
         .delay(ms(10))
         .jitter(ms(1))
@@ -162,7 +162,7 @@ fn every_typed_impairment_is_accepted() {
 }
 
 #[test]
-fn verify_fails_when_a_program_breaks_a_path() {
+fn verify_detects_broken_path() {
     let lab = two_nodes(ms(30));
     let tokyo = lab.node("tokyo").ipv4().to_string();
     let mut ip = lab.node("paris").command(programs::require("ip"));

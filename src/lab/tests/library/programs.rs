@@ -7,7 +7,7 @@ use std::os::unix::process::ExitStatusExt;
 use crate::{ms, two_nodes};
 
 #[test]
-fn program_sees_its_node_and_the_callers_files() {
+fn program_sees_node_and_caller_files() {
     let lab = two_nodes(ms(1));
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("input"), "text\n").unwrap();
@@ -27,7 +27,7 @@ fn program_sees_its_node_and_the_callers_files() {
 }
 
 #[test]
-fn kill_reaches_the_program() {
+fn kill_terminates_program() {
     let lab = two_nodes(ms(1));
     let mut child = lab
         .node("paris")
@@ -40,7 +40,7 @@ fn kill_reaches_the_program() {
 }
 
 #[test]
-fn spawn_fails_for_a_missing_program_or_lab() {
+fn spawn_fails_without_program_or_lab() {
     let lab = two_nodes(ms(1));
     let missing = lab.node("paris").command("./missing").status().unwrap_err();
     assert_eq!(missing.kind(), ErrorKind::NotFound);

@@ -1,4 +1,4 @@
-//! Sockets of the standard library and of tokio.
+//! Tests of standard library and tokio sockets in nodes.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, TcpListener};
@@ -10,7 +10,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use crate::{TIMEOUT, ms, two_nodes};
 
 #[test]
-fn tcp_takes_the_delay_in_both_directions() {
+fn tcp_is_delayed_in_both_directions() {
     let lab = two_nodes(ms(60));
     let listener = lab.node("tokyo").tcp_listener(80).unwrap();
     let start = Instant::now();
@@ -30,7 +30,7 @@ fn tcp_takes_the_delay_in_both_directions() {
 }
 
 #[test]
-fn ipv6_takes_the_same_path() {
+fn ipv6_is_delayed_like_ipv4() {
     let lab = two_nodes(ms(40));
     let address = lab.node("tokyo").ipv6();
     let _listener = lab.node("tokyo").tcp_listener_at((address, 80)).unwrap();
@@ -44,7 +44,7 @@ fn ipv6_takes_the_same_path() {
 }
 
 #[test]
-fn ports_belong_to_one_node() {
+fn ports_are_isolated_per_node() {
     let outside = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let port = outside.local_addr().unwrap().port();
     let labs = [two_nodes(ms(1)), two_nodes(ms(1))];
@@ -63,7 +63,7 @@ fn ports_belong_to_one_node() {
 }
 
 #[test]
-fn threads_get_sockets_of_their_own_node() {
+fn concurrent_threads_get_correct_node_sockets() {
     let lab = two_nodes(ms(1));
     thread::scope(|scope| {
         for node in lab.nodes().chain(lab.nodes()) {
@@ -77,7 +77,7 @@ fn threads_get_sockets_of_their_own_node() {
 }
 
 #[tokio::test]
-async fn tokio_sockets_take_the_delay() {
+async fn tokio_sockets_are_delayed() {
     let lab = two_nodes(ms(30));
     let listener = lab.node("tokyo").tokio_tcp_listener(80).unwrap();
     let start = Instant::now();
