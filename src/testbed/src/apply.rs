@@ -76,8 +76,7 @@ impl dyn Testbed + '_ {
         rows: Vec<Row>,
         backends: &[BackendChoice],
     ) -> Result<Vec<Applied>, OperationError> {
-        // Only the agent knows the current state of its node; without that state nothing could be
-        // restored.
+        // Fetch each node's current state from its agent first, as a rollback needs it.
         let previous = self.status()?;
         let requests = rows
             .into_iter()
@@ -124,7 +123,7 @@ fn restore_request(status: &NodeStatus) -> Request {
     }
 }
 
-/// Returns the choice that keeps a node's current back-end.
+/// Returns the back-end choice that keeps a node on its current back-end.
 pub(crate) fn same_backend(status: &NodeStatus) -> BackendChoice {
     match status.backend {
         None => BackendChoice::Auto,

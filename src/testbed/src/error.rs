@@ -40,7 +40,7 @@ struct Classified {
 }
 
 impl TestbedError {
-    /// Creates an error of a kind from a message or another error.
+    /// Creates an error of the given kind from a message or another error.
     pub fn new(kind: ErrorKind, error: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
         Self(Box::new(Classified {
             kind,
@@ -83,7 +83,7 @@ mod tests {
     use crate::lab::Lab;
 
     #[test]
-    fn missing_lab_has_own_kind() {
+    fn missing_lab_has_distinct_error_kind() {
         let kind = Lab::connect("no-such-lab").err().map(|error| error.kind());
         assert_eq!(kind, Some(ErrorKind::NoSuchLab));
     }

@@ -29,7 +29,7 @@ impl dyn Testbed + '_ {
             .iter()
             .map(|(from, to)| self.address_toward(*from, *to, addresses[*to]))
             .collect();
-        // A node that is reached in several networks listens in all of them.
+        // A node that is reached through several networks listens on its address in each of them.
         let mut listening = addresses.clone();
         for ((_, to), target) in paths.iter().zip(&targets) {
             if *target != addresses[*to] {

@@ -1,9 +1,9 @@
 //! Testbeds: nodes between which delays are applied and measured.
 //!
-//! Commands use the [`port`]. Its adapters are the [`lab`], [`hosts`] reached by ssh,
-//! [`containers`], and, in another crate, the nodes and pods of a cluster. Each provides a
-//! [`Testbed`]: a set of nodes whose agents handle requests. Operations on top of that are
-//! implemented once, as methods of `dyn Testbed`.
+//! Commands access testbeds through the interface in [`port`]. Its adapters are the [`lab`],
+//! [`hosts`] reached by ssh, [`containers`], and, in another crate, the nodes and pods of a
+//! cluster. Each provides a [`Testbed`]: a set of nodes whose agents handle requests. Operations on
+//! top of that are implemented once, as methods of `dyn Testbed`.
 
 mod apply;
 pub mod containers;
@@ -69,12 +69,12 @@ pub trait Testbed: Send {
         now_ns()
     }
 
-    /// Returns whether a node is lost for the rest of this connection.
+    /// Returns `true` if a node is lost for the rest of this connection.
     fn is_lost(&self, _node: NodeIndex) -> bool {
         false
     }
 
-    /// Returns whether a node has an agent. A node without one is only a destination, and neither
+    /// Returns `true` if a node has an agent. A node without one is only a destination, and neither
     /// delays nor measures packets.
     fn has_agent(&self, _node: NodeIndex) -> bool {
         true
@@ -109,7 +109,7 @@ pub trait Testbed: Send {
         Ok(())
     }
 
-    /// Returns whether a node is a container that has exited, so that nothing is left of its
+    /// Returns `true` if a node is a container that has exited, so that nothing is left of its
     /// network.
     #[doc(hidden)]
     fn has_exited(&self, _node: NodeIndex) -> bool {
@@ -119,7 +119,7 @@ pub trait Testbed: Send {
     /// Releases the lock taken by [`reserve`](Self::reserve).
     fn release(&mut self) {}
 
-    /// Returns whether delays outlast the connection that applied them.
+    /// Returns `true` if delays outlast the connection that applied them.
     fn keeps_delays(&self) -> bool {
         false
     }

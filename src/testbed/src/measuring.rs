@@ -113,7 +113,7 @@ impl Measured {
     }
 
     /// Appends a `later` measurement of the same nodes. `probes` is the number of probes per path
-    /// so far.
+    /// that `self` covers.
     #[must_use]
     pub fn and(mut self, later: Self, probes: u32) -> Self {
         let all = &mut self.collected;
@@ -289,7 +289,7 @@ impl dyn Testbed + '_ {
     }
 }
 
-/// The results of probing, with node indices of the whole testbed.
+/// The results of probing, with node indices that refer to the whole testbed.
 struct Reports {
     by_node: Vec<Option<ProbeReport>>,
     /// The nodes without a report, each with the reason.
@@ -423,7 +423,7 @@ mod tests {
         }
     }
 
-    /// Measures two nodes that are busy at first, and of which the second misses `misses` starts.
+    /// Measures two nodes that are initially busy. The second node misses its start `misses` times.
     /// Also returns the ID and lead time of each attempt.
     fn measure_busy(
         mut first_answer_takes: Duration,

@@ -33,7 +33,7 @@ impl NodeFailure {
 
 #[derive(Debug, thiserror::Error)]
 pub enum OperationError {
-    /// The matrix is for another number of nodes.
+    /// The size of the matrix differs from the number of nodes.
     #[error("the matrix has {matrix} nodes, the testbed has {testbed}")]
     OtherSize { matrix: usize, testbed: usize },
     #[error("{}", describe(.0))]
@@ -44,7 +44,7 @@ pub enum OperationError {
         /// The nodes that could not be rolled back.
         left: Vec<NodeFailure>,
     },
-    /// Some nodes could not be cleared; the others are.
+    /// Some nodes could not be cleared. All other nodes were cleared.
     #[error("{}; {}", describe(.failures), others_cleared(*.cleared, *.operations))]
     NotCleared {
         failures: Vec<NodeFailure>,
@@ -65,7 +65,7 @@ pub enum OperationError {
 }
 
 impl OperationError {
-    /// Returns whether all failures are missed starts.
+    /// Returns `true` if all failures are missed starts.
     pub(super) fn missed_start(&self) -> bool {
         matches!(self, Self::Nodes(failures) if failures.iter().all(|failure| failure.code == FailureCode::StartMissed))
     }

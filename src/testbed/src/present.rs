@@ -17,8 +17,8 @@ pub struct Present<'a> {
 }
 
 impl dyn Testbed + '_ {
-    /// Returns the responding nodes as a testbed of their own. Waits until they have finished
-    /// earlier requests.
+    /// Returns the responding nodes as a separate testbed. Waits until they have finished earlier
+    /// requests.
     pub fn present(&mut self) -> Result<Present<'_>, TestbedError> {
         let mut missing = BTreeMap::new();
         for (node, answer) in self.ask_everyone(&Request::Ready)?.into_iter().enumerate() {

@@ -50,8 +50,8 @@ pub fn output_limited(
         .stderr(Stdio::piped())
         .spawn()?;
     if let (Input::Text(text), Some(mut stdin)) = (input, child.stdin.take()) {
-        // On its own thread, as the program may write before it reads. If it stops reading early,
-        // its exit status tells why.
+        // Write on a separate thread, as the program may write before it reads. If it stops reading
+        // early, its exit status gives the reason.
         thread::spawn(move || stdin.write_all(text.as_bytes()));
     }
     let stdout = collect(child.stdout.take(), limit);
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn collects_output_up_to_the_limit() {
+    fn output_is_truncated_at_limit() {
         let output = shell("cat; seq 100000 >&2; exit 3", 60_000).unwrap();
         assert_eq!(output.status.code(), Some(3));
         assert_eq!(output.stdout, b"text");
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn times_out() {
+    fn hung_program_times_out() {
         for script in ["exec sleep 5", "sleep 5", "sleep 5 &"] {
             let error = shell(script, 100).unwrap_err();
             assert_eq!(error.kind(), io::ErrorKind::TimedOut, "{script}");

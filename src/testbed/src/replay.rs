@@ -149,7 +149,7 @@ impl dyn Testbed + '_ {
         })
     }
 
-    /// Ends the replay on all nodes if some have refused.
+    /// Stops the replay on all nodes if `outcome` reports that some nodes failed.
     fn all_or_none<T>(&mut self, outcome: Result<T, OperationError>) -> Result<T, OperationError> {
         if matches!(outcome, Err(OperationError::Nodes(_))) {
             let _ = self.ask_everyone(&Request::StopReplay);
@@ -157,8 +157,8 @@ impl dyn Testbed + '_ {
         outcome
     }
 
-    /// Returns the replay progress of these nodes, with the timestamps of the switches from number
-    /// `from` on.
+    /// Returns the replay progress of these nodes, with the timestamps of the switches numbered
+    /// `from` or higher.
     pub fn switches(
         &mut self,
         nodes: &[NodeIndex],

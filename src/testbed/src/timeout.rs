@@ -28,7 +28,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn timeout_grows_with_task() {
+    fn timeout_scales_with_request_duration() {
         let quick = for_requests([Request::Ready].iter());
         assert!((60..120).contains(&quick.as_secs()), "{quick:?}");
         let order = longhaul_measure::ProbeOrder {

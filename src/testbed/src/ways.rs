@@ -10,11 +10,11 @@ use longhaul_core::topology::{Node, NodeIndex};
 /// How one node reaches another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Way {
-    /// By the address that all nodes use.
+    /// Through the destination's default address, which all nodes use.
     Usual,
-    /// By its address in a shared network.
+    /// Through the destination's address in a shared network.
     By(IpAddr),
-    /// Not at all: they are containers without a common network.
+    /// Unreachable, because the nodes are containers without a common network.
     None,
 }
 

@@ -82,8 +82,8 @@ impl Project {
         }
     }
 
-    /// Returns a target without nodes, for a project that is yet to start. It gains them once it
-    /// [follows](Target::follow) some delays.
+    /// Returns a target without nodes, for a project that has not started yet. Nodes are added once
+    /// the target [follows](Target::follow) some delays.
     pub fn connect_empty(&self) -> Result<Target, TestbedError> {
         self.target(Roster::default())
     }
@@ -110,7 +110,7 @@ impl Project {
         })
     }
 
-    /// Stops the follower and revokes the lock. Returns whether either existed.
+    /// Stops the follower and revokes the lock. Returns `true` if either existed.
     fn stop_holders(&self) -> Result<bool, TestbedError> {
         let was_held = Lock::revoke(KIND, &self.name);
         Ok(Record::end(&self.name)? || was_held)
@@ -127,8 +127,8 @@ impl Project {
 impl Selection for Project {
     fn members(&self) -> Result<Option<Vec<Member>>, TestbedError> {
         let roster = self.roster(Purpose::Apply)?;
-        // Checked before the file is read, because the members determine whether it may be a table
-        // of regions.
+        // Check this before reading the file, because the members determine whether the file may be
+        // a table of regions.
         if roster.residents.is_empty() {
             roster.check()?;
             return Err(self.no_nodes());
@@ -222,7 +222,7 @@ struct ProjectAdapter {
     holder: Option<Holder>,
     reconciler: Option<Reconciler>,
     lock: Option<Lock>,
-    /// Whether this command runs inside the test of a `ci` command, which holds the project and
+    /// True if this command runs inside the test of a `ci` command, which holds the project and
     /// follows its containers.
     is_nested: bool,
     /// Names of the containers that were reported as new.
@@ -256,7 +256,8 @@ impl ProjectAdapter {
         if self.lock.take_if(|lock| !lock.is_current()).is_some() {
             self.reconciler = None;
             self.is_nested = true;
-            // Rows may have been applied after the other command cleared them.
+            // Clear again, as this command may have applied rows after the other command cleared
+            // them.
             let _ = testbed
                 .present()
                 .map(|mut present| present.testbed().clear());
@@ -302,7 +303,7 @@ impl Adapter for ProjectAdapter {
         self.is_nested = self.lock.is_none();
         self.holder = Some(holder.clone());
         wait_for_hold(testbed, holder)?;
-        // The follower of an earlier command would put that command's delays back.
+        // Stop the follower of any earlier command, as it would restore that command's delays.
         Record::end(name)?;
         Ok(())
     }

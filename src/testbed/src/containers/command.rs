@@ -51,7 +51,7 @@ pub struct ComposeFiles {
     pub profiles: Vec<String>,
 }
 
-/// A working Compose program, and the project as it reports it.
+/// A working Compose program, and the project configuration that it reports.
 #[derive(Debug, Clone)]
 pub struct Compose {
     program: Vec<String>,
@@ -59,11 +59,11 @@ pub struct Compose {
     files: Vec<PathBuf>,
     profiles: Vec<String>,
     pub project: String,
-    /// The services of all profiles, without those that are left out by their label.
+    /// The services of all profiles, except those that a label excludes.
     pub services: Vec<Member>,
 }
 
-/// A failed call of Compose.
+/// The error from a failed Compose invocation.
 #[derive(Debug, thiserror::Error)]
 enum CallError {
     #[error(transparent)]
@@ -75,7 +75,7 @@ enum CallError {
     InvalidConfig(String),
 }
 
-/// The part of the output of `config` that is needed.
+/// The fields of the `compose config` output that longhaul needs.
 #[derive(Debug, Default, Deserialize)]
 struct Config {
     name: Option<String>,
@@ -91,7 +91,7 @@ struct Service {
 }
 
 impl ComposeFiles {
-    /// Returns whether the working directory has a file that Compose would find.
+    /// Returns `true` if the working directory has a file that Compose would find.
     pub fn exist_here() -> bool {
         first_existing(Path::new(""), &DEFAULT_FILES).is_some()
     }
@@ -116,7 +116,7 @@ impl ComposeFiles {
         Ok(())
     }
 
-    /// Returns the files to pass to Compose. A single default file means the same as `docker
+    /// Returns the files to pass to Compose. A single default file is treated like running `docker
     /// compose up` in its folder, so the override file is included.
     fn to_pass(&self) -> Vec<PathBuf> {
         let [file] = self.files.as_slice() else {
@@ -217,7 +217,7 @@ impl Compose {
     }
 
     fn config(&self) -> Result<Config, CallError> {
-        // Early versions have no profiles.
+        // Early versions of Compose do not support profiles.
         let text = self
             .output(&["--profile", "*", "config"])
             .or_else(|_| self.output(&["config"]))?;
@@ -402,7 +402,7 @@ mod tests {
     }
 
     #[test]
-    fn only_default_file_gets_override() {
+    fn override_file_requires_default_file() {
         let folder = tempfile::tempdir().unwrap();
         let [base, over, other] =
             ["compose.yaml", "compose.override.yaml", "ci.yaml"].map(|name| {

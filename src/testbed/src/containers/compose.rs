@@ -26,7 +26,7 @@ pub const REGION: &str = "longhaul.region";
 
 /// The spelling of the region label on pods.
 const LONG_REGION: &str = "longhaul.dev/region";
-/// Value of the label that leaves a service out of the testbed.
+/// Value of the region label that excludes a service from the testbed.
 pub const NO_REGION: &str = "none";
 
 /// Label that assigns a container to a project although Compose did not create it.
@@ -66,18 +66,18 @@ pub(super) fn normalize(folder: &str) -> String {
     name.trim_start_matches(['_', '-']).to_owned()
 }
 
-/// Returns whether any container of the project is running.
+/// Returns `true` if any container of the project is running.
 pub fn runs(project: &str) -> Result<bool, String> {
     Ok(!own(project, Scope::Running)?.is_empty())
 }
 
-/// Returns whether any running container of the project is a node.
+/// Returns `true` if any running container of the project is a node.
 pub fn has_nodes(project: &str) -> Result<bool, String> {
     let found = own(project, Scope::Running)?;
     Ok(!residents(project, &found, &BTreeSet::new())?.is_empty())
 }
 
-/// Returns whether the project has containers, which may be stopped.
+/// Returns `true` if the project has containers, which may be stopped.
 pub fn exists(project: &str) -> bool {
     own(project, Scope::All).is_ok_and(|found| !found.is_empty())
 }
@@ -165,7 +165,8 @@ pub(super) fn own(project: &str, scope: Scope) -> Result<Found, String> {
     Ok(found)
 }
 
-/// Lists the containers that may be nodes of a project: its own, and all that have a region.
+/// Lists the containers that may be nodes of a project: the project's own, and all that have a
+/// region label.
 pub(super) fn candidates(project: &str, engines: &[Engine], scope: Scope) -> Result<Found, String> {
     let labels = [
         format!("{PROJECT}={project}"),
@@ -190,7 +191,7 @@ fn list(
     for (engine, answer) in answers.into_iter().flatten() {
         match answer {
             Ok(mut containers) => {
-                // `docker` may be Podman under another name.
+                // `docker` may be an alias of Podman, which would list the same containers twice.
                 let known: BTreeSet<&str> = found
                     .iter()
                     .map(|(_, details)| &*details.container.id)
@@ -229,9 +230,10 @@ pub(super) fn is_one_off(labels: &Labels) -> bool {
 /// How a container relates to a project, according to its labels.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Relation {
-    /// Compose created it for the project, or its label names the project.
+    /// Compose created the container for the project, or the container's label names the project.
     Member,
-    /// The container has a region but no project. It is a member if it shares a network with one.
+    /// The container has a region but no project. It is a member if it shares a network with a
+    /// member.
     Guest,
     /// The container has neither a region nor a project.
     Unlabelled,
@@ -475,7 +477,7 @@ mod tests {
     }
 
     #[test]
-    fn guests_join_by_network_label_or_adoption() {
+    fn external_containers_can_join_project() {
         let mut found = vec![
             container("shop-db-1", &[(PROJECT, "shop"), (SERVICE, "db")]),
             container("near", &[(REGION, "eu")]),

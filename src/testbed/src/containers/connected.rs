@@ -8,13 +8,14 @@ use longhaul_core::topology::Node;
 use longhaul_shaping::Row;
 use std::collections::BTreeSet;
 
-/// The nodes of one connection, as they were when it was made.
+/// A snapshot of the nodes of one connection, taken when it was opened.
 pub(super) struct Connected {
     pub(super) roster: Roster,
-    /// The interfaces of each container. They change when it leaves a network and joins it again.
+    /// The interfaces of each container. They change when the container leaves a network and
+    /// rejoins it.
     pub(super) interfaces: Vec<BTreeSet<String>>,
     pub(super) nodes: Vec<Node>,
-    /// The rows that the table gave to the nodes.
+    /// The rows that the delay table assigned to the nodes.
     pub(super) baseline: Vec<Row>,
 }
 
@@ -37,7 +38,8 @@ pub(super) fn keys(roster: &Roster) -> Vec<Key> {
 }
 
 /// Records the overrides of the nodes that are in both connections, using their `statuses` in the
-/// `current` one. Returns whether all of these nodes, and at least two, have been cleared.
+/// `current` one. Returns `true` if there are at least two such nodes and all of them have been
+/// cleared.
 pub(super) fn learn(
     overrides: &mut Overrides,
     old: &Connected,

@@ -24,7 +24,7 @@ pub(super) const NOT_INSTALLED: &str = "is not installed";
 /// Maximum number of containers per `inspect` call.
 const INSPECT_BATCH: usize = 100;
 
-/// An engine's answer.
+/// The result of querying an engine for containers.
 enum Answer {
     NotInstalled,
     Failed(String),
@@ -38,7 +38,7 @@ struct Output {
     stderr: String,
 }
 
-/// Returns whether the engine may have the container.
+/// Returns `true` if the engine may have the container.
 fn may_have(engine: Engine, name: &ContainerName) -> bool {
     match name.engine {
         None => DEFAULT_ENGINES.contains(&engine),
@@ -189,7 +189,8 @@ fn containers(engine: Engine, names: &[&str]) -> Answer {
         },
     };
     if engine == Engine::Nerdctl && found.is_empty() && names.len() > 1 {
-        // nerdctl describes no container at all if one of them is missing.
+        // nerdctl reports no containers at all if one of them is missing, so inspect them
+        // individually.
         let each: Vec<Details> = names
             .iter()
             .flat_map(|name| match containers(engine, &[name]) {
@@ -234,7 +235,7 @@ fn choose(name: &ContainerName, answers: &[(Engine, Answer)]) -> Result<Containe
                     .iter()
                     .map(|details| &details.container)
                     .find(|container| container.matches_name(&name.name));
-                // `docker` may be Podman under another name.
+                // `docker` may be an alias of Podman, which would report the same container twice.
                 let own = own.filter(|own| found.iter().all(|(_, known)| known.id != own.id));
                 found.extend(own.map(|own| (*engine, own)));
             }
@@ -292,7 +293,7 @@ mod tests {
         for (docker, podman, expected) in [
             (web("1"), none(), Ok("1")),
             (down(), web("2"), Ok("2")),
-            // Podman as `docker`.
+            // `docker` is an alias of Podman.
             (web("1"), web("1"), Ok("1")),
             (web("1"), web("2"), Err(both)),
             (

@@ -87,7 +87,7 @@ impl Events {
         self.notices.try_iter().collect()
     }
 
-    /// Returns whether the stream of an engine is running.
+    /// Returns `true` if the stream of an engine is running.
     pub(super) fn covers(&self, engine: Engine) -> bool {
         let mut children = self.children.lock().unwrap_or_else(PoisonError::into_inner);
         children

@@ -81,8 +81,8 @@ fn spawn(task: Task, stay: Duration) -> io::Result<()> {
 }
 
 struct Follower {
-    // Declared first, so that the sessions close before the record's lock is released to the next
-    // command.
+    // Declared first so that it is dropped first: the sessions must close before the record's lock
+    // is released to the next command.
     testbed: Box<dyn Testbed>,
     reconciler: Option<Reconciler>,
     record: Held,
@@ -150,7 +150,8 @@ impl Follower {
             if !self.record.is_current() {
                 return;
             }
-            // The next tick repeats a failed attempt, and `status` reports what stays undelayed.
+            // A failed attempt is retried at the next tick, and `status` reports containers that
+            // remain without delays.
             match &mut self.reconciler {
                 Some(reconciler) => _ = reconciler.step(&mut self.testbed, false),
                 None => _ = self.testbed.follow(),
@@ -159,7 +160,7 @@ impl Follower {
             if Instant::now() >= next_check {
                 next_check = Instant::now() + CHECK_INTERVAL;
                 if !self.has_delays() {
-                    // The record stays, as these delays were lost and not cleared.
+                    // Keep the record, as these delays were lost rather than cleared.
                     return;
                 }
             }
@@ -167,7 +168,7 @@ impl Follower {
         self.record.expire();
     }
 
-    /// Returns whether a node has delays, or will have them when its container is back.
+    /// Returns `true` if a node has delays, or will have them when its container has restarted.
     fn has_delays(&mut self) -> bool {
         if let Some(reconciler) = &self.reconciler {
             return !reconciler.is_cleared();

@@ -47,7 +47,7 @@ struct Shared {
     held: BTreeMap<u32, String>,
 }
 
-/// A handle of the gate. Dropping the last one lets all processes continue.
+/// A handle to the gate. Dropping the last handle resumes all held processes.
 #[derive(Debug, Clone)]
 pub(super) struct Gate(Arc<Mutex<Shared>>);
 
@@ -71,22 +71,22 @@ impl Gate {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Holds this container whenever it starts.
+    /// Registers a container, so that the gate holds it whenever it starts.
     pub(super) fn watch(&self, id: &str) {
         self.lock().watched.insert(id.to_owned());
     }
 
-    /// Returns whether a container is waiting.
+    /// Returns `true` if the gate is holding any container.
     pub(super) fn is_holding(&self) -> bool {
         !self.lock().held.is_empty()
     }
 
-    /// Returns the first processes of the containers that are waiting.
+    /// Returns the init PIDs of the containers that the gate is holding.
     pub(super) fn held(&self) -> BTreeSet<u32> {
         self.lock().held.keys().copied().collect()
     }
 
-    /// Lets the container with this first process continue.
+    /// Resumes the held container whose init process is `pid`.
     pub(super) fn release(&self, pid: u32) {
         self.lock().held.remove(&pid);
     }
@@ -101,15 +101,15 @@ pub(super) fn raise_priority() {
 
 struct Tracee {
     container: String,
-    /// Whether this is the container's init process rather than one from `docker exec`.
+    /// True if this is the container's init process rather than one from `docker exec`.
     is_first: bool,
     stopped_at: Option<Instant>,
 }
 
 #[derive(Default)]
 struct Tracer {
-    /// First processes of PID namespaces that have not executed a program, and are not known to be
-    /// of a watched container yet.
+    /// Init processes of PID namespaces that have not called `exec` yet, and are not yet known to
+    /// belong to a watched container.
     candidates: BTreeSet<u32>,
     tracees: BTreeMap<u32, Tracee>,
 }
@@ -175,7 +175,7 @@ impl Tracer {
 }
 
 impl Tracee {
-    /// Handles pending state changes of the process. Returns whether it is still traced.
+    /// Handles pending state changes of the process. Returns `true` if it is still traced.
     fn advance(&mut self, pid: u32, gate: &Gate) -> bool {
         loop {
             match poll(pid) {
@@ -190,7 +190,7 @@ impl Tracee {
                         gate.lock().held.insert(pid, self.container.clone());
                     }
                 }
-                // If the process executed its program just before the gate attached, it is let go
+                // If the process executed its program just before the gate attached, it is detached
                 // at its next stop.
                 State::Signalled(signal) if !has_only_forked(pid) => {
                     resume(libc::PTRACE_DETACH, pid, signal);
@@ -234,7 +234,7 @@ fn to_pid(pid: u32) -> Pid {
 
 fn poll(pid: u32) -> State {
     let mut status = 0;
-    // SAFETY: `status` is a valid place for the result.
+    // SAFETY: `status` is valid for writes.
     match unsafe {
         libc::waitpid(
             pid.cast_signed(),
@@ -252,8 +252,8 @@ fn poll(pid: u32) -> State {
     }
 }
 
-/// Continues or detaches a stopped tracee. A failure means that it was killed, which [`poll`]
-/// shows.
+/// Continues or detaches a stopped tracee. A failure means that the tracee was killed, which
+/// [`poll`] detects.
 fn resume(request: libc::c_uint, pid: u32, signal: i32) {
     // SAFETY: these requests take a signal number and access no memory of this process.
     unsafe {

@@ -13,26 +13,26 @@ pub struct Container {
     pub name: String,
     /// PID of the init process; `None` if the container is not running.
     pub pid: Option<u32>,
-    /// Exit code of its last run.
+    /// Exit code of the container's last run.
     pub exit_code: i32,
     pub labels: BTreeMap<String, String>,
     /// Addresses by network.
     pub networks: BTreeMap<String, Vec<IpAddr>>,
 }
 
-/// A container with the rest of its state.
+/// A container together with its health and restart state.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Details {
     pub(super) container: Container,
     /// `starting`, `healthy` or `unhealthy`; `None` without a health check.
     pub(super) health: Option<String>,
-    /// Whether the container has exited and its engine will restart it.
+    /// True if the container has exited and its engine will restart it.
     pub(super) is_restarting: bool,
-    /// The start of its last run, in the engine's notation.
+    /// Start time of the container's last run, in the engine's format.
     pub(super) started_at: String,
 }
 
-/// The fields that Docker, Podman and nerdctl have in common in the answer to `container inspect`.
+/// The fields of the `container inspect` output that Docker, Podman and nerdctl have in common.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct Answer {
@@ -55,7 +55,7 @@ struct State {
     #[serde(default)]
     started_at: String,
     health: Option<Health>,
-    /// The name of `Health` in Podman before 4.
+    /// The name of the `Health` field before Podman 4.
     healthcheck: Option<Health>,
 }
 
@@ -173,7 +173,7 @@ fn read_task(line: &str) -> Option<Container> {
 }
 
 impl Container {
-    /// Returns whether `name` is the container's name, its ID or a prefix of its ID.
+    /// Returns `true` if `name` is the container's name, its ID or a prefix of its ID.
     pub(super) fn matches_name(&self, name: &str) -> bool {
         let is_id = name.len() >= 4 && self.id.starts_with(name);
         self.name == name || is_id

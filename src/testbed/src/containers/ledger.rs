@@ -7,7 +7,7 @@ use crate::port::{Event, Gap};
 use longhaul_core::topology::NodeName;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// One run of a container: its ID and first process.
+/// One run of a container, identified by the container's ID and init PID.
 pub(super) type Run = (String, u32);
 
 /// The container starts seen so far, and which of them have been handled.
@@ -19,7 +19,7 @@ pub(super) struct Ledger {
     pub(super) settled: BTreeSet<Run>,
     /// Names, by ID, of newly created containers that have a region but no project.
     pub(super) guests: BTreeMap<String, String>,
-    /// Names, by ID, of newly created containers that have neither label.
+    /// Names, by ID, of newly created containers that have neither a region nor a project.
     unlabelled: BTreeMap<String, String>,
 }
 
@@ -45,8 +45,8 @@ pub(super) fn may_be_member(project: &str, labels: &compose::Labels) -> bool {
 }
 
 impl Ledger {
-    /// Records an engine event. Returns whether the members may have changed. With `adopts_guests`,
-    /// new containers with a region join the project regardless of their network.
+    /// Records an engine event. Returns `true` if the members may have changed. With
+    /// `adopts_guests`, new containers with a region join the project regardless of their network.
     pub(super) fn note(
         &mut self,
         project: &str,
@@ -89,7 +89,8 @@ impl Ledger {
         false
     }
 
-    /// Reports containers that have started more often than they were seen running.
+    /// Reports containers that had a run that was never observed, by comparing their starts with
+    /// the runs seen.
     pub(super) fn report_missed_runs(&mut self, events: &mut Vec<Event>) {
         let Self {
             starts, settled, ..

@@ -12,7 +12,7 @@ use crate::{ErrorKind, TestbedError};
 /// Number of lines of a failed container's output that are shown.
 const LOG_LINES: usize = 20;
 
-/// The containers that a project had at one moment.
+/// A snapshot of a project's containers.
 #[derive(Debug)]
 pub struct Snapshot {
     project: String,
@@ -26,7 +26,7 @@ pub enum Readiness {
     Ready(Vec<String>),
     /// Describes a container that is not ready yet.
     Waiting(String),
-    /// Describes a container that has failed, with the end of its output.
+    /// Describes a container that has failed, with the last lines of its output.
     Failed(String, Vec<String>),
 }
 
@@ -42,12 +42,12 @@ impl Snapshot {
         })
     }
 
-    /// Returns whether the project had no containers.
+    /// Returns `true` if the project had no containers.
     pub fn is_empty(&self) -> bool {
         self.containers.is_empty()
     }
 
-    /// Returns whether a container has been stopped ever since the snapshot.
+    /// Returns `true` if a container has been stopped ever since the snapshot.
     fn has_stayed_stopped(&self, now: &Details) -> bool {
         self.containers.iter().any(|(_, before)| {
             before.container.id == now.container.id
@@ -109,8 +109,8 @@ impl Snapshot {
         waiting.map_or(Readiness::Ready(notes), Readiness::Waiting)
     }
 
-    /// Removes the containers that the project did not have, and stops those that were stopped.
-    /// Containers are matched by name, as Compose recreates a container whose settings have
+    /// Removes the containers that are not in the snapshot, and stops those that were stopped in
+    /// it. Containers are matched by name, as Compose recreates a container whose settings have
     /// changed.
     pub fn restore(&self, with_volumes: bool) -> Result<(), TestbedError> {
         let running = self.names(true);
@@ -134,7 +134,8 @@ impl Snapshot {
         Ok(())
     }
 
-    /// Returns the names of the running containers, or of the stopped ones.
+    /// Returns the names of the running containers if `is_running` is set, and of the stopped ones
+    /// otherwise.
     fn names(&self, is_running: bool) -> BTreeSet<&str> {
         self.containers
             .iter()
@@ -143,7 +144,7 @@ impl Snapshot {
             .collect()
     }
 
-    /// Returns whether the project has containers now.
+    /// Returns `true` if the project has containers now.
     pub fn has_containers_now(&self) -> Result<bool, TestbedError> {
         Ok(!list(&self.project)?.is_empty())
     }

@@ -31,7 +31,7 @@ impl Located {
         }
     }
 
-    /// Returns whether the namespace still belongs to its container or its name.
+    /// Returns `true` if the namespace still belongs to its container or its name.
     pub(crate) fn exists(&self) -> bool {
         self.fingerprint.is_some() && fingerprint(&self.file) == self.fingerprint
     }
@@ -121,8 +121,8 @@ pub(crate) fn locate(
     Ok(located)
 }
 
-/// Gives a host the addresses and interfaces of its container. Its engine's DNS may answer with any
-/// of them, so all are delayed.
+/// Copies a container's addresses and interfaces to its host entry. The engine's DNS may return any
+/// of the addresses, so all of them are delayed.
 fn attach(host: &mut Host, container: &Container) {
     host.addresses = container.networks.values().flatten().copied().collect();
     if container.networks.len() > 1 {
@@ -137,7 +137,8 @@ fn check_networks(hosts: &[Host]) -> Result<(), String> {
         let Reach::Namespace(file) = &host.reach else {
             continue;
         };
-        // An inaccessible namespace cannot be entered either, and is reported then.
+        // An inaccessible namespace cannot be entered either, so the error is reported at that
+        // point.
         let Ok(meta) = std::fs::metadata(file) else {
             continue;
         };

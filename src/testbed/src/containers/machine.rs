@@ -1,7 +1,7 @@
 //! This machine as a node of a compose project, for tests that use published ports.
 //!
-//! It has no agent, so that nothing of the machine's own network is changed. Each container delays
-//! its packets to the machine by the whole round trip.
+//! The machine has no agent, so that its own network stays unchanged. Each container delays its
+//! packets to the machine by the whole round-trip delay.
 
 use std::net::IpAddr;
 
@@ -63,7 +63,7 @@ impl Machine {
         })
     }
 
-    /// Returns whether the machine has an address in one of a container's networks. With rootless
+    /// Returns `true` if the machine has an address in one of a container's networks. With rootless
     /// engines and Docker Desktop it has none, and published ports arrive from elsewhere.
     pub(super) fn shares_subnet_with(&self, resident: &Resident) -> bool {
         let mut addresses = resident.container.networks.values().flatten();
@@ -126,7 +126,8 @@ fn round_trip(there: &PathIntent, back: &PathIntent) -> (PathIntent, PathIntent)
     (both, rest)
 }
 
-/// Changes rows as if the machine had a row of its own, with half of each round trip.
+/// Changes rows as if the machine had a separate row, with half of each round-trip delay in each
+/// direction.
 pub(super) fn change_as_one_way(
     nodes: &[Node],
     rows: &[Row],

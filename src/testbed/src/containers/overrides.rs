@@ -45,8 +45,8 @@ impl Overrides {
         }
     }
 
-    /// Returns the rows with the overrides on top. A new path gets the override that all known
-    /// paths between the same groups have, so that a new container cannot cross a partition.
+    /// Returns the rows with the overrides applied. A new path inherits an override that all known
+    /// paths between the same groups share, so that a new container cannot cross a partition.
     pub(super) fn apply(&self, (nodes, keys): (&[Node], &[Key]), baseline: &[Row]) -> Vec<Row> {
         let mut by_group: BTreeMap<(&str, &str), Option<&PathIntent>> = BTreeMap::new();
         for ((from, to), intent) in &self.paths {
@@ -84,7 +84,7 @@ impl Overrides {
     }
 }
 
-/// Removes the seeds and streams, which depend on the node indices.
+/// Removes the random seeds and stream numbers, which depend on the node indices.
 fn unseeded(intent: &PathIntent) -> PathIntent {
     let mut intent = intent.clone();
     let services = intent.services.iter_mut().map(|(_, impairment)| impairment);
@@ -121,8 +121,8 @@ mod tests {
         (nodes, keys.collect(), rows)
     }
 
-    /// Slows the paths from `changed` to `db`, then returns the delays to `db` with a new
-    /// container.
+    /// Increases the delay from the nodes `changed` to `db`, adds a container, and returns the
+    /// resulting delays to `db`.
     fn delays_after(changed: &[NodeIndex]) -> Vec<String> {
         let (nodes, keys, baseline) = project(&[("a", "eu"), ("b", "eu"), ("db", "us")]);
         let mut overrides = Overrides::default();

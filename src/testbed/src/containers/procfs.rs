@@ -94,14 +94,14 @@ pub(super) fn interfaces(pid: u32) -> BTreeSet<String> {
         .collect()
 }
 
-/// Returns whether two processes are in the same network namespace.
+/// Returns `true` if two processes are in the same network namespace.
 pub(super) fn share_network(first: u32, second: u32) -> bool {
     let [first, second] =
         [first, second].map(|pid| fs::read_link(format!("/proc/{pid}/ns/net")).ok());
     first.is_some() && first == second
 }
 
-/// Returns whether a process's network namespace has seen traffic, or `true` if that is unknown.
+/// Returns `true` if a process's network namespace has seen traffic, or `true` if that is unknown.
 /// Loopback traffic counts too.
 pub(super) fn has_had_traffic(pid: u32) -> bool {
     read(pid, "net/snmp")
@@ -132,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_local_routes_are_addresses() {
+    fn addresses_come_from_local_routes() {
         let trie = "Main:\n  +-- 10.0.0.0/24 2 0 2\n     |-- 10.0.0.0\n        /24 link UNICAST\n     \
                     |-- 10.0.0.2\n        /32 host LOCAL\n     |-- 10.0.0.255\n        /32 link BROADCAST\n";
         let inet6 = "fd000000000000000000000000000002 02 40 00 80     eth0\n";

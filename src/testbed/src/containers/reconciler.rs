@@ -1,4 +1,4 @@
-//! Keeps the delays of a compose project in line with its containers.
+//! Keeps the delays of a compose project in sync with its containers.
 //!
 //! Whenever the engine reports a change, the members are looked up again, a new connection to all
 //! of them replaces the old one, and every row is computed from the table. The [gate](super::gate)
@@ -31,7 +31,8 @@ use longhaul_shaping::Row;
 const POLL_WITH_EVENTS: Duration = Duration::from_secs(10);
 const POLL_WITHOUT_EVENTS: Duration = Duration::from_millis(500);
 
-/// Pause after a failure. Containers that exit in the middle of a change cause most of them.
+/// Pause before retrying after a failure. Most failures are caused by containers that exit in the
+/// middle of a change.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// Time after which a persistent failure is reported and held containers are released.
@@ -63,7 +64,7 @@ pub(super) struct Reconciler {
     next_lookup: Instant,
     failing_since: Option<Instant>,
     has_new_table: bool,
-    /// Whether the connection matched the nodes at the last lookup. False during a replay.
+    /// True if the connection matched the nodes at the last lookup. False during a replay.
     is_connection_current: bool,
     is_cleared: bool,
 }
@@ -121,7 +122,8 @@ impl Reconciler {
         self.connected.as_ref().map(|connected| &connected.roster)
     }
 
-    /// Returns whether another command has cleared the delays. They are not applied again then.
+    /// Returns `true` if another command has cleared the delays. In that case they are not
+    /// reapplied.
     pub(super) const fn is_cleared(&self) -> bool {
         self.is_cleared
     }
@@ -230,8 +232,8 @@ impl Reconciler {
         Ok(())
     }
 
-    /// Removes the containers that the table has no entry for, and reports all that cannot be
-    /// delayed.
+    /// Removes from `roster` the containers that have no entry in the table, and reports every
+    /// container that cannot be delayed.
     fn set_aside_unknown(&mut self, roster: &mut Roster, events: &mut Vec<Event>) {
         let Delays { table, place, .. } = &self.delays;
         let mut entries = table.entries(&roster.members()).into_iter();
@@ -263,7 +265,7 @@ impl Reconciler {
             .extend(roster.unconnected.iter().map(run_of));
     }
 
-    /// Replaces the connection by one to the nodes of `roster`, and applies their rows.
+    /// Replaces the connection with a new one to the nodes of `roster`, and applies their rows.
     fn reconnect(
         &mut self,
         testbed: &mut Box<dyn Testbed>,
@@ -305,7 +307,7 @@ impl Reconciler {
         Ok(())
     }
 
-    /// Ends the keepers of containers that have exited or have other interfaces now, and remembers
+    /// Stops the keepers of containers that have exited or whose interfaces have changed, and saves
     /// their overrides.
     fn hand_over(
         &mut self,

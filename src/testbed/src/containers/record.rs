@@ -33,7 +33,7 @@ pub struct Record {
     pub(super) host_region: Option<String>,
 }
 
-/// A record with its lock.
+/// A record whose file lock this process holds.
 #[derive(Debug)]
 pub struct Held {
     file: File,
@@ -69,7 +69,7 @@ impl Record {
         (record.until > SystemTime::now()).then_some(record)
     }
 
-    /// Replaces the record of a testbed and its follower.
+    /// Writes a new record for a testbed, stopping the follower of the previous record.
     pub fn hold(
         testbed: &str,
         containers: Vec<String>,
@@ -97,7 +97,7 @@ impl Record {
             .map_err(|error| format!("write {}: {error}", path.display()).into())
     }
 
-    /// Removes the record of a testbed and waits for the exit of its follower. Returns whether
+    /// Removes the record of a testbed and waits for the exit of its follower. Returns `true` if
     /// there was a record.
     pub fn end(testbed: &str) -> Result<bool, TestbedError> {
         let Some(file) = open(testbed) else {
@@ -127,12 +127,12 @@ impl Held {
         new.write_all(&serde_json::to_vec(record)?)?;
         Ok(Self {
             file: new.persist(path)?,
-            // The follower changes its working directory.
+            // Store an absolute path, as the follower changes its working directory.
             path: std::path::absolute(path)?,
         })
     }
 
-    /// Returns whether the record is neither removed nor replaced.
+    /// Returns `true` if the record has been neither removed nor replaced.
     pub fn is_current(&self) -> bool {
         let (Ok(held), Ok(named)) = (self.file.metadata(), fs::metadata(&self.path)) else {
             return false;
@@ -143,7 +143,7 @@ impl Held {
     /// Removes the record of delays that have expired.
     pub fn expire(&self) {
         if self.is_current() {
-            // Readers ignore an expired record.
+            // A failure is harmless, as readers ignore an expired record.
             let _ = remove(&self.path);
         }
     }

@@ -1,4 +1,4 @@
-//! The nodes that a compose project has at one moment.
+//! A snapshot of the nodes of a compose project.
 
 use std::collections::BTreeSet;
 
@@ -13,15 +13,15 @@ use crate::port::{fit_members, mismatch};
 use longhaul_core::topology::NodeIndex;
 use longhaul_shaping::intended::{Intended, Member};
 
-/// The running containers of a project that have a network of their own, and then this machine if
-/// it has a region.
+/// The nodes of a project: its running containers that have their own network namespace, followed
+/// by this machine if it has a region.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Roster {
     pub(super) residents: Vec<Resident>,
     pub(super) machine: Option<Machine>,
     /// Members that have no address.
     pub(super) unconnected: Vec<Resident>,
-    /// The first processes of all containers that were listed, members or not.
+    /// The init PIDs of all listed containers, including those that are not members.
     pub(super) listed: BTreeSet<u32>,
 }
 
@@ -72,7 +72,7 @@ impl Roster {
         Ok(inventory)
     }
 
-    /// Turns a table into the delays between these nodes.
+    /// Converts a delay table into the delays between these nodes.
     pub(super) fn fit(&self, table: Intended, source: &str) -> Result<Intended, TestbedError> {
         let members = self.members();
         let fitted = fit_members(&members, table, source)?;
@@ -108,7 +108,7 @@ impl Roster {
                 ),
                 None => (None, "has no address".to_owned()),
             };
-            // It has the delays of the node whose network it uses.
+            // The container shares another node's network, so it gets that node's delays.
             let region = &resident.member.region;
             let is_delayed = owner.is_some_and(|owner| region.is_none() || *region == owner.region);
             (!is_delayed).then(|| (resident, format!("{why}; {remedy}")))

@@ -22,7 +22,7 @@ const SSH_VARIABLE: &str = "LONGHAUL_SSH";
 #[derive(Debug, Clone)]
 pub struct HostList {
     pub inventory: Inventory,
-    /// Copy this program to the hosts first, as their agent.
+    /// True if this program is first copied to the hosts to serve as their agent.
     pub push: bool,
 }
 
@@ -107,7 +107,7 @@ impl Adapter for HostList {
 
     fn claim(&mut self, testbed: &mut dyn Testbed, holder: &Holder) -> Result<(), TestbedError> {
         wait_for_hold(testbed, holder)?;
-        // The follower of an earlier command would put that command's delays back.
+        // Stop the follower of any earlier command, as it would restore that command's delays.
         Record::end(&self.inventory.testbed)?;
         Ok(())
     }

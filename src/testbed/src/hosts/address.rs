@@ -9,7 +9,7 @@ use crate::Answers;
 
 pub(super) const NO_AGENT: &str = "it is an address without an agent";
 
-/// Answers a request on behalf of an address, which has no delays and cannot have any.
+/// Answers a request on behalf of an address-only node, which cannot apply delays.
 pub(super) fn answer(request: &Request) -> Result<Response, String> {
     match request {
         Request::Ready => Ok(Response::Ready {
@@ -33,8 +33,8 @@ pub(super) fn answer(request: &Request) -> Result<Response, String> {
     }
 }
 
-/// Copies the agents' back-end into the answers of addresses, so that they are not reported as
-/// using a different one.
+/// Copies the agents' back-end into the answers of address-only nodes, so that they are not
+/// reported as using a different one.
 pub(super) fn adopt_backend(answers: &mut Answers, is_address: &[bool]) {
     let known = answers
         .iter()
@@ -64,7 +64,7 @@ mod tests {
     use longhaul_shaping::{BackendChoice, Downlink, Link, Queue, Row};
 
     #[test]
-    fn address_rejects_downlink() {
+    fn address_only_node_rejects_downlink() {
         let link = Link {
             rate: "1mbit".parse().unwrap(),
             queue: Queue::DEFAULT,

@@ -26,13 +26,13 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const REPLAYS: &str =
     "the testbed replays a timeline, which does not reach new networks; start the replay again";
 
-/// The state kept from the exit of a container until all containers are back.
+/// The state kept from the exit of a container until all containers are running again.
 pub(super) struct Outage {
     /// The nodes with the addresses that `rows` refers to.
     before: Vec<Node>,
     /// The row of each delayed node at the time the first container exited.
     rows: BTreeMap<NodeIndex, (Row, BackendChoice)>,
-    /// Whether the other nodes are replaying a timeline, whose later steps would miss the new
+    /// True if the other nodes are replaying a timeline, whose later steps would miss the new
     /// networks.
     replays: bool,
     /// The expiry time of each node's detached delays.
@@ -57,7 +57,8 @@ type Events = Vec<(NodeIndex, Followed)>;
 impl Hosts {
     /// Detects exited containers, and restores the delays of those that have restarted.
     pub(super) fn follow_containers(&mut self) -> Result<Events, TestbedError> {
-        // Checked first, because an exiting container also loses its interface.
+        // Check this before looking for exits, because an exiting container also loses its
+        // interface.
         let mut disconnected = self.disconnected()?;
         let ended: Vec<NodeIndex> = (0..self.links.len())
             .filter(|node| self.local.has_ended(*node) && matches!(self.links[*node], Link::Up(_)))
@@ -287,7 +288,7 @@ impl Hosts {
         Ok(joined)
     }
 
-    /// Applies the rows of nodes that are back, and those of the others where addresses have
+    /// Applies the rows of the restarted nodes, and of other nodes whose destination addresses have
     /// changed since `last`.
     fn restore_rows(
         &mut self,
@@ -380,8 +381,8 @@ impl Hosts {
     }
 }
 
-/// Returns whether an agent's handshake response shows that its interface or addresses differ from
-/// `before`.
+/// Returns `true` if an agent's handshake response shows that its interface or addresses differ
+/// from `before`.
 fn has_left(before: &Place, response: &Response) -> bool {
     match response {
         Response::Hello { place, .. } => {

@@ -124,7 +124,7 @@ impl Hosts {
     }
 }
 
-/// Addresses a copy of `request` to each of the `nodes`.
+/// Pairs each of the `nodes` with a copy of `request`.
 fn to_each(request: &Value, nodes: &[NodeIndex]) -> Vec<(NodeIndex, Value)> {
     nodes.iter().map(|node| (*node, request.clone())).collect()
 }

@@ -9,7 +9,7 @@ use longhaul_core::topology::NodeIndex;
 
 /// The network namespaces of an inventory's local hosts.
 pub(super) struct Locals {
-    /// The hosts as the inventory names them.
+    /// The hosts as listed in the inventory.
     hosts: Vec<Host>,
     /// For each host, its local network namespace, if any, or the reason why it is missing.
     located: Vec<Result<Option<Located>, String>>,
@@ -23,7 +23,7 @@ impl Locals {
         Ok(Self { hosts, located })
     }
 
-    /// Finds the same hosts once more.
+    /// Repeats the lookup for the same hosts.
     pub(super) fn find_again(
         inventory: &mut Inventory,
         before: &Self,
@@ -32,7 +32,7 @@ impl Locals {
         Self::find(inventory)
     }
 
-    /// Keeps a host's namespace as it was `before`, ignoring any change since.
+    /// Resets a host's namespace to the one in `before`, ignoring any change since.
     pub(super) fn keep(&mut self, node: NodeIndex, before: &Self) {
         self.located[node].clone_from(&before.located[node]);
     }
@@ -54,17 +54,17 @@ impl Locals {
         self.located[node].as_ref().ok()?.as_ref()
     }
 
-    /// Returns whether the host is local and still has the same network namespace.
+    /// Returns `true` if the host is local and still has the same network namespace.
     pub(super) fn exists(&self, node: NodeIndex) -> bool {
         self.located(node).is_some_and(Located::exists)
     }
 
-    /// Returns whether the host is local and has lost its network namespace.
+    /// Returns `true` if the host is local and has lost its network namespace.
     pub(super) fn has_ended(&self, node: NodeIndex) -> bool {
         self.located(node).is_some_and(|located| !located.exists())
     }
 
-    /// Returns whether the host is a container whose interface and addresses are chosen by its
+    /// Returns `true` if the host is a container whose interface and addresses are chosen by its
     /// engine.
     pub(super) fn may_reconnect(&self, node: NodeIndex) -> bool {
         let host = &self.hosts[node];

@@ -22,7 +22,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Returns the name by which other commands see this one as the lock's owner.
+/// Returns the name that other commands are shown while this command owns the lock.
 pub(crate) fn own_name() -> String {
     let machine = gethostname().map_or_else(
         |_| "?".to_owned(),
@@ -51,7 +51,7 @@ impl Hosts {
         let mut tried = order.len();
         while held < order.len() {
             match self.try_lock(&order[held..tried])? {
-                // All tried locks are held now; continue with the rest.
+                // All attempted locks were acquired, so continue with the remaining hosts.
                 None => {
                     held = tried;
                     tried = order.len();
@@ -77,8 +77,8 @@ impl Hosts {
         Ok(())
     }
 
-    /// Tries to lock all `nodes`. If another client holds one, releases the locks from there on and
-    /// returns its index and owner.
+    /// Tries to lock all `nodes`. If another client holds one, releases the locks from that node
+    /// onwards, and returns the index of the node and the owner of its lock.
     pub(super) fn try_lock(
         &mut self,
         nodes: &[NodeIndex],
@@ -135,7 +135,7 @@ impl Hosts {
         Ok(())
     }
 
-    /// Returns whether the agent of a host understands this session protocol.
+    /// Returns `true` if the agent of a host understands this session protocol.
     #[doc(hidden)]
     pub fn speaks(&self, node: NodeIndex, protocol: u32) -> bool {
         self.agents[node]

@@ -72,7 +72,8 @@ impl From<serde_json::Error> for TestbedError {
     }
 }
 
-/// Bounds on the number of clock readings, and the time after which no new round starts.
+/// Bounds on the number of clock readings, and the time after which no new round of readings
+/// starts.
 const MAX_READINGS: usize = 8;
 const MIN_READINGS: usize = 2;
 const READING_TIME: Duration = Duration::from_millis(400);
@@ -242,7 +243,7 @@ impl Hosts {
         timeout: Duration,
     ) -> Result<Vec<Result<Answer, String>>, TestbedError> {
         let mut answers = BTreeMap::new();
-        // By request ID: the index of the answer, the host, and the send time.
+        // Maps each request ID to the index of its answer, the host, and the send time.
         let mut waiting: BTreeMap<u64, (usize, NodeIndex, u64)> = BTreeMap::new();
         for (index, (node, request)) in requests.into_iter().enumerate() {
             if let Link::Lost(why) = &self.links[node] {
@@ -405,7 +406,8 @@ impl Testbed for Hosts {
                 boot: if self.has_agent(node) {
                     boot.clone()
                 } else {
-                    // Its clock cannot be read, so only round trips are known.
+                    // A node without an agent has no readable clock, so only round-trip times are
+                    // known.
                     NO_AGENT.to_owned()
                 },
                 clock: Clock::from_readings(readings),
@@ -449,7 +451,7 @@ impl Testbed for Hosts {
     }
 
     fn hold(&mut self, holder: &Holder) -> Result<(), TestbedError> {
-        // Done under the lock, so that of two racing commands one gets all hosts.
+        // Take the hold under the lock, so that one of two racing commands gets all hosts.
         self.reserve()?;
         let held = self.hold_all(holder);
         self.release();

@@ -120,7 +120,8 @@ hosts:
         parse("x", text).unwrap()
     }
 
-    /// Builds the nodes when the first two hosts report these addresses and the third is down.
+    /// Builds the nodes for the case that the first two hosts report these addresses and the third
+    /// is down.
     fn nodes(reported: [&[&str]; 2]) -> Result<Vec<Node>, String> {
         let [a, b] = reported.map(|addresses| Place {
             interface: "eth0".to_owned(),

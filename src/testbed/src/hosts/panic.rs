@@ -16,7 +16,8 @@ use crate::inventory::{Host, Inventory, Reach};
 use crate::process::{self, Input};
 use longhaul_core::wording::OneLine;
 
-/// Timeout for a host: connecting, ending a hanging keeper and scanning all interfaces.
+/// Timeout for cleaning one host, which includes connecting, stopping a hung keeper and scanning
+/// all interfaces.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Maximum number of bytes kept of a host's output.

@@ -11,7 +11,7 @@ use crate::TestbedError;
 use crate::lab::program::{Asked, End, Place, ProgramConfig, Said, Tool};
 use longhaul_core::topology::NodeIndex;
 
-/// Timeout from the start of ssh to the first answer, and for answers that take some work.
+/// Timeout from the start of ssh to the first answer, also used for slow requests.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Timeout for a steward to end all programs.
@@ -20,7 +20,7 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(40);
 /// Connections to the stewards of a trial's nodes. Dropping this stops all their programs and waits
 /// for them to exit.
 pub struct HostPrograms {
-    /// Names for messages.
+    /// The names of the nodes, for error messages.
     names: Vec<String>,
     sessions: Vec<Option<Session>>,
     incoming: Receiver<(NodeIndex, SessionEvent)>,
@@ -123,7 +123,7 @@ impl HostPrograms {
         }
     }
 
-    /// Returns whether a program's port has accepted a connection.
+    /// Returns `true` if a program's port has accepted a connection.
     pub fn is_ready(&mut self, id: u64) -> Result<bool, TestbedError> {
         self.drain_events()?;
         Ok(self.ready.contains(&id))

@@ -36,7 +36,7 @@ pub(super) fn push_all(
     let outcomes = on_all(inventory.hosts.iter().collect(), |host: &Host| {
         match host.reach {
             Reach::Program => push(host, ssh, version, &sum).map_err(|error| error.to_string()),
-            // Local hosts run this executable directly, and addresses have no agent.
+            // Local hosts run this executable directly, and address-only nodes have no agent.
             _ => Ok(()),
         }
     });
@@ -141,7 +141,8 @@ mod tests {
 
     use super::*;
 
-    /// Runs the script with `sent` as input; returns its success and the files in the folder.
+    /// Runs the script with `sent` as input. Returns its success flag and the names of the files in
+    /// the folder.
     fn received(sent: &[u8], sum: &str) -> (bool, Vec<String>) {
         let folder = tempfile::tempdir().unwrap();
         let script = receive_script("\"$XDG_CACHE_HOME/a/agent\"", sum);

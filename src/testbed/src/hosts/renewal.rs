@@ -24,7 +24,7 @@ pub(super) struct Starter {
     pub(super) inventory: Inventory,
     pub(super) ssh: Ssh,
     pub(super) version: String,
-    /// Whether the agents were pushed.
+    /// True if the agents were pushed.
     pub(super) pushed: bool,
     pub(super) incoming: Sender<(NodeIndex, SessionEvent)>,
 }
@@ -85,7 +85,7 @@ impl Hosts {
         Ok(answers)
     }
 
-    /// Returns whether the node's agent is of another version and does not support the request.
+    /// Returns `true` if the node's agent is of another version and does not support the request.
     fn needs_upgrade(
         &self,
         node: NodeIndex,
@@ -113,7 +113,8 @@ impl Hosts {
             }
         }
         if self.reservations > 0 {
-            // If another command took the lock first, the next request fails with its name.
+            // If another command took the lock first, the next request fails with an error that
+            // names that command.
             self.try_lock(nodes)?;
         }
         Ok(())

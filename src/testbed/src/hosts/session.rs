@@ -18,13 +18,13 @@ use longhaul_core::topology::NodeIndex;
 
 const MAX_LINE: u64 = 64 * 1024 * 1024;
 
-/// Bytes of a host's standard error that are kept, counted from the end.
+/// Number of trailing bytes of a host's standard error that are kept.
 const MAX_STDERR: usize = 8 * 1024;
 
 /// Interval between heartbeats; several fit into one lease.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Timeout for an ssh process to exit after its session.
+/// Timeout for an ssh process to exit after its session has ended.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Stack size of the I/O threads.

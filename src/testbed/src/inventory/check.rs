@@ -334,7 +334,7 @@ fn check_targets(entries: &[HostEntry], hosts: &[Host]) -> Result<(), Complaint>
             Reach::Program => format!("`{}` is the ssh target", host.ssh),
             Reach::Container(name) => format!("`{name}` is the container"),
             Reach::Namespace(_) => format!("`{}` is the network namespace", field.value),
-            // An address has no target.
+            // An address-only host has no ssh target.
             Reach::Address => continue,
         };
         if let Some(other) = seen.insert(what.clone(), &host.name) {
@@ -365,9 +365,9 @@ fn check_addresses(entries: &[HostEntry], hosts: &[Host]) -> Result<(), Complain
     Ok(())
 }
 
-/// Fails if a host's interface and addresses cannot be detected. The interface follows from the
+/// Fails if a host's interface and addresses cannot be detected. The interface is derived from the
 /// routes to the other hosts' addresses, and the addresses from the interface, so one of them must
-/// be given. Local hosts are exempt, as theirs are known at run time.
+/// be given. Local hosts are exempt, as their interface and addresses are known at run time.
 fn check_interfaces(entries: &[HostEntry], hosts: &[Host]) -> Result<(), Complaint> {
     if hosts.iter().any(|host| host.reach.is_local()) {
         return Ok(());

@@ -15,13 +15,13 @@ pub enum Reach {
     Container(ContainerName),
     /// A local network namespace, given by its file.
     Namespace(PathBuf),
-    /// Not at all: the host has no agent and is only a destination.
+    /// The host has no agent and is never contacted. It is only a destination for packets.
     Address,
 }
 
 impl Reach {
-    /// Returns whether the host is a local network namespace, in which this executable runs as the
-    /// agent.
+    /// Returns `true` if the host is a local network namespace, in which this executable runs as
+    /// the agent.
     pub const fn is_local(&self) -> bool {
         matches!(self, Self::Container(_) | Self::Namespace(_))
     }
@@ -71,7 +71,7 @@ impl fmt::Display for ContainerName {
     }
 }
 
-/// Program that runs containers.
+/// A container engine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Engine {
     Docker,

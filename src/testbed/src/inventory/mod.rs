@@ -47,7 +47,7 @@ pub struct Host {
     pub reach: Reach,
     /// The ssh target. For hosts that are not reached by ssh, it is just the host's name.
     pub ssh: SshTarget,
-    /// Options of ssh, as in its configuration: `IdentityFile=~/.ssh/edge`.
+    /// Additional ssh options in `ssh_config` syntax, such as `IdentityFile=~/.ssh/edge`.
     pub ssh_options: Vec<String>,
     /// Path or name of the agent on the host; `None` if unspecified.
     pub agent: Option<String>,
@@ -55,7 +55,7 @@ pub struct Host {
     pub interface: Interface,
     /// The host's addresses; empty to use those of the interface.
     pub addresses: Vec<IpAddr>,
-    /// Further networks behind the host.
+    /// Additional networks that are reached through the host.
     pub networks: Vec<IpNet>,
     /// The host's region, for tables of delays between regions.
     pub region: Option<String>,
@@ -65,7 +65,7 @@ pub struct Host {
 }
 
 impl Host {
-    /// Returns whether this is a container whose networks are all delayed.
+    /// Returns `true` if this is a container whose networks are all delayed.
     pub(crate) fn has_all_interfaces(&self) -> bool {
         matches!(&self.interface, Interface::Named(name) if name == ALL_INTERFACES)
     }
@@ -92,7 +92,7 @@ impl Host {
     }
 }
 
-/// Selects the interface that faces the other nodes.
+/// Selects the interface that connects to the other nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Interface {
     Named(String),

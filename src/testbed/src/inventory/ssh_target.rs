@@ -73,7 +73,7 @@ impl SshTarget {
     }
 }
 
-/// Returns whether `part` cannot be a user or host name. ssh would read a leading dash as an
+/// Returns `true` if `part` cannot be a user or host name. ssh would read a leading dash as an
 /// option.
 fn is_invalid(part: &str) -> bool {
     part.is_empty()

@@ -68,7 +68,7 @@ hosts:
 }
 
 #[test]
-fn name_is_default_ssh_target() {
+fn ssh_target_defaults_to_host_name() {
     let inventory = parse("hosts.yaml", &format!("{HEAD}{TWO}")).unwrap();
     assert_eq!(
         inventory.hosts[1].ssh,
@@ -86,7 +86,7 @@ fn two(first: &str) -> String {
 }
 
 #[test]
-fn errors_have_location_and_remedy() {
+fn errors_include_location_and_fix() {
     let cases = [
         (
             "apiVersion: longhaul/v2\ntestbed: edge\nhosts: []\n".to_owned(),

@@ -1,4 +1,4 @@
-//! Caveats for readers of measured figures.
+//! Caveats that are reported along with the results of a measurement.
 
 use std::collections::BTreeSet;
 
@@ -167,7 +167,7 @@ mod tests {
     use longhaul_measure::clock::HostClock;
 
     #[test]
-    fn count_of_one_is_singular() {
+    fn count_of_one_uses_singular_noun() {
         for (count, what, expected) in [
             (
                 1,
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn address_is_not_a_separate_clock() {
+    fn address_only_node_adds_no_clock() {
         assert!(note(["a", "a", "address"]).contains("an address without an agent"));
         assert!(note(["a", "b", "address"]).contains("separate clocks"));
     }
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn only_severe_lateness_is_noted() {
+    fn only_severe_lateness_adds_note() {
         assert_eq!(note_for_lateness(100), None);
         assert!(note_for_lateness(1_746).is_some_and(|note| note.contains("up to 1.746s late")));
     }

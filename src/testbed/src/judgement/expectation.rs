@@ -14,8 +14,8 @@ use longhaul_measure::{
 };
 use longhaul_shaping::{Expected, Impairment, SeenShare};
 
-/// Probes at least this many standard deviations of the jitter apart rarely catch up with each
-/// other.
+/// Probe spacing, in standard deviations of the jitter, above which probes rarely catch up with
+/// each other.
 const INDEPENDENT: u64 = 8;
 
 #[derive(Debug, Default)]
@@ -36,7 +36,7 @@ pub struct Expectation {
     ipv6: bool,
     /// Planned time to probe each path once.
     each_probe: Span,
-    /// Whether the medians of the unimpaired paths are subtracted from the samples.
+    /// True if the medians of the unimpaired paths are subtracted from the samples.
     subtracted: bool,
 }
 
@@ -63,7 +63,8 @@ impl Expectation {
             all.corrupted += usize::from(impairment.corrupt.probability != Probability::ZERO);
             all.impaired.insert(path, impairment);
             let mut expected = impairment.expected(length);
-            // Behind a rate a packet never overtakes the one before it, which narrows the jitter.
+            // On a rate-limited path, a packet never overtakes the previous one, which reduces the
+            // jitter.
             if impairment.serving_rate().is_some()
                 && probes.interval.as_nanos() < INDEPENDENT * expected.deviation.as_nanos()
             {
@@ -116,7 +117,8 @@ impl Expectation {
         late: &[u64],
         tolerance: Tolerance,
     ) -> (Comparison, Beyond) {
-        // A remaining delay within the tolerance may be the difference of two measurements.
+        // If the base is subtracted, each sample is the difference of two measurements, so a
+        // remaining delay within the tolerance may be noise.
         let noise = Some(tolerance.absolute).filter(|_| self.subtracted);
         let expected = |from, to| {
             let mut expected = match self.impaired.get(&(from, to)) {
@@ -154,7 +156,7 @@ impl Expectation {
         (comparison, beyond)
     }
 
-    /// Marks the rates that streams have measured as judged.
+    /// Marks the rates that were measured with streams as judged.
     #[must_use]
     pub fn with_rates(mut self, found: &[RatePath]) -> Self {
         let measured = found.iter().filter(|path| {
@@ -326,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn jitter_behind_rate_needs_sparse_probes() {
+    fn rate_limited_jitter_needs_sparse_probes() {
         let matrix = longhaul_formats::parse(
             "m",
             b"0,50\n50,0\n",

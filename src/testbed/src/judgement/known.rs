@@ -8,7 +8,7 @@ use longhaul_agent::protocol::NodeStatus;
 use longhaul_core::topology::NodeIndex;
 use longhaul_measure::Missing;
 
-/// The statuses of all nodes, as far as they responded.
+/// The statuses of all nodes that responded, and the errors of those that did not.
 #[derive(Clone)]
 pub struct Known {
     /// The status of each node; the default status for nodes that did not respond.

@@ -6,7 +6,7 @@ use longhaul_core::units::Span;
 use longhaul_shaping::intended::Intended;
 use longhaul_shaping::{Impairment, Link, Queue};
 
-/// Possible queueing delays above this get a note.
+/// Threshold above which a path's maximum queueing delay is reported in a note.
 const LONG: Span = Span::from_millis(1_000);
 
 /// Describes access links and queue drops, one line per node, such as
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn long_default_queue_is_noted() {
+    fn long_default_queue_adds_note() {
         let long = note("1mbit", None).unwrap();
         assert!(
             long.contains("may wait for 12 s before the rate of 1mbit, and long on 1 more path"),

@@ -1,4 +1,5 @@
-//! Judges a measurement: expected and measured behaviour of each path, with caveats for the reader.
+//! Evaluates a measurement by comparing each path's expected and measured behaviour, and reports
+//! caveats.
 
 mod caveats;
 mod expectation;

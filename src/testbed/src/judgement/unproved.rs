@@ -1,4 +1,5 @@
-//! Reports what a measurement cannot prove: properties that probes do not show, and wide bounds.
+//! Reports what a measurement cannot prove: properties that probes cannot observe, and results with
+//! wide statistical bounds.
 
 use std::collections::BTreeMap;
 
@@ -12,8 +13,8 @@ use longhaul_shaping::{Expected, SeenShare};
 /// A property of paths that a measurement does not judge.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct Unproved {
-    /// `delay` where all probes are lost as intended, `rate`, `jitter`, `corruption` or
-    /// `rules for services`.
+    /// The property: `delay` (if all probes are lost as intended), `rate`, `jitter`, `corruption`
+    /// or `rules for services`.
     pub what: &'static str,
     /// Number of paths that should have the property.
     pub paths: usize,
@@ -35,8 +36,8 @@ pub(super) fn unproved_line(unproved: &[Unproved]) -> Option<String> {
     (!parts.is_empty()).then(|| format!("not judged: {}", parts.join(", ")))
 }
 
-/// A kind of share: its name, its total, and accessors for its measured and expected value on a
-/// path.
+/// A kind of packet ratio, such as loss: its name, its total, and accessors for its measured and
+/// expected value on a path.
 type ShareKind = (
     &'static str,
     Option<ShareFound>,
@@ -44,8 +45,8 @@ type ShareKind = (
     fn(&Expected) -> SeenShare,
 );
 
-/// Returns a note with the bounds used for judging, for each share whose 95 % interval seems to
-/// contradict the verdict.
+/// Returns a note with the bounds used for judging, for each packet ratio whose 95 % confidence
+/// interval seems to contradict the verdict.
 pub(super) fn bounds_notes(
     expected: &BTreeMap<(NodeIndex, NodeIndex), Expected>,
     beyond: &Beyond,
@@ -118,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn share_outside_interval_gets_note() {
+    fn ratio_outside_confidence_interval_adds_note() {
         assert!(notes(0.5).is_empty());
         assert_eq!(
             notes(0.6),

@@ -111,7 +111,7 @@ fn written_name(node: &Node) -> Option<String> {
     (fitting && free).then(|| name.to_owned())
 }
 
-/// Returns whether resolvers read a name as an address, including short forms such as `10.1`.
+/// Returns `true` if resolvers read a name as an address, including short forms such as `10.1`.
 fn is_address(name: &str) -> bool {
     name.parse::<IpAddr>().is_ok() || name.chars().all(|c| c.is_ascii_digit() || c == '.')
 }
@@ -128,13 +128,13 @@ pub fn hosts_file(nodes: &[Node]) -> String {
     text
 }
 
-/// glibc's order of addresses, with the nodes' IPv6 addresses after IPv4, as in RFC 6724. Otherwise
-/// a client pays a round trip for the refusal of each server that listens on IPv4 only. A single
-/// rule would replace the whole default table.
+/// glibc's address precedence table. As in RFC 6724, it ranks the nodes' IPv6 addresses after IPv4.
+/// Otherwise a client would waste a round trip on each server that listens only on IPv4. The other
+/// rules are listed too, because a single rule would replace the whole default table.
 const IPV4_FIRST: &str = "precedence ::1/128 50\nprecedence ::/0 40\nprecedence ::ffff:0:0/96 35\nprecedence fc00::/7 3\n";
 
-/// Writes glibc's address order beside a hosts file, and returns where to mount it. Returns `None`
-/// if the machine has no file to mount it over.
+/// Writes glibc's address precedence table next to a hosts file, and returns where to mount it.
+/// Returns `None` if the machine has no file to mount it over.
 #[doc(hidden)]
 pub fn prefer_ipv4(hosts: &Path) -> io::Result<Option<Bind>> {
     let order = Bind {

@@ -46,8 +46,8 @@ const START_TIMEOUT: Duration = Duration::from_secs(120);
 /// Advice for a lab that was started by an earlier version.
 const UPGRADE_ADVICE: &str = "take the lab down, and up again with this longhaul";
 
-/// A connection to a running lab. Dropping the one that started it ends the lab, unless it was
-/// detached.
+/// A connection to a running lab. Dropping the connection that started the lab stops the lab,
+/// unless the lab was detached.
 pub struct Lab {
     info: LabInfo,
     reader: BufReader<UnixStream>,
@@ -213,7 +213,7 @@ impl Lab {
             HolderResponse::Done => {}
             other => return Err(unexpected(other)),
         }
-        // Not waited for: the lab outlives this process.
+        // Do not wait for the holder, as the lab outlives this process.
         self.holder = None;
         Ok(self.info.clone())
     }
@@ -285,7 +285,7 @@ impl Lab {
                         return Err(holder_error("does not answer"));
                     }
                     pinged = true;
-                    // The reply is ignored.
+                    // Ping the holder. The reply is ignored.
                     self.send(HolderRequest::Info)?;
                 }
                 Err(error) => return Err(lost(error)),
@@ -418,7 +418,7 @@ pub fn find_running(name: Option<&str>) -> Result<Lab, TestbedError> {
     }
 }
 
-/// Returns whether a command created this lab for its own use. Such labs are never selected by
+/// Returns `true` if a command created this lab for its own use. Such labs are never selected by
 /// default.
 fn is_temporary(name: &str) -> bool {
     ["verify-", "bench-", "replay-", "run-"]

@@ -27,7 +27,7 @@ use longhaul_agent::command::NODE_INTERFACE;
 use longhaul_tc::netlink::link::{self, Link, VethEnd};
 use longhaul_tc::netlink::{Connection, Request};
 
-/// Address of the gateway in the lab; nodes have lower ones.
+/// Address of the gateway in the lab. All nodes have lower addresses.
 pub(super) const ADDRESS: Ipv4Addr = Ipv4Addr::new(LAB_NETWORK[0], LAB_NETWORK[1], 255, 254);
 
 /// The gateway's interface that leads outside.

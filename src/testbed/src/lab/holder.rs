@@ -37,7 +37,7 @@ use longhaul_agent::process::{Process, ready};
 use longhaul_core::topology::NodeIndex;
 use longhaul_tc::namespaces::Facts;
 
-/// `sun_path` holds 108 bytes, including the terminating NUL.
+/// Maximum length of a Unix socket path. `sun_path` holds 108 bytes, including the terminating NUL.
 const MAX_SOCKET_PATH: usize = 107;
 
 /// The hidden subcommand that a lab's holder runs as.
@@ -316,8 +316,8 @@ pub fn own_program() -> Command {
 
 static OWN_NAME: std::sync::OnceLock<&str> = std::sync::OnceLock::new();
 
-/// Sets the `argv[0]` of [`own_program`], by which a program other than `longhaul` can tell that it
-/// was started as a process of a lab.
+/// Sets the `argv[0]` of [`own_program`], so that a program other than `longhaul` can detect that
+/// it was started as a process of a lab.
 pub fn set_own_name(name: &'static str) {
     let _ = OWN_NAME.set(name);
 }

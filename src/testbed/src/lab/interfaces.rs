@@ -15,7 +15,7 @@ pub(super) fn find(connection: &mut Connection, name: &str) -> Result<Link, Netl
         .ok_or_else(|| NetlinkError::Malformed(format!("interface {name} has vanished")))
 }
 
-/// Stops the kernel from sending IPv6 packets of its own, which would disturb measurements.
+/// Stops the kernel from sending unsolicited IPv6 packets, which would disturb measurements.
 pub(super) fn quiet_ipv6() -> Result<(), TestbedError> {
     for setting in [
         "accept_dad",
@@ -32,7 +32,8 @@ pub(super) fn quiet_ipv6() -> Result<(), TestbedError> {
                 }
                 return Err(system(format!("write {path}"))(source));
             }
-            // Not found means no IPv6. Adding the addresses then fails with a clearer message.
+            // A missing setting means that the kernel lacks IPv6. Adding the addresses then fails
+            // with a clearer message.
             _ => {}
         }
     }

@@ -47,9 +47,10 @@ const TIMEOUT: i64 = 10;
 /// Lifetime of a table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Lifetime {
-    /// As long as its network namespace.
+    /// The table lasts as long as its network namespace.
     WithNamespace,
-    /// Until the socket that created it is closed, even if its process is killed.
+    /// The table is removed when the socket that created it is closed, even if the process is
+    /// killed.
     WithSocket,
 }
 

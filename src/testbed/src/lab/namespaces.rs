@@ -23,7 +23,7 @@ use crate::{ErrorKind, TestbedError};
 use longhaul_tc::namespaces::{Facts, Failure, Namespace, Step, diagnose, enter_user_namespace};
 
 pub struct NodeNamespaces {
-    /// Absent when the lab runs as root, without a user namespace of its own.
+    /// The lab's user namespace; `None` if the lab runs as root and has no separate one.
     pub user: Option<OwnedFd>,
     /// The lab's mount namespace, where the hosts file names the nodes.
     pub mount: OwnedFd,
@@ -57,14 +57,14 @@ impl NodeNamespaces {
 }
 
 /// Moves this process into new mount and network namespaces, and its next child into a new PID
-/// namespace. Also creates a user namespace unless root's privileges suffice, and returns whether
+/// namespace. Also creates a user namespace unless root's privileges suffice, and returns `true` if
 /// it did.
 pub(super) fn isolate() -> Result<bool, Failure> {
     let all = CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWPID;
     let needs_user_namespace = !(Uid::effective().is_root() && unshare(all).is_ok());
     if needs_user_namespace {
         enter_user_namespace(0, 0)?;
-        // One at a time, so that a failure names the kind.
+        // Create the namespaces one at a time, so that an error can name the kind that failed.
         Namespace::Mount.create()?;
         Namespace::Network.create()?;
         Namespace::Pid.create()?;
@@ -74,7 +74,7 @@ pub(super) fn isolate() -> Result<bool, Failure> {
 }
 
 /// Stops new mounts from propagating to the host. Unmounts on the host still propagate here, so
-/// that a lab keeps no disk busy.
+/// that a lab does not keep a disk busy.
 pub(super) fn keep_mounts_inside() -> Result<(), Failure> {
     let inward = MsFlags::MS_REC | MsFlags::MS_SLAVE;
     mount(None::<&str>, "/", None::<&str>, inward, None::<&str>)
@@ -288,7 +288,7 @@ fn start_inside(
         command.pre_exec(move || {
             blocked.thread_set_mask()?;
             enter()?;
-            // Must come last, as changing the user namespace resets it.
+            // Must come last, as changing the user namespace resets the parent-death signal.
             prctl::set_pdeathsig(death_signal)?;
             // A parent that died before this call sends no signal.
             if Pid::parent() == parent {
@@ -300,8 +300,8 @@ fn start_inside(
     }
 }
 
-/// Returns the signals to block when `command` starts. A program's holder would be killed by its
-/// control signals until it is ready to read them.
+/// Returns the signals to block when `command` starts. Otherwise a control signal would kill a
+/// program's holder that is not yet ready to handle it.
 fn blocked_at_start(command: &Command) -> SigSet {
     if command.get_args().next() == Some(OsStr::new(HOLD_COMMAND)) {
         SigSet::from_iter([PAUSE, RESUME])

@@ -1,4 +1,4 @@
-//! The network of a lab: a bridge in a namespace of its own, and a veth pair to each node's
+//! The network of a lab: a bridge in a dedicated namespace, and a veth pair to each node's
 //! namespace.
 
 use std::fs;

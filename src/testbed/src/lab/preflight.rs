@@ -12,7 +12,7 @@ use super::{network, system};
 use crate::TestbedError;
 use longhaul_tc::namespaces::{Facts, Failure, Step};
 
-/// The report of a check that passed. Any other report is an error message.
+/// The message that a child sends if the check passed. Any other message is an error.
 const PASSED: &str = "passed";
 
 /// Creates the namespaces and the bridge of a lab in child processes, and discards them. Fails with
@@ -50,7 +50,7 @@ pub(super) fn killed_by_seccomp() -> TestbedError {
     explain(refused(Failure::KILLED), &Facts::read())
 }
 
-/// Fails without `/proc`, through which this program starts its helper processes.
+/// Fails if `/proc` is missing, as this program needs it to start its helper processes.
 pub(super) fn require_proc() -> Result<(), TestbedError> {
     match fs::metadata("/proc/self") {
         Ok(_) => Ok(()),

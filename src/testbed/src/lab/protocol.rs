@@ -113,7 +113,7 @@ pub struct LabOptions {
     pub outside: Option<Outside>,
     /// MTU of the nodes' interfaces; `None` for the Ethernet default.
     pub mtu: Option<Mtu>,
-    /// Whether to keep the CPUs awake while the nodes exchange packets.
+    /// True if the CPUs should be kept awake while the nodes exchange packets.
     pub keep_awake: bool,
 }
 

@@ -32,7 +32,7 @@ const ROOT_VARIABLE: &str = "LONGHAUL_RUNTIME_DIR";
 /// user created, which must not be removed.
 const OWN_ROOT: u32 = 0o1700;
 
-/// How long to retry a name's lock, which processes that list labs may hold briefly.
+/// How long to retry locking a lab's name. Processes that list labs may hold the lock briefly.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A lab's registry entry: its folder, and the lock that marks it as running.
@@ -62,8 +62,8 @@ pub(crate) fn root() -> PathBuf {
     }
 }
 
-/// Returns whether a runtime directory belongs to this user. `su` and `sudo` leave another user's
-/// in the environment.
+/// Returns `true` if a runtime directory belongs to this user. `su` and `sudo` leave another user's
+/// directory in the environment.
 fn usable(path: &Path) -> bool {
     fs::metadata(path)
         .is_ok_and(|metadata| metadata.is_dir() && metadata.uid() == Uid::effective().as_raw())
@@ -198,7 +198,7 @@ impl Watch {
         self.notify.as_fd()
     }
 
-    /// Reads the events, and returns whether the lab is unreachable.
+    /// Reads the events, and returns `true` if the lab is unreachable.
     pub(super) fn is_lost(&self) -> bool {
         while self.notify.read_events().is_ok() {}
         !self.socket.exists()
@@ -231,8 +231,8 @@ impl Liveness {
             .map(Self)
     }
 
-    /// Returns whether all processes of the lab have exited: each holds the lock for its lifetime,
-    /// even after the file is deleted.
+    /// Returns `true` if all processes of the lab have exited: each holds the lock for its
+    /// lifetime, even after the file is deleted.
     pub(super) fn has_ended(&self) -> bool {
         let Ok(handle) = self.0.try_clone() else {
             return false;
@@ -259,7 +259,7 @@ pub fn living() -> Vec<String> {
     names
 }
 
-/// Removes a lab's folder unless its lock is held. Returns whether the lab is dead.
+/// Removes a lab's folder unless its lock is held. Returns `true` if the lab is dead.
 fn remove_if_dead(folder: &Path) -> bool {
     let Ok(file) = OpenOptions::new().write(true).open(folder.join("lock")) else {
         // This succeeds only for an empty folder. Its creator was either killed before locking it,
@@ -279,8 +279,8 @@ fn remove(folder: &Path) {
         MountPoint::remove(&at);
     }
     let _ = fs::remove_dir_all(folder);
-    // Succeeds only when this was the last lab. Not `root()`: inside a user namespace the user
-    // looks like root.
+    // This succeeds only if no other lab is left. Do not use `root()` here, as inside a user
+    // namespace the user appears to be root.
     if let Some(parent) = folder.parent() {
         remove_root(parent);
     }
@@ -332,7 +332,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn distinguishes_own_root_from_users() {
+    fn user_created_root_folder_is_recognised() {
         let given = tempfile::tempdir().unwrap();
         let created = given.path().join("run");
         create_root(given.path()).unwrap();
@@ -342,7 +342,7 @@ mod tests {
 
     /// Processes that list labs hold each lock briefly, and may remove the folder.
     #[test]
-    fn acquire_outlasts_brief_lock() {
+    fn acquire_retries_briefly_held_lock() {
         let root = tempfile::tempdir().unwrap();
         let folder = root.path().join("net");
         for removes in [false, true] {
@@ -392,7 +392,7 @@ mod tests {
     }
 
     #[test]
-    fn lab_names_are_folder_names() {
+    fn lab_names_must_be_valid_folder_names() {
         for good in ["trade", "a.b-c_1", "9"] {
             assert!(check_name(good).is_ok(), "{good}");
         }

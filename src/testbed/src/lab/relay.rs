@@ -42,7 +42,7 @@ pub(super) struct Relay<'a> {
     next_client: u64,
     /// The agent of each node; `None` after it has exited.
     agents: Vec<Option<Supervised>>,
-    /// Why each exited agent is gone, such as `has ended`.
+    /// The reason for each agent's exit, such as `has ended`.
     exit_reasons: BTreeMap<NodeIndex, String>,
     /// Requests that agents have yet to answer, by the relay's request ID.
     pending: BTreeMap<u64, Pending>,
@@ -60,7 +60,7 @@ pub(super) struct Relay<'a> {
 
 const CHECKS_PER_LEASE: u32 = 6;
 
-/// Timeout for starting an agent; many start at once.
+/// Timeout for starting an agent. It is long because many agents start at once.
 const AGENT_START_TIMEOUT: Duration = Duration::from_secs(120);
 
 const AGENT_EXIT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -206,7 +206,7 @@ impl<'a> Relay<'a> {
         self.grant_lock();
         for (cancel, pending) in self.take_pending(|pending| pending.client == client) {
             if let Some(agent) = &mut self.agents[pending.node] {
-                // As with requests, a failure shows as the end of the stream.
+                // As with requests, a write error is detected later as the end of the stream.
                 let _ = agent.lines.write_json(&CancelLine { cancel });
             }
         }
@@ -435,7 +435,7 @@ mod tests {
     use nix::sys::signal::Signal;
     use nix::unistd::Pid;
 
-    /// A lab without nodes of its own.
+    /// A stub lab host that has no nodes.
     struct NoNodes;
 
     impl LabHost for NoNodes {
@@ -450,7 +450,7 @@ mod tests {
     fn drop_kills_agents_before_closing_sessions() {
         let folder = tempfile::tempdir().unwrap();
         let (local, remote) = UnixStream::pair().unwrap();
-        // Exits with 0 when its session ends.
+        // A stand-in agent that exits with 0 when its session ends.
         let mut agent = Command::new("cat")
             .stdin(OwnedFd::from(remote))
             .stdout(Stdio::null())

@@ -26,7 +26,8 @@ fn server(line: &str) -> Option<&str> {
     fields.next()?.split(['#', ';']).next()
 }
 
-/// A lab routes only IPv4 to the outside, and each node has its own loopback interface.
+/// Returns `true` if nodes can reach `server`. A lab routes only IPv4 to the outside, and each node
+/// has its own loopback interface.
 fn is_reachable(server: &str) -> bool {
     server
         .parse::<Ipv4Addr>()

@@ -10,7 +10,7 @@ use longhaul_agent::lease::Moment;
 pub(super) struct LockQueue {
     /// The owner of the lock, followed by the waiting clients.
     queue: VecDeque<Waiter>,
-    /// Whether the owner has been notified that it holds the lock.
+    /// True if the owner has been notified that it holds the lock.
     is_announced: bool,
 }
 
@@ -81,7 +81,7 @@ impl LockQueue {
         Some((first.client, first.id))
     }
 
-    /// Returns whether a client may change the lab now. All clients may while the lock is free.
+    /// Returns `true` if a client may change the lab now. All clients may while the lock is free.
     pub(super) fn permits(&self, client: u64) -> bool {
         self.queue
             .front()

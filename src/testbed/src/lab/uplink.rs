@@ -184,7 +184,7 @@ fn link_addresses(index: u32) -> (Ipv4Addr, Ipv4Addr) {
 fn start_pasta(user: &OwnedFd, gateway: &OwnedFd) -> Result<Child, TestbedError> {
     let (mut progress, progress_writer) = io::pipe().map_err(system("make a pipe"))?;
     let own = Process::open(Pid::this()).map_err(system("open the own process"))?;
-    // `pasta` finds namespaces by a process that is in them.
+    // `pasta` identifies namespaces by the PID of a process in them.
     let anchor = fork_child(|| i32::from(anchor(&own, user, gateway, progress_writer).is_err()))?;
     let mut byte = [0];
     progress
@@ -234,8 +234,8 @@ fn is_readable(pipe: &io::PipeReader) -> bool {
     poll(&mut files, PollTimeout::ZERO).is_ok_and(|ready| ready > 0)
 }
 
-/// Runs the anchor process. It enters the gateway, writes one byte then and another once the
-/// gateway has an outside address, and sleeps until the uplink exits.
+/// Runs the anchor process. It writes one byte after entering the gateway and another once the
+/// gateway has an outside address, then sleeps until the uplink exits.
 fn anchor(
     uplink: &Process,
     user: &OwnedFd,
@@ -245,7 +245,7 @@ fn anchor(
     leave_starter().map_err(system("leave the uplink's output"))?;
     enter_user(user)?;
     enter_network(gateway)?;
-    // Must come last, as changing the user namespace resets it.
+    // Must come last, as changing the user namespace resets the parent-death signal.
     die_with(uplink, Signal::SIGKILL).map_err(system("die with the uplink"))?;
     progress_writer
         .write_all(b"i")

@@ -15,7 +15,7 @@ pub fn mismatch(error: impl Display) -> TestbedError {
     TestbedError::new(ErrorKind::Mismatch, error.to_string())
 }
 
-/// Returns whether the entries are `n1` to `nN`, as in a matrix without names.
+/// Returns `true` if the entries are `n1` to `nN`, as in a matrix without names.
 pub fn is_positional(names: &[NodeName]) -> bool {
     (1..)
         .zip(names)
@@ -23,7 +23,7 @@ pub fn is_positional(names: &[NodeName]) -> bool {
 }
 
 /// Reorders a matrix to match the node `names` of the testbed `owner`. A matrix with names must
-/// have exactly these, and one without is returned unchanged.
+/// have exactly these names, and a matrix without names is returned unchanged.
 pub fn in_order(
     names: &[NodeName],
     owner: &str,
@@ -127,7 +127,7 @@ pub(crate) fn missing_entry(member: &Member, table: &Intended, source: &str) -> 
 }
 
 /// Returns the regions of the members, for commands that name them. A region with the name of a
-/// node is omitted, so that the name means the node.
+/// node is omitted, so that the name refers to the node.
 pub fn regions_of(members: &[Member]) -> Regions {
     let mut names: Vec<&str> = members
         .iter()

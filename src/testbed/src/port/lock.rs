@@ -1,7 +1,7 @@
 //! The lock file by which a command holds a lab or a compose project of this machine.
 //!
-//! Keepers refuse a second holder too, but a project that is starting has none yet. The file is in
-//! the runtime folder, and becomes stale when its process exits.
+//! Keepers refuse a second holder too, but a project that is starting has no keepers yet. The file
+//! is in the runtime folder, and becomes stale when its process exits.
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
@@ -26,7 +26,7 @@ const TIMEOUT: Duration = Duration::from_secs(8);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Identifies this command as a holder.
+/// Returns the holder description that identifies this command.
 pub fn this_command(verb: &str) -> Holder {
     let token = std::env::var(HOLDER_VARIABLE)
         .ok()
@@ -50,7 +50,7 @@ pub fn wait_for_hold(testbed: &mut dyn Testbed, holder: &Holder) -> Result<(), T
     }
 }
 
-/// Returns the error for a command that finds `what` held by another.
+/// Returns the error for a command that finds `what` held by another command.
 pub fn held_error(what: &str, by: &str, since: &str) -> TestbedError {
     TestbedError::new(
         ErrorKind::Held,
@@ -81,7 +81,7 @@ fn path_of(kind: &str, name: &str) -> PathBuf {
     root().join(format!("held-{kind}@{}", name.replace('/', "_")))
 }
 
-/// Reads a lock file whose holder is alive.
+/// Reads a lock file. Returns `None` unless its holder is still running.
 fn read(path: &Path) -> Option<Contents> {
     check_root(&root()).ok()?;
     let file = File::open(path).ok()?;
@@ -90,7 +90,8 @@ fn read(path: &Path) -> Option<Contents> {
 }
 
 impl Lock {
-    /// Takes the lock of a testbed. Returns `None` if a command with the same token has it.
+    /// Takes the lock of a testbed. Returns `None` if a command with the same token already holds
+    /// it.
     pub fn acquire(
         kind: &str,
         name: &str,
@@ -161,7 +162,7 @@ impl Lock {
     }
 
     /// Removes the lock file, which tells the holder that its delays are being cleared. Returns
-    /// whether there is a holder.
+    /// `true` if there is a holder.
     pub(crate) fn revoke(kind: &str, name: &str) -> bool {
         let path = path_of(kind, name);
         let is_held = read(&path).is_some();
@@ -171,7 +172,7 @@ impl Lock {
         is_held
     }
 
-    /// Returns whether the lock has not been revoked.
+    /// Returns `true` if the lock has not been revoked.
     pub(crate) fn is_current(&self) -> bool {
         match (self.file.metadata(), fs::metadata(&self.path)) {
             (Ok(held), Ok(named)) => held.ino() == named.ino(),

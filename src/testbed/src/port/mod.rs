@@ -41,12 +41,12 @@ use longhaul_shaping::{BackendChoice, Row, Selector};
 /// Opens another connection to the nodes of a [`Target`].
 pub type Connector = Arc<dyn Fn() -> Result<Box<dyn Testbed>, TestbedError> + Send + Sync>;
 
-/// Names a testbed: a lab, an inventory, a compose project, or nodes or pods of a cluster.
+/// Identifies a testbed: a lab, an inventory, a compose project, or nodes or pods of a cluster.
 pub trait Selection {
     /// Looks up the nodes that match now, and connects to them.
     fn connect(&self, purpose: Purpose) -> Result<Target, TestbedError>;
 
-    /// Returns whether delays persist without a command that holds them.
+    /// Returns `true` if delays persist without a command that holds them.
     fn keeps_delays(&self) -> bool {
         false
     }
@@ -70,7 +70,7 @@ pub trait Selection {
         ))
     }
 
-    /// Describes delays that are kept for nodes of which none is running.
+    /// Describes the delays that are still kept when none of the selected nodes is running.
     fn kept_without_nodes(&self) -> Result<Option<Report>, TestbedError> {
         Ok(None)
     }
@@ -89,7 +89,7 @@ pub trait Selection {
 
 /// The behaviour of one kind of testbed after connecting.
 pub trait Adapter: Send {
-    /// Turns a table between regions or services into one between the nodes.
+    /// Converts a delay table between regions or services into a table between the nodes.
     fn fit(&self, table: Intended, _source: &str) -> Result<Intended, TestbedError> {
         Ok(table)
     }
@@ -128,17 +128,17 @@ pub trait Adapter: Send {
         self.claim(testbed, holder)
     }
 
-    /// Looks up state that the agents of the connected nodes cannot know.
+    /// Looks up the state of the selection that the agents of the connected nodes cannot report.
     fn survey(&self) -> Result<Survey, TestbedError> {
         Ok(Survey::default())
     }
 
-    /// Returns whether all nodes are on this machine.
+    /// Returns `true` if all nodes are on this machine.
     fn is_local(&self) -> bool {
         false
     }
 
-    /// Returns whether delays also apply to multicast, broadcast, and addresses that nodes add
+    /// Returns `true` if delays also apply to multicast, broadcast, and addresses that nodes add
     /// later.
     fn delays_all_addresses(&self) -> bool {
         false
@@ -187,7 +187,7 @@ pub trait Adapter: Send {
         follow_restarts(&mut **testbed)
     }
 
-    /// As [`maintain`](Self::maintain), but looks everything up now.
+    /// Like [`maintain`](Self::maintain), but forces an immediate lookup of all nodes.
     fn settle(&mut self, testbed: &mut Box<dyn Testbed>) -> Result<Vec<Event>, TestbedError> {
         self.maintain(testbed)
     }
@@ -198,20 +198,21 @@ pub trait Adapter: Send {
         Ok(Vec::new())
     }
 
-    /// Stops following the membership, before the delays are cleared.
+    /// Stops tracking which nodes match the selection. Called before the delays are cleared.
     fn release(&mut self) {}
 }
 
 /// The purpose of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
-    /// To apply delays: nodes that cannot be delayed are errors.
+    /// Apply delays. Nodes that cannot be delayed cause an error.
     Apply,
-    /// To read, change or clear delays: such nodes are listed by [`Adapter::survey`].
+    /// Read, change or clear delays. Nodes that cannot be delayed are listed by
+    /// [`Adapter::survey`].
     Inspect,
 }
 
-/// The names of a testbed in messages and JSON.
+/// The terms used for a testbed in messages and JSON.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Identity {
     /// `lab` or `testbed`.
@@ -219,7 +220,7 @@ pub struct Identity {
     pub name: String,
     /// The command-line option that selects the testbed.
     pub option: &'static str,
-    /// The word for one of its nodes, such as `pod`.
+    /// The noun for one of the testbed's nodes, such as `pod`.
     pub noun: &'static str,
 }
 
@@ -229,11 +230,11 @@ impl fmt::Display for Identity {
     }
 }
 
-/// Delays as a file gives them, before they are fitted to nodes.
+/// Delays as read from a file, before they are matched to nodes.
 #[derive(Debug, Clone)]
 pub struct Delays {
     pub table: Intended,
-    /// The file, for messages.
+    /// The file's name, for error messages.
     pub place: String,
     pub backends: Backends,
 }
@@ -242,7 +243,7 @@ pub struct Delays {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Backends {
     pub default: BackendChoice,
-    /// Exceptions, by the name or number of a node.
+    /// Per-node overrides, keyed by the node's name or number.
     pub by_node: Vec<(String, BackendChoice)>,
 }
 
@@ -265,7 +266,7 @@ impl Backends {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Lifetime {
     Until(SystemTime),
-    /// Counted from the creation of the object.
+    /// The delays expire this long after the object was created.
     For(Duration),
 }
 
@@ -285,10 +286,10 @@ impl Report {
     }
 }
 
-/// The state of a selection beyond what its agents know.
+/// The parts of a selection's state that its agents cannot report.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Survey {
-    /// Whether a record or lock says that the nodes should have delays, even if none has any.
+    /// True if a record or lock indicates that the nodes should have delays, even if none has any.
     pub expects_delays: bool,
     /// Running nodes that match the selection but cannot be delayed, each with the reason.
     pub absent: Vec<(NodeName, String)>,
@@ -298,7 +299,7 @@ pub struct Survey {
     pub notes: Vec<String>,
     /// Descriptions of the processes or objects that maintain the delays.
     pub kept: Vec<String>,
-    /// Whether one of those in `kept` reports a failure.
+    /// True if one of the processes or objects in `kept` reports a failure.
     pub has_failed: bool,
 }
 

@@ -16,7 +16,7 @@ use longhaul_core::wording::OneLine;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Gap {
     pub node: NodeName,
-    /// When this was noticed.
+    /// The time at which the gap was detected.
     pub at: SystemTime,
     /// The cause, phrased to follow the node's name in a sentence.
     pub cause: String,
@@ -43,7 +43,7 @@ impl fmt::Display for Gap {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
     Gap(Gap),
-    /// A change that left no packet undelayed, as a sentence.
+    /// A sentence that describes a change during which all packets were still delayed.
     Note(String),
 }
 
@@ -56,7 +56,7 @@ pub(super) struct Monitor {
 #[derive(Debug)]
 struct State {
     last_restart: Option<String>,
-    /// Whether the current problem has been reported.
+    /// True if the current problem has been reported.
     is_failing: bool,
 }
 
@@ -100,12 +100,12 @@ impl Monitor {
         restart.or(problem).filter(|_| !was_failing)
     }
 
-    /// Forgets all but these nodes, as the containers of the others have exited.
+    /// Discards the state of all nodes except `nodes`, as the containers of the others have exited.
     pub(super) fn retain(&mut self, nodes: &BTreeSet<&NodeName>) {
         self.nodes.retain(|node, _| nodes.contains(node));
     }
 
-    /// Returns whether there are nodes, and none of them has its delays any more.
+    /// Returns `true` if there is at least one node and all nodes have lost their delays.
     pub(super) fn all_fail(&self) -> bool {
         !self.nodes.is_empty() && self.nodes.values().all(|state| state.is_failing)
     }

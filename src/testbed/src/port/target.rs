@@ -30,7 +30,8 @@ const UNDELAYED: &str =
 /// A testbed that a command is connected to.
 pub struct Target {
     pub identity: Identity,
-    // Declared first, so that its sessions end before the adapter releases a lock.
+    // Declared first so that it is dropped first: its sessions must end before the adapter releases
+    // a lock.
     testbed: Box<dyn Testbed>,
     connector: Connector,
     adapter: Box<dyn Adapter>,
@@ -90,8 +91,8 @@ impl Target {
         self.connector.clone()
     }
 
-    /// Returns a function that blocks until the whole testbed has ended, if it is of a kind that
-    /// can.
+    /// Returns a function that blocks until the whole testbed has ended, or `None` if this kind of
+    /// testbed cannot end as a whole.
     pub fn end_waiter(&self) -> Result<Option<EndWaiter>, TestbedError> {
         self.testbed.end_waiter()
     }
@@ -103,7 +104,8 @@ impl Target {
             .collect()
     }
 
-    /// Turns a table between regions or services into one between the nodes, in any order.
+    /// Converts a delay table between regions or services into a table between the nodes, in any
+    /// order.
     pub fn spread(&self, table: Intended, source: &str) -> Result<Intended, TestbedError> {
         self.adapter.fit(table, source)
     }
@@ -171,7 +173,7 @@ impl Target {
         self.adapter.claim_to_detach(&mut *self.testbed, holder)
     }
 
-    /// Returns whether a node has delays.
+    /// Returns `true` if any node has delays.
     pub fn has_delays(&mut self) -> Result<bool, TestbedError> {
         Ok(self.testbed.statuses()?.iter().flatten().any(has_delays))
     }
@@ -187,7 +189,7 @@ impl Target {
             .detach(&mut *self.testbed, &self.identity, delays, stay)
     }
 
-    /// Looks up state that the agents cannot know.
+    /// Looks up the state of the selection that the agents cannot report.
     pub fn survey(&self) -> Result<Survey, TestbedError> {
         self.adapter.survey()
     }
@@ -259,12 +261,13 @@ impl Target {
             .change(&mut *self.testbed, &self.identity, rule, regions)
     }
 
-    /// Extends these delays to nodes that appear while [`watch`](Self::watch) is called.
+    /// Applies these delays to any new nodes that later calls of [`watch`](Self::watch) find.
     pub fn follow(&mut self, delays: &Delays) -> Result<(), TestbedError> {
         self.adapter.follow(delays)
     }
 
-    /// Follows the membership and checks the held delays. Call it several times a second.
+    /// Tracks which nodes match the selection, and checks that the held delays are still in place.
+    /// Call this several times a second.
     pub fn watch(&mut self) -> Result<Vec<Event>, TestbedError> {
         let mut events = Vec::new();
         let has_lost_nodes = !self.testbed.newly_lost().is_empty();
@@ -276,8 +279,8 @@ impl Target {
         Ok(self.record(events))
     }
 
-    /// As [`watch`](Self::watch), but looks everything up now. Call it when delays have been
-    /// applied, and before they are cleared.
+    /// Like [`watch`](Self::watch), but forces an immediate lookup of all nodes. Call it when
+    /// delays have been applied, and before they are cleared.
     pub fn watch_now(&mut self) -> Result<Vec<Event>, TestbedError> {
         let mut events = self.check()?;
         events.extend(self.adapter.settle(&mut self.testbed)?);
@@ -326,18 +329,18 @@ impl Target {
         std::mem::take(&mut self.gaps)
     }
 
-    /// Returns whether no node has its delays any more.
+    /// Returns `true` if all nodes have lost their delays.
     pub fn has_lost_all_delays(&self) -> bool {
         self.monitor.all_fail()
     }
 
-    /// Removes the delays of all nodes. Fails unless every one answers.
+    /// Removes the delays of all nodes. Fails unless every node responds.
     pub fn clear(&mut self) -> Result<Report, TestbedError> {
         let operations = self.testbed.clear()?;
         Ok(Report::success(self.cleared_line(operations)))
     }
 
-    /// Ends a hold: removes the delays of the nodes that answer, and names the others.
+    /// Releases the hold: removes the delays of the nodes that respond, and reports the others.
     pub fn release(&mut self) -> Result<Report, TestbedError> {
         self.adapter.release();
         self.testbed.reserve()?;
@@ -349,7 +352,7 @@ impl Target {
         for (node, answer) in answers?.into_iter().enumerate() {
             match answer {
                 Ok(Response::Cleared { operations: own }) => operations += own,
-                // Nothing is left of the network of a container that has exited.
+                // A container that has exited has no network left to clear.
                 _ if self.testbed.has_exited(node) => {}
                 failed => notes.push(format!(
                     "note: `{}` is lost ({}) and not cleared: its delays end when its lease expires",
@@ -371,7 +374,7 @@ impl Target {
         format!("cleared {self}: {}", writes(operations))
     }
 
-    /// Takes a lab down, or clears the nodes and leaves them.
+    /// Takes a lab down. For other testbeds, only clears the nodes.
     pub fn end(self) -> Result<(), TestbedError> {
         drop(self.adapter);
         Ok(self.testbed.end()?)

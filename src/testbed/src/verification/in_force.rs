@@ -17,7 +17,7 @@ pub struct InForce {
     pub expectation: Expectation,
     pub comparison: Comparison,
     pub beyond: Beyond,
-    /// Whether some paths cannot be measured: those of addresses without an agent, and those
+    /// True if some paths cannot be measured: those of addresses without an agent, and those
     /// between containers without a common network.
     pub is_partial: bool,
     pub notes: Vec<String>,

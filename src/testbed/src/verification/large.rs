@@ -9,9 +9,10 @@ use longhaul_shaping::intended::Intended;
 
 /// Paths with more loss than this are skipped.
 const MAX_LOSS: f64 = 0.5;
-/// Slower paths are skipped, as the packets would take too long.
+/// Paths with a lower rate are skipped, as the packets would take too long.
 const MIN_RATE: Rate = Rate::from_bits_per_second(500_000);
-/// Paths with a smaller queue, in bytes, are skipped, as it would rightly drop some packets.
+/// Paths with a smaller queue, in bytes, are skipped, as the queue would legitimately drop some
+/// packets.
 const MIN_QUEUE_BYTES: u64 = 64 * 1024;
 
 /// Sends large packets from each reachable node to another one, and judges what arrives.
@@ -76,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_node_sends_to_next_reachable() {
+    fn each_node_targets_next_reachable_node() {
         assert_eq!(paths(3, |_, _| true), [(0, 1), (1, 2), (2, 0)]);
         assert_eq!(
             paths(3, |from, to| from + to != 1),

@@ -1,8 +1,9 @@
 //! Measures the delays as fast as the machine allows.
 //!
-//! The initial pace comes from the measurement of the bare paths. With many nodes, it is then
-//! adapted part by part. Paths for which the machine was too busy are measured again more slowly,
-//! so that the verdict does not depend on the load.
+//! The initial probe interval comes from the measurement of the unimpaired paths. With many nodes,
+//! the measurement is split into parts, and the interval is adapted after each. Paths for which the
+//! machine was too busy are measured again more slowly, so that the verdict does not depend on the
+//! load.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -24,10 +25,10 @@ const SLOWER: f64 = 3.0;
 /// Maximum durations of the first measurement and of the repeated ones, unless the user asks for
 /// more.
 const MAX_DURATION: [Span; 2] = [Span::from_millis(75_000), Span::from_millis(600_000)];
-/// A node keeps up if its probes leave at most this late.
+/// Maximum lateness of a node's probes at which the node still counts as keeping up.
 const MAX_LATENESS: Span = Span::from_millis(20);
-/// Safety factors on the interval, as impaired packets cost more CPU time than bare ones. An
-/// adaptive pace starts with the smaller one.
+/// Safety factors on the interval, as impaired packets cost more CPU time than unimpaired ones. An
+/// adaptive pace starts with the smaller factor.
 const HEADROOM: f64 = 3.0;
 const ADAPTIVE_HEADROOM: f64 = 1.5;
 /// Above this number of nodes, the machine's speed limits a measurement, and the pace is adaptive.
@@ -38,9 +39,9 @@ pub struct Verification<'a> {
     pub intended: &'a Intended,
     pub base: &'a Measured,
     pub tolerance: Tolerance,
-    /// Subtract the medians of the bare paths from each sample.
+    /// True if the medians of the unimpaired paths are subtracted from each sample.
     pub subtract_base: bool,
-    /// Whether the user has set the probe interval, which then is not adapted.
+    /// True if the user has set the probe interval, which then is not adapted.
     pub is_interval_fixed: bool,
     /// The probe interval on a machine that keeps up.
     pub fastest: Span,
@@ -256,7 +257,7 @@ fn part_of(measurement: &Measurement, options: MeasureOptions, nodes: usize) -> 
         interval: options.interval,
         planned: options.schedule(nodes),
         late: measurement.measured.latest(|lateness| lateness.max),
-        // Probes and their answers.
+        // Each probe accounts for two packets: the request and its reply.
         late_packets: measurement.late.iter().sum::<u64>() as f64 / (2.0 * probes),
         unheard: measurement.measured.collected.unheard as f64 / probes,
     }
@@ -358,18 +359,19 @@ fn interval_for(schedule: Span, options: MeasureOptions, nodes: usize) -> Span {
     Span::from_millis(schedule.as_nanos() / each.as_nanos().max(1))
 }
 
-/// Returns a probe interval that this machine can sustain, based on the measurement of the bare
-/// paths.
+/// Returns a probe interval that this machine can sustain, based on the measurement of the
+/// unimpaired paths.
 ///
-/// If half of a node's probes left late there, the machine was the bottleneck, and the time taken
-/// gives its probe rate.
+/// If half of a node's probes were sent late in that measurement, the machine was the bottleneck,
+/// and the time taken gives its probe rate.
 pub fn pace(options: MeasureOptions, first: MeasureOptions, nodes: usize, base: &Measured) -> Span {
     let late = base.latest(|lateness| lateness.p50);
     let rounds = nodes.saturating_sub(1) as f64 * f64::from(first.probes + first.warm_up);
     if late <= MAX_LATENESS || rounds == 0.0 {
         return options.interval;
     }
-    // Half the probes were late by `late`, the last ones by about twice that.
+    // Half the probes were at least `late` behind schedule, so the last ones were about twice as
+    // late.
     let took = first.schedule(nodes).as_millis_f64() + 2.0 * late.as_millis_f64();
     let headroom = if nodes > MANY_NODES {
         ADAPTIVE_HEADROOM
@@ -414,11 +416,11 @@ mod tests {
     fn only_slow_machine_gets_longer_interval() {
         let pace = |late, nodes| pace(options(10, 8), options(3, 8), nodes, &late_by(late));
         assert_eq!(pace(20, 60), Span::from_millis(8));
-        // 49 rounds of 4 probes took 1,323 ms and twice 500 ms more; 59 rounds took 1,593 ms and as
-        // much more.
+        // 49 rounds of 4 probes took 1,323 ms plus twice the lateness of 500 ms. 59 rounds took
+        // 1,593 ms plus the same amount.
         assert_eq!(pace(500, 50), Span::from_millis(36));
         assert_eq!(pace(500, 60), Span::from_millis(17));
-        // 199 rounds of 10 probes are to take no more than 75 s.
+        // 199 rounds of 10 probes must take at most 75 s.
         assert_eq!(pace(60_000, 200), Span::from_millis(37));
     }
 
@@ -487,7 +489,7 @@ mod tests {
     }
 
     #[test]
-    fn socket_overflows_follow_kept_samples() {
+    fn socket_overflows_match_retained_samples() {
         let kept = (0, 1);
         let again = (1, 0);
         let found = |earlier: &[(usize, usize)], later: &[(usize, usize)]| {
@@ -501,7 +503,7 @@ mod tests {
     }
 
     #[test]
-    fn repeat_is_slower_within_bounds() {
+    fn repeat_uses_longer_bounded_interval() {
         let relaxed = |options, some, all| relaxed(options, Span::from_millis(8), some, all);
         assert_eq!(relaxed(options(10, 8), 60, 60), Span::from_millis(24));
         assert_eq!(relaxed(options(10, 30), 200, 200), Span::from_millis(90));

@@ -17,8 +17,8 @@ const MAX_REPEATS: u32 = 5;
 const LATE_PACKETS: [f64; 2] = [0.04, 0.5];
 /// Maximum share of probes that are sent too late to be measured.
 const MAX_UNHEARD: f64 = 0.02;
-/// Factors on the interval. Probes that merely leave late still give valid samples, so the machine
-/// may be saturated.
+/// Factors by which the interval shrinks and grows. Probes that are merely sent late still give
+/// valid samples, so it is fine to saturate the machine.
 const FASTER: f64 = 0.7;
 const SLOWER: f64 = 1.5;
 
@@ -41,7 +41,7 @@ pub(super) struct Part {
     /// Interval between two probes of a path.
     pub(super) interval: Span,
     pub(super) planned: Span,
-    /// Lateness of the latest probe.
+    /// The maximum lateness of any probe.
     pub(super) late: Span,
     /// The share of packets that left the delay lines late.
     pub(super) late_packets: f64,
@@ -161,8 +161,8 @@ mod tests {
     }
 
     #[test]
-    fn initial_interval_hardly_matters() {
-        // The machine takes 2.5 s for a probe of every path: 25 s for ten.
+    fn initial_interval_barely_affects_duration() {
+        // The machine needs 2.5 s to probe every path once, so 25 s for ten probes.
         for first in [8, 13, 20, 37] {
             let (took, counted) = run(Span::from_millis(first), |_| Span::from_millis(2_500));
             assert!(

@@ -16,7 +16,7 @@ const MAX_RATE: Rate = Rate::from_gigabits(1);
 
 type Path = (NodeIndex, NodeIndex);
 
-/// End of a path that a link belongs to.
+/// The end of a path that a link belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum End {
     Sender,
@@ -57,8 +57,8 @@ pub fn check_rates(
     Ok(found)
 }
 
-/// Withholds the verdict on a link that carried too little while its delay line fell behind: the
-/// result then shows the load of the machine and not the link.
+/// Withholds the verdict on a link whose throughput was too low while its delay line fell behind.
+/// Such a result reflects the load of the machine rather than the link.
 fn unless_overloaded(mut path: RatePath, faults: Faults) -> RatePath {
     let is_slow = path.is_wrong() && path.found.as_ref().is_ok_and(|rate| *rate < path.intended);
     if is_slow && faults != Faults::default() {
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn overload_excuses_only_a_low_rate() {
+    fn overload_withholds_only_low_rate_verdicts() {
         assert!(is_wrong("477mbit", 0));
         assert!(!is_wrong("477mbit", 900));
         assert!(is_wrong("2gbit", 900));

@@ -1,4 +1,4 @@
-//! The sequence of `verify`: measure the bare paths, apply the delays, and measure again.
+//! The sequence of `verify`: measure the unimpaired paths, apply the delays, and measure again.
 
 use super::{
     Listener, Outcome, Verification, check_large, check_rates, in_turns, pace, rates_take,
@@ -14,7 +14,8 @@ use longhaul_measure::{Comparison, Tolerance, Verdict, compare_by};
 use longhaul_shaping::intended::Intended;
 use longhaul_shaping::{Abilities, BackendChoice, Row};
 
-/// Probes per bare path. Their medians only show what the machine itself adds.
+/// Number of probes per unimpaired path. Their medians only show the latency that the machine
+/// itself adds.
 const BASE_PROBES: u32 = 3;
 
 /// Above this number of nodes, measuring all paths is heavy work for one machine.
@@ -23,10 +24,10 @@ const MANY_NODES: usize = 50;
 /// The parameters of [`verify`].
 pub struct Settings<'a> {
     pub probes: MeasureOptions,
-    /// Keep the interval of the probes even if the machine is too slow for it.
+    /// True if the probe interval is kept even when the machine is too slow for it.
     pub is_interval_fixed: bool,
     pub tolerance: Tolerance,
-    /// Subtract the medians of the bare paths from each sample.
+    /// True if the medians of the unimpaired paths are subtracted from each sample.
     pub subtract_base: bool,
     pub backends: Vec<BackendChoice>,
     pub listener: Listener<'a>,
@@ -40,7 +41,7 @@ pub struct Verified {
     pub applied: Vec<(NodeIndex, Applied)>,
     /// Capabilities of the first reachable node's kernel.
     pub abilities: Abilities,
-    /// The bare paths.
+    /// The results for the paths before any delay was applied.
     pub base: Comparison,
     pub outcome: Outcome,
     /// Remarks on nodes that were not measured.
@@ -145,7 +146,7 @@ impl Bare {
     }
 }
 
-/// Measures the delays, at a pace that the machine kept up with on the bare paths.
+/// Measures the delays, at a probe rate that the machine sustained on the unimpaired paths.
 fn measure_delays(
     testbed: &mut dyn Testbed,
     intended: &Intended,
@@ -158,8 +159,8 @@ fn measure_delays(
         options.interval = pace(settings.probes, bare.options, nodes, &bare.measured);
     }
     if nodes > MANY_NODES {
-        // The bare measurement has already resolved all neighbours, and warm-up probes would only
-        // hold up the real ones.
+        // The baseline measurement has already resolved all neighbours, and warm-up probes would
+        // only hold up the real ones.
         options.warm_up = 0;
     }
     let verification = Verification {
@@ -197,8 +198,8 @@ pub fn verify_applied(
     Ok(outcome)
 }
 
-/// Applies the rows of the nodes that answer, to all of them or to none. Paths to nodes with
-/// unknown addresses are left out.
+/// Applies the rows of the nodes that respond, atomically. Paths to nodes with unknown addresses
+/// are left out.
 fn apply_where_present(
     testbed: &mut dyn Testbed,
     intended: &Intended,
@@ -215,7 +216,7 @@ fn apply_where_present(
     Ok(present.places().iter().copied().zip(applied).collect())
 }
 
-/// Applies delays that are in the order of the nodes.
+/// Applies delays that are already in node order.
 pub fn apply_intended(
     testbed: &mut dyn Testbed,
     intended: &Intended,

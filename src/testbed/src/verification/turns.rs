@@ -20,7 +20,7 @@ pub struct Listener<'a> {
     pub steps: Steps<'a>,
     /// Called with the ID of each new measurement, for [`Testbed::finish_measuring`].
     pub begins: &'a dyn Fn(u64),
-    /// Returns whether the measurement should stop early.
+    /// Returns `true` if the measurement should stop early.
     pub is_interrupted: &'a dyn Fn() -> bool,
 }
 
@@ -107,7 +107,7 @@ mod tests {
     #[test]
     fn turns_have_similar_length() {
         assert_eq!(split(10, 8, 9), [10]);
-        // One probe of each path takes 9 × 8 ms: 55 in four seconds.
+        // Probing each path once takes 9 × 8 ms, so 55 probes fit into four seconds.
         assert_eq!(split(130, 8, 9), [44, 43, 43]);
         assert_eq!(split(5, 8_000, 2), [2, 2, 1]);
         assert_eq!(split(2, 60_000, 2), [2]);

@@ -23,7 +23,7 @@ pub struct Account {
     home: Option<PathBuf>,
     /// Supplementary groups, if the C library cannot look them up.
     groups: Option<Vec<Gid>>,
-    /// Whether this process can switch to the user without a new user namespace.
+    /// True if this process can switch to the user without a new user namespace.
     is_mapped: bool,
 }
 
@@ -103,7 +103,7 @@ impl Account {
     }
 }
 
-/// Returns whether a UID map in the format of `/proc/PID/uid_map` contains `number`.
+/// Returns `true` if a UID map in the format of `/proc/PID/uid_map` contains `number`.
 fn maps_uid(map: &str, number: u32) -> bool {
     map.lines().any(|line| {
         let mut numbers = line.split_whitespace().map(str::parse::<u32>);
@@ -114,8 +114,8 @@ fn maps_uid(map: &str, number: u32) -> bool {
     })
 }
 
-/// Returns whether a process with this `/proc/PID/status` has the capabilities to switch users and
-/// change file owners. Root in a pod may lack them.
+/// Returns `true` if a process with this `/proc/PID/status` has the capabilities to switch users
+/// and change file owners. Root in a pod may lack them.
 fn can_switch_user(status: &str) -> bool {
     // CAP_CHOWN, CAP_SETGID and CAP_SETUID.
     const NEEDED: u64 = 1 | 1 << 6 | 1 << 7;

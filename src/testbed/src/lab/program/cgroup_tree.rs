@@ -13,14 +13,14 @@ use nix::unistd::{AccessFlags, faccessat};
 
 pub(super) const SUBTREE_CONTROL: &str = "cgroup.subtree_control";
 
-/// The files of a tree of control groups.
+/// Access to the files of a cgroup tree.
 pub(super) trait Tree {
     fn read(&self, path: &Path) -> Option<String>;
 
     fn check_writable(&self, path: &Path) -> Result<(), Errno>;
 }
 
-/// The tree of this machine.
+/// The real cgroup tree of this machine.
 pub(super) struct Kernel;
 
 impl Tree for Kernel {
@@ -95,8 +95,8 @@ pub(super) struct Placement {
     pub(super) enable: Vec<(PathBuf, &'static str)>,
 }
 
-/// Places a group that needs `controllers` beside `own`, the group of this process. `root` is the
-/// mount point of the tree.
+/// Chooses the location of a new group that needs `controllers`, next to `own`, the group of this
+/// process. `root` is the mount point of the tree.
 pub(super) fn place(
     tree: &impl Tree,
     root: &Path,
@@ -106,7 +106,7 @@ pub(super) fn place(
     if let Some(controller) = first_missing(tree, root, controllers) {
         return Err(CgroupError::NoController(controller));
     }
-    // If only the own group is writable, it was delegated to this user or this container.
+    // If only this process's group is writable, it was delegated to this user or this container.
     let parent = match own.parent().filter(|_| own != root) {
         Some(parent) if tree.check_writable(parent).is_ok() => parent,
         _ => own,
@@ -130,7 +130,8 @@ pub(super) fn place(
             if tree.check_writable(&group.join(SUBTREE_CONTROL)).is_err() {
                 return Err(denied(tree, own, group, controllers));
             }
-            // The kernel would accept `cpu` here, but then allow no process in a new group.
+            // The kernel would allow enabling `cpu` here, but would then refuse to move processes
+            // into a new group.
             if is_occupied(tree, group) {
                 return Err(CgroupError::HasProcesses(group.to_owned()));
             }
@@ -148,7 +149,7 @@ fn lists(tree: &impl Tree, group: &Path, file: &str, controller: &str) -> bool {
     text.split_whitespace().any(|word| word == controller)
 }
 
-/// Returns whether a group other than the machine's root has processes. Only that root lacks
+/// Returns `true` if a group other than the machine's root has processes. Only that root lacks
 /// `cgroup.type`; a container's root is an ordinary group.
 fn is_occupied(tree: &impl Tree, group: &Path) -> bool {
     let processes = tree.read(&group.join("cgroup.procs")).unwrap_or_default();
@@ -266,26 +267,26 @@ mod tests {
     }
 
     #[test]
-    fn root_enables_cpu_from_the_top_down() {
+    fn root_enables_cpu_controller_top_down() {
         Fake::new(SESSION, ROOT, &[]).assert_placed(USER, &[ROOT, USERS, USER]);
         Fake::new(SESSION, ROOT, &[ROOT, USERS, USER]).assert_placed(USER, &[]);
         Fake::new(ROOT, ROOT, &[]).assert_placed(ROOT, &[ROOT]);
     }
 
     #[test]
-    fn user_enables_delegated_cpu() {
+    fn user_enables_delegated_cpu_controller() {
         Fake::new(SCOPE, MANAGER, &[ROOT, USERS, USER]).assert_placed(APPS, &[MANAGER, APPS]);
     }
 
     #[test]
-    fn session_needs_a_scope() {
+    fn login_session_needs_systemd_scope() {
         let advice = "may not create; put `systemd-run --user --scope`";
         Fake::new(SESSION, MANAGER, &[ROOT, USERS, USER]).assert_refused("cpu", advice);
         Fake::new(SESSION, MANAGER, &[]).assert_refused("memory", advice);
     }
 
     #[test]
-    fn undelegated_cpu_names_the_drop_in() {
+    fn undelegated_cpu_error_suggests_drop_in() {
         for own in [SESSION, SCOPE] {
             let tree = Fake::new(own, MANAGER, &[ROOT]);
             tree.assert_refused("cpu", r"printf '[Service]\nDelegate=cpu memory\n'");
@@ -306,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn container_must_empty_its_root() {
+    fn container_root_cgroup_must_be_empty() {
         let mut tree = Fake::new(ROOT, ROOT, &[]);
         tree.in_container = true;
         tree.assert_refused("cpu", "cd '/cg' && mkdir -p main");

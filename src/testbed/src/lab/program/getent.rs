@@ -22,7 +22,7 @@ pub(super) fn groups(user: &User) -> Vec<Gid> {
 }
 
 fn query(database: &str, key: &str) -> Option<String> {
-    // `getent` would take it for an option.
+    // `getent` would parse such a key as an option.
     if key.starts_with('-') {
         return None;
     }
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_users_and_options_find_nothing() {
+    fn unknown_or_option_like_users_return_none() {
         for key in ["no-such-user", "--service=files", ""] {
             assert_eq!(user(key), None, "{key}");
         }

@@ -52,13 +52,13 @@ pub(super) fn run(config: &ProgramConfig, output: OwnedFd, group: Option<&Group>
     };
     let code = reap(Pid::from_raw(main), config.lasts, config.plain);
     if config.plain {
-        // With a PID namespace, the kernel does this.
+        // With a PID namespace, the kernel kills the remaining processes itself.
         tree::end();
     }
     code
 }
 
-/// Sleeps until an instant of the monotonic clock.
+/// Sleeps until the monotonic clock reaches `start_ns`.
 fn wait_until(start_ns: u64) {
     let now = monotonic_ns().unwrap_or(u64::MAX);
     std::thread::sleep(Duration::from_nanos(start_ns.saturating_sub(now)));
@@ -136,8 +136,8 @@ fn start(config: &ProgramConfig, output: OwnedFd) -> io::Result<Child> {
     })
 }
 
-/// Reaps children until the `main` process exits, and returns its exit code. With `lasts`, a
-/// successful exit also waits for background processes.
+/// Reaps children until the `main` process exits, and returns its exit code. If `lasts` is set and
+/// `main` succeeds, also waits for background processes.
 fn reap(main: Pid, lasts: bool, plain: bool) -> i32 {
     let mut wanted = SigSet::from_iter([Signal::SIGCHLD, PAUSE, RESUME]);
     if plain {

@@ -18,7 +18,7 @@ const PREFIX: &str = "longhaul-";
 /// Age from which an empty group counts as abandoned, in nanoseconds.
 const ABANDONED_NS: u64 = 60_000_000_000;
 
-/// The subgroup that holds the processes in version 2.
+/// Name of the subgroup that holds the processes under cgroup v2.
 const LEAF: &str = "program";
 
 /// The accounting period for CPU time, in microseconds.
@@ -27,7 +27,7 @@ const PERIOD: u64 = 100_000;
 /// The control groups of a program. They are removed on drop.
 #[derive(Default)]
 pub(super) struct Group {
-    /// In the order of their creation.
+    /// The groups' folders, in order of creation.
     folders: Vec<PathBuf>,
 }
 
@@ -85,7 +85,7 @@ impl Group {
 impl Drop for Group {
     fn drop(&mut self) {
         for folder in self.folders.iter().rev() {
-            // Empty by now: the program's processes are gone.
+            // The group is empty by now, as the program's processes have exited.
             let _ = fs::remove_dir(folder);
         }
     }
@@ -111,7 +111,7 @@ fn creation_time(name: &str) -> Option<u64> {
     name.strip_prefix(PREFIX)?.split('-').next()?.parse().ok()
 }
 
-/// Enables the controllers for a group of version 2, and returns the steps that create it.
+/// Enables the controllers for a cgroup v2 group, and returns the steps that create it.
 ///
 /// systemd disables controllers that none of its units needs, which would lift the limits while the
 /// program runs. The kernel refuses that if a child has them enabled, so the group enables them for
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn version_2_enables_cpu_and_joins_a_leaf() {
+    fn cgroup_v2_enables_cpu_and_uses_leaf() {
         let folder = tempfile::tempdir().expect("a folder");
         let root = folder.path();
         fs::create_dir_all(root.join("a.slice/b.scope")).expect("made");
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn version_1_has_tree_per_controller() {
+    fn cgroup_v1_uses_group_per_controller() {
         let own = "4:memory:/box/1\n2:cpuacct,cpu:/\n0::/\n";
         let folders: Vec<String> = legacy(own, "l", BOTH)
             .into_iter()

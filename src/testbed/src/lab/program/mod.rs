@@ -78,17 +78,17 @@ pub struct ProgramConfig {
     pub binds: Vec<Bind>,
     /// User that the program runs as.
     pub user: Option<String>,
-    /// Folders that are handed over to the user if they are empty.
+    /// Folders whose ownership is transferred to the user if they are empty.
     pub own: Vec<PathBuf>,
     /// The holder prints `ready` once this port accepts connections.
     pub port: Option<(Ipv4Addr, u16)>,
-    /// Whether the program may keep running in the background after its main process exits
+    /// True if the program may keep running in the background after its main process exits
     /// successfully.
     pub lasts: bool,
     pub limits: Limits,
     /// Start time on the node's monotonic clock, in nanoseconds; `None` to start immediately.
     pub start_ns: Option<u64>,
-    /// Whether the program runs without its own namespaces.
+    /// True if the program runs without its own namespaces.
     pub plain: bool,
     /// The host name that the program sees; empty for the machine's.
     pub host_name: String,

@@ -1,7 +1,7 @@
 //! A folder with a short path, at which a trial's programs see their node's files.
 //!
-//! Outside of their mount namespaces it contains only a lock file, by which later runs detect that
-//! its creator was killed.
+//! Outside the programs' mount namespaces, the folder contains only a lock file, which lets later
+//! runs detect that its creator was killed.
 
 use std::fs::{self, File};
 use std::io;
@@ -67,7 +67,7 @@ fn remove_abandoned(base: &Path) {
         let path = entry.path().join(LOCK);
         let is_abandoned = File::open(&path).is_ok_and(|lock| lock.try_lock().is_ok());
         if is_abandoned {
-            // Another run may do the same.
+            // Another run may be removing it concurrently.
             let _ = fs::remove_file(path);
             let _ = fs::remove_dir(entry.path());
         }

@@ -13,7 +13,7 @@ const MAX_LINE: usize = 4_096;
 /// Prefix of the lines that are logged even beyond the size limit.
 const METRIC: &[u8] = b"{\"metric\"";
 
-/// Maximum total size of such lines beyond the limit, in bytes.
+/// Maximum total size of the metric lines that are logged beyond the size limit, in bytes.
 const MAX_METRICS: usize = 1 << 20;
 
 /// Writes a program's output to its log.
@@ -41,7 +41,8 @@ impl Output {
     /// the log.
     pub(super) fn finish(&mut self, code: i32) {
         let last = self.end();
-        // An empty line would hide the reason why the program did not start, which precedes it.
+        // Skip an empty line, as it would hide the preceding message on why the program did not
+        // start.
         if code != 0 && !last.trim_ascii().is_empty() {
             let _ = writeln!(io::stderr(), "{}", String::from_utf8_lossy(&last));
         }

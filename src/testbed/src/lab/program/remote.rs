@@ -10,11 +10,11 @@ use super::{ProgramConfig, Tool};
 /// The hidden subcommand of a steward.
 pub const STEWARD_COMMAND: &str = "programs";
 
-/// A request from the run.
+/// A request from the controlling run to the steward.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Asked {
-    /// A heartbeat. A steward exits if it hears nothing from the run.
+    /// A heartbeat. A steward exits if it stops receiving messages from the run.
     Alive(bool),
     /// Create the trial's folders, and make these host names (in `/etc/hosts` format) known to
     /// programs.
@@ -42,7 +42,7 @@ pub enum Said {
     Found(BTreeMap<String, Tool>),
     /// The program's port accepts connections.
     Ready(u64),
-    /// No process of the program is left.
+    /// All processes of the program have exited.
     Ended(End),
     /// A request has failed.
     Failed(String),
@@ -54,7 +54,7 @@ pub struct Place {
     pub folder: PathBuf,
     /// The path at which programs see `folder`.
     pub at: PathBuf,
-    /// Whether programs run without their own namespaces on this node.
+    /// True if programs run without their own namespaces on this node.
     pub plain: bool,
 }
 

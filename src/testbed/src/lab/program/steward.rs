@@ -33,7 +33,8 @@ use crate::lab::system;
 use longhaul_agent::process::{Process, ready};
 use longhaul_core::storage::remove_all;
 
-/// The run counts as gone after this long without input. Equal to the lease of a host's delays.
+/// Time without input after which the run is assumed to have died. Equal to the lease of a host's
+/// delays.
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Timeout for all processes of a program to exit.
@@ -49,7 +50,7 @@ pub fn serve(folder: &Path, pod: bool) -> i32 {
     match served {
         Ok(()) => 0,
         Err(error) => {
-            // The run may be gone.
+            // A send error is ignored, as the run may have exited.
             let _ = send(&Said::Failed(error.to_string()));
             2
         }

@@ -122,7 +122,7 @@ fn bind(bind: &Bind) -> io::Result<()> {
     let flags = MsFlags::MS_BIND | MsFlags::MS_REC;
     mount(Some(&bind.from), &bind.to, none, flags, none)?;
     if bind.read_only {
-        // Restrictions of the file system must be repeated in a user namespace.
+        // In a user namespace, a remount must repeat the file system's existing restrictions.
         let current = statvfs(&bind.to)?.flags();
         let mut flags = MsFlags::MS_BIND | MsFlags::MS_REMOUNT | MsFlags::MS_RDONLY;
         for (kept, flag) in [
@@ -144,7 +144,7 @@ struct Held {
     init: Pid,
     /// The signal that makes init exit along with all other processes.
     end: Signal,
-    /// Whether the program runs without a PID namespace.
+    /// True if the program runs without a PID namespace.
     plain: bool,
     signals: SignalFd,
     /// The program's output; `None` once all writers have closed it.

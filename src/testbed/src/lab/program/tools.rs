@@ -13,8 +13,8 @@ use serde::{Deserialize, Serialize};
 pub struct Tool {
     pub path: PathBuf,
     pub digest: String,
-    /// The version that it prints; `None` until a trial has queried it, and empty if it prints
-    /// none.
+    /// The version that the tool prints; `None` until a trial has queried it, and empty if the tool
+    /// prints none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
 }

@@ -54,7 +54,7 @@ pub(super) fn end() {
 
 fn send(all: &[Pid], signal: Signal) {
     for pid in all {
-        // It may have ended meanwhile.
+        // The process may have exited in the meantime.
         let _ = kill(*pid, signal);
     }
 }
