@@ -13,7 +13,8 @@ use longhaul_core::yaml::{At, MAX_VALUES, Ordered, Spot};
 
 use super::requests::{Call, MAX_CALLS, RequestKind, check_name};
 
-/// Maximum number of calls in a file: as many as it could list without parts.
+/// Maximum number of calls in a file after parts are expanded. It equals the number of calls that a
+/// file could list explicitly.
 const MAX_TOTAL_CALLS: usize = MAX_VALUES;
 
 /// Maximum size of a request or response.
@@ -107,7 +108,7 @@ impl<'a> Builder<'a> {
         Ok(builder)
     }
 
-    /// Builds a kind of request from the client's call.
+    /// Builds a request kind, starting from the call that the client makes.
     pub(super) fn request(
         &mut self,
         name: &At<String>,
@@ -260,7 +261,7 @@ impl<'a> Builder<'a> {
 }
 
 impl StepFields {
-    /// Fails if there are fields that only a call has.
+    /// Fails if the step sets a field that is only valid on a single call.
     fn check_no_call_fields(&self, spot: Spot) -> Result<(), LocatedError> {
         if self.request_bytes == 0 && self.response_bytes == 0 && self.then.is_empty() {
             return Ok(());
@@ -286,7 +287,7 @@ services: [{name: a, cpu: 1, memory: 1}, {name: b, cpu: 1, memory: 1}, {name: c,
     }
 
     #[test]
-    fn parts_and_times_expand_to_plain_calls() {
+    fn parts_and_repeats_expand_to_calls() {
         let short = "\
 parts:
   store: {to: c, requestBytes: 5}
@@ -307,9 +308,9 @@ requests:
         );
     }
 
-    /// Files written for earlier versions may have such fields.
+    /// Files written for earlier versions may set byte counts on a `together` step.
     #[test]
-    fn bytes_beside_together_are_ignored() {
+    fn together_step_ignores_byte_counts() {
         let with = |bytes: &str| {
             let step = format!("{{together: [{{to: b}}, {{to: c}}]{bytes}}}");
             graph(&format!("requests: {{post: {{to: a, then: [{step}]}}}}\n")).unwrap()
@@ -318,7 +319,7 @@ requests:
     }
 
     #[test]
-    fn omitted_calls_derive_from_requests() {
+    fn edges_are_derived_from_requests() {
         let requests = "\
 requests:
   read: {to: a, then: [{to: b, times: 3, requestBytes: 10, responseBytes: 7}]}

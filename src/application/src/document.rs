@@ -43,7 +43,7 @@ impl GraphError {
 struct GraphDocument {
     api_version: At<String>,
     services: At<Vec<ServiceDocument>>,
-    /// Traffic between services. Defaults to that of one request of each kind.
+    /// Traffic between services. Defaults to the traffic caused by one request of each kind.
     calls: Option<Vec<At<CallDocument>>>,
     /// Steps that requests have in common.
     #[serde(default)]
@@ -60,7 +60,7 @@ struct ServiceDocument {
     memory: u64,
 }
 
-/// A service that calls another, with the kilobytes of requests and of responses.
+/// A call from one service to another, with the request and response traffic in kilobytes.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct CallDocument {

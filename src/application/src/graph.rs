@@ -4,7 +4,7 @@ use longhaul_policies::placement::problem::Edge;
 
 use super::requests::RequestKind;
 
-/// Kilobytes are 1,000 bytes, as in the papers.
+/// Bytes per kilobyte: 1,000, as in the papers.
 pub const KILOBYTE: u64 = 1_000;
 
 /// Services and their traffic.

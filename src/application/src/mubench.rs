@@ -19,7 +19,8 @@ use super::requests::{Call, MAX_CALLS, RequestKind, check_name};
 
 type LocatedError = (Spot, String);
 
-/// Returns whether `bytes` looks like a work model, by a field that every service has.
+/// Returns `true` if `bytes` looks like a work model, judging by a field that every service in one
+/// has.
 pub(super) fn recognises(bytes: &[u8]) -> bool {
     const KEY: &[u8] = b"\"external_services\"";
     bytes.trim_ascii_start().starts_with(b"{") && bytes.windows(KEY.len()).any(|part| part == KEY)
@@ -47,7 +48,7 @@ struct Group {
 
 #[derive(Debug, Deserialize)]
 struct Function {
-    /// Kilobytes of a response.
+    /// Mean response size in kilobytes.
     mean_response_size: Option<f64>,
 }
 
@@ -280,7 +281,8 @@ impl Reader<'_> {
     }
 }
 
-/// Returns whether every request makes the same calls, in a form that sequential steps can express.
+/// Returns `true` if every request makes the same calls, in a form that sequential steps can
+/// express.
 fn is_deterministic(work: &Work) -> bool {
     let groups: Vec<&Group> = work
         .external_services

@@ -19,9 +19,9 @@ pub struct RequestKind {
 pub struct Call {
     /// Index of the called service in the graph.
     pub to: usize,
-    /// Bytes of the request.
+    /// Request size in bytes.
     pub request_bytes: u32,
-    /// Bytes of the response.
+    /// Response size in bytes.
     pub response_bytes: u32,
     /// The calls that the service makes before it answers: sequential steps, each with the indices
     /// of its parallel calls.
@@ -114,8 +114,8 @@ requests:
             (post.calls[1].request_bytes, post.calls[4].response_bytes),
             (10, 7)
         );
-        // The work of a, then b with c and c at once, then b: 1 + (8 + 2 + 8 + 3) + (8 + 2), and
-        // the client's way of 5.
+        // Service a works for 1 ms, calls b (which calls c) and c in parallel, and then calls b
+        // again: 1 + (8 + 2 + 8 + 3) + (8 + 2) ms, plus 5 ms for the round trip to the client.
         let ms = Span::from_millis;
         let delay = |from: Option<usize>, _| if from.is_none() { ms(5) } else { ms(8) };
         assert_eq!(

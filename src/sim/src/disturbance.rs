@@ -86,7 +86,7 @@ impl Disturbances {
         }));
     }
 
-    /// Returns whether a path has no impairment beyond delay.
+    /// Returns `true` if a path has no impairment beyond delay.
     pub fn spare(&self, from: NodeIndex, to: NodeIndex) -> bool {
         self.kind(from, to).is_none()
     }
@@ -184,7 +184,7 @@ mod tests {
         let mut original = seeded(1);
         let mut again = seeded(1);
         let mut other = seeded(2);
-        // Draws on other paths have no influence.
+        // Drawing from another path's stream does not affect this path.
         drawn(&mut again, (1, 0), 77);
         let first = drawn(&mut original, (0, 1), 100);
         assert_eq!(first, drawn(&mut again, (0, 1), 100));
@@ -202,7 +202,7 @@ mod tests {
         let mut disturbances = Disturbances::new(2, |_, _| jittery(), Streams::new(7));
         let all = drawn(&mut disturbances, (0, 1), 100_000);
         let there: Vec<f64> = all.iter().flatten().map(|ns| *ns as f64 / 1e6).collect();
-        // Five standard deviations of a binomial share: 0.5 %.
+        // The tolerance of 0.5 % is five standard deviations of a binomial proportion.
         assert!(
             (there.len() as f64 / 100_000.0 - 0.9).abs() < 0.005,
             "{}",
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn undisturbed_paths_draw_nothing() {
+    fn undisturbed_paths_use_no_random_numbers() {
         let quiet = |from, _| {
             if from == 0 {
                 jittery()
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn reports_unsupported_aspects() {
+    fn unsupported_impairments_are_reported() {
         assert_eq!(Disturbances::beyond(&jittery()), None);
         let share = Share::new("1%".parse().unwrap());
         let reorder = Some(Reorder { share, gap: 1 });

@@ -17,8 +17,8 @@ impl Fifo {
         }
     }
 
-    /// Enqueues a job on the core that is free first, and returns its completion time. Ties go to
-    /// the lowest core.
+    /// Enqueues a job on the core that becomes free first, and returns its completion time. Ties go
+    /// to the core with the lowest index.
     #[inline]
     pub fn take(&mut self, now: Moment, work: Span) -> Moment {
         let first = self

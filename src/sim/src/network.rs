@@ -87,7 +87,8 @@ impl Network {
         }
     }
 
-    /// Returns whether a path exists.
+    /// Returns `true` if packets can travel from `from` to `to`. A node that is cut off reaches
+    /// only itself.
     pub fn connects(&self, from: NodeIndex, to: NodeIndex) -> bool {
         from == to || !(self.cut[from] || self.cut[to])
     }

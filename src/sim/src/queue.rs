@@ -106,7 +106,7 @@ mod tests {
     const END: Moment = Moment::from_nanos(u64::MAX);
 
     #[test]
-    fn past_events_happen_now() {
+    fn past_events_run_at_current_time() {
         let mut queue = Queue::new();
         queue.at(Moment::from_millis(5), "later");
         assert_eq!(

@@ -12,7 +12,7 @@ use longhaul_core::units::{Moment, Span};
 #[derive(Debug, Clone)]
 pub struct Sharing {
     cores: u64,
-    /// Service that a job present all along would have had.
+    /// Total service that a job would have received if it had been present from the start.
     attained: u128,
     /// Time of the last update of `attained`.
     at: Moment,
@@ -81,7 +81,7 @@ impl Sharing {
         self.jobs.len()
     }
 
-    /// Returns whether there is no job.
+    /// Returns `true` if there is no job.
     pub fn is_empty(&self) -> bool {
         self.jobs.is_empty()
     }
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn one_core_per_job_is_full_speed() {
+    fn jobs_with_own_core_run_at_full_speed() {
         let ms = Moment::from_millis;
         let mut server = Sharing::new(2);
         server.take(ms(0), 1, Span::from_millis(10));
