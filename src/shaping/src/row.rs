@@ -150,7 +150,7 @@ impl Row {
             } else {
                 row.paths.push(RowPath::to(
                     &prefixes,
-                    with_own_stream(intent.all, from, to, 0),
+                    with_own_stream(intent.all, [from, to], 0, nodes.len()),
                 ));
             }
             for ((service, impairment), number) in intent.services.into_iter().zip(1..) {
@@ -158,7 +158,7 @@ impl Row {
                 if impairment.is_nothing() {
                     row.exclusions.extend(selectors);
                 } else {
-                    let impairment = with_own_stream(impairment, from, to, number);
+                    let impairment = with_own_stream(impairment, [from, to], number, nodes.len());
                     row.paths.push(RowPath {
                         selectors,
                         impairment,
@@ -465,9 +465,9 @@ impl NetworkIntent {
 /// and the service's index.
 pub(super) fn with_own_stream(
     impairment: Impairment,
-    from: NodeIndex,
-    to: NodeIndex,
+    [from, to]: [NodeIndex; 2],
     service: u64,
+    node_count: usize,
 ) -> Impairment {
     if !impairment.has_memory() {
         return Impairment {
@@ -476,9 +476,11 @@ pub(super) fn with_own_stream(
             ..impairment
         };
     }
-    let path = service << 60 | (from as u64) << 32 | (to as u64 + 1);
-    // A matrix has at most 8,192 nodes, which leaves three bits of the stream ID for the service.
-    let stream = u16::try_from(to as u64 + 1 + ((service % 8) << 13)).unwrap_or(u16::MAX);
+    let path = service << 60 | (service >> 4) << 46 | (from as u64) << 32 | (to as u64 + 1);
+    // The top three bits tell eight services apart. Further services use the numbers of nodes that
+    // do not exist.
+    let receiver = to as u64 + 1 + service / 8 * node_count as u64;
+    let stream = u16::try_from(receiver + ((service % 8) << 13)).unwrap_or(u16::MAX);
     Impairment {
         seed: impairment.seed.map(|seed| mixed(seed ^ mixed(path))),
         stream,
@@ -497,6 +499,8 @@ fn mixed(number: u64) -> u64 {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
+    use std::collections::HashSet;
+
     use super::*;
     use crate::{Loss, Share};
 
@@ -585,6 +589,24 @@ mod tests {
         let exclusions = selectors(&["10.0.0.2 tcp:179", "10.0.0.2 tcp:53"]);
         assert_eq!(row.protecting(&protected, 0).exclusions, exclusions);
         assert_eq!(Row::default().protecting(&protected, 0), Row::default());
+    }
+
+    #[test]
+    fn many_services_share_no_stream_or_seed() {
+        let seeded = Impairment {
+            seed: Some(1),
+            ..lossy()
+        };
+        let services = (1..=40).map(|port| (format!("tcp:{port}").parse().unwrap(), seeded));
+        let intent = PathIntent {
+            services: services.collect(),
+            ..PathIntent::all(seeded)
+        };
+        let row = Row::from_intents(&nodes(4), 0, |_| intent.clone());
+        let impairments = row.paths.iter().map(|path| path.impairment);
+        let streams: HashSet<_> = impairments.clone().map(|each| each.stream).collect();
+        let seeds: HashSet<_> = impairments.map(|each| each.seed).collect();
+        assert_eq!((streams.len(), seeds.len()), (3 * 41, 3 * 41));
     }
 
     #[test]

@@ -35,7 +35,7 @@ impl Row {
         for ((service, impairment), number) in [all].iter().chain(&new.services).zip(0..) {
             // A path that already has its own stream keeps it.
             let impairment = if impairment.stream == 0 || !impairment.has_memory() {
-                with_own_stream(*impairment, from, to, number)
+                with_own_stream(*impairment, [from, to], number, nodes.len())
             } else {
                 *impairment
             };
