@@ -33,7 +33,7 @@ done 3< "$results/examples"
 
 /// Seconds for an example that ends by itself; a busy machine takes many times as long as an idle
 /// one.
-const PATIENCE: u32 = 120;
+const TIMEOUT_SECONDS: u32 = 120;
 
 /// Seconds after which Ctrl-C ends an example that would go on.
 const GLANCE: u32 = 4;
@@ -126,7 +126,7 @@ fn seconds(example: &str) -> u32 {
         && !["--rounds", "--check", "--dry-run"]
             .iter()
             .any(|word| example.contains(word));
-    if goes_on { GLANCE } else { PATIENCE }
+    if goes_on { GLANCE } else { TIMEOUT_SECONDS }
 }
 
 /// Runs lines one after the other in a new folder; the outputs in their order.

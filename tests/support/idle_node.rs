@@ -63,16 +63,16 @@ impl NodeControl for IdleNode {
 
 /// A shared buffer that collects the output of a session and its threads.
 #[derive(Clone, Default)]
-pub(crate) struct Said(Arc<Mutex<Vec<u8>>>);
+pub(crate) struct SharedOutput(Arc<Mutex<Vec<u8>>>);
 
-impl Said {
+impl SharedOutput {
     /// Returns the output so far.
     pub(crate) fn text(&self) -> String {
         String::from_utf8(self.0.lock().unwrap().clone()).unwrap()
     }
 }
 
-impl Write for Said {
+impl Write for SharedOutput {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.0.lock().unwrap().write(bytes)
     }

@@ -17,7 +17,7 @@ use super::report::Given;
 use super::run::TrialRecord;
 use super::table::Table;
 use longhaul_core::units::Span;
-use longhaul_external::{Partner, Trouble};
+use longhaul_external::{Partner, ReplyError};
 use longhaul_matrix::DelayMatrix;
 use longhaul_policies::parameters::Definition;
 use longhaul_policies::placement::ProblemError;
@@ -135,7 +135,7 @@ pub struct Mentioned {
 pub enum Unplayed {
     /// The strategy's external program failed.
     #[error("the program {0}")]
-    Program(#[from] Trouble),
+    Program(#[from] ReplyError),
     #[error(transparent)]
     Problem(#[from] ProblemError),
 }

@@ -8,7 +8,7 @@ use longhaul_policies::balance::{Completion, Outcome, Qos};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::Trouble;
+use crate::ReplyError;
 use crate::message::{Decision, Entries, FirstAnswer, Millis, VERSION, answer, line, took};
 
 /// The `kind` in the hello message.
@@ -65,11 +65,11 @@ pub fn hello<'a>(
 }
 
 /// Parses the reply to the hello message.
-pub fn ready(reply: &str) -> Result<QueryKind, Trouble> {
+pub fn ready(reply: &str) -> Result<QueryKind, ReplyError> {
     let ready = FirstAnswer::parse(reply)?;
     match (ready.asks.as_deref(), ready.every_ms) {
         (Some("picks"), None) => Ok(QueryKind::Picks),
-        (Some("picks"), Some(_)) => Err(Trouble::Wrong(
+        (Some("picks"), Some(_)) => Err(ReplyError::Wrong(
             "`everyMs` is for `\"asks\":\"weights\"`; a program that asks for picks gets a question for each request"
                 .to_owned(),
         )),
@@ -77,17 +77,17 @@ pub fn ready(reply: &str) -> Result<QueryKind, Trouble> {
             let every = Span::from_millis_f64(ms).unwrap_or_default();
             Ok(QueryKind::Weights { every })
         }
-        (Some("weights"), Some(ms)) => Err(Trouble::Wrong(format!(
+        (Some("weights"), Some(ms)) => Err(ReplyError::Wrong(format!(
             "`everyMs` is {ms}; it has to be from 1 to 3600000"
         ))),
-        (Some("weights"), None) => Err(Trouble::Wrong(
+        (Some("weights"), None) => Err(ReplyError::Wrong(
             "`everyMs` is missing; say how often to ask for weights, such as 1000".to_owned(),
         )),
-        (Some(other), _) => Err(Trouble::Wrong(format!(
+        (Some(other), _) => Err(ReplyError::Wrong(format!(
             "`asks` is `{}`; write \"weights\" or \"picks\"",
             excerpt(other)
         ))),
-        (None, _) => Err(Trouble::Wrong(
+        (None, _) => Err(ReplyError::Wrong(
             "`asks` is missing; write \"weights\" or \"picks\"".to_owned(),
         )),
     }
@@ -210,7 +210,7 @@ pub fn done<'a>(
 pub fn weights<'a>(
     reply: &str,
     present: impl Iterator<Item = &'a str>,
-) -> Result<Decision<Vec<f64>>, Trouble> {
+) -> Result<Decision<Vec<f64>>, ReplyError> {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields, rename_all = "camelCase")]
     struct Answer {
@@ -221,7 +221,7 @@ pub fn weights<'a>(
     let took = took(answer.took_ms)?;
     if let Some((name, weight)) = answer.weights.iter().find(|(_, weight)| **weight < 0.0) {
         let name = excerpt(name);
-        return Err(Trouble::Wrong(format!(
+        return Err(ReplyError::Wrong(format!(
             "the weight of `{name}` is {weight}; it has to be 0 or more"
         )));
     }
@@ -233,7 +233,7 @@ pub fn weights<'a>(
         let decided = decided.into_iter().map(|weight| weight / sum).collect();
         return Ok(Decision { decided, took });
     }
-    Err(Trouble::Wrong(format!(
+    Err(ReplyError::Wrong(format!(
         "the weights of the available instances add up to {sum}; it has to be more than 0"
     )))
 }
@@ -258,7 +258,7 @@ pub fn pick(at: Moment, node: &str, request: u64) -> String {
 pub fn picked<'a>(
     reply: &str,
     mut present: impl Iterator<Item = &'a str>,
-) -> Result<Decision<usize>, Trouble> {
+) -> Result<Decision<usize>, ReplyError> {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields, rename_all = "camelCase")]
     struct Answer {
@@ -270,7 +270,7 @@ pub fn picked<'a>(
     let index = present.position(|name| name == answer.instance);
     let decided = index.ok_or_else(|| {
         let name = excerpt(&answer.instance);
-        Trouble::Wrong(format!("there is no instance `{name}` now"))
+        ReplyError::Wrong(format!("there is no instance `{name}` now"))
     })?;
     Ok(Decision { decided, took })
 }

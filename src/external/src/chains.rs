@@ -5,7 +5,7 @@ use longhaul_core::wording::excerpt;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::Trouble;
+use crate::ReplyError;
 use crate::message::{Decision, Entries, FirstAnswer, Millis, VERSION, answer, line, plain, took};
 
 pub use crate::balancing::picked;
@@ -76,13 +76,13 @@ pub fn hello(parameters: &Value, seed: u64, site: &Site) -> String {
 }
 
 /// Parses the reply to the hello message.
-pub fn ready(reply: &str) -> Result<QueryKind, Trouble> {
+pub fn ready(reply: &str) -> Result<QueryKind, ReplyError> {
     let ready = FirstAnswer::parse(reply)?;
     match (ready.asks.as_deref(), ready.every_ms) {
         (Some("picks"), every) => {
             let ms = every.unwrap_or(0.0);
             if ms.abs() > 0.0 && !(1.0..=MAX_REFRESH_MS).contains(&ms) {
-                return Err(Trouble::Wrong(format!(
+                return Err(ReplyError::Wrong(format!(
                     "`everyMs` is {ms}; it has to be 0, or from 1 to 3600000"
                 )));
             }
@@ -90,15 +90,15 @@ pub fn ready(reply: &str) -> Result<QueryKind, Trouble> {
             Ok(QueryKind::Picks { every })
         }
         (Some("paths"), None) => Ok(QueryKind::Paths),
-        (Some("paths"), Some(_)) => Err(Trouble::Wrong(
+        (Some("paths"), Some(_)) => Err(ReplyError::Wrong(
             "`everyMs` is for `\"asks\":\"picks\"`; a program that asks for paths knows every load"
                 .to_owned(),
         )),
-        (Some(other), _) => Err(Trouble::Wrong(format!(
+        (Some(other), _) => Err(ReplyError::Wrong(format!(
             "`asks` is `{}`; write \"picks\" or \"paths\"",
             excerpt(other)
         ))),
-        (None, _) => Err(Trouble::Wrong(
+        (None, _) => Err(ReplyError::Wrong(
             "`asks` is missing; write \"picks\" or \"paths\"".to_owned(),
         )),
     }
@@ -178,7 +178,7 @@ pub fn chosen<'a>(
     reply: &str,
     services: usize,
     instances: impl Iterator<Item = &'a str>,
-) -> Result<Decision<Vec<usize>>, Trouble> {
+) -> Result<Decision<Vec<usize>>, ReplyError> {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields, rename_all = "camelCase")]
     struct Answer {
@@ -189,7 +189,7 @@ pub fn chosen<'a>(
     let took = took(answer.took_ms)?;
     let given = answer.instances.len();
     if given != services {
-        return Err(Trouble::Wrong(format!(
+        return Err(ReplyError::Wrong(format!(
             "`instances` has {given} names; write one for each of the {services} services"
         )));
     }
@@ -201,14 +201,16 @@ pub fn chosen<'a>(
             instances
                 .iter()
                 .position(|instance| instance == name)
-                .ok_or_else(|| Trouble::Wrong(format!("there is no instance `{}`", excerpt(name))))
+                .ok_or_else(|| {
+                    ReplyError::Wrong(format!("there is no instance `{}`", excerpt(name)))
+                })
         })
         .collect::<Result<_, _>>()?;
     Ok(Decision { decided, took })
 }
 
 /// Validates the reply to a recorded query against the conversation's hello message.
-pub(crate) fn check(hello: &Value, question: &Value, reply: &str) -> Result<(), Trouble> {
+pub(crate) fn check(hello: &Value, question: &Value, reply: &str) -> Result<(), ReplyError> {
     let names = hello["instances"]
         .as_object()
         .into_iter()

@@ -15,7 +15,7 @@ pub(crate) const MAX_LINE_CHARS: usize = 400;
 
 /// The reason why a query got no usable reply.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Trouble {
+pub enum ReplyError {
     #[error("cannot be started: {0}")]
     Start(String),
     #[error(
@@ -30,7 +30,7 @@ pub enum Trouble {
     Wrong(String),
 }
 
-impl Trouble {
+impl ReplyError {
     /// Creates the error for a program that did not reply within `timeout`.
     pub(crate) fn silent(timeout: Duration) -> Self {
         let nanos = u64::try_from(timeout.as_nanos()).unwrap_or(u64::MAX);
@@ -43,7 +43,7 @@ impl Trouble {
 pub struct Failure {
     /// The program's command line.
     pub program: String,
-    pub cause: Trouble,
+    pub cause: ReplyError,
     /// The last query sent to the program.
     pub question: Option<String>,
     /// The reply to the last query, if any.
@@ -91,7 +91,7 @@ mod tests {
             .concat();
         let failure = Failure {
             program: "python3 mine.py".to_owned(),
-            cause: Trouble::Silent(Span::from_secs(10)),
+            cause: ReplyError::Silent(Span::from_secs(10)),
             question: Some("{\"atMs\":0}".to_owned()),
             answer: None,
             errors,

@@ -19,7 +19,9 @@ pub mod placement;
 pub mod process;
 pub mod rehearsal;
 
-pub use failure::{Failure, Trouble};
+/// The earlier name of [`ReplyError`].
+pub use failure::ReplyError as Trouble;
+pub use failure::{Failure, ReplyError};
 
 /// A line-based connection to an external policy. Lines exclude the newline.
 pub trait Partner: Send {
@@ -27,5 +29,5 @@ pub trait Partner: Send {
     fn tell(&mut self, line: &str);
 
     /// Sends a query and waits for the reply.
-    fn ask(&mut self, line: &str) -> Result<String, Trouble>;
+    fn ask(&mut self, line: &str) -> Result<String, ReplyError>;
 }

@@ -17,7 +17,7 @@ use longhaul_policies::balance::{
 use rand_chacha::ChaCha8Rng;
 
 use self::connection::Connection;
-use crate::Trouble;
+use crate::ReplyError;
 use crate::balancing::{self as lines, Changes, Done, QueryKind};
 use crate::message::parameters;
 
@@ -216,7 +216,7 @@ impl Live {
         }
     }
 
-    fn fail(&self, error: &Trouble, reply_line: &str) {
+    fn fail(&self, error: &ReplyError, reply_line: &str) {
         if let Some(connection) = &self.connection {
             connection.fail(error, reply_line);
         }

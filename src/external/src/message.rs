@@ -6,7 +6,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::{Number, Value};
 
-use crate::Trouble;
+use crate::ReplyError;
 
 /// Protocol version, sent in the hello message.
 pub const VERSION: &str = "longhaul/policy/v1";
@@ -106,22 +106,22 @@ fn parameter(text: &str) -> Value {
 }
 
 /// Parses a reply as `T`.
-pub(crate) fn answer<T: DeserializeOwned>(line: &str) -> Result<T, Trouble> {
+pub(crate) fn answer<T: DeserializeOwned>(line: &str) -> Result<T, ReplyError> {
     serde_json::from_str(line).map_err(|error| {
         // A reply is a single line, so omit the line number.
         let problem = error.to_string().replace(" at line 1 column", " at letter");
-        Trouble::Wrong(short(&problem, MAX_ERROR_CHARS))
+        ReplyError::Wrong(short(&problem, MAX_ERROR_CHARS))
     })
 }
 
 /// Validates `tookMs` and returns it as the delay of the decision.
-pub(crate) fn took(ms: Option<f64>) -> Result<Span, Trouble> {
+pub(crate) fn took(ms: Option<f64>) -> Result<Span, ReplyError> {
     let ms = ms.unwrap_or(0.0);
     (0.0..=MAX_TOOK_MS)
         .contains(&ms)
         .then(|| Span::from_millis_f64(ms))
         .flatten()
-        .ok_or_else(|| Trouble::Wrong(format!("`tookMs` is {ms}; it has to be from 0 to 60000")))
+        .ok_or_else(|| ReplyError::Wrong(format!("`tookMs` is {ms}; it has to be from 0 to 60000")))
 }
 
 /// A program's reply to the hello message.
@@ -134,12 +134,12 @@ pub(crate) struct FirstAnswer {
 }
 
 impl FirstAnswer {
-    pub(crate) fn parse(line: &str) -> Result<Self, Trouble> {
+    pub(crate) fn parse(line: &str) -> Result<Self, ReplyError> {
         let ready: Self = answer(line)?;
         if ready.ready {
             Ok(ready)
         } else {
-            Err(Trouble::Wrong("it says that it is not ready".to_owned()))
+            Err(ReplyError::Wrong("it says that it is not ready".to_owned()))
         }
     }
 }

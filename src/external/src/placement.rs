@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::message::{Decision, Entries, FirstAnswer, Millis, VERSION, answer, line, took};
-use crate::{Partner, Trouble};
+use crate::{Partner, ReplyError};
 
 pub use recorded::problem;
 
@@ -61,11 +61,11 @@ pub fn hello(parameters: &Value, seed: u64) -> String {
 }
 
 /// Parses the reply to the hello message.
-pub fn ready(reply: &str) -> Result<(), Trouble> {
+pub fn ready(reply: &str) -> Result<(), ReplyError> {
     let ready = FirstAnswer::parse(reply)?;
     match ready.asks.as_deref() {
         None | Some(KIND) => Ok(()),
-        Some(other) => Err(Trouble::Wrong(format!(
+        Some(other) => Err(ReplyError::Wrong(format!(
             "`asks` is `{}`, and the questions are about placement; leave it out",
             excerpt(other)
         ))),
@@ -178,7 +178,7 @@ fn service_name(problem: &Problem, service: ServiceIndex) -> &str {
 }
 
 /// Parses a reply with a placement. Omitted services stay on their current nodes.
-pub fn placed(reply: &str, problem: &Problem) -> Result<Decision<Placement>, Trouble> {
+pub fn placed(reply: &str, problem: &Problem) -> Result<Decision<Placement>, ReplyError> {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields, rename_all = "camelCase")]
     struct Answer {
@@ -193,7 +193,7 @@ pub fn placed(reply: &str, problem: &Problem) -> Result<Decision<Placement>, Tro
         .keys()
         .find(|name| services.iter().all(|service| service.name != **name))
     {
-        return Err(Trouble::Wrong(format!(
+        return Err(ReplyError::Wrong(format!(
             "there is no service `{}`",
             excerpt(name)
         )));
@@ -203,7 +203,7 @@ pub fn placed(reply: &str, problem: &Problem) -> Result<Decision<Placement>, Tro
         let Some(name) = answer.placement.get(&service.name) else {
             let Some(node) = service.current.or(problem.pinned(index)) else {
                 let name = excerpt(&service.name);
-                return Err(Trouble::Wrong(format!(
+                return Err(ReplyError::Wrong(format!(
                     "`{name}` runs nowhere yet and got no node"
                 )));
             };
@@ -215,7 +215,7 @@ pub fn placed(reply: &str, problem: &Problem) -> Result<Decision<Placement>, Tro
             .iter()
             .position(|host| host.name.as_str() == name)
         else {
-            return Err(Trouble::Wrong(format!(
+            return Err(ReplyError::Wrong(format!(
                 "there is no node `{}`",
                 excerpt(name)
             )));
@@ -223,7 +223,7 @@ pub fn placed(reply: &str, problem: &Problem) -> Result<Decision<Placement>, Tro
         if !problem.allows(index, node) {
             let service = excerpt(&service.name);
             let node = excerpt(name);
-            return Err(Trouble::Wrong(format!(
+            return Err(ReplyError::Wrong(format!(
                 "`{service}` may not run on `{node}`"
             )));
         }
@@ -242,7 +242,7 @@ pub struct ProgramPlacer<'a> {
     pub situation: Situation,
     /// Delay after which the last placement takes effect.
     took: Span,
-    error: Option<Trouble>,
+    error: Option<ReplyError>,
     /// True if placements that increase the overload are rejected.
     keeps_capacity: bool,
 }
@@ -254,7 +254,7 @@ impl<'a> ProgramPlacer<'a> {
         parameters: &Value,
         seed: u64,
         keeps_capacity: bool,
-    ) -> Result<Self, Trouble> {
+    ) -> Result<Self, ReplyError> {
         ready(&partner.ask(&hello(parameters, seed))?)?;
         Ok(Self {
             partner,
@@ -266,18 +266,18 @@ impl<'a> ProgramPlacer<'a> {
     }
 
     /// Queries a placement and returns it, or the program's error.
-    pub fn decide(&mut self, problem: &Problem) -> Result<Placed, Trouble> {
+    pub fn decide(&mut self, problem: &Problem) -> Result<Placed, ReplyError> {
         let placed = self.place(problem, NO_DEADLINE);
         self.check()?;
         Ok(placed)
     }
 
     /// Returns the delay after which the last placement takes effect, or the program's error.
-    pub fn check(&mut self) -> Result<Span, Trouble> {
+    pub fn check(&mut self) -> Result<Span, ReplyError> {
         self.error.take().map_or(Ok(self.took), Err)
     }
 
-    fn ask(&mut self, problem: &Problem) -> Result<Placement, Trouble> {
+    fn ask(&mut self, problem: &Problem) -> Result<Placement, ReplyError> {
         let reply = self.partner.ask(&question(problem, &self.situation))?;
         let answer = placed(&reply, problem)?;
         if self.keeps_capacity {
@@ -289,7 +289,7 @@ impl<'a> ProgramPlacer<'a> {
 }
 
 /// Checks that `placement` is no more overloaded than the current one.
-pub(crate) fn check_capacity(problem: &Problem, placement: &Placement) -> Result<(), Trouble> {
+pub(crate) fn check_capacity(problem: &Problem, placement: &Placement) -> Result<(), ReplyError> {
     let now = problem
         .current()
         .map_or(0.0, |placement| excess(problem, placement));
@@ -306,7 +306,7 @@ pub(crate) fn check_capacity(problem: &Problem, placement: &Placement) -> Result
         for ((sum, free), resource) in used.iter().zip(problem.free(node)).zip(problem.resources())
         {
             if sum > free {
-                return Err(Trouble::Wrong(format!(
+                return Err(ReplyError::Wrong(format!(
                     "`{}` has {free} of {}, and the services there ask for {sum}",
                     excerpt(problem.hosts()[node].name.as_str()),
                     resource.name

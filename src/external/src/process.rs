@@ -24,7 +24,7 @@ use self::cleanup::Mark;
 pub use self::cleanup::{end_all, end_started_by};
 use self::conversation::Conversation;
 pub use self::conversation::{RECEIVED_PREFIX, SENT_PREFIX};
-use crate::{Failure, Partner, Trouble};
+use crate::{Failure, Partner, ReplyError};
 
 /// Real-time limit for a reply, also when the simulation runs in virtual time.
 pub const REPLY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -93,7 +93,7 @@ impl Process {
         Self::spawn(command, folder, timeout).map_err(|error| {
             Box::new(Failure {
                 program: name,
-                cause: Trouble::Start(error.to_string()),
+                cause: ReplyError::Start(error.to_string()),
                 question: None,
                 answer: None,
                 errors: String::new(),
@@ -153,7 +153,7 @@ impl Process {
     }
 
     /// Turns an error into a [`Failure`] with the last exchange and the tail of standard error.
-    pub fn failure(&mut self, cause: Trouble) -> Failure {
+    pub fn failure(&mut self, cause: ReplyError) -> Failure {
         self.drain(DRAIN_TIMEOUT);
         let (question, answer) = self.conversation.last();
         Failure {
@@ -167,7 +167,7 @@ impl Process {
 
     /// Closes the program's input and waits for it to exit. Output after the last answer is an
     /// error, because earlier answers may then have been misattributed.
-    pub fn end(&mut self) -> Result<(), Trouble> {
+    pub fn end(&mut self) -> Result<(), ReplyError> {
         self.write();
         self.input = None;
         let deadline = Instant::now() + EXIT_TIMEOUT;
@@ -176,7 +176,7 @@ impl Process {
             std::thread::sleep(Duration::from_millis(1));
         }
         if has_output {
-            return Err(Trouble::Wrong(UNSOLICITED_OUTPUT.to_owned()));
+            return Err(ReplyError::Wrong(UNSOLICITED_OUTPUT.to_owned()));
         }
         Ok(())
     }
@@ -229,7 +229,7 @@ impl Process {
     }
 
     /// Waits for a line.
-    fn line(&mut self) -> Result<String, Trouble> {
+    fn line(&mut self) -> Result<String, ReplyError> {
         let deadline = Instant::now() + self.timeout;
         let mut searched = 0;
         loop {
@@ -239,7 +239,7 @@ impl Process {
             searched = self.received.len();
             let left = deadline.saturating_duration_since(Instant::now());
             if left.is_zero() {
-                return Err(Trouble::silent(self.timeout));
+                return Err(ReplyError::silent(self.timeout));
             }
             self.wait(left.min(EXIT_POLL_INTERVAL), None);
             self.write();
@@ -252,13 +252,13 @@ impl Process {
 
     /// Takes the next complete line from the received output. The first `searched` bytes are known
     /// to hold no newline.
-    fn take_line(&mut self, searched: usize) -> Result<Option<String>, Trouble> {
+    fn take_line(&mut self, searched: usize) -> Result<Option<String>, ReplyError> {
         let Some(offset) = self.received[searched..]
             .iter()
             .position(|byte| *byte == b'\n')
         else {
             return if self.received.len() > MAX_LINE_BYTES {
-                Err(Trouble::Endless)
+                Err(ReplyError::Endless)
             } else {
                 Ok(None)
             };
@@ -267,29 +267,29 @@ impl Process {
         let line = self.received.drain(..=length).take(length).collect();
         String::from_utf8(line)
             .map(Some)
-            .map_err(|_| Trouble::Wrong("it is not UTF-8 text".to_owned()))
+            .map_err(|_| ReplyError::Wrong("it is not UTF-8 text".to_owned()))
     }
 
     /// Fails if the program has exited or closed its output.
-    fn check_end(&mut self, is_open: bool) -> Result<(), Trouble> {
+    fn check_end(&mut self, is_open: bool) -> Result<(), ReplyError> {
         cleanup::wait_if_ending();
         match self.child.try_wait().ok().flatten() {
-            Some(status) => Err(Trouble::Ended(describe_exit(status))),
+            Some(status) => Err(ReplyError::Ended(describe_exit(status))),
             None if is_open => Ok(()),
             None => Err(self.closed()),
         }
     }
 
     /// Returns the error for a closed output, with the exit status if the program exits soon.
-    fn closed(&mut self) -> Trouble {
+    fn closed(&mut self) -> ReplyError {
         let deadline = Instant::now() + DRAIN_TIMEOUT;
         while Instant::now() < deadline {
             if let Ok(Some(status)) = self.child.try_wait() {
-                return Trouble::Ended(describe_exit(status));
+                return ReplyError::Ended(describe_exit(status));
             }
             std::thread::sleep(Duration::from_millis(1));
         }
-        Trouble::Ended("closed its standard output".to_owned())
+        ReplyError::Ended("closed its standard output".to_owned())
     }
 
     /// Reads until the program closes standard output and error, or until `timeout`. Returns `true`
@@ -327,11 +327,11 @@ impl Partner for Process {
         }
     }
 
-    fn ask(&mut self, line: &str) -> Result<String, Trouble> {
+    fn ask(&mut self, line: &str) -> Result<String, ReplyError> {
         self.read();
         // A program may reply to the hello message before reading it.
         if self.conversation.has_begun() && self.received.contains(&b'\n') {
-            return Err(Trouble::Wrong(UNSOLICITED_OUTPUT.to_owned()));
+            return Err(ReplyError::Wrong(UNSOLICITED_OUTPUT.to_owned()));
         }
         self.tell(line);
         self.write();
@@ -341,7 +341,7 @@ impl Partner for Process {
             Ok(answer)
         } else {
             let more = "it prints more than one line; print one line for each question, and messages on standard error";
-            Err(Trouble::Wrong(more.to_owned()))
+            Err(ReplyError::Wrong(more.to_owned()))
         }
     }
 }

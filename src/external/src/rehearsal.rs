@@ -9,7 +9,7 @@ use longhaul_core::wording::excerpt;
 use serde_json::Value;
 
 use crate::process::{RECEIVED_PREFIX, SENT_PREFIX};
-use crate::{Partner, Trouble, balancing, chains, placement};
+use crate::{Partner, ReplyError, balancing, chains, placement};
 
 mod built_in;
 
@@ -56,7 +56,7 @@ const CHOICES: [(&str, &str); 3] = [("done", "weights"), ("pick", "picks"), ("pa
 #[derive(Debug, Clone, PartialEq)]
 pub struct RehearsalError {
     pub line: usize,
-    pub cause: Trouble,
+    pub cause: ReplyError,
 }
 
 /// The instances that each node currently knows.
@@ -180,7 +180,7 @@ impl Rehearsal {
 
     /// Checks that the conversation has a question of the subscribed kind, unless it has no
     /// questions at all.
-    fn check_subscription(&self, asks: Option<Subscription>) -> Result<(), Trouble> {
+    fn check_subscription(&self, asks: Option<Subscription>) -> Result<(), ReplyError> {
         let messages = self.0.iter().skip(1).map(|line| &line.message);
         let mut questions = messages.filter(|message| is_question(message)).peekable();
         let (Some(subscription), Some(first)) = (asks, questions.peek().copied()) else {
@@ -190,7 +190,7 @@ impl Rehearsal {
             return Ok(());
         }
         let asked = CHOICES.iter().find(|(field, _)| first.get(field).is_some());
-        Err(Trouble::Wrong(format!(
+        Err(ReplyError::Wrong(format!(
             "`asks` is `{}`, and this conversation has only questions for {}",
             subscription.name(),
             asked.map_or("others", |(_, name)| name)
@@ -204,7 +204,7 @@ impl Rehearsal {
         reply: &str,
         present: &Present,
         rehearsed: &mut RehearsalSummary,
-    ) -> Result<(), Trouble> {
+    ) -> Result<(), ReplyError> {
         if message.get("hello").is_some() {
             rehearsed.asks = match self.kind() {
                 balancing::KIND => Some(Subscription::Balancing(balancing::ready(reply)?)),
@@ -227,7 +227,7 @@ impl Rehearsal {
         if message.get("pick").is_some() {
             return balancing::picked(reply, instances).map(|_| ());
         }
-        let problem = placement::problem(message).map_err(Trouble::Wrong)?;
+        let problem = placement::problem(message).map_err(ReplyError::Wrong)?;
         let answer = placement::placed(reply, &problem)?;
         // Capacities are only enforced when re-placing running services.
         if message.get("why").is_some() {

@@ -11,7 +11,7 @@ use longhaul::measure::{ProbeOrder, ProbeReport};
 use longhaul::shaping::{Abilities, Backend, State, desired};
 
 use crate::claims;
-use crate::idle_node::{IdleNode, Said};
+use crate::idle_node::{IdleNode, SharedOutput};
 
 pub(crate) const WORDS: &[&str] = &[
     "{\"id\":1,\"request\":",
@@ -111,7 +111,7 @@ impl Measuring for Idle {
 /// Runs a session on arbitrary input. Checks that each line gets at most one well-formed response,
 /// and that the node is cleared at the end.
 pub(crate) fn whole(bytes: &[u8]) {
-    let (mut node, output) = (IdleNode::default(), Said::default());
+    let (mut node, output) = (IdleNode::default(), SharedOutput::default());
     serve(
         Cursor::new(bytes.to_vec()),
         output.clone(),

@@ -82,7 +82,7 @@ impl Manager {
     /// Compacts the log if enough entries were applied since the last snapshot.
     pub(super) fn take_snapshot(&mut self, now: Moment, out: &mut Vec<Output>) {
         let is_understood =
-            self.codec.all_speak_latest(self.settings.own) || self.consensus.snapshot().index > 0;
+            self.codec.all_support_latest(self.settings.own) || self.consensus.snapshot().index > 0;
         let interval = if is_understood {
             SNAPSHOT_INTERVAL
         } else {

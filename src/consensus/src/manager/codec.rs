@@ -52,7 +52,7 @@ impl Codec {
         self.parts[from].add(part)
     }
 
-    pub(super) fn all_speak_latest(&self, own: DomainIndex) -> bool {
+    pub(super) fn all_support_latest(&self, own: DomainIndex) -> bool {
         self.versions.iter().enumerate().all(|(domain, version)| {
             domain == own || version.is_some_and(|version| version > FIRST)
         })

@@ -11,7 +11,7 @@ use crate::plan::Trial;
 use crate::world::World;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Moment, Span};
-use longhaul_external::{Partner, Trouble};
+use longhaul_external::{Partner, ReplyError};
 use longhaul_policies::balance::{
     Balancer, Completion, InstanceId, Outcome as Ending, Policy, Setting, build,
 };
@@ -62,7 +62,7 @@ pub(super) fn simulate_program(
     balancing: &Balancing,
     trial: &Trial,
     partner: &mut dyn Partner,
-) -> Result<Simulated, Trouble> {
+) -> Result<Simulated, ReplyError> {
     let mut world = VirtualWorld::new(balancing, trial);
     world.program = Some(Program::start(partner, balancing, trial)?);
     let mut world = Ready::in_world(world).play();

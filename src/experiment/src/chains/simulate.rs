@@ -6,7 +6,7 @@ mod program;
 use rand_chacha::ChaCha8Rng;
 
 use longhaul_core::units::{Moment, Span};
-use longhaul_external::{Partner, Trouble};
+use longhaul_external::{Partner, ReplyError};
 use longhaul_policies::chains::{Central, Chooser, Place, Policy, Sidecars};
 use longhaul_sim::{Fifo, Network, Queue, Streams, unit_interval};
 
@@ -119,7 +119,7 @@ pub(super) fn simulate_program(
     plan: &Chains,
     trial: &Trial,
     partner: &mut dyn Partner,
-) -> Result<Simulated, Trouble> {
+) -> Result<Simulated, ReplyError> {
     let network = network(plan, trial);
     let program = Box::new(Program::start(partner, plan, trial, &delays(&network))?);
     let place = program.place();

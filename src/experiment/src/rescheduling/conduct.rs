@@ -4,7 +4,7 @@ use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Delay, Moment, Span};
 use longhaul_external::message::parameters;
 use longhaul_external::placement::ProgramPlacer;
-use longhaul_external::{Partner, Trouble};
+use longhaul_external::{Partner, ReplyError};
 use longhaul_matrix::DelayMatrix;
 use longhaul_policies::placement::trade::trigger::Reason;
 use longhaul_policies::placement::{Cost, Placement, Placer, Policy, ProblemError, Setting, build};
@@ -20,7 +20,7 @@ use crate::plan::Trial;
 /// A running application, simulated or on a testbed.
 pub(super) trait Running {
     /// Error of an operation.
-    type Error: From<ProblemError> + From<Trouble>;
+    type Error: From<ProblemError> + From<ReplyError>;
 
     /// Runs until `until`, or until an instance reports an event, which is then returned.
     fn advance(&mut self, until: Moment) -> Result<Option<(Moment, InstanceEvent)>, Self::Error>;
@@ -96,7 +96,7 @@ impl<'a> Decider<'a> {
 
     /// Starts the decider for an external program. It places running services, so its placements
     /// must fit.
-    pub(super) fn program(partner: &'a mut dyn Partner, trial: &Trial) -> Result<Self, Trouble> {
+    pub(super) fn program(partner: &'a mut dyn Partner, trial: &Trial) -> Result<Self, ReplyError> {
         let parameters = parameters(&trial.strategy.free);
         let placer = ProgramPlacer::start(partner, &parameters, program_seed(trial), true)?;
         Ok(Self::Program(Box::new(placer)))

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::failure::ProgramFailure;
 use longhaul_external::process::{Process, REPLY_TIMEOUT};
-use longhaul_external::{Failure, Partner, Trouble};
+use longhaul_external::{Failure, Partner, ReplyError};
 
 /// Starts a program, runs `work` with it and shuts it down. Protocol errors become a
 /// [`ProgramFailure`].
@@ -19,7 +19,7 @@ pub(crate) fn with_program<T>(
         program.end()?;
         Ok(done)
     });
-    done.map_err(|error| match error.downcast::<Trouble>() {
+    done.map_err(|error| match error.downcast::<ReplyError>() {
         Ok(error) => {
             let failure = program.failure(error);
             described(&failure, program.conversation()).into()

@@ -79,9 +79,9 @@ fn weight_query_counts_completed_requests() {
     );
 }
 
-fn error_message<T: std::fmt::Debug>(answer: Result<T, Trouble>) -> String {
+fn error_message<T: std::fmt::Debug>(answer: Result<T, ReplyError>) -> String {
     match answer {
-        Err(Trouble::Wrong(error_message)) => error_message,
+        Err(ReplyError::Wrong(error_message)) => error_message,
         other => panic!("{other:?} is no wrong answer"),
     }
 }
@@ -119,7 +119,7 @@ fn ready_parses_query_kind() {
     }
 }
 
-fn parse_weights(reply: &str) -> Result<Decision<Vec<f64>>, Trouble> {
+fn parse_weights(reply: &str) -> Result<Decision<Vec<f64>>, ReplyError> {
     weights(reply, ["i1", "i2", "i3"].into_iter())
 }
 
@@ -155,7 +155,7 @@ fn weights_are_normalised_and_validated() {
     }
 }
 
-fn parse_pick(reply: &str) -> Result<Decision<usize>, Trouble> {
+fn parse_pick(reply: &str) -> Result<Decision<usize>, ReplyError> {
     picked(reply, ["i1", "i2"].into_iter())
 }
 

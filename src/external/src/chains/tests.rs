@@ -47,9 +47,9 @@ fn messages_match_documented_format() {
     );
 }
 
-fn error_message<T: std::fmt::Debug>(answer: Result<T, Trouble>) -> String {
+fn error_message<T: std::fmt::Debug>(answer: Result<T, ReplyError>) -> String {
     match answer {
-        Err(Trouble::Wrong(error_message)) => error_message,
+        Err(ReplyError::Wrong(error_message)) => error_message,
         other => panic!("{other:?} is no wrong answer"),
     }
 }
@@ -92,7 +92,7 @@ fn ready_selects_picks_or_paths() {
     }
 }
 
-fn parse_path(reply: &str) -> Result<Decision<Vec<usize>>, Trouble> {
+fn parse_path(reply: &str) -> Result<Decision<Vec<usize>>, ReplyError> {
     chosen(reply, 2, ["i1", "i2"].into_iter())
 }
 

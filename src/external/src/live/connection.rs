@@ -15,7 +15,7 @@ use super::LiveConfig;
 use crate::balancing::{QueryKind, ready};
 use crate::failure::MAX_LINE_CHARS;
 use crate::process::{Process, RECEIVED_PREFIX, REPLY_TIMEOUT, SENT_PREFIX, UNSOLICITED_OUTPUT};
-use crate::{Failure, Partner, Trouble};
+use crate::{Failure, Partner, ReplyError};
 use longhaul_core::wording::short;
 
 /// Callback that receives a reply and its response time.
@@ -184,7 +184,7 @@ impl Connection {
     }
 
     /// Records an invalid reply as the failure, unless one is already recorded.
-    pub(super) fn fail(&self, error: &Trouble, answer: &str) {
+    pub(super) fn fail(&self, error: &ReplyError, answer: &str) {
         let mut shared = lock(&self.shared);
         let asked = shared.recent.iter().rfind(|(_, line)| line == answer);
         let question =
@@ -248,7 +248,7 @@ fn exchange(
     commands: &Receiver<Command>,
     mut wakeups: &UnixStream,
     shared: &Mutex<Shared>,
-) -> Result<(), Trouble> {
+) -> Result<(), ReplyError> {
     // The timeout starts no earlier than the last reply, because queries queue behind each other.
     let mut last_reply = Instant::now();
     loop {
@@ -274,7 +274,7 @@ fn exchange(
             .front()
             .is_some_and(|first| first.asked.max(last_reply).elapsed() > REPLY_TIMEOUT)
         {
-            return Err(Trouble::silent(REPLY_TIMEOUT));
+            return Err(ReplyError::silent(REPLY_TIMEOUT));
         }
         let timeout = if pending.is_empty() {
             IDLE_POLL_INTERVAL
@@ -285,7 +285,7 @@ fn exchange(
         let waker = (!is_over).then(|| wakeups.as_fd());
         if let Some(line_read) = process.poll_line(waker, timeout)? {
             let Some(PendingQuery { line, asked, reply }) = pending.pop_front() else {
-                return Err(Trouble::Wrong(UNSOLICITED_OUTPUT.to_owned()));
+                return Err(ReplyError::Wrong(UNSOLICITED_OUTPUT.to_owned()));
             };
             lock(shared).answered(line, &line_read);
             last_reply = Instant::now();

@@ -97,7 +97,9 @@ fn placement_reply_is_parsed_and_validated() {
         (r#"{"weights":{}}"#, "unknown field `weights`"),
     ] {
         match placed(reply, &problem) {
-            Err(Trouble::Wrong(found)) => assert!(found.starts_with(expected), "{reply}: {found}"),
+            Err(ReplyError::Wrong(found)) => {
+                assert!(found.starts_with(expected), "{reply}: {found}")
+            }
             other => panic!("{other:?}"),
         }
     }
@@ -109,13 +111,13 @@ struct Fixed(&'static str);
 impl Partner for Fixed {
     fn tell(&mut self, _: &str) {}
 
-    fn ask(&mut self, line: &str) -> Result<String, Trouble> {
+    fn ask(&mut self, line: &str) -> Result<String, ReplyError> {
         let is_hello = line.starts_with("{\"hello\"");
         Ok(if is_hello { "{\"ready\":true}" } else { self.0 }.to_owned())
     }
 }
 
-fn overload_error(problem: &Problem, keeps_capacity: bool) -> Option<Trouble> {
+fn overload_error(problem: &Problem, keeps_capacity: bool) -> Option<ReplyError> {
     let mut partner = Fixed(r#"{"placement":{"text":"n1"}}"#);
     let parameters = serde_json::json!({});
     let placer = ProgramPlacer::start(&mut partner, &parameters, 1, keeps_capacity);
@@ -131,6 +133,6 @@ fn capacity_check_rejects_added_overload() {
     let expected = "`n1` has 1000 of cpu, and the services there ask for 1050";
     assert_eq!(
         overload_error(&problem, true),
-        Some(Trouble::Wrong(expected.to_owned()))
+        Some(ReplyError::Wrong(expected.to_owned()))
     );
 }

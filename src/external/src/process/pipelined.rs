@@ -4,7 +4,7 @@ use std::os::fd::BorrowedFd;
 use std::time::Duration;
 
 use super::Process;
-use crate::Trouble;
+use crate::ReplyError;
 
 impl Process {
     /// Flushes pending input and returns the program's next line. Returns `None` if there is none
@@ -13,7 +13,7 @@ impl Process {
         &mut self,
         waker: Option<BorrowedFd>,
         timeout: Duration,
-    ) -> Result<Option<String>, Trouble> {
+    ) -> Result<Option<String>, ReplyError> {
         let mut line = self.take_line(0)?;
         if line.is_none() {
             self.write();

@@ -11,7 +11,7 @@ fn shell(script: &str, timeout: Duration) -> Process {
     Process::start(&command, Path::new("/"), timeout).expect("sh starts")
 }
 
-fn ask_and_fail(script: &str, timeout: Duration) -> (Trouble, Failure) {
+fn ask_and_fail(script: &str, timeout: Duration) -> (ReplyError, Failure) {
     let mut process = shell(script, timeout);
     let error = process.ask("{\"atMs\":0}").expect_err("no answer");
     let failure = process.failure(error.clone());
@@ -39,7 +39,7 @@ fn process_with_unread_reply() -> Process {
 
 #[test]
 fn unsolicited_output_is_an_error() {
-    let unasked = Trouble::Wrong(UNSOLICITED_OUTPUT.to_owned());
+    let unasked = ReplyError::Wrong(UNSOLICITED_OUTPUT.to_owned());
     let mut process = process_with_unread_reply();
     process.write();
     process.wait(REPLY_TIMEOUT, None);
@@ -55,25 +55,25 @@ fn failure_reports_exit_and_stderr() {
     assert_eq!(failure.to_string(), expected);
     assert_eq!(
         ask_and_fail("kill -9 $$", REPLY_TIMEOUT).0,
-        Trouble::Ended("was killed by signal 9".to_owned())
+        ReplyError::Ended("was killed by signal 9".to_owned())
     );
     let silent = ask_and_fail("exec sleep 100", SHORT).0;
-    assert_eq!(silent, Trouble::silent(SHORT));
+    assert_eq!(silent, ReplyError::silent(SHORT));
     assert!(silent.to_string().contains("has to flush"), "{silent}");
     let closed = ask_and_fail("exec >&-; sleep 100", REPLY_TIMEOUT).0;
     assert_eq!(
         closed,
-        Trouble::Ended("closed its standard output".to_owned())
+        ReplyError::Ended("closed its standard output".to_owned())
     );
     let twice = ask_and_fail("read line; printf 'a\\nb\\n'; sleep 100", REPLY_TIMEOUT).0;
-    assert!(matches!(twice, Trouble::Wrong(_)), "{twice:?}");
+    assert!(matches!(twice, ReplyError::Wrong(_)), "{twice:?}");
 }
 
 #[test]
 fn flooding_or_stalled_program_cannot_block() {
     assert_eq!(
         ask_and_fail("yes | tr -d '\\n'", REPLY_TIMEOUT).0,
-        Trouble::Endless
+        ReplyError::Endless
     );
     let flood = "yes no >&2 & read line; echo answer; wait";
     let mut process = shell(flood, REPLY_TIMEOUT);
@@ -82,7 +82,7 @@ fn flooding_or_stalled_program_cannot_block() {
     let mut deaf = shell("exec sleep 100", SHORT);
     let line = "x".repeat(1_000);
     (0..1_000).for_each(|_| deaf.tell(&line));
-    assert_eq!(deaf.ask("a"), Err(Trouble::silent(SHORT)));
+    assert_eq!(deaf.ask("a"), Err(ReplyError::silent(SHORT)));
     assert!(deaf.stderr_tail.len() <= 2 * STDERR_TAIL_BYTES);
 }
 

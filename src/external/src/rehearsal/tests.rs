@@ -12,7 +12,7 @@ impl<F: FnMut(&Value) -> Value + Send> Partner for Program<F> {
         self.1.push(line.to_owned());
     }
 
-    fn ask(&mut self, line: &str) -> Result<String, Trouble> {
+    fn ask(&mut self, line: &str) -> Result<String, ReplyError> {
         let question = serde_json::from_str(line).expect("JSON");
         Ok((self.0)(&question).to_string())
     }
@@ -84,7 +84,7 @@ fn move_front_to_n2(question: &Value) -> Value {
 fn play_stops_at_first_invalid_answer() {
     // i1 is removed after seven seconds.
     let wrong = play(&balancing(), weigh_i1).expect_err("i1 is gone");
-    assert!(matches!(&wrong.cause, Trouble::Wrong(why) if why.contains("add up to 0")));
+    assert!(matches!(&wrong.cause, ReplyError::Wrong(why) if why.contains("add up to 0")));
     let placement = built_in("placement", &json!({})).expect("there is one");
     let wrong = play(&placement, move_front_to_n2).expect_err("front is fixed");
     assert_eq!(wrong.line, 2);
@@ -111,7 +111,7 @@ fn rescheduling_reply_must_respect_capacity() {
     };
     let expected = "`n1` has 1000 of cpu, and the services there ask for 2000";
     let wrong = replay(text).expect_err("n1 is full");
-    assert_eq!(wrong.cause, Trouble::Wrong(expected.to_owned()));
+    assert_eq!(wrong.cause, ReplyError::Wrong(expected.to_owned()));
     let first = text.replace("\"why\":{\"targetMs\":170},", "");
     assert!(replay(&first).is_ok());
 }
@@ -134,7 +134,7 @@ fn mismatched_question_kind_is_reported() {
         replay(&format!("{hello}→ {{\"node\":\"Oslo\",\"done\":{{}}}}\n")).expect_err("no picks");
     let expected = "`asks` is `picks`, and this conversation has only questions for weights";
     assert_eq!(wrong.line, 1);
-    assert_eq!(wrong.cause, Trouble::Wrong(expected.to_owned()));
+    assert_eq!(wrong.cause, ReplyError::Wrong(expected.to_owned()));
     assert!(replay(hello).is_ok(), "nothing else was asked");
 }
 

@@ -350,7 +350,7 @@ mod tests {
             let lock = File::create(folder.join("lock")).unwrap();
             let lock = Flock::lock(lock, FlockArg::LockExclusive).unwrap();
             assert!(Entry::try_acquire(&folder).unwrap().is_none());
-            let onlooker = std::thread::spawn({
+            let observer = std::thread::spawn({
                 let folder = folder.clone();
                 move || {
                     if removes {
@@ -361,7 +361,7 @@ mod tests {
             });
             let entry = Entry::acquire(&folder).unwrap();
             assert!(entry.is_some(), "removes: {removes}");
-            onlooker.join().unwrap();
+            observer.join().unwrap();
         }
         let entry = Entry::try_acquire(&folder).unwrap().unwrap();
         assert!(Entry::acquire(&folder).unwrap().is_none());

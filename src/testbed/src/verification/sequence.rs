@@ -74,7 +74,7 @@ pub fn verify<E: From<TestbedError>>(
     settings: &Settings<'_>,
     before_measuring: impl FnOnce() -> Result<(), E>,
 ) -> Result<Option<Verified>, E> {
-    let bare = Bare::measure(target.testbed(), intended.matrix(), settings)?;
+    let bare = Baseline::measure(target.testbed(), intended.matrix(), settings)?;
     if (settings.listener.is_interrupted)() {
         return Ok(None);
     }
@@ -104,14 +104,14 @@ pub fn verify<E: From<TestbedError>>(
 }
 
 /// The measurement before any delay is applied.
-struct Bare {
+struct Baseline {
     abilities: Abilities,
     matrix: DelayMatrix,
     options: MeasureOptions,
     measured: Measured,
 }
 
-impl Bare {
+impl Baseline {
     fn measure(
         testbed: &mut dyn Testbed,
         delayed: &DelayMatrix,
@@ -151,7 +151,7 @@ fn measure_delays(
     testbed: &mut dyn Testbed,
     intended: &Intended,
     settings: &Settings<'_>,
-    bare: &Bare,
+    bare: &Baseline,
 ) -> Result<Outcome, TestbedError> {
     let nodes = intended.matrix().len();
     let mut options = settings.probes;

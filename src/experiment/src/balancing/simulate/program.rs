@@ -9,7 +9,7 @@ use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::{Moment, Rtt, Span};
 use longhaul_external::balancing::{self as lines, Changes, Done, QueryKind};
 use longhaul_external::message::parameters;
-use longhaul_external::{Partner, Trouble};
+use longhaul_external::{Partner, ReplyError};
 use longhaul_policies::balance::{Completion, InstanceId, Qos, RequestId, Shares};
 use longhaul_sim::Queue;
 
@@ -38,7 +38,7 @@ pub(super) struct Program<'a> {
     instances: Vec<String>,
     nodes: Vec<Node>,
     /// The error that stopped the program.
-    error: Option<Trouble>,
+    error: Option<ReplyError>,
 }
 
 struct Node {
@@ -82,7 +82,7 @@ impl<'a> Program<'a> {
         partner: &'a mut dyn Partner,
         plan: &Balancing,
         trial: &'a Trial,
-    ) -> Result<Self, Trouble> {
+    ) -> Result<Self, ReplyError> {
         let names = trial.topology.matrix.names();
         let seeds = names
             .iter()
@@ -107,7 +107,7 @@ impl<'a> Program<'a> {
         self.error.is_some()
     }
 
-    pub(super) fn finish(self) -> Result<(), Trouble> {
+    pub(super) fn finish(self) -> Result<(), ReplyError> {
         self.error.map_or(Ok(()), Err)
     }
 

@@ -9,7 +9,7 @@ use longhaul_core::topology::NodeName;
 use longhaul_core::units::{Moment, Span};
 use longhaul_external::chains::{self as lines, Instance, QueryKind, Site};
 use longhaul_external::message::parameters;
-use longhaul_external::{Partner, Trouble};
+use longhaul_external::{Partner, ReplyError};
 use longhaul_policies::chains::{Central, Place, Sidecars, Solver};
 
 use super::super::Chains;
@@ -32,7 +32,7 @@ pub(super) struct Program<'a> {
     /// True if a decision is pending.
     is_busy: bool,
     /// The error that stopped the program.
-    error: Option<Trouble>,
+    error: Option<ReplyError>,
 }
 
 impl<'a> Program<'a> {
@@ -42,7 +42,7 @@ impl<'a> Program<'a> {
         plan: &Chains,
         trial: &'a Trial,
         delays: &[Vec<Span>],
-    ) -> Result<Self, Trouble> {
+    ) -> Result<Self, ReplyError> {
         let services: Vec<String> = numbered('s', plan.services);
         let instances: Vec<String> = numbered('i', plan.replicas);
         let regions: Vec<&str> = trial
@@ -112,7 +112,7 @@ impl<'a> Program<'a> {
         self.error.is_some()
     }
 
-    pub(super) fn finish(self) -> Result<(), Trouble> {
+    pub(super) fn finish(self) -> Result<(), ReplyError> {
         self.error.map_or(Ok(()), Err)
     }
 

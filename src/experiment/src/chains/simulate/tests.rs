@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use longhaul_external::{Partner, Trouble};
+use longhaul_external::{Partner, ReplyError};
 use serde_json::{Value, json};
 
 use crate::kind::{Reading, Simulated, Unplayed};
@@ -22,7 +22,7 @@ impl Partner for First {
         self.received.push(serde_json::from_str(line).unwrap());
     }
 
-    fn ask(&mut self, line: &str) -> Result<String, Trouble> {
+    fn ask(&mut self, line: &str) -> Result<String, ReplyError> {
         let question: Value = serde_json::from_str(line).unwrap();
         let load = &question["load"];
         let answer = if question.get("hello").is_some() {
@@ -112,7 +112,7 @@ fn central_program_decides_serially() {
 #[test]
 fn invalid_reply_ends_trial() {
     let (wrong, _) = program(json!({"ready": true, "asks": "weights"}), 0);
-    let Err(Unplayed::Program(Trouble::Wrong(why))) = wrong else {
+    let Err(Unplayed::Program(ReplyError::Wrong(why))) = wrong else {
         panic!("{wrong:?}");
     };
     assert!(why.starts_with("`asks` is `weights`"), "{why}");

@@ -261,7 +261,10 @@ impl<'a> Descent<'a> {
 
     /// Returns the cheapest other node that a service fits on, with the added cost. Used to free
     /// capacity.
-    pub(super) fn refuge(&mut self, service: ServiceIndex) -> Option<(f64, NodeIndex)> {
+    pub(super) fn cheapest_other_node(
+        &mut self,
+        service: ServiceIndex,
+    ) -> Option<(f64, NodeIndex)> {
         let mut row = std::mem::take(&mut self.row);
         self.evaluator.traffic_row(service, None, &mut row);
         let home = self.evaluator.node(service);

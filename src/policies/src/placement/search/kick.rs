@@ -102,7 +102,7 @@ fn make_room(descent: &mut Descent<'_>, node: NodeIndex, stay: &[ServiceIndex]) 
         let members: Vec<ServiceIndex> = descent.members(node).to_vec();
         let mut best: Option<(f64, ServiceIndex, NodeIndex)> = None;
         for member in members.into_iter().filter(|member| !stay.contains(member)) {
-            if let Some((lost, to)) = descent.refuge(member)
+            if let Some((lost, to)) = descent.cheapest_other_node(member)
                 && best.is_none_or(|(min_loss, ..)| lost < min_loss)
             {
                 best = Some((lost, member, to));
