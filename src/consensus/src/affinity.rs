@@ -9,31 +9,32 @@ use crate::{DomainIndex, Domains, Homes, Migration, ServiceIndex};
 /// A function that returns the round-trip time between two domains.
 pub type Distances<'a> = &'a dyn Fn(DomainIndex, DomainIndex) -> Rtt;
 
-/// The managers among which a proposal needs a majority.
+/// The set of managers in which a proposal must win a majority.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Voters {
     /// All managers, counting the leader as a yes, as in the DREAMS paper.
     #[default]
     All,
-    /// All managers but the leader, as in the DREAMS program.
+    /// All managers except the leader, as in the DREAMS reference implementation.
     Others,
 }
 
-/// Constants of proposals and votes.
+/// Parameters of the rules for proposing migrations and voting on them.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Rules {
-    /// Scale of the affinity gain over which the distance penalty fades (γ for proposals).
+    /// Affinity gain over which the distance penalty of a proposal decays (γ for proposals).
     pub proposal_scale: f64,
     /// Score that a proposal must exceed (θ for proposals).
     pub proposal_threshold: f64,
-    /// Scale of a voter's normalised affinity over which its burden grows (γ for votes).
+    /// Normalised affinity over which a voter's burden grows (γ for votes). The burden is the cost
+    /// of a migration to that voter.
     pub vote_scale: f64,
-    /// Burden at which a voter rejects (θ for votes).
+    /// Burden at which a voter rejects a migration (θ for votes).
     pub vote_threshold: f64,
-    /// Affinity that normalises a voter's interest.
+    /// Reference affinity, used to normalise a voter's affinity with the migrating service.
     pub greatest_affinity: f64,
-    /// Round-trip time that normalises distances.
+    /// Reference round-trip time, used to normalise the distances between domains.
     pub longest: Rtt,
     /// Minimum number of services that a domain keeps.
     pub least: usize,
@@ -53,7 +54,8 @@ impl Rules {
 }
 
 impl Default for Rules {
-    /// Returns the constants of the published DREAMS program, which lets domains become empty.
+    /// Returns the parameters of the DREAMS reference implementation, which lets domains become
+    /// empty.
     fn default() -> Self {
         Self {
             proposal_scale: 20.0,
@@ -81,8 +83,8 @@ fn score(gain: f64, distance: Rtt, rules: &Rules) -> f64 {
     gain - distance.as_millis_f64() / (1.0 + (gain / rules.proposal_scale).exp())
 }
 
-/// Returns the best migration out of domain `own` that is not `vetoed`, based on what its services
-/// believe. Returns `None` if no score exceeds the threshold.
+/// Returns the best migration out of domain `own` that is not `vetoed`, based on where its services
+/// believe their peers to be. Returns `None` if no score exceeds the threshold.
 pub fn propose(
     domains: &Domains,
     homes: &Homes,
@@ -125,7 +127,7 @@ pub fn propose(
     worth.reduce(|best, next| if next.score > best.score { next } else { best })
 }
 
-/// Returns whether domain `own` votes for another domain's migration.
+/// Returns `true` if domain `own` votes for another domain's migration.
 pub fn agrees(
     domains: &Domains,
     homes: &Homes,
@@ -146,7 +148,8 @@ pub fn agrees(
     burden(interest as f64, farther, rules) < rules.vote_threshold
 }
 
-/// Returns a voter's burden if a service moves `farther` milliseconds away from it.
+/// Returns the cost to a voter (its burden) if a service moves `farther` milliseconds further away
+/// from it.
 fn burden(interest: f64, farther: f64, rules: &Rules) -> f64 {
     let interest = interest / rules.greatest_affinity;
     farther / rules.longest.as_millis_f64() / (1.0 + (-interest / rules.vote_scale).exp())

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::execution::Ledger;
 use crate::{DomainIndex, Domains, Moved, ServiceIndex};
 
-/// The first and the current domain of a migrated service.
+/// The original and the current domain of a migrated service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Placed {
     /// The domain that the application declared before the first migration.
@@ -48,8 +48,8 @@ impl Agreed {
         written.unwrap_or_default()
     }
 
-    /// Applies a committed migration and returns whether it took effect. A stale one is ignored by
-    /// every manager.
+    /// Applies a committed migration and returns `true` if it took effect. Every manager ignores a
+    /// stale migration.
     pub(crate) fn apply(&mut self, moved: &Moved) -> bool {
         let to = moved.to.clone();
         match self.0.get_mut(&moved.service) {
@@ -164,7 +164,7 @@ mod tests {
             };
             assert_eq!(found, expected.map_err(str::to_owned));
         }
-        // It never moved.
+        // This service never migrated.
         assert_eq!(agreed.fit("a", &domains(&[("a", 0)], &["x"])), None);
         let message = agreed.contradiction("b", &domains(&[("b", 1)], &["x", "y", "z"]));
         let expected = "the application has `b` in y now; it has moved from x to z and stays there";

@@ -1,7 +1,8 @@
 //! The versioned wire format between managers.
 //!
-//! A datagram starts with its version, except in version 1. There, newer senders append their
-//! latest version as a trailer, which version 1 managers ignore.
+//! From version 2 on, a datagram starts with its version. When a newer manager sends a version 1
+//! datagram, it appends the latest version it supports as a trailer, which version 1 managers
+//! ignore.
 
 use serde::{Deserialize, Serialize};
 
@@ -42,7 +43,7 @@ pub(crate) enum Packet {
     Pong(u64),
     Gossip(Vec<u8>),
     Part(Part),
-    /// The leader of a term asks for a step of the open migration.
+    /// The leader of a term orders a manager to run a step of the migration in progress.
     Order {
         id: u64,
         stage: Stage,
@@ -58,7 +59,7 @@ pub(crate) enum Packet {
 /// Part of a snapshot that is too long for one datagram.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Part {
-    /// The packet with a snapshot without data.
+    /// The enclosing packet, with the snapshot's data removed.
     packet: RaftPacket,
     number: u32,
     count: u32,
@@ -77,8 +78,8 @@ enum Numbered {
 }
 
 impl Packet {
-    /// Returns whether the packet means the same in all versions, because it names no service or
-    /// domain.
+    /// Returns `true` if the packet names no service or domain, and so means the same in all
+    /// protocol versions.
     pub(crate) fn is_common(&self) -> bool {
         match self {
             Self::Raft(raft) => raft.entries.iter().all(|entry| entry.data.is_empty()),
@@ -94,12 +95,12 @@ impl Packet {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Refusal {
     Malformed,
-    /// It has this unsupported, newer version.
+    /// The datagram has this protocol version, which is newer than any that this build supports.
     Later(u8),
 }
 
-/// Encodes a packet as datagrams of the given `version`. Returns none if that version cannot
-/// express it, such as a snapshot in version 1.
+/// Encodes a packet as datagrams of the given `version`. Returns an empty list if that version
+/// cannot express the packet, such as a snapshot in version 1.
 pub(crate) fn write(packet: &Packet, version: u8, domains: &Domains) -> Vec<Vec<u8>> {
     if version == FIRST {
         let packet = numbered(packet, domains);
@@ -185,7 +186,8 @@ fn named(packet: Numbered, domains: &Domains) -> Packet {
     }
 }
 
-/// Transforms the data of all entries except empty ones, such as a leader's first.
+/// Applies `change` to the data of each entry. Empty entries, such as a leader's first, are
+/// skipped.
 fn with_data(mut packet: RaftPacket, change: impl Fn(&[u8]) -> Vec<u8>) -> RaftPacket {
     for entry in packet
         .entries
@@ -212,7 +214,7 @@ fn parts(packet: &RaftPacket) -> impl Iterator<Item = Part> {
         })
 }
 
-/// Reassembles a snapshot from its parts. The sender repeats them until all have arrived.
+/// Reassembles a snapshot from its parts. The sender resends the parts until all have arrived.
 #[derive(Debug, Default)]
 pub(crate) struct Parts {
     snapshot: LogEntry,

@@ -1,6 +1,7 @@
 //! [`Domains`]: services and their affinities, read from a file.
 //!
-//! [`Homes`] holds their actual and believed locations.
+//! [`Homes`] holds the domain in which each service runs, and the domain in which its peers believe
+//! it runs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,15 +25,15 @@ pub type DomainIndex = usize;
 /// Index of a service.
 pub type ServiceIndex = usize;
 
-/// Services of several domains.
+/// The services of all domains and the affinities between them.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Domains {
     pub names: Vec<String>,
     /// Names of the services.
     pub services: Vec<String>,
-    /// For each service, whether it must not migrate.
+    /// For each service, true if it must not migrate.
     pub fixed: Vec<bool>,
-    /// Links of each service: other services, and the affinity with them.
+    /// For each service, the services it is linked to and its affinity with each.
     pub links: Vec<Vec<(ServiceIndex, u32)>>,
     pub homes: Homes,
 }
@@ -46,7 +47,7 @@ pub struct Homes {
     pub believed: Vec<Vec<DomainIndex>>,
 }
 
-/// A service that moves to another domain.
+/// The move of a service from one domain to another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Migration {
     pub service: ServiceIndex,
@@ -90,7 +91,8 @@ struct AffinityDocument {
     strength: u32,
 }
 
-/// A false belief of some services about another service's domain.
+/// An entry in a domains file that gives some services a wrong belief about another service's
+/// domain.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct BeliefDocument {
@@ -238,7 +240,7 @@ fn check_services(services: &At<Vec<ServiceDocument>>) -> Result<(), LocatedErro
 }
 
 impl Homes {
-    /// Creates homes in which every belief is correct.
+    /// Creates a `Homes` in which every service knows the actual domain of its peers.
     pub fn accurate(links: &[Vec<(ServiceIndex, u32)>], real: Vec<DomainIndex>) -> Self {
         Self {
             believed: links
@@ -249,7 +251,7 @@ impl Homes {
         }
     }
 
-    /// Moves a service and updates every belief about it.
+    /// Moves a service to another domain and tells all its peers the new location.
     pub fn apply(&mut self, links: &[Vec<(ServiceIndex, u32)>], migration: Migration) {
         self.real[migration.service] = migration.to;
         for (links, believed) in links.iter().zip(&mut self.believed) {
@@ -285,7 +287,7 @@ beliefs: [{by: [a], of: c, domain: x}]
         assert_eq!(domains.fixed, [false, true, false]);
         assert_eq!(domains.cut(&domains.homes), 5);
         let mut homes = domains.homes.clone();
-        // a is wrong about c.
+        // Service `a` has a wrong belief about the domain of `c`.
         assert_eq!(homes.believed, [vec![0, 0], vec![0], vec![0]]);
         let migration = Migration {
             service: 0,

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::manager::Event;
 use crate::{Domains, Migration};
 
-/// An event of a manager.
+/// An entry in a manager's event log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct EventRecord {
@@ -27,15 +27,15 @@ pub type Told = EventRecord;
 pub enum Happened {
     /// The leader changed. `leader` is `None` if there is no leader.
     Leader { leader: Option<String>, term: u64 },
-    /// The manager asks for votes.
+    /// The manager proposed a migration and requested votes.
     Proposed(Moved),
     /// A manager has voted.
     Voted { by: String, yes: bool },
-    /// The migration was rejected, or too few voted in time.
+    /// The migration was rejected, or too few managers voted in time.
     Rejected(Moved),
     /// The migration is committed, and its service has moved.
     Committed(Moved),
-    /// The manager leads and has nothing to propose.
+    /// The manager is the leader and has no migration to propose.
     Idle,
     /// The manager of another domain has joined.
     Joined { domain: String },
@@ -45,7 +45,7 @@ pub enum Happened {
     Warning { text: String },
 }
 
-/// A migration with names.
+/// A migration that identifies its service and domains by name instead of by index.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Moved {
     pub service: String,

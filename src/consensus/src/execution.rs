@@ -12,27 +12,27 @@ use serde::{Deserialize, Serialize};
 
 use crate::Moved;
 
-/// Time in seconds for which an undone migration is not proposed again.
+/// Time in seconds before a rolled-back migration may be proposed again.
 const RETRY_BAN_SECONDS: u64 = 86_400;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Stage {
-    /// The target starts the service.
+    /// The target domain starts the service.
     Start,
-    /// The source stops it.
+    /// The source domain stops the service.
     Stop,
-    /// The target checks it.
+    /// The target domain checks the service.
     Check,
-    /// The source starts it again.
+    /// First step of a rollback: the source domain starts the service again.
     Restart,
-    /// The target stops it.
+    /// Second step of a rollback: the target domain stops the service.
     Withdraw,
     Done,
     Undone,
 }
 
-/// An action of a manager on a service in its own domain.
+/// An action that a manager performs on a service in its own domain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verb {
     Start,
@@ -61,12 +61,13 @@ impl Stage {
         }
     }
 
-    /// Returns `None` for the steps of an undo, which are retried.
+    /// Returns the stage that follows a failure, or `None` for rollback steps, which are retried.
     pub(crate) fn after_failure(self) -> Option<Self> {
         matches!(self, Self::Start | Self::Stop | Self::Check).then_some(Self::Restart)
     }
 
-    /// Returns `None` for `Restart`: the target may have the last instance, so the undo must wait.
+    /// Returns the stage that follows a timeout. Returns `None` for `Restart`: the target may have
+    /// the last instance, so the rollback must wait.
     pub(crate) fn after_timeout(self) -> Option<Self> {
         self.after_failure()
             .or((self == Self::Withdraw).then_some(Self::Undone))
@@ -92,8 +93,8 @@ impl Step {
         }
     }
 
-    /// Returns the domains between which the service is travelling. An undo swaps them, so `start`
-    /// always runs in the second and `stop` in the first.
+    /// Returns the source and target domain of this step. A rollback swaps them, so `start` always
+    /// runs in the second and `stop` in the first.
     pub fn direction(&self) -> (&str, &str) {
         match self.stage {
             Stage::Restart | Stage::Withdraw => (&self.moved.to, &self.moved.from),
@@ -101,7 +102,7 @@ impl Step {
         }
     }
 
-    /// Returns the domain whose manager acts.
+    /// Returns the domain whose manager runs this step.
     pub(crate) fn actor(&self) -> &str {
         let (from, to) = self.direction();
         if self.verb() == Verb::Stop { from } else { to }
@@ -117,7 +118,8 @@ impl Step {
 #[serde(rename_all = "camelCase")]
 pub(crate) enum Entry {
     Open(Moved),
-    /// Counts only if the migration `id` is still at the stage `from`.
+    /// Advances migration `id` to the stage `to`. Ignored unless the migration is still at the
+    /// stage `from`.
     Advance {
         id: u64,
         from: Stage,
@@ -137,12 +139,12 @@ impl Entry {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Ledger {
     pub(crate) open: Option<Step>,
-    /// Undone migrations, with the Unix time until which they are barred.
+    /// Rolled-back migrations, each with the Unix time until which it must not be proposed again.
     barred: Vec<(Moved, u64)>,
 }
 
 impl Ledger {
-    /// Applies a committed entry. Returns the new step, unless the entry was overtaken.
+    /// Applies a committed entry. Returns the new step, or `None` if the entry is stale.
     pub(crate) fn apply(&mut self, index: u64, entry: Entry) -> Option<Step> {
         match entry {
             Entry::Open(_) if self.open.is_some() => None,

@@ -12,7 +12,7 @@ use longhaul_sim::{Queue, Streams, unit_interval};
 const FAULTS_END: Moment = Moment::from_millis(20_000);
 const END: Moment = Moment::from_millis(35_000);
 
-/// A deliberate bug that the schedules must detect.
+/// A deliberate bug that the fault schedules must detect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum InjectedBug {
     None,
@@ -48,9 +48,9 @@ struct Peer {
     disk: Vec<Record>,
     is_full: bool,
     waiting: Vec<(u64, Record)>,
-    /// Completion time of its last write. Writes are sequential.
+    /// Completion time of the member's last write. Writes are sequential.
     written: Moment,
-    /// Length of one second of its clock, in true seconds.
+    /// Length of one second on the member's clock, in true seconds.
     drift: f64,
     applied: u64,
     /// Checksum of the applied entries.
@@ -59,9 +59,9 @@ struct Peer {
 
 struct World {
     bug: InjectedBug,
-    /// End of packet loss and long delays.
+    /// Time at which packet loss and long delays stop.
     faults_end: Moment,
-    /// Committed entries after which members take a snapshot.
+    /// Number of committed entries between snapshots.
     snapshots: u64,
     /// Number of snapshots that members installed from others.
     restored: usize,
@@ -82,10 +82,10 @@ struct World {
 
 type Violation = String;
 
-/// Selects a kind of packet.
+/// A predicate that selects packets.
 type PacketFilter = fn(&RaftPacket) -> bool;
 
-/// The outcome of a schedule.
+/// The outcome of running one fault schedule.
 #[derive(Debug, PartialEq, Eq)]
 struct Summary {
     entries: usize,

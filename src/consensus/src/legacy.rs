@@ -46,8 +46,8 @@ pub(crate) fn numbered(domains: &Domains, data: &[u8]) -> Vec<u8> {
 
 /// Converts a version 1 record to names and returns its migrations.
 ///
-/// Fails if the application has changed since, which shows when a service's first migration does
-/// not start in its declared domain.
+/// Fails if the application has changed since the record was written. This is detected when a
+/// service's first migration does not start in its declared domain.
 pub fn name_entries(domains: &Domains, record: &mut Record) -> Result<Vec<Moved>, Damage> {
     let mut all = Vec::new();
     let mut seen = BTreeSet::new();

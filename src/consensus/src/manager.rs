@@ -44,11 +44,12 @@ pub const MAX_PACKET_BYTES: usize = 4_096;
 #[deprecated(since = "0.3.0", note = "renamed to `MAX_PACKET_BYTES`")]
 pub const LONGEST_PACKET: usize = MAX_PACKET_BYTES;
 
-/// Time for which the other managers of a new group hold back, so that the designated one leads
-/// first.
+/// Time that the other managers of a new group wait before campaigning, so that the designated
+/// manager becomes the first leader.
 const HEAD_START: Span = Span::from_secs(2);
 
-/// Delay before the designated leader's first campaign, which lets the others start.
+/// Delay before the designated leader's first election campaign, which gives the other managers
+/// time to start.
 const FIRST_ATTEMPT_DELAY: Span = Span::from_millis(200);
 
 /// Interval between RTT probes to all other managers.
@@ -65,13 +66,13 @@ pub struct Settings {
     pub told: Vec<Option<SocketAddr>>,
     /// Incarnation number. It must be greater than at every earlier start.
     pub life: u64,
-    /// Constants of proposals and votes.
+    /// Parameters of the rules for proposals and votes.
     pub rules: Rules,
     /// The rule for handing over leadership.
     pub rotation: Rotation,
-    /// The order in which domains lead.
+    /// The order in which the domains take turns as leader.
     pub order: Vec<DomainIndex>,
-    /// Time from the start of a leader to its proposal, and from one to the next.
+    /// Delay from becoming leader to the first proposal, and between successive proposals.
     pub every: Span,
     pub timeout: Span,
 }
@@ -107,15 +108,15 @@ pub enum Event {
         domain: Option<DomainIndex>,
         term: u64,
     },
-    /// This manager asks for votes.
+    /// This manager proposed a migration and requested votes.
     Proposed(Migration),
     /// A manager has voted.
     Voted { by: DomainIndex, yes: bool },
-    /// The migration was rejected, or too few voted in time.
+    /// The migration was rejected, or too few managers voted in time.
     Rejected(Migration),
     /// The migration is committed, and its service has moved.
     Committed(Migration),
-    /// This manager leads and has nothing to propose.
+    /// This manager is the leader and has no migration to propose.
     Idle,
     /// The manager of another domain has joined.
     Joined { domain: DomainIndex },
@@ -132,7 +133,7 @@ pub struct Manager {
     codec: Codec,
     agreed: Agreed,
     ledger: Ledger,
-    /// `None` if migrations only change the state.
+    /// State for carrying out migrations. `None` if migrations are only recorded, not carried out.
     execution: Option<Execution>,
     homes: Homes,
     vetoed: BTreeSet<Migration>,
@@ -142,11 +143,12 @@ pub struct Manager {
     transfer_attempts: usize,
     distances: Vec<RoundTrips>,
     next_probe: Moment,
-    /// For the designated first leader: the time of its next campaign, and when it gives up.
+    /// For the designated first leader, the time of its next campaign and the time at which it
+    /// stops trying.
     attempt: Option<(Moment, Moment)>,
     leader: Option<DomainIndex>,
     refused: u64,
-    /// Warnings already emitted, so that none repeats.
+    /// Warnings already emitted, kept to suppress duplicates.
     warned: BTreeSet<String>,
     /// Warnings from startup, emitted with the first output.
     startup_warnings: Vec<Output>,

@@ -17,8 +17,8 @@ use serde::{Deserialize, Serialize};
 use crate::DomainIndex;
 use longhaul_core::units::{Moment, Span};
 
-/// Interval between announcements to absent managers and to one seed, which forgets the others when
-/// it restarts.
+/// Interval between announcements to absent managers and to one seed. The seed needs them because
+/// it forgets the other members when it restarts.
 const ANNOUNCE_INTERVAL: Span = Span::from_secs(1);
 
 /// Maximum size of a gossip packet, which fits into an Ethernet frame.
@@ -123,7 +123,8 @@ pub(crate) struct Members {
     own: DomainIndex,
     /// Addresses from the configuration, by domain.
     configured: Vec<Option<SocketAddr>>,
-    /// Last known address of each other manager. Absent ones are kept, since they may return.
+    /// Last known address of each other manager. Addresses of absent managers are kept, since they
+    /// may return.
     discovered: BTreeMap<DomainIndex, SocketAddr>,
     /// The live managers with their incarnation numbers.
     present: BTreeMap<DomainIndex, u64>,
@@ -198,7 +199,7 @@ impl Members {
             .fold(self.next_announcement, Moment::min)
     }
 
-    /// Returns whether a domain's manager is alive.
+    /// Returns `true` if a domain's manager is alive.
     pub(crate) fn has(&self, domain: DomainIndex) -> bool {
         self.present.contains_key(&domain)
     }
@@ -244,7 +245,7 @@ impl Members {
             .collect()
     }
 
-    /// Processes a gossip packet and returns whether it was valid.
+    /// Processes a gossip packet and returns `true` if it was valid.
     pub(crate) fn receive(
         &mut self,
         now: Moment,
@@ -287,7 +288,7 @@ impl Members {
         }
         if has_changed {
             for domain in self.update_present(outputs) {
-                // Announce directly instead of waiting for gossip to reach it.
+                // Announce to this manager directly instead of waiting for gossip to reach it.
                 self.announce(domain, &mut out);
             }
         }
@@ -300,7 +301,7 @@ impl Members {
         }
     }
 
-    /// Reports who joined or left since the last call, and returns those who joined.
+    /// Reports the managers that joined or left since the last call, and returns those that joined.
     fn update_present(&mut self, outputs: &mut Vec<GossipOutput>) -> Vec<DomainIndex> {
         let mut now = BTreeMap::new();
         for peer in self.foca.iter_members().map(foca::Member::id) {

@@ -6,7 +6,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 /// One-based ID of a Raft member.
 pub type Member = u64;
 
-/// A message of Raft.
+/// A Raft message as sent over the network.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RaftPacket {
     kind: Kind,
@@ -26,7 +26,7 @@ pub struct RaftPacket {
 /// A log entry, or a snapshot of the state after all entries up to its index.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct LogEntry {
-    /// Term of the leader that created it.
+    /// Term of the leader that created the entry.
     pub term: u64,
     /// One-based position in the log.
     pub index: u64,
@@ -35,8 +35,8 @@ pub struct LogEntry {
     pub data: Vec<u8>,
 }
 
-/// Serializes data as text in human-readable files and as bytes in packets. Earlier versions wrote
-/// bytes in both.
+/// Serializes entry data as text in human-readable files and as bytes in packets. Bytes are also
+/// accepted in files, because earlier releases wrote them.
 mod content {
     use super::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -65,7 +65,7 @@ mod content {
     }
 }
 
-/// Kinds of messages that go over the network.
+/// Types of Raft messages that are sent over the network.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 enum Kind {
     Append,
@@ -77,7 +77,7 @@ enum Kind {
     Heartbeat,
     HeartbeatResponse,
     TimeoutNow,
-    /// Its only entry is the snapshot. Earlier versions do not know it.
+    /// A message whose only entry is a snapshot. Earlier releases do not support this type.
     Snapshot,
 }
 
@@ -127,18 +127,18 @@ impl RaftPacket {
         })
     }
 
-    /// Returns whether this is a heartbeat, whose commit index the receiver accepts without
+    /// Returns `true` if this is a heartbeat, whose commit index the receiver accepts without
     /// checking its log.
     pub(crate) fn is_heartbeat(&self) -> bool {
         self.kind == Kind::Heartbeat
     }
 
-    /// Returns whether this packet carries a snapshot instead of entries.
+    /// Returns `true` if this packet carries a snapshot instead of entries.
     pub(crate) fn is_snapshot(&self) -> bool {
         self.kind == Kind::Snapshot
     }
 
-    /// Returns whether this packet carries entries.
+    /// Returns `true` if this packet carries entries.
     #[cfg(test)]
     pub(crate) fn has_entries(&self) -> bool {
         !self.entries.is_empty()

@@ -26,14 +26,15 @@ const TICK: Span = Span::from_millis(25);
 /// Ticks between heartbeats: 125 ms.
 const HEARTBEAT_TICKS: usize = 5;
 
-/// Election timeout of the leader's first successor: 500 ms, which tolerates round trips of 250 ms.
+/// Election timeout of the member that is first in line to succeed the leader: 500 ms, which
+/// tolerates round trips of 250 ms.
 const ELECTION_TICKS: usize = 20;
 
-/// Additional timeout for each further successor, so that an earlier one's vote request arrives
-/// first and votes are not split.
+/// Additional election timeout for each later member in line, so that an earlier member's vote
+/// request arrives first and votes are not split.
 const SUCCESSION_TICKS: usize = 12;
 
-/// Number of successors with staggered timeouts. All other members wait longer than these.
+/// Number of potential successors with staggered election timeouts. All other members wait longer.
 const SUCCESSORS: usize = 4;
 
 /// Maximum random addition to the election timeout.
@@ -51,11 +52,12 @@ const SNAPSHOT_RETRY_TICKS: usize = 2 * ELECTION_TICKS;
 /// The longest round trip that the unscaled timeouts tolerate with a margin.
 const BASE_RTT: Rtt = Rtt::from_millis(300);
 
-/// Maximum factor on all timeouts.
+/// Maximum factor by which the timeouts are scaled.
 const MAX_STRETCH: u64 = 100;
 
-/// Returns the factor on all timeouts for a group whose longest RTT is `longest`. A leader must
-/// hear from a quorum before it steps down, and votes must return before the next election.
+/// Returns the factor by which to scale all timeouts in a group whose longest RTT is `longest`. A
+/// leader must have time to hear from a quorum before it steps down, and votes must return before
+/// the next election.
 pub fn stretch(longest: Rtt) -> u64 {
     longest
         .as_nanos()
@@ -70,7 +72,8 @@ pub enum Said {
     /// Persist this record, then call [`Consensus::kept`] with its number. Number 0 needs no
     /// confirmation.
     Keep(u64, Record),
-    /// Another member's snapshot replaces all entries up to its index, including unreported ones.
+    /// A snapshot from another member replaces all entries up to its index, including entries not
+    /// yet reported as committed.
     Restored(LogEntry),
     /// An entry is committed and survives any failure.
     Committed(LogEntry),
@@ -104,7 +107,7 @@ pub struct Consensus {
     /// The election timeout in ticks, and the term, role and leader for which it was drawn.
     election_timeout: (usize, (u64, StateRole, Member)),
     next_tick: Moment,
-    /// Number of ticks so far. Only every `stretch`th is passed to the library.
+    /// Number of ticks so far. Only one in every `stretch` ticks is passed to the `raft` crate.
     ticks: u64,
     stretch: u64,
     pending: VecDeque<Pending>,
@@ -182,7 +185,7 @@ impl Consensus {
                 self.node.tick();
                 self.set_election_timeout();
             } else if self.ticks.is_multiple_of(HEARTBEAT_TICKS as u64) {
-                // Others may have shorter timeouts than this leader.
+                // Other members may have shorter timeouts than this leader.
                 self.node.ping();
             }
             if self
@@ -218,7 +221,8 @@ impl Consensus {
         }
     }
 
-    /// Resends snapshots that may have been lost. The library would wait for an answer forever.
+    /// Resends snapshots that may have been lost. Otherwise the `raft` crate would wait for a reply
+    /// forever.
     fn repeat_snapshots(&mut self) {
         let waiting: Vec<Member> = self
             .node
@@ -233,7 +237,7 @@ impl Consensus {
         }
     }
 
-    /// Processes a packet. An implausible one is dropped and counted.
+    /// Processes a packet. A packet that no correct member could have sent is dropped and counted.
     pub fn hear(&mut self, packet: RaftPacket, outputs: &mut Vec<Said>) {
         if self.is_plausible(&packet)
             && self
@@ -272,8 +276,8 @@ impl Consensus {
         self.process_ready(outputs);
     }
 
-    /// Proposes an entry if this member leads. Returns whether the proposal was accepted for
-    /// replication.
+    /// Proposes an entry if this member is the leader. Returns `true` if the proposal was accepted
+    /// for replication.
     pub fn propose(&mut self, data: Vec<u8>, outputs: &mut Vec<Said>) -> bool {
         let is_taken = self.leads() && self.node.propose(Vec::new(), data).is_ok();
         self.process_ready(outputs);
@@ -286,7 +290,8 @@ impl Consensus {
         self.process_ready(outputs);
     }
 
-    /// Returns whether this member leads and has applied all that was committed before.
+    /// Returns `true` if this member is the leader and has applied all previously committed
+    /// entries.
     pub fn leads(&self) -> bool {
         let raft = &self.node.raft;
         raft.state == StateRole::Leader && raft.commit_to_current_term()
@@ -301,8 +306,8 @@ impl Consensus {
         self.refused
     }
 
-    /// Returns whether a correct member could have sent the packet. The library trusts its peers
-    /// and panics if they contradict committed entries.
+    /// Returns `true` if a correct member could have sent the packet. The `raft` crate trusts its
+    /// peers and panics if they contradict committed entries.
     fn is_plausible(&self, packet: &RaftPacket) -> bool {
         let is_known =
             packet.to == self.own && packet.from != self.own && self.members.contains(&packet.from);
@@ -317,14 +322,14 @@ impl Consensus {
             (log.first_index()..=log.committed).contains(&entry.index)
                 && log.term(entry.index).is_ok_and(|term| term != entry.term)
         });
-        // An append may commit beyond the log: after a lost packet, the leader probes the log's end
-        // that way.
+        // The commit index of an append may exceed the local log: after a lost packet, the leader
+        // uses such appends to find the end of the log.
         let commits_too_much = packet.is_heartbeat() && packet.commit > log.last_index();
         is_known && follows && !commits_too_much && !contradicts
     }
 
-    /// Overrides the library's random election timeout, so that members succeed the leader in
-    /// order. It is redrawn when the role, term or leader changes.
+    /// Overrides the random election timeout of the `raft` crate, so that members succeed the
+    /// leader in order. The timeout is redrawn when the role, term or leader changes.
     fn set_election_timeout(&mut self) {
         let raft = &mut self.node.raft;
         let era = (raft.term, raft.state, raft.leader_id);
@@ -348,7 +353,7 @@ impl Consensus {
         raft.set_randomized_election_timeout(self.election_timeout.0);
     }
 
-    /// Drains the library's pending work into `outputs`.
+    /// Drains the pending work of the `raft` crate into `outputs`.
     fn process_ready(&mut self, outputs: &mut Vec<Said>) {
         while self.node.has_ready() {
             let mut ready = self.node.ready();
@@ -389,8 +394,8 @@ impl Consensus {
             });
             self.node.advance_append_async(ready);
             if is_restored {
-                // The library cannot campaign until a snapshot is persisted, so report that early.
-                // Its messages still wait in `pending`.
+                // The `raft` crate cannot campaign until a snapshot is persisted, so report it as
+                // persisted early. Its messages still wait in `pending`.
                 self.node.on_persist_ready(number);
             }
             outputs.extend(

@@ -8,18 +8,19 @@ use crate::{DomainIndex, Domains, Migration};
 /// The rule for handing over leadership.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Rotation {
-    /// After each migration, as in DREAMS' paper.
+    /// Hand over after each migration, as in the DREAMS paper.
     #[default]
     AfterEach,
-    /// When the leader has nothing to propose or is outvoted, as in the DREAMS program.
+    /// Hand over when the leader has nothing to propose or is outvoted, as in the DREAMS reference
+    /// implementation.
     WhenIdle,
 }
 
 /// Limit on the number of migrations, since services may oscillate forever.
 const MAX_MIGRATIONS: usize = 10_000;
 
-/// Returns the migrations that the domains agree on when they lead in `order`, until none has a
-/// proposal.
+/// Returns the migrations that the domains agree on when they take turns as leader in `order`,
+/// until no domain has a proposal.
 pub fn migrations(
     domains: &Domains,
     order: &[DomainIndex],
@@ -81,7 +82,7 @@ mod tests {
         domains
     }
 
-    /// Returns the cut at the start and after each migration.
+    /// Returns the total cross-domain affinity (the cut) at the start and after each migration.
     fn cuts(
         domains: &Domains,
         order: [usize; 3],
@@ -112,7 +113,7 @@ mod tests {
 
     /// Golden values: with accurate views, the result depends on who leads first.
     #[test]
-    fn accurate_views_depend_on_leader_order() {
+    fn result_depends_on_leader_order() {
         assert_eq!(rotating_cuts([2, 3, 1]), [630, 570, 395]);
         assert_eq!(rotating_cuts([3, 1, 2]), [630, 450, 395]);
         assert_eq!(rotating_cuts([3, 2, 1]), [630, 450, 395]);
@@ -121,9 +122,10 @@ mod tests {
         assert!(rotating_cuts([2, 1, 3]).ends_with(&[370, 180]));
     }
 
-    /// Golden value: with the views of the published example, every order ends at 395.
+    /// Golden value: with the beliefs of the published example, every leader order ends with a cut
+    /// of 395.
     #[test]
-    fn declared_views_reach_published_cut() {
+    fn published_example_reaches_published_cut() {
         let starts = [[1, 2, 3], [2, 3, 1], [3, 1, 2]];
         for order in starts
             .into_iter()
@@ -153,7 +155,7 @@ mod tests {
 
     /// Golden values: a leader that stays while it has proposals empties its domain.
     #[test]
-    fn staying_leader_empties_its_domain() {
+    fn leader_without_rotation_empties_its_domain() {
         let cuts = cuts(&domains(true), [3, 1, 2], Rotation::WhenIdle, 0);
         assert_eq!(cuts, [630, 450, 340, 220]);
     }

@@ -1,7 +1,7 @@
 //! SAGA's central placement: partitions the services into one set per domain with a minimal cut.
 //!
-//! Recursive Kernighan–Lin bisection gives a start, pairwise swaps improve it, and branch and bound
-//! makes it optimal if that is fast enough.
+//! Recursive Kernighan–Lin bisection gives an initial partition, pairwise swaps improve it, and
+//! branch and bound makes it optimal if the search finishes within its budget.
 
 mod exact;
 mod parts;
@@ -11,7 +11,7 @@ use std::cmp::Reverse;
 use self::parts::Parts;
 use crate::{DomainIndex, Domains, ServiceIndex};
 
-/// Maximum number of services for which several starts are tried.
+/// Maximum number of services for which several starting orders are tried.
 const MAX_MULTISTART_SERVICES: usize = 200;
 
 /// Number of starting orders to try.
@@ -76,7 +76,7 @@ fn bisect(domains: &Domains, set: &[ServiceIndex]) -> (Vec<ServiceIndex>, Vec<Se
 }
 
 /// Runs one Kernighan–Lin pass and returns the prefix of swaps with the highest gain, or `None` if
-/// none gains.
+/// no prefix reduces the cut.
 fn best_swaps(
     domains: &Domains,
     first: &[ServiceIndex],
@@ -105,7 +105,7 @@ fn best_swaps(
 /// The state of a bisection during a pass.
 struct Bisection<'a> {
     domains: &'a Domains,
-    /// 1 and −1 for the services of the halves, 0 for all others.
+    /// For each service, 1 or −1 depending on its half, or 0 if it is in neither.
     sides: Vec<i64>,
     /// For each service, the reduction of the cut if it alone changed sides.
     gains: Vec<i64>,

@@ -23,7 +23,7 @@ use crate::observe::Observe;
 /// The version of the file's format.
 const VERSION: &str = "longhaul/v1";
 
-/// Maximum number of managers, since each one sends to all others.
+/// Maximum number of managers. It is limited because each manager sends packets to all others.
 const MAX_MANAGERS: usize = 200;
 
 /// Valid range of `proposalScale`.
@@ -36,7 +36,8 @@ pub struct Config {
     pub settings: Settings,
     /// File for the persistent state.
     pub state: PathBuf,
-    /// Whether to fsync the state, so that it survives a power loss. It always survives a kill.
+    /// True if the state is synced with fsync, so that it survives a power loss. It survives a
+    /// killed process either way.
     pub sync: bool,
     /// File for events, instead of standard output.
     pub log: Option<PathBuf>,
@@ -57,7 +58,7 @@ struct Document {
     application: PathBuf,
     managers: At<Vec<ManagerDocument>>,
     propose: ProposeDocument,
-    /// The order in which domains lead; by default that of the managers.
+    /// The order in which domains take turns as leader. Defaults to the order of the managers.
     #[serde(default)]
     order: Vec<At<String>>,
     rotation: Option<At<String>>,
@@ -78,7 +79,7 @@ struct Document {
 #[serde(deny_unknown_fields)]
 struct ManagerDocument {
     domain: String,
-    /// Gossip finds those that are left out.
+    /// The manager's address. If omitted, it is discovered by gossip.
     address: Option<SocketAddr>,
 }
 

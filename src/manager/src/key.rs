@@ -18,8 +18,8 @@ impl fmt::Debug for Key {
 }
 
 impl Key {
-    /// Creates a key from the content of its file. `executes` is part of every tag: a leader that
-    /// does not execute would commit migrations that never happen.
+    /// Creates a key from the content of the key file. `executes` is included in every tag, because
+    /// a leader that does not execute migrations would commit ones that never happen.
     pub(crate) fn new(secret: &[u8], executes: bool) -> anyhow::Result<Self> {
         let secret = secret.trim_ascii();
         anyhow::ensure!(
@@ -31,7 +31,8 @@ impl Key {
         ))
     }
 
-    /// The domains are covered too, so a packet cannot be passed off as another manager's.
+    /// Computes the MAC of a packet. It also covers both domains, so a packet cannot be passed off
+    /// as another manager's.
     fn mac(&self, from: &str, to: &str, packet: &[u8]) -> Hmac<Sha256> {
         let mut mac = self.0.clone();
         for name in [from, to] {

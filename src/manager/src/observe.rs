@@ -23,7 +23,7 @@ use longhaul_rescheduler::traffic::{Names, Queries, Traffic, sockets};
 /// The affinity of two services that call each other at the rate `full` or more.
 const FULL_AFFINITY: f64 = 100.0;
 
-/// The section `observe` of a configuration.
+/// The `observe` section of the configuration.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Observe {
@@ -33,14 +33,14 @@ pub(crate) struct Observe {
     prometheus: Option<Text<Endpoint>>,
     every: Option<Text<Span>>,
     window: Option<Text<Span>>,
-    /// The rate of calls that counts as the greatest affinity; by default the highest one seen.
+    /// The call rate that maps to the maximum affinity. Defaults to the highest rate observed.
     full: Option<Text<Pace>>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Observation {
     pub(crate) links: Vec<Vec<(ServiceIndex, u32)>>,
-    /// For each service, why it cannot leave this manager's zone.
+    /// For each service, the reason why it cannot leave this manager's zone, if any.
     pub(crate) immovable: Vec<Option<String>>,
 }
 
@@ -53,7 +53,7 @@ impl Observe {
         self.window.map_or(Span::from_secs(300), |window| window.0)
     }
 
-    /// Checks the section, and resolves the file's path from the configuration's folder.
+    /// Validates the section and resolves the file's path relative to the configuration's folder.
     pub(crate) fn resolve(mut self, folder: &Path) -> anyhow::Result<Self> {
         match (&self.file, &self.namespace) {
             (Some(file), None) if self.context.is_none() && self.prometheus.is_none() => {
@@ -71,7 +71,8 @@ impl Observe {
         Ok(self)
     }
 
-    /// Observes periodically on a thread of its own. `zone` is that of the manager's domain.
+    /// Starts a dedicated thread that observes the traffic periodically. `zone` is the zone of the
+    /// manager's domain.
     pub(crate) fn start(
         self,
         domains: Domains,

@@ -46,9 +46,10 @@ struct Daemon<'a> {
     write_error_logged: bool,
     worker: Option<Worker>,
     observations: Option<Receiver<anyhow::Result<Observation>>>,
-    /// The causes of warnings that have been logged and still hold.
+    /// The causes of logged warnings that still apply.
     warnings: BTreeSet<String>,
-    /// Packets with a wrong tag, and the domains that they claimed to come from.
+    /// Number of packets with a wrong authentication tag. `suspects` holds the domains they claimed
+    /// to come from.
     unauthenticated: u64,
     suspects: BTreeSet<DomainIndex>,
     log: &'a mut dyn Write,
@@ -189,7 +190,8 @@ impl Daemon<'_> {
         }
     }
 
-    /// Returns a packet as input, unless its sender is unknown or its tag is wrong.
+    /// Converts a packet to an input for the manager. Returns `None` if the sender is unknown or
+    /// the authentication tag is wrong.
     fn open(&mut self, from: SocketAddr, bytes: &[u8]) -> anyhow::Result<Option<Input>> {
         let Some(key) = &self.config.key else {
             let sender = self.manager.sender(from, bytes);
@@ -225,7 +227,7 @@ impl Daemon<'_> {
             bytes.extend(key.tag(&names[self.config.settings.own], &names[to], &bytes));
         }
         if let Some(address) = self.manager.address(to) {
-            // Lost packets are sent again.
+            // Send errors are ignored, because lost packets are retransmitted.
             let _ = self.socket.send_to(&bytes, address);
         }
     }
@@ -259,8 +261,8 @@ impl Daemon<'_> {
         Ok(())
     }
 
-    /// Applies a new observation, if any. After a failed one, no service of this domain is
-    /// proposed.
+    /// Applies a new traffic observation, if any. After a failed observation, no service of this
+    /// domain is proposed for migration.
     fn observe(&mut self) -> anyhow::Result<()> {
         let Some(observation) = self
             .observations
@@ -417,7 +419,7 @@ mod tests {
     }
 
     #[test]
-    fn view_only_overwrites_another_view() {
+    fn view_never_overwrites_unrelated_file() {
         let file = tempfile::NamedTempFile::new().unwrap();
         assert_eq!(check_view_text(file.path(), ""), Ok(()));
         let view = r#"{"cut": 1, "leader": null, "manager": "a", "services": {}}"#;

@@ -9,7 +9,8 @@ use longhaul_core::units::Moment;
 /// Number of committed entries between snapshots.
 const SNAPSHOT_INTERVAL: u64 = 200;
 
-/// The interval while version 1 managers, which cannot read snapshots, may be present.
+/// Snapshot interval used while the group may contain version 1 managers, which cannot read
+/// snapshots.
 const LEGACY_SNAPSHOT_INTERVAL: u64 = 10_000;
 
 impl Manager {

@@ -20,11 +20,11 @@ impl Codec {
         }
     }
 
-    /// Encodes a packet for a manager.
+    /// Encodes a packet for another manager.
     ///
-    /// If its version is unknown, packets without names use version 1. Packets with names use the
-    /// latest version: an old manager drops them, whereas indices could mean something else to a
-    /// new one with a different application.
+    /// If the peer's version is unknown, packets that name no service or domain use version 1. All
+    /// others use the latest version: an old manager just drops them, whereas a new manager with a
+    /// different application could misread version 1 indices.
     pub(super) fn encode(
         &self,
         to: DomainIndex,

@@ -20,10 +20,10 @@ pub const MAX_ROUND_TRIP: Rtt = Rtt::from_millis(1_200);
 #[deprecated(since = "0.3.0", note = "renamed to `MAX_ROUND_TRIP`")]
 pub const LONGEST_ROUND_TRIP: Rtt = MAX_ROUND_TRIP;
 
-/// Base interval between the first leader's campaigns. Each takes two round trips.
+/// Base interval between the first leader's election campaigns. A campaign takes two round trips.
 const ATTEMPT_INTERVAL: Span = Span::from_millis(600);
 
-/// Round trips to another manager.
+/// Round-trip time measurements to another manager.
 #[derive(Debug, Clone, Default)]
 pub(super) struct RoundTrips {
     mean: Option<Rtt>,
@@ -54,7 +54,7 @@ fn ewma(old: Rtt, new: Rtt) -> Rtt {
 }
 
 impl Manager {
-    /// Scales Raft's timeouts to the measured RTTs, and warns if these are too long.
+    /// Scales Raft's timeouts to the measured RTTs, and warns if the RTTs are too long.
     pub(super) fn adapt_to_distances(&mut self, out: &mut Vec<Output>) {
         let mut known: Vec<Rtt> = self
             .distances

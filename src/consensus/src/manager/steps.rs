@@ -1,20 +1,21 @@
-//! Carries out the open migration: the leader orders each step and commits its outcome.
+//! Carries out the migration in progress: the leader orders each step and commits its outcome.
 //!
-//! A manager acts only on an order of the current leader for the step that it has applied itself.
-//! It therefore never acts without a quorum, nor on old entries while it replays its log.
+//! A manager runs a step only if the current leader orders it and the manager has applied that
+//! step's log entry. It therefore never acts without a quorum, nor on old entries while it replays
+//! its log.
 
 use super::{Manager, Output, Packet};
 use crate::execution::{Entry, Stage, Step};
 use crate::{DomainIndex, Homes, Migration, ServiceIndex};
 use longhaul_core::units::{Moment, Span};
 
-/// The time between repetitions of an order.
+/// Interval at which the leader resends the order to run a step.
 const ORDER_INTERVAL: Span = Span::from_millis(100);
 
-/// The time after which a failed step of an undo runs again.
+/// Delay before a failed rollback step is retried.
 const RETRY_INTERVAL: Span = Span::from_secs(2);
 
-/// The migration and the stage of a step.
+/// Identifies a step by its migration ID and stage.
 type Key = (u64, Stage);
 
 #[derive(Debug)]
@@ -28,7 +29,7 @@ pub(super) struct Execution {
     committed: Vec<Step>,
 }
 
-/// This manager's own work.
+/// Progress of the step that this manager was ordered to run.
 #[derive(Debug, Default)]
 enum Job {
     #[default]
@@ -54,7 +55,8 @@ struct Supervision {
 }
 
 impl Manager {
-    /// Makes a vote open a migration that managers carry out. `timeout` bounds each step.
+    /// Enables execution: from now on, the managers carry out each accepted migration step by step.
+    /// `timeout` limits each step.
     #[doc(hidden)]
     pub fn execute(&mut self, timeout: Span, now: Moment, unix_seconds: u64) {
         self.execution = Some(Execution {
@@ -66,7 +68,8 @@ impl Manager {
         });
     }
 
-    /// Returns a step to carry out now. There is no other until [`Self::finish_job`] is called.
+    /// Returns the step to run now, if any. No further step is returned until [`Self::finish_job`]
+    /// is called.
     #[doc(hidden)]
     pub fn take_job(&mut self) -> Option<Step> {
         let job = &mut self.execution.as_mut()?.job;
@@ -78,7 +81,8 @@ impl Manager {
         step
     }
 
-    /// Records the outcome of the job. The leader gets it with the next repetition of its order.
+    /// Records the outcome of the running step. It is reported when the leader next resends its
+    /// order.
     #[doc(hidden)]
     pub fn finish_job(&mut self, now: Moment, is_success: bool) {
         if let Some(Execution { job, .. }) = &mut self.execution
@@ -106,7 +110,7 @@ impl Manager {
         self.ledger.open.as_ref()
     }
 
-    /// Replaces the affinities, and the set of services that stay, by observed ones.
+    /// Replaces the affinities and the set of immovable services with observed values.
     #[doc(hidden)]
     pub fn observe(&mut self, links: Vec<Vec<(ServiceIndex, u32)>>, fixed: Vec<bool>) {
         let domains = &mut self.settings.domains;
@@ -118,13 +122,13 @@ impl Manager {
         domains.fixed = fixed;
     }
 
-    /// Keeps all services of this domain where they are, until the next [`Self::observe`].
+    /// Marks all services of this domain as immovable until the next [`Self::observe`].
     #[doc(hidden)]
     pub fn propose_nothing(&mut self) {
         self.settings.domains.fixed.fill(true);
     }
 
-    /// Returns the affinity between services of different domains.
+    /// Returns the total affinity between services in different domains.
     #[doc(hidden)]
     pub fn cut(&self) -> u64 {
         self.settings.domains.cut(&self.homes)
@@ -154,7 +158,8 @@ impl Manager {
         }
     }
 
-    /// As the leader, orders the current step or commits what follows it.
+    /// On the leader, orders the current step to be run, or commits the transition to the next
+    /// stage.
     pub(super) fn drive_migration(&mut self, now: Moment, out: &mut Vec<Output>) {
         let Some(step) = self.ledger.open.clone().filter(|_| self.consensus.leads()) else {
             return;
@@ -220,7 +225,7 @@ impl Manager {
         }
     }
 
-    /// Starts an ordered step, or answers with its outcome.
+    /// Handles the leader's order to run a step: starts the step, or replies with its outcome.
     pub(super) fn handle_order(
         &mut self,
         now: Moment,

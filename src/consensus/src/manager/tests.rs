@@ -18,7 +18,7 @@ enum SimEvent {
     Kept(usize, u64),
 }
 
-/// Three managers that take turns leading.
+/// A group of three managers that take turns as leader.
 struct Trio {
     now: Moment,
     managers: Vec<Option<Manager>>,
@@ -139,7 +139,7 @@ impl Trio {
 }
 
 #[test]
-fn snapshots_bound_log_and_restore_laggards() {
+fn snapshots_bound_log_and_restore_lagging_members() {
     let mut trio = Trio::new();
     trio.run(Span::from_secs(5));
     trio.managers[2] = None;
@@ -177,7 +177,7 @@ fn migrations_survive_application_changes() {
             trio.managers = vec![None, None, None];
             trio.warnings.clear();
             (0..3).for_each(|own| trio.start(own, &application));
-            // Before a leader proposes anything new.
+            // Check the state before a leader proposes a new migration.
             while !trio
                 .managers
                 .iter()

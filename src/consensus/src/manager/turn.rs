@@ -10,7 +10,7 @@ use crate::rounds::Rotation;
 use crate::{DomainIndex, Migration};
 use longhaul_core::units::Moment;
 
-/// Votes on a proposal.
+/// The votes collected for a proposal.
 #[derive(Debug)]
 pub(super) struct Round {
     number: u64,
@@ -20,7 +20,7 @@ pub(super) struct Round {
     pub(super) until: Moment,
 }
 
-/// Task of a leader.
+/// The current activity of a manager in its role as leader.
 #[derive(Debug, Default)]
 pub(super) enum Task {
     /// This manager is not the leader.
@@ -54,7 +54,8 @@ impl Manager {
                     self.end_turn(now, true, out);
                 }
             }
-            // Committed, undone, or overtaken by another migration of the service.
+            // The migration was committed, rolled back, or superseded by another migration of the
+            // same service.
             Task::Commit(migration)
                 if self.homes.real[migration.service] != migration.from
                     || self.is_barred(now, *migration) =>
@@ -102,7 +103,7 @@ impl Manager {
         self.send_all(&proposal, out);
     }
 
-    /// Returns whether this manager accepts another manager's proposal.
+    /// Returns `true` if this manager accepts another manager's proposal.
     pub(super) fn vote(&mut self, from: DomainIndex, moved: &Moved, out: &mut Vec<Output>) -> bool {
         let Settings {
             own,
@@ -153,8 +154,9 @@ impl Manager {
         }
     }
 
-    /// Converts a migration to names. Its source is the agreed domain, even if that has no manager
-    /// now, because any other source would make it stale.
+    /// Converts a migration from indices to names. The source is always the service's agreed
+    /// domain, even if that domain currently has no manager, because any other source would make
+    /// the migration stale.
     fn named(&self, migration: Migration) -> Moved {
         let moved = Moved::new(&self.settings.domains, migration);
         let home = self.agreed.home(&moved.service).cloned();

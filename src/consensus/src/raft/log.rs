@@ -15,7 +15,8 @@ use crate::packet::LogEntry;
 pub(super) struct Log {
     hard: HardState,
     members: ConfState,
-    /// Replaces all entries up to its index. Index 0 means that there is no snapshot.
+    /// The snapshot that replaces all entries up to its index. Index 0 means that there is no
+    /// snapshot.
     snapshot: LogEntry,
     entries: Vec<LogEntry>,
 }
@@ -45,8 +46,8 @@ impl Log {
         self.hard = state;
     }
 
-    /// Appends entries, overwriting from the first one's index. The library guarantees that there
-    /// is no gap.
+    /// Appends entries, overwriting the log from the first entry's index on. The `raft` crate
+    /// guarantees that there is no gap.
     pub(super) fn append(&mut self, entries: Vec<LogEntry>) {
         if let Some(first) = entries.first() {
             self.entries.truncate(self.offset(first.index));

@@ -10,7 +10,7 @@ use crate::packet::LogEntry;
 pub struct Record {
     /// Latest term that the member has seen.
     pub term: u64,
-    /// The member that it voted for in that term; 0 if none.
+    /// The member that received this member's vote in `term`, or 0 if it has not voted.
     pub vote: Member,
     /// A snapshot that supersedes all earlier records and all entries up to its index.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -64,8 +64,8 @@ impl Kept {
         }
     }
 
-    /// Applies a record of a group with `members` members, checking that it can follow the earlier
-    /// ones. The library panics if the log has gaps.
+    /// Applies a record of a group with `members` members, after checking that it is consistent
+    /// with the earlier records. The `raft` crate panics if the log has gaps.
     pub fn take(&mut self, record: Record, members: usize) -> Result<(), Damage> {
         if record.term < self.term {
             let term = record.term;

@@ -3,7 +3,7 @@
 use super::parts::{Links, Parts};
 use crate::ServiceIndex;
 
-/// Search budget: visited nodes times services times sets.
+/// Search budget, measured as visited nodes × services × sets.
 const EFFORT: usize = 60_000_000;
 
 /// Returns the optimal partition with the same set sizes, or the best one found within the budget.
@@ -64,7 +64,7 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
-    /// Places the services from `depth` on, given the `cut` among those before.
+    /// Places the services from `depth` on, given the `cut` among the services already placed.
     fn place(&mut self, depth: usize, cut: u64) {
         let Some(&service) = self.order.get(depth) else {
             self.min_cut = cut;
@@ -127,8 +127,8 @@ impl Search<'_> {
         }
     }
 
-    /// Returns a lower bound on the cut that the services from `depth` on add: each can join at
-    /// most one set with free capacity.
+    /// Returns a lower bound on the cut added by the services from `depth` on. It relies on each
+    /// service joining at most one set with free capacity.
     fn bound(&self, depth: usize) -> u64 {
         self.order[depth..]
             .iter()

@@ -9,7 +9,7 @@ pub(super) type Links = [Vec<(ServiceIndex, u32)>];
 pub(super) struct Parts<'a> {
     pub(super) links: &'a Links,
     pub(super) sizes: Vec<usize>,
-    /// The set of each service.
+    /// Index of the set that each service belongs to.
     pub(super) set_of: Vec<usize>,
 }
 
@@ -51,7 +51,7 @@ impl<'a> Parts<'a> {
         cut
     }
 
-    /// Swaps services of different sets, the best pair first, until no swap gains.
+    /// Swaps services between sets, best pair first, until no swap reduces the cut.
     pub(super) fn improve(&mut self) {
         let mut pulls = vec![vec![0i64; self.sizes.len()]; self.set_of.len()];
         for (pulls, links) in pulls.iter_mut().zip(self.links) {

@@ -53,7 +53,7 @@ pub(super) fn remap_vote(
             .position(|other| other == name)
             .unwrap_or(own)
     });
-    // A vote for a removed manager becomes one for `own`, which prevents a second vote in that
+    // A vote for a removed manager becomes a vote for `own`, which prevents a second vote in that
     // term.
     Ok(index.map_or(0, |index| index as Member + 1))
 }
@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn remap_vote_follows_names() {
+    fn remap_vote_matches_managers_by_name() {
         for (vote, before, current, expected) in [
             (2, "a b c", "a b c", Ok(2)),
             (0, "a b c", "c b a", Ok(0)),

@@ -10,7 +10,7 @@ use longhaul_consensus::{Domains, Moved, name_entries};
 
 use super::Group;
 
-/// Services and their domains in the view of a manager.
+/// The services and their domains, as stored in a manager's view file.
 #[derive(Debug, Deserialize)]
 struct View {
     services: BTreeMap<String, String>,
@@ -43,8 +43,8 @@ pub(super) fn upgrade(
     }
 }
 
-/// Returns whether some prefix of the migrations results in `view`, which may predate the last
-/// ones.
+/// Returns `true` if applying some prefix of the migrations results in `view`. The view may predate
+/// the latest migrations.
 fn matches_view(view: &BTreeMap<String, String>, domains: &Domains, moved: &[Moved]) -> bool {
     let declared = domains.services.iter().zip(&domains.homes.real);
     let mut homes: BTreeMap<String, String> = declared

@@ -50,7 +50,8 @@ impl Checksum {
         self.0 = hasher.finalize();
     }
 
-    /// Adds a line to the checksum and returns whether its stored checksum matches.
+    /// Adds a line to the running checksum and returns `true` if the checksum stored in the line
+    /// matches.
     fn verify(&mut self, line: &str) -> bool {
         let Some((text, end)) = line.rsplit_once(CHECKSUM_DELIMITERS.0) else {
             return false;
@@ -79,7 +80,7 @@ pub(super) enum LineError {
 #[derive(Debug, Default)]
 pub(super) struct Reader {
     pub(super) sum: Checksum,
-    /// `None` in a version 1 file.
+    /// The file's header. Version 1 files have none.
     pub(super) head: Option<Head>,
     lines: usize,
 }

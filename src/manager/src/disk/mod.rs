@@ -30,7 +30,7 @@ pub(crate) struct Group<'a> {
     pub(crate) view: Option<&'a Path>,
 }
 
-/// The file of a manager's records.
+/// The file in which a manager persists its records.
 #[derive(Debug)]
 pub(crate) struct Disk {
     /// The canonical path, so that replacing the file preserves symbolic links to it.
@@ -40,7 +40,8 @@ pub(crate) struct Disk {
     /// Length of the file up to the last complete record.
     length: u64,
     sum: Checksum,
-    /// Whether to fsync records, so that they survive a power loss. They always survive a kill.
+    /// True if records are synced with fsync, so that they survive a power loss. They survive a
+    /// killed process either way.
     sync: bool,
 }
 
@@ -48,7 +49,7 @@ pub(crate) struct Disk {
 #[derive(Debug)]
 pub(crate) struct Opened {
     pub(crate) disk: Disk,
-    /// All records merged into one, or none for a new state.
+    /// All stored records merged into one. Empty for a new state file.
     pub(crate) records: Vec<Record>,
     /// Number of records in the file, which differs at each start.
     pub(crate) read: u64,
@@ -67,8 +68,8 @@ impl Disk {
         file.set_len(length).with_context(|| cannot_open(path))?;
         let names = &group.domains.names;
         let canonical = std::fs::canonicalize(path).with_context(|| cannot_open(path))?;
-        // Remove what a manager killed during a snapshot left behind. The lock ensures that it is
-        // not in use.
+        // Remove the temporary file left by a manager that was killed during a snapshot. The lock
+        // ensures that it is not in use.
         let _ = std::fs::remove_file(temp_path(&canonical));
         let disk = Self {
             path: canonical,
@@ -108,7 +109,7 @@ impl Disk {
 
     /// Persists a record. On error, the file is left without any part of it.
     pub(crate) fn append(&mut self, record: &Record) -> io::Result<()> {
-        // If the file cannot be replaced, such as a bind mount, append instead.
+        // If the file cannot be replaced, for example because it is a bind mount, append instead.
         if record.snapshot.is_some() && self.replace(std::slice::from_ref(record)).is_ok() {
             return Ok(());
         }

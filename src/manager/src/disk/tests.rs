@@ -136,7 +136,7 @@ fn corrupt(text: &str) -> String {
 }
 
 #[test]
-fn damage_reports_line_and_advice() {
+fn corruption_error_has_line_and_advice() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("state");
     let mut disk = open(&path, false).unwrap().disk;
@@ -212,7 +212,7 @@ fn version_1_state_is_upgraded() {
     let more = APPLICATION.replace("services:\n", first);
     let again = open_with(&path, false, &more, None).unwrap();
     assert_eq!((again.records, again.renamed), (kept, Vec::new()));
-    // Before it, a change would attribute the migration to another service.
+    // Before the upgrade, a changed application would attribute the migration to another service.
     drop(again.disk);
     fs::write(&path, VERSION_1_STATE).unwrap();
     let message = error_message(open_with(&path, false, &more, None));

@@ -21,12 +21,13 @@ use self::zone::Zone;
 
 const DEFAULT_TIMEOUT: Span = Span::from_secs(600);
 
-/// Carries out steps. A step may be ordered again after a crash, so it must be repeatable.
+/// Runs the steps of a migration. A step may be ordered again after a crash, so it must be
+/// idempotent.
 trait Executor: Send {
     fn run(&mut self, step: &Step) -> anyhow::Result<()>;
 }
 
-/// The section `execute` of a configuration.
+/// The `execute` section of the configuration.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Execute {
@@ -49,7 +50,7 @@ impl Execute {
         self.zone.as_deref()
     }
 
-    /// Checks the section, and resolves the script's path from the configuration's folder.
+    /// Validates the section and resolves the script's path relative to the configuration's folder.
     pub(crate) fn resolve(mut self, folder: &Path) -> anyhow::Result<Self> {
         let has_cluster_fields = self.context.is_some() || self.probe.is_some();
         match (&self.run, &self.namespace, &self.zone) {
@@ -93,7 +94,7 @@ impl Execute {
     }
 }
 
-/// Runs one step at a time on a thread of its own, so that the manager keeps answering.
+/// Runs one step at a time on a dedicated thread, so that the manager stays responsive.
 pub(crate) struct Worker {
     pub(crate) steps: Sender<Step>,
     pub(crate) outcomes: Receiver<(Step, anyhow::Result<()>)>,

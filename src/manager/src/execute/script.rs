@@ -17,7 +17,7 @@ use super::Executor;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Holds the script back until its process has been recorded.
+/// Shell wrapper that delays the script until its process has been recorded.
 const GATE: &str = r#"read -r _ && exec "$@" < /dev/null"#;
 
 /// Returns the absolute path of an executable file.
@@ -33,8 +33,8 @@ pub(super) fn find(script: &Path) -> anyhow::Result<PathBuf> {
 
 pub(super) struct Script {
     program: PathBuf,
-    /// The file that names the running script. A killed manager leaves its script running, and a
-    /// late `stop` must not overtake the `start` of an undo.
+    /// The file that records the process of the running script. A killed manager leaves its script
+    /// running, and a late `stop` must not take effect after the `start` of a rollback.
     record: PathBuf,
     timeout: Duration,
 }
@@ -68,7 +68,7 @@ impl Script {
         while identity(pid).is_some_and(|current| current == recorded) {
             if start.elapsed() > self.timeout {
                 is_in_time = false;
-                // It may have ended in the meantime.
+                // The process may have exited in the meantime.
                 let _ = killpg(Pid::from_raw(pid), Signal::SIGKILL);
             }
             sleep(POLL_INTERVAL);
@@ -112,7 +112,7 @@ impl Executor for Script {
                 Ok(self.wait_for(pid, &recorded))
             });
         let status = child.wait()?;
-        // A stale record names no running process.
+        // A stale record is harmless, because it matches no running process.
         let _ = std::fs::remove_file(&self.record);
         if !started? {
             bail!(

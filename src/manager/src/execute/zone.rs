@@ -14,7 +14,7 @@ pub(super) struct Zone {
     pub(super) namespace: String,
     pub(super) name: String,
     pub(super) probe: Option<String>,
-    /// The responses before the migration with this ID.
+    /// The ID of a migration, and the probe responses measured before it started.
     pub(super) baseline: Option<(u64, Baseline)>,
 }
 

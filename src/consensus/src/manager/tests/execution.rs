@@ -1,4 +1,4 @@
-//! Managers that carry out their migrations, with crashes and failing steps.
+//! Tests of managers that carry out migrations, with crashes and failing steps.
 
 use super::*;
 use crate::execution::{Stage, Step, Verb};
@@ -6,12 +6,12 @@ use crate::execution::{Stage, Step, Verb};
 const TIMEOUT: Span = Span::from_secs(5);
 const JOB_TIME: Span = Span::from_millis(50);
 
-/// Managers, and the instances that their jobs start and stop.
+/// A simulated group of managers, and the service instances that they start and stop.
 struct World {
     trio: Trio,
     instances: BTreeSet<(String, String)>,
     jobs: [Option<(Step, Moment)>; 3],
-    /// Jobs at these stages fail for ms10.
+    /// Stages at which jobs for the service `ms10` fail.
     failing: Vec<Stage>,
     started: Vec<Step>,
 }
@@ -142,9 +142,9 @@ fn migrations_are_carried_out_once() {
 }
 
 #[test]
-fn failed_migration_is_undone_and_barred() {
+fn failed_migration_rolls_back_without_retry() {
     let mut world = World::new(&[Stage::Check]);
-    // Long enough for snapshots, from which the managers then start.
+    // Run long enough for snapshots to be taken, so that the managers restart from them.
     world.run(15);
     assert!(world.manager().consensus.snapshot().index > 0);
     (0..3).for_each(|node| world.crash(node, 1));
@@ -177,7 +177,7 @@ fn last_instance_is_never_stopped() {
 }
 
 #[test]
-fn any_manager_may_crash_at_any_step() {
+fn migration_survives_crash_at_any_step() {
     for stage in [
         Stage::Start,
         Stage::Stop,
@@ -186,14 +186,14 @@ fn any_manager_may_crash_at_any_step() {
         Stage::Withdraw,
     ] {
         let is_undo = stage.after_failure().is_none();
-        // Shorter and longer than the timeout of a step.
+        // Test outages both shorter and longer than the step timeout.
         for (node, seconds) in (0..3).flat_map(|node| [(node, 1), (node, 8)]) {
             let mut world = World::new(if is_undo { &[Stage::Check] } else { &[] });
             world.run_until(stage);
             world.crash(node, seconds);
             world.run(12);
             assert_eq!(world.manager().open_migration(), None);
-            // A target that is away for longer than the timeout keeps its extra instance.
+            // A target that is down for longer than the timeout keeps its extra instance.
             assert!(
                 world.instances.is_superset(&world.agreed_instances()),
                 "{stage:?} {node}"
