@@ -5,7 +5,7 @@ use std::collections::HashMap;
 
 use parking_lot::Mutex;
 
-/// Shared name for callers beyond [`MAX_CALLERS`] and for callers with an invalid name.
+/// Name of the entry shared by callers beyond [`MAX_CALLERS`] and callers with an invalid name.
 pub(crate) const OTHERS: &str = "(others)";
 
 /// Maximum number of callers with their own entry.

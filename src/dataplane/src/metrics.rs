@@ -18,7 +18,7 @@ impl Registry {
         metric
     }
 
-    /// Registers a metric in seconds.
+    /// Registers a metric whose unit is seconds.
     pub(crate) fn add_seconds<M: Metric + Clone>(
         &mut self,
         name: &str,

@@ -24,7 +24,7 @@ use super::config::Admin;
 use super::service::InstanceStatus;
 use super::state::Proxy;
 
-/// Timeout of a silent client.
+/// Timeout for an admin client that sends nothing.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Maximum number of concurrent clients.

@@ -83,7 +83,7 @@ pub struct Timeouts {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ProbeSettings {
-    /// Address for probes of other proxies.
+    /// Address on which to answer latency probes from other proxies.
     pub listen: SocketAddr,
     /// Interval between probes of a peer.
     pub interval: Span,
@@ -97,7 +97,7 @@ pub struct ServiceConfig {
     pub qos: Qos,
     /// Protocol used to reach the service's instances.
     pub protocol: Protocol,
-    /// Delay from the first instance to the policy's first maintenance; `None` means one
+    /// Delay from adding the first instance to the policy's first maintenance run; `None` means one
     /// maintenance interval.
     pub phase: Option<Span>,
 }
@@ -110,7 +110,7 @@ pub enum Decider {
 }
 
 impl Decider {
-    /// Returns the name of the policy, or `program`.
+    /// Returns the name of the policy, or `program` for an external program.
     pub fn name(&self) -> &str {
         match self {
             Self::Policy(policy, _) => policy.name,

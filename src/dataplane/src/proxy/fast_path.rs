@@ -82,9 +82,10 @@ enum Exit {
 /// Result of waiting for a response.
 enum Received {
     Plain(PlainResponse),
-    /// The response is not plain, is cut off or is late. Holds the bytes read so far.
+    /// The response is too complex for the fast path, truncated or late. Holds the bytes read so
+    /// far.
     NeedsHyper(Vec<u8>),
-    /// The client has gone.
+    /// The client disconnected.
     Disconnected,
 }
 
@@ -105,7 +106,7 @@ struct FastPath {
     proxy: Arc<Proxy>,
     client: Client,
     timer: LazyTimer,
-    /// Completes at shutdown. Created at the first poll.
+    /// Future that completes at shutdown. It is created on the first poll.
     shutdown: Option<Pin<Box<dyn Future<Output = ()> + Send>>>,
     /// The raw bytes of the current request, followed by any pipelined data.
     input: Vec<u8>,
@@ -308,8 +309,8 @@ impl FastPath {
         Some((instance, is_kept))
     }
 
-    /// Waits for the response, a client disconnect or the deadline. A plain response is put in
-    /// `output`.
+    /// Waits for the response, a client disconnect or the deadline. A response that the fast path
+    /// can handle is put in `output`.
     fn poll_response(
         &mut self,
         cx: &mut Context<'_>,
@@ -378,7 +379,8 @@ fn date() -> String {
     httpdate::fmt_http_date(SystemTime::now())
 }
 
-/// Writes all of `output`, draining it as it goes. Fails if that takes beyond `until`.
+/// Writes all of `output`, removing the bytes as they are written. Fails if the deadline `until`
+/// passes first.
 fn poll_write_all(
     cx: &mut Context<'_>,
     stream: &mut TcpStream,

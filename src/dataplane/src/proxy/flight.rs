@@ -14,7 +14,7 @@ use longhaul_policies::balance::{InstanceId, Outcome, RequestId};
 pub(super) struct Flight {
     service: Arc<Service>,
     pub(super) upstream: Arc<Upstream>,
-    /// `None` if the policy did not choose the instance.
+    /// The request's ID in the policy, or `None` if the policy did not choose the instance.
     request: Option<RequestId>,
     clock: Clock,
     start: Moment,

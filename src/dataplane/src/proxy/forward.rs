@@ -33,8 +33,8 @@ use longhaul_policies::balance::{InstanceId, Outcome};
 /// Maximum number of instances that a request is tried on.
 const MAX_ATTEMPTS: u32 = 3;
 
-/// Maximum number of reconnects to one instance after connections that closed before receiving the
-/// request.
+/// Maximum number of times to reconnect to an instance whose connections close before they receive
+/// the request.
 const MAX_RECONNECTS: u32 = 8;
 
 const INSTANCE_HEADER: HeaderName = HeaderName::from_static(plain::INSTANCE_HEADER);
@@ -106,9 +106,9 @@ struct Exchange {
     request: Option<Request<RequestBody>>,
     arrival: Moment,
     deadline: Moment,
-    /// Traffic account of the request, until the response body takes it over.
+    /// Traffic accounting for the request. It is moved into the response body later.
     account: Option<Account>,
-    /// Instance of the last attempt.
+    /// Name of the instance used in the last attempt.
     last_instance: Option<HeaderValue>,
 }
 
@@ -216,7 +216,7 @@ impl Exchange {
         flight.ok_or(NO_INSTANCE)
     }
 
-    /// Sends the request to the flight's instance, through `sender` if one is given.
+    /// Sends the request to the instance assigned in `flight`, through `sender` if one is given.
     async fn attempt(&mut self, flight: &mut Flight, mut sender: Option<Sender>) -> AttemptResult {
         for reconnects in 0.. {
             let mut sender = match sender.take().or_else(|| flight.upstream.http2_sender()) {
@@ -249,8 +249,8 @@ impl Exchange {
         AttemptResult::Rejected(FAILED)
     }
 
-    /// Returns a connection to the flight's instance, reusing an idle one unless `new` is set. A
-    /// failure is reported to the policy.
+    /// Returns a connection to the instance assigned in `flight`, reusing an idle one unless `new`
+    /// is set. A failure is reported to the policy.
     async fn connected(&self, flight: &mut Flight, new: bool) -> Result<Sender, ()> {
         if !new
             && let Some(stream) = flight.upstream.take_idle()

@@ -9,7 +9,8 @@ use hyper::header::{
 /// `Via` value for a message received as HTTP/1.1.
 pub(super) const VIA_HTTP_11: &str = "1.1 longhaul";
 
-/// `Via` names the version in which the proxy received the message (RFC 9110, section 7.6.3).
+/// Returns the `Via` value for the HTTP version in which the proxy received the message (RFC 9110,
+/// section 7.6.3).
 fn via(received: Version) -> HeaderValue {
     HeaderValue::from_static(match received {
         Version::HTTP_10 => "1.0 longhaul",
@@ -117,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn connection_cannot_remove_length_or_host() {
+    fn connection_header_cannot_strip_length_or_host() {
         let lines = [
             ("connection", "content-length, host"),
             ("content-length", "5"),

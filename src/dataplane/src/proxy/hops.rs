@@ -56,7 +56,8 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    /// Returns the body of the local response, or as an error the `Max-Forwards` value to forward.
+    /// Returns `Ok` with the body if the proxy responds itself, or `Err` with the forwarded
+    /// `Max-Forwards` value.
     fn counted(method: &str, forwards: &str) -> Result<String, String> {
         let request = Request::builder()
             .method(method)

@@ -23,10 +23,10 @@ use super::resumed::ResumedStream;
 pub(super) struct Http1Connection {
     sender: http1::SendRequest<RequestBody>,
     connection: http1::Connection<TokioIo<ResumedStream>, RequestBody>,
-    /// Whether the connection came from the idle pool, in which case the instance may be closing
+    /// True if the connection came from the idle pool, in which case the instance may be closing
     /// it.
     pub(super) is_kept: bool,
-    /// Whether the connection has finished. Its errors surface through the sender or the response
+    /// True if the connection has finished. Its errors surface through the sender or the response
     /// body.
     is_closed: bool,
 }

@@ -20,8 +20,8 @@ use tokio::sync::oneshot;
 use super::request_body::RequestBody;
 use longhaul_core::units::{Moment, Span};
 
-/// Maximum number of concurrent requests per connection, whatever the instance allows. This bounds
-/// what is lost with a connection.
+/// Maximum number of concurrent requests per connection, even if the instance allows more. This
+/// limits how many requests fail when a connection is lost.
 const MAX_STREAMS: usize = 256;
 
 /// Maximum number of connections to an instance. Beyond that, requests queue.
@@ -37,7 +37,7 @@ const CONNECTION_WINDOW: u32 = 256 * STREAM_WINDOW;
 /// Maximum size of a response head in bytes.
 const MAX_HEADER_BYTES: u32 = 64 * 1024;
 
-/// Silence after which a connection with requests is pinged, and the timeout for that ping.
+/// Idle time after which a connection with open requests is pinged. Also the timeout for that ping.
 const KEEP_ALIVE: Duration = Duration::from_secs(5);
 
 /// The connections to an instance.
@@ -53,7 +53,7 @@ struct PoolState {
     open: Vec<Arc<PooledConnection>>,
     /// The stream limit that the instance last advertised, or 0 if unknown.
     max_streams: usize,
-    /// Whether the instance was removed, so that new connections are not pooled.
+    /// True if the instance was removed, so that new connections are not pooled.
     is_retired: bool,
 }
 
@@ -62,10 +62,10 @@ struct PooledConnection {
     sender: http2::SendRequest<RequestBody>,
     /// Stream limit advertised on this connection, or else on an earlier one; 0 if unknown.
     max_streams: Arc<AtomicUsize>,
-    /// The peer's settings have arrived; nothing is sent before.
+    /// True once the peer's settings have arrived. No request is sent before then.
     has_settings: Arc<AtomicBool>,
     streams: AtomicUsize,
-    /// Whether the connection takes no new requests. Running ones continue.
+    /// True if the connection accepts no new requests. Requests in flight continue.
     avoided: AtomicBool,
     last_used: Mutex<Moment>,
 }
@@ -105,7 +105,7 @@ impl StreamSlot {
         self.0.sender.clone().try_send_request(request).await
     }
 
-    /// Returns whether the peer's settings have arrived. Until then, no request has been sent.
+    /// Returns `true` if the peer's settings have arrived. Until then, no request has been sent.
     pub(super) fn has_settings(&self) -> bool {
         self.0.has_settings.load(Ordering::Relaxed)
     }
@@ -224,7 +224,7 @@ impl Http2Pool {
 #[derive(Debug)]
 struct Reader {
     half: OwnedReadHalf,
-    /// Dropped after the first read.
+    /// Dropped after the first read, which notifies the receiver.
     unread: Option<oneshot::Sender<()>>,
 }
 

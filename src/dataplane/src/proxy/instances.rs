@@ -24,7 +24,7 @@ pub struct Instance {
     pub service: String,
     pub name: String,
     pub address: SocketAddr,
-    /// Address at which the proxy of its node answers probes.
+    /// Address at which the proxy on the instance's node answers probes.
     pub probe: Option<SocketAddr>,
 }
 

@@ -57,7 +57,7 @@ pub(super) struct Metrics {
     pub(super) traffic: Traffic,
 }
 
-/// Metrics of one instance, looked up once.
+/// Cached handles to the metrics of one instance.
 #[derive(Debug, Clone)]
 pub(super) struct InstanceMetrics {
     pub(super) answered: Counter,

@@ -1,8 +1,9 @@
 //! Parses and rewrites plain HTTP/1.1 messages in one pass, for the fast path. Pure.
 //!
-//! A plain message is complete, has a fixed length and uses no unusual headers, as nearly all do.
-//! Nothing is rejected here: any doubtful message goes to hyper, behind
-//! [`crate::serving::Framing`]. A doubt only costs time, so every check is as strict as possible.
+//! A plain message is complete, has a fixed length and uses no unusual headers; nearly all messages
+//! are plain. Nothing is rejected here: any other message goes to hyper, behind
+//! [`crate::serving::Framing`]. Falling back only costs time, so every check is as strict as
+//! possible.
 
 use super::headers::VIA_HTTP_11;
 use crate::serving::{Lines, content_length};
@@ -31,7 +32,7 @@ pub(super) struct PlainResponse {
     pub(super) status: u16,
     /// Length of the body in bytes.
     pub(super) body: usize,
-    /// Whether the connection closes after this response.
+    /// True if the connection closes after this response.
     pub(super) last: bool,
 }
 
@@ -41,11 +42,11 @@ pub(super) struct AddedHeaders<'a> {
     pub(super) instance: &'a [u8],
     /// Produces the `Date` value if the instance sent none (RFC 9110, section 6.6.1).
     pub(super) date: fn() -> String,
-    /// Whether to add `Connection: close`.
+    /// True if `Connection: close` should be added.
     pub(super) last: bool,
 }
 
-/// Meaning of a header for the proxy.
+/// Classification of a header by how the fast path handles it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum HeaderKind {
     Ordinary,
@@ -94,7 +95,7 @@ pub(super) fn request<'a>(
             HeaderKind::Host => hosts += 1,
             // Multiple cookie headers must be joined, which only the hyper path does.
             HeaderKind::Cookie => cookies += 1,
-            // The first one counts, as on the hyper path.
+            // The first caller header wins, as on the hyper path.
             HeaderKind::Caller => caller = caller.or(Some(value)),
             HeaderKind::Ordinary | HeaderKind::Length | HeaderKind::Date | HeaderKind::Instance => {
             }
@@ -238,12 +239,12 @@ fn field(line: &[u8]) -> Option<(&[u8], &[u8])> {
         .then_some((name, value))
 }
 
-/// Returns whether `byte` is a token character (RFC 9110, section 5.6.2).
+/// Returns `true` if `byte` is a token character (RFC 9110, section 5.6.2).
 fn is_token(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte)
 }
 
-/// Returns whether `value` is a valid field value in ASCII (RFC 9110, section 5.5).
+/// Returns `true` if `value` is a valid field value in ASCII (RFC 9110, section 5.5).
 fn is_text(value: &[u8]) -> bool {
     value.iter().all(|byte| matches!(byte, b' '..=b'~' | b'\t'))
 }
@@ -335,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn doubtful_requests_are_not_plain() {
+    fn unusual_requests_leave_fast_path() {
         let with = |headers: &str| {
             passed(&format!("GET / HTTP/1.1\r\nHost: h\r\n{headers}\r\n")).map(|(_, output)| output)
         };
@@ -422,7 +423,7 @@ mod tests {
     }
 
     #[test]
-    fn doubtful_responses_are_not_plain() {
+    fn unusual_responses_leave_fast_path() {
         let with = |headers: &str, body: &str| {
             answered(&format!("HTTP/1.1 200 OK\r\n{headers}\r\n{body}"), false)
         };

@@ -24,8 +24,8 @@ const REPLY: [u8; 8] = *b"LHRT\x02\0\0\0";
 /// for a CPU.
 const WINDOW: usize = 5;
 
-/// Probe interval for a new peer until its window is full. One sample, perhaps from a busy
-/// start-up, is unreliable.
+/// Probe interval for a new peer until its sample window is full. A single sample is unreliable,
+/// since it may come from a busy start-up.
 const NEWCOMER_INTERVAL: Span = Span::from_millis(80);
 
 /// Timeout for a reply.
@@ -61,7 +61,7 @@ pub(super) struct Prober {
 }
 
 impl Prober {
-    /// Creates a prober. `nonce` must be secret, since it allows forging replies.
+    /// Creates a prober. `nonce` must be secret, since anyone who knows it can forge replies.
     pub(super) fn new(clock: Clock, nonce: u64) -> Self {
         Self {
             clock,
@@ -214,7 +214,7 @@ mod tests {
             for bytes in [&reply[..], &long, b"", b"LHRT\x01", &probe] {
                 socket.send_to(bytes, address).await.unwrap();
             }
-            // Only the last is answered, and datagrams of one socket keep their order here.
+            // Only the last datagram is answered. Datagrams from one socket are not reordered here.
             let mut bytes = [0; 64];
             let (length, _) = socket.recv_from(&mut bytes).await.unwrap();
             assert!(length == LENGTH && bytes.starts_with(&REPLY));

@@ -83,7 +83,7 @@ impl Protocol {
     }
 }
 
-/// Returns whether the client accepts trailers: the proxy forwards them between two HTTP/2 hops,
+/// Returns `true` if the client accepts trailers: the proxy forwards them between two HTTP/2 hops,
 /// and some instances check for it.
 fn accepts_trailers(headers: &HeaderMap) -> bool {
     headers
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn host_moves_to_match_protocol() {
+    fn host_is_rewritten_for_each_protocol() {
         let old = prepared(
             Protocol::Http1,
             "http://shop.example/a?b",

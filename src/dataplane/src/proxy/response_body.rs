@@ -61,7 +61,7 @@ fn poll_next_frame(
     frame
 }
 
-/// How often to yield to an HTTP/2 connection's task before giving up on prefetching.
+/// Maximum number of times to yield to an HTTP/2 connection's task before giving up on prefetching.
 const MAX_PREFETCH_YIELDS: u32 = 2;
 
 /// Returns the first frame of a body if it arrived with the head, so that both can be sent in one

@@ -12,10 +12,10 @@ use tokio::net::TcpStream;
 #[derive(Debug)]
 pub(super) struct ResumedStream {
     stream: TcpStream,
-    /// Whether the connection came from the idle pool, in which case the instance may be closing
+    /// True if the connection came from the idle pool, in which case the instance may be closing
     /// it.
     pub(super) is_kept: bool,
-    /// Set if the fast path already sent the request. hyper's duplicate of it is then discarded.
+    /// Set if the fast path already sent the request. The copy that hyper writes is then discarded.
     written: Option<Written>,
 }
 
@@ -24,8 +24,8 @@ pub(super) struct ResumedStream {
 struct Written {
     /// The part of the response that the fast path has read.
     response: Vec<u8>,
-    /// Whether hyper has written its duplicate. Until then, it would reject the response as
-    /// unsolicited.
+    /// True once hyper has written its copy of the request. Until then, hyper would reject the
+    /// response as unsolicited.
     is_duplicated: bool,
     /// Waker of the task that waits for the response.
     reader: Option<Waker>,

@@ -35,10 +35,11 @@ use longhaul_core::units::{Moment, Span};
 /// Interval for closing idle connections and flushing the access log.
 const CLEANUP_INTERVAL: Span = Span::from_secs(1);
 
-/// Maximum size of a configuration or instance file. 10,000 instances take a tenth of it.
+/// Maximum size of a configuration or instance file. A file with 10,000 instances is about a tenth
+/// of this size.
 const MAX_FILE_BYTES: u64 = 16 * 1024 * 1024;
 
-/// Error of running a proxy.
+/// An error from running a proxy.
 #[derive(Debug, thiserror::Error)]
 pub enum ProxyError {
     #[error(transparent)]
@@ -55,7 +56,7 @@ pub enum ProxyError {
     System(#[from] io::Error),
 }
 
-/// Addresses of a proxy.
+/// The addresses that a running proxy listens on.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
 pub struct Addresses {
     pub listening: SocketAddr,
@@ -275,7 +276,7 @@ struct Housekeeper {
     /// Time of the next round of probes to all peers.
     next_round: Moment,
     next_tidy: Moment,
-    /// Time of the next maintenance by service.
+    /// Time of the next policy maintenance, by service name.
     next_maintenance: BTreeMap<String, Moment>,
     warn: fn(&str),
 }

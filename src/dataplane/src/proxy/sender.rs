@@ -61,7 +61,7 @@ impl Sender {
             }
             Self::Http2(slot) => {
                 let sent = request.take().ok_or(SendFailure::Failed)?;
-                // Boxed, as it is larger than the other fields together.
+                // Boxed because the copy is larger than all other fields together.
                 let copy = try_clone(&sent).map(Box::new);
                 Box::pin(slot.send(sent))
                     .await
@@ -115,7 +115,7 @@ fn classify_http1(
     }
 }
 
-/// Returns whether the connection closed before a response arrived.
+/// Returns `true` if the connection closed before a response arrived.
 fn is_closed(error: &hyper::Error) -> bool {
     let ends = [
         io::ErrorKind::ConnectionReset,

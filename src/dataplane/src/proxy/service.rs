@@ -25,12 +25,12 @@ pub(super) struct Service {
     pub(super) config: ServiceConfig,
     pub(super) traffic: Arc<ServiceTraffic>,
     latency: Histogram,
-    /// Whether an external program is asked about each request.
+    /// True if an external program is asked about each request.
     picks_asynchronously: bool,
     state: Mutex<State>,
 }
 
-/// A built-in policy or a program of the user.
+/// A built-in policy or an external program supplied by the user.
 enum Chooser {
     Policy(Box<dyn Balancer>),
     Program(Box<Live>),
@@ -59,7 +59,7 @@ impl DerefMut for Chooser {
 struct State {
     balancer: Chooser,
     upstreams: HashMap<InstanceId, Arc<Upstream>>,
-    /// IDs of the instances that the file currently lists.
+    /// IDs of the instances that the instance file currently lists.
     known: BTreeMap<Instance, InstanceId>,
     /// Removed instances that still have requests in flight.
     retired: Vec<Arc<Upstream>>,
@@ -73,7 +73,7 @@ pub(super) struct InstanceStatus {
     pub(super) upstream: Arc<Upstream>,
     /// Target share of requests.
     pub(super) weight: f64,
-    /// Whether the instance was removed and gets no new requests.
+    /// True if the instance was removed and gets no new requests.
     pub(super) is_retired: bool,
 }
 
@@ -126,7 +126,8 @@ impl State {
             self.balancer.complete(now, &failed);
         }
         let upstream = Arc::clone(self.upstreams.get(&other.unwrap_or(chosen))?);
-        // Counted under the lock, so that a removed instance without requests can never gain one.
+        // Count the request while holding the lock, so that a removed instance with no requests can
+        // never get a new one.
         upstream.enter();
         Some((other.is_none().then_some(request), upstream))
     }
@@ -170,8 +171,8 @@ impl Service {
         }
     }
 
-    /// Adopts the instances of the replaced service as retired, so that they stay visible while
-    /// they have requests.
+    /// Takes over the instances of the service that this one replaces and marks them as retired, so
+    /// that they stay visible while they have requests in flight.
     pub(super) fn inherit(&self, before: &Self) {
         let before = before.state.lock();
         let upstreams = before.upstreams.values().chain(&before.retired).cloned();
@@ -237,7 +238,7 @@ impl Service {
         state.enter(now, request, chosen, tried)
     }
 
-    /// Returns whether requests must use [`ask`](Self::ask) instead of [`pick`](Self::pick).
+    /// Returns `true` if requests must use [`ask`](Self::ask) instead of [`pick`](Self::pick).
     pub(super) fn picks_asynchronously(&self) -> bool {
         self.picks_asynchronously
     }
@@ -295,7 +296,7 @@ impl Service {
         self.latency.observe(latency.as_secs_f64());
     }
 
-    /// Returns whether there are instances to choose from.
+    /// Returns `true` if there are instances to choose from.
     pub(super) fn has_instances(&self) -> bool {
         !self.state.lock().known.is_empty()
     }
@@ -317,7 +318,7 @@ impl Service {
     /// Records a measured round trip for all instances whose probe address is `probe`.
     pub(super) fn measured(&self, now: Moment, probe: std::net::SocketAddr, rtt: Rtt) {
         let state = &mut *self.state.lock();
-        // The order is deterministic, so that equal runs stay equal.
+        // The iteration order is deterministic, which keeps runs reproducible.
         for (instance, id) in &state.known {
             if instance.probe != Some(probe) {
                 continue;

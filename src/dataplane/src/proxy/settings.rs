@@ -67,7 +67,7 @@ pub(super) struct ServiceFields {
     pub(super) folder: Option<Text>,
     /// Name of this node, as passed to the program.
     pub(super) node: Option<Text>,
-    /// Seconds of plan time, as seen by the program, per second of real time.
+    /// Seconds of experiment time that the program sees per second of real time.
     #[serde(rename = "timeScale")]
     pub(super) time_scale: Option<At<f64>>,
     pub(super) protocol: Option<Text>,

@@ -49,7 +49,7 @@ enum Pool {
 struct Idle {
     /// Idle connections with their time of last use, most recent last.
     connections: Vec<(Moment, TcpStream)>,
-    /// Whether the instance was removed, so that connections are no longer kept.
+    /// True if the instance was removed, so that connections are no longer kept.
     is_retired: bool,
 }
 
@@ -65,7 +65,7 @@ impl Idle {
     }
 }
 
-/// Returns whether an idle connection has received neither an end of stream nor unexpected data.
+/// Returns `true` if an idle connection has received neither an end of stream nor unexpected data.
 fn is_silent(stream: &TcpStream) -> bool {
     matches!(stream.try_read(&mut [0]), Err(error) if error.kind() == io::ErrorKind::WouldBlock)
 }
@@ -125,8 +125,8 @@ impl Upstream {
         }
     }
 
-    /// Returns a connection to the pool after its response has been read. One that is still sending
-    /// its request is dropped.
+    /// Returns a connection to the pool after its response has been read. A connection that is
+    /// still sending its request is dropped instead.
     pub(super) fn release(&self, now: Moment, sender: Sender) {
         match sender {
             Sender::Http1(connection) => {

@@ -8,7 +8,7 @@ use std::thread;
 use nix::sys::inotify::{AddWatchFlags, InitFlags, Inotify};
 use tokio::sync::mpsc::{self, Receiver};
 
-/// Events that may replace the file.
+/// Returns the inotify events that may indicate that the file was replaced.
 fn changes() -> AddWatchFlags {
     AddWatchFlags::IN_CLOSE_WRITE
         | AddWatchFlags::IN_MOVED_TO

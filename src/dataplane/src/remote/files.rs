@@ -32,8 +32,8 @@ enum Request {
         #[serde(default)]
         executable: bool,
     },
-    /// Downloads a file from byte `from` on. Its chunks follow the response, which says whether it
-    /// is executable.
+    /// Downloads a file, starting at byte `from`. The response states whether the file is
+    /// executable, and the file's chunks follow it.
     Get {
         name: String,
         #[serde(default)]

@@ -65,7 +65,7 @@ pub fn open(folder: &Path, name: &str) -> io::Result<(File, bool)> {
     if !path.starts_with(folder.canonicalize()?) {
         return Err(refused(name, "leads out of the trial's folder"));
     }
-    // Opening a pipe would wait for its other end.
+    // Opening a FIFO would block until its other end is opened.
     if !path.is_file() {
         return Err(refused(name, "is no file"));
     }
@@ -152,7 +152,7 @@ mod tests {
 
     use super::*;
 
-    /// Writes a file, which is executable if its name has `run`.
+    /// Writes a file, which is executable if its name contains `run`.
     fn write(folder: &Path, name: &str, text: &str) -> io::Result<()> {
         let mut new = NewFile::create(folder, name, name.contains("run"))?;
         new.file.write_all(text.as_bytes())?;

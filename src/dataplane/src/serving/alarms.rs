@@ -48,8 +48,8 @@ impl Alarms {
             ClockId::CLOCK_MONOTONIC,
             TimerFlags::TFD_NONBLOCK | TimerFlags::TFD_CLOEXEC,
         )?;
-        // SAFETY: the descriptor is the timer's own and stays the same until the timer is dropped,
-        // after its registration.
+        // SAFETY: the timer owns the descriptor, which stays the same until the timer is dropped.
+        // That happens only after its registration is dropped.
         let timer =
             unsafe { AsyncFd::register(Timer(timer)) }.map_err(|refused| refused.into_parts().1)?;
         Ok(Self {
@@ -101,7 +101,7 @@ impl Alarms {
     }
 
     fn set(&self, moment: Moment) {
-        // Zero would disarm it.
+        // A zero duration would disarm the timer.
         let left = moment.since(self.clock.now()).max(Span::from_nanos(1));
         let expiration = Expiration::OneShot(TimeSpec::from_duration(left.as_duration()));
         // Setting the timer fails only for invalid times, and a span is always valid.
@@ -117,7 +117,7 @@ mod tests {
     use std::sync::Arc;
 
     #[test]
-    fn fire_in_order_and_never_early() {
+    fn alarms_fire_in_order_and_never_early() {
         let clock = Clock::start();
         let runtime = crate::serving::runtime().unwrap();
         let order = Arc::new(Mutex::new(Vec::new()));

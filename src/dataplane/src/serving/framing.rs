@@ -28,7 +28,7 @@ pub struct Refusal {
     pub what: &'static str,
     /// Offset of the rejected message in the bytes fed. Everything before it is valid.
     pub at: usize,
-    /// Whether the error is in the head, where an error response is still possible, rather than in
+    /// True if the error is in the head, where an error response is still possible, rather than in
     /// the body.
     pub in_head: bool,
 }
@@ -43,7 +43,8 @@ enum Part {
         digits: u32,
         size: u64,
     },
-    /// Blanks before an extension, which a recipient must read (RFC 9110, section 5.6.3).
+    /// Whitespace before a chunk extension, which a recipient must accept (RFC 9110, section
+    /// 5.6.3).
     Blanks {
         length: usize,
         size: u64,
@@ -102,12 +103,12 @@ impl Framing {
         Ok(())
     }
 
-    /// Returns whether a head has started but not ended.
+    /// Returns `true` if a head has started but not ended.
     pub fn is_in_head(&self) -> bool {
         self.part == Part::Head && !self.head.is_empty()
     }
 
-    /// Returns whether more of a body is expected.
+    /// Returns `true` if more of a body is expected.
     pub fn is_in_body(&self) -> bool {
         self.part != Part::Head
     }
@@ -124,7 +125,7 @@ impl Framing {
         self.is_in_body()
     }
 
-    /// Consumes bytes of a head and returns how many.
+    /// Consumes bytes of a head and returns the number consumed.
     fn head(&mut self, bytes: &[u8]) -> Result<usize, &'static str> {
         if self.head.is_empty() {
             // Common case: a complete head, which is not copied.
@@ -160,7 +161,7 @@ impl Framing {
         }
     }
 
-    /// Consumes bytes of a body and returns how many.
+    /// Consumes bytes of a body and returns the number consumed.
     fn body(&mut self, bytes: &[u8]) -> Result<usize, &'static str> {
         let (Part::Body(left) | Part::Data(left)) = &mut self.part else {
             return self.chunk_byte(bytes[0]).map(|()| 1);
@@ -246,7 +247,7 @@ fn end_of_head(bytes: &[u8], from: usize) -> Option<usize> {
         .find(|end| {
             let line = &bytes[..*end];
             let line = line.strip_suffix(b"\r").unwrap_or(line);
-            // An empty line before a head is treated as a head of its own.
+            // An empty line before a head is treated as a separate head.
             line.is_empty() || line.ends_with(b"\n")
         })
         .map(|end| end + 1)
@@ -350,7 +351,7 @@ mod tests {
             .map(|refusal| refusal.what)
     }
 
-    /// Returns the rejection of a request with a host and these headers.
+    /// Returns the reason why a request with a `Host` header and `headers` is rejected, if it is.
     fn with(headers: &str) -> Option<&'static str> {
         rejection(&format!("POST /x HTTP/1.1\r\nHost: a\r\n{headers}\r\n"))
     }
@@ -446,7 +447,7 @@ mod tests {
     }
 
     #[test]
-    fn refusal_has_message_offset() {
+    fn rejection_reports_message_offset() {
         let good = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
         let refusal = Framing::default()
             .feed(format!("{good}GET / HTTP/1.1\n\n").as_bytes())
@@ -456,7 +457,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn verdict_ignores_read_boundaries(
+        fn result_is_independent_of_read_boundaries(
             parts in prop::collection::vec(prop::sample::select(vec![
                 "GET / HTTP/1.1\r\nHost: a\r\n", "\r\n", "\n", "\r", "Content-Length: 3\r\n", "abc",
                 "POST / HTTP/1.1\r\nHost: a\r\n", "Transfer-Encoding: chunked\r\n", "3\r\nabc\r\n", "0\r\n\r\n", "T: 1\r\n", " ",

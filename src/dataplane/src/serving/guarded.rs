@@ -19,19 +19,20 @@ use longhaul_core::units::Moment;
 /// Preface of an HTTP/2 connection (RFC 9113, section 3.4).
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
-/// Replacement for a rejected head. NUL is invalid anywhere in a head, and hyper parses once it
-/// sees the head's end. It therefore answers the earlier requests and then responds with 400.
+/// Bytes passed to hyper in place of a rejected head. NUL is invalid anywhere in a head, and hyper
+/// parses a head once it sees its end. hyper therefore answers the earlier requests and then
+/// responds with 400.
 const INVALID_HEAD: &[u8] = b"\0\r\n\r\n";
 
 /// State for a connection's timeouts, written by its I/O and read by its supervisor. Times are in
 /// nanoseconds, and 0 means not waiting.
 #[derive(Debug, Default)]
 pub(super) struct Activity {
-    /// Start of the wait for the client's next bytes.
+    /// Time since which the server has been waiting for the client's next bytes.
     reading: AtomicU64,
-    /// Start of the wait for the client to accept written data.
+    /// Time since which the server has been waiting for the client to accept written data.
     writing: AtomicU64,
-    /// Start of the current incomplete head.
+    /// Time at which the current, incomplete request head started.
     head: AtomicU64,
     /// 1 while a body is being read, otherwise 0.
     body: AtomicU32,
@@ -44,11 +45,11 @@ pub(super) struct Activity {
     pub(super) stalled: Mutex<BTreeMap<u64, Moment>>,
 }
 
-/// Number of cancellations that a client is allowed beyond its number of responses.
+/// Number of requests that a client may cancel in excess of the responses it has received.
 const CANCELLATION_ALLOWANCE: u64 = 256;
 
 impl Activity {
-    /// Returns whether the client cancels suspiciously many requests. Each one still causes work
+    /// Returns `true` if the client cancels suspiciously many requests. Each one still causes work
     /// for an instance.
     pub(super) fn is_rapid_reset(&self) -> bool {
         let responses = self.responses.load(Ordering::Relaxed);
@@ -89,7 +90,7 @@ pub(super) struct Guarded {
     /// Bytes to return before reading more: those read to detect the version, or the replacement
     /// for a rejected head.
     buffered: Vec<u8>,
-    /// Whether a head was rejected, so that nothing more is read from the client.
+    /// True if a head was rejected, so that nothing more is read from the client.
     refused: bool,
     /// The HTTP/1.1 validator; `None` for HTTP/2, which has its own framing.
     framing: Option<Framing>,

@@ -275,8 +275,8 @@ async fn supervise<C, E>(
     let mut is_subscribed = false;
     let mut finishing = false;
     std::future::poll_fn(|cx| {
-        // Polling the shutdown future has a cost, so do it once to register the waker and then only
-        // after shutdown was requested.
+        // Polling the shutdown future is not free, so poll it once to register the waker, and again
+        // only after shutdown was requested.
         if !finishing && (!is_subscribed || stop.is_requested()) {
             is_subscribed = true;
             if shutdown.as_mut().poll(cx).is_ready() {

@@ -49,7 +49,7 @@ impl Stopper {
 }
 
 impl Stop {
-    /// Returns whether shutdown has been announced or has begun.
+    /// Returns `true` if shutdown has been announced or has begun.
     pub fn is_requested(&self) -> bool {
         self.requested.load(Ordering::Relaxed)
     }

@@ -97,7 +97,7 @@ mod tests {
     use longhaul_sim::Streams;
 
     #[test]
-    fn pace_parses_and_displays() {
+    fn rate_parses_and_displays() {
         for (text, interval) in [
             ("10/s", 100_000_000),
             ("3 /s", 333_333_333),

@@ -44,7 +44,7 @@ enum Sender {
     Http2(http2::SendRequest<Body>),
 }
 
-/// The right to use one connection. Release it after reading the response; dropping it closes the
+/// A permit to use one connection. Release it after reading the response; dropping it closes the
 /// connection.
 #[derive(Debug)]
 pub(super) struct Lease<'a> {
@@ -81,7 +81,8 @@ impl Connections {
         let mut last_error = io::ErrorKind::AddrNotAvailable.into();
         for (index, target) in targets.iter().enumerate() {
             let is_last = index + 1 == targets.len();
-            // An address that drops packets must not use up the time of the others.
+            // An address that drops packets must not use up the time available for the other
+            // addresses.
             let timeout = if is_last {
                 Duration::MAX
             } else {

@@ -82,7 +82,7 @@ fn exponential(rng: &mut ChaCha8Rng) -> f64 {
 /// Returns the seconds until `requests` are expected, starting at `rate` and changing by `slope`
 /// per second.
 fn time_for(requests: f64, rate: f64, slope: f64) -> f64 {
-    // This form of the root does not cancel where the slope is small.
+    // This form of the quadratic formula avoids catastrophic cancellation when the slope is small.
     let root = (rate * rate + 2.0 * slope * requests).max(0.0).sqrt();
     2.0 * requests / (rate + root)
 }
@@ -144,7 +144,7 @@ mod tests {
         for (end, expected) in ends.into_iter().zip(expected) {
             let count = all.iter().filter(|at| **at < end).count() as f64 / clients as f64;
             let expected = expected as f64;
-            // Five standard errors.
+            // Allow a deviation of five standard errors.
             let bound = 5.0 * (expected / clients as f64).sqrt();
             assert!((count - expected).abs() < bound, "{count} by {end}");
         }

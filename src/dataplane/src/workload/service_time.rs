@@ -24,7 +24,7 @@ pub enum ServiceTime {
         /// The standard deviation divided by the mean.
         cv: f64,
     },
-    /// Exponential with this mean.
+    /// Exponential distribution with the given mean.
     Exponential(Span),
 }
 
@@ -92,7 +92,8 @@ impl ServiceTime {
     pub fn draw(self, rng: &mut ChaCha8Rng) -> Span {
         let factor = match self {
             Self::Fixed(time) => return time,
-            // With σ² = ln(1 + cv²) and μ = ln(mean) − σ²/2 the mean is right.
+            // With σ² = ln(1 + cv²) and μ = ln(mean) − σ²/2, the distribution has the requested
+            // mean.
             Self::LogNormal { cv, .. } => {
                 let variance = (cv * cv).ln_1p();
                 (standard_normal(rng) * variance.sqrt() - variance / 2.0).exp()
@@ -103,8 +104,8 @@ impl ServiceTime {
     }
 }
 
-/// Draws from N(0, 1) with the Box–Muller transform. It is written out so that results never change
-/// with a library's version.
+/// Draws from N(0, 1) with the Box–Muller transform. It is implemented here so that results never
+/// change with a library's version.
 fn standard_normal(rng: &mut ChaCha8Rng) -> f64 {
     let radius = 1.0 - unit_interval(rng);
     let angle = unit_interval(rng);
@@ -117,7 +118,7 @@ mod tests {
     use longhaul_sim::Streams;
 
     #[test]
-    fn parses_and_displays() {
+    fn service_time_parses_and_displays() {
         for text in ["5ms", "250us", "lognormal:5.5ms:0.35", "exponential:1s"] {
             assert_eq!(
                 text.parse::<ServiceTime>().map(|time| time.to_string()),
@@ -155,7 +156,8 @@ mod tests {
         }
     }
 
-    /// Mean and coefficient of variation of many draws, which have a standard error of cv / √n.
+    /// Checks the mean and the coefficient of variation of many draws, whose standard error is cv /
+    /// √n.
     #[test]
     fn draws_match_mean_and_variation() {
         let mean = Span::from_micros(5_500);

@@ -54,7 +54,7 @@ fn value_at(histogram: &Histogram<u64>, quantile: f64) -> f64 {
 
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct ClientFigures {
-    /// Number of the client, from 0.
+    /// Zero-based index of the client.
     pub client: u32,
     pub requests: usize,
     #[serde(flatten)]
@@ -101,12 +101,12 @@ pub struct Summary {
     pub statuses: BTreeMap<u16, usize>,
     /// Share of all requests that succeeded within the latency bound.
     pub good: f64,
-    /// Time from a request's scheduled departure to the end of its response.
+    /// Time from a request's scheduled send time to the end of its response.
     pub latency: Option<Quantiles>,
     pub lateness: Option<Quantiles>,
     /// Processing times as reported by the services.
     pub processing: Option<Quantiles>,
-    /// Remaining latency of the same requests: transmission and queueing.
+    /// Latency minus the reported processing time, which leaves transmission and queueing.
     pub network: Option<Quantiles>,
     pub clients: Vec<ClientFigures>,
     pub instances: Vec<InstanceFigures>,

@@ -15,7 +15,7 @@ use longhaul_core::wording::excerpt;
 use longhaul_sim::{Streams, unit_interval};
 const MAX_WEIGHT: u32 = 1_000_000;
 
-/// Weights of kinds of requests, such as `compose-post=6,read-home-timeline=2`.
+/// Relative frequencies of request kinds, such as `compose-post=6,read-home-timeline=2`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Weights(BTreeMap<String, u32>);
 
@@ -58,7 +58,7 @@ pub enum MixError {
     NoRequests(String),
     #[error("{file} has no request `{}`; it has {known}", excerpt(.name))]
     Unknown {
-        /// File of the application.
+        /// Name of the application file.
         file: String,
         name: String,
         known: String,
@@ -163,7 +163,8 @@ impl Mix {
         Some(Arc::clone(&self.kinds.get(kind as usize)?.name))
     }
 
-    /// Turns `request` into the client's call of this kind, addressed to the kind's entry service.
+    /// Turns `request` into a client request of the given kind, addressed to that kind's entry
+    /// service.
     pub(super) fn apply_kind(&self, kind: u32, request: &mut Request<Full<Bytes>>) {
         let Some(kind) = self.kinds.get(kind as usize) else {
             return;

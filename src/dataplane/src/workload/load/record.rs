@@ -35,10 +35,10 @@ pub struct Record {
     pub client: u32,
     pub intended: Moment,
     pub begun: Moment,
-    /// Time from the scheduled departure to the end of the request.
+    /// Time from the scheduled send time to the end of the request.
     pub latency: Span,
     pub ending: Ending,
-    /// Instance that answered, if it gave its name.
+    /// Name of the instance that answered, if the response included it.
     pub instance: Option<Arc<str>>,
     /// Processing time as reported by the service.
     pub processing: Option<Span>,
@@ -51,7 +51,7 @@ impl Record {
         matches!(self.ending, Ending::Answered(_))
     }
 
-    /// Returns whether the request succeeded within the latency bound.
+    /// Returns `true` if the request succeeded within the latency bound.
     pub fn is_good(&self, qos: &Qos) -> bool {
         matches!(self.ending, Ending::Answered(200..=299)) && self.latency <= qos.within
     }

@@ -42,9 +42,9 @@ pub struct LoadOptions {
     pub method: Method,
     pub headers: HeaderMap,
     pub body: Bytes,
-    /// Whether to use HTTP/2 with prior knowledge.
+    /// True if requests use HTTP/2 with prior knowledge.
     pub http2: bool,
-    /// Timeout from the scheduled departure to the end of the response.
+    /// Timeout from the scheduled send time to the end of the response.
     pub timeout: Span,
     /// Maximum connections per client or, for HTTP/2, concurrent requests per client.
     pub connections: usize,
@@ -83,7 +83,7 @@ pub struct Load {
     pub cut_short: Option<CutShort>,
 }
 
-/// A load that was ended early.
+/// Details of a load run that was stopped early.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CutShort {
     /// Time from the start of the load to the stop.

@@ -31,7 +31,7 @@ pub struct Schedule {
     pub seed: u64,
 }
 
-/// A client's random stream and its next request.
+/// A client's random number generator and its next request.
 struct Client {
     stream: ChaCha8Rng,
     next: Slot,
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn slots_are_ordered_and_match_rate() {
+    fn requests_are_ordered_and_match_rate() {
         for arrivals in [Arrivals::Fixed, Arrivals::Poisson] {
             let slots: Vec<Slot> = schedule(arrivals).slots().collect();
             assert!(slots.windows(2).all(|pair| pair[0].at <= pair[1].at));

@@ -133,7 +133,7 @@ impl Trace {
         &self.slots
     }
 
-    /// Returns whether the trace specifies each request's kind.
+    /// Returns `true` if the trace specifies each request's kind.
     pub fn has_kinds(&self) -> bool {
         !self.kinds.is_empty()
     }

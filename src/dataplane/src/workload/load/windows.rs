@@ -1,4 +1,5 @@
-//! [`quality`]: the share of good requests over sliding windows. Pure.
+//! [`quality`]: the share of good requests, which succeeded within the latency bound, over sliding
+//! windows. Pure.
 
 use serde::Serialize;
 
@@ -38,7 +39,7 @@ pub fn quality(requests: &[(Moment, bool)], qos: &Qos) -> Option<Quality> {
     let mut kept = 0u64;
     for (end, (at, is_good)) in requests.iter().enumerate() {
         inside += usize::from(*is_good);
-        // A departure exactly one window ago is excluded.
+        // A request scheduled exactly one window length ago is excluded.
         while requests[begin].0 + qos.window <= *at {
             inside -= usize::from(requests[begin].1);
             begin += 1;

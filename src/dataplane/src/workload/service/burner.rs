@@ -69,7 +69,7 @@ fn compute(span: Span) {
 
 /// Returns the CPU time that this thread has used.
 pub(super) fn thread_cpu_time() -> Span {
-    // Every Linux has this clock.
+    // This clock exists on every Linux kernel.
     let time = clock_gettime(ClockId::CLOCK_THREAD_CPUTIME_ID);
     let ns = time.map_or(0, |time| time.num_nanoseconds());
     Span::from_nanos(u64::try_from(ns).unwrap_or(0))

@@ -5,7 +5,7 @@ use longhaul_core::units::Span;
 /// Number of recent samples that are kept.
 const WINDOW: usize = 15;
 
-/// The tick of a kernel without a finer CPU clock, in nanoseconds.
+/// Resolution of the CPU clock on kernels with tick-based accounting, in nanoseconds.
 const TICK: u64 = 1_000_000;
 
 /// Estimator of the CPU time per exchange. An exchange is an incoming request or a downstream call.
@@ -14,7 +14,7 @@ pub(super) struct Overhead {
     /// Ring buffer of recent CPU times per exchange.
     samples: [Span; WINDOW],
     sample_count: usize,
-    /// True once the first requests are answered.
+    /// True once the first requests have been answered.
     is_warm: bool,
     /// Lower median of the samples.
     median: Span,
@@ -42,13 +42,14 @@ impl Overhead {
         Span::from_nanos(self.median.as_nanos().saturating_mul(exchanges))
     }
 
-    /// Ends a request, given the total CPU time used so far. Takes a sample when no request is
-    /// left.
+    /// Ends a request, given the total CPU time used so far. Takes a sample if no other request is
+    /// active.
     pub(super) fn end(&mut self, used: Span) {
         self.active = self.active.saturating_sub(1);
         let spent = used.saturating_sub(self.last_cpu_time).as_nanos();
-        // User-Mode Linux charges whole ticks to whichever thread runs when one ends, also in
-        // virtual time, where computing takes no time. Counting them would make responses early.
+        // User-Mode Linux charges a whole tick to whichever thread is running when the tick ends.
+        // It does so even in virtual time, where computation takes no time. Counting these ticks
+        // would make responses early.
         let spent = if spent.is_multiple_of(TICK) { 0 } else { spent };
         let Some(time) = spent
             .checked_div(self.exchanges)
@@ -109,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn whole_ticks_are_not_overhead() {
+    fn estimate_ignores_whole_clock_ticks() {
         let mut overhead = Overhead::new(Span::ZERO);
         for ticks in 1..=20 {
             assert_eq!(overhead.begin(0), Span::ZERO);

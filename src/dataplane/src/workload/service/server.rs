@@ -42,7 +42,7 @@ pub struct ServiceOptions {
     pub listen: SocketAddr,
     pub name: HeaderValue,
     pub time: ServiceTime,
-    /// Whether requests may set their own service time.
+    /// True if requests may set their own service time.
     pub asked_work: bool,
     pub work: Work,
     pub cores: usize,
@@ -52,11 +52,11 @@ pub struct ServiceOptions {
     pub body: usize,
     pub seed: u64,
     pub bounds: Bounds,
-    /// Application whose other services it calls, if it is part of one.
+    /// The application that this service belongs to, if any. It defines the downstream calls.
     pub application: Option<Application>,
 }
 
-/// Callback for the address, once the service listens.
+/// Callback that receives the bound address once the service is listening.
 pub type Ready<'a> = &'a mut dyn FnMut(SocketAddr) -> io::Result<()>;
 
 #[derive(Debug, thiserror::Error)]
@@ -156,7 +156,7 @@ impl Service {
         response
     }
 
-    /// Answers a request and counts the bytes that come with it.
+    /// Answers a request and counts the bytes of its body.
     async fn answer_counted(
         self: Arc<Self>,
         request: Request<Incoming>,
@@ -217,8 +217,8 @@ impl Service {
             let service = Arc::clone(self);
             let work = work.saturating_sub(active.overhead);
             let call_id = call.map(|(_, call)| call);
-            // A separate task, which continues without its client. It does not panic and is not
-            // aborted.
+            // Use a separate task, so that the work continues if the client disconnects. The task
+            // does not panic and is never aborted.
             let spent = tokio::spawn(async move {
                 service.spend(done, work).await;
                 let (calls, call_id) = service.calls.as_ref().zip(call_id)?;

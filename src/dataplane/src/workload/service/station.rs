@@ -36,8 +36,8 @@ impl Station {
 
     /// Admits a request and returns its completion time and service time.
     ///
-    /// The service time is `requested_work` if given, and is drawn otherwise. Rejected requests
-    /// draw nothing.
+    /// The service time is `requested_work` if given, and is drawn at random otherwise. Rejected
+    /// requests do not advance the random number generator.
     pub fn arrive(
         &mut self,
         now: Moment,
