@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 /// same policies.
 pub(crate) struct Registry<P: 'static>(OnceLock<Vec<&'static P>>);
 
-/// Policies were added twice, or after the first was looked up.
+/// Error returned if policies are added twice, or after the first lookup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("policies are added once, before the first one is looked up")]
 pub struct TooLate;
@@ -30,7 +30,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn add_fails_after_add_or_lookup() {
+    fn add_fails_once_registry_is_frozen() {
         let registry = Registry::new();
         assert_eq!(registry.add(vec![&1, &2]), Ok(()));
         assert_eq!(registry.all(), [&1, &2]);

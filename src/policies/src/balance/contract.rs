@@ -13,7 +13,7 @@ use super::{
     find,
 };
 
-/// Quality of service in QEdgeProxy's evaluation.
+/// The quality-of-service target used in QEdgeProxy's evaluation.
 pub(super) const QOS: Qos = Qos {
     within: Span::from_millis(80),
     at_least: 0.9,
@@ -171,7 +171,7 @@ pub(super) enum Event {
     /// Completes a request: its relative position among those in flight, its latency and its
     /// outcome.
     End(f64, f64, Outcome),
-    /// A request that was never picked, at an instance that may not exist.
+    /// Completes a request that was never picked, at an instance that may not exist.
     Foreign(u32, f64),
     Maintain,
     Pass(f64),
@@ -364,7 +364,7 @@ fn turns_of_thirty(
         .collect()
 }
 
-/// A named setup that a balancer goes through before it is compared with others.
+/// A named sequence of events that is applied to a balancer before it is compared with others.
 type Situation<'a> = (&'a str, &'a dyn Fn(&mut Driven));
 
 fn add(driven: &mut Driven, ms: Option<f64>) {

@@ -121,7 +121,7 @@ struct InstanceState {
     values: Vec<f64>,
 }
 
-/// A completed decision and its reward.
+/// The decision for a completed request and its reward, waiting to be learned from.
 #[derive(Debug, Clone, Copy)]
 struct PendingUpdate {
     ticket: Ticket,
@@ -352,7 +352,7 @@ impl Balancer for DecSarsa {
         let bins = self.bins;
         let smoothing = self.rates.smoothing;
         let state = &mut self.instances.kept_mut()[index];
-        // A fast failure is not fast processing.
+        // A request that fails quickly must not count as fast processing.
         let latency = completion.latency_or(self.qos.within);
         let network_time = state.rtt.map_or(Span::ZERO, Span::from);
         let processing = latency.saturating_sub(network_time).as_nanos() as f64;
@@ -407,21 +407,22 @@ mod tests {
         let waiting = driven.balancer.pending.len();
         assert_eq!(waiting, 1, "a lesson waits for the next decision");
         driven.picks(1);
-        // δ = 1 − 0 + q(bin of 35 ms, which is 0) − 0.
+        // δ = 1 − 0 + 0 − 0, because the value of the next state (the 35 ms bin) is still 0.
         let values = driven.balancer.values.clone();
         let average = driven.balancer.average;
         assert!(
             close(values[distance_bin], 0.5) && close(average, 0.1),
             "{average}"
         );
-        // The second request was chosen with the first bins; it fails: δ = 0 − 0.1 + 0 − 0.5.
+        // The second request was picked in the initial state and fails: δ = 0 − 0.1 + 0 − 0.5.
         driven.end(0, 50.0, Outcome::Failed);
         driven.picks(1);
         assert!(
             close(driven.balancer.values[distance_bin], 0.2)
                 && close(driven.balancer.average, 0.04)
         );
-        // 35 ms, then a failure that counts as τ: 65 ms; 35 + 0.2 · 30 = 41.
+        // The first sample is 35 ms. The failure counts as a latency of τ, so the second is 65 ms.
+        // The average is 35 + 0.2 · 30 = 41 ms.
         assert!(close(driven.balancer.instances.kept()[0].processing, 41e6));
         assert_eq!(driven.balancer.instances.kept()[0].cell, 4 * 17 + 1);
     }
@@ -504,11 +505,11 @@ mod tests {
         (picks, driven.balancer.average)
     }
 
-    /// A common shift changes neither decisions nor the average, so initial values need no
-    /// parameter.
+    /// Shifting all values by a constant changes neither the decisions nor the average reward, so
+    /// the initial values need no parameter.
     #[test]
     fn initial_values_do_not_matter() {
-        // A power of two, so that the shift costs no bits that matter.
+        // The shift is a power of two, so that it causes no relevant rounding errors.
         let (picks, average) = run_with_shifted_values(0.0);
         let (shifted, same) = run_with_shifted_values(2.0);
         assert_eq!(picks, shifted);

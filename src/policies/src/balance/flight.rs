@@ -5,8 +5,8 @@ use std::hash::{BuildHasherDefault, Hasher};
 
 use super::RequestId;
 
-/// A map from in-flight requests to notes. It is never iterated, so its order cannot affect a
-/// decision.
+/// A map from in-flight requests to per-request policy state. It is never iterated, so its order
+/// cannot affect a decision.
 #[derive(Debug)]
 pub struct Flights<T>(HashMap<RequestId, T, BuildHasherDefault<IdHasher>>);
 
@@ -17,12 +17,12 @@ impl<T> Default for Flights<T> {
 }
 
 impl<T> Flights<T> {
-    /// Records a request that was just sent, along with `note`.
+    /// Records a request that was just sent, along with its state `note`.
     pub fn leave(&mut self, request: RequestId, note: T) {
         self.0.insert(request, note);
     }
 
-    /// Removes a completed request and returns its note, or `None` if it is not in flight.
+    /// Removes a completed request and returns its state, or `None` if it is not in flight.
     pub fn end(&mut self, request: RequestId) -> Option<T> {
         self.0.remove(&request)
     }

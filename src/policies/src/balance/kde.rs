@@ -7,10 +7,10 @@
 use longhaul_core::statistics::interpolated;
 use longhaul_core::units::Span;
 
-/// Estimates the share of latencies `within` a bound, or returns `None` without samples.
+/// Estimates the share of latencies `within` a bound, or returns `None` if there are no samples.
 ///
-/// `ascending` holds the sorted samples in milliseconds. `min_bandwidth` is also the bandwidth for
-/// samples without spread.
+/// `ascending` holds the sorted samples in milliseconds. `min_bandwidth` is also the bandwidth used
+/// if all samples are equal.
 pub(super) fn success(ascending: &[f64], within: Span, min_bandwidth: Span) -> Option<f64> {
     if ascending.is_empty() {
         return None;
@@ -36,7 +36,8 @@ fn bandwidth(ascending: &[f64], min_bandwidth: f64) -> f64 {
     let [lower, upper] =
         [0.25, 0.75].map(|share| interpolated(ascending, share).unwrap_or_default());
     let quartiles = (upper - lower) / 1.34;
-    // If only one of the two is 0, half of the samples are equal, but not all.
+    // If only one of the two measures of spread is 0, half of the samples are equal, but not all.
+    // Use the other measure in that case.
     let spread = match (deviation > 0.0, quartiles > 0.0) {
         (true, true) => deviation.min(quartiles),
         (true, false) => deviation,

@@ -65,7 +65,7 @@ impl LeastOutstanding {
         }
     }
 
-    /// Returns the index of a least loaded instance, or `None` without instances.
+    /// Returns the index of a least loaded instance, or `None` if there are no instances.
     fn least(&mut self) -> Option<usize> {
         let counts = self.instances.kept();
         match &mut self.ties {

@@ -39,11 +39,11 @@ pub struct InstanceId(pub u32);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub u64);
 
-/// Quality of service: at least a share `at_least` of each client's requests is answered `within`
-/// this time, over a sliding `window` (τ, ρ and W of QEdgeProxy).
+/// A quality-of-service target: in any sliding `window`, at least the share `at_least` of each
+/// client's requests is answered in the time `within` (W, ρ and τ in QEdgeProxy).
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Qos {
-    /// Maximum latency of a good request, from sending to the answer (τ).
+    /// Maximum latency for a request to count as good, from sending it to the response (τ).
     pub within: Span,
     /// Minimum share of good requests, from 0 to 1 (ρ).
     pub at_least: f64,
@@ -73,12 +73,13 @@ pub struct Completion {
 }
 
 impl Completion {
-    /// Returns whether the request was answered in time.
+    /// Returns `true` if the request was answered in time.
     pub fn is_good(&self, qos: &Qos) -> bool {
         self.outcome == Outcome::Answered && self.latency <= qos.within
     }
 
-    /// Returns the latency, raised to `min` for failures so that failing fast does not look fast.
+    /// Returns the latency. For a failed request it is at least `min`, so that an instance that
+    /// fails quickly does not look fast.
     fn latency_or(&self, min: Span) -> Span {
         match self.outcome {
             Outcome::Answered => self.latency,
@@ -87,7 +88,7 @@ impl Completion {
     }
 }
 
-/// Query statistics of an external program that balances in real time.
+/// Statistics of the queries to an external program that makes balancing decisions in real time.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Questions {
     pub asked: u64,
@@ -95,7 +96,8 @@ pub struct Questions {
     pub late: u64,
     /// The reason why the program stopped answering.
     pub failure: Option<String>,
-    /// Questions and answers up to the failure, as `longhaul policy try --replay` reads them.
+    /// The queries and replies up to the failure, in the format that `longhaul policy try --replay`
+    /// reads.
     pub conversation: Option<String>,
 }
 

@@ -15,14 +15,15 @@ use longhaul_core::units::{Rtt, Span};
 
 use super::Qos;
 
-/// Rate per second.
+/// A rate in events per second.
 #[derive(Debug, Clone, Copy, PartialEq, PartialOrd)]
 pub struct PerSecond(pub f64);
 
-/// Weight of a request beyond the permitted share of late ones, relative to one late request.
+/// Cost of a late request that exceeds the permitted share of late requests, relative to an
+/// ordinary late request.
 const PRIORITY: f64 = 1000.0;
 
-/// Invalid input of the oracle.
+/// An error for invalid input to the oracle.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum OracleError {
     #[error(
@@ -31,7 +32,7 @@ pub enum OracleError {
     Shape {
         /// Index of the balancer.
         balancer: usize,
-        /// Number of probabilities that it has.
+        /// Number of probabilities given for the balancer.
         found: usize,
         instances: usize,
     },
@@ -120,7 +121,7 @@ pub fn chances(qos: &Qos, rtts: &[Rtt], service: ServiceTime, load: f64) -> Vec<
 pub struct Demand {
     /// Rate of incoming requests.
     pub rate: PerSecond,
-    /// Probability of an answer in time by instance: μ.
+    /// For each instance, the probability that it answers in time (μ).
     pub chances: Vec<f64>,
 }
 
@@ -134,7 +135,7 @@ pub struct Best {
     pub missed: Vec<f64>,
 }
 
-/// Checks that each balancer has a chance for each instance.
+/// Checks that each balancer has one success probability per instance.
 fn check_shape(demands: &[Demand], instances: usize) -> Result<(), OracleError> {
     for (balancer, demand) in demands.iter().enumerate() {
         let found = demand.chances.len();
@@ -218,8 +219,8 @@ pub fn best_shares(
     })
 }
 
-/// Returns shares that send everything to the first instance with the best chance. This is optimal
-/// for a balancer that does not affect others.
+/// Returns shares that send all requests to the first instance with the highest success
+/// probability. This is optimal for a balancer that does not affect others.
 pub fn best_alone(chances: &[f64]) -> Vec<f64> {
     let mut shares = vec![0.0; chances.len()];
     let mut best = 0;
@@ -308,8 +309,8 @@ mod tests {
         least
     }
 
-    /// Rates, limits and chances are chosen so that all vertices of the feasible region lie on the
-    /// brute-force grid.
+    /// Rates, limits and probabilities are chosen so that all vertices of the feasible region lie
+    /// on the brute-force grid.
     #[test]
     fn best_shares_match_brute_force() {
         for (chances, limits, target) in [
@@ -336,7 +337,8 @@ mod tests {
         }
     }
 
-    /// Every third balancer `k` is near enough to only three of the ten instances `m`.
+    /// Returns the success probability of balancer `k` at instance `m`. Every third balancer is
+    /// near enough to only three of the ten instances.
     fn chance(k: usize, m: usize) -> f64 {
         if !k.is_multiple_of(3) || (k + m) % 10 < 3 {
             0.98
@@ -375,7 +377,7 @@ mod tests {
 
     /// Compares with a simulated queue with Poisson arrivals.
     #[test]
-    fn done_matches_simulated_queue() {
+    fn on_time_share_matches_simulated_queue() {
         let service = ServiceTime {
             mean: Span::from_micros(5500),
             variation: 0.35,
@@ -417,7 +419,7 @@ mod tests {
     }
 
     #[test]
-    fn chances_fall_with_distance() {
+    fn success_probability_falls_with_distance() {
         let service = ServiceTime {
             mean: Span::from_micros(5500),
             variation: 0.35,

@@ -41,10 +41,10 @@ pub(super) const POLICY: Policy = Policy {
 /// State of an instance.
 #[derive(Debug, Clone, Copy)]
 struct Load {
-    /// The average, in nanoseconds, as it was at `at`.
+    /// The moving average of the latency in nanoseconds, as of the time `at`.
     latency: f64,
     at: Moment,
-    /// Whether `latency` was observed rather than guessed from the RTT.
+    /// True if `latency` was observed rather than guessed from the RTT.
     observed: bool,
     outstanding: u32,
 }
@@ -69,14 +69,14 @@ impl Load {
         let new = latency.as_nanos() as f64;
         let decay_factor = self.decay_factor(now, decay);
         let average = self.latency * decay_factor + new * (1.0 - decay_factor);
-        // The first observation replaces a guess, whichever is greater.
+        // The first observation replaces the initial guess, even if it is lower.
         self.latency = if self.observed { average.max(new) } else { new };
         self.at = now;
         self.observed = true;
     }
 
-    /// Returns the expected cost of one more request. A guess does not decay, because it reflects
-    /// distance.
+    /// Returns the expected cost of one more request. The initial guess does not decay, because it
+    /// reflects the distance to the instance.
     fn cost(&self, now: Moment, decay: Span) -> f64 {
         let latency = if self.observed {
             self.latency * self.decay_factor(now, decay)
@@ -95,7 +95,8 @@ struct P2cEwma {
     rng: ChaCha8Rng,
     decay: Span,
     first: Span,
-    /// Minimum latency of a failure: an instance that fails fast must not look fast.
+    /// Minimum latency recorded for a failure, so that an instance that fails quickly does not look
+    /// fast.
     within: Span,
     /// Time of the latest event, used by `weights`.
     now: Moment,
@@ -208,13 +209,13 @@ mod tests {
         let decay = Span::from_secs(10);
         let ms = Moment::from_millis;
         let mut load = Load::new(ms(0), Span::from_millis(5));
-        // The guess does not fade.
+        // The initial guess does not decay.
         assert!(close(load.cost(ms(60_000), decay), 5e6));
         load.observe(ms(0), Span::from_millis(2), decay);
         assert!(close(load.cost(ms(0), decay), 2e6), "{load:?}");
         load.observe(ms(1), Span::from_millis(100), decay);
         assert!(close(load.latency, 100e6));
-        // Ten seconds later 1/e of the peak is left, and the rest is the new one.
+        // Ten seconds later, the peak has a weight of 1/e and the new sample has the rest.
         load.observe(ms(10_001), Span::from_millis(20), decay);
         let expected = 100e6 / std::f64::consts::E + 20e6 * (1.0 - 1.0 / std::f64::consts::E);
         assert!(close(load.latency, expected), "{load:?}");

@@ -24,7 +24,7 @@ pub struct Policy {
 pub struct Setting {
     pub qos: Qos,
     pub parameters: Parameters,
-    /// Random stream for this balancer only.
+    /// Random number generator dedicated to this balancer.
     pub stream: ChaCha8Rng,
 }
 

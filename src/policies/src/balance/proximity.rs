@@ -74,7 +74,7 @@ struct Proximity {
     rng: ChaCha8Rng,
 }
 
-/// Conversion of round trips into shares.
+/// The rule that converts round-trip times into request shares.
 #[derive(Debug, Clone, Copy)]
 struct Rule {
     alpha: f64,
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn followed_shares_update_at_interval() {
+    fn dynamic_shares_update_at_interval() {
         let mut driven = driven(
             &[("weights", "followed"), ("alpha", "1")],
             &[Some(3.0), Some(3.0)],

@@ -110,12 +110,12 @@ impl<T> Roster<T> {
         &self.ids
     }
 
-    /// Returns the states, by index.
+    /// Returns the per-instance states, in index order.
     pub fn kept(&self) -> &[T] {
         &self.states
     }
 
-    /// Returns the states mutably, by index.
+    /// Returns the per-instance states as a mutable slice, in index order.
     pub fn kept_mut(&mut self) -> &mut [T] {
         &mut self.states
     }
@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stays_sorted_and_invalidates_tickets() {
+    fn roster_stays_sorted_and_invalidates_tickets() {
         let mut roster = Roster::default();
         assert_eq!(
             [7, 3, 5].map(|id| roster.insert(InstanceId(id), id * 10)),

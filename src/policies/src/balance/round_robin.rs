@@ -17,11 +17,11 @@ pub(super) const START: Definition = Definition {
     default: Value::Choice("drawn"),
 };
 
-/// Draws a random starting index. It is redrawn after an instance is added, because balancers that
-/// knew a single instance are all at the same index.
+/// Draws a random starting index. The index is redrawn after an instance is added, because all
+/// balancers that knew only one instance are at the same index.
 #[derive(Debug, Default)]
 pub(super) struct Start {
-    /// `None` to start at the lowest ID.
+    /// Generator for the starting index, or `None` to start at the lowest ID.
     rng: Option<ChaCha8Rng>,
     due: bool,
 }

@@ -11,7 +11,7 @@ pub struct Shares {
     instances: Vec<InstanceId>,
     swrr: Swrr,
     rng: ChaCha8Rng,
-    /// Whether shares have ever been set.
+    /// True if shares have ever been set.
     is_decided: bool,
 }
 
@@ -89,8 +89,8 @@ impl Shares {
         self.swrr.set(shares, &mut self.rng);
     }
 
-    /// Picks the next instance, or returns `None` without instances. Falls back to equal shares if
-    /// no remaining instance has one.
+    /// Picks the next instance, or returns `None` if there are no instances. Falls back to equal
+    /// shares if no remaining instance has a share.
     pub fn pick(&mut self) -> Option<InstanceId> {
         if let Some(index) = self.swrr.next() {
             return Some(self.instances[index]);

@@ -12,7 +12,7 @@ use rand_chacha::ChaCha8Rng;
 
 use longhaul_core::random::unit_interval;
 
-/// Integer value of weight 1: shares are precise to a millionth.
+/// The integer that represents a weight of 1, so shares are precise to one millionth.
 const SCALE: f64 = 1e6;
 
 /// Round-robin state for the indices `0..len` of a list that the caller owns.
@@ -98,7 +98,8 @@ impl Swrr {
     }
 }
 
-/// Draws a random phase. Between two picks, a current value rises by `total`, centred on 0.
+/// Draws a random initial value for an entry. Between two picks of an entry, its value rises by
+/// `total`, in a range centred on 0.
 #[allow(clippy::cast_possible_truncation)]
 fn phase(total: i64, rng: &mut ChaCha8Rng) -> i64 {
     ((0.5 - unit_interval(rng)) * total as f64) as i64
@@ -156,14 +157,15 @@ mod tests {
     }
 
     #[test]
-    fn no_weight_means_no_turn() {
+    fn zero_weight_is_never_picked() {
         assert_eq!(Swrr::default().next(), None);
         assert_eq!(swrr(&[0.0, 0.0]).next(), None);
         assert_eq!(turns(&mut swrr(&[0.0, 1e-9, 0.0]), 3), "bbb");
         assert_eq!(swrr(&[f64::NAN]).next(), None);
     }
 
-    /// Setting the same weights changes nothing, and an entry that had no weight keeps no credit.
+    /// Setting the same weights again changes nothing, and an entry that had no weight accumulates
+    /// no credit.
     #[test]
     fn update_preserves_rotation() {
         let mut swrr = swrr(&[5.0, 1.0, 1.0]);

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::{Chain, Path};
 
-/// A partial path to a replica that is not dominated in latency and emission.
+/// A partial path that ends at a replica and is Pareto-optimal in latency and emission.
 #[derive(Debug, Clone, Copy)]
 struct Label {
     latency: f64,

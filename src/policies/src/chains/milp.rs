@@ -10,14 +10,14 @@ use good_lp::{Expression, ProblemVariables, Solution, SolverModel, Variable, mic
 use super::{Chain, Path};
 
 /// Maximum number of edges between replicas of successive services. Each edge is a variable, and
-/// this many take 4 GB of memory.
+/// the solver needs 4 GB of memory at this limit.
 pub const MAX_EDGES: usize = 10_000_000;
 
 #[doc(hidden)]
 #[deprecated(since = "0.3.0", note = "renamed to `MAX_EDGES`")]
 pub const MOST_WAYS: usize = MAX_EDGES;
 
-/// Returns whether the program for `services` services with `replicas` replicas each fits into
+/// Returns `true` if the program for `services` services with `replicas` replicas each fits into
 /// memory.
 pub const fn fits(services: usize, replicas: usize) -> bool {
     services.saturating_sub(1) * replicas.saturating_mul(replicas) <= MAX_EDGES

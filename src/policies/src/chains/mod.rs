@@ -24,7 +24,7 @@ pub struct Policy {
     pub what: &'static str,
     /// Parameters of both the selection rule and the scheduler or sidecars.
     pub parameters: &'static [Definition],
-    /// Reads from the parameters where decisions are made.
+    /// Returns the component that makes the decisions, as configured by the parameters.
     pub place: fn(&Parameters) -> Place,
     pub build: fn(&Parameters) -> Box<dyn Chooser>,
 }
@@ -63,7 +63,7 @@ pub trait Chooser {
     fn choose(&mut self, replicas: &[Seen], draw: Draw) -> usize;
 }
 
-/// A chooser's view of a replica. Each value ranges from 0 to about 1.
+/// The metrics of a replica as seen by a `Chooser`. Each value ranges from 0 to about 1.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Seen {
     /// Estimated fraction of the replica's capacity that is in use.
@@ -95,7 +95,7 @@ pub struct Replica {
     pub emission: f64,
 }
 
-/// A replica for each hop.
+/// A path through a chain, with one replica chosen for each hop.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Path {
     /// Index of the chosen replica for each hop.

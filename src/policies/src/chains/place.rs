@@ -16,13 +16,13 @@ pub enum Place {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Central {
-    /// Duration of a decision, if it is assumed rather than measured.
+    /// Duration of a decision, used if it is configured rather than measured.
     pub takes: Span,
-    /// Source of the duration of a decision.
+    /// Determines whether the duration of a decision is configured or measured.
     pub solver: Solver,
     /// Number of concurrent decisions.
     pub schedulers: usize,
-    /// Whether requests are routed through the scheduler's host.
+    /// True if requests are routed through the scheduler's host.
     pub through: bool,
 }
 
@@ -38,13 +38,13 @@ pub enum Solver {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Sidecars {
-    /// Duration of a decision, if it is assumed rather than measured.
+    /// Duration of a decision, used if it is configured rather than measured.
     pub takes: Span,
-    /// Whether the duration is measured by running the policy.
+    /// True if the duration is measured by running the policy.
     pub is_measured: bool,
     /// Interval between refreshes of all loads; zero if loads are always current.
     pub refresh: Span,
-    /// Whether a sidecar adds its own requests since the last refresh to the loads.
+    /// True if a sidecar adds its own requests since the last refresh to the loads.
     pub counts_own: bool,
 }
 
@@ -104,8 +104,8 @@ pub const OWN: Definition = Definition {
     default: Value::Flag(true),
 };
 
-/// Reads a central scheduler from the parameters [`CENTRAL_TAKES`], [`SOLVER`], [`SCHEDULERS`] and
-/// [`THROUGH`].
+/// Reads the settings of a central scheduler from the parameters [`CENTRAL_TAKES`], [`SOLVER`],
+/// [`SCHEDULERS`] and [`THROUGH`].
 pub fn central(parameters: &Parameters) -> Place {
     Place::Central(Central {
         takes: parameters.time(CENTRAL_TAKES.name),
@@ -119,7 +119,8 @@ pub fn central(parameters: &Parameters) -> Place {
     })
 }
 
-/// Reads sidecars from the parameters [`SIDECAR_TAKES`], [`CHOICE`], [`REFRESH`] and [`OWN`].
+/// Reads the settings of the sidecars from the parameters [`SIDECAR_TAKES`], [`CHOICE`],
+/// [`REFRESH`] and [`OWN`].
 pub fn sidecars(parameters: &Parameters) -> Place {
     Place::Sidecars(Sidecars {
         takes: parameters.time(SIDECAR_TAKES.name),

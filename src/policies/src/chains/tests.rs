@@ -73,7 +73,7 @@ fn weighted_breaks_ties_randomly() {
         carbon: 0.0,
     };
     assert_eq!(weighted.choose(&seen(&[0.5, 0.2, 0.3]), &mut |_| 0), 1);
-    // The first of three equals stays unless the draw says otherwise.
+    // Among three equal replicas, the first wins unless the random draw selects a later one.
     assert_eq!(weighted.choose(&seen(&[0.2, 0.2, 0.2]), &mut |_| 1), 0);
     assert_eq!(weighted.choose(&seen(&[0.2, 0.2, 0.2]), &mut |_| 0), 2);
 }

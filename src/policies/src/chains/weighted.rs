@@ -20,7 +20,7 @@ const fn weight(name: &'static str, what: &'static str, default: f64) -> Definit
     }
 }
 
-/// One scheduler for whole chains.
+/// The variant in which a central scheduler chooses the replicas for whole chains.
 pub(super) const CENTRAL: Policy = Policy {
     name: "central",
     what: "one scheduler chooses the hosts of the whole chain, and knows every load",
@@ -37,7 +37,7 @@ pub(super) const CENTRAL: Policy = Policy {
     build,
 };
 
-/// A sidecar at every service.
+/// The variant in which a sidecar at every service chooses the next hop.
 pub(super) const SIDECARS: Policy = Policy {
     name: "sidecars",
     what: "the sidecar of each service chooses the next host from what it believes",

@@ -14,7 +14,7 @@ pub enum Kind {
     Count(u64, u64),
     /// A number between two bounds.
     Number(f64, f64),
-    /// A span of time between two bounds.
+    /// A duration between two bounds.
     Time(Span, Span),
     /// One of these words.
     Choice(&'static [&'static str]),
@@ -24,7 +24,7 @@ pub enum Kind {
 pub struct Definition {
     /// Name used in plans.
     pub name: &'static str,
-    /// Description, with the symbol of the paper.
+    /// Description of the parameter, including its symbol in the paper.
     pub what: &'static str,
     pub kind: Kind,
     pub default: Value,

@@ -1,4 +1,4 @@
-//! [`Placement`]: a node for each service.
+//! [`Placement`]: an assignment of services to nodes.
 
 use serde::Serialize;
 
@@ -21,7 +21,7 @@ impl Placement {
         self.0.len()
     }
 
-    /// Returns whether there is no service.
+    /// Returns `true` if the placement contains no services.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

@@ -15,9 +15,9 @@ use super::{
 /// Maximum number of services, because the recursion is one level deep per service.
 const MAX_SERVICES: usize = 500;
 
-/// A proof is abandoned unless its explored fraction grows by the factor `MIN_PROGRESS` between two
-/// checkpoints, at 1/64 and 1/16 of the step budget. Proofs that finish grow by half in that time,
-/// while those of larger problems stall.
+/// The search is abandoned unless the explored fraction of the tree grows by the factor
+/// `MIN_PROGRESS` between two checkpoints, at 1/64 and 1/16 of the step budget. In searches that
+/// finish, the fraction grows by half in that time, while it stalls for larger problems.
 const FIRST_CHECKPOINT: u64 = 64;
 const SECOND_CHECKPOINT: u64 = 16;
 const MIN_PROGRESS: f64 = 1.001;
@@ -144,11 +144,11 @@ struct Tree<'a> {
     bounds: Vec<Cheapest>,
     /// Previous lower bounds, restored when backtracking.
     replaced: Vec<(ServiceIndex, Cheapest)>,
-    /// Branches of all depths up to the current one: added traffic and node.
+    /// Stack of the branches at all depths up to the current one, as added traffic cost and node.
     branches: Vec<(f64, NodeIndex)>,
     /// Nodes of placed services; arbitrary for the others.
     nodes: Vec<NodeIndex>,
-    /// Traffic of unplaced services with the placed ones, by node.
+    /// For each unplaced service and each node, the cost of its traffic with the placed services.
     rows: Vec<Vec<f64>>,
     loads: Loads<'a>,
     best: Placement,
@@ -165,7 +165,7 @@ struct Tree<'a> {
 
 impl Tree<'_> {
     /// Explores the subtree below the current partial placement, which is the given `fraction` of
-    /// the whole tree. Returns whether it finished.
+    /// the whole tree. Returns `true` if it finished.
     fn descend(&mut self, depth: usize, fraction: f64, traffic: f64, moves: usize) -> bool {
         let Some(service) = self.order.get(depth).copied() else {
             let rank = self.rank(traffic, moves);

@@ -1,15 +1,16 @@
-//! Cost of a placement, and the comparison of two.
+//! The cost of a placement, and the ranking of placements.
 
 use std::fmt;
 use std::ops::{Add, AddAssign, Mul, Sub};
 
 use serde::Serialize;
 
-/// Absolute tolerance for comparing costs, as in the papers' programs. Large costs use a relative
-/// tolerance of 10⁻¹² instead.
+/// Absolute tolerance for comparing costs, as in the papers' reference implementations. Large costs
+/// use a relative tolerance of 10⁻¹² instead.
 const TOLERANCE: f64 = 1e-9;
 
-/// Traffic times one-way delay, in kilobytes (1,000 bytes) per traffic window times milliseconds.
+/// Traffic multiplied by one-way delay. The unit is kilobytes (1,000 bytes) per traffic window,
+/// times milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, PartialOrd, Default, Serialize)]
 #[serde(transparent)]
 pub struct Cost(f64);
@@ -70,7 +71,7 @@ impl fmt::Display for Cost {
     }
 }
 
-/// Treatment of overcommitted nodes.
+/// Specifies how placements that overcommit a node are ranked.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Overload {
     /// Overload is a violation: less overload always ranks better, whatever the cost. This is the
@@ -102,7 +103,7 @@ impl Default for Objective {
     }
 }
 
-/// Valuation of a placement.
+/// The traffic cost, overload and number of moves of a placement.
 #[derive(Debug, Clone, Copy, PartialEq, Default, Serialize)]
 pub struct Valuation {
     /// Traffic times delay: equation (1) of the TraDE paper, applied to each direction separately.
@@ -130,7 +131,7 @@ impl Rank {
         cost: Cost(f64::INFINITY),
     };
 
-    /// Returns whether it is better than `other` by more than a rounding error.
+    /// Returns `true` if this rank is better than `other` by more than a rounding error.
     pub fn beats(self, other: Self) -> bool {
         let margin = TOLERANCE.max(other.cost.0.abs() * 1e-12);
         if other.cost.0.is_infinite() {
@@ -141,7 +142,7 @@ impl Rank {
                 && self.cost.0 < other.cost.0 - margin)
     }
 
-    /// Returns whether capacities and the move limit are respected. Priced overload is not a
+    /// Returns `true` if capacities and the move limit are respected. Priced overload is not a
     /// violation.
     pub fn is_allowed(self) -> bool {
         self.violation <= TOLERANCE
@@ -198,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn priced_overload_can_win() {
+    fn traffic_savings_can_outweigh_priced_overload() {
         let priced = Objective {
             overload: Overload::Priced(Cost::from_kb_ms(10_000.0)),
             ..Objective::default()
@@ -214,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn move_must_save_its_price() {
+    fn move_must_save_more_than_its_price() {
         let objective = Objective {
             move_price: Cost::from_kb_ms(5.0),
             ..Objective::default()
@@ -229,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn beats_ignores_rounding_errors() {
+    fn rank_comparison_ignores_rounding_errors() {
         assert!(!rank_by_traffic(1.0 - 1e-10).beats(rank_by_traffic(1.0)));
         assert!(!rank_by_traffic(1e15 - 0.125).beats(rank_by_traffic(1e15)));
         assert!(rank_by_traffic(1e15 - 1e4).beats(rank_by_traffic(1e15)));

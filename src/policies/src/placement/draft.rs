@@ -11,7 +11,7 @@ pub type ServiceIndex = usize;
 /// Maximum number of services in a problem.
 pub const MAX_SERVICES: usize = 100_000;
 
-/// Resource of nodes, such as CPU.
+/// A resource that nodes provide, such as CPU.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Resource {
     pub name: String,
@@ -25,7 +25,7 @@ pub struct Resource {
 pub struct Service {
     pub name: String,
     pub demand: Vec<u64>,
-    /// The nodes that it may run on, or `None` for all. A single node pins the service.
+    /// The nodes that the service may run on, or `None` for all. A single node pins the service.
     pub allowed: Option<Vec<NodeIndex>>,
     /// Current node; `None` for a new service.
     pub current: Option<NodeIndex>,
@@ -34,7 +34,7 @@ pub struct Service {
     pub group: u32,
 }
 
-/// Node that runs services.
+/// A node that services can run on.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Host {
     pub name: NodeName,
@@ -66,8 +66,8 @@ pub struct Weights {
 }
 
 impl Default for Weights {
-    /// Returns ½ for both. With symmetric delays, this gives equation (1) of the TraDE paper
-    /// applied to the stress of equation (3).
+    /// Returns a weight of ½ for both directions. With symmetric delays, this gives equation (1) of
+    /// the TraDE paper applied to the stress of equation (3).
     fn default() -> Self {
         Self {
             request: 0.5,
@@ -79,7 +79,7 @@ impl Default for Weights {
 /// The unvalidated input of a problem.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Draft {
-    /// Resources of capacities and demands, in the order of their lists.
+    /// The resources, in the order in which capacities and demands list them.
     pub resources: Vec<Resource>,
     pub hosts: Vec<Host>,
     pub services: Vec<Service>,

@@ -101,8 +101,8 @@ impl<'a> Evaluator<'a> {
             .sum::<f64>();
     }
 
-    /// Returns whether a service fits on `node`. For its current node, returns whether that is
-    /// within capacity.
+    /// Returns `true` if a service fits on `node`. For the service's current node, returns `true`
+    /// if the node is within its capacity.
     pub fn fits(&self, service: ServiceIndex, node: NodeIndex) -> bool {
         let here = self.node(service) == node;
         if here {

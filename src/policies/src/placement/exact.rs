@@ -6,7 +6,7 @@ use super::branch_and_bound::prove;
 use super::search::Search;
 use super::{IGNORE_PROGRESS, OnProgress, Placed, Placer, Policy, Problem, TimeUp};
 
-/// Limit of the search.
+/// Parameter that limits the number of search steps.
 const STEPS: Definition = Definition {
     name: "steps",
     what: "limit of partial placements; beyond it the best so far is returned, unproven",

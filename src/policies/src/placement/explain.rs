@@ -1,4 +1,5 @@
-//! Explains a placement: the gain of each move, the reason for each stay, and shortages.
+//! Explains a placement: the gain of each move, why each service is on its node, and which
+//! resources are short.
 
 use longhaul_core::topology::NodeIndex;
 
@@ -55,17 +56,17 @@ pub fn moves(problem: &Problem, placement: &Placement) -> Vec<Move> {
 /// The reason why a service is on its node.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Reason {
-    /// It is not allowed on any other node.
+    /// The service is not allowed on any other node.
     Pinned,
-    /// It has no traffic, so no node is better.
+    /// The service has no traffic, so no node is better.
     Silent,
     /// Every other node costs at least as much. Holds the next best node and its extra cost.
     Best(NodeIndex, Cost),
     /// A cheaper node lacks capacity. Holds the node, the saving, the resource and the missing
     /// amount.
     NoRoom(NodeIndex, Cost, usize, u64),
-    /// A cheaper node exists, but the move would exceed the move limit or not pay its price. Holds
-    /// the node and the saving.
+    /// A cheaper node exists, but the move would exceed the move limit or save less than its price.
+    /// Holds the node and the saving.
     NotWorth(NodeIndex, Cost),
     /// A cheaper node exists, but the policy missed it. Holds the node and the saving.
     Unseen(NodeIndex, Cost),
@@ -116,8 +117,8 @@ pub fn reason(evaluator: &Evaluator<'_>, service: ServiceIndex) -> Reason {
     }
 }
 
-/// Returns the resource that `node` lacks most, in resource units, to take `service`, and the
-/// missing amount.
+/// Returns the resource that `node` is shortest of for running `service`, compared in resource
+/// units, and the missing amount.
 fn largest_shortage(
     loads: &Loads<'_>,
     problem: &Problem,
@@ -135,7 +136,7 @@ fn largest_shortage(
         .max_by(|a, b| in_units(a).total_cmp(&in_units(b)))
 }
 
-/// Shortage of a resource, in every placement or in the given one.
+/// A resource shortage, either unavoidable or specific to one placement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Shortage {
     /// Total demand exceeds total capacity. Holds the resource and the missing amount.
@@ -192,7 +193,7 @@ pub fn overloads(problem: &Problem, placement: &Placement) -> Vec<Shortage> {
     found
 }
 
-/// Returns whether a placement is feasible. Commands exit with 0 if it is.
+/// Returns `true` if a placement is feasible. Commands exit with 0 if it is.
 pub fn is_allowed(problem: &Problem, placement: &Placement) -> bool {
     let evaluator = Evaluator::new(problem, placement.clone());
     let forbidden = problem.objective().overload == Overload::Forbidden;
@@ -250,7 +251,7 @@ mod tests {
     fn reason_explains_each_service() {
         let problem = Problem::new(draft()).expect("a problem");
         let evaluator = Evaluator::new(&problem, problem.current().expect("all run"));
-        // 600 and 600 of 1000: 200 are missing.
+        // Two services demand 600 each of a capacity of 1000, so 200 are missing.
         let kb_ms = Cost::from_kb_ms;
         assert_eq!(reason(&evaluator, 0), Reason::NoRoom(1, kb_ms(5.0), 0, 200));
         assert_eq!(reason(&evaluator, 2), Reason::Silent);

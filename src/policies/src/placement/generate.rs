@@ -87,7 +87,7 @@ fn edges(shape: Shape, rng: &mut ChaCha8Rng) -> Vec<Edge> {
     for _ in 0..more {
         let from = below(rng, shape.services);
         let first = from / size * size;
-        // One in ten goes to any application.
+        // One edge in ten may lead to any application.
         let near = below(rng, 10) > 0;
         let to = if near {
             first + below(rng, size.min(shape.services - first))

@@ -58,7 +58,7 @@ const TRAFFIC: [(&str, &str, u64); 17] = [
     ("user-service", "user-mongodb", 1),
 ];
 
-/// Table I, milliseconds one way.
+/// One-way delays in milliseconds, from table I of the TraDE paper.
 const M1: [[u64; 9]; 9] = [
     [0, 3, 8, 10, 14, 6, 27, 13, 21],
     [8, 0, 4, 13, 14, 18, 38, 31, 29],

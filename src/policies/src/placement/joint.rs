@@ -136,7 +136,7 @@ impl<'a> Joint<'a> {
             || !self.problem.objective().rank(&bound).beats(now)
     }
 
-    /// Returns whether the second service is allowed on `node`, regardless of capacity.
+    /// Returns `true` if the second service is allowed on `node`, regardless of capacity.
     pub(super) fn allows_second(&self, node: NodeIndex) -> bool {
         self.problem.allows(self.second.service, node)
     }

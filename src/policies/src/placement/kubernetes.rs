@@ -130,7 +130,7 @@ fn balanced(shares: &[(u64, u64)]) -> f64 {
 mod tests {
     use super::*;
 
-    /// Golden values: 1150 of 4000 mCPU and 2048 of 16384 MiB are requested.
+    /// Golden values for a node on which 1150 of 4000 mCPU and 2048 of 16384 MiB are requested.
     #[test]
     fn scores_match_kube_scheduler() {
         let shares = [(1150, 4000), (2048, 16_384)];

@@ -46,7 +46,7 @@ impl<'a> Loads<'a> {
         &self.asked[node * resources..(node + 1) * resources]
     }
 
-    /// Returns whether a node can take `demand` in addition to its current load.
+    /// Returns `true` if a node can take `demand` in addition to its current load.
     pub fn has_room(&self, node: NodeIndex, demand: &[u64]) -> bool {
         self.asked(node)
             .iter()
@@ -55,7 +55,7 @@ impl<'a> Loads<'a> {
             .all(|((asked, free), demand)| asked.saturating_add(*demand) <= *free)
     }
 
-    /// Returns whether a node is within its capacity.
+    /// Returns `true` if a node is within its capacity.
     pub fn is_within(&self, node: NodeIndex) -> bool {
         self.asked(node)
             .iter()

@@ -62,7 +62,8 @@ impl Scorer for TrafficScorer {
         }
         let max = nodes.iter().map(|node| bytes[*node]).fold(0.0, f64::max);
         let spread = Kubernetes.scores(cluster, service, nodes);
-        // The tie-breaker is smaller than the score of one byte, for up to 100 MB.
+        // The tie-breaking term is smaller than the score of a single byte, for traffic of up to
+        // 100 MB.
         nodes
             .iter()
             .zip(spread)
@@ -102,8 +103,8 @@ impl Placer for NetMarks {
     }
 }
 
-/// Moves a service to a node that it exchanges more bytes with, if the move limit allows. On a tie
-/// it stays.
+/// Moves a service to a node that it exchanges more bytes with, if the move limit allows. On a tie,
+/// the service stays where it is.
 fn reschedule(cluster: &mut Cluster<'_>, service: ServiceIndex) {
     let Some(home) = cluster.node(service) else {
         return;
@@ -192,7 +193,7 @@ mod tests {
             all.moves > 5 && all.traffic < one.traffic && one.traffic < none.traffic,
             "{all:?} {one:?} {none:?}"
         );
-        // compose-post calls text (2007 KB, on node 15 mod 9) the most.
+        // `compose-post` sends the most traffic to `text` (2007 KB), which is on node 15 mod 9.
         let placement = placed("netmarks-one", &[], &problem).placement;
         assert_eq!(SERVICES[0], "compose-post-service");
         assert_eq!(placement.node(0), 6);

@@ -151,7 +151,7 @@ fn run_worker<'a>(
     }
 }
 
-/// Moves two services to their best pair of nodes and returns whether they moved. All other
+/// Moves two services to their best pair of nodes and returns `true` if they moved. All other
 /// services are fixed, so their contributions are computed only once.
 fn improve_pair((u, v): Pair, evaluator: &mut Evaluator<'_>) -> bool {
     let nodes = evaluator.problem().hosts().len();
@@ -183,8 +183,8 @@ mod tests {
     use crate::placement::problem::Edge;
     use crate::placement::{Cost, NO_DEADLINE, Objective, Overload};
 
-    /// Runs one row of the table and returns cost, rounds and excess. `free` is in millicores and
-    /// `price` is F per core.
+    /// Runs one row of the golden table and returns the cost, rounds and overload. `free` is in
+    /// millicores and `price` is the penalty F per core.
     fn run(round_trips: bool, free: u64, price: f64, workers: usize) -> (f64, u64, f64) {
         let objective = Objective {
             overload: Overload::Priced(Cost::from_kb_ms(price)),
@@ -197,7 +197,8 @@ mod tests {
         (evaluator.rank().cost.as_kb_ms(), placed.tried, value.excess)
     }
 
-    /// Golden values: J(P*) and the number of rounds, starting from i mod 9.
+    /// Golden values: the final cost J(P*) and the number of rounds, starting with service i on
+    /// node i mod 9.
     #[test]
     fn results_match_golden_table() {
         for (round_trips, free, price, workers, cost, rounds) in [
@@ -231,7 +232,8 @@ mod tests {
         }
     }
 
-    /// With the paper's penalty F, the result is overloaded, which only the excess reveals.
+    /// With the paper's penalty F, the result overloads a node. Only the excess reveals the
+    /// overload.
     #[test]
     fn paper_penalty_allows_overload() {
         let (cost, _, excess) = run(true, 1000, 1e4, 1);

@@ -23,12 +23,12 @@ pub struct Policy {
 #[derive(Debug)]
 pub struct Setting {
     pub parameters: Parameters,
-    /// Random stream for this placer only.
+    /// Random number generator dedicated to this placer.
     pub stream: ChaCha8Rng,
 }
 
-/// A callback that returns whether the deadline has passed. Policies are pure, so the caller owns
-/// the clock.
+/// A callback that returns `true` once the deadline has passed. Policies are pure, so the caller
+/// owns the clock.
 ///
 /// It is called often and from several threads, so it must be cheap. Results are identical on every
 /// machine as long as it never returns `true`.
@@ -37,7 +37,7 @@ pub type TimeUp<'a> = &'a (dyn Fn() -> bool + Sync);
 /// A deadline that never passes. The policy stops as its parameters dictate.
 pub const NO_DEADLINE: TimeUp<'static> = &|| false;
 
-/// Released name of [`NO_DEADLINE`].
+/// Alias of [`NO_DEADLINE`], kept for compatibility.
 pub const NO_HURRY: TimeUp<'static> = NO_DEADLINE;
 
 /// A progress callback. It receives the rank of each improved result and of other candidates, so
@@ -56,9 +56,9 @@ pub struct Placed {
     /// The placement. It respects allowed nodes but may exceed capacities; its valuation shows
     /// whether it does.
     pub placement: Placement,
-    /// Whether the placement is proven optimal.
+    /// True if the placement is proven optimal.
     pub proven: bool,
-    /// Number of rounds, kicks, ants or search-tree nodes used, depending on the policy.
+    /// Number of rounds, perturbations, ants or search-tree nodes used, depending on the policy.
     pub tried: u64,
     /// Number of services placed by a fallback rule, because the problem was too large or the time
     /// was up.
@@ -77,7 +77,7 @@ impl Placed {
     }
 }
 
-/// Message to print after the number [`Placed::makeshift`].
+/// Message to print after the count in [`Placed::makeshift`].
 pub const FALLBACK_NOTE: &str = "services were not placed by the policy but one after the other by a simpler rule: the problem was too \
                              large, or time ran out.";
 

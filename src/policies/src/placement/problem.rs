@@ -21,21 +21,22 @@ pub struct Link {
 /// A validated placement problem. Services and nodes are identified by index.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Problem {
-    /// The input. A derived problem shares that of its origin.
+    /// The input draft. A derived problem shares the draft of the problem it was derived from.
     draft: Arc<Draft>,
     /// Services and edges of a derived problem, which replace those of the input.
     derived: Option<Derived>,
     nodes: usize,
     resource_count: usize,
-    /// The links of service u are `links[starts[u]..starts[u + 1]]`, by peer.
+    /// The links of all services. Those of service u are `links[starts[u]..starts[u + 1]]`, sorted
+    /// by peer.
     links: Vec<Link>,
     starts: Vec<usize>,
     delays: Arc<Delays>,
-    /// By service and resource.
+    /// Demands, indexed by service and resource.
     demands: Vec<u64>,
     /// Capacity minus external usage, by node and resource.
     free: Arc<[u64]>,
-    /// Whether a service may run on a node, by service and node. Empty if there are no
+    /// True if a service may run on a node, indexed by service and node. Empty if there are no
     /// restrictions.
     allowed: Vec<bool>,
     /// Cost of a service's traffic with services outside the problem, by service and node, in
@@ -192,17 +193,17 @@ impl Problem {
         }
     }
 
-    /// Returns the problem with another objective.
+    /// Returns the problem with its objective replaced by `objective`.
     #[must_use]
     pub fn with_objective(mut self, objective: Objective) -> Self {
         Arc::make_mut(&mut self.draft).objective = objective;
         self
     }
 
-    /// Returns the input.
+    /// Returns the draft that the problem was built from.
     ///
-    /// A problem that the search derived has its origin's draft, or one without services. Use
-    /// [`services`](Self::services) and [`edges`](Self::edges) for its own data.
+    /// A problem derived by the search has the draft of the original problem, or a draft without
+    /// services. Use [`services`](Self::services) and [`edges`](Self::edges) for its own data.
     pub fn draft(&self) -> &Draft {
         &self.draft
     }
@@ -270,7 +271,7 @@ impl Problem {
         &self.free[node * self.resource_count..(node + 1) * self.resource_count]
     }
 
-    /// Returns whether a service may run on a node, regardless of capacity.
+    /// Returns `true` if a service may run on a node, regardless of capacity.
     pub fn allows(&self, service: ServiceIndex, node: NodeIndex) -> bool {
         self.allowed.is_empty() || self.allowed[service * self.nodes + node]
     }
@@ -287,7 +288,7 @@ impl Problem {
         }
     }
 
-    /// Returns whether a running service would have to move to that node.
+    /// Returns `true` if the service is currently running on a node other than `node`.
     pub fn is_moved(&self, service: ServiceIndex, node: NodeIndex) -> bool {
         let current = self.services()[service].current;
         current.is_some_and(|current| current != node)
@@ -347,7 +348,8 @@ fn weighted_traffic(edge: &Edge, weights: Weights) -> Option<(f64, f64)> {
 /// Builds a link at both ends of every edge with traffic, sorted by service and then by edge. Also
 /// returns the offset of each service's links.
 fn unmerged_links(services: usize, edges: &[Edge], weights: Weights) -> (Vec<Link>, Vec<usize>) {
-    // Counting sort: `offsets` first holds each service's end, and its start once filled backwards.
+    // Counting sort: `offsets` first holds the end of each service's range. Filling the ranges
+    // backwards leaves it holding their starts.
     let mut offsets = vec![0; services + 1];
     for edge in edges
         .iter()

@@ -195,11 +195,11 @@ impl<S: Scorer + ?Sized> Scorer for Box<S> {
     }
 }
 
-/// Choice among nodes with the highest score.
+/// The rule for breaking ties between nodes with the highest score.
 #[derive(Debug, Clone)]
 pub enum Ties {
     Lowest,
-    /// A random one, as in kube-scheduler.
+    /// Picks one of the tied nodes at random, as kube-scheduler does.
     Random(Box<ChaCha8Rng>),
 }
 
@@ -233,9 +233,9 @@ pub fn schedule(
 #[derive(Debug)]
 pub struct OneByOne<S> {
     pub scorer: S,
-    /// Whether to schedule running services too, as if the cluster were empty.
+    /// True if running services are rescheduled too, as if the cluster were empty.
     pub anew: bool,
-    /// Choice among equal nodes.
+    /// The rule for breaking ties between nodes.
     pub ties: Ties,
 }
 

@@ -19,11 +19,11 @@ pub(super) struct QEdge {
     pub(super) records: Roster<Record>,
     swrr: Swrr,
     rule: Rule,
-    /// The explored share (ε).
+    /// The share of requests used for exploration (ε).
     pub(super) epsilon: f64,
     /// Results of all requests of this node in the window.
     results: VecDeque<(Moment, bool)>,
-    /// When to look for a better instance while the only candidate is in cooldown.
+    /// Time at which to look for a better instance while the only candidate is in cooldown.
     recheck: Option<Moment>,
     sorted: Vec<f64>,
     rng: ChaCha8Rng,
@@ -43,7 +43,7 @@ impl QEdge {
         }
     }
 
-    /// Returns whether an instance belongs to the feasible set F.
+    /// Returns `true` if an instance belongs to the feasible set F.
     pub(super) fn is_usable(&self, index: usize, now: Moment) -> bool {
         let record = &self.records.kept()[index];
         record.admitted && record.is_within_reach(&self.rule) && !record.is_cooling(now)
@@ -78,10 +78,10 @@ impl QEdge {
         self.publish();
     }
 
-    /// Returns the instance that gets all requests when F is empty.
+    /// Returns the instance that gets all requests when the feasible set F is empty.
     ///
-    /// Prefers instances within reach, then those not in cooldown, then the nearest. Ties follow a
-    /// random order that is fixed per balancer.
+    /// Prefers instances whose RTT leaves time for a response, then those not in cooldown, then the
+    /// nearest. Ties follow a random order that is fixed per balancer.
     fn last_resort(&self, now: Moment) -> Option<usize> {
         self.records
             .kept()
@@ -125,8 +125,8 @@ impl QEdge {
         self.swrr.set(shares, &mut self.rng);
     }
 
-    /// Withdraws the share of an instance that failed too often (algorithm 2, line 8). Without an
-    /// alternative, it keeps its share during the cooldown.
+    /// Withdraws the share of an instance that failed too often (algorithm 2, line 8). If there is
+    /// no alternative, the instance keeps its share during the cooldown.
     fn start_cooldown(&mut self, index: usize, now: Moment) {
         let old_share = std::mem::take(&mut self.records.kept_mut()[index].share);
         let others_remain = self.records.kept().iter().any(|record| record.share > 0.0);
@@ -189,7 +189,7 @@ impl QEdge {
 }
 
 impl Balancer for QEdge {
-    /// Algorithm 3.
+    /// Adds an instance (algorithm 3 of the paper).
     fn add(&mut self, now: Moment, instance: InstanceId, rtt: Option<Rtt>) {
         let share = self.newcomer_share(now);
         let mut record = Record::new(rtt);
@@ -208,13 +208,13 @@ impl Balancer for QEdge {
                 self.records.kept_mut()[index].share = share;
                 self.publish();
             }
-            // Not usable yet. Every maintenance tests it again.
+            // The instance is not usable yet. Each maintenance run tests it again.
             Some(_) => {}
             None => self.assign(now),
         }
     }
 
-    /// Algorithm 4.
+    /// Removes an instance (algorithm 4 of the paper).
     fn remove(&mut self, now: Moment, instance: InstanceId) {
         if let Some(index) = self.records.remove(instance) {
             self.swrr.remove(index);
@@ -231,7 +231,7 @@ impl Balancer for QEdge {
         if guessed {
             self.records.kept_mut()[index].admitted = self.passes_admission(index, now);
         }
-        // It may now be better than an instance in cooldown.
+        // The instance may now be better than one that is in cooldown.
         self.recheck = self.recheck.map(|_| now);
     }
 
@@ -239,7 +239,8 @@ impl Balancer for QEdge {
         Some(self.rule.interval)
     }
 
-    /// Algorithm 1. Membership changes were already handled by `add` and `remove`.
+    /// Updates the estimates and shares (algorithm 1 of the paper). Membership changes were already
+    /// handled by `add` and `remove`.
     fn maintain(&mut self, now: Moment) {
         for record in self.records.kept_mut() {
             record.update_estimate(now, &self.rule, &mut self.sorted);
@@ -262,7 +263,7 @@ impl Balancer for QEdge {
         };
     }
 
-    /// Algorithm 2, lines 1 to 4.
+    /// Picks an instance (algorithm 2 of the paper, lines 1 to 4).
     fn pick(&mut self, now: Moment, _request: RequestId) -> Option<InstanceId> {
         if self.recheck.is_some_and(|at| at <= now) {
             self.assign(now);
@@ -270,8 +271,8 @@ impl Balancer for QEdge {
         self.swrr.next().map(|index| self.records.id(index))
     }
 
-    /// Algorithm 2, lines 5 to 8. Results from a removed instance count only towards the node's
-    /// totals.
+    /// Records a completed request (algorithm 2 of the paper, lines 5 to 8). Results from a removed
+    /// instance count only towards the node's totals.
     fn complete(&mut self, now: Moment, completion: &Completion) {
         let qos = Qos {
             within: self.rule.within,
@@ -331,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn reachable_instances_start_equal() {
+    fn reachable_instances_start_with_equal_shares() {
         let driven = driven(&[], &[5.0, 30.0, 80.0, 200.0]);
         assert_close(&driven, &[0.5, 0.5, 0.0, 0.0]);
     }
@@ -465,7 +466,7 @@ mod tests {
         /// An instance in cooldown is picked only if all eligible instances are in cooldown. After
         /// maintenance, only the pool has shares.
         #[test]
-        fn cooling_instances_are_avoided(events in events(300), few in 0u64..3) {
+        fn instances_in_cooldown_are_avoided(events in events(300), few in 0u64..3) {
             let few = few.to_string();
             let mut driven = driven(&[("error-count", &few)], &[]);
             for event in &events {

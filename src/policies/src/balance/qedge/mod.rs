@@ -152,7 +152,7 @@ pub(super) const POLICY: Policy = Policy {
     },
 };
 
-/// Quality of service and parameters.
+/// The quality-of-service target and the policy's parameters.
 #[derive(Debug, Clone, Copy)]
 struct Rule {
     within: Span,
@@ -163,7 +163,7 @@ struct Rule {
     decay: f64,
     min_epsilon: f64,
     smoothing: f64,
-    /// Whether reaching the target exactly is sufficient.
+    /// True if an instance that exactly reaches the target counts as meeting it.
     inclusive: bool,
     bandwidth: Span,
     sample_cap: usize,

@@ -3,15 +3,15 @@
 
 use super::Rule;
 
-/// Estimated success of a usable instance (μ); `None` without samples.
+/// Estimated success probability of a usable instance (μ), or `None` if it has no samples.
 pub(super) type Estimate = Option<f64>;
 
 /// The part of the pool that an instance belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Part {
-    /// Meets the target: set E.
+    /// The instance meets the target (set E in the paper).
     Exploited,
-    /// Misses the target or has no estimate yet: set X.
+    /// The instance misses the target or has no estimate yet (set X in the paper).
     Explored,
 }
 
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn shares_fill_in_for_empty_part() {
+    fn shares_sum_to_one_with_empty_part() {
         let rule = rule(&[]);
         for estimates in [&[Some(0.95)][..], &[Some(0.5), None], &[None, None, None]] {
             assert!(
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn exceeding_decides_exact_target() {
+    fn exceeding_parameter_classifies_exact_target() {
         assert_eq!(rule(&[]).part(Some(0.9)), Part::Exploited);
         let above = rule(&[("exceeding", "above")]);
         assert_eq!(above.part(Some(0.9)), Part::Explored);

@@ -24,7 +24,7 @@ pub(super) struct Record {
     pub(super) rtt: Option<Rtt>,
     /// Random tie-breaker among equally good instances.
     pub(super) rank: u64,
-    /// Whether the instance has passed the admission test of algorithm 3. This is never reset.
+    /// True if the instance has passed the admission test of algorithm 3. This is never reset.
     pub(super) admitted: bool,
     /// End of the cooldown.
     pub(super) cooldown: Moment,
@@ -33,8 +33,8 @@ pub(super) struct Record {
     /// Current share of the requests.
     pub(super) share: f64,
     samples: VecDeque<Sample>,
-    /// Times of violations, consecutive or within the window; never more than are needed for a
-    /// decision.
+    /// Times of the recent violations, either consecutive or within the window. Only as many are
+    /// kept as a cooldown decision needs.
     violations: VecDeque<Moment>,
 }
 
@@ -46,22 +46,22 @@ impl Record {
         }
     }
 
-    /// Returns whether the RTT leaves time for an answer. An unknown RTT counts as within reach.
+    /// Returns `true` if the RTT leaves time for an answer. An unknown RTT counts as within reach.
     pub(super) fn is_within_reach(&self, rule: &Rule) -> bool {
         self.rtt.is_none_or(|rtt| Span::from(rtt) < rule.within)
     }
 
-    /// Returns whether the instance is in cooldown.
+    /// Returns `true` if the instance is in cooldown.
     pub(super) fn is_cooling(&self, now: Moment) -> bool {
         self.cooldown > now
     }
 
-    /// Returns whether there are no samples.
+    /// Returns `true` if there are no samples.
     pub(super) fn is_untried(&self) -> bool {
         self.samples.is_empty()
     }
 
-    /// Records a completed request (algorithm 2) and returns whether it starts a cooldown.
+    /// Records a completed request (algorithm 2) and returns `true` if it starts a cooldown.
     pub(super) fn record_result(
         &mut self,
         now: Moment,
@@ -184,7 +184,7 @@ mod tests {
             !record_failure(&mut record, 1, &window)
                 && !record.record_result(at(2), MS(10), true, &window)
         );
-        // 1 s is out of the window of 10 s by now; 3, 12 and 13 s are three.
+        // The violation at 1 s has left the 10 s window. Those at 3, 12 and 13 s make three.
         assert!(
             !record_failure(&mut record, 3, &window)
                 && !record_failure(&mut record, 12, &window)
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_rtt_is_within_reach() {
+    fn unknown_rtt_counts_as_reachable() {
         let rule = rule(&[]);
         let mut record = Record::new(None);
         assert!(record.is_within_reach(&rule));

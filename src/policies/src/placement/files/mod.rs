@@ -123,7 +123,7 @@ fn resources(nodes: &document::Nodes) -> Vec<Resource> {
     resources
 }
 
-/// Parses quantities into a list by resource. Missing resources are 0.
+/// Parses quantities into a list indexed by resource. Missing resources are 0.
 fn quantities(
     given: &document::Quantities,
     resources: &[Resource],

@@ -18,12 +18,12 @@ const SUFFIXES: [(&str, u64); 10] = [
     ("", 1000),
 ];
 
-/// Returns whether a resource is measured in bytes. All others are measured in thousandths.
+/// Returns `true` if a resource is measured in bytes. All others are measured in thousandths.
 fn is_bytes(resource: &str) -> bool {
     resource == "memory" || resource.ends_with("storage")
 }
 
-/// Returns the display unit of a resource: one core, gibibyte or piece.
+/// Returns the display unit of a resource: one core, one gibibyte or one item.
 pub(super) fn unit(resource: &str) -> u64 {
     if is_bytes(resource) { 1 << 30 } else { 1000 }
 }

@@ -17,7 +17,7 @@ use longhaul_core::yaml::Spot;
 use longhaul_formats::Place;
 use longhaul_formats::internal::{parse_records, unused_columns};
 
-/// Fields of a proxy's records that count requests and their time.
+/// Fields of a proxy's traffic records that hold request counts and total time rather than bytes.
 const PROXY_COUNTERS: [&str; 3] = ["failed", "good", "timeNs"];
 
 /// The edges, and an optional note about unused columns.
@@ -205,11 +205,11 @@ struct Table<'a> {
     names: Names<'a>,
     from: usize,
     to: usize,
-    /// Index and header unit of the request and response columns. For `stress`, both are the same
-    /// column.
+    /// For the request and the response column, its index and the unit given in its header. With a
+    /// `stress` column, both refer to that column.
     amounts: [(usize, Option<u64>); 2],
     width: usize,
-    /// Whether the table comes from a proxy, which also reports external requests and self-calls.
+    /// True if the table comes from a proxy, which also reports external requests and self-calls.
     is_from_proxy: bool,
     /// Columns that are ignored and reported in a note.
     unused: Vec<usize>,
@@ -342,8 +342,8 @@ impl<'a> Table<'a> {
             .map_err(|message| (Some(index), message))
     }
 
-    /// Parses a cell as bytes, where a bare number counts `unit` bytes. Returns `None` if it is not
-    /// a valid amount.
+    /// Parses a cell as bytes, where a number without a unit is multiplied by `unit`. Returns
+    /// `None` if the cell is not a valid amount.
     fn bytes(&self, text: &str, unit: u64) -> Result<Option<u64>, SheetProblem> {
         let numbers = self.sheet.numbers();
         let plain = if unit == 1 {

@@ -105,7 +105,8 @@ struct Colony {
     trails: BTreeMap<u32, Vec<f64>>,
 }
 
-/// A roulette wheel over nodes: the most attractive one, and cumulative attractions for sampling.
+/// A roulette wheel for selecting nodes. It holds the most attractive node and the cumulative
+/// attractiveness for sampling.
 #[derive(Debug)]
 struct Wheel {
     best: usize,
@@ -113,7 +114,7 @@ struct Wheel {
 }
 
 impl Wheel {
-    /// Builds a wheel from at least one attraction.
+    /// Builds a wheel from the attractiveness of each node. `attractions` must not be empty.
     fn new(attractions: &[f64]) -> Self {
         Self {
             best: highest(attractions).unwrap_or(0),
@@ -296,7 +297,8 @@ impl Scorer for Colony {
 }
 
 impl GroupScheduler for Colony {
-    /// Returns the plan of the best ant, ranked by services placed and then by worth.
+    /// Returns the plan of the best ant, ranked by the number of services placed and then by group
+    /// score.
     fn plan(
         &mut self,
         cluster: &Cluster<'_>,
@@ -337,7 +339,7 @@ impl GroupScheduler for Colony {
     }
 }
 
-/// Solution of an ant.
+/// The solution that one ant has built.
 #[derive(Debug)]
 struct Ant {
     nodes: Vec<Option<NodeIndex>>,

@@ -120,8 +120,7 @@ impl Annealing {
         }
     }
 
-    /// Decides by the Metropolis criterion whether to accept a step that changes the worth by
-    /// `gain`.
+    /// Returns `true` if the Metropolis criterion accepts a step that changes the score by `gain`.
     fn accepts(&mut self, gain: f64, temperature: f64) -> bool {
         let worse = -gain * self.scale;
         worse <= 0.0 || unit_interval(&mut self.rng) < libm::exp(-worse / temperature)

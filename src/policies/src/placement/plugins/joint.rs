@@ -9,12 +9,12 @@ use longhaul_core::topology::NodeIndex;
 
 use super::objectives::{Objectives, Weighing, highest};
 
-/// Candidate nodes for a group of services, all others being fixed.
+/// A tentative placement of a group of services, with all other services fixed.
 ///
-/// Its worth is the mean, over the services being placed, of their node's weighted final usage and
-/// of the mean benefit of their delays to the rest of the group. With the linear benefit, this
-/// equals the mean of S once the whole group is placed. With the exponential one, it is the mean of
-/// the benefits rather than the benefit of the mean.
+/// Its score (the worth) is the mean, over the services being placed, of their node's weighted
+/// final usage and of the mean benefit of their delays to the rest of the group. With the linear
+/// benefit, this equals the mean of the node score S once the whole group is placed. With the
+/// exponential benefit, it is the mean of the benefits rather than the benefit of the mean.
 #[derive(Debug, Clone)]
 pub(super) struct Joint<'a> {
     objectives: Objectives,
@@ -83,7 +83,8 @@ impl<'a> Joint<'a> {
         self.loads.excess()
     }
 
-    /// Returns whether a pod may move to `to` and fits there. Returns `false` for its current node.
+    /// Returns `true` if a pod may move to `to` and fits there. Returns `false` for its current
+    /// node.
     pub(super) fn fits(&self, index: usize, to: NodeIndex) -> bool {
         let pod = self.pods[index];
         self.nodes[index] != to
@@ -91,7 +92,7 @@ impl<'a> Joint<'a> {
             && self.loads.has_room(to, self.problem.demand(pod))
     }
 
-    /// Computes the worth from scratch, from 0 to 1.
+    /// Computes the group's score from scratch, from 0 to 1.
     pub(super) fn worth(&self) -> f64 {
         let [cpu, memory, latency] = self.parts();
         self.weighing.resources([cpu, memory]) + self.weighing.latency * latency
@@ -128,7 +129,7 @@ impl<'a> Joint<'a> {
         [sums[0] / count, sums[1] / count, latency]
     }
 
-    /// Returns how much the worth would grow if a pod moved to `to`.
+    /// Returns how much the group's score would grow if a pod moved to `to`.
     pub(super) fn gain(&self, index: usize, to: NodeIndex) -> f64 {
         let from = self.nodes[index];
         if from == to {
@@ -217,7 +218,8 @@ impl<'a> Joint<'a> {
     }
 }
 
-/// Places each pod in turn on the node with its highest S. A pod that fits nowhere gets `None`.
+/// Places each pod in turn on the node with the highest score S. A pod that fits nowhere gets
+/// `None`.
 pub(super) fn greedy(
     objectives: &Objectives,
     cluster: &Cluster<'_>,

@@ -61,12 +61,12 @@ pub fn find(name: &str) -> Option<&'static Plugin> {
         .find(|plugin| plugin.policy.name == name)
 }
 
-/// Placement of a group.
+/// The nodes planned for a group of services.
 #[derive(Debug, Clone, PartialEq)]
 pub struct GroupPlan {
     /// The node of each requested service, or `None` if it fits nowhere. Capacities are respected.
     pub nodes: Vec<Option<NodeIndex>>,
-    /// Whether it is proven that no other plan has a higher [`worth`].
+    /// True if it is proven that no other plan has a higher [`worth`].
     pub proven: bool,
     /// Number of steps, ants or generations used.
     pub tried: u64,

@@ -14,22 +14,23 @@ use super::parameters::{
 /// Weights of the objectives.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Objectives {
-    /// Whether to prefer used nodes, as in the paper, instead of empty ones.
+    /// True if heavily used nodes are preferred over empty ones, as in the paper.
     pub packing: bool,
-    /// Milliseconds after which the benefit has fallen to 1/e; `None` for the linear benefit.
+    /// Delay in milliseconds at which the latency benefit has fallen to 1/e; `None` for the linear
+    /// benefit.
     pub lambda_ms: Option<f64>,
     /// Weights of CPU, memory and latency. They need not sum to 1.
     pub weights: [f64; 3],
-    /// Whether to round scores to integers.
+    /// True if scores are rounded to integers.
     pub rounded: bool,
 }
 
 /// The terms of a node's score, each from 0 to 1. Higher is better.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Parts {
-    /// `f_cpu`, or its complement when preferring empty nodes.
+    /// The CPU usage term `f_cpu`, or its complement when preferring empty nodes.
     pub cpu: f64,
-    /// `f_mem`, or its complement when preferring empty nodes.
+    /// The memory usage term `f_mem`, or its complement when preferring empty nodes.
     pub memory: f64,
     /// The latency benefit `g_lat`.
     pub latency: f64,

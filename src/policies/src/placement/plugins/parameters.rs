@@ -25,7 +25,8 @@ pub(super) const BENEFIT: Definition = Definition {
     default: Value::Choice("linear"),
 };
 
-/// [`BENEFIT`] with the exponential default that the paper uses for the integer program.
+/// Like [`BENEFIT`], but defaults to the exponential benefit, which the paper uses for the integer
+/// program.
 pub(super) const BENEFIT_EXP: Definition = Definition {
     default: Value::Choice("exp"),
     ..BENEFIT

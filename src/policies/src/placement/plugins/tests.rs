@@ -1,4 +1,4 @@
-//! Tests of the study's test vector, of the joint worth, and of invariants of all plug-ins.
+//! Tests of the study's test vector, of the group score, and of the invariants of all plug-ins.
 
 use proptest::prelude::*;
 use rand::SeedableRng;
@@ -150,7 +150,7 @@ fn first_pod_gets_full_latency_benefit() {
     assert!(cluster.mean_delay_ms(1, 0).abs() < 1e-12);
 }
 
-/// Computes the joint worth from its definition, using only the draft.
+/// Computes the group score from its definition, using only the draft.
 fn reference_worth(
     objectives: &Objectives,
     cluster: &Cluster<'_>,
@@ -204,7 +204,7 @@ fn reference_worth(
     100.0 * sum / placed.len().max(1) as f64
 }
 
-/// Returns the best worth over all feasible placements of `pods`, or `None` if there is none.
+/// Returns the best group score over all feasible placements of `pods`, or `None` if there is none.
 pub(super) fn best_of_all(
     objectives: &Objectives,
     cluster: &Cluster<'_>,
@@ -265,7 +265,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(150))]
 
     #[test]
-    fn joint_worth_matches_definition(
+    fn group_score_matches_definition(
         problem in problems(7, 5),
         objectives in objectives(),
         walk in prop::collection::vec((0usize..7, 0usize..5), 1..20),
@@ -319,7 +319,7 @@ proptest! {
     }
 }
 
-/// Returns whether no node is overcommitted further than before.
+/// Returns `true` if no node is overcommitted further than before.
 fn keeps_capacities(before: &Cluster<'_>, after: &Cluster<'_>) -> bool {
     (0..before.problem().hosts().len()).all(|node| {
         after.loads().is_within(node) || before.loads().asked(node) == after.loads().asked(node)

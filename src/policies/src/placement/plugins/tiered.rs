@@ -19,11 +19,11 @@ use super::{GroupPlan, GroupScheduler, Plugin, aco, annealing, ilp, nsga2, worth
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Tier {
     Fast,
-    /// The slower plug-in.
+    /// The slower plug-in, which gives the better answer.
     Better,
 }
 
-/// Next action for a question.
+/// The next action for a pending `Question`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Step<A> {
     /// Wait until an answer arrives or until the given time, if any.
@@ -187,15 +187,16 @@ fn slow(plugin: &Plugin, setting: Setting) -> Box<dyn GroupScheduler> {
     })
 }
 
-/// A plug-in that first places greedily and then runs a slower group scheduler until a deadline.
+/// A plug-in that first places greedily (the fast tier) and then runs a slower group scheduler
+/// until a deadline.
 pub struct Tiered<C> {
     pub objectives: Objectives,
-    /// Source of the better answer.
+    /// The slower scheduler, which provides the better answer.
     pub slow: Box<dyn GroupScheduler>,
     /// Maximum number of services of a group that are planned together when one of them is scored.
     pub ahead: usize,
     pub clock: C,
-    /// Time limit of an answer.
+    /// Timeout for the slower scheduler's answer.
     pub patience: Span,
 }
 
@@ -308,12 +309,12 @@ mod tests {
         assert_eq!(in_time.poll(at(17)), Step::Done);
         assert_eq!(question.poll(at(15)), Step::Answer("fast", Tier::Fast));
         question.better(at(15), "better");
-        // The answer has been given.
+        // The answer was already returned.
         assert_eq!(question.poll(at(15)), Step::Done);
     }
 
     #[test]
-    fn late_answer_is_last_resort() {
+    fn late_answer_is_used_as_fallback() {
         let mut question = asked();
         question.better(at(16), "better");
         let step = question.clone().poll(at(16));
@@ -323,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn giving_up_releases_fast_answer() {
+    fn fast_answer_wins_when_slow_tier_gives_up() {
         let mut question = asked();
         question.gave_up();
         assert_eq!(question.poll(at(11)), Step::Wait(None));
@@ -345,8 +346,8 @@ mod tests {
         }
     }
 
-    /// Polls the deadline a given number of times and then puts all pods on one node, or gives up
-    /// if time runs out.
+    /// A fake scheduler that polls the deadline a given number of times and then puts all pods on
+    /// one node. It gives up if time runs out.
     struct SlowScheduler(u64, NodeIndex);
 
     impl GroupScheduler for SlowScheduler {
@@ -363,7 +364,7 @@ mod tests {
     }
 
     #[test]
-    fn timely_plan_wins_unless_worse() {
+    fn slow_plan_wins_unless_late_or_worse() {
         let problem = regions(3, 2, 8);
         let pods: Vec<ServiceIndex> = (0..8).collect();
         let cluster = Cluster::empty(&problem);

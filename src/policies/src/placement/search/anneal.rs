@@ -31,11 +31,12 @@ pub(super) struct Anneal<'a> {
     members: Vec<Vec<ServiceIndex>>,
     /// Index of each service in its node's member list.
     positions: Vec<usize>,
-    /// Free capacity of each node, negative if overloaded, and demand of each service, by resource.
+    /// Free capacity of each node by resource, negative if overloaded. `demand` holds the demand of
+    /// each service.
     remaining: Vec<i64>,
     demand: Vec<i64>,
     resource_count: usize,
-    /// Whether moves have neither a price nor a limit.
+    /// True if moves have neither a price nor a limit.
     moves_freely: bool,
     /// Services with internal or external traffic. Moving the others gains nothing.
     active: Vec<ServiceIndex>,
@@ -101,7 +102,7 @@ impl<'a> Anneal<'a> {
         }
     }
 
-    /// Returns whether a node has room for a service, optionally in exchange for another one.
+    /// Returns `true` if a node has room for a service, optionally in exchange for another one.
     fn has_room(&self, node: NodeIndex, joins: ServiceIndex, leaves: Option<ServiceIndex>) -> bool {
         (0..self.resource_count).all(|resource| {
             let left = leaves.map_or(0, |leaves| {
@@ -246,7 +247,8 @@ impl<'a> Anneal<'a> {
             .iter()
             .find(|link| link.peer == partner)
         {
-            // Each delta assumed that the other service stays. Their link is in fact only reversed.
+            // Each delta assumed that the other service stays where it is. In a swap, the link
+            // between the two is only reversed, so correct for that.
             delta +=
                 self.problem.link_cost(link, home, to) + self.problem.link_cost(link, to, home);
         }

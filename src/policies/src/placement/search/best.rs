@@ -56,7 +56,7 @@ impl<'a> Best<'a> {
         ));
     }
 
-    /// Returns whether the placement is feasible and has zero cost, so nothing can beat it.
+    /// Returns `true` if the placement is feasible and has zero cost, so nothing can beat it.
     pub(super) fn is_ideal(&self) -> bool {
         self.rank.violation <= 0.0 && self.rank.cost.as_kb_ms() <= 0.0
     }

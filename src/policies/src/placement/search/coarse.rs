@@ -91,7 +91,7 @@ fn share(amount: u64, percent: u64) -> u64 {
     (u128::from(amount) * u128::from(percent.min(100)) / 100) as u64
 }
 
-/// Returns whether two services may run on the same nodes and fit together.
+/// Returns `true` if two services may run on the same nodes and fit together.
 fn may_merge(problem: &Problem, a: ServiceIndex, b: ServiceIndex, max_demand: &[u64]) -> bool {
     let services = problem.services();
     let both = problem
@@ -145,7 +145,8 @@ fn contract(problem: &Problem, part_of: &[ServiceIndex], parts: usize) -> Proble
             .zip(own)
             .for_each(|(sum, pull)| *sum += pull);
     }
-    // Sort and merge duplicates. A map would dominate the time of a cycle on regions.
+    // Sort the edges and merge duplicates. Using a map would dominate the running time of an
+    // improvement cycle on regions.
     let between = problem.edges().iter().map(|edge| Edge {
         from: part_of[edge.from],
         to: part_of[edge.to],

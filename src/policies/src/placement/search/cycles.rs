@@ -12,7 +12,7 @@ use super::space::{SearchSpace, lanes};
 use crate::placement::{IGNORE_PROGRESS, Placement};
 use longhaul_core::random::{below, unit_interval};
 
-/// Initial trials of a cycle per service and node.
+/// Initial number of trials in a cycle, per service and node.
 const CYCLE_TRIALS: u64 = 2;
 /// Number of cycles after which the trials per service and node grow by one.
 const CYCLES_PER_INCREMENT: u64 = 12;
@@ -26,13 +26,13 @@ const MAX_START_TEMPERATURE: f64 = 3e-2;
 /// Ratio of the final temperature to the start temperature.
 const COOLING_RATIO: f64 = 0.01;
 
-/// Number of parallel cycles for a large problem.
+/// Number of cycles that run in parallel for a large problem.
 pub(super) const LANES: usize = 4;
 /// Probability that a cycle first anneals the assignment to regions.
 const REGIONAL_PROBABILITY: f64 = 0.6;
-/// That phase gets the cycle's trials divided by this.
+/// The region phase gets the cycle's number of trials divided by this value.
 const REGIONAL_TRIALS_DIVISOR: u64 = 5;
-/// Factor on the temperature in that phase.
+/// Factor applied to the temperature in the region phase.
 const REGIONAL_HEAT: f64 = 10.0;
 
 /// Runs cycles from random temperatures, `count` at a time, until the trial count reaches `end`.

@@ -1,12 +1,12 @@
-//! Lookup tables for annealing trials: delays both ways side by side, near nodes, and cheap random
-//! draws.
+//! Lookup tables for annealing trials: the delays in both directions, each node's nearest
+//! neighbours, and cheap random numbers.
 
 use std::sync::LazyLock;
 
 use crate::placement::Problem;
 use longhaul_core::topology::NodeIndex;
 
-/// Number of near nodes per node.
+/// Number of nearest neighbours stored per node.
 const NEAR: usize = 8;
 
 /// Resolution of the table of acceptance thresholds.
@@ -16,16 +16,16 @@ const STEPS: u16 = 4096;
 #[derive(Debug)]
 pub(super) struct DelayTable {
     nodes: usize,
-    /// Delay there and back in milliseconds, row by row.
+    /// The delays in both directions for each pair of nodes, in milliseconds and row-major order.
     delays: Vec<[f64; 2]>,
-    /// The nearest nodes of each, up to [`NEAR`], nearest first.
+    /// Up to [`NEAR`] nearest neighbours of each node, nearest first.
     near: Vec<NodeIndex>,
     near_count: usize,
     /// Exponential quantiles: -ln of the midpoint of each step from 0 to 1.
     tolerance: &'static [f64],
 }
 
-/// Computed once, rather than for every problem.
+/// Quantiles of the exponential distribution, computed once and shared by all problems.
 static LOGARITHMS: LazyLock<Vec<f64>> = LazyLock::new(|| {
     (0..STEPS)
         .map(|step| -libm::log((f64::from(step) + 0.5) / f64::from(STEPS)))
@@ -68,7 +68,7 @@ impl DelayTable {
         }
     }
 
-    /// Returns the delays from `node` and back, indexed by the other node.
+    /// Returns the delays from and to `node`, indexed by the other node.
     pub(super) fn row(&self, node: NodeIndex) -> &[[f64; 2]] {
         &self.delays[node * self.nodes..(node + 1) * self.nodes]
     }

@@ -17,7 +17,7 @@ pub(super) struct Descent<'a> {
     evaluator: Evaluator<'a>,
     /// The services on each node.
     members: Vec<Vec<ServiceIndex>>,
-    /// Services that may have become improvable, each once.
+    /// Queue of services whose placement may have become improvable, without duplicates.
     queue: VecDeque<ServiceIndex>,
     queued: Vec<bool>,
     /// Moves since the last `keep`: service and former node.
@@ -138,12 +138,12 @@ impl<'a> Descent<'a> {
             if is_late && self.evaluator.rank().is_allowed() {
                 continue;
             }
-            // A service that has moved is in the queue again.
+            // A service that moves is queued again, so the result can be ignored.
             let _ = self.shift(service) || self.join(service) || self.swap(service);
         }
     }
 
-    /// Moves a service to its best node. Returns whether it moved.
+    /// Moves a service to its best node. Returns `true` if it moved.
     fn shift(&mut self, service: ServiceIndex) -> bool {
         let mut row = std::mem::take(&mut self.row);
         self.evaluator.traffic_row(service, None, &mut row);
@@ -183,7 +183,7 @@ impl<'a> Descent<'a> {
     }
 
     /// Tries to move a service and one of its peers together to the best node for both. Returns
-    /// whether they moved.
+    /// `true` if they moved.
     fn join(&mut self, service: ServiceIndex) -> bool {
         let problem = self.problem();
         let home = self.evaluator.node(service);
@@ -223,7 +223,8 @@ impl<'a> Descent<'a> {
         false
     }
 
-    /// Tries to swap a service with one on a cheaper but full node. Returns whether it did.
+    /// Tries to swap a service with one on a cheaper but full node. Returns `true` if they were
+    /// swapped.
     fn swap(&mut self, service: ServiceIndex) -> bool {
         let problem = self.problem();
         let home = self.evaluator.node(service);

@@ -1,10 +1,10 @@
-//! Grows placements from scratch and improves the best of them.
+//! Builds ("grows") placements from scratch and improves the best of them.
 //!
-//! A large problem with distinct regions grows a single placement from an
-//! [`outline`](super::outline). It then alternates between re-solving each region separately
-//! ([`resettle`](super::resettle)) and global [`cycles`](super::cycles), favouring whichever gained
-//! more per trial. Resettling wins if applications fit within regions, and cycles win if all
-//! services communicate.
+//! For a large problem with distinct regions, a single placement is grown from an
+//! [`outline`](super::outline). The search then alternates between re-solving each region
+//! separately ([`resettle`](super::resettle)) and global [`cycles`](super::cycles), favouring
+//! whichever gained more per trial. Re-solving regions works better if applications fit within
+//! regions, and cycles work better if all services communicate.
 
 use rand_chacha::ChaCha8Rng;
 
@@ -19,46 +19,49 @@ use super::space::{SearchSpace, lanes};
 use crate::placement::{IGNORE_PROGRESS, Placement, TimeUp, start};
 use longhaul_core::random::unit_interval;
 
-/// Number of placements to grow; the first ignores regions. Small problems use `SMALL_CANDIDATES`.
-/// Rounds of at most [`SHORT_ROUND_TRIALS`] trials per service and node grow only one.
+/// Number of candidate placements to build; the first ignores regions. Small problems use
+/// `SMALL_CANDIDATES`. Rounds of at most [`SHORT_ROUND_TRIALS`] trials per service and node build
+/// only one.
 const CANDIDATES: usize = 8;
 const SMALL_CANDIDATES: usize = 4;
 const SHORT_ROUND_TRIALS: u64 = 16;
 
-/// Growing all candidates takes at most this many trials per service and node, and at most the
+/// Maximum trials per service and node for building all candidates. They are also capped at the
 /// round's trials divided by `GROWTH_DIVISOR`.
 const MAX_GROWTH_TRIALS: u64 = 40;
 const GROWTH_DIVISOR: u64 = 4;
 
-/// The same limits for each stage of improvement, after which the worse half is dropped.
+/// Maximum trials per service and node for each improvement stage, also capped at the round's
+/// trials divided by `STAGE_DIVISOR`. After each stage, the worse half of the candidates is
+/// dropped.
 const MAX_STAGE_TRIALS: u64 = 32;
 const STAGE_DIVISOR: u64 = 8;
 
-/// The first resettling takes at most this many trials per service and node, and at most the
-/// remaining trials divided by `SETTLING_DIVISOR`.
+/// Maximum trials per service and node for the first pass that re-solves each region. They are also
+/// capped at the remaining trials divided by `SETTLING_DIVISOR`.
 const MAX_SETTLING_TRIALS: u64 = 24;
 const SETTLING_DIVISOR: u64 = 4;
-/// Trials per service and node for each later turn of resettling or cycles.
+/// Trials per service and node for each later pass of re-solving regions or running cycles.
 const TURN_TRIALS: u64 = 8;
 /// Probability of choosing the method with the lower gain.
 const EXPLORATION_RATE: f64 = 0.15;
 /// Weight of the latest turn in the moving average of a method's gain.
 const GAIN_SMOOTHING: f64 = 0.5;
 
-/// A quick placement uses services times nodes divided by this as its number of trials.
+/// The number of trials for a quick placement is services × nodes divided by this value.
 const QUICK_DIVISOR: u64 = 4;
 
 /// Initial maximum size of merged services, in percent of a node.
 const PLAIN_PART: u64 = 100;
 
-/// Whether growing a placement starts by assigning regions.
+/// Specifies whether building a placement starts by assigning services to regions.
 #[derive(Debug, Clone, Copy)]
 enum Seed {
     Nothing,
     Regions,
 }
 
-/// Grows a placement with few trials, so that a large problem has an early result.
+/// Builds a placement with few trials, so that a large problem has an early result.
 pub(super) fn grow_quickly(
     space: &SearchSpace<'_>,
     context: &mut Context<'_>,
@@ -75,8 +78,8 @@ pub(super) fn grow_quickly(
     placement
 }
 
-/// Runs one round: grows candidates, repeatedly improves them and drops the worse half, then runs
-/// cycles on the winner.
+/// Runs one round: builds candidate placements, repeatedly improves them and drops the worse half,
+/// then runs improvement cycles on the winner.
 pub(super) fn round(
     space: &SearchSpace<'_>,
     trials: u64,
@@ -97,7 +100,7 @@ pub(super) fn round(
         () => CANDIDATES,
     };
     let max_trials = MAX_GROWTH_TRIALS.saturating_mul(space.size());
-    // A short round has nothing left for cycles.
+    // A short round has no trials left for improvement cycles.
     let divisor = if trials <= max_trials {
         1
     } else {
@@ -152,7 +155,8 @@ fn improve_outline(
         .min(MAX_SETTLING_TRIALS.saturating_mul(space.size()));
     let mut until = context.trials.saturating_add(first);
     resettle(space, &mut best, &groups, until, context, rng);
-    // Gain per trial of settling and of cycles; infinite until one is known.
+    // Gain per trial of re-solving regions and of cycles. Each is infinite until it has been
+    // measured.
     let mut gains = [f64::INFINITY; 2];
     while context.trials < end && !best.is_ideal() && !(context.time_up)() {
         let settles = (gains[0] >= gains[1]) != (unit_interval(rng) < EXPLORATION_RATE);
@@ -180,9 +184,9 @@ fn improve_outline(
     best.placement
 }
 
-/// Grows a placement from scratch and returns it with the number of trials used. Merges
-/// communicating services and anneals from the coarsest level down, on regions first if `seed` says
-/// so.
+/// Builds a placement from scratch and returns it with the number of trials used. Merges
+/// communicating services and anneals from the coarsest level down, starting on regions if `seed`
+/// requests that.
 fn grow(
     space: &SearchSpace<'_>,
     seed: Seed,

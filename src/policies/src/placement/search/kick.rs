@@ -8,11 +8,11 @@ use crate::placement::problem::ServiceIndex;
 use longhaul_core::random::below;
 use longhaul_core::topology::NodeIndex;
 
-/// Maximum number of services in one kick.
+/// Maximum number of services moved by one perturbation.
 const MAX_GROUP_SIZE: usize = 8;
 
-/// Applies a random kick. Returns `false` if it failed; the caller must then undo any partial
-/// moves.
+/// Applies a random perturbation (a kick). Returns `false` if it failed; the caller must then undo
+/// any partial moves.
 pub(super) fn kick(descent: &mut Descent<'_>, rng: &mut ChaCha8Rng) -> bool {
     let services = descent.problem().services().len();
     if services == 0 || descent.problem().hosts().len() < 2 {
@@ -92,8 +92,8 @@ fn group(
     group
 }
 
-/// Evicts the services that lose the least until `node` is within capacity. Returns whether that
-/// succeeded.
+/// Evicts the services that are cheapest to move until `node` is within capacity. Returns `true` on
+/// success.
 fn make_room(descent: &mut Descent<'_>, node: NodeIndex, stay: &[ServiceIndex]) -> bool {
     while descent.evaluator().problem().objective().overload
         == crate::placement::Overload::Forbidden

@@ -84,19 +84,19 @@ pub(super) const POLICY: Policy = Policy {
     },
 };
 
-/// Scale of the final branch and bound in a small problem. Its step budget is `effort` times this,
-/// divided by services times nodes, which takes about a second by default.
+/// Scales the step budget of the final branch and bound for a small problem. The budget is `effort`
+/// × this value / (services × nodes), which takes about a second by default.
 ///
-/// After earlier rounds it gets as many steps as the round had trials, because many problems are
-/// proven early. Both budgets shrink if services have many links.
+/// After each earlier round, branch and bound gets as many steps as the round had trials, because
+/// many problems can be proven optimal early. Both budgets shrink if services have many links.
 const PROOF_STEPS: u64 = 10_000_000;
 
-/// Above this product of services and nodes, proofs would dominate the time. Intermediate proofs
-/// then get at most the final budget divided by `WIDE_DIVISOR`.
+/// If services × nodes exceeds this value, optimality proofs would dominate the running time.
+/// Intermediate proofs then get at most the final budget divided by `WIDE_DIVISOR`.
 const WIDE_SIZE: u64 = 1000;
 const WIDE_DIVISOR: u64 = 4;
 
-/// Factor on `effort` for small problems, which spend it in independent rounds.
+/// Multiplier of `effort` for small problems, which spend their trials in independent rounds.
 const SMALL_EFFORT_FACTOR: u64 = 24;
 /// Trials per service and node in each of the first [`FIRST_ROUNDS`] rounds. Later rounds double.
 const FIRST_ROUND_TRIALS: u64 = 16;
@@ -112,7 +112,7 @@ const WORKERS: [usize; 3] = [1, 8, 32];
 pub struct Search {
     /// Trials per service and node.
     pub effort: u64,
-    /// Number of kicks for small problems.
+    /// Number of random perturbations (kicks) for small problems.
     pub kicks: u64,
     pub stream: ChaCha8Rng,
 }
@@ -170,7 +170,8 @@ impl Search {
                 &mut best,
                 &mut context,
             );
-            // Other worker counts give other results, and none of them should beat the search.
+            // The greedy result depends on the number of workers, and no such result should beat
+            // the search.
             for workers in WORKERS {
                 if !(proven || best.is_ideal() || time_up()) {
                     best.take(
@@ -188,7 +189,7 @@ impl Search {
                     &mut context,
                     &mut self.stream,
                 ));
-                // The next feasible candidate is a long way off, so repair this one.
+                // The next feasible candidate will take a long time to find, so repair this one.
                 if !best.rank.is_allowed() {
                     best.offer(descend(problem, best.placement.clone(), time_up));
                 }
@@ -208,8 +209,9 @@ impl Search {
         }
     }
 
-    /// Runs rounds, each followed by kicks and, if long enough, a proof attempt. Returns whether
-    /// optimality was proven, and the number of kicks and proof steps.
+    /// Runs rounds of search, each followed by random perturbations (kicks) and, if the round is
+    /// long enough, a proof attempt. Returns whether optimality was proven, and the number of kicks
+    /// and proof steps.
     fn rounds(
         &mut self,
         space: &SearchSpace<'_>,
@@ -262,7 +264,7 @@ impl Search {
         (false, kicks + steps)
     }
 
-    /// Applies up to `max_kicks` kicks to `best` and returns their number.
+    /// Applies up to `max_kicks` random perturbations to `best` and returns how many were applied.
     fn kick(&mut self, best: &mut Best<'_>, max_kicks: u64, time_up: TimeUp<'_>) -> u64 {
         let mut descent = Descent::new(Evaluator::new(best.problem, best.placement.clone()));
         let mut kicks = 0;

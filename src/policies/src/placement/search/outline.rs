@@ -20,12 +20,12 @@ use super::tables::{
 };
 use crate::placement::{IGNORE_PROGRESS, Overload, Placement};
 
-/// Number of outlines at the start and at the end.
+/// Population size at the start. `MIN_POPULATION` is the size at the end.
 const POPULATION: usize = 16;
 const MIN_POPULATION: usize = 3;
 
-/// Trials per service and region for growing an outline, for its first improvement, and for
-/// improving a child.
+/// Trials per service and region for building an assignment to regions. `IMPROVED` is for its first
+/// improvement, and `CHILD` for improving a child.
 const GROWN: u64 = 10;
 const IMPROVED: u64 = 5;
 const CHILD: u64 = 2;
@@ -35,19 +35,20 @@ const CHILD: u64 = 2;
 const SMALL_PARTS: f64 = 20.0;
 const LARGE_PARTS: f64 = 100.0;
 
-/// Both part sizes are probed with at most this many trials per service and region, and at most the
+/// Maximum trials per service and region for testing both part sizes. They are also capped at the
 /// budget divided by `PROBE_DIVISOR`.
 const MAX_PROBE_TRIALS: u64 = 15;
 const PROBE_DIVISOR: u64 = 20;
-/// The services form separate applications if small parts cost this many times more than large
-/// ones.
+/// The services are assumed to form separate applications if the cost with small parts exceeds the
+/// cost with large parts by this factor.
 const MIN_COST_RATIO: f64 = 1.25;
 
-/// Trials per common part and region for annealing a crossover.
+/// Trials for annealing a crossover, per region and per part that both parents share.
 const CROSSING: u64 = 50;
 
-/// The outline takes at most this many trials per service and region, and at most the round's
-/// trials divided by `ROUND_DIVISOR`. A smaller budget starts with fewer outlines.
+/// Maximum trials per service and region for assigning services to regions. They are also capped at
+/// the round's trials divided by `ROUND_DIVISOR`. A smaller budget starts with a smaller
+/// population.
 const MAX_TRIALS: u64 = 1300;
 const ROUND_DIVISOR: u64 = 2;
 
@@ -103,8 +104,8 @@ pub(super) fn outline(
     Some(best?.placement())
 }
 
-/// Returns whether large parts give a much lower cost than small ones, growing one outline of each
-/// with `trials` trials. Returns `None` if the services do not fit.
+/// Returns `true` if large parts give a much lower cost than small ones, judging by one assignment
+/// built for each size with `trials` trials. Returns `None` if the services do not fit.
 fn has_applications(
     (graph, sites): (&Graph, &Sites),
     trials: u64,

@@ -12,7 +12,8 @@ use crate::placement::{IGNORE_PROGRESS, OnProgress, Placement, Problem};
 pub(super) struct Population<'a>(Vec<Best<'a>>);
 
 impl<'a> Population<'a> {
-    /// Builds a population from the results of all lanes and adds their trials to the count.
+    /// Builds a population from the results of parallel runs and adds their trials to the trial
+    /// count.
     pub(super) fn from_results(
         problem: &'a Problem,
         found: Vec<(Placement, u64)>,

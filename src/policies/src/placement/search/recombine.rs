@@ -70,7 +70,8 @@ fn adopt_parts<'a>(
     }
 }
 
-/// Moves one part to its nodes in `from` and returns whether that helped. Reverts it otherwise.
+/// Moves one part to its nodes in `from` and returns `true` if that is an improvement. Reverts the
+/// move otherwise.
 fn adopt_part(evaluator: &mut Evaluator<'_>, part: &[ServiceIndex], from: &Placement) -> bool {
     let before = evaluator.rank();
     let homes: Vec<_> = part

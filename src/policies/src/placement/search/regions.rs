@@ -16,8 +16,9 @@ const MIN_NODES: usize = 6;
 /// Regions count as distinct if adding one shrinks the largest radius by this factor.
 const MIN_RADIUS_DROP: f64 = 2.0;
 
-/// Indivisible services never fill a node completely. In small problems, this percentage of its
-/// capacity is usable. In large ones, `GRAIN` times the mean demand is held back per node.
+/// Percentage of a node's capacity that counts as usable in small problems, since indivisible
+/// services never fill a node completely. Large problems instead hold back `GRAIN` times the mean
+/// demand per node.
 const SMALL_PERCENT: u64 = 97;
 const GRAIN: f64 = 0.3;
 
@@ -26,7 +27,7 @@ const GRAIN: f64 = 0.3;
 pub(super) struct Regions {
     pub(super) problem: Problem,
     region_of: Vec<usize>,
-    /// Whether the regions are clearly separate, rather than cut from a continuum of distances.
+    /// True if the regions are clearly separate, rather than cut from a continuum of distances.
     pub(super) lie_apart: bool,
 }
 
@@ -175,9 +176,11 @@ fn distance(problem: &Problem, a: NodeIndex, b: NodeIndex) -> f64 {
     problem.delay_ms(a, b) + problem.delay_ms(b, a)
 }
 
-/// Picks region centres by farthest-point sampling, and returns whether the regions are distinct.
+/// Picks region centres by farthest-point sampling. Also returns `true` if the regions are
+/// distinct.
 ///
-/// The count is where the radius drops most steeply, or about √nodes if there is no steep drop.
+/// The number of centres is the one at which the radius drops most steeply, or about √nodes if
+/// there is no steep drop.
 fn centres(problem: &Problem) -> (Vec<NodeIndex>, bool) {
     let usual = problem.hosts().len().isqrt();
     let min_count = (usual / 2).max(2);
@@ -366,7 +369,8 @@ mod tests {
         }
     }
 
-    /// Services in their region stay there, and all others go there.
+    /// Services that are already in their assigned region keep their node, and all others move to
+    /// their assigned region.
     #[test]
     fn grow_moves_only_reassigned_services() {
         let problem = problem(40, 2);

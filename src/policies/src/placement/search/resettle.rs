@@ -18,11 +18,11 @@ use longhaul_core::topology::NodeIndex;
 
 /// Trials per service and node for re-solving a region once.
 const REGION_TRIALS: u64 = 200;
-/// Population size at the start and at the end.
+/// Population size at the start. `MIN_POPULATION` is the size at the end.
 const POPULATION: usize = 4;
 const MIN_POPULATION: usize = 2;
-/// Trials per service and node for growing a placement, for its first improvement, and for
-/// improving a child.
+/// Trials per service and node for building a placement. `IMPROVED` is for its first improvement,
+/// and `CHILD` for improving a child.
 const GROWN: u64 = 10;
 const IMPROVED: u64 = 10;
 const CHILD: u64 = 5;
@@ -30,7 +30,7 @@ const CHILD: u64 = 5;
 /// Maximum size of a part that moves as a unit, in percent of a node.
 const LARGEST: f64 = 100.0;
 
-/// Trials per common part and node for annealing a crossover.
+/// Trials for annealing a crossover, per node and per part that both parents share.
 const CROSSING: u64 = 50;
 
 /// Re-solves every region repeatedly, keeping improvements, until the trial count reaches `end`.

@@ -20,10 +20,10 @@ pub(super) struct Context<'a> {
 /// Start and end temperatures for all levels.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Heat {
-    /// Relative to the typical cost of a random move: the start on the coarsest level, the start on
-    /// the other levels, and the end on each.
+    /// Temperatures relative to the typical cost of a random move. `top` is the start on the
+    /// coarsest level, `below` the start on the other levels, and `end` the end on every level.
     Shares { top: f64, below: f64, end: f64 },
-    /// Absolute, in kilobytes times milliseconds.
+    /// Absolute temperatures, in kilobytes times milliseconds.
     Fixed { from: f64, to: f64 },
 }
 
@@ -89,8 +89,8 @@ impl<'a> Scales<'a> {
             .map_or(self.problem, |above| &self.levels[above].problem)
     }
 
-    /// Returns an initial placement on the coarsest level where everything fits, discarding coarser
-    /// levels.
+    /// Returns an initial placement on the coarsest level at which all services fit, and discards
+    /// the levels above it.
     pub(super) fn begin(&mut self, time_up: TimeUp<'_>) -> Placement {
         loop {
             let placement = start(self.top());

@@ -50,8 +50,8 @@ impl<'a> SearchSpace<'a> {
     }
 }
 
-/// Runs `work` for `count` lanes, each with its index and its own generator, in parallel if the
-/// problem is large. The results do not depend on the number of CPUs.
+/// Runs `work` `count` times, each time with its index and a separate random generator, in parallel
+/// if the problem is large. The results do not depend on the number of CPUs.
 pub(super) fn lanes<T: Send>(
     space: &SearchSpace<'_>,
     count: usize,

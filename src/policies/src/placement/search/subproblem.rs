@@ -1,11 +1,11 @@
-//! [`Subproblem`]: a subset of the nodes and their services, as a problem of its own.
+//! [`Subproblem`]: a subset of the nodes and their services, treated as a separate problem.
 
 use crate::placement::problem::{Edge, Service, ServiceIndex};
 use crate::placement::{Placement, Problem};
 use longhaul_core::topology::NodeIndex;
 
-/// Some nodes and the services on them. All other services are fixed, and traffic with them appears
-/// as pulls.
+/// A subset of the nodes and the services on them. All other services are fixed, and traffic with
+/// them becomes a fixed cost per node (a pull).
 pub(super) struct Subproblem {
     pub(super) problem: Problem,
     services: Vec<ServiceIndex>,

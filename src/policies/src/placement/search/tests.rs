@@ -380,7 +380,7 @@ fn result_is_independent_of_thread_count() {
 
 /// Services without traffic stay, unless they free capacity.
 #[test]
-fn every_move_improves_rank() {
+fn result_contains_no_useless_moves() {
     for free in [1000, 2000, 4000] {
         let problem = social(true, free, Objective::default());
         let placement = placed("search", &[], &problem).placement;

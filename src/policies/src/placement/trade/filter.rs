@@ -27,7 +27,8 @@ mod tests {
     use crate::placement::{Evaluator, Objective};
     use longhaul_core::units::Delay;
 
-    /// Two nodes hold two services each. `a` talks to `c` and `b` to `d`, each across nodes.
+    /// Returns a problem with two nodes that hold two services each. `a` talks to `c` and `b` to
+    /// `d`, in both cases across nodes.
     fn draft() -> Draft {
         let services = [("a", 0), ("b", 0), ("c", 1), ("d", 1)];
         Draft {

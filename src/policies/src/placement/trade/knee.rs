@@ -1,7 +1,7 @@
-//! The knee of a latency curve: the load at which tail latency turns steep, and the latency there
-//! as a target.
+//! Finds the knee of a latency curve: the load at which tail latency starts to rise steeply. The
+//! latency at the knee serves as a target.
 //!
-//! The paper marks knees but gives no rule. Neither rule here reproduces both of its marks.
+//! The paper marks two knees but gives no rule for finding them. Neither rule here reproduces both.
 
 use longhaul_core::units::Span;
 
@@ -116,10 +116,10 @@ mod tests {
         (500.0, 8950),
     ];
 
-    /// Golden values. The paper marks 600 at 1.93 s and 200 at 0.62 s, and each rule finds one of
-    /// them.
+    /// Golden values. The paper marks knees at 600 requests/s (1.93 s) and 200 requests/s (0.62 s),
+    /// and each rule finds one of them.
     #[test]
-    fn rules_match_paper_marks() {
+    fn each_rule_finds_one_published_knee() {
         for (points, rule, load, ms) in [
             (&READ_USER[..], Rule::Jump, 500.0, 310),
             (&READ_USER, Rule::Chord, 600.0, 1930),

@@ -5,7 +5,7 @@ use crate::placement::problem::{Edge, ServiceIndex};
 /// Byte counters of a pair of services, sampled once per step over the window, oldest first.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Counters {
-    /// The upstream service, whose sidecar counts.
+    /// The calling service, whose sidecar reports the counters.
     pub from: ServiceIndex,
     pub to: ServiceIndex,
     /// Bytes received during requests: `istio_tcp_received_bytes_total`.
@@ -36,7 +36,7 @@ pub fn stress(edge: &Edge) -> f64 {
     f64::midpoint(edge.request as f64, edge.response as f64)
 }
 
-/// Traffic between services, according to the mesh's last answer.
+/// Traffic between services, as last reported by the service mesh.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct StressGraph {
     edges: Vec<Edge>,
@@ -66,7 +66,7 @@ impl StressGraph {
         &self.edges
     }
 
-    /// Returns whether the mesh failed to answer the last time.
+    /// Returns `true` if the latest query to the service mesh failed.
     pub fn is_stale(&self) -> bool {
         self.stale
     }
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn graph_goes_stale_without_answer() {
+    fn graph_is_stale_after_failed_query() {
         let mut graph = StressGraph::default();
         let counters = [
             counters(0, 1, &[0, 20], &[0, 60]),

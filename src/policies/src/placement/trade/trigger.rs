@@ -30,7 +30,7 @@ pub struct Seen {
     pub time: Span,
 }
 
-/// Reason of a trigger.
+/// The reason why the trigger fired.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Reason {
     /// The mean response time, which exceeds the target.
@@ -39,7 +39,7 @@ pub enum Reason {
     Failing(f64),
 }
 
-/// A rule and when it last fired.
+/// A trigger rule and the time at which it last fired.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Trigger {
     rule: Rule,
@@ -73,7 +73,7 @@ impl Trigger {
         (mean > self.rule.target).then_some(Reason::Slow(mean))
     }
 
-    /// Returns whether a placement gains enough over the current one to be carried out.
+    /// Returns `true` if a placement gains enough over the current one to be carried out.
     pub fn is_worth(&self, before: crate::placement::Cost, after: crate::placement::Cost) -> bool {
         let before = before.as_kb_ms();
         let after = after.as_kb_ms();

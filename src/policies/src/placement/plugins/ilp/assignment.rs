@@ -119,8 +119,8 @@ impl Assignment {
             return None;
         }
         let mut variables = ProblemVariables::new();
-        // The sum implies that shares are at most 1. An explicit bound for each would make Simplex
-        // step from bound to bound.
+        // The sum constraint implies that shares are at most 1. An explicit bound on each share
+        // would make the simplex method step from bound to bound.
         let definition = if integral {
             variable().binary()
         } else {
@@ -136,7 +136,7 @@ impl Assignment {
                     .collect()
             })
             .collect();
-        // Placing one more is worth more than all values together if not all pods fit.
+        // If not all pods fit, placing one more pod must outweigh all other terms together.
         let bonus = if place_all {
             0.0
         } else {

@@ -13,7 +13,7 @@ use longhaul_core::topology::NodeIndex;
 use super::super::objectives::{Objectives, Weighing};
 use super::solver::Engine;
 
-/// A group's worth, split into terms for single services and for pairs.
+/// A group's score, split into terms for single services and terms for pairs.
 #[derive(Debug)]
 pub(super) struct Pairs<'a> {
     objectives: Objectives,
@@ -27,7 +27,7 @@ pub(super) struct Pairs<'a> {
     others: usize,
 }
 
-/// A variable for each node of each service.
+/// One solver variable for each service and candidate node.
 type Shares = Vec<Vec<Variable>>;
 
 impl<'a> Pairs<'a> {
@@ -101,8 +101,8 @@ impl<'a> Pairs<'a> {
             .collect()
     }
 
-    /// Adds the Adams–Johnson linearisation for a pair: its variables sum to each service's shares,
-    /// so for binary shares each equals the product of two.
+    /// Adds the Adams–Johnson linearisation for a pair of services. The pair's variables sum to
+    /// each service's shares, so for binary shares each variable equals the product of two shares.
     fn add_pair(
         &self,
         (first, second): (usize, usize),

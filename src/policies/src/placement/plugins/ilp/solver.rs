@@ -6,7 +6,7 @@ use good_lp::{Constraint, Expression, ProblemVariables, Solution, SolverModel, V
 pub(super) enum Engine {
     /// A solver written in Rust. This is the default.
     Microlp,
-    /// `HiGHS`, in C++.
+    /// The `HiGHS` solver, written in C++.
     #[cfg(feature = "highs")]
     Highs,
 }

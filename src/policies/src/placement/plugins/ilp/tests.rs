@@ -143,8 +143,8 @@ fn delay_bound_applies_if_feasible() {
     let mut cluster = Cluster::empty(&problem);
     cluster.put(0, 0);
     cluster.put(1, 5);
-    // In the middle region 3 ms to both; at either end 0.7 and 5.
-    // Within the bound by the mean: 2.85 at the ends, 3 in the middle.
+    // The middle region is 3 ms from both placed pods, and the outer regions are 0.7 and 5 ms from
+    // them. The bound applies to the mean: 2.85 ms in the outer regions and 3 ms in the middle.
     assert_eq!(chosen_nodes(&cluster, "2.9ms").len(), 1);
     assert!([0, 1, 4, 5].contains(&chosen_nodes(&cluster, "2.9ms")[0]));
     // No node meets the bound, so it is ignored.

@@ -233,8 +233,8 @@ impl Scorer for Genetic {
 }
 
 impl GroupScheduler for Genetic {
-    /// Services that [`greedy`] cannot place are left out. If the chosen genome overloads nodes,
-    /// the surplus moves to the best nodes with free capacity.
+    /// Plans a group, leaving out the services that [`greedy`] cannot place. If the chosen genome
+    /// overloads nodes, the surplus services move to the best nodes with free capacity.
     fn plan(
         &mut self,
         cluster: &Cluster<'_>,

@@ -20,7 +20,7 @@ fn genome_worth(genome: &Genome) -> f64 {
 }
 
 #[test]
-fn answer_selects_end_or_middle() {
+fn answer_parameter_selects_front_member() {
     let front = [
         individual(0, [0.0, 0.0, 1.0], f64::INFINITY),
         individual(1, [0.1, 0.1, 0.2], 1.5),
@@ -37,8 +37,9 @@ fn answer_selects_end_or_middle() {
 }
 
 #[test]
-fn finds_front_of_small_cluster() {
-    // One node is used and far, one is near the group and empty, the rest is neither.
+fn picks_pareto_optimal_node() {
+    // One node is heavily used but far away, one is near the group but empty, and the others are
+    // neither.
     let mut draft = regions(3, 3, 3).draft().clone();
     draft.hosts[8].used = vec![15_000, 15_360];
     let problem = crate::placement::Problem::new(draft).expect("a problem");
@@ -48,7 +49,8 @@ fn finds_front_of_small_cluster() {
         let scores = scores("nsga2", &[("answer", answer)], &cluster, 1);
         let best = scores.iter().max_by(|a, b| a.1.total_cmp(&b.1));
         let best = best.expect("nodes").0;
-        // Node 0 has the group's first pod: more used than its neighbours, as near.
+        // Node 0 runs the group's first pod, so it is more used than its neighbours and equally
+        // near.
         assert!(best == 0 || best == 8, "{answer}: {scores:?}");
     }
 }

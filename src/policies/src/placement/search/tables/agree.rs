@@ -17,14 +17,15 @@ use crate::placement::IGNORE_PROGRESS;
 use crate::placement::search::delay_table::FastRng;
 use crate::placement::search::scales::Context;
 
-/// Size of an ensemble of placements, and trials per service and node for growing each.
+/// The number of placements in an ensemble, and the trials per service and node for building each.
 #[derive(Debug, Clone, Copy)]
 struct Ensemble {
     count: usize,
     trials: u64,
 }
 
-/// The ensembles whose agreement is merged, in order.
+/// The ensembles that are run in order. Services that all placements of an ensemble keep together
+/// are merged.
 const QUICK_ENSEMBLES: [Ensemble; 2] = [
     Ensemble {
         count: 6,
@@ -42,15 +43,16 @@ const FINAL_ENSEMBLE: Ensemble = Ensemble {
 };
 const KEPT: usize = 2;
 
-/// Trials per service and node for refining after each undone merge, and the start temperature
-/// relative to the typical cost of a random move.
+/// Trials per service and node for refining after each undone merge. `REFINE_TEMPERATURE` is the
+/// start temperature, relative to the typical cost of a random move.
 const REFINE_TRIALS: u64 = 60;
 const REFINE_TEMPERATURE: f64 = 0.03;
 
 /// Approximate total of trials per service and node.
 const TOTAL_TRIALS: u64 = 350;
 
-/// Maximum size of a step's parts, in percent of a node; agreed parts may be as large as a node.
+/// Maximum size of the parts merged in one cooling step, in percent of a node. Parts that an
+/// ensemble agrees on may be as large as a whole node.
 const LARGEST: f64 = 20.0;
 const WHOLE_NODE: f64 = 100.0;
 
@@ -59,7 +61,7 @@ struct Settings<'a> {
     sites: &'a Sites,
     /// The full temperature range.
     range: TemperatureRange,
-    /// Factor on all trial counts to fit the budget.
+    /// Factor applied to all trial counts so that they fit the budget.
     share: f64,
 }
 
@@ -219,7 +221,8 @@ mod tests {
         generate(shape, &mut ChaCha8Rng::seed_from_u64(4))
     }
 
-    /// Solves a problem and returns the cost by brute force and the number of trials.
+    /// Solves a problem and returns the cost of the result, recomputed from scratch, and the number
+    /// of trials.
     fn found(draft: Draft, max_trials: u64, seed: u64) -> Option<(f64, u64)> {
         let problem = Problem::new(draft).expect("a problem");
         let sites = Sites::new(&problem);
@@ -252,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn beats_single_schedule_with_equal_trials() {
+    fn ensemble_beats_single_cooling_schedule() {
         let mut costs = [0.0; 2];
         let mut min_percent = u64::MAX;
         let problem = Problem::new(draft(SHAPE)).expect("a problem");
@@ -261,8 +264,8 @@ mod tests {
         for seed in 1..=6 {
             let (cost, trials) = found(draft(SHAPE), u64::MAX, seed).expect("it fits");
             costs[0] += cost;
-            // The nominal count is several times the number of samples, so the single schedule gets
-            // a larger one.
+            // The nominal trial count is several times the actual number of samples, so the single
+            // schedule gets a larger count.
             let growth = Growth {
                 trials: trials * 3,
                 largest: LARGEST,
@@ -363,7 +366,7 @@ mod tests {
 
     /// Only communicating services that are together in both placements are merged.
     #[test]
-    fn merges_only_agreed_pairs() {
+    fn merges_only_pairs_colocated_in_both() {
         let problem = Problem::new(draft(Shape {
             services: 60,
             application: 60,

@@ -16,20 +16,21 @@ use crate::placement::TimeUp;
 use crate::placement::search::anneal::Schedule;
 use crate::placement::search::delay_table::FastRng;
 
-/// Number of trials per temperature step and deadline check, and number of trials drawn together.
+/// Number of trials per temperature step and deadline check. `DRAW_CHUNK` is the number of trials
+/// drawn together.
 const BATCH: u64 = 512;
 const DRAW_CHUNK: usize = 16;
 
 /// Number of adjacent entries in a node's member list that are searched for a swap partner.
 const PARTNERS: usize = 16;
-/// A partner is only searched if the service's own move exceeds the threshold by at most this many
-/// temperatures.
+/// A swap partner is only searched for if the cost of the service's own move exceeds the threshold
+/// by at most this multiple of the temperature.
 const SWAP_MARGIN: f32 = 4.0;
 
 /// Resolution of the table of acceptance thresholds. It is small to save cache.
 const STEPS: u16 = 1024;
 
-/// Bits of a draw that select a peer, or a node.
+/// Number of random bits that select a peer or a node.
 const PEER_BITS: u32 = 14;
 
 /// Exponential quantiles: -ln of the midpoint of each step from 0 to 1.
@@ -56,8 +57,8 @@ struct Trial {
     threshold: f32,
 }
 
-/// The random bits of one trial. Each decision uses its own bits, except the partner, which uses
-/// all.
+/// The random bits of one trial. Each decision uses separate bits, except the choice of swap
+/// partner, which uses all of them.
 struct Draw(u64);
 
 impl Draw {
@@ -74,7 +75,7 @@ impl Draw {
         tolerance(self.0)
     }
 
-    /// Returns whether the target is a uniformly random node, which happens one time in 16.
+    /// Returns `true` if the target is a uniformly random node, which happens one time in 16.
     fn anywhere(&self) -> bool {
         self.bits(10, 4) == 0
     }
@@ -206,8 +207,8 @@ impl Tableau<'_> {
         let mut best = (service, f32::INFINITY);
         for others in [after, before] {
             for other in others {
-                // Look the cost up even if it does not fit, which is faster than a mispredicted
-                // branch.
+                // Look up the cost even if the service does not fit, which is faster than a
+                // mispredicted branch.
                 let delta = self.cost(*other, home) - self.cost(*other, to);
                 let delta = if fits(*other) { delta } else { f32::INFINITY };
                 best = if delta < best.1 {
@@ -252,7 +253,8 @@ impl Tableau<'_> {
             .iter()
             .find(|link| link.peer == partner)
         {
-            // Each row assumed that the other service stays. Their link is in fact only reversed.
+            // Each row assumed that the other service stays where it is. In a swap, the link
+            // between the two is only reversed, so correct for that.
             delta += (link.there + link.back) * self.sites.round_trip(home, to);
         }
         if delta <= threshold {

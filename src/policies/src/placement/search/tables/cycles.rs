@@ -11,8 +11,8 @@ use crate::placement::search::anneal::Schedule;
 use crate::placement::search::delay_table::FastRng;
 use crate::placement::search::scales::Context;
 
-/// Initial trials of a cycle per service and node. They grow by one every `CYCLES_PER_INCREMENT`
-/// cycles.
+/// Initial number of trials in a cycle, per service and node. It grows by one every
+/// `CYCLES_PER_INCREMENT` cycles.
 const CYCLE_TRIALS: u64 = 2;
 const CYCLES_PER_INCREMENT: u64 = 12;
 

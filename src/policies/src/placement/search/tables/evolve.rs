@@ -33,16 +33,17 @@ pub(in super::super) struct Evolution {
     /// Initial population size. Each generation removes one placement, down to `min_population`.
     pub(in super::super) population: usize,
     pub(in super::super) min_population: usize,
-    /// Trials for growing each initial placement. `improved` and `child` are those for improving it
-    /// and each child.
+    /// Trials for building each initial placement. `improved` holds the trials for improving it,
+    /// and `child` those for improving each child.
     pub(in super::super) grown: u64,
     pub(in super::super) improved: u64,
-    /// Maximum size of a part that moves as a unit while growing, in percent of a node.
+    /// Maximum size of a part that moves as a unit while a placement is built, in percent of a
+    /// node.
     pub(in super::super) largest: f64,
     pub(in super::super) child: u64,
     /// Trials per part and node for annealing a crossover.
     pub(in super::super) crossing: u64,
-    /// Whether the nodes represent regions.
+    /// True if the nodes represent regions.
     pub(in super::super) on_regions: bool,
 }
 
@@ -83,7 +84,7 @@ pub(in super::super) fn evolve<'a>(
         .min_by(|a, b| a.total.total_cmp(&b.total))
 }
 
-/// Grows and improves the initial placements.
+/// Builds and improves the initial placements.
 fn initial_population<'a>(
     (graph, sites): (&'a Graph, &'a Sites),
     evolution: Evolution,
@@ -113,7 +114,8 @@ fn initial_population<'a>(
     grown.into_iter().filter_map(|(grown, _)| grown).collect()
 }
 
-/// Crosses each placement with a random partner. A better, unique child replaces it.
+/// Crosses each placement with a random partner. The child replaces the placement if it is better
+/// and not a duplicate.
 fn next_generation(
     population: &mut [Tableau<'_>],
     evolution: Evolution,

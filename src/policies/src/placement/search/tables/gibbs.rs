@@ -19,14 +19,14 @@ use crate::placement::search::delay_table::FastRng;
 /// Maximum number of samples per temperature step, price update and deadline check.
 const BATCH: u64 = 256;
 
-/// Penalty, in temperatures, for a node-sized service on a node that is overloaded by its whole
-/// capacity.
+/// Penalty for a node-sized service on a node that is overloaded by its whole capacity, as a
+/// multiple of the temperature.
 const PRESSURE: f32 = 2000.0;
-/// Step size of the price update after each batch, in temperatures.
+/// Step size of the price update after each batch, as a multiple of the temperature.
 const RISE: f32 = 200.0;
 
-/// Size of the noise table, a power of two. Each sample reads one entry per node, so the padding
-/// `MAX_NODES` limits the number of nodes.
+/// Size of the noise table, a power of two. Each sample reads one entry per node, so the table is
+/// padded by `MAX_NODES` entries, which limits the number of nodes.
 const NOISE: usize = 8192;
 const MAX_NODES: usize = 1024;
 
@@ -360,7 +360,7 @@ mod tests {
 
     /// Each of two nodes can hold one service, so three do not fit, with or without prices.
     #[test]
-    fn relieve_reports_infeasibility() {
+    fn overload_removal_reports_infeasibility() {
         let mut draft = generate(
             Shape {
                 services: 3,

@@ -9,7 +9,7 @@ use crate::placement::search::anneal::to_signed;
 use crate::placement::search::delay_table::FastRng;
 use longhaul_core::topology::NodeIndex;
 
-/// Traffic with a peer, in kilobytes there and back.
+/// The traffic to and from a peer, in kilobytes.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Link {
     pub(super) peer: u32,
@@ -29,7 +29,7 @@ pub(super) struct Pair {
 pub(in super::super) struct Graph {
     pub(super) services: usize,
     resource_count: usize,
-    /// Start of each service's ties, plus the end of the last.
+    /// Offset of each service's first link, followed by the end offset of the last service.
     first: Vec<u32>,
     links: Vec<Link>,
     /// The peer of each link, stored separately because trials need nothing else.
@@ -164,7 +164,7 @@ impl Graph {
         &self.pulls
     }
 
-    /// Returns whether a service may run on a node.
+    /// Returns `true` if a service may run on a node.
     pub(super) fn allows(&self, service: u32, node: u32) -> bool {
         let width = self.pulls.len() / self.services.max(1);
         self.pulls
@@ -228,7 +228,8 @@ impl Graph {
         Self::from_parts((self.resource_count, demand), (first, links), class, pulls)
     }
 
-    /// Returns the summed pulls of each part's services.
+    /// Returns the external traffic cost of each part on each node, summed over the part's
+    /// services.
     fn pulls_of_parts(&self, part_of: &[u32], parts: usize) -> Vec<f32> {
         let width = self.pulls.len() / self.services.max(1);
         let mut pulls = vec![0.0; parts * width];

@@ -19,27 +19,29 @@ use crate::placement::search::anneal::Schedule;
 use crate::placement::search::delay_table::FastRng;
 use crate::placement::search::scales::Context;
 
-/// Trials per step: per service without prices, and per part with prices.
+/// Trials per cooling step and service when nodes have no prices. `PRICED_STEP` is the number per
+/// part when they do.
 const STEP: u64 = 7;
 const PRICED_STEP: u64 = 3;
-/// The last 1/`UNPRICED` of the steps run without prices.
+/// The last 1/`UNPRICED` of the cooling steps run with hard capacities instead of node prices.
 const UNPRICED: u64 = 10;
 
-/// First and last temperature, relative to the cost of moving a service to any node.
+/// Start temperature, relative to the cost of moving a service to a random node. `COLDEST` is the
+/// end temperature.
 const HOTTEST: f64 = 0.5;
 const COLDEST: f64 = 8e-3;
 
-/// Minimum size of a step's largest part, in percent of a node.
+/// Lower bound of the random part size limit of a cooling step, in percent of a node.
 const MIN_PART_SIZE: f64 = 3.0;
 
-/// Parameters of growing a placement.
+/// Parameters for building a placement from scratch.
 #[derive(Debug, Clone, Copy)]
 pub(in super::super) struct Growth {
     /// Approximate number of trials.
     pub(in super::super) trials: u64,
     /// Maximum size of the largest part, in percent of a node.
     pub(in super::super) largest: f64,
-    /// Whether nodes have prices and may be overloaded until it is cold.
+    /// True if nodes have prices and may be overloaded until the temperature is low.
     pub(in super::super) priced: bool,
 }
 
@@ -52,7 +54,8 @@ pub(super) struct TemperatureRange {
 }
 
 impl TemperatureRange {
-    /// Returns the full range, from free movement to almost none.
+    /// Returns the full temperature range, from one at which services move freely to one at which
+    /// almost none move.
     pub(super) fn whole(initial: &Tableau<'_>, rng: &mut FastRng) -> Self {
         let typical = initial.typical_cost_increase(rng);
         Self {
@@ -63,7 +66,7 @@ impl TemperatureRange {
     }
 }
 
-/// Grows a placement from scratch. Returns `None` if the services do not fit.
+/// Builds a placement from scratch. Returns `None` if the services do not fit.
 pub(in super::super) fn grow<'a>(
     (graph, sites): (&'a Graph, &'a Sites),
     growth: Growth,
@@ -75,7 +78,7 @@ pub(in super::super) fn grow<'a>(
     Some(regrow((graph, sites), growth, (at, range), context, rng))
 }
 
-/// Grows a feasible placement, starting from `at`.
+/// Builds a feasible placement, starting from the placement `at`.
 pub(super) fn regrow<'a>(
     (graph, sites): (&'a Graph, &'a Sites),
     growth: Growth,
@@ -258,8 +261,8 @@ fn bonds(graph: &Graph, at: &[u32], rng: &mut FastRng) -> Vec<(u32, u32)> {
     let mut keys = vec![0; pairs.len()];
     let mut count = 0;
     for (number, pair) in (0u64..).zip(pairs) {
-        // A branch would be unpredictable. The next key overwrites that of a pair on different
-        // nodes.
+        // A branch would be unpredictable here. The key of a pair on different nodes is written
+        // anyway and overwritten by the next key.
         let time = tolerance(rng.word()) * pair.per_traffic;
         keys[count] = (u64::from(time.to_bits()) << 32) | number;
         count += usize::from(at[pair.ends.0 as usize] == at[pair.ends.1 as usize]);

@@ -48,8 +48,8 @@ pub(super) struct Levels<'a> {
 }
 
 impl<'a> Levels<'a> {
-    /// Merges parts on the same node repeatedly while that shrinks the graph, up to `percent` of a
-    /// node; returns the graph and the node of each part.
+    /// Repeatedly merges co-located parts, up to `percent` of a node, as long as that shrinks the
+    /// graph. Returns the levels and the node of each part on the coarsest level.
     pub(super) fn together(
         graph: &'a Graph,
         sites: &'a Sites,

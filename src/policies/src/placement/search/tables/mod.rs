@@ -33,8 +33,8 @@ use rayon::prelude::*;
 
 use super::delay_table::FastRng;
 
-/// Runs `work` for `count` lanes in parallel, each with its index and its own generator. The
-/// results do not depend on the number of CPUs.
+/// Runs `work` `count` times in parallel, each time with its index and a separate random generator.
+/// The results do not depend on the number of CPUs.
 pub(super) fn in_parallel<T: Send>(
     count: usize,
     rng: &mut FastRng,

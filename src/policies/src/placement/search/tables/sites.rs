@@ -3,7 +3,7 @@
 use crate::placement::Problem;
 use crate::placement::search::anneal::to_signed;
 
-/// Number of near nodes per node.
+/// Number of nearest neighbours considered per node.
 const NEAR: usize = 8;
 
 /// Rows are padded to a multiple of this, so that they can be vectorised.
@@ -20,7 +20,8 @@ pub(in super::super) struct Sites {
     pub(super) resource_count: usize,
     /// Free capacity by node and resource.
     pub(super) free: Vec<i64>,
-    /// By node: the delay from every node to it, and from it to every node, in milliseconds.
+    /// For each node, the delays from every node to it, in milliseconds. `from` holds the opposite
+    /// direction.
     to: Vec<f32>,
     from: Vec<f32>,
     /// [`CHOICES`] targets per node: first for services on other nodes, then for those already on
@@ -28,12 +29,12 @@ pub(in super::super) struct Sites {
     choices: Vec<u32>,
 }
 
-/// The delays of one node with all others.
+/// The delays between one node and all others.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Rows<'a> {
-    /// From every node to it.
+    /// Delays from every node to this node.
     pub(super) to: &'a [f32],
-    /// From it to every node.
+    /// Delays from this node to every node.
     pub(super) from: &'a [f32],
 }
 
@@ -96,7 +97,8 @@ impl Sites {
         rows.to[b as usize] + rows.from[b as usize]
     }
 
-    /// Returns the trial target at or near `node` that `choice`, below [`CHOICES`], selects.
+    /// Returns a target node for a trial, at or near `node`. `choice` selects the target and must
+    /// be below [`CHOICES`].
     pub(super) fn beside(&self, node: u32, is_there: bool, choice: usize) -> u32 {
         self.choices[(usize::from(is_there) * self.count + node as usize) * CHOICES + choice]
     }

@@ -35,7 +35,8 @@ impl<'a> Tableau<'a> {
         let mut twice = 0.0;
         for (service, row) in (0u32..).zip(table.chunks_exact_mut(width)) {
             let home = at[service as usize] as usize;
-            // Sum twice the total: a pull is added twice here, and a link once at each end.
+            // Accumulate twice the total: external traffic is added twice here, and each link is
+            // added once at each end.
             twice += f64::from(row[home]);
             for link in graph.links(service) {
                 add(
@@ -86,7 +87,7 @@ impl<'a> Tableau<'a> {
         &self.table[begin..begin + self.sites.count]
     }
 
-    /// Returns whether a node has room for a service.
+    /// Returns `true` if a node has room for a service.
     pub(super) fn has_room(&self, node: u32, service: u32) -> bool {
         self.left(node)
             .iter()
@@ -94,7 +95,7 @@ impl<'a> Tableau<'a> {
             .all(|(left, asked)| asked <= left)
     }
 
-    /// Returns whether a node has room for a service in exchange for another one.
+    /// Returns `true` if a node has room for a service in exchange for another one.
     pub(super) fn has_room_for(&self, node: u32, joins: u32, leaves: u32) -> bool {
         let more = self
             .graph
@@ -114,13 +115,14 @@ impl<'a> Tableau<'a> {
             ..(node as usize + 1) * self.sites.resource_count]
     }
 
-    /// Returns the services on a node, split at a point that `random`, below 2^32, selects.
+    /// Returns the services on a node as two slices. `random`, a number below 2^32, selects the
+    /// split point.
     pub(super) fn members(&self, node: u32, random: u64) -> (&[u32], &[u32]) {
         let members = &self.members[node as usize];
         members.split_at(((random * members.len() as u64) >> 32) as usize)
     }
 
-    /// Returns whether no node is overloaded.
+    /// Returns `true` if no node is overloaded.
     pub(super) fn fits(&self) -> bool {
         self.remaining.iter().all(|left| *left >= 0)
     }
