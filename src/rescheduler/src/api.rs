@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::cluster::Metadata;
 
-/// A type of object in the API.
+/// A Kubernetes resource type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Kind {
     /// API group; empty for the core group.
@@ -70,7 +70,7 @@ impl Kind {
     }
 }
 
-/// The address of one object.
+/// The location of one object in the Kubernetes API.
 #[derive(Debug, Clone, Copy)]
 pub struct Address<'a> {
     pub kind: Kind,
@@ -91,7 +91,7 @@ pub enum Patch {
     Strategic,
     /// A JSON patch of the status subresource.
     Status,
-    /// As [`Self::Status`], as a dry run.
+    /// Like [`Self::Status`], but as a dry run.
     StatusDryRun,
 }
 
@@ -164,7 +164,7 @@ fn is_alphanumeric(c: char) -> bool {
     c.is_ascii_lowercase() || c.is_ascii_digit()
 }
 
-/// Checks that a text is the name of an object, and therefore safe in paths and queries.
+/// Checks that `text` is a valid Kubernetes object name, and therefore safe in paths and queries.
 pub fn parse_name(text: &str) -> Result<String, InvalidName> {
     let is_name = text.len() <= 253
         && text.starts_with(is_alphanumeric)

@@ -10,7 +10,7 @@ use crate::api::{Api, EVENTS};
 use crate::cluster::Metadata;
 use crate::time::Timestamp;
 
-/// The API server accepts notes of up to 1,024 bytes.
+/// Maximum length of an event's note in characters. The API server accepts up to 1,024 bytes.
 const MAX_NOTE_CHARS: usize = 340;
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -40,7 +40,8 @@ pub(crate) fn object<T: DeserializeOwned>(mut base: Value, patch: &Value) -> T {
     serde_json::from_value(base).unwrap()
 }
 
-/// Returns the namespace `shop` of a cluster with a node of four cores in each of these zones.
+/// Returns a snapshot of the namespace `shop` in a cluster with one four-core node in each of
+/// `zones`.
 pub(crate) fn cluster(zones: &[&str]) -> Snapshot {
     let nodes = zones.iter().zip(1..).map(|(zone, number)| {
         let name = format!("n{number}");
@@ -100,7 +101,7 @@ pub(crate) fn deployment(name: &str, replicas: usize) -> Value {
 }
 
 impl Snapshot {
-    /// Adds a Deployment with a patched pod on each of these nodes.
+    /// Adds a Deployment with one pod on each of `nodes`, and applies `patch` to each pod.
     pub(crate) fn deploy(&mut self, name: &str, nodes: &[&str], patch: &Value) {
         self.deployments
             .push(object(deployment(name, nodes.len()), &json!({})));
@@ -113,7 +114,7 @@ impl Snapshot {
     }
 }
 
-/// Returns front, cart and store on n1, n2 and n3, in three zones.
+/// Returns a cluster with `front`, `cart` and `store` on n1, n2 and n3, in three zones.
 pub(crate) fn shop() -> Snapshot {
     let mut snapshot = cluster(&["a", "b", "c"]);
     for (name, node) in [("front", "n1"), ("cart", "n2"), ("store", "n3")] {
@@ -122,7 +123,7 @@ pub(crate) fn shop() -> Snapshot {
     snapshot
 }
 
-/// Reads lines of `from,to,request,response,calls` as the traffic of a minute.
+/// Parses lines of `from,to,request,response,calls` as one minute of traffic.
 pub(crate) fn traffic(lines: &str) -> Traffic {
     let text = format!("{}\n{lines}", crate::traffic::HEADER);
     Traffic::from_csv("test", text.as_bytes(), Duration::from_secs(60)).unwrap()

@@ -22,6 +22,6 @@ pub mod recommend;
 pub mod time;
 pub mod traffic;
 
-/// The namespace of the trials of plans. Every rescheduler manages it, but has rights there only
-/// while a trial grants them.
+/// The namespace in which experiment trials run. Every rescheduler manages it, but has permissions
+/// there only while a trial grants them.
 pub const TRIAL_NAMESPACE: &str = "longhaul-trial";

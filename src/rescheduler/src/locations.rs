@@ -1,4 +1,4 @@
-//! The nodes of each workload and the round trips between them, for tables and pictures. Pure.
+//! The nodes of each workload and the round trips between them, for tables and diagrams. Pure.
 
 use std::collections::BTreeMap;
 
@@ -74,7 +74,7 @@ impl Locations {
         Some(round_trip.as_millis_f64())
     }
 
-    /// Returns the mean over all pairs of replicas, if every one is known.
+    /// Returns the mean round-trip time over all pairs of replicas, or `None` if any is unknown.
     pub fn mean_round_trip_ms(&self, from: &Peer, to: &Peer) -> Option<f64> {
         let callees = self.nodes(to);
         let mut total = 0.0;

@@ -22,7 +22,7 @@ impl Timestamp {
         humantime::parse_rfc3339(text).ok().map(Self)
     }
 
-    /// Formats it as the API's `MicroTime`, which requires six decimals.
+    /// Formats the timestamp as a Kubernetes `MicroTime`, which requires six decimals.
     pub(crate) fn micro_time(self) -> String {
         humantime::format_rfc3339_micros(self.0).to_string()
     }

@@ -8,13 +8,13 @@ use super::pod::{Pod, TEMPLATE_HASH, Volume};
 use super::selector::{LabelSelector, Labels};
 use super::snapshot::Snapshot;
 
-/// The label or annotation that forbids (`never`) or vouches for (`safe`) moves.
+/// The label or annotation that forbids moves (`never`) or declares them safe (`safe`).
 const MOVE: &str = "longhaul.dev/move";
 
 /// The priority of `system-cluster-critical`.
 const CRITICAL_PRIORITY: i64 = 2_000_000_000;
 
-/// Marks that forbid an eviction, with the required value if there is one.
+/// Labels and annotations that forbid an eviction, each with its required value if there is one.
 const MARKS: [(&str, Option<&str>); 5] = [
     (MOVE, Some("never")),
     ("karpenter.sh/do-not-disrupt", None),
@@ -41,7 +41,7 @@ const PORTABLE_VOLUMES: [&str; 11] = [
     "secret",
 ];
 
-/// The reason for which a pod is not moved.
+/// The reason why a pod cannot be moved.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Immovable {
     #[error("it is a {0}, and only Deployments can run a second pod during a move")]
@@ -82,7 +82,7 @@ pub enum Immovable {
 }
 
 impl Immovable {
-    /// Returns whether the reason is likely to go away by itself.
+    /// Returns `true` if the reason is likely to go away by itself.
     pub(crate) fn is_transient(&self) -> bool {
         matches!(self, Self::Changing | Self::Unready)
     }
@@ -96,7 +96,8 @@ impl Snapshot {
             .deployment(name)
             .filter(|_| kind == "Deployment")
             .ok_or_else(|| match kind {
-                // Other controllers, such as Argo Rollouts, name their ReplicaSets alike.
+                // Other controllers, such as Argo Rollouts, name their ReplicaSets the same way as
+                // Deployments do.
                 "Deployment" => Immovable::Kind("ReplicaSet".to_owned()),
                 kind => Immovable::Kind(kind.to_owned()),
             })?;
@@ -201,7 +202,7 @@ impl Snapshot {
         }
     }
 
-    /// Checks that nothing treats the pod differently once it has lost its template hash.
+    /// Checks that no selector treats the pod differently once its template hash label is removed.
     fn check_selectors(&self, pod: &Pod) -> Result<(), Immovable> {
         let labels = &pod.metadata.labels;
         let mut released = labels.clone();
@@ -275,7 +276,7 @@ fn check_graceful(pod: &Pod) -> Result<(), Immovable> {
     Ok(())
 }
 
-/// Returns whether any `podSelector` in a `NetworkPolicy` matches just one of two sets of labels.
+/// Returns `true` if any `podSelector` in a `NetworkPolicy` matches just one of two sets of labels.
 fn distinguishes(value: &Value, a: &Labels, b: &Labels) -> bool {
     match value {
         Value::Array(items) => items.iter().any(|item| distinguishes(item, a, b)),

@@ -57,8 +57,8 @@ impl<'a> Layout<'a> {
         self.loads[node].get(resource)
     }
 
-    /// Returns the usable amount of a resource, in thousandths. CPU and memory are filled to
-    /// `percent` at most.
+    /// Returns the usable amount of a resource, in thousandths. For CPU and memory, only `percent`
+    /// of the capacity is usable.
     pub(crate) fn capacity(&self, node: usize, resource: &str, percent: u64) -> u64 {
         let allocatable = self.snapshot.nodes[node].status.allocatable.get(resource);
         match resource {

@@ -177,7 +177,7 @@ struct ReplicaSetStatus {
 }
 
 impl ReplicaSet {
-    /// Returns why it cannot create a pod, such as an exhausted quota.
+    /// Returns the reason why the `ReplicaSet` cannot create a pod, such as an exhausted quota.
     pub(crate) fn failure(&self) -> Option<&str> {
         true_condition(&self.status.conditions, "ReplicaFailure")
             .map(|condition| condition.message.as_str())
@@ -213,7 +213,7 @@ impl Service {
         !self.spec.selector.is_empty() && contains_all(labels, &self.spec.selector)
     }
 
-    /// Returns whether it routes callers to nearby pods instead of evenly to all.
+    /// Returns `true` if the Service routes callers to nearby pods instead of evenly to all pods.
     pub(crate) fn routes_by_topology(&self) -> bool {
         self.spec.traffic_distribution.is_some()
             || self.spec.internal_traffic_policy == "Local"
@@ -239,7 +239,7 @@ pub(crate) struct DisruptionBudgetSpec {
     pub(crate) min_available: Value,
 }
 
-/// An object whose spec is searched instead of modelled.
+/// An object whose spec is kept as raw JSON and searched, instead of being parsed into a type.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct Untyped {
@@ -259,7 +259,7 @@ impl EndpointSlice {
         self.metadata.label("kubernetes.io/service-name")
     }
 
-    /// Returns whether the pod with this UID receives traffic.
+    /// Returns `true` if the pod with this UID receives traffic.
     pub(crate) fn routes_to(&self, uid: &str) -> bool {
         self.endpoints.iter().flatten().any(|endpoint| {
             endpoint["targetRef"]["uid"] == uid && endpoint["conditions"]["ready"] != false

@@ -1,6 +1,6 @@
 //! [`Obstacle`]: why a node cannot take a pod. Pure.
 
-/// The reason for which a pod cannot move to a node.
+/// The reason why a pod cannot move to a node.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Obstacle {
     #[error("the node is not ready")]

@@ -17,7 +17,7 @@ pub(crate) const TEMPLATE_HASH: &str = "pod-template-hash";
 pub(crate) const LEAVING: &str = "longhaul.dev/leaving";
 /// The annotation with the node to which the webhook steered a pod.
 pub(crate) const STEERED_TO: &str = "longhaul.dev/steered-to";
-/// The annotation that says whether that was `preferred` or `required`.
+/// The annotation that records whether the steering was `preferred` or `required`.
 pub(crate) const STEERING: &str = "longhaul.dev/steering";
 
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -127,7 +127,7 @@ pub(crate) struct Lifecycle {
     pub(crate) pre_stop: Option<IgnoredAny>,
 }
 
-/// A volume, with its source under the name of its type.
+/// A pod volume as raw JSON, in which the key of the source is the volume's type.
 pub(crate) type Volume = serde_json::Map<String, Value>;
 
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -165,7 +165,7 @@ impl Pod {
         matches!(self.status.phase.as_str(), "Succeeded" | "Failed")
     }
 
-    /// Returns whether it counts as a replica.
+    /// Returns `true` if the pod counts as a replica of its workload.
     pub(crate) fn is_active(&self) -> bool {
         !self.is_terminating() && !self.has_finished()
     }
@@ -219,7 +219,7 @@ impl Pod {
             .find_map(|status| status.state["waiting"]["reason"].as_str())
     }
 
-    /// Returns the kind and the name of the workload that it belongs to.
+    /// Returns the kind and the name of the workload that the pod belongs to.
     pub(crate) fn workload(&self) -> (&str, &str) {
         let metadata = &self.metadata;
         let owner = metadata
@@ -240,7 +240,7 @@ impl Pod {
         }
     }
 
-    /// Returns the resources that the scheduler reserves for it.
+    /// Returns the resources that the scheduler reserves for the pod.
     pub(crate) fn requests(&self) -> Resources {
         let mut running = Resources::default();
         let mut peak = Resources::default();
@@ -248,7 +248,7 @@ impl Pod {
             let mut current = running.clone();
             current.add(&container.resources.requests);
             peak.raise_to(&current);
-            // A sidecar keeps running.
+            // A sidecar container keeps running alongside the containers that start after it.
             if container.restart_policy == "Always" {
                 running = current;
             }
@@ -263,7 +263,7 @@ impl Pod {
         peak
     }
 
-    /// Returns whether a node matches its node selector and its required node affinity.
+    /// Returns `true` if a node matches the pod's node selector and required node affinity.
     pub(crate) fn selects(&self, node: &Node) -> bool {
         let terms = &self.spec.affinity.nodes.required.node_selector_terms;
         let is_steered = self.metadata.annotation(STEERING) == Some("required");

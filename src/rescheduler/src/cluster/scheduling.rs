@@ -21,7 +21,7 @@ struct DomainRule<'a> {
     obstacle: Obstacle,
 }
 
-/// The constraints on the target of one pod.
+/// The constraints on the node that one pod may move to.
 #[derive(Debug)]
 pub(crate) struct Constraints<'a> {
     pod: &'a Pod,
@@ -62,8 +62,8 @@ fn untolerated<'a>(pod: &Pod, node: &'a Node) -> Option<&'a Taint> {
     })
 }
 
-/// Returns whether a term of `owner` selects `other`. Namespace labels are not read, so a namespace
-/// selector gives `if_unknown`.
+/// Returns `true` if an affinity term of `owner` selects `other`. Namespace labels are not read, so
+/// a term with a namespace selector returns `if_unknown`.
 fn selects(term: &PodTerm, owner: &Pod, other: &Pod, if_unknown: bool) -> bool {
     let namespace = &other.metadata.namespace;
     let is_in_scope = term.namespaces.contains(namespace)
@@ -191,7 +191,7 @@ impl<'a> Layout<'a> {
         self.snapshot.nodes[self.position(pod)?].metadata.label(key)
     }
 
-    /// Returns the domains of the pods that satisfy a predicate.
+    /// Returns the topology domains of the pods that satisfy `predicate`.
     fn domains(&self, key: &str, predicate: impl Fn(usize, &Pod) -> bool) -> BTreeSet<&'a str> {
         self.snapshot
             .pods

@@ -38,7 +38,7 @@ fn integer(text: Option<&String>) -> Option<i64> {
     text?.parse().ok()
 }
 
-/// Returns whether `labels` contains all of `wanted`.
+/// Returns `true` if `labels` contains all of `wanted`.
 pub(crate) fn contains_all(labels: &Labels, wanted: &Labels) -> bool {
     wanted
         .iter()
@@ -74,7 +74,8 @@ pub(crate) struct NodeTerm {
 }
 
 impl NodeTerm {
-    /// Matches a node. With `is_steered`, the last field requirement is longhaul's and is ignored.
+    /// Returns `true` if the term matches `node`. If `is_steered` is set, the last field
+    /// requirement was added by longhaul and is ignored.
     pub(crate) fn matches(&self, node: &Node, is_steered: bool) -> bool {
         if self.match_expressions.is_empty() && self.match_fields.is_empty() {
             return false;

@@ -216,7 +216,7 @@ fn nodes_can_exclude_pods() {
 }
 
 #[test]
-fn required_steering_does_not_pin() {
+fn injected_affinity_does_not_pin_pod() {
     let term = json!({
         "matchExpressions": [{"key": ZONE, "operator": "In", "values": ["a"]}],
         "matchFields": [{"key": "metadata.name", "operator": "In", "values": ["n1"]}],
@@ -242,7 +242,7 @@ fn anti_affinity_counts_old_pod() {
 }
 
 #[test]
-fn affinities_of_other_pods_count() {
+fn other_pods_affinities_restrict_moves() {
     let mut snapshot = with_cart(&json!({}));
     snapshot.deploy("batch", &["n2"], &affinity("podAntiAffinity", "cart", HOST));
     snapshot.deploy("cache", &["n2"], &affinity("podAffinity", "cart", ZONE));
@@ -252,7 +252,8 @@ fn affinities_of_other_pods_count() {
     );
 }
 
-/// The scheduler would accept the move from 1:1 to 0:2, as it still counts the old pod.
+/// The scheduler would accept a move that changes the spread from 1:1 to 0:2, because it still
+/// counts the old pod.
 #[test]
 fn spread_holds_after_the_eviction() {
     let spread = json!({

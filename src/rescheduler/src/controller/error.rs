@@ -1,4 +1,4 @@
-//! The reasons for which a check of the controller finds no recommendation.
+//! Errors that prevent a periodic check of the controller from producing a recommendation.
 
 use longhaul_policies::parameters::ParameterError;
 use longhaul_policies::placement;
@@ -7,7 +7,7 @@ use crate::api::ApiError;
 use crate::recommend::RecommendError;
 use crate::traffic::TrafficError;
 
-/// A failed check. Its text becomes the message of the condition `Ready`.
+/// The reason why a check failed. Its text becomes the message of the `Ready` condition.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum CheckError {
     #[error("trigger.window must be between 5s and 1h")]

@@ -99,7 +99,7 @@ pub(super) struct Status {
     /// The nodes of each workload's replicas, to which new pods are steered.
     pub(super) placement: BTreeMap<String, Vec<String>>,
     pub(super) budget: Ledger,
-    /// The round that is running or awaits its verdict.
+    /// The round of moves that is running or waiting to be evaluated.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) round: Option<Round>,
     /// The number of rounds so far.
@@ -108,7 +108,7 @@ pub(super) struct Status {
     pub(super) last_round_ended: Option<Timestamp>,
     /// The number of consecutive rounds that were rolled back.
     pub(super) rollbacks: u32,
-    /// The effect of the last round that minimised calls.
+    /// The improvement achieved by the last round whose objective was to minimise calls.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) last_gain: Option<Gain>,
 }
@@ -132,10 +132,10 @@ pub(super) struct Advice {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Ledger {
-    /// The moves that the hourly budget still allows.
+    /// The number of moves that the hourly budget still allows.
     pub(super) left: usize,
     pub(super) spent: Vec<Record>,
-    /// The moves that were rolled back.
+    /// The moves that were rolled back and must not be repeated.
     pub(super) barred: Vec<Record>,
 }
 
@@ -156,7 +156,7 @@ pub(super) struct Round {
     /// True once the `PodMove` of the first pending move has been created.
     pub(super) is_requested: bool,
     pub(super) is_rollback: bool,
-    /// The window before the round.
+    /// The measurements from the window before the round.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) baseline: Option<Window>,
 }

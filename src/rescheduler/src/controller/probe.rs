@@ -16,15 +16,15 @@ use crate::http;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Probes per window, unless that would exceed four a second.
+/// Number of probes per window, capped at four per second.
 const PROBES_PER_WINDOW: u32 = 120;
 const MIN_INTERVAL: Duration = Duration::from_millis(250);
 
-/// The start of each probe, and its time in milliseconds if it succeeded.
+/// The start time of each probe, and its response time in milliseconds if it succeeded.
 type Samples = Mutex<VecDeque<(Instant, Option<f64>)>>;
 
-/// Returns the URL of a probe. Only a Service that selects pods qualifies, so that an object cannot
-/// make the controller call a host outside its namespace.
+/// Returns the URL to probe. Only a Service that selects pods qualifies, so that a `Rescheduler`
+/// object cannot make the controller call a host outside its namespace.
 pub(super) fn url(entry: &Entry, path: &str, services: &[Service]) -> Result<String, CheckError> {
     let name = &entry.service;
     let service = services
@@ -75,8 +75,8 @@ impl Prober {
     }
 }
 
-/// Returns the response time in milliseconds, or `None` after a failure. The handshake takes one
-/// round trip from here to the entry, which is subtracted.
+/// Returns the response time in milliseconds, or `None` after a failure. The round trip from here
+/// to the entry Service, measured by the TCP handshake, is subtracted.
 fn probe(url: &str) -> Option<f64> {
     let response = http::get(url, TIMEOUT)
         .ok()
@@ -90,17 +90,17 @@ fn probe(url: &str) -> Option<f64> {
     )
 }
 
-/// A change of responses that calls for a rollback.
+/// A deterioration of the responses that calls for a rollback.
 #[derive(Debug, thiserror::Error)]
 pub enum Regression {
     #[error("no request to {0} succeeds")]
     Unreachable(String),
-    /// Describes the rise of the response time or of the failures.
+    /// The response time or the failure rate rose. Holds a description.
     #[error("{0}")]
     Worse(String),
 }
 
-/// The responses of a URL before a change.
+/// Response statistics of a URL, measured before a change.
 #[derive(Debug, Clone, Copy)]
 pub struct Baseline(Option<Responses>);
 

@@ -1,4 +1,4 @@
-//! Statistics of response times, and the verdict on a round. Pure.
+//! Response time statistics, and the decision to keep or roll back a round of moves. Pure.
 
 use serde::{Deserialize, Serialize};
 
@@ -14,7 +14,7 @@ const Z_95: f64 = 1.96;
 /// The factor by which load or delays must rise to explain slower responses.
 const CONFOUNDING_RISE: f64 = 1.25;
 
-/// A smaller rise of the delays explains nothing.
+/// Minimum rise in the delays that can explain slower responses.
 const MIN_DELAY_RISE_MS: f64 = 0.5;
 
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
@@ -41,7 +41,8 @@ impl Responses {
         })
     }
 
-    /// Summarises the totals of a mesh. They have no variance, so times are taken as exponential.
+    /// Summarises the totals that a service mesh reports. They include no variance, so response
+    /// times are assumed to be exponentially distributed.
     pub(super) fn from_edge(edge: &Edge) -> Option<Self> {
         let calls = edge.calls.filter(|calls| *calls > 0.0)?;
         let failed = edge.failed.unwrap_or_default().min(calls);
@@ -62,7 +63,7 @@ impl Responses {
         self.deviation_ms.powi(2) / self.good.max(1.0)
     }
 
-    /// Converts it to the input of the trigger.
+    /// Converts the statistics to the input of the trigger.
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // The casts saturate.
     pub(super) fn seen(self) -> Seen {
         Seen {
@@ -73,7 +74,7 @@ impl Responses {
     }
 }
 
-/// The measurements of a window that decide about a rollback.
+/// The measurements of one time window, used to decide on a rollback.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Window {

@@ -14,13 +14,13 @@ use crate::moves::Phase;
 use crate::recommend::{By, Move, Recommendation, Restrictions};
 use crate::time::Timestamp;
 
-/// The condition that says whether traffic and delays can be observed.
+/// The status condition that reports whether traffic and delays can be observed.
 pub(super) const READY: &str = "Ready";
-/// The condition that says whether a round runs, or why none starts.
+/// The status condition that reports whether a round is running, or why none starts.
 pub(super) const MOVING: &str = "Moving";
-/// The condition that says whether a bad round would be noticed.
+/// The status condition that reports whether a harmful round would be detected.
 pub(super) const ROLLBACK_AVAILABLE: &str = "RollbackAvailable";
-/// The condition with the verdict on the last round.
+/// The status condition that reports whether the last round was kept.
 pub(super) const LAST_ROUND: &str = "LastRoundKept";
 
 const HOUR: Duration = Duration::from_secs(3_600);
@@ -33,7 +33,7 @@ const MIN_GAIN_MS: f64 = 1.0;
 #[derive(Debug)]
 pub(super) struct Observation {
     pub(super) recommendation: Result<Recommendation, CheckError>,
-    /// `None` without response times.
+    /// The window's measurements, or `None` if no response times are available.
     pub(super) window: Option<Window>,
     /// True if the observation covers a whole window.
     pub(super) is_full: bool,
@@ -41,7 +41,7 @@ pub(super) struct Observation {
     pub(super) is_incomplete: bool,
 }
 
-/// A reason of the condition `Moving`, with its message.
+/// The reason and message of the `Moving` condition when no round starts.
 type Hold = (&'static str, String);
 
 pub(super) struct Rounds<'a> {
@@ -97,7 +97,8 @@ impl Rounds<'_> {
         self.status.round.as_ref()?.pending.first()
     }
 
-    /// Records the end of the current move. A failure ends the round, but not a rollback.
+    /// Records the end of the current move. A failed move ends a normal round, but a rollback
+    /// continues.
     pub(super) fn finish_move(&mut self, phase: Phase) {
         let Some(round) = self
             .status
@@ -215,7 +216,7 @@ impl Rounds<'_> {
         }
     }
 
-    /// Returns the moves of a new round, or why none starts.
+    /// Returns the moves of a new round, or the reason why no round starts.
     fn choose_moves(
         &self,
         observation: &Observation,
@@ -399,7 +400,7 @@ fn record(pod_move: &Move, at: Timestamp) -> Record {
     }
 }
 
-/// Returns the moves without their gains and their order.
+/// Returns the moves as a set, ignoring their gains and their order.
 fn targets(moves: &[Move]) -> std::collections::BTreeSet<[&String; 3]> {
     moves
         .iter()

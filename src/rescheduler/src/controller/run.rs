@@ -31,10 +31,10 @@ use crate::time::Timestamp;
 use crate::traffic::prometheus::Prometheus;
 use crate::traffic::{Traffic, TrafficError, sockets};
 
-/// The time limit of a policy.
+/// Time limit for the placement policy's search.
 const SEARCH_TIME: Duration = Duration::from_secs(5);
 
-/// The windows that the traffic agents can report.
+/// The range of window lengths that the traffic agents can report.
 const WINDOWS: RangeInclusive<Duration> = Duration::from_secs(5)..=Duration::from_secs(3_600);
 
 /// The sources of observations, which are chosen at installation.
@@ -52,7 +52,7 @@ struct Measured {
     is_incomplete: bool,
 }
 
-/// The state that a restart loses. It is reset when the spec changes.
+/// In-memory state, which is lost on a restart and reset when the spec changes.
 #[derive(Debug)]
 struct Memory {
     /// The UID and the generation of the object.
@@ -207,7 +207,7 @@ impl<'a> Controller<'a> {
         match find::<PodMove>(self.api, POD_MOVES.named(Some(self.namespace), &name))? {
             Some(found) if found.status.phase.is_final() => rounds.finish_move(found.status.phase),
             Some(_) => {}
-            // Deleting a move undoes it.
+            // The `PodMove` was deleted, which undoes the move.
             None if round.is_requested => rounds.finish_move(Phase::Undone),
             None if rounds.spec.mode == Mode::Recommend => rounds.finish_move(Phase::Refused),
             None => {
@@ -238,8 +238,8 @@ impl<'a> Controller<'a> {
     fn observe(&mut self, rounds: &mut Rounds<'_>) -> Observation {
         let mut measured = Measured::default();
         let recommendation = self.recommend(rounds, &mut measured);
-        // Probes give a verdict even if the traffic is unknown, as after a move that broke the
-        // application.
+        // Probes allow the round to be evaluated even if the traffic is unknown, for example after
+        // a move that broke the application.
         let window = measured.window.or_else(|| {
             let responses = self.memory.prober.as_ref().and_then(Prober::responses);
             responses.map(Window::from_responses)
@@ -252,7 +252,7 @@ impl<'a> Controller<'a> {
         }
     }
 
-    /// Recommends moves, and fills in `measured` on the way.
+    /// Recommends moves, and stores the measurements in `measured` as they become available.
     fn recommend(
         &mut self,
         rounds: &mut Rounds<'_>,
@@ -339,8 +339,9 @@ fn placer(spec: &Spec) -> Result<Box<dyn Placer>, CheckError> {
     Ok(placement::build(policy, setting))
 }
 
-/// Returns the workloads behind the entry's Service, or the workload of that name. Fails if one of
-/// these or of the pinned workloads does not exist, as a typo would let it move.
+/// Returns the workloads behind the entry's Service, or the workload with the entry's name. Fails
+/// if an entry workload or a pinned workload does not exist, because a typo would otherwise allow
+/// it to be moved.
 fn entries(spec: &Spec, snapshot: &Snapshot) -> Result<Vec<String>, CheckError> {
     let workloads = snapshot.workloads();
     if let Some(name) = spec
@@ -373,7 +374,8 @@ fn entries(spec: &Spec, snapshot: &Snapshot) -> Result<Vec<String>, CheckError> 
     Ok(names.into_iter().cloned().collect())
 }
 
-/// Records the nodes of settled Deployments. The others keep their earlier nodes.
+/// Records the nodes of the Deployments that are in a steady state. Other Deployments keep their
+/// previously recorded nodes.
 fn record_placement(snapshot: &Snapshot, status: &mut Status) {
     status
         .placement

@@ -59,7 +59,7 @@ impl Simulation {
         }
     }
 
-    /// Runs a check 30 s after the last. Returns the reason of the condition `Moving`.
+    /// Runs a check 30 s after the previous one. Returns the reason of the `Moving` condition.
     fn check(&mut self, mean_ms: f64) -> String {
         self.second += 30;
         let mut rounds = Rounds {
@@ -104,7 +104,7 @@ impl Simulation {
         reason
     }
 
-    /// Runs some checks. Returns their reasons, without repetitions.
+    /// Runs `checks` checks and returns their reasons, without consecutive duplicates.
     fn run(&mut self, checks: usize, mean_ms: f64) -> Vec<String> {
         let mut reasons: Vec<String> = (0..checks).map(|_| self.check(mean_ms)).collect();
         reasons.dedup();
@@ -125,7 +125,7 @@ fn good_round_is_kept() {
 }
 
 #[test]
-fn limits_hold_back_a_round() {
+fn limits_prevent_round_from_starting() {
     for (patch, mean_ms, expected) in [
         (json!({"mode": "Recommend"}), 80.0, "RecommendOnly"),
         (json!({}), 29.0, "WithinTarget"),
@@ -166,7 +166,7 @@ fn rounds_respect_cool_down() {
 }
 
 #[test]
-fn bad_rounds_are_reversed_and_barred() {
+fn bad_rounds_roll_back_without_retry() {
     let patch = json!({"trigger": {"coolDown": "0s"}, "budget": {"samePodAfter": "0s"}});
     let mut simulation = Simulation::new(&patch);
     simulation.run(10, 80.0);
@@ -189,7 +189,7 @@ fn bad_rounds_are_reversed_and_barred() {
     assert_eq!(simulation.run(100, 80.0), ["Settling", "Suspended"]);
 }
 
-/// cart cannot join front on n1, and is equally far from it on n2, n3 and n4.
+/// `cart` cannot join `front` on n1, and is equally far from it on n2, n3 and n4.
 #[test]
 fn noisy_delays_cause_no_moves() {
     let mut simulation = Simulation::new(&json!({}));
@@ -211,7 +211,8 @@ fn noisy_delays_cause_no_moves() {
     assert_eq!(simulation.moves, [""; 0]);
 }
 
-/// Judges a rise from 80 ms to 100 ms, after applying `change` to the later window.
+/// Returns the verdict on a rise in response time from 80 ms to 100 ms, after applying `change` to
+/// the later window.
 fn verdict(change: fn(&mut Window)) -> Verdict {
     let mut after = window(100.0);
     change(&mut after);
@@ -219,7 +220,7 @@ fn verdict(change: fn(&mut Window)) -> Verdict {
 }
 
 #[test]
-fn verdicts_consider_noise_and_circumstances() {
+fn verdict_accounts_for_noise_and_load() {
     assert_eq!(verdict(|_| {}), Verdict::RolledBack);
     assert_eq!(
         verdict(|after| after.responses.mean_ms = 87.0),

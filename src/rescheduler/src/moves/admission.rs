@@ -3,7 +3,7 @@
 use super::object::{MoveSpec, Subject};
 use crate::cluster::{Immovable, Layout, Obstacle, Snapshot};
 
-/// The reason for which a move does not start.
+/// The reason why a move is refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Refusal {
     #[error("there is no running workload `{0}` in the namespace")]

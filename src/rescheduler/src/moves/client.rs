@@ -16,7 +16,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Lease.
 const PICKUP_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The time allowed without a new status, on top of the move's own timeout.
+/// The time to wait for a status update, in addition to the move's own timeout.
 const STALL_MARGIN: Duration = Duration::from_secs(90);
 
 /// The timeout for released pods to return to their `ReplicaSet`.
@@ -47,7 +47,7 @@ pub enum MoveError {
 
 /// Creates a `PodMove`, and returns its name.
 pub fn request(api: &dyn Api, namespace: &str, spec: &MoveSpec) -> Result<String, MoveError> {
-    // Users who may not read role bindings find out by the timeout.
+    // If the user may not read role bindings, a missing installation shows up as a timeout instead.
     if find::<Value>(api, ROLE_BINDINGS.named(Some(namespace), NAME)) == Ok(None) {
         return Err(MoveError::NotInstalled(namespace.to_owned()));
     }
@@ -88,7 +88,8 @@ pub fn follow(
             return Ok(status);
         }
         if status.message.is_empty() && changed.elapsed() > PICKUP_TIMEOUT {
-            // A rescheduler that starts later must not carry it out unattended.
+            // Delete the move, so that a rescheduler that starts later does not carry it out
+            // unattended.
             api.delete(&address.path())?;
             return Err(MoveError::NotPickedUp);
         }
@@ -107,8 +108,8 @@ pub struct Cleared {
     pub remaining: Vec<String>,
 }
 
-/// Deletes open moves and returns released pods to their `ReplicaSet`, in a namespace or in all.
-/// This needs no rescheduler.
+/// Deletes unfinished moves and hands released pods back to their `ReplicaSet`, in one namespace or
+/// in all. This works without a running rescheduler.
 pub fn clear(api: &dyn Api, namespace: Option<&str>, dry_run: bool) -> Result<Cleared, ApiError> {
     let mut cleared = Cleared::default();
     let moves: Vec<PodMove> = match list(api, &POD_MOVES.path(namespace)) {
@@ -120,7 +121,8 @@ pub fn clear(api: &dyn Api, namespace: Option<&str>, dry_run: bool) -> Result<Cl
     } else {
         ("deleted", "returned")
     };
-    // Pods are listed first as well, because a running rescheduler returns them by itself.
+    // Also list the released pods before deleting the moves, because a running rescheduler restores
+    // them on its own.
     let mut pods = released_pods(api, namespace)?;
     for open in moves
         .iter()

@@ -19,7 +19,7 @@ use crate::time::Timestamp;
 /// The time for which the next move waits for the webhook, or for its workload to settle.
 const ADMISSION_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Finished moves that are kept in each namespace.
+/// Number of finished moves to keep in each namespace.
 const HISTORY: usize = 100;
 
 pub struct Executor<'a> {
@@ -27,7 +27,7 @@ pub struct Executor<'a> {
     namespaces: &'a [String],
     webhook: &'a Webhook,
     metrics: &'a Metrics,
-    /// The UID of the first move in the queue, and since when it has been first.
+    /// The UID of the move at the head of the queue, and the time at which it got there.
     head: Option<(String, Timestamp)>,
 }
 
@@ -47,7 +47,7 @@ impl<'a> Executor<'a> {
         }
     }
 
-    /// Takes the next step. Returns whether a move is open.
+    /// Performs the next step. Returns `true` if there is an unfinished move.
     pub fn tick(&mut self, now: Timestamp) -> Result<bool, ApiError> {
         let mut open = Vec::new();
         for namespace in self.namespaces {
@@ -88,8 +88,8 @@ impl<'a> Executor<'a> {
         Ok(true)
     }
 
-    /// Lists the open moves of a namespace, deletes old finished ones, and returns the pods of
-    /// deleted moves to their `ReplicaSet`.
+    /// Lists the unfinished moves of a namespace, deletes old finished ones, and hands the pods of
+    /// deleted moves back to their `ReplicaSet`.
     fn open_moves(&self, namespace: &str, now: Timestamp) -> Result<Vec<PodMove>, ApiError> {
         let mut moves = Vec::new();
         for object in list::<Value>(self.api, &POD_MOVES.path(Some(namespace)))? {
@@ -228,7 +228,8 @@ impl<'a> Executor<'a> {
             // The next tick sees the new state of the pod.
             Ok(()) | Err(ApiError::Conflict(_)) => Ok(()),
             Err(error) if action == Action::Restore => Err(error),
-            // The message explains the wait, and the undo if the timeout follows.
+            // The status message explains the wait, and also the rollback if the move then times
+            // out.
             Err(error) => {
                 let blocked = next.enter(next.phase, error.to_string(), now);
                 let stored = PodMove {
@@ -240,7 +241,7 @@ impl<'a> Executor<'a> {
         }
     }
 
-    /// Writes a status if it differs, and reports a new phase.
+    /// Writes the status if it has changed, and reports any change of phase.
     fn store(&self, pod_move: &PodMove, status: &MoveStatus) -> Result<(), ApiError> {
         if *status == pod_move.status {
             return Ok(());

@@ -12,7 +12,7 @@ use crate::time::Timestamp;
 
 /// The time without a renewal after which another process may take the Lease.
 const DURATION: Duration = Duration::from_secs(20);
-/// The time after a renewal for which the holder acts.
+/// The time for which the holder may keep acting after a renewal.
 const VALIDITY: Duration = Duration::from_secs(12);
 
 #[derive(Debug)]
@@ -21,8 +21,8 @@ pub struct Lease {
     identity: String,
     renewed: Mutex<Option<Instant>>,
     is_released: AtomicBool,
-    /// Another holder's record, and when it was first seen. Clocks of two machines are never
-    /// compared.
+    /// The Lease record of another holder, and the local time at which it was first seen. Clocks of
+    /// different machines are never compared.
     foreign: Mutex<Option<(Value, Instant)>>,
 }
 
@@ -71,7 +71,7 @@ impl Lease {
         Ok(())
     }
 
-    /// Frees the Lease for good, so that a successor need not wait for it.
+    /// Releases the Lease permanently, so that a successor need not wait for it to expire.
     pub fn release(&self, api: &dyn Api) -> Result<(), ApiError> {
         self.is_released.store(true, Ordering::Relaxed);
         let lease = self.read(api)?;

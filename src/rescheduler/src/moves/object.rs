@@ -36,7 +36,7 @@ impl MoveSpec {
         self.timeout.unwrap_or(DEFAULT_TIMEOUT)
     }
 
-    /// Returns the object to create.
+    /// Returns the `PodMove` object to create for this spec.
     pub(crate) fn object(&self, metadata: &Value) -> Value {
         json!({
             "apiVersion": "longhaul.dev/v1alpha1",
@@ -73,11 +73,12 @@ pub enum Phase {
     Evicting,
     Undoing,
     Done,
-    /// Nothing was changed.
+    /// The move was refused, and nothing was changed.
     Refused,
-    /// The old pod is back in its `ReplicaSet`.
+    /// The move was rolled back, and the old pod is back in its `ReplicaSet`.
     Undone,
-    /// Failure without an undo: the old pod is gone, or is not back in its `ReplicaSet`.
+    /// The move failed and was not rolled back: the old pod is gone, or is not back in its
+    /// `ReplicaSet`.
     Failed,
 }
 
@@ -107,9 +108,9 @@ impl Phase {
 #[serde(default, rename_all = "camelCase")]
 pub struct MoveStatus {
     pub phase: Phase,
-    /// Empty until an executor has seen the move.
+    /// A description of the current state. Empty until an executor has seen the move.
     pub message: String,
-    /// The start of the phase.
+    /// The time at which the current phase started.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub since: Option<Timestamp>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -123,7 +124,8 @@ pub struct MoveStatus {
 }
 
 impl MoveStatus {
-    /// Returns this status in a phase, which restarts the phase's clock if it is a new one.
+    /// Returns a copy of this status in `phase`. The phase's start time is reset if the phase
+    /// changes.
     pub(crate) fn enter(&self, phase: Phase, message: impl Into<String>, now: Timestamp) -> Self {
         Self {
             phase,
@@ -145,6 +147,7 @@ pub(crate) struct Subject {
     pub(crate) deployment_uid: String,
     pub(crate) generation: i64,
     pub(crate) replicas: usize,
-    /// The creation time of the newest pod. Any later one is a replacement.
+    /// The creation time of the newest pod when the move started. Any pod created later is a
+    /// replacement.
     pub(crate) newest_pod: Timestamp,
 }

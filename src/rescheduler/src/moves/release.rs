@@ -1,6 +1,7 @@
-//! Releases a pod from its `ReplicaSet`, and returns it.
+//! Detaches (releases) a pod from its `ReplicaSet`, and restores it.
 //!
-//! A released pod carries all the data needed to restore it, so that works without the `PodMove`.
+//! A released pod carries all the data needed to restore it, so restoring works without the
+//! `PodMove`.
 
 use serde_json::{Value, json};
 
@@ -9,7 +10,7 @@ use crate::api::{self, Api, ApiError, Patch, find, list};
 use crate::cluster::{Deployment, LEAVING, Pod, ReplicaSet, TEMPLATE_HASH};
 use crate::time::Timestamp;
 
-/// The annotation with [`Subject::newest_pod`].
+/// The annotation that stores [`Subject::newest_pod`].
 const NEWEST_POD: &str = "longhaul.dev/newest-pod";
 const DELETION_COST: &str = "controller.kubernetes.io/pod-deletion-cost";
 
@@ -35,7 +36,7 @@ pub(super) fn release(
     api.patch(api::PODS.at(&pod.metadata), Patch::Strategic, &patch)
 }
 
-/// Evicts a pod, which respects its disruption budget.
+/// Evicts a pod through the eviction API, which respects its disruption budget.
 pub(super) fn evict(api: &dyn Api, pod: &Pod) -> Result<(), ApiError> {
     let metadata = &pod.metadata;
     let eviction = json!({
@@ -51,8 +52,8 @@ pub(super) fn evict(api: &dyn Api, pod: &Pod) -> Result<(), ApiError> {
     }
 }
 
-/// Returns a released pod to its `ReplicaSet`, which then deletes the replacement. If a rollout has
-/// removed the `ReplicaSet`, evicts the pod once the Deployment is available without it.
+/// Hands a released pod back to its `ReplicaSet`, which then deletes the replacement. If a rollout
+/// has removed the `ReplicaSet`, evicts the pod once the Deployment is available without it.
 pub(super) fn restore(api: &dyn Api, pod: &Pod) -> Result<(), ApiError> {
     let metadata = &pod.metadata;
     let namespace = Some(metadata.namespace.as_str());
@@ -100,14 +101,14 @@ pub(super) fn restore(api: &dyn Api, pod: &Pod) -> Result<(), ApiError> {
     api.patch(api::PODS.at(metadata), Patch::Strategic, &patch)
 }
 
-/// Returns whether a `ReplicaSet` created this pod after the time `newest`.
+/// Returns `true` if a `ReplicaSet` created this pod after the time `newest`.
 pub(super) fn is_replacement(pod: &Pod, replica_set_uid: &str, newest: Timestamp) -> bool {
     pod.is_active()
         && pod.metadata.is_controlled_by(replica_set_uid)
         && pod.metadata.creation_timestamp > Some(newest)
 }
 
-/// Lists the released pods that are still active, in a namespace or in all.
+/// Lists the released pods that are still active, in one namespace or in all.
 pub(super) fn released_pods(api: &dyn Api, namespace: Option<&str>) -> Result<Vec<Pod>, ApiError> {
     let path = format!("{}?labelSelector={LEAVING}", api::PODS.path(namespace));
     let mut pods: Vec<Pod> = list(api, &path)?;

@@ -12,10 +12,10 @@ use crate::api::{self, Api, list};
 use crate::cluster::{Pod, STEERED_TO, STEERING, TEMPLATE_HASH};
 use crate::controller;
 
-/// The annotation with the admission request that steered a pod.
+/// The annotation that identifies the admission request in which a pod was steered.
 const ADMISSION: &str = "longhaul.dev/admission";
 
-/// The time for which an admitted pod counts although the API server does not list it yet.
+/// The time for which an admitted pod is counted even though the API server does not list it yet.
 const ADMISSION_LAG: Duration = Duration::from_secs(5);
 
 /// The nodes of each workload's replicas.
@@ -43,7 +43,7 @@ struct State {
     /// The placement to preserve in each namespace.
     placements: BTreeMap<String, Placement>,
     admitted: Vec<Admitted>,
-    /// UIDs of the `PodMove` objects whose dry runs have arrived.
+    /// UIDs of the `PodMove` objects whose dry-run requests have reached the webhook.
     pings: BTreeSet<String>,
 }
 
@@ -63,7 +63,7 @@ impl Webhook {
             .insert(namespace.to_owned(), placement);
     }
 
-    /// Returns whether `request`, a dry run on the `PodMove` with this UID, reaches the webhook.
+    /// Returns `true` if `request`, a dry run on the `PodMove` with this UID, reaches the webhook.
     pub(super) fn is_reached_by(&self, uid: &str, request: impl FnOnce()) -> bool {
         self.0.lock().pings.clear();
         request();
@@ -93,8 +93,8 @@ impl Webhook {
         Some(patch(object, &node, Steering::Preferred, id))
     }
 
-    /// Takes a node of the workload's placement that has no pod of this `ReplicaSet` yet. Further
-    /// replicas are not steered, so scaling up spreads them as usual.
+    /// Claims a node in the workload's placement that has no pod of this `ReplicaSet` yet.
+    /// Additional replicas are not steered, so scaling up spreads them as usual.
     fn vacancy(&self, api: &dyn Api, namespace: &str, pod: &Pod, id: &str) -> Option<String> {
         let owner = &pod.metadata.controller()?.uid;
         let mut nodes = self
@@ -161,7 +161,7 @@ fn patch(pod: &Value, node: &str, steering: Steering, request: &str) -> Value {
             json!({"weight": 100, "preference": {"matchFields": [requirement]}}),
         ),
         Steering::Required => {
-            // Terms are alternatives, so each one needs the requirement.
+            // Node selector terms are combined with OR, so each one needs the requirement.
             let terms =
                 &mut nodes["requiredDuringSchedulingIgnoredDuringExecution"]["nodeSelectorTerms"];
             if terms.as_array().is_none_or(Vec::is_empty) {
@@ -193,7 +193,7 @@ fn push(list: &mut Value, item: Value) {
 mod tests {
     use super::*;
 
-    /// A namespace without pods, with or without its `Rescheduler`.
+    /// A fake API for a namespace without pods, which may or may not have a `Rescheduler`.
     struct Namespace {
         has_rescheduler: bool,
     }
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn placement_ends_with_its_rescheduler() {
+    fn steering_stops_when_rescheduler_is_deleted() {
         let owner =
             json!({"kind": "ReplicaSet", "name": "cart-abc", "uid": "1", "controller": true});
         let metadata = json!({"labels": {TEMPLATE_HASH: "abc"}, "ownerReferences": [owner]});

@@ -19,7 +19,7 @@ pub(super) struct View {
     pub(super) slices: Vec<EndpointSlice>,
 }
 
-/// An action on the old pod. Repeating one is harmless.
+/// An idempotent action on the old pod.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Action {
     Release,
@@ -66,8 +66,8 @@ impl<'a> Step<'a> {
             .filter(move |pod| pod.metadata.is_controlled_by(uid) && !pod.has_finished())
     }
 
-    /// Returns the replacement. If a sibling was replaced too, prefers the pod on the target, and
-    /// then one that may still get there.
+    /// Returns the replacement pod. If another replica was replaced too, prefers a pod on the
+    /// target node, and then one that may still be scheduled there.
     fn replacement(&self) -> Option<&'a Pod> {
         self.replicas()
             .filter(|pod| {
@@ -94,7 +94,7 @@ impl<'a> Step<'a> {
             return self.abandon(cause);
         }
         if self.active_old_pod().is_some_and(|pod| !pod.is_released()) {
-            // A released pod without its mark was returned by `longhaul clear` or by hand.
+            // A released pod that has lost its label was restored by `longhaul clear` or by hand.
             if self.status.replacement.is_some() {
                 return self.abandon("the pod was returned to its ReplicaSet".to_owned());
             }
@@ -127,7 +127,7 @@ impl<'a> Step<'a> {
         )
     }
 
-    /// Returns why the move cannot succeed any more.
+    /// Returns the reason why the move can no longer succeed, if any.
     fn obstruction(&self) -> Option<String> {
         let Some(deployment) = self
             .view
@@ -240,7 +240,8 @@ impl<'a> Step<'a> {
         if is_settled || (self.has_timed_out() && action.is_none()) {
             (self.enter(Phase::Undone, message), None)
         } else if self.has_timed_out() {
-            // The executor keeps trying, as it does for every released pod without a move.
+            // The executor keeps trying to restore the pod, as it does for every released pod
+            // without a move.
             let message = format!(
                 "{message}; {} is not back in its ReplicaSet",
                 self.subject.pod

@@ -18,7 +18,7 @@ fn spec(workload: &str, from: &str, to: &str) -> MoveSpec {
     }
 }
 
-/// A move of cart from n2 to n1 that started at second 100.
+/// A running move of `cart` from n2 to n1 that started at second 100.
 struct Running {
     status: MoveStatus,
     view: View,
@@ -40,7 +40,7 @@ impl Running {
         Self { status, view }
     }
 
-    /// The old pod is released, and its replacement is ready on `node`.
+    /// Returns a move whose old pod is released and whose replacement is ready on `node`.
     fn replaced_on(node: &str) -> Self {
         let mut running = Self::new();
         running.view.pods[1] = object(pod("cart", 0, "n2"), &released());
@@ -70,7 +70,8 @@ impl Running {
             now: at(second),
         }
         .next();
-        // Each step starts from what a new executor would read.
+        // Round-trip the status through JSON, so that each step starts from what a new executor
+        // would read.
         self.status = serde_json::from_value(json!(status)).unwrap();
         (self.status.phase, action)
     }
@@ -117,7 +118,7 @@ fn eviction_pauses_when_replacement_fails() {
 }
 
 #[test]
-fn wrong_node_is_undone() {
+fn replacement_on_wrong_node_undoes_move() {
     let mut running = Running::replaced_on("n3");
     assert_eq!(running.step(102), (Phase::Undoing, Some(Action::Restore)));
     running.view.pods[1] = object(pod("cart", 0, "n2"), &json!({}));
@@ -131,7 +132,7 @@ fn wrong_node_is_undone() {
 }
 
 #[test]
-fn changed_deployment_is_undone() {
+fn deployment_change_undoes_move() {
     for patch in [
         json!({"spec": {"replicas": 2}}),
         json!({"metadata": {"generation": 2}}),
@@ -143,7 +144,7 @@ fn changed_deployment_is_undone() {
 }
 
 #[test]
-fn replacement_stays_without_old_pod() {
+fn no_undo_when_old_pod_is_gone() {
     let mut running = Running::replaced_on("n3");
     running.view.pods.remove(1);
     assert_eq!(running.step(102), (Phase::Failed, None));

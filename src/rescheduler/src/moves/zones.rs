@@ -24,7 +24,7 @@ pub enum ZoneError {
     Api(#[from] ApiError),
 }
 
-/// The active pods of a workload, relative to a zone.
+/// Counts of a workload's active pods inside and outside a zone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Replicas {
     pub inside: usize,
@@ -63,7 +63,7 @@ pub fn count(
     })
 }
 
-/// Returns, for each workload, why it cannot leave a zone as a whole.
+/// Returns, for each workload, the reason why it cannot move all its replicas out of a zone.
 pub fn obstacles_to_leaving(
     snapshot: &Snapshot,
     workloads: &[String],
@@ -123,8 +123,8 @@ pub fn gather(api: &dyn Api, namespace: &str, workload: &str, zone: &str) -> Res
     }
 }
 
-/// Returns a move of a replica outside the zone, to the permitted node in it that has the fewest
-/// replicas and then the most free CPU.
+/// Returns a move for a replica that is outside the zone. The target is the permitted node in the
+/// zone with the fewest replicas, with ties broken by the most free CPU.
 fn next_move(snapshot: &Snapshot, workload: &str, zone: &str) -> Result<Option<MoveSpec>, Refusal> {
     let pods = replicas(snapshot, workload);
     if pods.is_empty() {

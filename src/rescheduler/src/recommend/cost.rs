@@ -11,7 +11,7 @@ use crate::traffic::{Edge, Peer, Traffic};
 
 const SECONDS_PER_DAY: f64 = 86_400.0;
 
-/// The size of a call if no edge reports both calls and bytes.
+/// The assumed size of a call in bytes, used if no edge reports both calls and bytes.
 const DEFAULT_CALL_BYTES: f64 = 2_000.0;
 
 /// The quantity that a recommendation minimises.
@@ -43,7 +43,7 @@ impl FromStr for By {
 /// The unit of costs and gains.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Unit {
-    /// Milliseconds of round trips per request to this workload.
+    /// Milliseconds spent on network round trips per request to the named workload.
     PerRequest(String),
     KilobyteMilliseconds,
     GigabytesPerDay,
@@ -81,13 +81,14 @@ impl fmt::Display for Unit {
     }
 }
 
-/// Converts edges to the bytes of a placement problem, and its cost to a [`Unit`].
+/// Converts traffic edges to the byte counts of a placement problem, and the problem's cost to a
+/// [`Unit`].
 #[derive(Debug, Clone)]
 pub(super) struct Scale {
     by: By,
     call_bytes: f64,
     pub(super) unit: Unit,
-    /// The amount of the unit per KB·ms of the problem.
+    /// Conversion factor from the problem's cost in KB·ms to the unit.
     pub(super) factor: f64,
     pub(super) entries: Vec<String>,
 }
@@ -128,13 +129,14 @@ impl Scale {
         scale
     }
 
-    /// Returns the calls of an edge. One without a count gets it from its bytes.
+    /// Returns the number of calls on an edge. If the edge has no call count, it is estimated from
+    /// the bytes.
     fn calls(&self, edge: &Edge) -> f64 {
         edge.calls
             .unwrap_or_else(|| edge.bytes().unwrap_or_default() / self.call_bytes)
     }
 
-    /// Chooses the busiest of the workloads that no other one in the namespace calls.
+    /// Infers the entry workload: the busiest one that no other workload in the namespace calls.
     fn infer_entry(&self, traffic: &Traffic) -> Option<String> {
         let mut outgoing = BTreeMap::<&str, f64>::new();
         let mut called = BTreeSet::new();
@@ -155,8 +157,9 @@ impl Scale {
         entry.map(|(name, _)| name.to_owned())
     }
 
-    /// Returns the number of requests. An entry that gets hardly any, such as a load generator with
-    /// a readiness probe, makes them itself.
+    /// Returns the number of requests that enter the application. An entry that receives hardly
+    /// any, such as a load generator with a readiness probe, is assumed to generate the requests
+    /// itself.
     fn requests(&self, traffic: &Traffic) -> f64 {
         let arriving = self.calls(&traffic.arriving_at(&self.entries));
         let leaving = traffic
@@ -171,7 +174,8 @@ impl Scale {
         }
     }
 
-    /// Returns the request and response bytes that stand for an edge. A problem weights both by ½.
+    /// Returns the request and response bytes that represent an edge in the placement problem,
+    /// which weights both by ½.
     pub(super) fn bytes(
         &self,
         from: &Peer,

@@ -1,4 +1,4 @@
-//! The problem of a recommendation as the input files of `longhaul place`. Pure.
+//! Exports the placement problem of a recommendation as input files for `longhaul place`. Pure.
 
 use serde_json::{Map, Value, json};
 

@@ -29,7 +29,7 @@ const MAX_UNASSIGNED: f64 = 0.2;
 #[derive(Debug, Clone, Copy)]
 pub struct Request<'a> {
     pub snapshot: &'a Snapshot,
-    /// Traffic after [`Traffic::resolve`].
+    /// The observed traffic, after [`Traffic::resolve`] has been applied.
     pub traffic: &'a Traffic,
     pub delays: Option<&'a DelayMatrix>,
     pub by: By,
@@ -40,7 +40,7 @@ pub struct Request<'a> {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Restrictions {
-    /// Workloads that must stay, with the reason.
+    /// Workloads that must not move, each with the reason.
     pub pinned: BTreeMap<String, String>,
     /// Pairs of a workload and a node to which it must not move.
     pub barred: BTreeSet<(String, String)>,
@@ -52,7 +52,8 @@ pub struct Move {
     pub workload: String,
     pub from: String,
     pub to: String,
-    /// The saving once the earlier moves are done. It can be negative for a move that prepares one.
+    /// The saving after the earlier moves are done. It can be negative for a move that only enables
+    /// a later one.
     pub gain: f64,
 }
 
@@ -68,17 +69,18 @@ pub struct Recommendation {
     pub unit: Unit,
     pub before: f64,
     pub after: f64,
-    /// Moves in an order in which each one is possible.
+    /// The moves, ordered so that each is feasible after the preceding ones.
     pub moves: Vec<Move>,
     pub stays: Vec<Stay>,
-    /// The share of the traffic that has an unknown end.
+    /// The share of the traffic whose caller or callee is unknown.
     pub unassigned: f64,
     pub notes: Vec<String>,
     problem: Problem,
 }
 
 impl Recommendation {
-    /// Returns whether too much of the traffic is unassigned to act on it.
+    /// Returns `true` if so much traffic has an unknown caller or callee that the recommendation
+    /// should not be acted on.
     pub fn is_unreliable(&self) -> bool {
         self.unassigned > MAX_UNASSIGNED
     }

@@ -42,13 +42,13 @@ pub(super) struct Model<'a> {
     /// The snapshot's index of each node of the problem.
     pub(super) nodes: Vec<usize>,
     pub(super) free: BTreeMap<ServiceIndex, Free>,
-    /// The reasons for which workloads of the namespace have no free replica.
+    /// For each workload of the namespace that has no movable replica, the reason why.
     pub(super) fixed: BTreeMap<String, String>,
     pub(super) notes: Vec<String>,
     pub(super) problem: Problem,
 }
 
-/// The nodes whose distances are known.
+/// The nodes for which delays are known.
 struct Sites {
     nodes: Vec<usize>,
     names: Vec<NodeName>,
@@ -174,7 +174,7 @@ impl<'a> Model<'a> {
 }
 
 impl<'a> Builder<'a> {
-    /// Returns the edges whose ends run on known sites.
+    /// Returns the edges whose caller and callee both run on nodes with known delays.
     fn flows(&mut self, scale: &Scale) -> Result<Vec<Flow<'a>>, RecommendError> {
         let mut flows = Vec::new();
         let mut left_out = BTreeSet::new();
@@ -293,8 +293,8 @@ impl<'a> Builder<'a> {
         edges
     }
 
-    /// Adds a peer's free replica, and one pinned service for its other replicas on each host.
-    /// Returns these services with their shares of its traffic.
+    /// Adds a service for a peer's movable replica, and one pinned service per host for its other
+    /// replicas. Returns these services with their shares of the peer's traffic.
     fn add_peer(&mut self, peer: &Peer, links: &[(&Peer, f64)]) -> Vec<(ServiceIndex, f64)> {
         let mut hosts = self.positions[peer].clone();
         let share = 1.0 / hosts.len() as f64;
@@ -412,7 +412,8 @@ impl<'a> Builder<'a> {
         (0..self.sites.nodes.len())
             .filter(|host| {
                 let node = self.sites.nodes[*host];
-                // Other moves may free the resources that the policy sees, but no others.
+                // Other moves may free the resources that the policy models, but not other
+                // resources such as devices.
                 let lacks_devices = needs_devices
                     && matches!(
                         self.layout.check_room(pod, node, FILL_PERCENT),
@@ -434,7 +435,7 @@ impl<'a> Builder<'a> {
         let mut hosts: Vec<Host> = (self.sites.nodes.iter().zip(&self.sites.names))
             .map(|(node, name)| Host {
                 name: name.clone(),
-                // Staying on a node that is fuller than the limit is no overload.
+                // A node that is already filled beyond the limit must not count as overloaded.
                 capacity: RESOURCES
                     .map(|(name, scale, _)| {
                         let limit = self.layout.capacity(*node, name, FILL_PERCENT);

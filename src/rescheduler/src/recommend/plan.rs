@@ -1,4 +1,5 @@
-//! Turns a policy's placement into moves that the cluster accepts, and explains the rest. Pure.
+//! Turns a policy's placement into moves that the cluster accepts, and explains why the other moves
+//! were dropped. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +15,7 @@ use crate::traffic::Peer;
 /// Relative differences of cost below this are rounding errors.
 const EPSILON: f64 = 1e-9;
 
-/// The state after some moves.
+/// The state of the cluster after replaying some of the moves.
 struct Replay<'a> {
     layout: Layout<'a>,
     evaluator: Evaluator<'a>,
@@ -79,7 +80,7 @@ impl Model<'_> {
         evaluator.into_placement()
     }
 
-    /// Applies the moves to `wanted` that are possible, the most gainful first.
+    /// Applies the feasible moves towards the placement `wanted`, highest gain first.
     fn replay(&self, wanted: &Placement, current: &Placement) -> Replay<'_> {
         let mut replay = Replay {
             layout: self.layout.clone(),
@@ -87,7 +88,7 @@ impl Model<'_> {
             moves: Vec::new(),
         };
         let mut pending = explain::moves(&self.problem, wanted);
-        // Not every policy keeps to the limit.
+        // Not every policy respects the move limit.
         pending.truncate(self.request.restrictions.max_moves.unwrap_or(usize::MAX));
         loop {
             let count = pending.len();
@@ -195,7 +196,7 @@ impl Model<'_> {
         format!("{} would save {gain}, but {but}", self.name(best))
     }
 
-    /// Advises routing by topology where both ends of an edge already run in every zone.
+    /// Suggests topology-aware routing if both ends of an edge already run in every zone.
     fn routing_advice(&self) -> Option<String> {
         let snapshot = self.request.snapshot;
         let zones: BTreeSet<&str> = snapshot

@@ -15,7 +15,7 @@ use longhaul_policies::placement::{Evaluator, NO_DEADLINE, Problem, start};
 use super::*;
 use crate::fixtures::{CHAIN, cluster, delays, placer, shop, traffic};
 
-/// Recommends with front pinned and 20 ms one way between all nodes.
+/// Computes a recommendation with `front` pinned and a one-way delay of 20 ms between all nodes.
 fn advise(snapshot: &Snapshot, edges: &str, by: By) -> Result<Recommendation, RecommendError> {
     let mut traffic = traffic(edges);
     traffic.resolve(snapshot);
@@ -59,7 +59,7 @@ fn why<'a>(found: &'a Recommendation, workload: &str) -> &'a str {
 }
 
 #[test]
-fn chain_gathers_at_its_entry() {
+fn call_chain_moves_to_entry_node() {
     // Each edge has 660 kB a minute, and one round trip of 40 ms per request.
     for (by, gain) in [
         (By::Calls, "40.0 ms"),
@@ -77,7 +77,7 @@ fn chain_gathers_at_its_entry() {
 }
 
 #[test]
-fn nodes_are_filled_to_four_fifths() {
+fn nodes_fill_to_at_most_80_percent() {
     let mut snapshot = shop();
     snapshot.deploy("batch", &["n1", "n1", "n3", "n3", "n2", "n2"], &json!({}));
     let found = advise(&snapshot, CHAIN, By::Calls).unwrap();
@@ -102,7 +102,7 @@ fn replicas_keep_their_zones() {
 }
 
 #[test]
-fn workloads_in_all_zones_get_advice() {
+fn workloads_in_all_zones_get_routing_advice() {
     let mut snapshot = cluster(&["a", "b"]);
     snapshot.deploy("front", &["n1", "n2"], &json!({}));
     snapshot.deploy("cart", &["n1", "n2"], &json!({}));
@@ -161,14 +161,14 @@ fn selector(workload: usize) -> serde_json::Value {
     json!({"matchLabels": {"app": format!("w{workload}")}})
 }
 
-/// The rule of a generated workload.
+/// The scheduling constraint of a generated workload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Rule {
     Free,
     Never,
     OnlyInZoneA,
     SpreadOverZones,
-    /// Never on a node with a pod of this workload.
+    /// The workload must not share a node with a pod of the workload with this index.
     Avoids(usize),
 }
 
@@ -253,7 +253,7 @@ impl World {
         ]
     }
 
-    /// Applies a move, and returns whether it keeps every rule.
+    /// Applies a move, and returns `true` if it satisfies every constraint.
     fn apply(&mut self, pod_move: &Move) -> bool {
         let [workload, from, to] = [&pod_move.workload, &pod_move.from, &pod_move.to]
             .map(|name| name[1..].parse::<usize>().unwrap());
@@ -274,7 +274,7 @@ impl World {
             .find(|node| **node == from)
             .unwrap() = to;
         let after = self.shape(workload);
-        // Four fifths of four cores hold three pods.
+        // 80% of four cores is enough for three pods.
         neighbours.len() < 3
             && (neighbours.iter())
                 .all(|(other, its)| rule != Rule::Avoids(*other) && *its != Rule::Avoids(workload))
@@ -287,7 +287,7 @@ impl World {
 }
 
 #[test]
-fn moves_keep_rules_in_random_clusters() {
+fn moves_satisfy_constraints_in_random_clusters() {
     let mut checked = 0;
     for seed in 0..10_000 {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);

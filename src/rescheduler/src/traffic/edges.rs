@@ -9,12 +9,12 @@ use crate::cluster::Snapshot;
 /// The prefix that distinguishes a node's name from a workload's.
 const NODE_PREFIX: &str = "node:";
 
-/// One end of an edge.
+/// The caller or callee of a traffic edge.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Peer {
-    /// `cart`, or `other/cart` in another namespace.
+    /// A workload, written `cart`, or `other/cart` if it is in another namespace.
     Workload(String),
-    /// A node's own processes, and callers that it masquerades.
+    /// A node's own processes, and callers whose addresses it masquerades.
     Node(String),
     Unknown,
 }
@@ -27,7 +27,7 @@ impl Peer {
         }
     }
 
-    /// Returns the name of a workload of the observed namespace.
+    /// Returns the workload's name if this peer is a workload in the observed namespace.
     pub fn local(&self) -> Option<&str> {
         match self {
             Self::Workload(name) if !name.contains('/') => Some(name),
@@ -46,7 +46,8 @@ impl fmt::Display for Peer {
     }
 }
 
-/// Totals over the window. `None` means that the source does not report the value.
+/// Traffic totals from one caller to one callee over the window. `None` means that the source does
+/// not report the value.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub struct Edge {
     /// Bytes from the caller.
@@ -94,7 +95,7 @@ pub struct Traffic {
     pub window: Duration,
     /// Edges by caller and callee.
     pub edges: BTreeMap<(Peer, Peer), Edge>,
-    /// Caveats for the reader.
+    /// Warnings about the data, to be shown to the user.
     pub notes: Vec<String>,
     /// True if the source is known to have missed traffic.
     pub is_incomplete: bool,
@@ -111,7 +112,7 @@ impl Traffic {
         }
     }
 
-    /// Adds to an edge, unless it is idle or does not touch the namespace.
+    /// Adds traffic to an edge, unless the traffic is zero or neither end is in the namespace.
     pub(crate) fn add(&mut self, from: Peer, to: Peer, edge: &Edge) {
         if !edge.is_idle() && (from.local().is_some() || to.local().is_some()) {
             self.edges.entry((from, to)).or_default().add(edge);
@@ -150,7 +151,7 @@ impl Traffic {
         if total > 0.0 { unknown / total } else { 0.0 }
     }
 
-    /// Returns the sum of the edges that lead to these workloads from any others.
+    /// Returns the total traffic to `workloads` from all other peers.
     pub(crate) fn arriving_at(&self, workloads: &[String]) -> Edge {
         let mut total = Edge::default();
         for ((from, to), edge) in &self.edges {

@@ -22,7 +22,7 @@ enum LineError {
     MissingColumn,
     #[error("the line does not match the header")]
     Shape,
-    /// The message of the number parser.
+    /// A cell is not a valid number. Holds the parser's message.
     #[error("{0}")]
     Number(String),
     #[error("`{}` is not an amount; write a number, 0 or more", excerpt(.0))]
@@ -36,7 +36,8 @@ impl LineError {
 }
 
 impl Traffic {
-    /// Returns the edges between two different, known ends. Unreported values are empty.
+    /// Formats the edges between two different, known peers as CSV. Unreported values are left
+    /// empty.
     pub fn to_csv(&self) -> String {
         let mut text = format!("{HEADER}\n");
         for (from, to, edge) in self.assigned().filter(|(from, to, _)| from != to) {
@@ -53,7 +54,8 @@ impl Traffic {
         text
     }
 
-    /// Reads a table with the columns of [`HEADER`], in any order. It needs calls or bytes.
+    /// Parses a table with the columns of [`HEADER`], in any order. The table must contain calls or
+    /// bytes.
     pub fn from_csv(file: &str, bytes: &[u8], window: Duration) -> Result<Self, TrafficError> {
         let sheet =
             Sheet::parse(file, bytes).map_err(|error| TrafficError::File(error.to_string()))?;
@@ -138,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_name_their_line() {
+    fn errors_include_line_number() {
         for (text, expected) in [
             (
                 "from,to,calls,latency\na,b,1,2\n",

@@ -42,12 +42,12 @@ pub struct InvalidEndpoint;
 pub enum QueryError {
     #[error("HTTPS and passwords need curl, which cannot be run: {0}")]
     NoCurl(std::io::Error),
-    /// The first line of the errors of `curl`.
+    /// `curl` failed. Holds the first line of its error output.
     #[error("{0}")]
     Curl(String),
     #[error("the answer is not that of a query API: `{0}`")]
     NotAnAnswer(String),
-    /// The server's own message.
+    /// The server rejected the query. Holds its error message.
     #[error("{0}")]
     Refused(String),
     #[error("`{0}` is no number")]
@@ -82,7 +82,7 @@ fn parse_service(text: &str) -> Option<Endpoint> {
     })
 }
 
-/// Leaves out credentials.
+/// Formats the endpoint without its credentials.
 impl fmt::Display for Endpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -100,12 +100,12 @@ impl fmt::Display for Endpoint {
 }
 
 impl Endpoint {
-    /// Returns whether it is a URL with TLS or credentials, which `curl` handles.
+    /// Returns `true` if the endpoint is a URL with TLS or credentials, which requires `curl`.
     pub fn needs_curl(&self) -> bool {
         matches!(self, Self::Url(url) if url.starts_with("https://") || url.contains('@'))
     }
 
-    /// Returns the URL at which a pod reaches it.
+    /// Returns the endpoint as a URL that a pod in the cluster can reach.
     #[must_use]
     pub fn from_inside(self) -> Self {
         match self {
@@ -134,7 +134,8 @@ impl Endpoint {
     }
 }
 
-/// Fetches a URL with `curl`. The URL goes through standard input, as it may hold a password.
+/// Fetches a URL with `curl`. The URL is passed on standard input, because it may contain a
+/// password.
 fn curl(url: &str) -> Result<Vec<u8>, QueryError> {
     let mut child = Command::new("curl")
         .args([
@@ -152,7 +153,7 @@ fn curl(url: &str) -> Result<Vec<u8>, QueryError> {
         .spawn()
         .map_err(QueryError::NoCurl)?;
     if let Some(mut input) = child.stdin.take() {
-        // If curl has exited, its error output says why.
+        // If the write fails, curl has exited, and its error output gives the reason.
         let _ = writeln!(input, "url = \"{url}\"");
     }
     let output = child.wait_with_output().map_err(QueryError::NoCurl)?;
@@ -223,7 +224,7 @@ fn samples(body: &[u8], warnings: &mut Vec<String>) -> Result<Vec<Sample>, Query
         .collect()
 }
 
-/// A Prometheus server, and the sources to try in it.
+/// A Prometheus server, and the metric sources to look for in it.
 #[derive(Debug, Clone)]
 pub struct Prometheus {
     pub endpoint: Endpoint,

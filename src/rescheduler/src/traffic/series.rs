@@ -1,4 +1,4 @@
-//! Files of `PromQL` queries, and the edges that their results give. Pure.
+//! Parses files of `PromQL` queries and converts the query results to traffic edges. Pure.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,7 +21,7 @@ pub const SOURCES: [(&str, &str); 3] = [
 
 const VERSION: &str = "longhaul/v1";
 
-/// The queries of one source. The results of the queries of a field add up.
+/// The queries of one metric source. If a field has several queries, their results are summed.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct Queries {
@@ -31,7 +31,7 @@ pub struct Queries {
     labels: LabelNames,
     #[serde(default)]
     reporters: Vec<String>,
-    /// Label values that stand for an unknown peer.
+    /// Label values that denote an unknown peer.
     #[serde(default)]
     unknown: Vec<String>,
     /// Alternative values of `$scope`.
@@ -59,7 +59,7 @@ struct LabelNames {
     reporter: Option<String>,
 }
 
-/// Label names, of which the first present one counts.
+/// Alternative label names. The first one present in a series is used.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(untagged)]
 enum Alternatives {
@@ -114,7 +114,7 @@ impl Queries {
         Err(TrafficError::File(format!("{file}: {mistake}")))
     }
 
-    /// Returns the built-in source of this name, or all of them.
+    /// Returns the built-in source called `name`, or all built-in sources if `name` is `None`.
     pub fn built_in(name: Option<&str>) -> Result<Vec<Self>, TrafficError> {
         SOURCES
             .iter()
@@ -270,7 +270,7 @@ fn reported(results: &[Reports], ends: &(Peer, Peer), reporter: usize) -> Option
         .fold(None, sum)
 }
 
-/// The workloads behind the names of a source.
+/// Maps the names that a metric source uses to workload names.
 #[derive(Debug, Clone, Default)]
 pub struct Names(BTreeMap<String, String>);
 
@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn one_reporter_counts_per_edge() {
+    fn each_edge_uses_one_reporter() {
         let scope = Scope {
             namespace: "shop",
             window: Duration::from_secs(60),
@@ -357,7 +357,7 @@ mod tests {
     }
 
     #[test]
-    fn built_in_sources_have_their_names() {
+    fn built_in_source_names_match() {
         let names: Vec<String> = Queries::built_in(None)
             .unwrap()
             .into_iter()

@@ -93,7 +93,7 @@ fn fetch_report(api: &dyn Api, agent: &Pod, window: Duration) -> Result<Report, 
 
 type Reports<'a> = BTreeMap<&'a str, Result<Report, AgentError>>;
 
-/// Checks that an agent counts the pod's sockets, so that silence means no traffic.
+/// Checks that an agent observes the pod's sockets, so that an empty report means no traffic.
 fn check_observed(pod: &Pod, reports: &Reports<'_>) -> Result<(), TrafficError> {
     let node = pod.node().unwrap_or_default();
     let cause = match reports.get(node) {
@@ -171,7 +171,8 @@ fn assemble(
                 .notes
                 .push(format!("the agent on {node} missed some connections"));
         }
-        // A burst is not scaled for the small differences between agents that started together.
+        // Do not scale for the small differences between agents that started together, which would
+        // shrink a burst.
         let scale = if report.window() > window + window / 10 + Duration::from_secs(10) {
             window.as_secs_f64() / report.window().as_secs_f64()
         } else {
@@ -196,8 +197,9 @@ fn assemble(
             };
             let [from, to] = [flow.caller, flow.server]
                 .map(|address| peers.get(&address).cloned().unwrap_or(Peer::Unknown));
-            // Probes follow a pod wherever it goes, so they are no traffic to be shortened. They
-            // come from the node, or from a link-local address, and make one call per connection.
+            // Kubelet probes follow a pod to any node, so moving the pod cannot shorten their path.
+            // They come from the node or from a link-local address, and make one call per
+            // connection.
             let is_local = from == Peer::Node((*node).to_owned())
                 || matches!(flow.caller, IpAddr::V4(caller) if caller.is_link_local());
             let probes = servers

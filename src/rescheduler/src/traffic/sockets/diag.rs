@@ -28,17 +28,17 @@ const REQUEST_BYTES: u32 = 56;
 const SOCKET_BYTES: usize = 72;
 
 const TCP_LISTEN: u8 = 10;
-/// The states after a FIN of the peer: `CLOSE`, `CLOSE_WAIT`, `LAST_ACK` and `CLOSING`.
+/// The TCP states after the peer has sent a FIN: `CLOSE`, `CLOSE_WAIT`, `LAST_ACK` and `CLOSING`.
 const AFTER_FIN: [u8; 4] = [7, 8, 9, 11];
 
-/// Masks of TCP states.
+/// Bit mask that selects the TCP state `LISTEN`.
 pub(super) const LISTENING: u32 = 1 << TCP_LISTEN;
-/// All states but `SYN_SENT`, `SYN_RECV`, `TIME_WAIT` and `CLOSE`.
+/// Bit mask of all TCP states except `SYN_SENT`, `SYN_RECV`, `TIME_WAIT` and `CLOSE`.
 pub(super) const OPEN: u32 = 0b1111_0011_0010;
 
-/// The default buffer holds fewer than 200 events.
+/// Size of the receive buffer for socket events. The default buffer holds fewer than 200 events.
 const EVENT_BUFFER_BYTES: usize = 8 << 20;
-/// The kernel fills the messages of a dump up to 32 KiB.
+/// Size of the read buffer. The kernel fills the messages of a dump up to 32 KiB.
 const RECEIVE_BYTES: usize = 32 << 10;
 
 /// Totals of a socket since its creation.
@@ -46,7 +46,7 @@ const RECEIVE_BYTES: usize = 32 << 10;
 pub(super) struct Counters {
     pub(super) bytes_in: u64,
     pub(super) bytes_out: u64,
-    /// Segments with data. The kernel counts them in 32 bits.
+    /// Number of received segments that carried data. The kernel's counter has 32 bits.
     pub(super) segments_in: u32,
     pub(super) segments_out: u32,
 }
@@ -73,7 +73,8 @@ fn parse_counters(info: &[u8], state: u8) -> Option<Counters> {
     let retransmitted = u64::from_ne_bytes(field(info, 208)?);
     let retransmissions = u32::from_ne_bytes(field(info, 100)?);
     Some(Counters {
-        // A FIN counts as a byte. A closed socket does not say whether it got one.
+        // The kernel counts a FIN as one byte. For a closed socket, there is no way to tell whether
+        // it received one.
         bytes_in: received.saturating_sub(AFTER_FIN.contains(&state).into()),
         bytes_out: sent.saturating_sub(retransmitted),
         segments_in: u32::from_ne_bytes(field(info, 152)?),
@@ -112,7 +113,8 @@ fn parse_socket(message: &[u8]) -> Option<TcpSocket> {
     })
 }
 
-/// Appends the sockets of a datagram. Returns whether it ends a dump.
+/// Appends the sockets in a netlink datagram to `sockets`. Returns `true` if the datagram ends a
+/// dump.
 fn parse_datagram(mut bytes: &[u8], sockets: &mut Vec<TcpSocket>) -> io::Result<bool> {
     while let (Some(length), Some(kind)) = (field(bytes, 0), field(bytes, 4)) {
         let length = u32::from_ne_bytes(length) as usize;
@@ -133,7 +135,8 @@ fn parse_datagram(mut bytes: &[u8], sockets: &mut Vec<TcpSocket>) -> io::Result<
     Ok(false)
 }
 
-/// The sockets of the network namespace in which it was opened. It keeps that namespace alive.
+/// A handle for querying the sockets of the network namespace in which it was opened. It keeps that
+/// namespace alive.
 pub(super) struct Diag {
     requests: Socket,
     events: Socket,
@@ -154,7 +157,7 @@ impl Diag {
         Ok(Self { requests, events })
     }
 
-    /// Lists the sockets in a mask of states.
+    /// Lists the sockets whose TCP state is in the bit mask `states`.
     pub(super) fn dump(&self, states: u32) -> io::Result<Vec<TcpSocket>> {
         let mut sockets = Vec::new();
         let mut buffer = vec![0; RECEIVE_BYTES];
@@ -167,7 +170,7 @@ impl Diag {
                 match parse_datagram(&buffer[..length], &mut sockets) {
                     Ok(false) => {}
                     Ok(true) => break,
-                    // The kernel has no IPv6.
+                    // The kernel was built without IPv6 support.
                     Err(error)
                         if family == AF_INET6 && error.raw_os_error() == Some(libc::ENOENT) =>
                     {
@@ -180,7 +183,8 @@ impl Diag {
         Ok(sockets)
     }
 
-    /// Appends the sockets that were closed since the last call. Returns whether events were lost.
+    /// Appends the sockets that were closed since the last call. Returns `true` if events were
+    /// lost.
     pub(super) fn read_closed(&self, sockets: &mut Vec<TcpSocket>) -> io::Result<bool> {
         let mut has_overflowed = false;
         let mut buffer = [0; 1_024];
@@ -255,7 +259,7 @@ mod tests {
         })]
 
         #[test]
-        fn truncated_messages_give_no_socket(length in 0..SOCKET_BYTES + 4 + 216) {
+        fn truncated_messages_yield_no_socket(length in 0..SOCKET_BYTES + 4 + 216) {
             let mut message = vec![0; SOCKET_BYTES + 4 + 216];
             message[0] = AF_INET;
             message[SOCKET_BYTES..][..2].copy_from_slice(&220_u16.to_ne_bytes());

@@ -12,7 +12,7 @@ use longhaul_core::units::{Moment, Span};
 /// The longest window that an agent can report.
 const RETENTION: Span = Span::from_secs(3_600);
 
-/// Pairs of addresses per interval. Further callers are counted under `0.0.0.0`.
+/// Maximum number of address pairs per interval. Further callers are counted under `0.0.0.0`.
 const MAX_PAIRS: usize = 4_096;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,7 +21,8 @@ pub(super) struct Amounts {
     pub(super) request: u64,
     pub(super) response: u64,
     pub(super) calls: u64,
-    /// The calls that were counted from full segments in both directions.
+    /// The number of calls that were counted from full-sized segments in both directions, and may
+    /// be overestimated.
     pub(super) uncertain_calls: u64,
     pub(super) connections: u64,
 }
@@ -37,7 +38,7 @@ impl Amounts {
         }
     }
 
-    /// Returns the share `part / whole`, rounded.
+    /// Returns the amounts scaled by `part / whole` and rounded.
     fn scaled(self, part: Span, whole: Span) -> Self {
         let whole = u128::from(whole.as_nanos().max(1));
         self.combine(self, |amount, _| {
@@ -47,7 +48,7 @@ impl Amounts {
     }
 }
 
-/// Amounts by server and caller.
+/// Traffic totals by server and caller address.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Flows {
     amounts: BTreeMap<(IpAddr, IpAddr), Amounts>,
@@ -80,7 +81,7 @@ pub(super) struct Flow {
     pub(super) amounts: Amounts,
 }
 
-/// An agent's answer.
+/// The traffic report that an agent returns.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Report {
     pub(super) format: String,
@@ -108,7 +109,7 @@ struct Interval {
 #[derive(Debug)]
 pub(super) struct History {
     intervals: VecDeque<Interval>,
-    /// The start of the interval that is still open.
+    /// The start time of the current interval.
     start: Moment,
     pub(super) open: Flows,
 }
@@ -136,7 +137,8 @@ impl History {
             .retain(|interval| now.since(interval.end) < RETENTION);
     }
 
-    /// Sums the window that ends at `now`. The interval in which it starts counts in proportion.
+    /// Sums the traffic of the window that ends at `now`. The interval that contains the window's
+    /// start is counted proportionally.
     pub(super) fn report(&self, now: Moment, window: Span, observed: Vec<IpAddr>) -> Report {
         let closed = self
             .intervals

@@ -5,17 +5,17 @@ use std::collections::{BTreeSet, HashMap};
 use super::diag::{Counters, TcpSocket};
 use super::history::{Amounts, Flows};
 
-/// The mean payload from which segments count as full. Then a call takes several in both
-/// directions, and counting segments overestimates calls.
+/// The mean payload size from which segments count as full. A call then spans several segments in
+/// both directions, so counting segments overestimates the calls.
 const FULL_SEGMENT_BYTES: u64 = 1_000;
 
 #[derive(Debug, Default)]
 struct Entry {
     counters: Counters,
-    /// Segments without wrap-around.
+    /// Number of received segments, extended to 64 bits so that it does not wrap.
     segments_in: u64,
     segments_out: u64,
-    /// The number of the last dump that had the socket.
+    /// Sequence number of the last dump that contained the socket.
     dump: u64,
 }
 
@@ -45,7 +45,8 @@ impl Ledger {
         for socket in sockets {
             self.record(socket, flows);
         }
-        // The event of a closed socket can arrive after the first dump without it, or be lost.
+        // The close event of a socket may arrive after the first dump that lacks the socket, or may
+        // be lost.
         self.entries.retain(|_, entry| self.dumps - entry.dump < 3);
     }
 
@@ -89,7 +90,8 @@ impl Ledger {
     }
 }
 
-/// Returns the growth of a counter that wraps. Retransmissions can make it step back a little.
+/// Returns the increase of a wrapping counter. Retransmissions can make the counter decrease
+/// slightly.
 fn increment(before: u32, after: u32) -> u64 {
     u64::try_from(after.wrapping_sub(before).cast_signed()).unwrap_or(0)
 }
@@ -140,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn segment_counters_wrap() {
+    fn handles_segment_counter_wraparound() {
         assert_eq!(increment(u32::MAX - 1, 3), 5);
         assert_eq!(increment(7, 6), 0);
     }

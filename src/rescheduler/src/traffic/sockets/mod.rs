@@ -1,8 +1,9 @@
-//! Traffic without a mesh, from the `tcp_info` of the sockets that pods have accepted.
+//! Measures traffic without a service mesh, from the `tcp_info` of the sockets that pods have
+//! accepted.
 //!
-//! Only the server's socket names both pods: the client's has the address of the Service. An agent
-//! on each node dumps the sockets of every pod periodically, and listens for closed ones, which
-//! dumps would miss.
+//! Only the server's socket identifies both pods, because the client's socket has the address of
+//! the Service. An agent on each node dumps the sockets of every pod periodically, and listens for
+//! close events to catch the sockets that dumps would miss.
 
 mod collect;
 mod diag;
@@ -16,5 +17,5 @@ pub use observer::Observer;
 /// The name of the agents' pods.
 const NAME: &str = "longhaul-traffic";
 
-/// The port at which an agent answers.
+/// The port on which an agent listens.
 pub const PORT: u16 = 9104;

@@ -33,7 +33,8 @@ struct PodNetwork {
     diag: Diag,
     ledger: Ledger,
     addresses: Vec<IpAddr>,
-    /// Closed sockets whose port was not known to listen. Most are the pod's own calls.
+    /// Closed sockets whose local port was not known to be a listening port. Most are the pod's own
+    /// outgoing connections.
     undecided: Vec<TcpSocket>,
 }
 
@@ -68,7 +69,7 @@ impl PodNetwork {
     }
 }
 
-/// Runs `work` on a short-lived thread in the network namespace of a file.
+/// Runs `work` on a short-lived thread in the network namespace that `file` refers to.
 fn inside<T: Send>(file: &Path, work: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
     thread::scope(|scope| {
         let worker = scope.spawn(|| {
@@ -115,7 +116,7 @@ impl Observer {
     /// The interval at which [`Self::tick`] must be called.
     pub const TICK: Duration = Duration::from_millis(250);
 
-    /// Starts to count. Earlier traffic of open connections is left out.
+    /// Starts counting traffic. Traffic that open connections carried earlier is excluded.
     pub fn start(folder: &Path) -> io::Result<Self> {
         let start = Instant::now();
         let mut observer = Self {
