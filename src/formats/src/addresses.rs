@@ -8,7 +8,8 @@ use super::error::{Place, Problem, ReadError};
 use longhaul_core::sheet::{Columns, Field, Sheet};
 use longhaul_core::topology::{NameError, NodeName};
 
-/// Names and addresses; a name may have several addresses, an address has one name.
+/// A list of node names and their addresses. A name may have several addresses, but an address has
+/// only one name.
 ///
 /// A host name may be given instead of an address. It is compared with the names in logs and never
 /// resolved.
@@ -17,7 +18,7 @@ pub struct AddressList {
     entries: Vec<(NodeName, IpAddr)>,
     /// The index of each address in `entries`.
     indices: HashMap<IpAddr, usize>,
-    /// Nodes by their folded host names.
+    /// Nodes keyed by their normalised host names.
     hosts: HashMap<String, NodeName>,
     is_assumed: bool,
 }
@@ -32,8 +33,8 @@ impl AddressList {
         list
     }
 
-    /// Creates a list from a lab's default addresses, for when the user gave none. Readers add a
-    /// note if their result depends on it.
+    /// Creates a list from a lab's default addresses, for use when the user gave no list. Readers
+    /// add a note if their result depends on it.
     #[doc(hidden)]
     pub fn assumed(entries: Vec<(NodeName, IpAddr)>) -> Self {
         Self {
@@ -46,7 +47,8 @@ impl AddressList {
     /// the name used in errors.
     pub fn parse(file: &str, bytes: &[u8]) -> Result<Self, ReadError> {
         let sheet = Sheet::parse(file, bytes)?;
-        // An address without a name looks like a title.
+        // The sheet parser treats a line with only an address as a title. Report it as a missing
+        // name.
         if let Some(note) = sheet
             .notes()
             .iter()
@@ -82,7 +84,7 @@ impl AddressList {
                 .map_err(|error| sheet.field_error(row.line, name, error))?;
             let text = row.get(address);
             let ip = parse_address(text);
-            // An address beside a host name means that the columns are swapped.
+            // An address next to a host name means that the columns are swapped.
             if ip.is_none() && (!is_host_name(text) || parse_address(node.as_str()).is_some()) {
                 let problem = Problem::Address(super::csv::cell::excerpt(text));
                 return Err(sheet.field_error(row.line, address, problem));
@@ -160,7 +162,7 @@ pub(crate) fn parse_address(text: &str) -> Option<IpAddr> {
     text.split('%').next()?.parse().ok()
 }
 
-/// Returns whether `text` is a host name rather than a mistyped address.
+/// Returns `true` if `text` is a host name rather than a mistyped address.
 fn is_host_name(text: &str) -> bool {
     let labels: Vec<&str> = text.trim_end_matches('.').split('.').collect();
     let numbers = labels.iter().filter(|label| label.parse::<u32>().is_ok());

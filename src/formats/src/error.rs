@@ -241,7 +241,7 @@ pub enum Problem {
     Coordinate {
         text: String,
         what: &'static str,
-        /// The largest absolute value.
+        /// The largest allowed absolute value.
         limit: u8,
     },
     #[error(

@@ -25,7 +25,7 @@ const ISTIO: &str = "a list of metrics of Prometheus; those of Istio are times o
 const MUBENCH: &str = "a work model of muBench, which only plans read: as their `application`, or as `services: {graph: FILE}` in a \
                        plan for placement (`longhaul plan new placement`)";
 
-/// Text prefixes and the descriptions of the files that they identify.
+/// Pairs of a text prefix and a description of the files that start with it.
 const STARTS: [(&str, &str); 14] = [
     ("--- owping", OWPING),
     ("?SNDlib", SNDLIB),
@@ -49,7 +49,7 @@ const STARTS: [(&str, &str); 14] = [
 const SNDLIB: &str = "a network of SNDlib, which has positions and no delays; list its nodes as `name,latitude,longitude` lines \
                       (SNDlib has the longitude first, as x) and compute delays with `matrix generate cities`";
 
-/// XML root elements and the descriptions of the files that they identify.
+/// Pairs of an XML root element and a description of the files that have it.
 const ROOTS: [(&str, &str); 4] = [
     ("network", SNDLIB),
     ("gexf", "a graph in GEXF; save it as GraphML or GML"),
@@ -60,7 +60,7 @@ const ROOTS: [(&str, &str); 4] = [
     ),
 ];
 
-/// Describes a known foreign file, identified by its prefix or its JSON keys.
+/// Describes a file from another tool, if its prefix or its JSON keys identify it.
 pub(super) fn describe(text: &str) -> Option<&'static str> {
     let start = text.trim_start();
     if let Some((_, what)) = STARTS.iter().find(|(known, _)| start.starts_with(known)) {
@@ -86,7 +86,7 @@ pub(super) fn describe(text: &str) -> Option<&'static str> {
     has_metrics.then_some(ISTIO)
 }
 
-/// Returns whether a line is a Prometheus type declaration or an Istio sample.
+/// Returns `true` if a line is a Prometheus type declaration or an Istio sample.
 fn is_metric(line: &str) -> bool {
     const TYPES: [&str; 5] = ["counter", "gauge", "histogram", "summary", "untyped"];
     if let Some(declaration) = line.strip_prefix("# TYPE ") {
@@ -136,8 +136,8 @@ fn is_tcconfig(json: &str) -> bool {
         && (json.contains("\"outgoing\"") || json.contains("\"incoming\""))
 }
 
-/// Returns whether `fping -c`, `-C` or `-l` printed a line: `10.0.0.2 : [0], 64 bytes, 0.05 ms
-/// (0.05 avg, 0% loss)`.
+/// Returns `true` if a line is output of `fping -c`, `-C` or `-l`, such as `10.0.0.2 : [0], 64
+/// bytes, 0.05 ms (0.05 avg, 0% loss)`.
 fn is_fping_line(line: &str) -> bool {
     let probes = line
         .split_once(" : ")

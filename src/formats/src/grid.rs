@@ -61,7 +61,7 @@ impl Quantity for Rate {
 /// An optional value for each path.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Grid<T> {
-    /// The nodes in order; `None` where the file names none.
+    /// The node names in order, or `None` if the file has no names.
     pub names: Option<Vec<NodeName>>,
     size: usize,
     cells: Vec<Option<T>>,
@@ -115,7 +115,7 @@ impl<T: Quantity> Grid<T> {
         self.size
     }
 
-    /// Returns whether the grid has no nodes, which is never the case.
+    /// Returns `true` if the grid has no nodes. A parsed grid always has some.
     pub fn is_empty(&self) -> bool {
         self.size == 0
     }
@@ -134,8 +134,8 @@ fn declared_unit(sheet: &Sheet<'_>, field: Field) -> Result<Option<Unit>, ReadEr
     })
 }
 
-/// Returns the unit after reading `note`. A directive replaces `unit`; a title only provides a
-/// missing one.
+/// Returns the unit that applies after reading `note`. A directive replaces `unit`, while a title
+/// only sets it if it is `None`.
 fn apply_note(note: &Note, field: Field, unit: Option<Unit>) -> Result<Option<Unit>, SheetProblem> {
     if let Some((Key::Unit, value)) = note.stated() {
         return stated_unit(value)

@@ -52,8 +52,8 @@ fn nanoseconds() -> String {
     "ns".to_owned()
 }
 
-/// Writes `{"names": […], "unit": "ns", "delays_ns": [[…]]}` with the metadata, one matrix row a
-/// line.
+/// Formats the matrix and its metadata as `{"names": […], "unit": "ns", "delays_ns": [[…]]}`, with
+/// one matrix row per line.
 pub fn to_json(matrix: &DelayMatrix) -> String {
     let mut rows = Vec::new();
     for row in matrix.delays().chunks(matrix.len()) {
@@ -80,7 +80,8 @@ fn field<T: Serialize + ?Sized>(key: &str, value: &T) -> String {
     format!("  \"{key}\": {}", serde_json::json!(value))
 }
 
-/// Returns whether a text starts as JSON. A table may start with a unit in brackets.
+/// Returns `true` if a text starts like JSON. An opening bracket is not enough, since a table may
+/// start with a unit in brackets.
 pub(super) fn is_json(text: &str) -> bool {
     let text = text.trim_start();
     let inside = text.strip_prefix('[').map(str::trim_start);
@@ -133,7 +134,8 @@ fn foreign_document(file: &str, text: &str) -> Result<Option<Json>, ReadError> {
         return Ok(None);
     }
     if has_key(text, "names") && !foreign::CONTENT.iter().any(|key| has_key(text, key)) {
-        // Names beside a key such as `latency_us`.
+        // With `names`, the document is foreign only if it also has a table under a key such as
+        // `latency_us`.
         return Ok(parse_values(text)
             .ok()
             .filter(|json| json.entries().iter().any(foreign::is_table)));

@@ -40,7 +40,7 @@ pub use region_table::{RegionTable, TableProblem, parse_table};
 pub use tcconfig::{TcconfigProblem, parse_tcconfig, to_tcconfig};
 pub use workbook::WorkbookProblem;
 
-/// Items that the commands and the other crates of longhaul share.
+/// Items shared with longhaul's commands and its other crates.
 #[doc(hidden)]
 pub mod internal {
     pub use crate::generate::list::{ListedJitter, parse_with_jitter};

@@ -6,7 +6,7 @@ use longhaul_matrix::DelayMatrix;
 /// Conversion of an RTT table into one-way delays.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RttSplit {
-    /// Each cell `r[i][j]` gives half of itself to the path from i to j.
+    /// The path from i to j gets half of the round trip `r[i][j]`.
     Halves,
 }
 
@@ -21,13 +21,14 @@ pub enum RowEnds {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct ReadOptions {
-    /// How to split round-trip times; `None` rejects files of kind rtt. If set, values of
-    /// undeclared kind are round trips.
+    /// How to split round-trip times. With `None`, files of round trips are rejected. If set,
+    /// values of undeclared kind are treated as round trips.
     pub split_rtt: Option<RttSplit>,
     /// The unit for files that declare none. With `None`, graphs are rejected and tables default to
     /// milliseconds.
     pub latency_unit: Option<DelayUnit>,
-    /// Whether to drop impairments that a matrix cannot hold, with a comment, instead of failing.
+    /// If `true`, impairments that a matrix cannot hold are dropped with a comment instead of
+    /// causing an error.
     pub ignore_unsupported: bool,
     /// The row orientation; `None` uses the file's declaration and defaults to senders.
     pub rows: Option<RowEnds>,

@@ -52,7 +52,7 @@ impl fmt::Display for Place {
     }
 }
 
-/// Kind of the numbers of a file: one-way delays or round-trip times.
+/// The kind of values in a file: one-way delays or round-trip times.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Kind {
     /// One-way delays, the default for files that declare no kind.

@@ -309,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn single_line_json_is_not_too_wide() {
+    fn long_single_line_json_is_accepted() {
         let row = format!("[0{}]", ",1.234".repeat(949));
         let rows = vec![row; 950].join(",");
         let names: Vec<String> = (0..950).map(|node| format!("\"n{node}\"")).collect();

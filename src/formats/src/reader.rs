@@ -23,12 +23,12 @@ pub(super) type Parse = fn(&str, &str, ReadOptions) -> Result<DelayMatrix, ReadE
 #[derive(Debug, Clone, Copy)]
 pub struct NamedFormat {
     pub name: &'static str,
-    /// A one-phrase description of the format's files.
+    /// A short description of the files in this format.
     pub what: &'static str,
     pub reader: FormatReader,
 }
 
-/// A function that builds a matrix, by the kind of input that it takes.
+/// A function that builds a matrix. The variants differ in the input that the function takes.
 #[derive(Debug, Clone, Copy)]
 pub enum FormatReader {
     /// Takes one file: its name for errors, and its contents.

@@ -284,8 +284,8 @@ impl Reader<'_> {
         }
     }
 
-    /// Treats an all-zero triangle as gaps. Programs that can only write numbers save half tables
-    /// this way.
+    /// Treats a triangle of zeros as missing values. Programs that can only write numbers save
+    /// half-filled tables this way.
     fn clear_half_of_zeros(&mut self) {
         let n = self.names.len();
         let paths = (0..n * n).filter(|index| index / n != index % n);
@@ -350,11 +350,11 @@ mod tests {
         for text in [
             "Source,US East (N. Virginia),\"Europe, Ireland\",Mumbai\nUS East (N. Virginia),,68.5,190\n\
              \"Europe, Ireland\",68.5,,122\nMumbai,190,122,\n",
-            // A byte-order mark, the line ends of Windows, semicolons, decimal commas, units, empty
-            // columns at the end.
+            // A byte-order mark, Windows line endings, semicolons, decimal commas, units, and empty
+            // trailing columns.
             "\u{feff};US East (N. Virginia);Europe, Ireland;Mumbai;;\r\nUS East (N. Virginia);4,2 ms;68,5 ms;190 ms;;\r\n\
              Europe, Ireland;68,50ms;2,1ms;122ms;;\r\nMumbai;190;122;-;;\r\n;;;;;\r\n",
-            // Another order of rows, and half a table.
+            // Rows in a different order, and only one half of the table filled in.
             "\tUS East (N. Virginia)\tEurope, Ireland\tMumbai\nMumbai\t190\t122\nEurope, Ireland\t68.5\tN/A\nUS East (N. Virginia)\n",
             "| from | US East (N. Virginia) | Europe, Ireland | Mumbai |\n|---|---:|---:|---:|\n\
              | **US East (N. Virginia)** | — | 68.5 | 190 |\n| [Europe, Ireland](x) | 68.5 | — | 122 |\n{: caption=\"x\"}\n",
@@ -369,7 +369,7 @@ mod tests {
     }
 
     #[test]
-    fn infers_thousands_from_whole_table() {
+    fn infers_thousands_separator_from_whole_table() {
         let text = "# unit: us\n;a;b;c\na;;1.250;55,5\nb;1.251;;70,0\nc;56,5;71,2;\n";
         let matrix = parse_table("t.csv", text.as_bytes(), HALVES).unwrap();
         assert_eq!(matrix.delay(0, 1), Delay::from_micros(625));

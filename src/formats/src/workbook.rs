@@ -67,7 +67,7 @@ pub enum WorkbookProblem {
 
 impl FormatProblem for WorkbookProblem {}
 
-/// Problem with one sheet, or with choosing it.
+/// An error in a worksheet, or in selecting one.
 #[derive(Debug, thiserror::Error)]
 enum WorksheetProblem {
     #[error(
@@ -95,9 +95,9 @@ impl FormatProblem for WorksheetProblem {}
 #[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SheetChoice<'a> {
-    /// The only sheet with cells; the user has no way to name another.
+    /// Use the only non-empty sheet. The user has no option to select another.
     Only,
-    /// The value of `--sheet`; without one, the only sheet with cells.
+    /// Use the sheet named by `--sheet`, or the only non-empty sheet if the option is absent.
     Option(Option<&'a str>),
 }
 

@@ -33,7 +33,8 @@ pub(crate) fn arrange(sheet: Sheet<'_>) -> (Sheet<'_>, Vec<String>) {
     let mut values: Vec<usize> = (0..sheet.width())
         .filter(|index| Some(*index) != names && remarks.binary_search(index).is_err())
         .collect();
-    // If the names column was moved, the others may be out of order too; sort them by row.
+    // If the column of names was moved, the other columns may be out of order too; sort them to
+    // match the rows.
     if let Some(names @ 1..) = names {
         let lines: HashMap<String, u64> = sheet
             .rows()
@@ -49,7 +50,8 @@ pub(crate) fn arrange(sheet: Sheet<'_>) -> (Sheet<'_>, Vec<String>) {
     (sheet.with_columns(order), notes)
 }
 
-/// Returns whether the header names are all uppercase. The corner cell may have lowercase letters.
+/// Returns `true` if the header names are all uppercase. The corner cell may have lowercase
+/// letters.
 fn is_in_capitals(header: &Row) -> bool {
     let mixed = header
         .cells()
@@ -124,11 +126,11 @@ struct Candidate {
     place: usize,
     /// The header in uppercase.
     header: String,
-    /// Whether the header is a word such as `notes`.
+    /// True if the header is a word that marks remarks, such as `notes`.
     is_titled_remark: bool,
     texts: usize,
     numbers: usize,
-    /// Whether some cell names a unit, one-way delays or round trips.
+    /// True if some cell mentions a unit, one-way delays or round trips.
     states_meaning: bool,
 }
 
@@ -175,7 +177,7 @@ mod tests {
     use longhaul_core::units::Span;
 
     #[test]
-    fn readers_find_names_and_remarks() {
+    fn readers_detect_name_and_remark_columns() {
         for (table, note) in [
             ("oslo,rome,node\n0,3,oslo\n4,0,rome\n", ""),
             ("rome,oslo,\n3,0,oslo\n0,4,rome\n", ""),

@@ -44,7 +44,7 @@ pub(crate) fn read(
     }
 }
 
-/// Returns whether `text` was meant as a number, valid or not, rather than as a name.
+/// Returns `true` if `text` was meant as a number, valid or not, rather than as a name.
 pub(crate) fn looks_like_number(text: &str) -> bool {
     if is_missing_value(text) && !text.eq_ignore_ascii_case("nan") {
         return false;

@@ -1,4 +1,4 @@
-//! The keys of `#` lines: unit, kind, source and date.
+//! Parses the metadata keys in `#` comment lines: unit, kind, source and date.
 
 use crate::error::{Kind, Problem};
 use longhaul_core::sheet::{Way, way_of};

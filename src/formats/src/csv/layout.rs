@@ -42,8 +42,8 @@ impl Layout {
             return Ok(Self::Unnamed);
         }
         if has_numbers {
-            // Either the names are numeric, and then recur in the first column, or the corner is an
-            // invalid value.
+            // The first row holds numeric names if they recur in the first column. Otherwise it
+            // holds delays, and the corner cell is an invalid value.
             return Ok(match second {
                 Some(row) if row.get(0) == first.get(1) => Self::HeaderAndColumn,
                 _ => Self::Unnamed,
@@ -86,12 +86,13 @@ impl NumericHeader<'_> {
         {
             return Ok(Layout::Unnamed);
         }
-        // Programs label unnamed tables from 0 when saving them.
+        // Programs number the rows and columns of an unnamed table from 0 when saving it.
         if self.count_from(0) {
             return Ok(Layout::HeaderAndColumn);
         }
         let mut diagonal = (0..self.others.len()).map(|node| self.cell(node, node));
-        // Nodes numbered from 1, or hosts 101, 102 and 103.
+        // Consecutive numbers suggest names, such as nodes numbered from 1, or hosts 101, 102 and
+        // 103.
         let start = self.first.get(1);
         let counts = self.count_from(1)
             || self.first.len() > 3 && start.parse().is_ok_and(|start| self.count_from(start));
@@ -123,8 +124,9 @@ impl NumericHeader<'_> {
         self.others[from].get(to + 1)
     }
 
-    /// Returns whether the first row's numbers are implausible as delays: they are symmetric while
-    /// the rest of the table is not, or they differ far more than the delays between their nodes.
+    /// Returns `true` if the first row's numbers are implausible as delays: they are symmetric
+    /// while the rest of the table is not, or they differ far more than the delays between their
+    /// nodes.
     fn contradict_delays(&self) -> bool {
         let nodes = self.others.len().min(self.first.len() - 1);
         let mut pairs = (0..nodes).flat_map(|from| (0..from).map(move |to| (from, to)));
@@ -173,7 +175,7 @@ mod tests {
             (",10,20\n10,-,13\n20,13,-", Some(Layout::HeaderAndColumn)),
             ("-,12,13\n12,-,14\n13,14,-", Some(Layout::Unnamed)),
             (",12,13\n15,,14\n13,14,", Some(Layout::Unnamed)),
-            // Three nodes without names, or two called 12 and 13.
+            // Ambiguous: either three nodes without names, or two nodes named 12 and 13.
             (",12,13\n12,,14\n13,14,", None),
             (",1,2\n1,,3\n2,3,", None),
             ("-,12,13\n12,0,14\n13,14,0", None),

@@ -29,7 +29,8 @@ pub(crate) struct Scale {
 }
 
 impl Meaning {
-    /// Reads a sheet's notes: directives first, then what titles imply.
+    /// Reads the unit and kind from a sheet's notes: first from explicit directives, then from
+    /// titles.
     pub(crate) fn from_notes(sheet: &Sheet<'_>) -> Result<Self, ReadError> {
         let mut meaning = Self::default();
         if let Some(first) = sheet.rows().next()
@@ -50,7 +51,7 @@ impl Meaning {
                 .map_err(|problem| sheet.read_error(Place::Line(note.line), problem))?;
         }
         let has_unit = meaning.unit.is_some();
-        // Captions below the table count as well.
+        // Captions below the table are considered as well.
         for note in sheet.notes() {
             // longhaul's own matrices always hold delays, and may have one-word comments such as
             // `bw`.
@@ -171,7 +172,7 @@ impl Meaning {
         self.unit
     }
 
-    /// Returns whether the file declares or implies the kind.
+    /// Returns `true` if the file declares or implies the kind.
     pub(crate) fn has_kind(&self) -> bool {
         self.kind.is_some()
     }

@@ -52,7 +52,8 @@ pub(super) fn parse(
         .map_err(|problem| ReadError::new(file, Place::File, problem))
 }
 
-/// Returns whether the delays on one side of the diagonal are all 0 and those on the other are not.
+/// Returns `true` if the delays on one side of the diagonal are all 0 and those on the other are
+/// not.
 fn has_half_of_zeros(matrix: &DelayMatrix) -> bool {
     let [above, below] = [true, false].map(|is_above| {
         matrix
@@ -63,8 +64,8 @@ fn has_half_of_zeros(matrix: &DelayMatrix) -> bool {
     matrix.len() > 2 && above != below
 }
 
-/// Returns whether the start of a file already shows too many nodes, either as columns or as rows
-/// of numbers.
+/// Returns `true` if the start of a file already shows that it has too many nodes, either as
+/// columns or as rows of numbers.
 pub(super) fn is_too_large(head: &[u8]) -> bool {
     let mut lines = head
         .split(|byte| *byte == b'\n')
@@ -72,7 +73,7 @@ pub(super) fn is_too_large(head: &[u8]) -> bool {
     let Some(line) = lines.next() else {
         return false;
     };
-    // JSON or XML in a single line.
+    // A single long line may be JSON or XML rather than a table.
     if matches!(line.trim_ascii_start().first(), Some(b'{' | b'[' | b'<')) {
         return false;
     }
@@ -81,7 +82,7 @@ pub(super) fn is_too_large(head: &[u8]) -> bool {
     // Count separators rather than fields, because a row may start with its name.
     let unquoted = line.split('"').step_by(2).flat_map(str::chars);
     let fields = unquoted.filter(|c| *c == separator).count();
-    // Three or four numbers a line can be a list of pairs whose nodes are numbered.
+    // Lines of three or four numbers may be a list of pairs with numbered nodes.
     fields > MAX_NODES
         || fields > 0
             && !(2..=3).contains(&fields)
@@ -166,7 +167,7 @@ mod tests {
             error.contains("the corner `dst` does not say whether the rows"),
             "{error}"
         );
-        // Both directions are alike.
+        // The corner does not matter if the matrix is symmetric.
         assert!(read("dst,a,b\na,0,3\nb,3,0\n").is_ok());
         let half = read(",a,b,c\na,0,120,55\nb,0,0,70\nc,0,0,0\n").unwrap();
         assert!(half.remarks()[0].contains("matrix convert --from table"));
@@ -186,10 +187,10 @@ mod tests {
     }
 
     #[test]
-    fn distinguishes_hash_names_from_comments() {
+    fn distinguishes_hash_prefixed_names_from_comments() {
         let list = "from,to,delay\n#6012,#6013,10\n#6013,hub,20\nhub,#6012,5\nhub,x,7\n";
         assert_eq!(names(list), ["#6012", "#6013", "hub", "x"]);
-        // A row that was taken out, and a remark with commas.
+        // A commented-out row, and comments that contain commas.
         let remarks = "#a,b,99\n# a, b, c\n#see x, y, z\n#note, by us, 12\n";
         let list = format!("from,to,delay\na,b,10\n{remarks}b,c,1\n");
         assert_eq!(names(&list), ["a", "b", "c"]);
@@ -223,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn placeholder_corner_keeps_first_node() {
+    fn placeholder_corner_does_not_drop_first_node() {
         for text in ["-,12,13\n12,-,14\n13,14,-\n", "-;12;13\n12;-;14\n13;14;-\n"] {
             let delays = delays_ms(text, ReadOptions::default());
             assert_eq!(delays, [0.0, 12.0, 13.0, 12.0, 0.0, 14.0, 13.0, 14.0, 0.0]);

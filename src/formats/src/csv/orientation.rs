@@ -47,7 +47,7 @@ impl Orientation {
     }
 
     /// Transposes `n` × `n` cells if needed so that rows are senders. An ambiguous orientation is
-    /// accepted if `agree` holds for each cell and its mirror.
+    /// accepted if `agree` holds for each cell and its transposed counterpart.
     pub(crate) fn transpose_to_senders<T: Copy>(
         &self,
         cells: Vec<T>,

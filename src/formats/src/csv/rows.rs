@@ -167,7 +167,7 @@ impl Table<'_> {
             let place = Place::Line(row.line);
             return Err(self.sheet.read_error(place, Problem::TooManyNodes));
         }
-        // Rows beyond the square are only counted, for the message at the end.
+        // Surplus rows are only counted, for the error message at the end.
         if self.rows < self.names.len() {
             if self.layout.skipped_columns() == 1 {
                 check_row_name(row.get(0), &self.names, self.rows)
@@ -235,7 +235,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn symmetric_halves_add_up() {
+    fn halved_round_trips_sum_to_original() {
         let rtt = Rtt::from_nanos(25);
         assert_eq!(half(rtt, true).round_trip(half(rtt, false)), rtt);
     }

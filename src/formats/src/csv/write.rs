@@ -1,4 +1,4 @@
-//! Writing a delay matrix as CSV.
+//! Writes a delay matrix as CSV.
 
 use std::fmt::Write as _;
 
@@ -10,10 +10,10 @@ use longhaul_matrix::{DelayMatrix, Metadata};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Delimiter {
-    /// `,`
+    /// A comma (`,`).
     #[default]
     Comma,
-    /// `;`
+    /// A semicolon (`;`).
     Semicolon,
     Tab,
 }
@@ -31,7 +31,7 @@ impl Delimiter {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CsvOptions {
     pub unit: DelayUnit,
-    /// Whether to write node names in the first row and column.
+    /// If `true`, node names are written in the first row and column.
     pub names: bool,
     pub delimiter: Delimiter,
 }
@@ -83,7 +83,7 @@ fn metadata_lines(metadata: &Metadata) -> String {
     let mut text = String::new();
     for (key, value) in [("source", &metadata.source), ("date", &metadata.date)] {
         let value = value.as_deref().map(one_line).unwrap_or_default();
-        // Read back, a key without a value would be a comment.
+        // Skip empty values: a key without a value would be read back as a comment.
         if !value.is_empty() {
             let _ = writeln!(text, "# {key}: {value}");
         }
@@ -112,7 +112,7 @@ mod tests {
     use proptest::prelude::*;
 
     fn names() -> impl Strategy<Value = Vec<NodeName>> {
-        // Names that other readers would take for something else.
+        // Include names that a reader could mistake for headers, numbers or comments.
         let words = "from|to|delay|time|rtt|lat|lon|unit|1,5|1\\.250|#1|#2|#N|[1-9]|[1-9]0{1,3}|localhost|a \"b\"|x/y|-x";
         let any = prop_oneof![words, "[a-z0-9.;,#\"' éß-]{1,8}|\\PC{1,6}"];
         prop::collection::btree_set(any, 2..7).prop_map(|texts| {
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn comments_cannot_pose_as_keys() {
+    fn comments_are_not_read_back_as_metadata() {
         let metadata = Metadata {
             comments: vec!["unit: s".to_owned(), "a\nb".to_owned()],
             ..Metadata::default()

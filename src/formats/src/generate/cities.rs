@@ -43,8 +43,10 @@ fn haversine(degrees: f64) -> f64 {
     (degrees.to_radians() / 2.0).sin().powi(2)
 }
 
-/// Parameters of `RTT = max(floor, base + per_km · distance + N(0, noise))`, one draw per pair. The
-/// round trip is rounded to 0.01 ms and split into halves. The defaults are a fit to the round
+/// Generates delays between cities as `RTT = max(floor, base + per_km · distance + N(0, noise))`,
+/// with one noise sample per pair.
+///
+/// The round trip is rounded to 0.01 ms and split into halves. The defaults are a fit to the round
 /// trips between six European regions of a public cloud (15 pairs, residual 3.2 ms root mean
 /// square).
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -345,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn distances_match_closed_forms() {
+    fn distances_match_exact_formulas() {
         let quarter = std::f64::consts::FRAC_PI_2 * EARTH_RADIUS_KM;
         for (from, to, expected) in [
             (city_at(0.0, 0.0), city_at(0.0, 90.0), quarter),

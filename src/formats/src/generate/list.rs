@@ -41,7 +41,7 @@ pub fn parse_pairs(file: &str, bytes: &[u8], options: ReadOptions) -> Result<Pai
     read_list(&Sheet::from_text(file, text)?, options)
 }
 
-/// Returns whether a sheet is a list of pairs rather than a matrix.
+/// Returns `true` if a sheet is a list of pairs rather than a matrix.
 pub(crate) fn is_list(sheet: &Sheet<'_>) -> bool {
     let sample = sheet.sample();
     let Some((first, rows)) = sample.split_first() else {
@@ -62,16 +62,18 @@ pub(crate) fn is_list(sheet: &Sheet<'_>) -> bool {
         .or(columns.find(Field::Rtt))
         .is_some();
     if let (Some(from), Some(_)) = (columns.find(Field::From), columns.find(Field::To)) {
-        // Without a delay column it is still a list (an invalid one) if names follow the header.
+        // If names follow the header, this is a list even without a delay column, although an
+        // invalid one.
         let has_names = rows.first().is_some_and(|row| is_name(row.get(from.place)));
         return has_delays || first.len() > 2 && has_names;
     }
-    // Two names in each row, such as `Var1,Var2,value` or `delay,host a,host b`.
+    // A list has two names in each row, under a header such as `Var1,Var2,value` or `delay,host
+    // a,host b`.
     let has_two_names = rows.first().is_some_and(|row| {
         starts_with_names(row) && is_number(row.get(2))
             || has_delays && row.cells().filter(|cell| is_name(cell)).count() > 1
     });
-    // A matrix with a column of remarks has two texts in each row as well.
+    // A matrix with a column of remarks also has two text cells in each row.
     let is_matrix = rows.len() > 1 && names_column(first, rows).is_some();
     first.len() > 2 && has_two_names && !is_matrix
 }
@@ -80,7 +82,7 @@ fn is_name(cell: &str) -> bool {
     !is_number(cell) && !is_missing_value(cell)
 }
 
-/// Returns whether a row is two names and then a number or a gap.
+/// Returns `true` if a row starts with two names, followed by a number or a missing value.
 fn starts_with_names(row: &Row) -> bool {
     is_name(row.get(0)) && is_name(row.get(1)) && !is_name(row.get(2))
 }
@@ -98,7 +100,7 @@ pub(crate) fn read_list(sheet: &Sheet<'_>, options: ReadOptions) -> Result<Pairs
 pub struct ListedJitter {
     /// The one-way jitter of each path, in matrix order.
     pub spans: Grid<Span>,
-    /// Whether the values are standard deviations, as under the header `std` or `mdev`.
+    /// True if the values are standard deviations, as under the header `std` or `mdev`.
     pub is_deviation: bool,
 }
 
@@ -212,7 +214,7 @@ fn read_rows(
     Ok((pairs, jitter))
 }
 
-/// Returns whether a row is a header with a numeric column name, such as `from,to,2024`.
+/// Returns `true` if a row is a header with a numeric column name, such as `from,to,2024`.
 fn is_numbered_header(row: &Row) -> bool {
     ["from", "to"]
         .iter()
@@ -345,7 +347,7 @@ impl ListReader<'_> {
 struct Edges {
     /// Both directions of each pair, sorted.
     all: Vec<Edge>,
-    /// The paths that no line gives, which take the delay of their reverse path.
+    /// The paths that are missing from the list, and so take the delay of their reverse path.
     filled: Vec<(NodeIndex, NodeIndex)>,
     /// The number of paths with more than one sample.
     sampled: usize,
@@ -386,8 +388,8 @@ impl Edges {
     }
 }
 
-/// Returns the median one-way delay. The reverse direction gets the smaller half of an odd round
-/// trip.
+/// Returns the median one-way delay. If a round trip is an odd number of nanoseconds, the reverse
+/// direction gets the smaller half.
 fn median(samples: &[Sample], kind: Kind, is_back: bool) -> Delay {
     let ns = median_ns(samples, |sample| sample.ns);
     match kind {

@@ -175,8 +175,8 @@ pub(super) fn read_header(
     Ok((layout, notes::unused_columns(sheet, Some(header), &unused)))
 }
 
-/// Returns whether a jitter column holds times. A variance is a squared time, and unknown words may
-/// denote another quantity.
+/// Returns `true` if a jitter column holds durations. This excludes variances, which are squared
+/// durations, and headers with unknown words, which may denote another quantity.
 fn is_delay_jitter(column: &Column) -> bool {
     column.strange.is_none() && !column.text.to_lowercase().contains("varia")
 }
@@ -202,7 +202,8 @@ fn no_delays(columns: &[Column]) -> ColumnProblem {
     })
 }
 
-/// Ranks delay headers, lowest first: `latency`, then `value`, then `latency_rank`.
+/// Ranks how vague the header of a delay column is. Lower is better: `latency`, then `value`, then
+/// `latency_rank`.
 fn vagueness(column: &Column) -> u8 {
     if column.strange.is_some() || column.odd_unit.is_some() {
         2
@@ -211,7 +212,8 @@ fn vagueness(column: &Column) -> u8 {
     }
 }
 
-/// Returns whether a column is `unit` or `delay_unit`, rather than `rate_unit`.
+/// Returns `true` if a column gives the unit of the delays, as `unit` and `delay_unit` do but
+/// `rate_unit` does not.
 fn is_unit_of_delays(column: &Column) -> bool {
     let statement = Note::comment(0, &format!("{}: x", column.text));
     matches!(statement.stated(), Some((Key::Unit, _)))
@@ -301,7 +303,7 @@ fn role(column: &Column, value: &Column) -> Role {
     }
 }
 
-/// Fails, with its index, on the first unused column that could affect the values.
+/// Checks the unused columns. Fails with the index of the first one that could affect the values.
 fn check_unused(
     sheet: &Sheet<'_>,
     unused: &[&Column],
@@ -321,7 +323,8 @@ fn check_unused(
         Some(_) => Way::RoundTrip,
         None => Way::OneWay,
     };
-    // Per column: whether every cell is a unit or names the opposite direction; `None` if empty.
+    // For each column, `true` if every cell is a unit or names the opposite direction, and `None`
+    // if the column is empty.
     let mut states_meaning = vec![None; roles.len()];
     let mut first_lines: HashMap<(String, String), Row> = HashMap::new();
     let has_unknown = roles.iter().any(|(_, role)| *role == Role::Unknown);
@@ -407,7 +410,7 @@ fn ends(columns: &[Column], there: usize) -> Result<(usize, usize), Problem> {
         .filter(|column| matches!(column.field, None | Some(Field::Name | Field::Region)))
         .map(|column| column.place)
         .collect();
-    // One end may be named, as in `host,target`.
+    // The header may identify only one of the two ends, as in `host,target`.
     let from = with_field(columns, Field::From).next();
     let to = with_field(columns, Field::To).next();
     match (from, to, &names[..]) {
@@ -418,8 +421,8 @@ fn ends(columns: &[Column], there: usize) -> Result<(usize, usize), Problem> {
     }
 }
 
-/// Ranks endpoint headers, lowest first: `source` may also mean the data's origin, and `start` a
-/// time.
+/// Ranks how ambiguous the header of an endpoint column is. Lower is better: `source` may also mean
+/// the data's origin, and `start` a time.
 fn ambiguity(column: &Column) -> u8 {
     match column.text.to_lowercase().as_str() {
         "from" | "to" => 0,

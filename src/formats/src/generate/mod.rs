@@ -27,8 +27,8 @@ use rand_chacha::ChaCha8Rng;
 
 use longhaul_core::random::unit_interval;
 
-/// One stream of random numbers per generator, so that one seed never gives two of them the same
-/// numbers.
+/// Identifies a generator's stream of random numbers. Each generator has a separate stream, so that
+/// two generators with the same seed get different numbers.
 #[derive(Debug, Clone, Copy)]
 enum Stream {
     Random = 1,

@@ -116,7 +116,7 @@ impl Pairs {
         }
     }
 
-    /// Describes the given and the derived pairs.
+    /// Returns a comment that says which pairs were given and which were derived.
     fn derivation(&self) -> String {
         let given = self.given();
         let all = self.all();
@@ -232,7 +232,8 @@ mod tests {
     fn derives_only_missing_pairs() {
         let pairs = parse("from,to,there,back\na,b,10,12\nb,c,5\nc,d,1,2\na,c,100,3\n").unwrap();
         let matrix = pairs.generate().unwrap();
-        // a–c is given and stays, although a–b–c is shorter; a–d and d–b have two steps or more.
+        // The given delay of a–c is kept, although a–b–c is shorter. a–d and d–b are derived from
+        // routes of two or more hops.
         let expected = [
             0.0, 10.0, 100.0, 16.0, 12.0, 0.0, 5.0, 6.0, 3.0, 5.0, 0.0, 1.0, 5.0, 7.0, 2.0, 0.0,
         ];
@@ -253,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn reads_named_columns_and_medians() {
+    fn reads_named_columns_and_takes_medians() {
         for text in [
             "to,from,delay\nb,a,10\na,b,20\n",
             "dst;src;latency (us)\nb;a;10.000\na;b;20.000\na\u{a0};b;7.000\n**a**;b;30.000,0\n",

@@ -5,9 +5,11 @@ use longhaul_core::topology::NodeName;
 use longhaul_core::units::Delay;
 use longhaul_matrix::DelayMatrix;
 
-/// Parameters of `d[i][j] = floor((base + U(0, addition) · |i − j| / n) · U(0.5, 1.5))` in whole
-/// milliseconds, each path drawn for itself, row by row. The presets of the paper are (base,
-/// addition) = (5, 20) light, (5, 50) mid and (5, 100) heavy.
+/// Generates random delays in whole milliseconds, as
+/// `d[i][j] = floor((base + U(0, addition) · |i − j| / n) · U(0.5, 1.5))`.
+///
+/// Each path is sampled independently, row by row. The paper's presets for (base, addition) are
+/// (5, 20) for light, (5, 50) for mid and (5, 100) for heavy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Random {
     pub nodes: usize,

@@ -5,8 +5,9 @@ use longhaul_core::topology::NodeName;
 use longhaul_core::units::Delay;
 use longhaul_matrix::DelayMatrix;
 
-/// Regions 1, 2, 3 … on a line. Nodes of one region are `within` apart, those of neighbouring
-/// regions `adjacent`, and each region farther adds `step`: with the defaults 0.7, 3, 5, 7, 9 … ms.
+/// Generates delays for regions 1, 2, 3 … arranged on a line. The delay is `within` inside a region
+/// and `adjacent` between neighbouring regions, and grows by `step` for each further region. The
+/// defaults give 0.7, 3, 5, 7, 9 … ms.
 ///
 /// The defaults come from the network-aware scheduler study (Furnadzhiev et al., Computers 2025).
 /// It gives 0.7, 3, 5 and 7 ms as "the communication delay between nodes" without saying whether
@@ -82,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn delays_grow_along_the_line() {
+    fn delays_grow_with_region_distance() {
         let matrix = Regions::with_default_delays(5, 2).generate().unwrap();
         let from_first = [0.0, 0.7, 3.0, 3.0, 5.0, 5.0, 7.0, 7.0, 9.0, 9.0];
         assert_eq!(matrix.millis()[..10], from_first);

@@ -109,7 +109,7 @@ fn formats_agree_on_errors() {
 }
 
 #[test]
-fn pairs_without_a_value_are_derived() {
+fn missing_delays_are_derived() {
     for (form, bytes) in forms("from,to,delay\na,b,1\nb,c,2\na,c,") {
         let text = read_bytes_from("t", &bytes[..]).unwrap();
         let pairs = parse_pairs("t", &text, ReadOptions::default()).unwrap();

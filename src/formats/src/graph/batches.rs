@@ -18,7 +18,8 @@ const MAX_HEAD_BYTES: usize = 4 * 1024;
 
 pub(super) struct Batches<'a> {
     text: &'a str,
-    /// Start tags of the root and the graph in one line. They declare the namespaces.
+    /// The start tags of the root and the graph, joined into one line. They declare the XML
+    /// namespaces.
     head: String,
     /// The matching end tags.
     tail: String,
@@ -36,7 +37,7 @@ impl<'a> Batches<'a> {
             runs: Vec::new(),
         };
         let mut reader = Reader::from_str(text);
-        // The reader leaves a byte-order mark out of its positions.
+        // The XML reader does not count a byte-order mark in the positions that it reports.
         if !text.starts_with('\u{feff}')
             && batches.enter_graph(&mut reader).is_some()
             && batches.head.len() <= MAX_HEAD_BYTES
@@ -195,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn corrupt_files_match_unbatched_errors() {
+    fn batching_does_not_change_errors() {
         for (offset, character) in FILE.char_indices() {
             let (before, after) = FILE.split_at(offset);
             assert_same_as_whole(before);

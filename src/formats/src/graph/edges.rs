@@ -15,7 +15,7 @@ use longhaul_matrix::DelayMatrix;
 pub(crate) struct Edge<'a> {
     pub(crate) source: Cow<'a, str>,
     pub(crate) target: Cow<'a, str>,
-    /// Whether the edge is directed, if it overrides the graph's default.
+    /// Overrides the graph's default: `Some(true)` if the edge is directed.
     pub(crate) directed: Option<bool>,
     /// The text of the latency, the meaning of its key, and its line.
     pub(crate) latency: Option<(Cow<'a, str>, Meaning, u64)>,
@@ -66,7 +66,7 @@ impl EdgeList {
         });
     }
 
-    /// Returns whether there are edges, and none has a latency.
+    /// Returns `true` if there are edges, and none has a latency.
     pub(super) fn lacks_latencies(&self) -> bool {
         !self.links.is_empty() && !self.has_latency
     }
@@ -115,7 +115,7 @@ fn latency(edge: &Edge<'_>, latencies: &mut Latencies) -> Result<Delay, Failure>
 pub(super) struct Edges {
     neighbours: Vec<Vec<(NodeIndex, Delay)>>,
     pub(super) notes: Vec<String>,
-    /// The number of edges that repeat another with a different delay.
+    /// The number of edges that duplicate another edge but have a different delay.
     parallel: usize,
 }
 
@@ -184,7 +184,7 @@ impl Edges {
         Ok(delays)
     }
 
-    /// Returns whether the graph is complete and has exactly `nodes` nodes.
+    /// Returns `true` if the graph is complete and has exactly `nodes` nodes.
     pub(super) fn is_complete(&self, nodes: usize) -> bool {
         self.neighbours.len() == nodes
             && (0..nodes).all(|from| self.direct_delays(from).iter().all(Option::is_some))

@@ -124,8 +124,8 @@ fn required<'a>(
 struct Reader<'a, 'l> {
     rest: &'a str,
     line: u64,
-    /// The first graph's nodes and edges, converted as they are read because their entry lists need
-    /// several times the memory.
+    /// The nodes and edges of the first graph. They are converted while parsing, because keeping
+    /// their raw entries would need several times the memory.
     graph: Graph<'a>,
     graphs: usize,
     /// Cache of the meanings of edge keys.
@@ -227,7 +227,7 @@ impl<'a> Reader<'a, '_> {
                 let number = self.take_while(|c| c.is_ascii_alphanumeric() || "+-.".contains(c));
                 Ok(Value::Scalar(number.into()))
             }
-            // Some writers leave infinities and the like without quotation marks.
+            // Some writers do not quote infinities and similar values.
             Some(c) if c.is_ascii_alphabetic() => {
                 let word = self.take_while(|c| c.is_ascii_alphanumeric() || c == '_');
                 Ok(Value::Scalar(word.into()))

@@ -107,7 +107,7 @@ fn build_graph(
 struct Reader<'a> {
     /// The name of each attribute by the id of its key, and its meaning for an edge.
     keys: HashMap<&'a str, (&'a str, Option<Attribute>)>,
-    /// Default latencies and impairments for edges that have none of their own.
+    /// Default latencies and impairments, for edges that do not specify any.
     defaults: Vec<Data<'a>>,
     lines: LineEnds,
 }
@@ -140,7 +140,7 @@ impl<'a> Reader<'a> {
         self.lines.line(node)
     }
 
-    /// Records the unread parts of the root, its keys and the first graph.
+    /// Records the parts of the root, its keys and the first graph that the parser ignores.
     fn check_frame(&self, root: Node<'_, '_>, graph: Node<'_, '_>, unread: &mut Unread) {
         for parent in [root, graph] {
             self.check(parent, Part::GraphAttribute, unread);
@@ -159,10 +159,10 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Records the unread attributes and child elements of `element`.
+    /// Records the attributes and child elements of `element` that the parser ignores.
     fn check(&self, element: Node<'_, '_>, part: Part, unread: &mut Unread) {
         let parent = element.tag_name().name();
-        // `<edge latency="5ms">` is not GraphML, but looks right.
+        // `<edge latency="5ms">` is not valid GraphML, but is an easy mistake to make.
         for attribute in element.attributes() {
             if Attribute::from_key(attribute.name()).is_some() {
                 unread.check(Part::Element, &format!("{}=", attribute.name()));
@@ -298,7 +298,8 @@ pub(super) fn required<'n>(
     })
 }
 
-/// Returns whether an edge's own attribute replaces a default. Any latency replaces any other.
+/// Returns `true` if an edge's attribute overrides a default. Any latency attribute overrides any
+/// default latency.
 fn replaces(own: &Data<'_>, default: &Data<'_>) -> bool {
     own.0 == default.0
         || matches!(

@@ -54,7 +54,8 @@ impl Attribute {
                     return Some(Self::OddLatency);
                 }
                 let lower = key.to_lowercase();
-                // Words such as `value` or `mean` denote a latency only in tables, not here.
+                // Words such as `value` or `mean` denote a latency only in table headers, not in
+                // edge keys.
                 let rank = STEMS.iter().position(|stem| lower.contains(stem))?;
                 let exact = usize::from(!lower.starts_with(STEMS[rank]));
                 let unit = column.unit.and_then(Unit::time);
@@ -70,19 +71,19 @@ impl Attribute {
     }
 }
 
-/// Parts of keys that name a latency, the preferred ones first.
+/// Substrings that identify a key as a latency, in order of preference.
 const STEMS: [&str; 12] = [
     "latency", "delay", "rtt", "round", "owd", "one", "ping", "latenz", "latenc", "icmp", "two",
     "lag",
 ];
 
-/// Parses latencies and tracks which options and keys went unused.
+/// A parser of latency values, which also tracks the options and keys that were not used.
 pub(crate) struct Latencies {
     options: ReadOptions,
     /// Fallback unit for numbers without one.
     default: Option<DelayUnit>,
     unit_used: bool,
-    /// Number of dropped impairments, by their keys.
+    /// The number of dropped impairments for each key.
     dropped: BTreeMap<String, usize>,
     /// Latency keys that were ignored in favour of a better one.
     unused: BTreeSet<String>,
@@ -107,7 +108,7 @@ impl Latencies {
         }
     }
 
-    /// Returns whether round trips are to be split.
+    /// Returns `true` if round trips are to be split.
     pub(crate) fn splits(&self) -> bool {
         self.options.split_rtt.is_some()
     }

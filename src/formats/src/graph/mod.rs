@@ -28,18 +28,18 @@ use longhaul_matrix::{DelayMatrix, MAX_NODES, Metadata};
 use problem::FlagProblem;
 use unread::{Part, Unread};
 
-/// A problem and its line.
+/// An error and the line number where it occurred.
 type Failure = (u64, Problem);
 
 #[derive(Debug, Default)]
 pub(super) struct Graph<'a> {
     pub(super) vertices: Vec<Vertex<'a>>,
     pub(super) edges: EdgeList,
-    /// Whether edges are directed by default.
+    /// True if edges are directed by default.
     pub(super) directed: bool,
-    /// Whether two nodes may have several edges, in either direction.
+    /// True if two nodes may have several edges, in either direction.
     pub(super) parallel: bool,
-    /// Whether each edge is an end-to-end path rather than a link, as written by [`to_gml`] and
+    /// True if each edge is an end-to-end path rather than a link, as written by [`to_gml`] and
     /// [`to_graphml`].
     pub(super) direct: bool,
     pub(super) metadata: Metadata,
@@ -149,7 +149,7 @@ fn build_matrix(mut graph: Graph<'_>, latencies: &Latencies) -> Result<DelayMatr
 
 type NodeIds<'a> = HashMap<&'a str, NodeIndex>;
 
-/// Returns each vertex's name (its label, or else its id) and the index of each id.
+/// Returns the name of each vertex (its label, or else its id), and a map from ids to indices.
 fn names<'a>(vertices: &'a [Vertex<'a>]) -> Result<(Vec<NodeName>, NodeIds<'a>), Failure> {
     let mut names = Vec::with_capacity(vertices.len());
     let mut indices = NodeIds::new();
@@ -173,7 +173,8 @@ fn names<'a>(vertices: &'a [Vertex<'a>]) -> Result<(Vec<NodeName>, NodeIds<'a>),
     Ok((names, indices))
 }
 
-/// Chooses a vertex's label. `name` wins if `label` only repeats the id, as `NetworkX` writes it.
+/// Chooses a vertex's label. `name` is preferred if `label` only repeats the id, as in files
+/// written by `NetworkX`.
 pub(super) fn label<'a>(
     id: &str,
     label: Option<Cow<'a, str>>,
@@ -200,7 +201,7 @@ fn flag(key: &'static str, value: &str, line: u64) -> Result<bool, Failure> {
     }
 }
 
-/// Returns whether an impairment's value is zero: `0.0`, `0 ms`, `0%`.
+/// Returns `true` if an impairment's value is zero: `0.0`, `0 ms`, `0%`.
 pub(super) fn is_zero(value: &str) -> bool {
     let number = value
         .trim()
@@ -208,7 +209,7 @@ pub(super) fn is_zero(value: &str) -> bool {
     number.bytes().all(|byte| b"0.+-".contains(&byte))
 }
 
-/// Abbreviates a long unit name in `text`, as simulators and traffic tools write them.
+/// Abbreviates the long unit names that simulators and traffic tools write, if `text` has one.
 pub(super) fn short_unit(text: &str) -> String {
     let text = text.trim();
     let start = text.find(|c: char| c.is_alphabetic()).unwrap_or(text.len());

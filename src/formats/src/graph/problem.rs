@@ -34,7 +34,7 @@ pub enum GraphProblem {
         "node label `{label}` already appears in line {first}; give each node a label of its own"
     )]
     LabelTwice {
-        /// The label, or the id where there is none.
+        /// The node's label, or its id if it has no label.
         label: NodeName,
         first: u64,
     },

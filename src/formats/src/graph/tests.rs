@@ -188,7 +188,7 @@ fn with_entities(first: &str, body: &str) -> String {
 }
 
 #[test]
-fn rejects_external_and_exploding_entities() {
+fn rejects_external_entities_and_entity_bombs() {
     let mut bomb = Vec::new();
     for c in 'b'..='z' {
         let before = format!("&{};", char::from(c as u8 - 1)).repeat(10);
@@ -236,7 +236,7 @@ fn recognizes_latency_key_spellings() {
 }
 
 #[test]
-fn name_overrides_label_equal_to_id() {
+fn name_is_used_when_label_repeats_id() {
     let text = pair("latency_ms 10")
         .replace("id 0 name", "id 0 label \"0\" name")
         .replace("id 1 name", "id 1 label \"b\" name");
@@ -299,7 +299,7 @@ const PLAIN: &str = "<graphml><key id='d' for='edge' attr.name='delay'/><graph e
 <node id='a'/><node id='b'/><edge source='a' target='b'><data key='d'>3 ms</data></edge></graph></graphml>";
 
 #[test]
-fn skipped_parts_get_a_note() {
+fn ignored_parts_produce_a_note() {
     let gml = pair("latency_ms 10");
     let gml = gml.as_str();
     for (text, from, to, note) in [
@@ -450,7 +450,8 @@ fn overlong_entities_are_not_decoded() {
 
 #[test]
 fn ampersands_parse_in_linear_time() {
-    // Searching the rest for a semicolon at each would take minutes.
+    // This would take minutes if the parser searched the rest of the text for a semicolon at each
+    // ampersand.
     let label = "&".repeat(4_000_000);
     let text = format!("graph [ node [ id 1 label \"{label}\" ] ]");
     assert_rejected(&text, "is longer than 253 characters");

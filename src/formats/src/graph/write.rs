@@ -1,4 +1,4 @@
-//! Writing a delay matrix as a complete directed graph in GML or GraphML.
+//! Writes a delay matrix as a complete directed graph in GML or GraphML.
 
 use std::fmt::Write as _;
 

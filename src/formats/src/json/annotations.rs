@@ -10,7 +10,7 @@ use crate::graph::{Attribute, Latencies, Meaning};
 use longhaul_core::sheet::{Column, Key, Note, Way, stated_unit, way_of};
 use longhaul_core::units::{DelayUnit, Unit, UnknownUnit};
 
-/// Keys of texts that describe the values.
+/// Keys whose string values describe the data, as a title does.
 const TITLES: [&str; 7] = [
     "title",
     "name",

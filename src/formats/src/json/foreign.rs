@@ -39,7 +39,7 @@ pub(super) fn pairs(
     };
     let rows = match payload.content {
         Json::List(rows) if are_records(rows) && !are_matrix_rows(rows) => rows,
-        // A file with one record a line may have a single line.
+        // A JSON Lines file may consist of a single record.
         record if is_path(record) => std::slice::from_ref(record),
         _ => return Ok(None),
     };
@@ -69,7 +69,8 @@ fn has_end(record: &Json, end: Field) -> bool {
     })
 }
 
-/// Returns whether an object is the record of one path, rather than a document around records.
+/// Returns `true` if an object is the record of one path, rather than a document that contains
+/// records.
 fn is_path(json: &Json) -> bool {
     json.entries()
         .iter()
@@ -78,7 +79,7 @@ fn is_path(json: &Json) -> bool {
         && has_end(json, Field::To)
 }
 
-/// Returns whether the records are matrix rows as pandas writes them: keyed by node name,
+/// Returns `true` if the records are matrix rows as pandas writes them: keyed by node name,
 /// optionally after a row name.
 fn are_matrix_rows(records: &[Json]) -> bool {
     let first = records[0].entries();
@@ -213,7 +214,7 @@ fn read(
     let json = payload.content;
     let meaning = payload.meaning;
     if let (Some(columns), Some(rows)) = (json.get("columns"), json.get("data")) {
-        // `to_json(orient="split")` of pandas.
+        // This is the layout that pandas writes with `to_json(orient="split")`.
         let index = json
             .get("index")
             .map(Json::elements)
@@ -251,7 +252,7 @@ fn read(
     }
 }
 
-/// Returns whether an entry holds a table under a key such as `latency_us` or `ping_latency`.
+/// Returns `true` if an entry holds a table under a key such as `latency_us` or `ping_latency`.
 pub(super) fn is_table((key, value): &(String, Json)) -> bool {
     let column = Column::from_header(key, 0);
     let is_stated = column.unit.is_some() || column.odd_unit.is_some() || column.way.is_some();
@@ -264,12 +265,12 @@ fn is_empty(value: &Json) -> bool {
     matches!(value, Json::List(elements) if elements.is_empty())
 }
 
-/// Returns whether an element is a name rather than a value.
+/// Returns `true` if an element is a name rather than a value.
 fn is_name(element: &Json) -> bool {
     matches!(element, Json::Text(text) if !looks_like_number(text) && !is_missing_value(text))
 }
 
-/// Returns whether the first row is a header: strings above numbers, or non-numeric strings.
+/// Returns `true` if the first row is a header: strings above numbers, or non-numeric strings.
 fn is_header(first: &Json, others: &[Json]) -> bool {
     let cells = first.elements();
     !has_number(first)

@@ -20,7 +20,7 @@ use longhaul_matrix::{DelayMatrix, MAX_NODES, MatrixError};
 pub(super) struct Paths {
     names: Vec<NodeName>,
     indices: HashMap<NodeName, NodeIndex>,
-    /// The index of each folded name, for detecting near-duplicates.
+    /// The index of each normalised name, for detecting near-duplicates.
     folded: HashMap<String, NodeIndex>,
     samples: Vec<Sample>,
     self_values: usize,

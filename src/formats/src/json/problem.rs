@@ -2,7 +2,7 @@
 
 use crate::error::FormatProblem;
 
-/// Problem with a matrix in the JSON of another program.
+/// An error in a matrix in another program's JSON format.
 #[derive(Debug, thiserror::Error)]
 pub enum JsonProblem {
     #[error(

@@ -28,8 +28,8 @@ enum RecordProblem {
 
 impl FormatProblem for RecordProblem {}
 
-/// Reads lists of records, or one record a line, as a table; `None` if the text is not JSON.
-/// Line `n + 1` of the table is record `n`.
+/// Reads a list of records, or JSON Lines, as a table. Returns `None` if the text is not JSON. Line
+/// `n + 1` of the table is record `n`.
 pub fn parse_records(file: &str, text: &str) -> Result<Option<Sheet<'static>>, ReadError> {
     if !is_json(text) {
         return Ok(None);
@@ -96,7 +96,7 @@ pub(super) fn locate(error: ReadError, sheet: &Sheet<'_>) -> ReadError {
         _ => return error,
     };
     let problem = match *error.problem {
-        // JSON has no first line to state the kind in.
+        // JSON cannot have a `# kind:` line, so do not suggest one.
         Problem::SaysRoundTrips(_) => Problem::SplitNeeded,
         problem if line < 2 => problem,
         problem => {
@@ -187,7 +187,7 @@ fn push_row<'c>(text: &mut String, cells: impl Iterator<Item = &'c str>) {
             text.push(',');
         }
         if !cell.is_empty() {
-            // A line end within a cell would shift the numbers of the records.
+            // A line break within a cell would shift the record numbers.
             let cell = cell.replace(['\n', '\r'], " ").replace('"', "\"\"");
             text.extend(["\"", &cell, "\""]);
         }

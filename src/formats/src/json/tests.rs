@@ -65,7 +65,8 @@ fn all_shapes_give_same_matrix() {
         let halves = read(text, HALVES).unwrap();
         assert_eq!(halves.1, [0.0, 6.0, 6.75, 0.0], "{text}");
         if text.contains("links") {
-            // Programs that write graphs mean milliseconds or seconds.
+            // Graphs have no default unit, because some programs write milliseconds and others
+            // seconds.
             assert_rejected(text, ReadOptions::default(), "has no unit");
         } else {
             assert_eq!(delays(text), plain.1, "{text}");

@@ -23,7 +23,7 @@ enum SummaryProblem {
 
 impl FormatProblem for SummaryProblem {}
 
-/// A problem and its line; 0 for the file as a whole.
+/// An error and its line number, which is 0 if the error concerns the whole file.
 type Failure = (u64, Problem);
 
 #[derive(Clone, Copy, PartialEq)]
@@ -40,11 +40,11 @@ pub(super) struct Summary<'a> {
     pub(super) counts: Option<(&'a str, &'a str)>,
     /// `None` if more than half of the packets were lost.
     pub(super) median: Option<Delay>,
-    /// The clocks' error with its unit.
+    /// The estimated clock error, including its unit.
     pub(super) error: Option<String>,
 }
 
-/// Reads all summaries of a text that [`clean`](crate::ping::paste::clean) returned.
+/// Parses all summaries in a text that was cleaned by [`clean`](crate::ping::paste::clean).
 pub(super) fn read(text: &str) -> Result<Vec<Summary<'_>>, Failure> {
     let mut summaries = Vec::new();
     let mut open: Option<Summary<'_>> = None;
@@ -104,7 +104,7 @@ impl Summary<'_> {
     /// Parses the end of a delay line, such as `9.11/10.3/14.8 ms, (err=0.645 ms)`.
     fn parse_delays(&mut self, text: &str) -> Result<(), Problem> {
         let (times, clocks) = text.split_once(',').unwrap_or((text, ""));
-        // With `-n s`, some releases print no unit after the blank.
+        // With `-n s`, some releases print no unit after the space.
         let (times, unit) = match times.trim_start().split_once(' ') {
             Some((times, "")) => (times, DelayUnit::S),
             Some((times, unit)) => (times, unit.trim().parse()?),

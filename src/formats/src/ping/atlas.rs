@@ -46,7 +46,7 @@ pub(super) fn parse_atlas(
         remarks.extend(unresolved_note(file, &read));
         results.extend(read);
     }
-    // A mesh has one measurement for each target, so a probe's address may be in any file.
+    // A mesh has one measurement per target, so a probe's address may be in any of the files.
     let names = probe_names(&results, addresses)?;
     remarks.extend(shared_name_note(&names));
     let mut pairs = Pairs::new(with_probes(addresses, &results, &names));
@@ -97,7 +97,7 @@ struct PingResult<'a> {
     /// The probe's public and local addresses.
     from: [Option<IpAddr>; 2],
     target: Target,
-    /// Whether the probe failed to resolve the target and so measured nothing.
+    /// True if the probe failed to resolve the target and so measured nothing.
     is_unresolved: bool,
 }
 
@@ -137,7 +137,7 @@ fn read<'a>(file: &'a str, bytes: &[u8]) -> Result<Vec<PingResult<'a>>, Failure>
     Ok(results)
 }
 
-/// Returns whether `text` starts with a JSON object or array rather than a prompt such as
+/// Returns `true` if `text` starts with a JSON object or array rather than a prompt such as
 /// `[user@host ~]$`.
 fn starts_json(text: &str) -> bool {
     match text.strip_prefix('[') {

@@ -15,9 +15,9 @@ pub(super) enum Event {
     /// A round-trip time, or `None` for a lost probe.
     Probe(Option<Rtt>),
     Duplicate,
-    /// The last line of `-C`, with all probes of the run.
+    /// The final line of `fping -C`, which lists all probes of the run.
     List(Vec<Option<Rtt>>),
-    /// The last line of `-c`, or an interval of `-Q`.
+    /// The final line of `fping -c`, or an interval summary of `fping -Q`.
     Summary {
         sent: Option<u64>,
         answered: Option<u64>,
@@ -38,7 +38,7 @@ pub(super) fn line(line: &str) -> Result<Option<(Host, Event)>, Problem> {
         let time = elapsed(rest).ok_or(PingProblem::AliveOnly)?;
         Some(Event::Probe(Some(milliseconds(time)?)))
     } else if let Some(time) = elapsed(rest).filter(|time| rest == format!("({time} ms)")) {
-        // `-a -e` leaves out "is alive".
+        // With `-a -e`, fping omits "is alive".
         Some(Event::Probe(Some(milliseconds(time)?)))
     } else {
         None
@@ -137,7 +137,7 @@ pub(super) fn json(document: &Value) -> Result<Option<(Host, Event)>, Problem> {
     Ok(split_host(&padded).map(|(host, _)| (host, event)))
 }
 
-/// Returns whether the line is the time of day that `-Q` prints before each interval.
+/// Returns `true` if the line is the time of day that `-Q` prints before each interval.
 pub(super) fn starts_interval(line: &str) -> bool {
     matches!(line.as_bytes(), [b'[', _, _, b':', _, _, b':', _, _, b']'])
 }

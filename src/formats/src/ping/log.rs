@@ -68,7 +68,7 @@ pub(super) fn read(text: &str, is_single_pair: bool) -> Result<Vec<Target>, Fail
     reader.finish()
 }
 
-/// Returns whether one of the first lines is certainly from ping, fping or mtr.
+/// Returns `true` if one of the first lines is unmistakably output of ping, fping or mtr.
 pub(crate) fn recognises(text: &str) -> bool {
     text.lines()
         .take(20)
@@ -94,7 +94,7 @@ fn other_program(text: &str) -> Option<&'static str> {
     is_tcping.then_some("tcping")
 }
 
-/// Returns whether the first lines of `text` contain any of `patterns`.
+/// Returns `true` if the first lines of `text` contain any of `patterns`.
 fn head_contains(text: &str, patterns: &[&str]) -> bool {
     text.lines()
         .take(20)
@@ -107,7 +107,7 @@ struct PingRun {
     run: Run,
     responder: Option<IpAddr>,
     sequences: HashSet<u64>,
-    /// Whether the final average has been read.
+    /// True if the final average has been read.
     is_complete: bool,
 }
 
@@ -117,7 +117,7 @@ struct FpingRun {
     run: Run,
     /// The intervals of `-Q`, which count only if the final summary is missing.
     intervals: Vec<Run>,
-    /// The number of the last of these intervals.
+    /// The number of the last interval in `intervals`.
     interval: usize,
 }
 
@@ -134,7 +134,7 @@ struct Reader<'a> {
     pings: HashMap<usize, PingRun>,
     fpings: HashMap<usize, FpingRun>,
     mtr: mtr::Collector<'a>,
-    /// The target that the next line of ping belongs to.
+    /// The target that the next line of ping output belongs to.
     current: Option<usize>,
     /// The number of the current interval of `fping -Q`, or 0.
     interval: usize,
@@ -256,7 +256,7 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    /// Returns whether the target has a run of ping that has not ended.
+    /// Returns `true` if the target has a run of ping that has not ended.
     fn is_running(&self, index: usize) -> bool {
         self.pings
             .get(&index)
@@ -275,7 +275,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Returns whether the target at `index` may be the host `name`. A ping6 header, or a run
+    /// Returns `true` if the target at `index` may be the host `name`. A ping6 header, or a run
     /// without a header, gives only the address, while the statistics give the name.
     fn may_have_name(&self, index: usize, name: &str) -> bool {
         let host = &self.targets[index].host;
@@ -287,7 +287,8 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Returns the current ping run, or starts a headerless one if the current run `has_ended`.
+    /// Returns the current ping run. If `has_ended` returns `true` for it, starts a new run without
+    /// a header instead.
     fn ping_unless(
         &mut self,
         has_ended: fn(&PingRun) -> bool,
@@ -333,7 +334,8 @@ impl<'a> Reader<'a> {
                 for time in times {
                     listed.probe(time);
                 }
-                // The list repeats the lines of single probes, which may be cut off.
+                // The final list repeats the results of the per-probe lines, but it may be
+                // truncated.
                 if listed.replies.len() >= open.run.replies.len() {
                     open.run = listed;
                 }

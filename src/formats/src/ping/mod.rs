@@ -21,7 +21,7 @@ use super::reader::{FormatReader, NamedFormat, PingLog};
 use longhaul_matrix::DelayMatrix;
 use pairs::Pairs;
 
-/// A problem and its line; 0 for the file as a whole.
+/// An error and its line number, which is 0 if the error concerns the whole file.
 type Failure = (u64, Problem);
 
 pub(super) const FORMAT: NamedFormat = NamedFormat {

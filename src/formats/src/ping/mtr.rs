@@ -53,7 +53,8 @@ impl Report {
 
     fn route(&self) -> Route {
         let last = self.last.as_deref().unwrap_or(SILENT);
-        // An address without its closing bracket is cut off, and may look like another.
+        // An address without its closing bracket was truncated, and could be mistaken for a
+        // different address.
         let (hop, address) = match last.split_once(" (") {
             Some((name, rest)) => (name, rest.strip_suffix(')').and_then(parse_address)),
             None => (last, parse_address(last)),
@@ -94,7 +95,7 @@ impl Report {
         let [sent, received, dropped] =
             [sent, received, dropped].map(|count| count.as_deref()?.parse::<u64>().ok());
         let sent = sent.unwrap_or(received.unwrap_or(1).saturating_add(dropped.unwrap_or(0)));
-        // Thousandths of a per cent.
+        // The loss is in thousandths of a percent.
         let loss = loss
             .as_deref()
             .and_then(|loss| scaled_decimal(loss.trim_end_matches('%'), 1_000))
@@ -114,7 +115,7 @@ impl Report {
 #[derive(Default)]
 pub(super) struct Collector<'a> {
     reports: Vec<Report>,
-    /// Titles of the columns, while a text report is read.
+    /// The column titles of the text report that is being read, if any.
     titles: Option<Vec<&'a str>>,
     csv_titles: Vec<&'a str>,
     /// Arguments of the last command line in the log.
@@ -153,7 +154,7 @@ impl<'a> Collector<'a> {
     /// Consumes a hop such as `2.|-- host 0.0% 10 …`, or `2. AS64496 host 0.0% 10 …` with `-z` or
     /// `-y`.
     fn text_hop(&mut self, line: &str) -> Result<bool, Problem> {
-        // Further hosts at the same distance, and MPLS labels, have no number.
+        // Lines with further hosts of the same hop, or with MPLS labels, have no hop number.
         let Some((distance, rest)) = line.split_once('.') else {
             return Ok(false);
         };
@@ -167,7 +168,7 @@ impl<'a> Collector<'a> {
         };
         let (name, values) = match split_values(rest, titles.len()) {
             Some(parts) if distance > report.distance => parts,
-            // An item of a numbered list in the text around the report.
+            // This is not a hop, but an item of a numbered list in the text around the report.
             None if !is_marked && (distance <= report.distance || !rest.contains('%')) => {
                 return Ok(false);
             }
@@ -179,7 +180,8 @@ impl<'a> Collector<'a> {
         Ok(true)
     }
 
-    /// Ends a text report. Its destination is the argument of the command that names its last hop.
+    /// Finishes a text report. Its destination is the command-line argument that matches its last
+    /// hop.
     fn end_text(&mut self) {
         if self.titles.take().is_some()
             && let Some(report) = self.reports.last_mut()

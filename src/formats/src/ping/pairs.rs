@@ -17,7 +17,7 @@ type Path = (NodeIndex, NodeIndex);
 #[derive(Default)]
 struct Measured {
     results: Results,
-    /// The target of the first run that names it.
+    /// The target host, taken from the first run that names it.
     host: Option<Host>,
     /// File and line of the first run.
     file: String,
@@ -59,7 +59,8 @@ impl Pairs {
         })
     }
 
-    /// Adds the results of a target. `to` is its node, if the command line says so.
+    /// Adds the results of a target. `to` is the target's node, if it was given on the command
+    /// line.
     pub(super) fn add(
         &mut self,
         file: &str,

@@ -17,7 +17,7 @@ const PROGRAMS: [&str; 8] = [
 const PROMPT_ENDS: [char; 7] = ['$', '#', '%', '>', '❯', '➜', '»'];
 
 /// Returns the text without escape sequences, indentation, `^C` and Markdown's quotes and
-/// backticks. Lines keep their numbers.
+/// backticks. Line numbers are preserved.
 pub(crate) fn clean(text: &str) -> String {
     let mut cleaned = String::with_capacity(text.len());
     for line in text.lines() {
@@ -60,7 +60,7 @@ fn visible(line: &str) -> String {
     visible
 }
 
-/// Skips the rest of an escape sequence of ECMA-48.
+/// Skips the rest of an ECMA-48 escape sequence.
 fn skip_sequence(chars: &mut Chars<'_>) {
     match chars.next() {
         Some('[') => drop(chars.find(|c| ('@'..='~').contains(c))),
@@ -93,7 +93,7 @@ fn is_program(word: &str) -> bool {
     PROGRAMS.contains(&name.trim_end_matches(".exe"))
 }
 
-/// Reads cleaned text line by line, or a document of several lines at once.
+/// A cursor over cleaned text, which reads either single lines or multi-line documents.
 pub(super) struct Cursor<'a> {
     rest: &'a str,
     line: u64,
@@ -117,7 +117,7 @@ impl<'a> Cursor<'a> {
         self.take(self.rest.find('\n').unwrap_or(self.rest.len()))
     }
 
-    /// Takes the text up to and including `end`, or all of it.
+    /// Consumes the text up to and including `end`, or all remaining text if `end` is not found.
     pub(super) fn take_through(&mut self, end: &str) -> &'a str {
         let found = self.rest.find(end);
         self.take(found.map_or(self.rest.len(), |start| start + end.len()))

@@ -105,7 +105,8 @@ pub enum PingProblem {
 
 impl FormatProblem for PingProblem {}
 
-/// Further log errors. [`PingProblem`] is public and exhaustive, so it cannot gain variants.
+/// Additional errors in ping logs. They are separate because [`PingProblem`] is public and
+/// exhaustive, so it cannot gain variants.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum LogProblem {
     #[error(

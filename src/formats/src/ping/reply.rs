@@ -13,25 +13,26 @@ use crate::error::{Kind, Problem};
 use longhaul_core::sheet::text;
 use longhaul_core::units::{DelayUnit, Rtt};
 
-/// Milliseconds as the translations of iputils and Windows write them.
+/// Spellings of the unit "milliseconds" in the translations of iputils and Windows.
 const MILLISECONDS: [&str; 8] = ["ms", "msec", "mts", "мс", "мсек", "毫秒", "ミリ秒", "მწმ"];
 
-/// Replaces non-UTF-8 bytes, as in Windows output in the console's code page.
+/// The character that replaces non-UTF-8 bytes, which occur in Windows output in the console's code
+/// page.
 const GARBLED: char = char::REPLACEMENT_CHARACTER;
 
 #[derive(Debug, PartialEq)]
 pub(super) struct Reply {
     pub(super) time: Rtt,
-    /// The number of the probe, where the line has one.
+    /// The probe's sequence number, if the line has one.
     pub(super) sequence: Option<u64>,
     pub(super) from: Option<IpAddr>,
-    /// Whether the program marked the reply as a duplicate.
+    /// True if the program marked the reply as a duplicate.
     pub(super) duplicate: bool,
-    /// Whether the line ends with a parenthesized remark, as duplicates do in any language.
+    /// True if the line ends with a parenthesized remark, as duplicates do in any language.
     pub(super) has_remark: bool,
 }
 
-/// `key=number unit`, or `key<number unit`.
+/// A field of the form `key=number unit` or `key<number unit`.
 struct Field<'a> {
     key: &'a str,
     number: &'a str,
@@ -45,10 +46,10 @@ impl Field<'_> {
     }
 }
 
-/// Returns the reply in a line, `None` for a line of another kind.
+/// Parses a reply line. Returns `None` for any other line.
 ///
-/// Unix writes `64 bytes from 10.0.0.2: icmp_seq=1 ttl=64 time=10.1 ms`, Windows `Reply from
-/// 10.0.0.2: bytes=32 time<1ms TTL=64`, both with other words in other languages.
+/// Unix writes `64 bytes from 10.0.0.2: icmp_seq=1 ttl=64 time=10.1 ms`, and Windows writes `Reply
+/// from 10.0.0.2: bytes=32 time<1ms TTL=64`. The words vary with the language.
 pub(super) fn reply(line: &str) -> Result<Option<Reply>, Problem> {
     let fields = fields(line);
     let timed: Vec<&Field<'_>> = fields.iter().filter(|field| field.in_ms).collect();
@@ -57,7 +58,8 @@ pub(super) fn reply(line: &str) -> Result<Option<Reply>, Problem> {
         [] if fields.iter().any(Field::is_ttl) && line.contains(':') => {
             return Err(PingProblem::NoTime.into());
         }
-        // Several times are the minimum, maximum and average at the end of a Windows log.
+        // A line with several times is the minimum, maximum and average at the end of a Windows
+        // log.
         _ => return Ok(None),
     };
     let sequence = fields
@@ -65,7 +67,8 @@ pub(super) fn reply(line: &str) -> Result<Option<Reply>, Problem> {
         .find(|field| field.key.ends_with("seq") || field.key == "icmp_req")
         .or_else(|| field_before_ttl(&fields));
     let from = addresses(line).next();
-    // Prose may have a time too. Only Windows over IPv6 prints neither sequence number nor TTL.
+    // Ordinary text may contain a time too. Only Windows over IPv6 prints neither a sequence number
+    // nor a TTL.
     let is_reply = sequence.is_some()
         || fields.iter().any(Field::is_ttl)
         || from.is_some_and(|from| from.is_ipv6())

@@ -17,10 +17,10 @@ pub(super) struct Route {
     /// Name or address of the last hop.
     pub(super) hop: String,
     pub(super) address: Option<IpAddr>,
-    /// Whether the previous hop is the same host, which means that a router reported the
-    /// destination unreachable.
+    /// True if the previous hop is the same host, which means that a router reported the
+    /// destination as unreachable.
     pub(super) repeated: bool,
-    /// Whether the name fills its column and may be truncated.
+    /// True if the name fills its column and may be truncated.
     pub(super) may_be_cut: bool,
 }
 
@@ -64,7 +64,7 @@ impl Route {
         .into())
     }
 
-    /// Returns whether `host` is the last hop's address, or its name with or without the domain.
+    /// Returns `true` if `host` is the last hop's address, or its name with or without the domain.
     pub(super) fn ends_at(&self, host: &str) -> bool {
         if let Some(address) = parse_address(host) {
             return self.address == Some(address);

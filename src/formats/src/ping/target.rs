@@ -6,7 +6,7 @@ use super::route::Route;
 use longhaul_core::statistics::median_ns;
 use longhaul_core::units::Rtt;
 
-/// A host as a log shows it.
+/// A host as it appears in a log.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct Host {
     pub(super) address: Option<IpAddr>,
@@ -22,7 +22,7 @@ impl Host {
         }
     }
 
-    /// Returns whether the two have neither a name nor an address in common.
+    /// Returns `true` if the two hosts have neither a name nor an address in common.
     pub(super) fn differs_from(&self, other: &Self) -> bool {
         let same_address = self.address.is_some() && self.address == other.address;
         let is_unknown = self.text.is_empty() || other.text.is_empty();
@@ -40,7 +40,7 @@ pub(super) struct Target {
 }
 
 impl Target {
-    /// Returns whether the log identifies the probed host.
+    /// Returns `true` if the log identifies the probed host.
     pub(super) fn is_identified(&self) -> bool {
         !self.host.text.is_empty()
             && self
@@ -114,12 +114,13 @@ impl Results {
         (!sorted.is_empty()).then(|| Rtt::from_nanos(median_ns(&sorted, |rtt| rtt.as_nanos())))
     }
 
-    /// Returns whether only averages are known, as with mtr, routers and `ping -q`.
+    /// Returns `true` if only averages are known, as with mtr, routers and `ping -q`.
     pub(super) fn is_average(&self) -> bool {
         self.replies.is_empty() && !self.averages.is_empty()
     }
 
-    /// Returns the number of replies in the median if it is less than the statistics report.
+    /// Returns the number of replies that the median is based on, if that is fewer than the run's
+    /// statistics report.
     pub(super) fn partial(&self) -> Option<u64> {
         let shown = self.replies.len() as u64;
         (shown > 0 && shown < self.answered).then_some(shown)

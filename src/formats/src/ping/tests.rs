@@ -80,7 +80,7 @@ fn pair_log_may_lack_header() {
 }
 
 #[test]
-fn reads_cisco_and_names_unsupported_tools() {
+fn reads_cisco_and_reports_unsupported_tools() {
     let cisco = "R1#ping 10.77.0.2\nType escape sequence to abort.\n\
                  Sending 5, 100-byte ICMP Echos to 10.77.0.2, timeout is 2 seconds:\n!!!!.\n\
                  Success rate is 80 percent (4/5), round-trip min/avg/max = 12/20/40 ms\n";
@@ -130,9 +130,10 @@ fn quiet_logs_use_averages() {
 }
 
 #[test]
-fn ping_reports_half_median_and_losses() {
+fn halves_median_and_reports_losses() {
     let (ms, comments) = read(&[log("a", None, IPUTILS), log("b", None, BUSYBOX)]).unwrap();
-    // The even number of replies of busybox: the middle of 14.000 and 14.001.
+    // The busybox log has an even number of replies, so the median is the mean of 14.000 and
+    // 14.001.
     assert_eq!(ms, [0.0, 6.0, 7.000_25, 0.0]);
     assert_eq!(comments[1..], ["lost from a to b: 1 of 4"]);
 }
@@ -470,7 +471,7 @@ fn atlas_probes_map_to_nodes() {
         let matrix = read_atlas(&text, &[("paris", "192.0.2.1")], halves).unwrap();
         let names: Vec<&str> = matrix.names().iter().map(NodeName::as_str).collect();
         assert_eq!(names, ["paris", "probe-12"]);
-        // The middle of 20, 21, 22.5 and 24.
+        // The median of 20, 21, 22.5 and 24.
         assert_eq!(matrix.millis(), [0.0, 10.875, 15.25, 0.0]);
         assert!(
             matrix

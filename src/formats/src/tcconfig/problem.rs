@@ -63,7 +63,7 @@ pub enum TcconfigProblem {
 
 impl FormatProblem for TcconfigProblem {}
 
-/// No rule matches a lab's addresses, so every delay would be 0.
+/// No rule matches the default addresses of a lab, so every delay would be 0.
 #[derive(Debug, thiserror::Error)]
 #[error(
     "no rule is for the address of another node in a lab; add a line such as `NAME,{0}` for each \

@@ -107,10 +107,10 @@ pub fn parse_tcconfig(
 #[derive(Default)]
 struct Rules {
     delays: HashMap<IpNet, Delay>,
-    /// The prefix lengths of these networks.
+    /// The prefix lengths that occur in the rules.
     lengths: BTreeSet<u8>,
     dropped: BTreeMap<String, usize>,
-    /// The interfaces that have such networks.
+    /// The interfaces that the rules apply to.
     devices: Vec<String>,
 }
 
@@ -257,7 +257,7 @@ impl Rules {
     }
 }
 
-/// Returns whether an attribute has an effect. Older releases print `None` for unset attributes.
+/// Returns `true` if an attribute has an effect. Older releases print `None` for unset attributes.
 fn is_set(key: &str, value: &Json) -> bool {
     if key == "filter_id" || key == "direct_qlen" || *value == Json::Null {
         return false;

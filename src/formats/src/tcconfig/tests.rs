@@ -55,7 +55,7 @@ const SHOWN: &str = r#"{
 }"#;
 
 #[test]
-fn uses_longest_prefix_and_lists_drops() {
+fn uses_longest_prefix_and_notes_dropped_settings() {
     let other = r#"{"eth1": {"outgoing": {"protocol=ip": {"delay": 5}}}}"#;
     let matrix = read([SHOWN, "{}", other], DROPPING).unwrap();
     let expected = [0.0, 10.0, 2.5, 0.0, 0.0, 0.0, 5.0, 5.0, 0.0];
@@ -72,7 +72,7 @@ fn uses_longest_prefix_and_lists_drops() {
 }
 
 #[test]
-fn rejects_unsupported_rules_with_line() {
+fn unsupported_rules_report_line_number() {
     let error = read([SHOWN, "{}", "{}"], ReadOptions::default()).unwrap_err();
     assert_eq!(
         error.to_string(),

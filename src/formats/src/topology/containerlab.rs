@@ -21,13 +21,13 @@ use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Delay, Probability, Rate, Span, scaled_decimal};
 use longhaul_core::yaml::{self, At, Ordered, Spot, Text};
 
-/// Kinds of nodes that only forward.
+/// Node kinds that only forward packets.
 const BRIDGES: [&str; 2] = ["bridge", "ovs-bridge"];
 
 /// Types of links with two endpoints. A link without a type is `brief`.
 const INSIDE_TYPES: [&str; 4] = ["veth", "veth-stitch", "brief", ""];
 
-/// Types of links that lead out of the lab, or nowhere.
+/// Link types that lead out of the lab, or have no other end.
 const OUTSIDE_TYPES: [&str; 6] = [
     "host",
     "mgmt-net",
@@ -88,7 +88,7 @@ enum Content {
 struct NodeDocument {
     kind: Option<String>,
     group: Option<String>,
-    /// Not a containerlab key, but a likely mistake that gets a note.
+    /// Not a valid containerlab key at this level, but a likely mistake that is reported in a note.
     netem: Option<IgnoredAny>,
 }
 
@@ -350,7 +350,8 @@ struct Reader<'a> {
     outside: Vec<(u64, String)>,
     unread: BTreeSet<String>,
     has_netem: bool,
-    /// Whether some endpoint has no `netem`, so that a shell command may be meant to delay it.
+    /// True if some endpoint has no `netem`, in which case the author may have meant a shell
+    /// command to delay it.
     has_bare_end: bool,
 }
 
@@ -371,7 +372,8 @@ impl Reader<'_> {
         for keys in [&document.other, &a.0.other, &b.0.other] {
             self.check_keys(keys)?;
         }
-        // The entries go with the endpoints in their order; an endpoint without one is unimpaired.
+        // The `netem` entries are matched to the endpoints by position. An endpoint without an
+        // entry is unimpaired.
         let entries = document.netem.as_deref().unwrap_or_default();
         if entries.len() > 2 {
             return Err(TopologyProblem::NetemEntries(entries.len()).into());

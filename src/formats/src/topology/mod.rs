@@ -26,7 +26,7 @@ use longhaul_matrix::{DelayMatrix, Metadata};
 #[doc(hidden)]
 pub const MAX_VERTICES: usize = 2_048;
 
-/// A problem and its line; 0 for the whole file.
+/// An error and its line number, which is 0 if the error concerns the whole file.
 type Failure = (u64, Problem);
 
 /// A topology as read from a file.
@@ -144,8 +144,8 @@ fn delays(
     Ok(matrix)
 }
 
-/// Rejects options that do not apply: topologies have one-way delays with units between named
-/// endpoints.
+/// Rejects read options that do not apply. The delays in a topology are always one-way, have units,
+/// and name both endpoints.
 fn check(options: ReadOptions) -> Result<(), Problem> {
     if options.rows.is_some() {
         return Err(Problem::NoRows);
@@ -163,7 +163,7 @@ fn error(file: &str, (line, problem): Failure) -> ReadError {
     ReadError::at_line(file, line, problem)
 }
 
-/// Returns whether `name` denotes a link property such as delay or loss.
+/// Returns `true` if `name` denotes a link property such as delay or loss.
 fn is_quantity(name: &str) -> bool {
     matches!(
         Column::from_header(name, 0).field,

@@ -68,8 +68,8 @@ pub enum TopologyProblem {
 
 impl FormatProblem for TopologyProblem {}
 
-/// Further topology errors. [`TopologyProblem`] is public and exhaustive, so it cannot gain
-/// variants.
+/// Additional topology errors. They are separate because [`TopologyProblem`] is public and
+/// exhaustive, so it cannot gain variants.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum FormProblem {
     #[error(

@@ -56,7 +56,7 @@ pub(super) struct Routes {
     pub(super) effects: Vec<Option<LinkEffects>>,
     /// A pair that has several minimum-hop routes with different delays.
     pub(super) ambiguous: Option<(NodeIndex, NodeIndex)>,
-    /// Whether a rate-limited link may be shared by several paths.
+    /// True if a rate-limited link may be shared by several paths.
     pub(super) shares_rates: bool,
 }
 

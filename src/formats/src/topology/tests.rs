@@ -65,7 +65,7 @@ fn containerlab_netem_applies_to_egress() {
 }
 
 #[test]
-fn containerlab_link_spellings_agree() {
+fn containerlab_link_syntaxes_are_equivalent() {
     let expected = read_paths(LAB).unwrap().effects;
     for (from, to) in [
         ("type: veth", "type: veth-stitch"),
@@ -85,7 +85,7 @@ fn containerlab_link_spellings_agree() {
 }
 
 #[test]
-fn skipped_parts_get_a_note() {
+fn ignored_parts_produce_a_note() {
     for (text, from, to, note) in [
         (
             LAB,
@@ -352,7 +352,7 @@ fn kollaps_reports_errors() {
 }
 
 #[test]
-fn matrix_rejects_other_link_effects() {
+fn matrix_rejects_effects_other_than_delay() {
     let error = parse("t", EXPERIMENT.as_bytes(), ReadOptions::default())
         .unwrap_err()
         .to_string();
@@ -379,7 +379,7 @@ fn link(from: &str, to: &str, ms: u32) -> String {
 }
 
 #[test]
-fn routes_by_hops_then_delay() {
+fn routing_prefers_fewer_hops_then_lower_delay() {
     let links = [
         link("a", "b", 100),
         link("a", "s", 1),

@@ -33,7 +33,7 @@ pub(super) struct Cells {
 }
 
 impl Cells {
-    /// Reads a sheet whose survey found at least one cell.
+    /// Reads the cells of a sheet. The preceding `Survey` must have found at least one cell.
     pub(super) fn read(
         workbook: &mut Xlsx<Cursor<&[u8]>>,
         name: &str,
@@ -152,7 +152,7 @@ impl Cells {
         Ok(())
     }
 
-    /// Returns whether the lines of a CSV file were pasted into a single column.
+    /// Returns `true` if the lines of a CSV file were pasted into a single column.
     pub(super) fn is_unsplit(&self) -> bool {
         let lines = self
             .values
@@ -235,7 +235,7 @@ fn push_field(text: &mut String, cell: &str, is_first: bool) {
         return;
     }
     text.push('"');
-    // A line end within a cell would shift the numbers of the lines.
+    // A line break within a cell would shift the line numbers.
     text.push_str(&cell.replace(['\n', '\r'], " ").replace('"', "\"\""));
     text.push('"');
 }

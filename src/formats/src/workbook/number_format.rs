@@ -3,13 +3,13 @@
 
 use super::decimal;
 
-/// The parts of a format that give meaning to its digits.
+/// The parts of a number format that affect the meaning of the value.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct NumberFormat {
     /// Text before and after the digits.
     prefix: String,
     suffix: String,
-    /// Whether the number is displayed multiplied by 100.
+    /// True if the number is displayed multiplied by 100.
     is_per_cent: bool,
 }
 
@@ -41,13 +41,14 @@ impl NumberFormat {
     }
 }
 
-/// One of the parts that `;` separates. Without conditions the first is for positive numbers.
+/// One of the `;`-separated sections of a format code. Unless there are conditions, the first
+/// applies to positive numbers.
 #[derive(Default)]
 struct Section {
     format: NumberFormat,
     has_digits: bool,
     has_condition: bool,
-    /// Whether a comma follows the last digit, which divides by 1,000.
+    /// True if a comma follows the last digit, which divides by 1,000.
     is_scaled: bool,
 }
 
@@ -123,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn formats_preserve_meaning() {
+    fn formatting_keeps_units_and_percent_signs() {
         for (code, number, expected) in [
             ("General", 1.5, Some("1.5")),
             ("GENERAL", 1.5, Some("1.5")),

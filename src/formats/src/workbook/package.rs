@@ -13,7 +13,7 @@ type Archive<'a> = ZipArchive<Cursor<&'a [u8]>>;
 /// Size limit of the parts that list sheets and relationships, which are parsed as trees.
 const MAX_INDEX_BYTES: u64 = 32 << 20;
 
-/// The `calcId` of Excel 2007, which libraries that do not calculate write too.
+/// The `calcId` of Excel 2007. Libraries that do not evaluate formulas write the same value.
 const LIBRARY_CALC_ID: &str = "124519";
 
 #[derive(Debug, Clone)]
@@ -27,7 +27,7 @@ pub(super) struct SheetEntry {
 pub(super) struct Package<'a> {
     archive: Archive<'a>,
     sheets: Vec<SheetEntry>,
-    /// Whether the writer left formula calculation to the program that opens the workbook.
+    /// True if the writer left formula calculation to the program that opens the workbook.
     is_uncalculated: bool,
 }
 
@@ -80,7 +80,7 @@ impl<'a> Package<'a> {
         &self.sheets
     }
 
-    /// Returns whether a sheet has a value or a formula. Cells with only a style do not count.
+    /// Returns `true` if a sheet has a value or a formula. Cells with only a style do not count.
     pub(super) fn has_cells(&mut self, sheet: &SheetEntry) -> Result<bool, WorkbookProblem> {
         let Some(part) = sheet.part else {
             return Ok(false);
@@ -98,8 +98,9 @@ impl<'a> Package<'a> {
     }
 }
 
-/// Returns whether the calculation properties are those of a writer that does not calculate.
-/// `XlsxWriter` asks for a calculation on load, or in manual mode turns off the one on save.
+/// Returns `true` if the calculation properties show that the writer did not evaluate formulas.
+/// `XlsxWriter` requests a calculation on load or, in manual mode, disables the calculation on
+/// save.
 fn is_uncalculated(properties: roxmltree::Node<'_, '_>) -> bool {
     matches!(properties.attribute("fullCalcOnLoad"), Some("1" | "true"))
         || matches!(properties.attribute("calcOnSave"), Some("0" | "false"))

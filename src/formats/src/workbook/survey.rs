@@ -13,7 +13,7 @@ use super::{MAX_CELLS, WorkbookProblem, malformed};
 
 #[derive(Debug, Default)]
 pub(super) struct Survey {
-    /// Rows and columns from `A1` to the last cells with a value.
+    /// The number of rows and columns, from `A1` to the last cells with a value.
     pub(super) rows: u64,
     pub(super) columns: u64,
     /// The first formula without a computed value.
@@ -23,8 +23,8 @@ pub(super) struct Survey {
 }
 
 impl Survey {
-    /// Scans a sheet, and stops as soon as it has too many cells. In a workbook that
-    /// `is_uncalculated`, a result of 0 is a placeholder.
+    /// Scans a sheet, and stops as soon as it has too many cells. If `is_uncalculated` is set, a
+    /// formula result of 0 is treated as a placeholder.
     pub(super) fn scan(xml: impl BufRead, is_uncalculated: bool) -> Result<Self, WorkbookProblem> {
         let mut survey = Self::default();
         let mut scanner = Scanner::new(xml);
@@ -50,7 +50,7 @@ impl Survey {
     }
 }
 
-/// Returns whether a sheet has a value or a formula.
+/// Returns `true` if a sheet has a value or a formula.
 pub(super) fn has_cells(xml: impl BufRead) -> Result<bool, WorkbookProblem> {
     let mut scanner = Scanner::new(xml);
     while let Some(cell) = scanner.next_cell()? {
@@ -73,7 +73,7 @@ enum Value {
 struct Cell {
     position: Position,
     has_formula: bool,
-    /// Whether the formula yields a string, which may be empty.
+    /// True if the formula yields a string, which may be empty.
     has_text_result: bool,
     value: Value,
 }

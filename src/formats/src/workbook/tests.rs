@@ -167,7 +167,8 @@ fn ignores_declared_dimension() {
         let xml = format!(r#"<dimension ref="{range}"/>{}"#, sheet(MATRIX));
         assert_eq!(csv(&workbook(&[("a", xml)], ""), None).unwrap(), MATRIX);
     }
-    // Reading the cells would stop at the number format of the first.
+    // The size must be checked before any cell is read, or the first cell's number format would
+    // cause a different error.
     let far = sheet(r#"<c s="3"><v>1</v></c>,<c r="XFD9999"><v>1</v></c>"#);
     let bytes = workbook(&[("a", format!(r#"<dimension ref="A1"/>{far}"#))], "");
     assert_rejected(&bytes, "has cells in 9999 rows and 16384 columns");

@@ -112,7 +112,7 @@ fn options_and_pasting_preserve_result() {
 }
 
 #[test]
-fn mixed_tools_keep_their_targets() {
+fn mixed_tool_logs_keep_targets_separate() {
     let to_c = log("b", None, "c : 2\n");
     for first in outputs() {
         for second in outputs() {
@@ -137,7 +137,7 @@ fn mixed_tools_keep_their_targets() {
 fn logs_of_one_pair_are_pooled() {
     let slow = PING.replace("time=1", "time=5");
     let together = read(&[log("a", None, &format!("{PING}{slow}"))]).unwrap();
-    // The middle of 10, 12, 38, 38, 50 and 52.
+    // The median of 10, 12, 38, 38, 50 and 52.
     assert_eq!(together.0, [0.0, 19.0, 19.0, 0.0]);
     for [first, second] in [[PING, &slow], [&slow, PING]] {
         let apart = read(&[log("a", None, first), log("a", Some("b"), second)]);
@@ -146,7 +146,7 @@ fn logs_of_one_pair_are_pooled() {
 }
 
 #[test]
-fn replies_without_headers_all_count() {
+fn counts_replies_without_headers() {
     let replies =
         [10, 30, 50].map(|ms| format!("64 bytes from 10.0.0.2: icmp_seq=1 time={ms} ms\n"));
     let (ms, _) = read(&[log("a", Some("b"), &replies.concat())]).unwrap();
@@ -154,7 +154,7 @@ fn replies_without_headers_all_count() {
 }
 
 #[test]
-fn parallel_pings_keep_their_targets() {
+fn interleaved_pings_keep_targets_separate() {
     let to_c = PING
         .replace("b ", "c ")
         .replace(".2)", ".3)")
@@ -190,7 +190,7 @@ fn unsupported_output_suggests_option() {
             report(&["  1.|-- a-very-long-host-name-tha"]),
             "may have cut off",
         ),
-        // The whole address is 10.77.0.25.
+        // The address is truncated; in full it is 10.77.0.25.
         (
             report(&["  1.|-- x.long.example (10.77.0.2"]),
             "`x.long.example` is not a node",
@@ -205,7 +205,7 @@ fn unsupported_output_suggests_option() {
 }
 
 #[test]
-fn notes_partial_logs_and_assumptions() {
+fn partial_logs_and_assumptions_produce_notes() {
     let cut = PING.replace("3 packets transmitted, 3", "90 packets transmitted, 90");
     let lab = AddressList::assumed(addresses().entries().to_vec());
     for (text, note) in [

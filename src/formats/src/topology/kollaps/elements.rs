@@ -67,7 +67,8 @@ fn is_unread(element: &str, attribute: &str) -> bool {
     }
 }
 
-/// Reads `<config><property shortest_path="latency"/></config>`. The last one counts.
+/// Reads `<config><property shortest_path="latency"/></config>`. If there are several, the last one
+/// wins.
 pub(super) fn routing(root: Node<'_, '_>, lines: &LineEnds) -> Result<Routing, Failure> {
     let mut routing = Routing::default();
     let config = root.children().find(|node| node.has_tag_name("config"));

@@ -138,7 +138,7 @@ impl<'a, 'input> Reader<'a, 'input> {
         })
     }
 
-    /// Returns whether an event connects or disconnects all links of a bridge or service.
+    /// Returns `true` if an event connects or disconnects all links of a bridge or service.
     fn changes_node(&self, event: Node<'_, '_>) -> bool {
         let index = event
             .attribute("name")
@@ -245,12 +245,12 @@ impl<'a, 'input> Reader<'a, 'input> {
     }
 }
 
-/// Returns whether a replica count is present and not 1.
+/// Returns `true` if a replica count is present and not 1.
 fn is_several(count: Option<&str>) -> bool {
     count.is_some_and(|count| count.trim() != "1")
 }
 
-/// The properties that an element gives to a link.
+/// The link properties that an XML element sets.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 struct Changes {
     latency: Option<Delay>,

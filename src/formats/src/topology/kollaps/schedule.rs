@@ -84,7 +84,7 @@ fn read(text: &str) -> Result<TopologySchedule, Failure> {
     Ok(TopologySchedule { steps, until })
 }
 
-/// A line of the schedule.
+/// One entry of the schedule.
 struct Event {
     at: Span,
     line: u64,
@@ -184,14 +184,14 @@ fn name(events: &[Event]) -> String {
     }
 }
 
-/// The network at an instant.
+/// The state of the network at one point in time.
 struct Network {
     topology: Topology,
-    /// All links, each with whether it is up.
+    /// All links, each with a flag that is `true` if the link is up.
     links: Vec<(Link, bool)>,
-    /// Whether each node or bridge is connected.
+    /// For each node or bridge, `true` if it is connected.
     is_node_up: Vec<bool>,
-    /// Whether each path had a route at any time.
+    /// For each path, `true` if it has had a route at any time.
     was_reachable: Vec<bool>,
 }
 

@@ -5,8 +5,8 @@ use std::io::Write;
 use zip::ZipWriter;
 use zip::write::SimpleFileOptions;
 
-/// Styles 0 to 4: general, Excel's own per cent, microseconds, thousands as milliseconds, and date
-/// with time.
+/// Styles 0 to 4: general, Excel's built-in percentage, microseconds, thousands as milliseconds,
+/// and date with time.
 const STYLES: &str = r#"<styleSheet><numFmts><numFmt numFmtId="164" formatCode="0 &quot;µs&quot;"/>
 <numFmt numFmtId="165" formatCode="0,&quot;ms&quot;"/></numFmts>
 <cellXfs><xf numFmtId="0"/><xf numFmtId="10"/><xf numFmtId="164"/><xf numFmtId="165"/>
