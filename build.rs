@@ -1,9 +1,9 @@
-//! Puts the git revision into the binary, for the record of each run.
+//! Embeds the git revision in the binary, so that each run can record it.
 
 use std::process::Command;
 
 fn main() {
-    // Git is asked where they are: in a worktree `.git` is a file.
+    // Ask git for the paths of these files, because `.git` is not a directory in a worktree.
     for name in ["HEAD", "logs/HEAD"] {
         let watched = git(&["rev-parse", "--git-path", name]);
         if let Some(watched) = watched.filter(|path| std::path::Path::new(path).exists()) {
@@ -11,7 +11,8 @@ fn main() {
         }
     }
     println!("cargo::rerun-if-env-changed=CARGO_CFG_FUZZING");
-    // tests/fuzz/run links what counts coverage to the tests alone; the program that cargo builds beside them is never run.
+    // `tests/fuzz/run` links the coverage runtime only into the tests. Cargo also builds the
+    // binary, but it is never run, so its unresolved symbols can be ignored.
     if std::env::var_os("CARGO_CFG_FUZZING").is_some() {
         println!("cargo::rustc-link-arg-bins=-Wl,--unresolved-symbols=ignore-all");
     }
@@ -24,7 +25,8 @@ fn main() {
     }
 }
 
-/// Output of git; nothing where there is no git or no repository, as in a source archive.
+/// Runs git and returns its output. Returns `None` if git is missing or this is not a repository,
+/// as in a source archive.
 fn git(arguments: &[&str]) -> Option<String> {
     let output = Command::new("git").args(arguments).output().ok()?;
     let text = String::from_utf8(output.stdout).ok()?.trim().to_owned();

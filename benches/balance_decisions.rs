@@ -64,7 +64,7 @@ fn measure(policy: &Policy, instances: u32) {
             })
             .collect();
         picks.push(nanos(start) / REQUESTS_PER_ROUND);
-        // 2,000 requests a second; every instance is a little late now and then.
+        // Simulate 2,000 requests per second. Every instance occasionally responds a little late.
         now += Span::from_millis(32);
         let ended: Vec<Completion> = (round * REQUESTS_PER_ROUND..)
             .zip(picked)

@@ -84,7 +84,7 @@ fn scorer(plugin: &Plugin) -> Box<dyn Scorer> {
     })
 }
 
-/// Real time since the given instant.
+/// A clock that measures the real time since the given instant.
 struct WallClock(Instant);
 
 impl Clock for WallClock {

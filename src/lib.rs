@@ -4,13 +4,14 @@
 //! ([`balance`]), placers ([`placement`]) and schedulers of call chains ([`chains`]). [`matrix`]
 //! reads delay matrices. For emulated networks in `cargo test`, use the crate `longhaul-lab`.
 //!
-//! The other modules serve the command, and are hidden. Those that were released keep working.
+//! The other modules are internal to the command and hidden from the documentation. Those that were
+//! public in an earlier release keep working.
 
 #![warn(missing_docs)]
 
 pub mod cli;
 
-/// The `longhaul` command, to which policies of one's own can be added:
+/// Returns the `longhaul` command line, to which you can add your own policies:
 ///
 /// ```no_run
 /// # use std::process::ExitCode;
@@ -22,7 +23,7 @@ pub mod cli;
 /// }
 /// ```
 ///
-/// `examples/own_policies` is such a program.
+/// See `examples/own_policies` for a complete program.
 pub fn cli() -> cli::Commands {
     cli::Commands::default()
 }

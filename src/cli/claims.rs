@@ -1,4 +1,4 @@
-//! `longhaul claims`: the claims of many runs on one page.
+//! `longhaul claims`: summarises the claims of many runs, with their verdicts, on one page.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -84,7 +84,7 @@ fn check_replaceable(file: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns the runs with their verdicts, and the paths of the runs that match no plan under
+/// Evaluates the claims of each run. Also returns the paths of runs that match no plan under
 /// `folder`, are incomplete, or had overridden values.
 fn judge_runs(paths: &[PathBuf], folder: &Path) -> anyhow::Result<(Vec<JudgedRun>, Vec<PathBuf>)> {
     let plans = plans(folder);
@@ -113,8 +113,8 @@ fn judge_runs(paths: &[PathBuf], folder: &Path) -> anyhow::Result<(Vec<JudgedRun
     Ok((runs, changed))
 }
 
-/// Returns the newest run of each plan. If any path is a run, other folders, such as those of
-/// `longhaul verify`, are skipped.
+/// Returns the newest run of each plan. If at least one path is a run, folders of other kinds, such
+/// as the output of `longhaul verify`, are skipped.
 fn newest(paths: &[PathBuf]) -> anyhow::Result<Vec<PathBuf>> {
     let mut last: BTreeMap<String, (String, PathBuf)> = BTreeMap::new();
     let has_runs = paths.iter().any(|path| is_run(path));

@@ -70,7 +70,7 @@ fn describe(
         return text;
     };
     let refusal = format!("labs do not work here: {error}\n");
-    // Without a namespace no feature was tested.
+    // Features can only be tested if a namespace could be created.
     if abilities.namespace.is_present() {
         format!("{heading}{}\n{refusal}", features(abilities, columns))
     } else {

@@ -53,7 +53,7 @@ impl StayArgs {
 /// Outcome of holding the delays.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Held {
-    /// Whether every node had its delays for the whole time.
+    /// True if every node had its delays for the whole time.
     pub(super) is_uninterrupted: bool,
     pub(super) is_cleared: bool,
 }
@@ -68,7 +68,7 @@ impl Held {
     }
 }
 
-/// Prints a report, and returns whether it reports success.
+/// Prints a report. Returns `true` if the reported operation succeeded.
 pub(super) fn print(report: &Report, out: &mut dyn Write) -> anyhow::Result<bool> {
     for line in &report.lines {
         writeln!(out, "{line}")?;
@@ -79,7 +79,7 @@ pub(super) fn print(report: &Report, out: &mut dyn Write) -> anyhow::Result<bool
 /// Prints events on standard error.
 pub(super) fn print_events(events: impl IntoIterator<Item = Event>) {
     for event in events {
-        // A closed standard error must not end the hold.
+        // Ignore write errors: the delays must stay in place even if standard error is closed.
         let _ = match event {
             Event::Gap(gap) => writeln!(terminal::errors(), "warning: {gap}"),
             Event::Note(note) => writeln!(terminal::errors(), "{note}"),
@@ -87,7 +87,8 @@ pub(super) fn print_events(events: impl IntoIterator<Item = Event>) {
     }
 }
 
-/// Holds the delays until a signal arrives or all of them are gone, and clears them.
+/// Keeps the delays in place until a signal arrives or all of them are lost, and then clears the
+/// nodes.
 pub(super) fn hold(
     target: &mut Target,
     signals: &Signals,
@@ -132,7 +133,7 @@ pub(super) fn report_gaps(target: &mut Target, out: &mut dyn Write) -> anyhow::R
     Ok(gaps.is_empty())
 }
 
-/// Clears the reachable nodes and lists the others. Returns whether all were cleared.
+/// Clears the reachable nodes and lists the others. Returns `true` if all nodes were cleared.
 pub(super) fn clear(target: &mut Target, out: &mut dyn Write) -> anyhow::Result<bool> {
     print(&target.release()?, out)
 }

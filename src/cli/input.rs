@@ -64,8 +64,8 @@ impl MatrixInput {
         }
     }
 
-    /// Reads the matrix for a testbed. If `members` are given, the file may hold delays between
-    /// their regions.
+    /// Reads the matrix for a testbed. If `members` is given, the file may specify delays between
+    /// the members' regions.
     pub(super) fn table_for(&self, members: Option<&[Member]>) -> anyhow::Result<Intended> {
         match members {
             Some(members) => self.source.for_members(&self.side_files(), members),
@@ -151,7 +151,7 @@ impl FromStr for NodeBackend {
 }
 
 impl NodeBackendArgs {
-    /// Returns whether netem is explicitly requested for any node.
+    /// Returns `true` if netem is explicitly requested for any node.
     pub(super) fn asks_for_netem(&self) -> bool {
         self.node_backend
             .iter()
@@ -209,13 +209,13 @@ impl ProbeArgs {
             interval: self.interval.unwrap_or(DEFAULT_INTERVAL),
             grace: MeasureOptions::grace_for(matrix),
             ipv6: self.ipv6,
-            // Non-zero, and derived from the seed. Labs never share a network, so it need not be
-            // unique.
+            // The run ID is non-zero and derived from the seed. Labs never share a network, so it
+            // need not be unique.
             run: self.seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 2,
         }
     }
 
-    /// Returns whether all probe options have their default values.
+    /// Returns `true` if all probe options have their default values.
     pub(super) fn is_default(&self) -> bool {
         self.probes == DEFAULT_PROBES && self.interval.is_none() && self.seed == 1 && !self.ipv6
     }
@@ -224,7 +224,7 @@ impl ProbeArgs {
         self.probes
     }
 
-    /// Returns whether the user set the interval.
+    /// Returns `true` if the user set the interval.
     pub(super) fn interval_is_given(&self) -> bool {
         self.interval.is_some()
     }

@@ -45,7 +45,7 @@ impl Interrupt {
         self.run.store(run, Ordering::SeqCst);
     }
 
-    /// Returns whether a signal has arrived.
+    /// Returns `true` if a signal has arrived.
     pub(super) fn is_triggered(&self) -> bool {
         self.exit_code().is_some()
     }

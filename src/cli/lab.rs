@@ -1,4 +1,4 @@
-//! `longhaul lab`: bring nodes up on this machine, run programs in them, list them, take them down.
+//! `longhaul lab`: starts, lists and stops labs on this machine, and runs programs in their nodes.
 
 use std::ffi::OsString;
 use std::io::Write;
@@ -194,8 +194,8 @@ fn up(args: &UpArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     )
 }
 
-/// Returns a name for `node` that `lab exec` accepts. Its own name may need quoting (`New York`) or
-/// be reserved (`localhost`).
+/// Returns a name for `node` that `lab exec` accepts. The node's real name may need quoting (`New
+/// York`) or be reserved (`localhost`).
 fn host_name(nodes: &[Node], node: NodeIndex) -> String {
     let derived = nodes[node].name.as_host_name();
     let mut known = host_names(nodes).swap_remove(node);

@@ -83,7 +83,7 @@ impl ProgramsSection {
             .stdout(Stdio::piped());
         let mut child = command.spawn().context("start the lab's programs")?;
         if let Some(mut input) = child.stdin.take() {
-            // If the child has closed its input, its output explains why.
+            // Ignore write errors: if the child has closed its input, its output explains why.
             let _ = input.write_all(&serde_json::to_vec(&request)?);
         }
         let mut reply = String::new();
@@ -108,7 +108,7 @@ pub(super) fn main() -> ExitCode {
     match enter() {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            // The parent command reads this, unless it has exited.
+            // The parent command reads this message, unless it has already exited.
             let _ = write!(io::stdout(), "{error:#}");
             ExitCode::from(2)
         }

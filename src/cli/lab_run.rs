@@ -27,7 +27,8 @@ use longhaul_uml::{OUT, copy_tree, is_inside};
 /// The environment variable with the folder for the command's results.
 const RESULTS_VARIABLE: &str = "LONGHAUL_RESULTS";
 
-/// Subfolder of the results for files that a command in virtual time wrote elsewhere.
+/// Subfolder of the results that receives the files which a command in virtual time wrote outside
+/// the results folder.
 const CHANGED: &str = "changed";
 
 /// Exit code at the time limit, the same as that of `timeout(1)`.
@@ -93,7 +94,8 @@ pub(super) fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
 
 fn run_virtual(args: &RunArgs, results: &Path) -> anyhow::Result<ExitCode> {
     args.lab.matrix.require_file("--virtual")?;
-    // The command is killed at its own limit, after which its results are still returned.
+    // Let the kernel run longer than the command's time limit, so that the results are still
+    // returned after a timeout.
     let limit = args.timeout.unwrap_or(DEFAULT_LIMIT) + Span::from_secs(3_600);
     let finished = match args
         .kernel

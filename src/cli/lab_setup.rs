@@ -91,12 +91,13 @@ pub(super) fn bring_up(
     Ok((lab, outcome, notes))
 }
 
-/// Makes the child run as `account`, handle Ctrl-C as usual, and get `SIGTERM` if this process
-/// dies, since it could not be reached afterwards.
+/// Configures the child to run as `account` and to handle Ctrl-C as usual. The child gets `SIGTERM`
+/// if this process dies, since it would be unreachable afterwards.
 #[allow(unsafe_code)] // `pre_exec` runs between fork and exec.
 pub(super) fn prepare(command: &mut Command, account: Option<Account>) {
-    // SAFETY: with an account this process has one thread, as entering namespaces requires, so
-    // nothing holds a lock that the child needs. Without one, only system calls are made.
+    // SAFETY: if `account` is set, this process is single-threaded (entering namespaces requires
+    // that), so no other thread holds a lock that the child needs. Otherwise the closure only makes
+    // system calls.
     unsafe {
         command.pre_exec(move || {
             // Change the user first, as that resets the parent-death signal.

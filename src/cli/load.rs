@@ -271,7 +271,7 @@ fn document(
     to_json(formats::LOAD, document)
 }
 
-/// Prints the ready line, reads the start time from standard input, and returns it with its clock.
+/// Signals readiness on `out`, reads the start time from stdin, and returns it with its clock.
 fn start_on_input(out: &mut dyn Write) -> anyhow::Result<(Clock, Moment)> {
     let ready = formats::line(formats::LOAD_READY, json!({ "ready": true }));
     writeln!(out, "{ready}")?;

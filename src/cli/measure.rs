@@ -30,7 +30,7 @@ use crate::testbed::verification::{InForce, Listener, measure_in_force};
 /// Default of `--tolerance`.
 const TOLERANCE: &str = "5%,1ms";
 
-/// Maximum number of paths printed; the worst are chosen.
+/// Maximum number of paths to print. If there are more, the worst are shown.
 const WORST_PATHS: usize = 72;
 
 /// Measure every path and compare it with the applied delays.

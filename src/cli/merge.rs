@@ -57,7 +57,7 @@ pub(super) fn run(args: &MergeArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
     Ok(ExitCode::from(1))
 }
 
-/// Writes the report of a run that was merged.
+/// Writes the report of a merged run.
 pub(super) fn report(merged: &Merged, run: &Path, out: &mut dyn Write) -> anyhow::Result<()> {
     let (directory, description) = RunDirectory::existing(run)?;
     super::report::conclude(&directory, &description, run, Paper::default(), out)?;

@@ -175,8 +175,8 @@ pub fn main() -> ExitCode {
         }
         Some(AGENT_COMMAND) => return agent::serve_lab_node(),
         Some(HOLD_COMMAND) => return exit_code(hold_main(arguments.get(2).map(AsRef::as_ref))),
-        // Hosts need only one binary: under the agent's name it acts as the agent and runs the
-        // programs of trials.
+        // Hosts need only one binary: when invoked under the agent's name, it acts as the agent and
+        // also runs the programs of trials.
         Some("play" | "files" | STEWARD_COMMAND) if is_agent(arguments.first()) => {
             return remote::command(&Others {
                 program: reexec,
@@ -213,7 +213,7 @@ fn reexec(args: &[String]) -> Command {
     command
 }
 
-/// Returns whether the program was invoked as `longhaul-agent`, with or without a version suffix.
+/// Returns `true` if the program was invoked as `longhaul-agent`, with or without a version suffix.
 fn is_agent(program: Option<&std::ffi::OsString>) -> bool {
     let name = program
         .and_then(|program| std::path::Path::new(program).file_name())
@@ -221,8 +221,8 @@ fn is_agent(program: Option<&std::ffi::OsString>) -> bool {
     name.is_some_and(|name| name.starts_with("longhaul-agent"))
 }
 
-/// Restores the default action of `SIGCHLD`. A parent that ignores it, as many servers do, passes
-/// that on, and children could then not be waited for.
+/// Restores the default action of `SIGCHLD`. Many servers ignore that signal and their children
+/// inherit the setting, which would keep this process from waiting for its own children.
 #[allow(unsafe_code)] // `signal` is unsafe to call because a handler may be; this sets none.
 fn reset_sigchld() {
     // SAFETY: the default action installs no handler.

@@ -134,7 +134,8 @@ pub(super) fn run_apply(args: &ApplyArgs, out: &mut dyn Write) -> anyhow::Result
     Ok(yes_or_no(is_kept && absent.is_empty()))
 }
 
-/// Locks the nodes for this command. Returns a note if it will replace detached delays.
+/// Locks the nodes for this command. Returns a note for the user if the command will replace
+/// detached delays.
 pub(super) fn claim(
     target: &mut Target,
     verb: &str,
@@ -150,7 +151,7 @@ pub(super) fn claim(
     Ok(replaces.then(|| Event::Note(format!("note: this replaces the delays that {target} had"))))
 }
 
-/// Prints the impairments beyond delay and the exceptions.
+/// Prints notes on impairments other than delay, and on exempted traffic.
 fn print_notes(target: &Target, intended: &Intended, out: &mut dyn Write) -> anyhow::Result<()> {
     let beyond = intended
         .beyond_delay()
@@ -168,8 +169,8 @@ fn print_notes(target: &Target, intended: &Intended, out: &mut dyn Write) -> any
     Ok(())
 }
 
-/// Prints a note for each part of the input that has no effect here. These are not errors, because
-/// existing scripts contain them.
+/// Prints a note for each part of the input that has no effect on this testbed. Such parts are not
+/// errors, because existing scripts contain them.
 fn note_ignored(table: &Intended, has_time_limit: bool) -> anyhow::Result<()> {
     let mut errors = terminal::errors();
     if table.mtu().is_some() {
@@ -193,7 +194,7 @@ fn note_ignored(table: &Intended, has_time_limit: bool) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Prints the Kubernetes objects that make a cluster keep the delays.
+/// Prints the Kubernetes objects that make a cluster maintain the delays.
 fn print_objects(
     args: &ApplyArgs,
     selection: &dyn Selection,

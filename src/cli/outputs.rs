@@ -57,7 +57,7 @@ fn content(command: &str, option: &str) -> Option<Content> {
     Some(*content)
 }
 
-/// Returns whether `command` is `parent` or one of its subcommands.
+/// Returns `true` if `command` is `parent` or one of its subcommands.
 fn is_within(command: &str, parent: &str) -> bool {
     command
         .strip_prefix(parent)
@@ -110,7 +110,7 @@ pub(super) fn check(matches: &ArgMatches) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns whether the file's extension is that of a supported image format.
+/// Returns `true` if the file's extension is that of a supported image format.
 fn is_picture(file: &Path) -> bool {
     ENDINGS.contains(&extension(file).as_str())
 }
@@ -152,7 +152,7 @@ fn check_pages(folder: &Path, force: bool) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns whether a file is new, empty, or has the header that `longhaul traffic` writes.
+/// Returns `true` if a file is new, empty, or has the header that `longhaul traffic` writes.
 fn may_hold_edges(file: &Path) -> bool {
     if !file.is_file() || storage::is_output(file) {
         return true;
@@ -172,7 +172,7 @@ fn check_file(
     force: bool,
 ) -> anyhow::Result<()> {
     let may_replace = match (command, option) {
-        // `Content` is released, so it cannot get a variant for edges.
+        // `Content` is part of the released API, so a variant for edge files cannot be added to it.
         ("traffic", "output") => force || may_hold_edges(file),
         // The command itself refuses a file that it cannot write.
         _ => storage::may_replace(file, content, force).unwrap_or(true),
@@ -246,8 +246,8 @@ mod tests {
         "traffic",
     ];
 
-    /// Output folders, which [`crate::storage::folder`] protects, and the page that `claims` checks
-    /// itself.
+    /// Outputs that are protected elsewhere: folders, which [`crate::storage::folder`] checks, and
+    /// the page that `claims` checks itself.
     const FOLDERS: [(&str, &str); 11] = [
         ("merge", "output"),
         ("place", "save"),

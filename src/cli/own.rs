@@ -10,8 +10,8 @@ use crate::{balance, chains, experiment, placement, program};
 
 /// The longhaul command line with additional policies.
 ///
-/// The policies are available in plans, `longhaul policies`, `longhaul place`, the proxy, and labs,
-/// where the program re-executes itself.
+/// The policies are available in plans, `longhaul policies`, `longhaul place` and the proxy. They
+/// also work in labs, because the program re-executes itself there.
 #[derive(Debug, Default)]
 #[must_use]
 pub struct Commands {
@@ -21,13 +21,13 @@ pub struct Commands {
 }
 
 impl Commands {
-    /// Adds a policy that balances requests.
+    /// Adds a load-balancing policy.
     pub fn balancer(mut self, policy: &'static balance::Policy) -> Self {
         self.balancers.push(policy);
         self
     }
 
-    /// Adds a policy that places services.
+    /// Adds a service placement policy.
     pub fn placer(mut self, policy: &'static placement::Policy) -> Self {
         self.placers.push(policy);
         self

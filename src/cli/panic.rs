@@ -60,7 +60,7 @@ pub(super) fn run_everywhere(
     ))
 }
 
-/// Prints the result of the clean-up on each node. Returns whether all are clean.
+/// Prints the result of the clean-up on each node. Returns `true` if all nodes are clean.
 fn print_nodes(
     hosts: &[(String, Cleanup)],
     dry_run: bool,

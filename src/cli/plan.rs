@@ -179,7 +179,7 @@ pub(super) fn load(path: &Path, settings: &SettingArgs) -> anyhow::Result<Plan> 
 }
 
 pub(super) fn overview(plan: &Plan, trials: &[Trial]) -> String {
-    // Drop the line breaks that a long question has in its file.
+    // Remove the line breaks that a long `question` has in the plan file.
     let question = plan
         .question
         .split_whitespace()

@@ -148,8 +148,8 @@ fn describe_subscription(subscription: Subscription) -> String {
     }
 }
 
-/// Returns the first node whose answers change when the program no longer decides for the other
-/// nodes too.
+/// Returns the first node for which the program answers differently when it is queried for that
+/// node alone rather than for all nodes.
 fn first_dependent(
     rehearsal: &Rehearsal,
     together: &RehearsalSummary,

@@ -98,7 +98,8 @@ impl Args for FieldArgs {
                 Ok(_) => "bool",
                 Err(_) => field.name.rsplit('_').next().unwrap_or_default(),
             };
-            // Clap takes only static names, and this runs a few times per process.
+            // Clap accepts only `'static` names. Leaking them is fine, as this runs only a few
+            // times per process.
             Arg::new(field.name)
                 .long(&*field.name.replace('_', "-").leak())
                 .value_name(&*value_name.to_uppercase().leak())

@@ -1,4 +1,4 @@
-//! Receives termination signals through a `signalfd`, so that commands can shut down in order.
+//! Receives termination signals through a `signalfd`, so that commands can shut down cleanly.
 
 use std::cell::Cell;
 use std::os::fd::AsFd;
@@ -118,7 +118,7 @@ fn spawn_handler(handler: impl FnOnce() + Send + 'static) -> anyhow::Result<()> 
     Ok(())
 }
 
-/// Returns whether the text of `/proc/PID/status` shows `SIGHUP`, bit 0 of the mask, as ignored.
+/// Returns `true` if the text of `/proc/PID/status` shows `SIGHUP`, bit 0 of the mask, as ignored.
 fn ignores_hangups(status: &str) -> bool {
     let mask = status
         .lines()
@@ -127,7 +127,7 @@ fn ignores_hangups(status: &str) -> bool {
     mask.is_some_and(|mask| mask & 1 == 1)
 }
 
-/// Returns whether a signal arriving `now` is distinct from the one that arrived at `last`.
+/// Returns `true` if a signal arriving `now` is distinct from the one that arrived at `last`.
 fn is_new(last: Option<Instant>, now: Instant) -> bool {
     last.is_none_or(|last| now.duration_since(last) >= DEBOUNCE)
 }

@@ -22,7 +22,7 @@ use crate::testbed::port::{Listing, Purpose};
 use crate::topology::Node;
 use crate::wording::OneLine;
 
-/// Number of differences per node in the table; `--json` has all.
+/// Maximum number of differences per node in the table. The output of `--json` lists all of them.
 const SHOWN_DIFFERENCES: usize = 2;
 
 /// Number of nodes named per category.
@@ -169,8 +169,8 @@ fn document(status: &Result<NodeStatus, String>, nodes: &[Node]) -> Value {
     }
 }
 
-/// Returns the progress of a replay as JSON. Steps and switches count from 1, and times are by the
-/// node's clock.
+/// Returns the progress of a replay as JSON. Steps and switches are numbered from 1, and times use
+/// the node's clock.
 fn replay_document(replay: &ReplayProgress) -> Value {
     json!({
         "timeline": replay.name,

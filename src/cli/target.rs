@@ -72,7 +72,7 @@ impl TargetArgs {
         &self.hosts.kube
     }
 
-    /// Returns whether the command line names a testbed.
+    /// Returns `true` if the command line names a testbed.
     pub(super) fn is_named(&self) -> bool {
         let HostsArgs {
             hosts,
@@ -213,8 +213,8 @@ impl HostsArgs {
             .transpose()
     }
 
-    /// Connects to the hosts or cluster nodes that a plan runs on: those named as in `matrix`, or
-    /// else the first ones.
+    /// Connects to the hosts or cluster nodes that a plan runs on. Uses those whose names match the
+    /// nodes of `matrix`, or else the first ones listed.
     pub(super) fn remote_nodes(&self, matrix: &DelayMatrix) -> anyhow::Result<RemoteNodes> {
         let Some(list) = self.host_list()? else {
             return self.kube.remote_nodes(matrix.len());
@@ -241,7 +241,8 @@ impl HostsArgs {
     }
 }
 
-/// Returns the hosts named like `nodes` if all exist, or else the first hosts.
+/// Returns the hosts that have the same names as `nodes` if all of them exist, and otherwise the
+/// first hosts in the list.
 fn choose_hosts(hosts: &[Host], nodes: &[NodeName]) -> anyhow::Result<Vec<Host>> {
     let named = nodes
         .iter()

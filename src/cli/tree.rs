@@ -1,7 +1,8 @@
-//! Runs a command so that no process of it survives an interrupted or killed longhaul.
+//! Runs a command so that none of its processes survives if longhaul is interrupted or killed.
 //!
-//! A process between longhaul and the command adopts the command's orphans. A process group would
-//! not do: it takes the terminal from the command, and its members may leave it.
+//! An intermediate process between longhaul and the command adopts the command's orphans. A
+//! separate process group would not work: the command would lose access to the terminal, and
+//! processes can leave the group.
 
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
@@ -88,8 +89,8 @@ fn run(arguments: &[OsString]) -> anyhow::Result<u8> {
     }
 }
 
-/// Reaps exited children. Returns the exit code of `child` if it is among them, and whether
-/// children are left.
+/// Reaps exited children. Returns the exit code of `child` if it was reaped, and `true` if any
+/// children remain.
 fn reap(child: Pid) -> (Option<i32>, bool) {
     let mut code = None;
     loop {
@@ -118,7 +119,7 @@ fn end_background_jobs() {
 /// Sends a signal to all descendants of this process.
 fn signal_all(signal: Signal) {
     for pid in descendants(getpid()) {
-        // It may have exited meanwhile.
+        // The process may have exited in the meantime.
         let _ = kill(pid, signal);
     }
 }

@@ -1,4 +1,4 @@
-//! Adds the properties that a measurement did not judge to its JSON result.
+//! Adds a list of the properties that a measurement could not verify to its JSON result.
 
 use serde_json::{Value, json};
 
@@ -24,7 +24,7 @@ pub(super) fn with_unproved(format: &'static str, result: String, unproved: &[Un
         .chain(unproved.iter().map(|property| json!(property)))
         .collect();
     if let Some(fields) = document.as_object_mut() {
-        // `Named` writes this field again, in first position.
+        // `Named` adds this field back as the first one.
         fields.remove("format");
     }
     Named { format, document }.to_json()

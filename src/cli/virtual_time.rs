@@ -20,7 +20,7 @@ use longhaul_uml::{
 
 const DEFAULT_MEMORY_MIB: u32 = 2_048;
 
-/// The virtual time after which a command is killed, unless it has an option for that.
+/// The virtual time after which a command is killed, unless an option sets another limit.
 pub(super) const DEFAULT_LIMIT: Span = Span::from_secs(86_400);
 
 /// The options of the kernel.
@@ -103,8 +103,8 @@ impl KernelArgs {
             .collect()
     }
 
-    /// Runs the current command line again inside a new kernel. The inner error is the exit code
-    /// after a signal.
+    /// Runs the current command line again inside a new kernel. If a signal interrupts it, the
+    /// inner `Result` is an `Err` with the exit code.
     pub(super) fn run_inside(
         &self,
         seed: u64,
@@ -141,7 +141,7 @@ impl KernelArgs {
     }
 }
 
-/// Describes the time that a command has taken.
+/// Formats a line that reports how long a command took.
 pub(super) fn time_line(finished: &Finished, seed: u64) -> String {
     let seconds = finished.elapsed.as_duration().as_secs_f64();
     format!("virtual time: {seconds:.3} s with seed {seed}; computing took none of it")

@@ -31,7 +31,7 @@ pub(super) enum Unit {
     Requests,
     #[serde(rename = "krequests/s")]
     KiloRequests,
-    /// 10^6 events of a simulation per second.
+    /// Millions of simulated events per second.
     #[serde(rename = "Mevents/s")]
     MegaEvents,
     #[serde(rename = "packets")]
@@ -39,7 +39,7 @@ pub(super) enum Unit {
     /// Number of kernel or delay-line objects that were added, changed or deleted.
     #[serde(rename = "writes")]
     Writes,
-    /// Exponent of a figure's growth with the input size.
+    /// The exponent with which a measured value grows with the input size.
     #[serde(rename = "exponent")]
     Exponent,
     #[serde(rename = "Mbit/s")]
@@ -109,7 +109,8 @@ pub(super) fn median(values: &[f64]) -> f64 {
     f64::midpoint(ascending[(count - 1) / 2], ascending[count / 2])
 }
 
-/// Comparison between longhaul and the plain path or another program.
+/// How longhaul's result is compared with the baseline, which is the plain kernel path or another
+/// program.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Relation {
@@ -131,9 +132,9 @@ pub(super) enum Bound {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Subject {
-    /// longhaul's median.
+    /// The median of longhaul's own values.
     Value,
-    /// The relation to the plain path.
+    /// The ratio or difference between longhaul and the baseline.
     Relation,
 }
 
@@ -159,13 +160,13 @@ impl Target {
 pub(super) enum Verdict {
     Met,
     NotMet,
-    /// Not met, but there are too few or too noisy repetitions to be sure.
+    /// The target is not met, but the repetitions are too few or too noisy to be sure.
     Unclear,
     NoTarget,
     NotMeasured,
 }
 
-/// One row of a result table, with one value per side and repetition.
+/// One row of a result table, with one value per repetition for longhaul and for the baseline.
 #[derive(Debug, Clone)]
 pub(super) struct Row {
     pub(super) measurement: String,
@@ -177,7 +178,7 @@ pub(super) struct Row {
     pub(super) plain: Vec<f64>,
     pub(super) relation: Relation,
     pub(super) target: Option<Target>,
-    /// Reason for missing figures.
+    /// The reason why the row has no values, if it has none.
     pub(super) problem: Option<String>,
 }
 
@@ -231,7 +232,7 @@ impl Row {
         }
     }
 
-    /// Adds the values of both sides for one repetition.
+    /// Adds longhaul's value and the baseline's value for one repetition.
     pub(super) fn push(&mut self, longhaul: f64, plain: f64) {
         self.longhaul.push(longhaul);
         self.plain.push(plain);
@@ -271,8 +272,8 @@ impl Row {
         self.with_target(Bound::AtLeast, value, Subject::Relation)
     }
 
-    /// Returns the median ratio or difference to the baseline, pairing repetitions in time. If the
-    /// sides have different counts, compares their medians instead.
+    /// Returns the median ratio or difference to the baseline, computed per repetition. If longhaul
+    /// and the baseline have different numbers of values, compares their medians instead.
     pub(super) fn compared(&self) -> Option<f64> {
         Some(median(&self.pairs())).filter(|value| value.is_finite())
     }
@@ -304,7 +305,7 @@ impl Row {
         }
     }
 
-    /// Compares the figures with the target.
+    /// Compares the measured values with the target.
     pub(super) fn verdict(&self) -> Verdict {
         if self.longhaul.is_empty() && (self.plain.is_empty() || self.target.is_some()) {
             return Verdict::NotMeasured;
@@ -367,7 +368,7 @@ mod tests {
     }
 
     #[test]
-    fn verdicts_follow_the_target() {
+    fn verdict_compares_values_with_target() {
         let row = row(Relation::Ratio, &[4.0, 5.0, 9.0], &[5.0, 5.0, 10.0]);
         assert_eq!(row.verdict(), Verdict::NoTarget);
         for (row, verdict) in [
@@ -399,7 +400,7 @@ mod tests {
             row(Relation::Ratio, &[3.0, 1.0, 2.0], &[1.0; 3]).interval(),
             None
         );
-        // The second and the ninth of ten values, as in tables of the sign test.
+        // For ten values, tables of the sign test give the second and the ninth as the bounds.
         let values: Vec<f64> = (1..=10).map(f64::from).collect();
         let ten = row(Relation::Ratio, &values, &[1.0; 10]);
         assert_eq!(ten.interval(), Some((2.0, 9.0)));

@@ -51,7 +51,7 @@ struct Size {
     target_ms: f64,
     /// Target for the cost above the best known one, in percent.
     max_excess_percent: Option<f64>,
-    /// Whether to run the greedy algorithm too.
+    /// True if the greedy algorithm is run as well.
     with_pga: bool,
     /// The lowest known cost in KB·ms, for problems that do not depend on the seed.
     record: Option<f64>,
@@ -69,7 +69,8 @@ const SMALL: Size = Size {
     name: "27 x 9 by lot",
     ..EXAMPLE
 };
-/// The `record` costs are the best of several hundred runs of a second or more.
+/// The `record` costs of this and the next two cases are the best of several hundred runs of a
+/// second or more.
 const LARGE: Size = Size {
     name: "1,000 x 100",
     limit: Duration::from_millis(950),
@@ -240,7 +241,8 @@ fn measure_mapper(example: &Problem, repeat: u64) -> anyhow::Result<Vec<Row>> {
     Ok(vec![time])
 }
 
-/// Measures the search without a time limit: its time until the proof, and its gap to the optimum.
+/// Measures the search without a time limit: the time until it proves optimality, and its gap to
+/// the optimum.
 fn measure_unlimited(example: &Problem, repeat: u64) -> anyhow::Result<Vec<Row>> {
     let exact = place(example, "exact", &[], 1, None)?;
     anyhow::ensure!(

@@ -9,9 +9,9 @@ use longhaul_report::{HostNoise, Machine};
 #[derive(Debug, Clone, Serialize)]
 pub(super) struct RunInfo {
     pub(super) version: String,
-    /// The git revision that it was built from, when known.
+    /// The git revision that the program was built from, if known.
     pub(super) revision: Option<String>,
-    /// Whether the program was built without optimisation, which makes the results meaningless.
+    /// True if the program was built without optimisation, which makes the results meaningless.
     pub(super) debug_build: bool,
     pub(super) kernel: String,
     pub(super) machine: Machine,
@@ -23,7 +23,7 @@ pub(super) struct RunInfo {
     pub(super) seconds: f64,
     pub(super) repeat: u32,
     pub(super) quick: bool,
-    /// Load and stolen time during the run.
+    /// Host load and CPU steal time during the run.
     pub(super) host_noise: Option<HostNoise>,
 }
 

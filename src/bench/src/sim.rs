@@ -46,7 +46,8 @@ const TARGET: f64 = 2.0;
 const WAITING: [u64; 3] = [1_000, 10_000, 100_000];
 
 const PAPER: &str = include_str!("../data/qos-load-balancing.yaml");
-/// The end of the first topology in the QEdgeProxy plan, where jitter and loss are inserted.
+/// The text that ends the first topology in the QEdgeProxy plan. Jitter and loss are inserted
+/// there.
 const QUIET: &str = "noise: 2ms, seed: 1}";
 const THOUSAND: &str = include_str!("../data/qos-thousand-proxies.yaml");
 const CITIES: &str = include_str!("../data/europe-30.csv");

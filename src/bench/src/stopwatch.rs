@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn passes_input_whole_or_by_line() {
+    fn input_is_passed_whole_or_per_line() {
         let long = "x\n".repeat(200_000) + "b\n";
         for (command, each, limit, input, calls) in [
             ("grep -q b", false, 60, "a\nb\n", Some(1)),

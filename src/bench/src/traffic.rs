@@ -20,7 +20,7 @@ use nix::sys::time::TimeValLike;
 use nix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 
-/// Period of the sender.
+/// Interval at which the sender wakes up.
 const QUANTUM: Duration = Duration::from_micros(100);
 /// Packets per system call.
 const BATCH: usize = 32;
@@ -144,7 +144,7 @@ fn send_batch(socket: &UdpSocket, first: u32, end: u32) -> io::Result<u32> {
         .map(|payload| [IoSlice::new(payload)])
         .collect();
     let mut headers = MultiHeaders::<SockaddrIn>::preallocate(count, None);
-    // The socket is connected.
+    // No destination addresses are needed, because the socket is connected.
     let receivers = vec![None; count];
     let fd = socket.as_raw_fd();
     match sendmmsg(fd, &mut headers, &slices, receivers, [], MsgFlags::empty()) {
@@ -175,7 +175,7 @@ fn receive(socket: &UdpSocket, least_ns: u64) -> io::Result<Ledger> {
             PollFd::new(socket.as_fd(), PollFlags::POLLIN),
             PollFd::new(stdin.as_fd(), PollFlags::POLLIN),
         ];
-        // Nothing is written to stdin, so readable means closed.
+        // Nothing is ever written to stdin, so it only becomes readable when it is closed.
         let (watched, timeout) = if is_open {
             (2, PollTimeout::NONE)
         } else {

@@ -1,4 +1,5 @@
-//! The steps of `longhaul ci`: start, wait, prove, test and clean up.
+//! The steps of `longhaul ci`: start the project, wait for it, verify the delays, run the test and
+//! clean up.
 
 use std::ffi::OsString;
 use std::io::{self, Write};
@@ -28,7 +29,8 @@ const TICK: Duration = Duration::from_millis(20);
 /// Interval between health checks of the services.
 const HEALTH_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Maximum number of measurements to get a conclusive one; a busy machine spoils some.
+/// Maximum number of attempts to get a conclusive measurement. On a busy machine, some are
+/// inconclusive.
 const ATTEMPTS: u32 = 3;
 
 /// Exit code after `--timeout`, the same as that of `timeout(1)`.
@@ -127,7 +129,8 @@ impl Job<'_> {
             .collect())
     }
 
-    /// Records new gaps in the delays, and prints the events once the test has started.
+    /// Records new periods in which delays were missing, and prints the events once the test has
+    /// started.
     fn record_events(&mut self, events: Vec<Event>) {
         self.max_nodes = self.max_nodes.max(self.target.nodes().len());
         let gaps = self.target.take_gaps();

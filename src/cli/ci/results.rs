@@ -67,7 +67,7 @@ pub(super) fn remove_earlier(folder: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns whether `text` is the content of a file that `longhaul ci` wrote.
+/// Returns `true` if `text` is the content of a file that `longhaul ci` wrote.
 fn is_result_file(text: &str) -> bool {
     ["\"format\": \"longhaul/", "<testsuite name=\"longhaul ci\""]
         .iter()

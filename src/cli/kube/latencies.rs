@@ -32,8 +32,8 @@ impl KubeArgs {
         let kubectl = self.kubectl()?;
         let rows = kubectl.latencies()?;
         let mut found = latencies(&rows, SystemTime::now());
-        // Nodes whose agents are still starting have no row yet. They go unreported if the user may
-        // not list pods.
+        // Nodes whose agents are still starting have no results yet. They are not reported if the
+        // user lacks permission to list pods.
         let nodes = kubectl.measuring_nodes().unwrap_or_default();
         found.missing.extend(
             nodes

@@ -68,7 +68,7 @@ pub(super) struct KubeMatrixArgs {
 }
 
 impl KubeArgs {
-    /// Returns whether any option selects a cluster.
+    /// Returns `true` if any option selects a cluster.
     pub(super) fn is_given(&self) -> bool {
         let chooses_cluster = self.context.is_some() || self.kubeconfig.is_some();
         self.kube || chooses_cluster || self.selector.is_some() || self.has_pods()
@@ -101,12 +101,12 @@ impl KubeArgs {
         super::workloads::clear_moves(&self.kubectl()?, self.namespace.as_deref(), out)
     }
 
-    /// Returns whether the options select pods instead of nodes.
+    /// Returns `true` if the options select pods instead of nodes.
     pub(super) const fn has_pods(&self) -> bool {
         self.pods.is_some()
     }
 
-    /// Returns whether testbed agents run in the cluster.
+    /// Returns `true` if testbed agents run in the cluster.
     pub(super) fn has_testbed(&self) -> anyhow::Result<bool> {
         Ok(self.nodes(&KubeMatrixArgs::default())?.has_agents()?)
     }

@@ -242,8 +242,8 @@ impl SplitRtt {
         Ok(noted(intended, Intended::matrix))
     }
 
-    /// Returns why the given options do not apply to a file without tables, or `None` if none is
-    /// given.
+    /// Returns an error message if table options are given for a file that has no tables, and
+    /// `None` if no such option is given.
     pub fn without_tables(&self) -> Option<&'static str> {
         if self.split_rtt.is_some() {
             return Some(
@@ -268,8 +268,8 @@ impl SplitRtt {
         }
     }
 
-    /// Returns the given options, each preceded by a space, for the command recorded in a generated
-    /// matrix.
+    /// Formats the given options as flags, each preceded by a space. They become part of the
+    /// command that is recorded in a generated matrix.
     pub(in crate::cli) fn as_flags(&self) -> String {
         let split = if self.split_rtt.is_some() {
             " --split-rtt halves"

@@ -5,8 +5,8 @@ use std::fmt::Write;
 use crate::intended::Intended;
 use crate::shaping::PathIntent;
 
-/// Formats one line per path, such as `a → b  10ms loss 1%`, and one per service with its own
-/// impairment or an exemption.
+/// Formats one line per path, such as `a → b  10ms loss 1%`, plus one line for each service that
+/// has a separate impairment or is exempt.
 pub(super) fn paths(intended: &Intended) -> String {
     let names = intended.matrix().names();
     let width = names

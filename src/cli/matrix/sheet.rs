@@ -32,8 +32,8 @@ impl SheetArg {
         read_table_file(path, self.choice()).map(|file| self.take(file))
     }
 
-    /// Reads a table that accompanies a matrix. The option applies to it unless the matrix was a
-    /// workbook.
+    /// Reads a table that accompanies a matrix. `--sheet` applies to this table only if the matrix
+    /// itself was not a workbook.
     pub(in crate::cli) fn read_companion(&self, path: &Path) -> Result<Vec<u8>, ReadError> {
         if self.has_read_workbook.load(Ordering::Relaxed) {
             return Ok(read_table_file(path, SheetChoice::Only)?.bytes);
@@ -50,7 +50,7 @@ impl SheetArg {
         Ok(())
     }
 
-    /// Returns the option as given, preceded by a space.
+    /// Formats `--sheet` and its value as a flag, preceded by a space.
     pub(super) fn as_flag(&self) -> String {
         self.sheet.as_ref().map_or_else(String::new, |name| {
             format!(" --sheet '{}'", name.replace('\'', r"'\''"))

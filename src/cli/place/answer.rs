@@ -1,4 +1,4 @@
-//! The answer of `longhaul place` as text, JSON and a file. Pure.
+//! Formats the result of `longhaul place` as text, as JSON and as a placement file. Pure.
 
 use std::fmt::Write;
 
@@ -15,7 +15,8 @@ use crate::wording::OneLine;
 pub(super) struct Answer<'a> {
     pub(super) decided: Decided,
     pub(super) problem: &'a Problem,
-    /// Initial placement: current nodes, and Kubernetes' choice for new services.
+    /// The initial placement: the current node of each existing service, and the node that
+    /// Kubernetes would choose for each new one.
     pub(super) initial: Placement,
 }
 
@@ -221,7 +222,7 @@ impl Answer<'_> {
         format!("would cost less on {} by {gain}, {but}", self.node(*node))
     }
 
-    /// Describes shortages; empty if everything fits.
+    /// Describes each resource shortage. The list is empty if all services fit.
     fn shortages(&self) -> Vec<String> {
         let over = overloads(self.problem, &self.decided.placed.placement);
         if over.is_empty() {

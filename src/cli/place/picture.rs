@@ -1,4 +1,4 @@
-//! The answer of `longhaul place` as a picture.
+//! Draws the result of `longhaul place` as a picture.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use super::answer::Answer;
 use crate::placement::{Loads, Problem};
 use crate::report::plot::{Topology, TopologyLink, TopologyNode, topology};
 
-/// Maximum number of links for which all get a label.
+/// Every link gets a label if there are at most this many links.
 const MAX_LABELS: usize = 12;
 
 pub(super) fn svg(answer: &Answer<'_>) -> String {

@@ -39,7 +39,7 @@ pub(super) enum Ending {
 /// State of a replay so far.
 pub(super) struct Follow<'a> {
     timeline: &'a Timeline,
-    /// Start time by each node's clock.
+    /// The start time of the replay, according to each node's clock.
     pub(super) begun: Begun,
     pub(super) known: Replayed,
     /// Unresponsive nodes, with the time of their first failed poll.
@@ -81,7 +81,7 @@ impl<'a> Follow<'a> {
         Some(self.begun.start_ns.saturating_add(cut_short))
     }
 
-    /// Returns whether a switch failed, or a node was lost or inactive for a time.
+    /// Returns `true` if a switch failed, or a node was lost or inactive for a time.
     pub(super) fn failed(&self) -> bool {
         let known = &self.known;
         !known.lost.is_empty()
@@ -93,7 +93,7 @@ impl<'a> Follow<'a> {
     }
 
     /// Prints each switch once all remaining nodes have made it. Returns after the last switch or,
-    /// with `to_the_end`, after the last step has ended.
+    /// if `to_the_end` is set, after the last step has ended.
     pub(super) fn run(
         &mut self,
         target: &mut Target,

@@ -92,7 +92,8 @@ impl TimelineArgs {
         }
     }
 
-    /// Returns the same timeline, with delivery traces reduced to rates for this reason.
+    /// Returns a copy of the arguments. If `reason` is given, packet-delivery traces are converted
+    /// to rates for that reason.
     pub(super) fn needing_rates(&self, reason: Option<&'static str>) -> Self {
         Self {
             needs_rates: reason,
@@ -100,8 +101,8 @@ impl TimelineArgs {
         }
     }
 
-    /// Reads all files of the timeline. If `members` are given, matrices may hold delays between
-    /// their regions.
+    /// Reads all files of the timeline. If `members` is given, matrices may specify delays between
+    /// the members' regions.
     pub(in crate::cli) fn load(&self, members: Option<&[Member]>) -> anyhow::Result<Loaded> {
         let (source, pace) = match (self.every, self.files.as_slice()) {
             (None, [base]) if !self.rate_trace.is_empty() => self.rates(base, members)?,
@@ -285,8 +286,7 @@ fn base_name(file: &str) -> String {
 }
 
 impl Loaded {
-    /// Fails if the timeline has too many switches for the single message in which an agent
-    /// receives them.
+    /// Fails if the timeline has too many switches to be sent to an agent in a single message.
     pub(super) fn check_length(&self) -> anyhow::Result<()> {
         let switches = match &self.source {
             Source::Trace(trace, _) => trace.instants().len(),
@@ -319,7 +319,7 @@ impl Loaded {
         Ok(self)
     }
 
-    /// Returns the MTU for a temporary lab: that of the first file that sets one.
+    /// Returns the MTU for a temporary lab, taken from the first file that sets one.
     pub(super) fn mtu(&self) -> Option<Mtu> {
         match &self.source {
             Source::Trace(_, base) => base.as_ref()?.1.mtu(),
@@ -342,8 +342,8 @@ impl Loaded {
         }
     }
 
-    /// Returns the steps as complete tables, which fit any set of nodes. A trace without its own
-    /// base modifies `base`.
+    /// Returns the steps as complete tables, which can be applied to any set of nodes. A trace
+    /// without a base matrix modifies `base`.
     pub(in crate::cli) fn tables(self, base: &Intended, name: &str) -> anyhow::Result<Tables> {
         let (trace, base) = match self.source {
             Source::Matrices(Matrices { steps, files }) => {
@@ -361,7 +361,8 @@ impl Loaded {
         ))
     }
 
-    /// Builds the timeline for the nodes `names`. `owner` describes their origin in error messages.
+    /// Builds the timeline for the nodes in `names`. Error messages use `owner` to describe where
+    /// those nodes come from.
     pub(super) fn timeline(self, names: &[NodeName], owner: &str) -> anyhow::Result<Timeline> {
         let timeline = match self.source {
             Source::Trace(trace, None) => Timeline::from_trace(names.to_vec(), &trace)?,

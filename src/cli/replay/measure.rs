@@ -1,4 +1,5 @@
-//! `longhaul replay --measure`: probes every path continuously, and judges each step by its probes.
+//! `longhaul replay --measure`: probes every path continuously, and checks each step against the
+//! probes sent during it.
 
 use std::cmp::Reverse;
 use std::path::{Path, PathBuf};
@@ -37,9 +38,10 @@ const INTERVAL: Span = Span::from_millis(20);
 const MAX_PROBES: u64 = 400_000;
 /// Time between the first counted probe and the first switch.
 const LEAD_IN: Span = Span::from_millis(200);
-/// Time to wait for late packets of a busy machine, beyond the longest round trip.
+/// Extra time, beyond the longest round trip, to wait for packets that a busy machine delivers
+/// late.
 const GRACE: Span = Span::from_millis(2_000);
-/// A probe that leaves later than this after the end shows that the machine is busy.
+/// The machine counts as busy if a probe is sent more than this long after the end of the replay.
 const LATE_THRESHOLD: Span = Span::from_millis(20);
 /// Maximum number of paths in the figure.
 const SHOWN_PATHS: usize = 4;
@@ -188,7 +190,7 @@ pub(super) struct Evidence<'a> {
     pub(super) follow: &'a Follow<'a>,
     pub(super) options: MeasureOptions,
     pub(super) measured: &'a Measured,
-    /// Delays before the replay, row by row.
+    /// The delays before the replay, in row-major order.
     pub(super) before: &'a [Delay],
     /// Faults of the delay elements during the replay.
     pub(super) faults: Faults,
@@ -201,7 +203,7 @@ pub(super) struct Evidence<'a> {
 }
 
 impl Evidence<'_> {
-    /// Prints the tables, writes the run folder, and returns the verdict over all switches.
+    /// Prints the tables, writes the run folder, and returns the overall verdict.
     pub(super) fn conclude(
         &self,
         folder: &Path,
@@ -265,7 +267,7 @@ impl Evidence<'_> {
         Ok(verdict)
     }
 
-    /// Returns notes on intended properties that the verdicts do not cover.
+    /// Returns notes on configured impairments that the measurement cannot verify.
     fn unproved(&self, results: &[StepResult]) -> Vec<String> {
         let silent = results
             .iter()
@@ -279,7 +281,7 @@ impl Evidence<'_> {
         notes
     }
 
-    /// Returns the nodes that did not measure to the end.
+    /// Returns the nodes that did not complete the measurement.
     fn missing(&self) -> Missing {
         Missing::new(self.measured.missing.clone())
     }
@@ -404,8 +406,8 @@ impl Evidence<'_> {
     }
 }
 
-/// Counts paths without a probe as not measured. A step that was cut short had no time to probe
-/// them, so they must not pass.
+/// Marks paths that got no probe as not measured, so that they cannot pass. This happens if a step
+/// was cut short.
 fn expect_every_path(result: &mut StepResult) {
     let comparison = &result.comparison;
     result.unmeasured = comparison

@@ -1,4 +1,5 @@
-//! `longhaul replay`: the agents of a testbed apply a timeline, each by its own clock.
+//! `longhaul replay`: has the agents of a testbed apply a timeline of delays, each using its local
+//! clock.
 
 mod follow;
 pub(super) mod load;
@@ -160,7 +161,8 @@ fn timeline_for(loaded: Loaded, target: &Target) -> anyhow::Result<Timeline> {
 }
 
 impl ReplayArgs {
-    /// Returns why paths cannot follow the single deliveries of a trace, if they cannot.
+    /// Returns the reason why packet-delivery traces must be converted to rates, or `None` if they
+    /// can be replayed packet by packet.
     fn needs_rates(&self) -> Option<&'static str> {
         if self.backend.asks_for_netem() {
             Some("netem has only rates")
@@ -209,7 +211,7 @@ impl Run<'_> {
             .measure
             .then(|| Known::query(target.testbed()))
             .transpose()?;
-        // From here on a signal ends the replay, not this program.
+        // From here on, a signal stops the replay instead of terminating this process.
         let signals = Signals::take()?;
         target.testbed().reserve()?;
         let begun = self.begin(target, &choices);
@@ -308,8 +310,8 @@ impl Run<'_> {
         Ok(code)
     }
 
-    /// Clears or keeps the delays after the replay, and returns the exit code. Hosts keep delays
-    /// only while this process holds them, and not after a measurement.
+    /// Clears or keeps the delays after the replay, and returns the exit code. On hosts, the delays
+    /// last only while this process keeps running, and they are cleared after a measurement.
     fn end(
         &self,
         target: &mut Target,

@@ -96,7 +96,7 @@ fn compare_steps(
     Ok(first.unwrap_or_default())
 }
 
-/// Returns the impairments that currently apply to pings, row by row.
+/// Returns the impairments that currently apply to pings, in row-major order.
 fn in_force(nodes: &[Node], compared: &[Compared]) -> Vec<Impairment> {
     compared
         .iter()

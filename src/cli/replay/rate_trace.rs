@@ -93,8 +93,8 @@ impl RateTrace {
     }
 }
 
-/// Returns the trace of these paths over the network in the file `base`, and the length of a pass.
-/// With a reason in `needs_rates`, the deliveries are reduced to rates.
+/// Builds a trace for these paths on top of the network in the file `base`, and returns it with the
+/// duration of one pass. If `needs_rates` gives a reason, packet deliveries are converted to rates.
 pub(super) fn load(
     traces: &[RateTrace],
     base: &Path,
@@ -126,7 +126,8 @@ pub(super) fn load(
         .zip(times)
         .map(|(path, times)| TraceEntry::with_deliveries(path.ends, path.impairment, times))
         .collect::<Result<_, _>>()?;
-    // A replay ends with its last switch, so one that changes nothing marks the end of the pass.
+    // A replay ends with its last switch, so add a switch that changes nothing to mark the end of
+    // the pass.
     let at = Span::from_nanos(length.as_nanos().saturating_sub(END_MARGIN.as_nanos()));
     let last = entries.first().filter(|_| at > Span::ZERO).cloned();
     entries.extend(last.map(|entry| TraceEntry { at, ..entry }));
@@ -154,7 +155,7 @@ fn as_rates(paths: Vec<TracedPath>) -> anyhow::Result<(Trace, Span)> {
         .map(|trace| trace.length.as_nanos())
         .max()
         .unwrap_or(1);
-    // A constant rate needs no repeating.
+    // Ignore traces with a constant rate, which do not need to be repeated.
     let shortest = traces
         .filter(|trace| trace.rates.len() > 1)
         .map(|trace| trace.length.as_nanos())

@@ -213,7 +213,8 @@ pub(super) fn run(
     follow(&job, pending.len(), stop)
         .with_context(|| format!("job {} may still run; attach again", job.handle.id))?;
     let merged = job.collect()?;
-    // The report shows how to repeat the run, for which the command of a shard is useless.
+    // Record this command, because the report shows how to repeat the run and a shard's command
+    // would not do that.
     if directory.path().join("run.json").exists() {
         let command = json!({"trials": 0, "command": std::env::args().collect::<Vec<_>>()});
         history::add(directory, vec![command], merged.missing.len())?;
@@ -253,7 +254,7 @@ fn follow(job: &Job, trials: usize, stop: &AtomicBool) -> anyhow::Result<()> {
             Err(_) if answered.elapsed() < MAX_OUTAGE && !stop.load(Ordering::Relaxed) => {}
             Err(error) => return Err(error.into()),
         }
-        // After the poll, which has fetched the shards that are finished.
+        // Cancel only after polling, so that finished shards have already been fetched.
         if stop.load(Ordering::Relaxed) && !is_cancelled {
             job.engine.remove(job)?;
             is_cancelled = true;

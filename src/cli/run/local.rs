@@ -1,4 +1,4 @@
-//! Runs trials from this machine, and records where and when.
+//! Runs trials from this machine, and records where and when they ran.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -107,7 +107,8 @@ pub(super) fn run_all(
     Ok(ended)
 }
 
-/// Returns the number of parallel trials: one if they are `exclusive` and would disturb each other.
+/// Returns the number of trials to run in parallel. This is 1 if `exclusive` is set, because such
+/// trials would disturb each other.
 fn workers(args: &RunArgs, exclusive: bool) -> usize {
     if exclusive {
         return 1;

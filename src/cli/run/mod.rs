@@ -129,7 +129,7 @@ impl RunArgs {
             .transpose()
     }
 
-    /// Returns the trials that the options choose.
+    /// Returns the trials that the options select.
     fn trials<'a>(&self, plan: &'a Plan) -> anyhow::Result<Vec<Trial<'a>>> {
         check_names(plan, &self.only)?;
         let mut trials = self
@@ -240,14 +240,15 @@ pub(super) fn run(args: &RunArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
     }
 }
 
-/// Runs the trials that a run directory lacks. `--until-decided` does so several times.
+/// One pass over the trials that are missing from a run directory. `--until-decided` makes several
+/// passes.
 struct Round<'a> {
     args: &'a RunArgs,
     folder: &'a Path,
     machine: Option<Machine>,
     stop: Arc<AtomicBool>,
     resume: bool,
-    /// The number of trials that have run here, in all rounds.
+    /// The number of trials that this process has run, over all rounds.
     run: usize,
 }
 
@@ -464,7 +465,7 @@ fn stop_on_signal(args: &RunArgs) -> anyhow::Result<Arc<AtomicBool>> {
     let set = Arc::clone(&stop);
     Signals::take_only(&[Signal::SIGINT, Signal::SIGTERM])?.end_early(move || {
         set.store(true, Ordering::Relaxed);
-        // On a line of its own, below the progress bar.
+        // Print on a separate line, below the progress bar.
         let _ = writeln!(
             super::terminal::errors(),
             "\nstopping: {what}; press Ctrl-C again to exit at once"

@@ -21,7 +21,7 @@ use crate::shaping::Ability;
 use crate::storage;
 use crate::storage::folder::{self, Maker};
 
-/// Pixels per SVG unit of the PNGs: sharp at print size.
+/// Pixels per SVG unit in PNG files, enough for a sharp image at print size.
 const PNG_SCALE: f32 = 2.0;
 
 pub(super) struct Evidence<'a> {

@@ -96,7 +96,7 @@ pub(super) struct VerifyArgs {
     kernel: KernelArgs,
 }
 
-/// Runs the verification in a new kernel, and keeps its files.
+/// Runs the verification in virtual time, inside a new kernel, and keeps the result files.
 fn run_virtual(args: &VerifyArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     args.matrix.require_file("--virtual")?;
     folder::check_given(args.out.as_deref(), Maker::Verify)?;
@@ -164,7 +164,7 @@ pub(super) fn run(args: &VerifyArgs, out: &mut dyn Write) -> anyhow::Result<Exit
         started,
     };
     if args.is_virtual {
-        // The command outside the kernel moves the files, and writes the JSON.
+        // The outer command, which started this kernel, moves the files and writes the JSON.
         print_all(out, matrix, &trial)?;
         evidence.write(Path::new(OUT))?;
         return Ok(exit_code(trial.comparison.verdict));

@@ -38,14 +38,14 @@ pub(super) struct Trial {
     pub(super) interval: Span,
     /// Duration of the measurement, if the interval had to be raised for a slow machine.
     slowed: Option<Duration>,
-    /// Whether the baseline median is subtracted in `comparison`.
+    /// True if the baseline median is subtracted in `comparison`.
     subtracted: bool,
     pub(super) comparison: Comparison,
     /// Comparison of loss, duplication and jitter with their intended values.
     pub(super) beyond: Beyond,
-    /// Caveats on the judgement of impaired paths.
+    /// Caveats on the verdicts for impaired paths.
     expectation: Vec<String>,
-    /// Intended properties that were not judged.
+    /// Configured properties that the measurement could not verify.
     pub(super) unproved: Vec<Unproved>,
     /// Baseline delays, measured without impairments.
     pub(super) base: Comparison,
@@ -125,7 +125,7 @@ fn unique_name() -> String {
     format!("verify-{}-{:08x}", std::process::id(), now.subsec_nanos())
 }
 
-/// Minimum expected duration that is announced when there is no progress bar.
+/// Without a progress bar, the expected duration is announced if it is at least this long.
 const MIN_ANNOUNCED_DURATION: Duration = Duration::from_secs(5);
 
 /// Prints the expected duration of a long verification if standard error is not a terminal.

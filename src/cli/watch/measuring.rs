@@ -54,7 +54,7 @@ pub(super) enum Event {
     Finished,
 }
 
-/// Message of a thread: an event, an error, or the end of the lab.
+/// A message from a background thread: an event, an error, or the end of the lab.
 enum Message {
     Event(Event),
     Failed(anyhow::Error),
@@ -148,7 +148,7 @@ fn panic_message(panic: &(dyn std::any::Any + Send)) -> &str {
         .unwrap_or("without a message")
 }
 
-/// Returns whether the delays of any node that answered both times have changed.
+/// Returns `true` if the delays of any node that answered both times have changed.
 fn changed(before: &Known, after: &Known) -> bool {
     (0..before.statuses.len())
         .filter(|node| !before.silent.contains_key(node) && !after.silent.contains_key(node))
@@ -196,8 +196,8 @@ impl Rounds {
                 interval: self.pace.probe_interval(applied.len()),
                 grace: MeasureOptions::grace_for(&applied),
                 ipv6: self.pace.ipv6,
-                // Non-zero and different for each round, so that late replies are not attributed to
-                // the next one.
+                // The run ID is non-zero and differs for each round, so that late replies are not
+                // attributed to the next round.
                 run: u64::from(number) << 8 | u64::try_from(attempt).unwrap_or(0) << 1 | 1,
             };
             let measured = self.target.testbed().measure(options, &|_| ())?;
@@ -224,8 +224,8 @@ impl Rounds {
                     .filter(|line| line.starts_with("not ")),
             );
             notes.extend(expectation.crowding());
-            // A few probes cannot judge loss. `measure` says so; repeating it every round would be
-            // noise.
+            // Report only failures. A few probes are too few to verify loss; `measure` warns about
+            // that, but a warning in every round would be noise.
             if beyond.verdict() == Verdict::Fail {
                 notes.extend(beyond_lines(&beyond));
             }

@@ -1,4 +1,4 @@
-//! Draws the live view into a frame of any size. Pure: state in, cells out.
+//! Draws the live view into a frame of any size. Pure: it only turns the state into terminal cells.
 
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ const MIN_MATRIX_WIDTH: u16 = 24;
 const KEYS: &str =
     "q quit  d delays  e errors  space pause  arrows/PgUp/PgDn scroll  z whole matrix";
 
-/// Geometry of the last drawing, for keys that depend on it.
+/// Geometry of the last drawn frame, which some key handlers need.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Drawn {
     pub(super) rows: usize,
@@ -382,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn key_switches_to_delays() {
+    fn key_switches_view_to_delays() {
         let mut screen = screen(3);
         assert_eq!(screen.press(Key::Delays, 9), Effect::None);
         let text = drawn(&screen, (80, 12), Colour::None).0;

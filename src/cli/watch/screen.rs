@@ -1,4 +1,5 @@
-//! State of the live view, and its changes by keys and rounds. Pure: no terminal, no clock.
+//! State of the live view, and how key presses and measurement rounds update it. Pure: no terminal,
+//! no clock.
 
 use crate::measure::Verdict;
 use crate::report::rounds::Round;
@@ -21,7 +22,7 @@ pub(super) enum Key {
     Quit,
 }
 
-/// Effect of a key outside the view.
+/// An action that the caller must take in response to a key press.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Effect {
     None,
@@ -40,7 +41,7 @@ pub(super) struct Screen {
     /// The first row and column shown, when scrolling.
     pub(super) corner: Option<(usize, usize)>,
     pub(super) paused: bool,
-    /// Whether a round is in progress.
+    /// True if a round is in progress.
     pub(super) measuring: bool,
     pub(super) round: Option<Round>,
     pub(super) totals: Totals,
@@ -53,7 +54,7 @@ pub(super) struct Totals {
     pub(super) lost: u64,
     /// Packets dropped by the delay elements.
     pub(super) dropped: u64,
-    /// Rounds with a path outside the tolerance.
+    /// Number of rounds in which some path was outside the tolerance.
     pub(super) failed: u32,
 }
 

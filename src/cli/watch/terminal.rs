@@ -28,7 +28,7 @@ use crate::measure::Verdict;
 
 /// Maximum latency between a key press or a finished round and the redraw.
 const TICK: Duration = Duration::from_millis(50);
-/// Interval of redrawing without events: the displayed age is in seconds.
+/// Interval between redraws when nothing happens. The age of the results is displayed in seconds.
 const REDRAW_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Shows the view until a key, a signal, the last round or an error ends it.
@@ -143,9 +143,9 @@ fn restore() {
     let _ = execute!(io::stdout(), LeaveAlternateScreen, Show);
 }
 
-/// Restores the terminal before a panic message is printed, which would be lost on the alternate
-/// screen. Panics of other threads are not printed: they arrive as messages, and this thread holds
-/// standard output.
+/// Restores the terminal before a panic message is printed, since the message would be lost on the
+/// alternate screen. Panics of other threads are not printed: they are reported over the channel,
+/// and this thread holds the lock on standard output.
 fn install_panic_hook() {
     let ui_thread = thread::current().id();
     let previous_hook = panic::take_hook();

@@ -106,7 +106,7 @@ impl MoveArgs {
         }
     }
 
-    /// Returns the moves to carry out, or `None` if too little of the traffic is known.
+    /// Returns the moves to perform, or `None` if there is too little traffic data.
     fn moves(
         &self,
         kubectl: &Kubectl,

@@ -7,7 +7,7 @@ use longhaul_rescheduler::traffic::{Peer, Traffic};
 
 use crate::report::plot::{Arc, ArcRow, Arcs, arcs};
 
-/// The number of arcs that are drawn, heaviest first.
+/// Maximum number of arcs to draw. Those with the most traffic are chosen.
 const MAX_ARCS: usize = 100;
 
 /// Formats a number of bytes with a decimal unit, as in `1.5 MB`.

@@ -32,7 +32,8 @@ use crate::{formats, storage};
 /// The time limit of the policy without `--within`.
 const SEARCH_TIME: Duration = Duration::from_secs(1);
 
-/// Without `--explain`, the reasons are shown only for up to this many workloads.
+/// Without `--explain`, the reasons why workloads stay in place are shown only for up to this many
+/// workloads.
 const SHOWN_STAYS: usize = 30;
 
 /// The goal of a recommendation.
@@ -187,7 +188,7 @@ impl Advice {
             return format!("{unit}: {}", unit.amount(*before));
         }
         let saving = unit.amount(before - after);
-        // Calls that run in parallel overlap, so responses may gain less.
+        // Parallel calls overlap, so response times may improve by less than the predicted gain.
         let bound = if matches!(unit, Unit::PerRequest(_)) {
             "at most "
         } else {

@@ -93,7 +93,7 @@ fn observe(args: &NamespaceArgs) -> anyhow::Result<(String, Traffic, Locations)>
         "name a source: --kube, or --prometheus http://HOST:9090"
     );
     let (snapshot, traffic) = args.observe(&kubectl, None)?;
-    // Delays only add a column, and need a further permission.
+    // Ignore errors: the delays only add one column, and reading them needs an extra permission.
     let delays = measured_delays(&kubectl).unwrap_or_default();
     let locations = Locations::new(&snapshot, delays);
     Ok((snapshot.namespace, traffic, locations))

@@ -23,7 +23,7 @@ impl Reading {
     }
 }
 
-/// The readings of one input, by ascending size.
+/// The resource usage for one kind of input, in order of ascending size.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Growth {
     /// Unit of the sizes.
@@ -31,7 +31,7 @@ pub(super) struct Growth {
     pub(super) readings: Vec<Reading>,
     /// Resource usage of a run that reads no file.
     pub(super) idle: Usage,
-    /// Target of the exponent.
+    /// The highest growth exponent that meets the target.
     pub(super) max_exponent: f64,
 }
 

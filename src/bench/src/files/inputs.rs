@@ -38,9 +38,9 @@ pub(super) enum Input {
     Services,
 }
 
-/// Number of nodes in inputs that scale in another dimension.
+/// Number of nodes in inputs whose size is not measured in nodes.
 const NODES: usize = 30;
-/// Number of lines in the trace that scales in nodes.
+/// Number of lines in the trace whose size is measured in nodes.
 const LINES: usize = 8_640;
 
 impl Input {
@@ -68,7 +68,8 @@ impl Input {
         }
     }
 
-    /// Returns the target for the growth exponent: that of the content, plus a margin for noise.
+    /// Returns the highest acceptable growth exponent: the exponent with which the file's content
+    /// grows, plus a margin for noise.
     pub(super) fn max_exponent(self) -> f64 {
         match self {
             // For each path, the statistics visit the nodes near enough for a detour.
@@ -319,7 +320,8 @@ fn services(count: usize, rng: &mut ChaCha8Rng) -> Text {
     Ok(text)
 }
 
-/// Returns a nodes file that services of 225m each fill to two thirds.
+/// Returns a file of node capacities, sized so that services requesting 225m each fill two thirds
+/// of it.
 fn capacities(services: usize) -> Text {
     let cpu = 1 + services * 338 / 1_000 / NODES;
     let mut text = "apiVersion: longhaul/v1\nnodes:\n".to_owned();

@@ -29,7 +29,8 @@ struct Figures {
     same: Row,
     /// Comparison with tc building a layout on the root qdisc.
     root: Row,
-    /// Comparison with tcconfig, only for all-distinct delays since it does not share equal ones.
+    /// Comparison with tcconfig. It is only measured if all delays differ, because tcconfig does
+    /// not share objects between equal delays.
     tcconfig: Option<Row>,
     again: Row,
     writes: Row,
@@ -62,7 +63,8 @@ pub(super) fn measure(setup: &Setup<'_>, tcset: Option<&Tcset>) -> anyhow::Resul
     Ok(rows.collect())
 }
 
-/// Lets the agent open its sockets and loads all programs into the page cache.
+/// Warms up before measuring: lets the agent open its sockets, and loads all programs into the page
+/// cache.
 fn warm_up(setup: &Setup<'_>, lab: &mut BenchLab) -> anyhow::Result<()> {
     let few = destinations(lab.address(1), 10, 10, Span::ZERO);
     lab.apply_row(rows::row(&few), setup.chosen())?;
@@ -171,7 +173,8 @@ fn timed(
     Ok((clock.elapsed().as_secs_f64() * 1e3, writes))
 }
 
-/// Returns tcconfig's time for a row, by single calls or a file import, whichever is faster.
+/// Returns the time that tcconfig takes to apply a row, using single calls or a file import,
+/// whichever is faster.
 fn beside_tcconfig(
     setup: &Setup<'_>,
     tcset: &Tcset,
@@ -195,7 +198,7 @@ fn beside_tcconfig(
         return Ok(each);
     }
     // An import cannot be stopped midway and runs the same program per line, so it is only tried if
-    // single calls were fast enough. If it fails, their time counts.
+    // single calls were fast enough. If the import fails, the time of the single calls is used.
     match tcset.import(lab, &all, 2 * TIMEOUT) {
         Ok(import) if import.whole < each.whole => Ok(import),
         _ => Ok(each),

@@ -210,7 +210,7 @@ mod tests {
         ");
     }
 
-    /// Runs `body` in a network namespace of its own that has an `eth0`.
+    /// Runs `body` in a new network namespace that has an `eth0`.
     fn inside(body: impl FnOnce()) {
         namespaces::run(namespaces::UNPRIVILEGED, || {
             run("ip link add eth0 type veth peer name far", "");
@@ -249,14 +249,14 @@ mod tests {
             "tc -j filter show dev eth0 egress",
         ] {
             let text = run(command, "");
-            // Empty output stands for an empty list.
+            // Treat empty output as an empty list.
             let text = if text.trim().is_empty() { "[]" } else { &text };
             let Value::Array(objects) = serde_json::from_str(text).unwrap() else {
                 panic!("{command}: {text}")
             };
             all.extend(objects.into_iter().map(without_numbers));
         }
-        // tc has no JSON for these.
+        // tc cannot print these objects as JSON.
         all.extend(run("tc -d class show dev lh0", "").lines().map(Value::from));
         all.sort_by_key(Value::to_string);
         all

@@ -1,4 +1,5 @@
-//! Cost per packet of a row with 1,000 destinations instead of one, compared to tc's root layout.
+//! Measures the per-packet cost of delaying 1,000 destinations instead of one, compared to tc's
+//! root layout.
 
 use std::time::Duration;
 
@@ -45,14 +46,15 @@ pub(super) fn measure(setup: &Setup<'_>) -> anyhow::Result<Vec<Row>> {
     let shaping_rows = [0, 1].map(|index| rows::row(&figures.lists[index]));
     for repetition in setup.repetitions("what destinations cost") {
         for round in 0..if setup.effort.quick { 1 } else { 2 } {
-            // Both list sizes, set by longhaul and by tc.
+            // Each of the two destination counts, applied once by longhaul and once by tc.
             let mut layouts = [(true, 0), (true, 1), (false, 0), (false, 1)];
             layouts.rotate_left(((repetition + round) % 4) as usize);
             for (is_longhaul, index) in layouts {
                 figures.measure(&mut lab, is_longhaul, index)?;
             }
         }
-        // Many short pairs that differ only in the row, for a precise difference.
+        // Measure many short pairs that differ only in the number of destinations, to get a precise
+        // difference.
         for pair in 0..PAIRS {
             for index in if pair % 2 == 0 { [0, 1] } else { [1, 0] } {
                 lab.apply_row(shaping_rows[index].clone(), setup.chosen())?;
@@ -154,7 +156,7 @@ impl<'a> Figures<'a> {
         }
     }
 
-    /// Returns by how many microseconds the measured RTT exceeds the delay.
+    /// Returns the number of microseconds by which the measured RTT exceeds the configured delay.
     fn added_trip(&self, lab: &mut BenchLab, is_delayed: bool) -> anyhow::Result<Option<f64>> {
         let trip = round_trip(&lab.probe(10 * self.setup.effort.probes, INTERVAL)?, 0, 1);
         let delay = if is_delayed { SHORTEST.as_nanos() } else { 0 };

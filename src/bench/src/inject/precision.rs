@@ -1,4 +1,5 @@
-//! Errors of delays from 1 to 200 ms on every delay element, on an idle path and at 1 Gbit/s.
+//! Measures the accuracy of delays from 1 to 200 ms with every backend, on an idle path and at 1
+//! Gbit/s.
 
 use std::time::Duration;
 
@@ -28,7 +29,7 @@ const DELAYS: [(u64, bool); 8] = [
 ];
 const LOAD: Rate = Rate::from_gigabits(1);
 const INTERVAL: Span = Span::from_millis(5);
-/// Number of round trips for TCP slow start to reach the load.
+/// Number of round trips that TCP slow start needs to reach the target rate.
 const DOUBLINGS: u32 = 14;
 
 /// The results for one delay over all repetitions.

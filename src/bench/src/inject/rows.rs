@@ -1,4 +1,5 @@
-//! The rows that `bench inject` applies: many destinations, of which only one exists. Pure.
+//! The destination lists that `bench inject` applies. Only one address in each list belongs to a
+//! real node. Pure.
 
 use std::net::{IpAddr, Ipv4Addr};
 

@@ -66,7 +66,7 @@ pub(super) fn measure(
             slices[at] = slice(before, read(&mut counter, &watched)?);
         }
         if stream.has_ended() {
-            // Slow changes used up the stream's time.
+            // Stop early, because slow row changes have used up the duration of the stream.
             break;
         }
         let [few, many] = slices;

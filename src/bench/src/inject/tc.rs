@@ -43,7 +43,7 @@ pub(super) fn stopwatch(
     serde_json::from_str(&output(command, input, limit)?).context("read the stopwatch")
 }
 
-/// Creates the device that a detour redirects to.
+/// Creates the device that longhaul's layout redirects delayed traffic to.
 pub(super) fn make_device(lab: &BenchLab, backend: Backend) -> anyhow::Result<()> {
     let commands = match backend {
         Backend::Netem => format!("ip link add {DEVICE} type ifb && ip link set {DEVICE} up"),
@@ -55,7 +55,7 @@ pub(super) fn make_device(lab: &BenchLab, backend: Backend) -> anyhow::Result<()
     Ok(())
 }
 
-/// Removes what [`make_device`] and a detour's batch have made.
+/// Removes the objects created by [`make_device`] and by the batch for longhaul's layout.
 pub(super) fn remove_detour(lab: &BenchLab) -> anyhow::Result<()> {
     let commands = format!("tc qdisc del dev {INTERFACE} clsact; ip link del {DEVICE}");
     shell(lab, &commands).context("remove tc's detour")?;

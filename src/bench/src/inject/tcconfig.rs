@@ -35,7 +35,8 @@ pub(super) struct Estimate {
 }
 
 impl Tcset {
-    /// Returns the `tcset` at or in `named`, or else the first one on `PATH`.
+    /// Finds `tcset` at `named`, which may be the file or its folder. Without `named`, searches
+    /// `PATH`.
     pub(super) fn find(named: Option<&Path>) -> anyhow::Result<Option<Self>> {
         let Some(named) = named else {
             return Ok(find_program("tcset").map(|program| Self { program }));
@@ -147,7 +148,7 @@ fn delay(destination: &Destination) -> String {
     format!("{}us", destination.delay.as_nanos() / 1_000)
 }
 
-/// Extrapolates the calls so far to the whole row, at their average duration.
+/// Extrapolates the time for all destinations from the average duration of the calls made so far.
 fn estimate(timed: Timed, destinations: usize, mode: Mode) -> anyhow::Result<Estimate> {
     ensure!(timed.calls > 0, "tcset was never called");
     let measured = Duration::from_nanos(timed.nanos);

@@ -113,7 +113,7 @@ fn beside(own: &[Row], peer: &str, changes: &[Changes]) -> Vec<Row> {
         .collect()
 }
 
-/// Sends a stream and alternates between the two sets of delays until it is sent.
+/// Sends a packet stream, and alternates between the two sets of delays while it runs.
 fn changes(
     setup: &Setup<'_>,
     lab: &mut BenchLab,
@@ -125,7 +125,8 @@ fn changes(
     while !flow.is_sent() {
         times.push(set(lab, &sets[(times.len() + 1) % 2])?);
     }
-    // The last update may have come after the last packet. It still counts, as one of many.
+    // The last update may have come after the last packet. It is still counted, since it is only
+    // one of many.
     let stream = flow.finish()?;
     Ok(Changes { stream, times })
 }

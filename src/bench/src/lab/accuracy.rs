@@ -13,7 +13,7 @@ use longhaul_testbed::lab::keep_awake;
 
 const NAME: &str = "accuracy";
 
-/// `TraDE`'s Table I: 9 nodes, delays of 5 to 40 ms.
+/// Table I of the `TraDE` paper: 9 nodes with delays of 5 to 40 ms.
 const TRADE: &str = include_str!("../../data/trade.csv");
 
 /// Interval between two probes of a path.
@@ -25,8 +25,8 @@ pub(super) fn trade() -> anyhow::Result<DelayMatrix> {
     Ok(matrix)
 }
 
-/// Measures every backend that works here. If `verify` would keep the CPUs awake, each repetition
-/// runs first without and then with that.
+/// Measures every backend that works on this machine. If `verify` would keep the CPUs awake, each
+/// repetition runs twice: first with idle CPUs, then with CPUs kept awake.
 pub(super) fn measure(setup: &Setup<'_>) -> anyhow::Result<Vec<Row>> {
     let keeps_awake = awake::is_wanted()?;
     let mut rows = Vec::new();
@@ -66,7 +66,7 @@ fn error_rows(what: &str) -> [Row; PERCENTILES.len()] {
     })
 }
 
-/// Adds one measurement without and one with delays to the row of each percentile.
+/// Measures once without and once with delays, and adds the results to the row of each percentile.
 fn repeat(
     setup: &Setup<'_>,
     lab: &mut BenchLab,

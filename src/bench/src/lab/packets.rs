@@ -17,7 +17,8 @@ const START_RATE: u32 = 50_000;
 const STEP: f64 = 1.3;
 /// Maximum number of search steps in each direction.
 const MAX_STEPS: i32 = 8;
-/// Attempts per rate, because a descheduled sender says nothing about the path.
+/// Number of attempts per rate. An attempt in which the sender was descheduled does not measure the
+/// path.
 const TRIES: u32 = 2;
 /// A sender that reaches less than this fraction of the rate is itself the bottleneck.
 const MIN_SENDER_PACE: f64 = 0.95;
@@ -115,8 +116,8 @@ mod tests {
     use super::*;
     use crate::traffic::Received;
 
-    /// Searches on a path that loses everything above `path`, with a sender that reaches at most
-    /// `sender`.
+    /// Runs the search on a fake path that loses packets above the rate `path`, with a sender
+    /// limited to the rate `sender`.
     fn found(path: f64, sender: f64) -> f64 {
         search(|rate: u32| {
             let rate = f64::from(rate).min(sender);

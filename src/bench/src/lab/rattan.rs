@@ -113,7 +113,7 @@ impl Rattan {
         command
             .args(["run", "--left-stdout", "--config"])
             .arg(file.path())
-            // Its warnings would be mixed into the output that is parsed.
+            // Suppress Rattan's warnings, which would be mixed into the output that is parsed.
             .env("RUST_LOG", "error");
         let server = Server::start(command, Duration::from_secs(15))?;
         let line = server.line(|_| true).context("start Rattan")?;

@@ -22,7 +22,8 @@ const SENDER: usize = 0;
 const FAR: usize = 1;
 const NEAR: usize = 2;
 
-/// Measures the delayed path, the undelayed path next to it, and the first path after clearing.
+/// Measures TCP on a delayed path, on an undelayed path in the same lab, and on the first path
+/// after its delay is cleared.
 pub(super) fn measure(setup: &Setup<'_>) -> anyhow::Result<Vec<Row>> {
     let what = format!("1 stream through {DELAY} each way");
     if let Some(problem) = iperf::missing() {

@@ -15,7 +15,8 @@ const SENDER: usize = 0;
 const NEAR: usize = NODES - 1;
 const DELAY: Delay = Delay::from_millis(10);
 
-/// Length of a transfer. It is short, so that both sides of a pair see the same machine state.
+/// Length of a transfer. It is short, so that both measurements of a pair run under the same
+/// machine conditions.
 const LENGTH: Duration = Duration::from_secs(1);
 const PROBES: u32 = 20;
 const INTERVAL: Span = Span::from_millis(2);

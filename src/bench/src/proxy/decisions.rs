@@ -69,7 +69,7 @@ fn costs(policy: &Policy, instances: u32) -> anyhow::Result<(f64, f64)> {
                 .filter_map(|request| balancer.pick(now, RequestId(request))),
         );
         choices.push(nanos_per_request(started));
-        // 2,000 requests a second, some of them late.
+        // Simulate 2,000 requests per second, some of which are answered late.
         now += Span::from_millis(32);
         let started = Instant::now();
         for (request, instance) in requests.zip(&chosen) {

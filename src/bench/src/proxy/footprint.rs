@@ -51,7 +51,7 @@ pub(super) fn rows(slices: &Slices) -> Vec<Row> {
     let what = format!("sent, beside counted by services, at {RATE} requests/s");
     let requests = || longhaul.iter().map(|slice| slice.requests as f64);
     let sent = Row::new(NAME, what, Unit::Requests).with_values(requests());
-    // Both sides are equal, because a mismatch already fails the measurement.
+    // The two counts are equal here, because a mismatch would already have failed the measurement.
     rows.push(sent.beside(Relation::Ratio, requests()));
     rows
 }

@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn added_latency_pairs_repetitions() {
+    fn added_latency_is_computed_per_repetition() {
         let rows = cost_rows(
             "at 1,000/s",
             &Slices::from([

@@ -32,7 +32,7 @@ pub(super) struct Setting {
     pub(super) services: usize,
     /// Number of clients, each with its own connections.
     pub(super) clients: u32,
-    /// Duration of a slice.
+    /// Duration of the load in one repetition.
     pub(super) length: Span,
 }
 
@@ -53,7 +53,7 @@ pub(super) struct Slice {
     pub(super) core_share: f64,
     pub(super) p50_us: f64,
     pub(super) p99_us: f64,
-    /// 99th percentile of the load generator's own lateness.
+    /// 99th percentile of how late the load generator sent its requests, in microseconds.
     pub(super) lateness_us: f64,
     pub(super) resident_mb: f64,
     /// Number of requests sent, which the services' own counts confirm.
@@ -107,8 +107,8 @@ impl Proxies {
         })
     }
 
-    /// Loads the proxies one after the other at `rate` requests per second, after one uncounted
-    /// warm-up repetition.
+    /// Puts a load of `rate` requests per second on each proxy in turn, after one warm-up
+    /// repetition that is not counted.
     pub(super) fn slices(
         &self,
         repeat: u32,

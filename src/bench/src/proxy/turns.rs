@@ -46,7 +46,7 @@ mod tests {
     }
 
     #[test]
-    fn turns_are_exclusive_and_rotate() {
+    fn turns_rotate_without_overlapping() {
         let schedules = [schedule(1), schedule(1), schedule(1)];
         let traces = in_turns(&schedules, 7);
         let mut owners = std::collections::BTreeMap::new();

@@ -47,8 +47,8 @@ impl LatenessMeter {
 
 /// Sleeps until `stop` is set, and returns the lateness of each wake-up in microseconds.
 fn watch(stop: &AtomicBool) -> Vec<f64> {
-    // Raise the priority as the delay line does. If that is denied to the line, it is denied here
-    // too.
+    // Raise the priority as the delay line does. Without permission to do so, both run at normal
+    // priority.
     raise_priority();
     let mut late = Vec::new();
     while !stop.load(Ordering::Relaxed) {

@@ -23,20 +23,21 @@ use longhaul_shaping::{Abilities, Backend, BackendChoice, Row, choose};
 use longhaul_testbed::lab::Lab;
 use longhaul_testbed::{MeasureOptions, Testbed};
 
-/// Percentiles in tables of errors.
+/// The percentiles shown in tables of delay errors.
 pub(super) const PERCENTILES: [(&str, u32); 3] = [("p50", 50), ("p99", 99), ("max", 100)];
 
 /// Repetition counts and durations of the measurements.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Effort {
-    /// Whether `--quick` was given.
+    /// True if `--quick` was given.
     pub(super) quick: bool,
     pub(super) repeat: u32,
-    /// Probes per path for the accuracy.
+    /// Number of probes per path in the accuracy measurement.
     pub(super) probes: u32,
     /// Length of a TCP transfer through a delayed path, excluding slow start.
     pub(super) tcp: Duration,
-    /// Rounds with and without delays for each repetition of the unmatched traffic.
+    /// Number of rounds, with and without delays, per repetition of the benchmark of undelayed
+    /// traffic.
     pub(super) rounds: u32,
     /// Length of a stream of packets at a given rate.
     pub(super) stream: Duration,
@@ -115,7 +116,7 @@ impl<'a> Setup<'a> {
         self.chosen.0
     }
 
-    /// Returns whether tc can delay packets here, regardless of the requested backend.
+    /// Returns `true` if tc can delay packets here, regardless of the requested backend.
     pub(super) fn has_netem(&self) -> bool {
         choose(BackendChoice::Netem, &self.abilities).is_ok()
     }
@@ -285,7 +286,7 @@ pub(super) fn matrix_of(
     Ok(DelayMatrix::new(names, delays)?)
 }
 
-/// Returns the choice that selects exactly `backend`.
+/// Returns the `BackendChoice` that forces `backend`.
 pub(super) const fn asking_for(backend: Backend) -> BackendChoice {
     match backend {
         Backend::Netem => BackendChoice::Netem,

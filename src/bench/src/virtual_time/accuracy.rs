@@ -7,7 +7,8 @@ use super::workspace::Workspace;
 use crate::figures::{Relation, Row, Unit};
 use crate::setup::Effort;
 
-/// The bytes of a full segment with TCP timestamps, and of its Ethernet frame.
+/// Payload size of a full TCP segment with timestamps, followed by the size of its Ethernet frame,
+/// in bytes.
 const SEGMENT: f64 = 1_448.0;
 const FRAME: f64 = 1_514.0;
 
@@ -16,7 +17,8 @@ const ROUND_TRIP_SECONDS: f64 = 0.1;
 pub(super) fn mesh(name: &str, effort: Effort) -> anyhow::Result<Vec<Row>> {
     let nodes = if effort.quick { 20 } else { 200 };
     let workspace = Workspace::new(&[("net.csv", &matrix(nodes))])?;
-    // With this tolerance a wrong delay is a figure, and only a silent path is an error.
+    // With this wide tolerance, a wrong delay is only reported as a result. The command fails only
+    // if a path does not answer.
     let command = "verify net.csv --virtual --memory 4096 --probes 3 --tolerance 0%,1s --json";
     let result: Value =
         serde_json::from_str(&workspace.longhaul(&command.split(' ').collect::<Vec<_>>())?)?;
@@ -54,7 +56,8 @@ fn matrix(nodes: usize) -> String {
 pub(super) fn tcp(name: &str, effort: Effort) -> anyhow::Result<Vec<Row>> {
     let (fast, lossy) = if effort.quick { (1, 30) } else { (4, 600) };
     let full = 10e9 * SEGMENT / FRAME;
-    // Mathis, Semke, Mahdavi and Ott, 1997, for an acknowledgement of every segment.
+    // The throughput model of Mathis, Semke, Mahdavi and Ott (1997), assuming that every segment is
+    // acknowledged.
     let mathis = SEGMENT * 8.0 / ROUND_TRIP_SECONDS * (1.5_f64 / 0.001).sqrt();
     let cases = [
         (

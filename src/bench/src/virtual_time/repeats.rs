@@ -9,7 +9,7 @@ use super::workspace::Workspace;
 use crate::figures::{Row, Unit};
 use crate::setup::Effort;
 
-/// The length of a capture without packets.
+/// Size of the pcap file header, which is the length of an empty capture.
 const PCAP_HEADER: usize = 24;
 
 /// The packets of a run, and the folder that has the run.
@@ -51,7 +51,7 @@ pub(super) fn measure(name: &str, plan: &str, effort: Effort) -> anyhow::Result<
     ])
 }
 
-/// Repeats `plan` until all threads have `started` that many `runs`. Returns the folders of the
+/// Repeats `plan` until the shared counter `started` reaches `runs`. Returns the folders of the
 /// runs whose packets differ from `reference`.
 fn find_differing(
     plan: &str,
@@ -69,7 +69,8 @@ fn find_differing(
     Ok(differing)
 }
 
-/// Runs one repetition of `plan`, which decides the seed, and returns its packets.
+/// Runs one repetition of `plan` and returns its packet capture. The repetition number determines
+/// the seed.
 fn capture(plan: &str, repetition: u32) -> anyhow::Result<Capture> {
     let workspace = Workspace::new(&[("plan.yaml", plan)])?;
     let trial = format!("p0-t0-r{repetition}-s0");

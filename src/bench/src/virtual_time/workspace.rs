@@ -35,7 +35,7 @@ impl Workspace {
         output(command, "", TIMEOUT)
     }
 
-    /// Runs a shell script beside a lab of `network` in virtual time.
+    /// Starts a lab of `network` in virtual time, and runs a shell script while it is up.
     pub(super) fn script(&self, network: &str, seed: u32, script: &str) -> anyhow::Result<String> {
         let command = format!("lab run {network} --virtual --seed {seed} --memory 4096 -- sh -ec");
         self.longhaul(&command.split(' ').chain([script]).collect::<Vec<_>>())
