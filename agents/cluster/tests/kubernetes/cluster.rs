@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-/// The image that `longhaul manifests` names.
+/// The container image that the output of `longhaul manifests` refers to.
 const IMAGE: &str = concat!("longhaul:", env!("CARGO_PKG_VERSION"));
 
 pub(crate) fn root() -> PathBuf {
@@ -29,8 +29,8 @@ pub(crate) fn program(name: &str) -> PathBuf {
     program
 }
 
-/// Held shared while a cluster starts, which uses all CPUs, and exclusively while delays are
-/// measured.
+/// Keeps measurements from overlapping with cluster start-ups, which use all CPUs. It is
+/// read-locked while a cluster starts, and write-locked while delays are measured.
 static QUIET: RwLock<()> = RwLock::new(());
 
 /// Maximum number of verification attempts on a busy machine.
@@ -104,8 +104,8 @@ fn programs(release: Option<&str>) -> Result<PathBuf, SkipReason> {
     }
 }
 
-/// Starts a cluster whose nodes have longhaul's image and `others`, each an image name with its
-/// program. Returns `None` and reports a skip if that is impossible here.
+/// Starts a cluster whose nodes have longhaul's image and the images in `others`, given as pairs of
+/// image name and program. Reports a skip and returns `None` if this machine cannot run a cluster.
 pub(crate) fn start(nodes: usize, network: &str, others: &[(&str, PathBuf)]) -> Option<Cluster> {
     start_release(None, nodes, network, others)
 }
@@ -286,7 +286,7 @@ impl Cluster {
             None => to.to_owned(),
         };
         let output = self.on(from, &format!("fping -C 3 -p 20 -t 1000 -q {address}"));
-        // `10.77.0.12 : 20.1 20.2 -`, on standard error.
+        // fping prints a line such as `10.77.0.12 : 20.1 20.2 -` on standard error.
         let mut rounds: Vec<f64> = output
             .stderr
             .split(" : ")
@@ -342,7 +342,7 @@ impl Cluster {
             .join("\n\n")
     }
 
-    /// Returns whether any of longhaul's CRDs are installed.
+    /// Returns `true` if any of longhaul's CRDs are installed.
     pub(crate) fn has_kinds(&self) -> bool {
         let kinds = self.kubectl("api-resources --api-group=longhaul.dev --no-headers");
         !kinds.is_empty()

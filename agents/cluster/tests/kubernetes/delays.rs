@@ -1,4 +1,5 @@
-//! Tests of delays between nodes, held by commands or kept by `NodeDelays` objects.
+//! Tests of delays between nodes, maintained either by a running command or by `NodeDelays`
+//! objects.
 
 use serde_json::{Value, json};
 
@@ -78,7 +79,7 @@ fn kept_by_objects(cluster: &Cluster) {
 
     let measured = cluster.longhaul("measure --kube --probes 5");
     assert!(measured.stdout.contains("6 paths, 30 probes"));
-    // Other commands must not change delays that objects keep.
+    // Other commands must not change delays that `NodeDelays` objects maintain.
     for other in ["apply", "verify", "replay --every 10m"] {
         let refused = cluster.longhaul(&format!("{other} --kube {matrix}"));
         refused.refused("longhaul clear --kube");
@@ -91,10 +92,10 @@ fn kept_by_objects(cluster: &Cluster) {
     delays_survive_agent_restart(cluster);
 }
 
-/// Checks that objects follow the applied files, and that printed objects can be applied with
-/// kubectl.
+/// Checks that the `NodeDelays` objects match the applied files, and that printed objects can be
+/// applied with kubectl.
 fn objects_follow_applied_files(cluster: &Cluster, command: &str) {
-    // n3 delays nothing, and web requests have a delay of their own.
+    // n3 delays no packets, and web requests have a separate delay.
     let services = "apiVersion: longhaul/v1\nmatrix: m.csv\npaths: [{from: n1, service: 'tcp:80', delay: 50ms}]\n";
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("m.csv"), "0,20,30\n10,0,15\n0,0,0\n").unwrap();
@@ -114,7 +115,7 @@ fn objects_follow_applied_files(cluster: &Cluster, command: &str) {
     assert_eq!(again.matches("unchanged").count(), NODES, "{again}");
 }
 
-/// Checks that delays survive an agent's restart and end with their objects.
+/// Checks that delays survive an agent's restart, and are removed when their objects are deleted.
 fn delays_survive_agent_restart(cluster: &Cluster) {
     // Deleting an agent's pod removes its delays, and its successor restores them.
     cluster.kubectl("--namespace=longhaul-testbed delete pods --field-selector=spec.nodeName=n1");
@@ -157,7 +158,7 @@ fn path(number: usize) -> Value {
     json!({"to": format!("x{number}"), "selectors": ["10.77.0.12"], "delay": format!("{number}ms")})
 }
 
-/// Returns a list of one path whose `field` is set to `value`.
+/// Returns a list containing a single path, whose `field` is set to `value`.
 fn changed(field: &str, value: Value) -> Value {
     let mut path = path(1);
     path[field] = value;

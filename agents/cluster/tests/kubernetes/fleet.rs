@@ -22,7 +22,7 @@ const OBJECT_BYTES: usize = 10_000;
 const RESOURCE: &str = "resource=\"nodelatencies\"";
 
 #[test]
-fn thousand_agents_write_little() {
+fn thousand_agents_cause_few_api_writes() {
     let Some(cluster) = start(1, "routes", &[]) else {
         return;
     };

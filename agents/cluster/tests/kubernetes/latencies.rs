@@ -38,7 +38,8 @@ fn every_path_is_measured(cluster: &Cluster) {
     cluster.eventually("all nodes have a result", || {
         let (code, found) = cluster.latencies();
         let nodes = found["nodes"].as_array().map_or(0, Vec::len);
-        // Nodes whose agents are about to start are missing.
+        // The command must not succeed while nodes are missing because their agents have not
+        // started yet.
         assert!(nodes == NODES || code != Some(0), "{found}");
         code == Some(0)
     });
@@ -115,7 +116,8 @@ fn accounts_have_least_privilege(cluster: &Cluster) {
         refresh.contains("nodelatencies.longhaul.dev [] [] [get list create patch delete]"),
         "{refresh}"
     );
-    // Refresh may access only its own `ConfigMap`s, and not the statuses that agents write.
+    // The `refresh` service account may access only its own `ConfigMap`s, and not the statuses that
+    // agents write.
     for others in [
         "configmaps [] [] [",
         "nodelatencies.longhaul.dev/",
@@ -179,7 +181,7 @@ fn node_leaves_and_returns(cluster: &Cluster) {
     });
 }
 
-/// Returns whether the measurement is complete and covers exactly `nodes`.
+/// Returns `true` if the measurement is complete and covers exactly `nodes`.
 fn is_measured(cluster: &Cluster, nodes: &[&str]) -> bool {
     let (code, found) = cluster.latencies();
     code == Some(0) && found["nodes"] == serde_json::json!(nodes)

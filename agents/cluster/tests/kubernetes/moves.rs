@@ -65,7 +65,8 @@ struct Trial<'a> {
 }
 
 impl Trial<'_> {
-    /// Checks that a move ended with exit code 1 for this cause, and that `pod` serves alone.
+    /// Asserts that a move failed with exit code 1 and the given `cause`, and that `pod` is still
+    /// the only serving pod.
     #[track_caller]
     fn assert_stayed(&self, moved: &Finished, cause: &str, pod: &str) {
         assert!(
@@ -126,7 +127,8 @@ impl Trial<'_> {
             cluster.kubectl(&format!("{service} --patch={patch}"));
         };
         set_port(9444);
-        // The API server keeps its connection to the webhook for as long as that runs.
+        // Restart the rescheduler, as the API server would otherwise keep its existing connection
+        // to the webhook.
         self.kill_rescheduler();
         self.assert_stayed(
             &cluster.move_pod("cart n2 n1"),
@@ -166,7 +168,8 @@ impl Trial<'_> {
         );
     }
 
-    /// Requires a cart that never becomes ready on n1, so that the move waits for the change.
+    /// Checks that scaling or a rollout aborts a move. Pods of `cart` must never become ready on
+    /// n1, so that the move is still pending when the Deployment changes.
     fn changes_are_undone(&self, pod: &str) {
         let cluster = self.cluster;
         let moved = self.interrupt("cart n2 n1", "to be ready", || {
@@ -196,7 +199,8 @@ impl Trial<'_> {
             .kubectl(&format!("delete {pods} --force --grace-period=0"));
     }
 
-    /// Requires a cart that never becomes ready on n1.
+    /// Checks that no request is lost if the rescheduler is killed or uninstalled during a move.
+    /// Pods of `cart` must never become ready on n1.
     fn crashes_lose_nothing(&self) {
         let cluster = self.cluster;
         let moved = self.interrupt("cart n2 n3 --steering required", "replacement\":", || {

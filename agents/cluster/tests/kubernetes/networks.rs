@@ -45,7 +45,7 @@ fn delays_reach_overlay_pods() {
 }
 
 #[test]
-fn stray_pods_need_calico_blocks() {
+fn pods_outside_node_cidr_need_calico_blocks() {
     let Some(cluster) = with_measuring_pods("blocks") else {
         return;
     };

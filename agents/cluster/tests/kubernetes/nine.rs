@@ -18,7 +18,7 @@ const NODES: usize = 9;
 const ROUNDS: usize = 12;
 
 #[test]
-fn delays_verify_and_end_with_agents() {
+fn delays_verify_and_clear_when_agents_exit() {
     let Some(cluster) = start(NODES, "routes", &[]) else {
         return;
     };
@@ -60,7 +60,8 @@ fn settings(cluster: &Cluster, node: usize) -> String {
         .concat()
 }
 
-/// In half of the rounds the guard is killed with the agent, so only their successors can clean up.
+/// Kills the agents repeatedly and checks that no state remains. In half of the rounds the guard
+/// process is killed too, so only the restarted processes can clean up.
 fn killed_agents_leave_nothing(cluster: &Cluster) {
     for node in 1..=NODES {
         for command in [
@@ -97,8 +98,8 @@ fn killed_agents_leave_nothing(cluster: &Cluster) {
             }
         }
         cluster.kubectl("delete nodedelays --all");
-        // A guard needs 6 s. If it was killed too, the kubelet must restart it first, which takes
-        // longer on a busy machine.
+        // A guard needs 6 s to clean up. If it was killed too, the kubelet must restart it first,
+        // which takes longer on a busy machine.
         let seconds = if commands.len() == 1 { 10 } else { 30 };
         cluster.within(seconds, "killed agents leave no delay", || {
             (1..=NODES).all(|node| is_undelayed(cluster, node))
@@ -129,7 +130,7 @@ fn next(node: usize) -> usize {
     node % NODES + 1
 }
 
-/// Delays the packets of each node to the next one.
+/// Creates objects that delay the packets from each node to the next, forming a ring.
 fn declare_ring(cluster: &Cluster) {
     cluster.apply(list((1..=NODES).map(|node| {
         let next = next(node);
@@ -169,7 +170,7 @@ fn matrix_follows_joining_and_leaving_nodes() {
     cluster.eventually("four nodes are measured", || is_measured(&cluster, 4));
 }
 
-/// Returns whether exactly the first `nodes` nodes are measured and have an object.
+/// Returns `true` if exactly the first `nodes` nodes are measured and have an object.
 fn is_measured(cluster: &Cluster, nodes: usize) -> bool {
     let names: Vec<String> = (1..=nodes).map(|node| format!("n{node}")).collect();
     let (code, found) = cluster.latencies();

@@ -163,7 +163,7 @@ fn processes_with(text: &str) -> usize {
 }
 
 #[test]
-fn programs_run_and_leave_nothing() {
+fn programs_run_and_are_cleaned_up() {
     let tools =
         ["etcd", "etcdctl", "sh", "sleep", "setsid", "cat"].map(|name| format!("/usr/bin/{name}"));
     let Some(cluster) = start_with_programs(3, &tools.each_ref().map(String::as_str)) else {

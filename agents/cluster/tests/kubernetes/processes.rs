@@ -41,7 +41,8 @@ pub(crate) fn processes(cluster: &Cluster, node: &str, arg: &str) -> Vec<i32> {
 /// Returns all processes that share a container with any of `pids`.
 pub(crate) fn with_their_containers(pids: &[i32]) -> Vec<i32> {
     let containers: BTreeSet<String> = pids.iter().map(|pid| read(*pid, "cgroup")).collect();
-    // Processes outside of containers share a group with everything else on this machine.
+    // A process outside a container would share its cgroup with every other process on this
+    // machine.
     assert!(
         containers
             .iter()

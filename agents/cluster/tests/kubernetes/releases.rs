@@ -20,8 +20,8 @@ const SETS: [&str; 8] = [
 
 #[test]
 fn supported_releases_accept_manifests() {
-    // Each is the first release with a feature that the manifests use. The other tests run on the
-    // latest.
+    // Each of these releases introduced a feature that the manifests use. The other tests run on
+    // the latest release.
     for release in ["1.20", "1.25", "1.30"] {
         let Some(cluster) = start_release(Some(release), 0, "routes", &[]) else {
             return;

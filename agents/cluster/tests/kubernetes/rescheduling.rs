@@ -16,7 +16,8 @@ fn parse(json: &str) -> Value {
     serde_json::from_str(json).unwrap()
 }
 
-/// Sends 1,000 calls of 200 bytes from a node to store. Returns the bytes of the responses.
+/// Sends 1,000 requests of 200 bytes from a node to the `store` service. Returns the total size of
+/// the responses in bytes.
 fn call_store(cluster: &Cluster, node: &str, is_persistent: bool) -> usize {
     let client = Cluster::spawn_in(&cluster.namespace(node), move || {
         let request = format!(
@@ -69,7 +70,8 @@ fn sockets_count_calls_and_bytes(cluster: &Cluster) {
     assert!(!edges.contains("node:n3"), "probes are listed: {edges}");
 }
 
-/// An agent's open sockets would keep a deleted pod's network namespace alive.
+/// Checks that agents close their sockets in a deleted pod, which would otherwise keep its network
+/// namespace alive.
 fn agents_release_deleted_pods(cluster: &Cluster) {
     let selector = "pods --namespace=longhaul-traffic --field-selector=spec.nodeName=n2";
     let agent = cluster.field(selector, ".items[*].metadata.name");
@@ -90,7 +92,7 @@ fn agents_release_deleted_pods(cluster: &Cluster) {
     });
 }
 
-/// Runs `place --kube` as a user who has only the roles `longhaul-observer`.
+/// Runs `place --kube` as a user who has only the `longhaul-observer` roles.
 fn place_as_observer(cluster: &Cluster, options: &str) -> Value {
     let folder = tempfile::tempdir().unwrap();
     let kubectl = folder.path().join("kubectl");
@@ -119,7 +121,8 @@ fn targets(recommendation: &Value) -> Vec<String> {
         .collect()
 }
 
-/// Returns the predicted gain in milliseconds.
+/// Checks that a read-only user can get a recommendation. Returns the predicted gain in
+/// milliseconds.
 fn recommendation_needs_only_read_access(cluster: &Cluster) -> f64 {
     cluster
         .kubectl("create clusterrolebinding reader --clusterrole=longhaul-observer --user=reader");
@@ -173,7 +176,7 @@ fn moves(cluster: &Cluster) -> String {
 
 fn slower_responses_are_rolled_back(cluster: &Cluster) {
     cluster.configure_cart(OnFirstNode::Slow);
-    // Only cart may move, and only to n1.
+    // Only `cart` may move, and only to n1.
     cluster.kubectl("cordon n3");
     apply_rescheduler(cluster, "Move", &["store"]);
     wait_for_condition(cluster, "LastRoundKept", "RolledBack");

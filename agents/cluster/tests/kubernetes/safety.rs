@@ -13,7 +13,7 @@ use crate::processes::processes;
 const DELAY: f64 = 40.0;
 
 #[test]
-fn unwanted_delays_always_end() {
+fn delays_are_removed_after_cluster_failures() {
     let Some(cluster) = start(2, "routes", &[]) else {
         return;
     };
@@ -105,10 +105,11 @@ fn delays_expire_without_the_api_server(cluster: &Cluster) {
     });
 }
 
-/// A hand-written object may impair packets to the API server, which has two addresses here.
+/// Checks that delays are removed if they cut a node off from the API server, as a hand-written
+/// object can. The server has two addresses in this test.
 fn isolating_delays_are_removed(cluster: &Cluster) {
     let path = json!({"to": "plane", "selectors": ["10.77.0.1", "10.96.0.1"], "delay": "1ms", "loss": "100%"});
-    // With the server's port excluded, the node stays in contact.
+    // If the server's port is excluded, the node can still reach the server.
     let spec = json!({"permanent": true, "paths": [path], "except": ["10.77.0.1 tcp:443", "10.96.0.1 tcp:443"]});
     cluster.apply(node_delays("n2", &spec));
     cluster.within(10, "the agent says so over the excluded port", || {

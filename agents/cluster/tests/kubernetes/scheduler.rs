@@ -49,7 +49,7 @@ fn pods_follow_argmax_policy() {
     ) else {
         return;
     };
-    // Remove the agents and refresh, which would overwrite the matrix.
+    // Remove the agents and the `refresh` component, which would overwrite the matrix.
     cluster.install("measure");
     cluster.kubectl(
         "--namespace=longhaul delete deployment/longhaul-refresh daemonset/longhaul-agent",
@@ -172,7 +172,8 @@ fn groups_fill_nearest_nodes(cluster: &Cluster) {
     );
 }
 
-/// A stopped process accepts connections and does not answer.
+/// Checks that scheduling continues while the extender is stopped, in which state it accepts
+/// connections but does not answer.
 fn late_answers_are_ignored(cluster: &Cluster) {
     let extender = in_a_container(cluster, "--mode=decide");
     kill(extender, Signal::SIGSTOP).unwrap();

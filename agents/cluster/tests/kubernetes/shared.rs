@@ -9,7 +9,8 @@ use serde_json::{Value, json};
 use crate::cluster::Cluster;
 use crate::contract::toolbox;
 
-/// Needs the toolboxes `eu-0` on n1, `us-0` on n2 and `eu-1` on n3, and the contract's matrix.
+/// Runs all checks. Requires the toolbox pods `eu-0` on n1, `us-0` on n2 and `eu-1` on n3, and the
+/// matrix of the testbed contract.
 pub(crate) fn check(cluster: &Cluster, matrix: &Path) {
     let apply = format!("apply {} --for 1h --pods app=geth", matrix.display());
     cluster.longhaul(&apply).succeeded();
@@ -53,7 +54,8 @@ fn ping_ms(cluster: &Cluster, pod: &str) -> f64 {
 fn connect_ms(cluster: &Cluster, to: &str) -> f64 {
     (0..3)
         .filter_map(|_| {
-            // `real\t0m 0.12s`. The applet `true` ends the connection as soon as it is made.
+            // The output looks like `real\t0m 0.12s`. The busybox applet `true` closes the
+            // connection as soon as it is established.
             let output = cluster.kubectl_in(
                 "eu-0",
                 &format!("time busybox nc -w 2 {to} -e busybox true"),

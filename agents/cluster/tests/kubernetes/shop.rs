@@ -1,4 +1,5 @@
-//! An application of three nginx Deployments, front → cart → store, and load for it.
+//! A sample application of three nginx Deployments (front → cart → store), and a load generator for
+//! it.
 
 use std::fs::File;
 use std::io::{Read, Write};
@@ -22,12 +23,12 @@ pub(crate) const SERVICES: [(&str, &str); 3] = [
 ];
 pub(crate) const PORT: u16 = 8080;
 
-/// The behaviour of cart's pods on n1.
+/// How the pods of `cart` behave when they run on n1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum OnFirstNode {
     Normal,
     NeverReady,
-    /// Every answer takes 200 ms longer.
+    /// Every response takes 200 ms longer.
     Slow,
 }
 
@@ -126,7 +127,7 @@ pub(crate) fn manifests() -> Value {
     )
 }
 
-/// Starts a cluster of three nodes that have the image of the shop.
+/// Starts a three-node cluster with the application's nginx image on every node.
 pub(crate) fn start_with_nginx() -> Option<Cluster> {
     let nginx = PathBuf::from("/usr/sbin/nginx");
     if !nginx.exists() {
@@ -136,7 +137,8 @@ pub(crate) fn start_with_nginx() -> Option<Cluster> {
     start(3, "services", &[("localhost/nginx:1", nginx)])
 }
 
-/// Starts a cluster with front on n1, cart on n2 and store on n3, and installs these sets.
+/// Starts a cluster with `front` on n1, `cart` on n2 and `store` on n3, and installs the given
+/// manifest sets.
 pub(crate) fn start_shop(sets: &[&str]) -> Option<Cluster> {
     let cluster = start_with_nginx()?;
     cluster.kubectl("create namespace shop");
@@ -171,8 +173,8 @@ impl Cluster {
         self.field(&pods(workload), ".items[*].spec.nodeName")
     }
 
-    /// Waits until a workload has just one pod, which is ready and owned by a `ReplicaSet` alone.
-    /// Returns its name.
+    /// Waits until a workload has exactly one pod, which is ready and owned only by a `ReplicaSet`.
+    /// Returns the pod's name.
     pub(crate) fn settled_pod(&self, workload: &str) -> String {
         self.eventually("the workload has one owned, ready pod", || {
             self.field(
@@ -187,7 +189,7 @@ impl Cluster {
         self.field(&pods(workload), ".items[*].metadata.name")
     }
 
-    /// Changes the behaviour of cart's next pods on n1.
+    /// Sets the behaviour of `cart` pods that start on n1 from now on.
     pub(crate) fn configure_cart(&self, behaviour: OnFirstNode) {
         self.apply(config_map(1, behaviour));
     }
@@ -223,7 +225,8 @@ fn pods(workload: &str) -> String {
 /// The response time of a request, or why it failed.
 type Outcome = Result<Duration, String>;
 
-/// 50 requests a second from n1 to front, each on a new connection, for 30 minutes at most.
+/// A background load of 50 requests per second from n1 to `front`, each on a new connection. It
+/// runs for at most 30 minutes.
 pub(crate) struct Load {
     outcomes: Arc<Mutex<Vec<Outcome>>>,
     is_stopped: Arc<AtomicBool>,
@@ -273,8 +276,8 @@ impl Load {
         outcomes.len()
     }
 
-    /// Returns the shortest response time of the next 100 requests, which a busy machine cannot
-    /// lower, in milliseconds.
+    /// Returns the shortest response time of the next 100 requests, in milliseconds. The minimum is
+    /// used because a busy machine can only make requests slower.
     pub(crate) fn next_fastest_ms(&self, cluster: &Cluster) -> f64 {
         let first = self.outcomes.lock().unwrap().len();
         cluster.eventually("there are requests", || {

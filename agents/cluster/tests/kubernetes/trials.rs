@@ -6,7 +6,8 @@ use crate::cluster::list;
 use crate::plans::values;
 use crate::shop::{OnFirstNode, config_map, manifests, start_with_nginx};
 
-/// Only store is away from the clients, so one move saves a round trip of 40 ms.
+/// A plan in which only `store` runs far from the clients, so that a single move saves a round trip
+/// of 40 ms.
 const PLAN: &str = "
 apiVersion: longhaul/v1
 name: shop

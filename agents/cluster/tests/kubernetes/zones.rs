@@ -44,7 +44,8 @@ fn start_manager(cluster: &Cluster, folder: &Path, zone: &str) -> Manager {
     Manager(manager.unwrap())
 }
 
-/// Requires front on n1, cart on n2, store on n3, and the rescheduler.
+/// Checks that the managers move `store` next to its caller. Requires `front` on n1, `cart` on n2,
+/// `store` on n3, and a running rescheduler.
 pub(crate) fn managers_move_store_to_its_caller(cluster: &Cluster, load: &Load) {
     cluster.install("traffic");
     for (zone, number) in ZONES.iter().zip(1..) {

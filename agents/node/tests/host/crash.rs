@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::node::{Node, ROLES, eventually};
 use super::session::{Session, lease, row, send, slow};
 
-/// Number of kills; shared by the hosts that are tested in parallel.
+/// Total number of kill rounds, divided among the hosts that are tested in parallel.
 const ROUNDS: u64 = 100;
 const HOSTS: u64 = 4;
 
@@ -162,7 +162,8 @@ fn delays(row: &Value) -> Vec<Value> {
         .collect()
 }
 
-/// Waits until the last applied row is in force again, whichever process was killed.
+/// Waits until the most recently applied delays are in effect again, regardless of which process
+/// was killed.
 fn assert_in_place(session: &mut Session, last: Option<&Value>, what: &str) {
     let wanted = last.map_or_else(Vec::new, |request| delays(&request["apply"]["row"]));
     eventually(what, || {

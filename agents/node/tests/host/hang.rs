@@ -71,7 +71,8 @@ fn hung_guardian_is_replaced() {
     node.assert_clear();
 }
 
-/// The lease is so long that the test would time out if anything waited for it.
+/// Uses a very long lease, so that the test times out if the shutdown waits for the lease to
+/// expire.
 #[test]
 fn shutdown_kills_hung_worker() {
     let node = Node::new(true);

@@ -5,7 +5,7 @@ use serde_json::json;
 use super::node::{INTERFACE, Node, eventually};
 use super::session::{Session, lease};
 
-/// Returns whether a ping to the peer is answered and delayed.
+/// Returns `true` if a ping to the peer is answered and delayed.
 fn delayed(node: &Node) -> bool {
     node.ping().is_some_and(|time| time >= 30.0)
 }

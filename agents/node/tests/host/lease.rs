@@ -1,4 +1,4 @@
-//! Tests of leases, detached rows and sharing an interface between sessions.
+//! Tests of leases, detached delays, and sharing an interface between sessions.
 
 use std::time::{Duration, Instant};
 
@@ -11,7 +11,7 @@ use super::session::{Session, lease, paths, row};
 const ALIVE: &str = r#"{"alive":true}"#;
 
 #[test]
-fn row_lasts_while_lease_is_renewed() {
+fn delays_persist_while_lease_is_renewed() {
     let node = Node::with_foreign_state(false);
     let others = node.foreign_state();
     let mut session = Session::start(&node, lease(1000));
@@ -19,7 +19,7 @@ fn row_lasts_while_lease_is_renewed() {
     let end = Instant::now() + 3 * lease(1000);
     while Instant::now() < end {
         session.write_line(ALIVE);
-        // Its answer paces this loop.
+        // Waiting for the response limits the speed of this loop.
         assert!(session.ask(&json!("status"))["status"]["differences"] == json!([]));
         assert_eq!(node.foreign_state(), others);
     }
@@ -34,7 +34,7 @@ fn row_lasts_while_lease_is_renewed() {
 }
 
 #[test]
-fn hung_front_loses_its_lease() {
+fn lease_expires_when_front_process_hangs() {
     let node = Node::new(true);
     let mut session = Session::start(&node, lease(500));
     session.apply(40, 3);
@@ -45,7 +45,7 @@ fn hung_front_loses_its_lease() {
 }
 
 #[test]
-fn detached_row_expires_on_time() {
+fn detached_delays_expire_on_time() {
     let node = Node::new(false);
     let mut session = Session::delaying(&node, lease(10000), 2);
     let time = lease(2000);
@@ -62,7 +62,7 @@ fn detached_row_expires_on_time() {
 }
 
 #[test]
-fn later_session_clears_detached_row() {
+fn later_session_clears_detached_delays() {
     let node = Node::new(true);
     let mut session = Session::delaying(&node, lease(10000), 2);
     session.ask(&json!({ "detach": { "seconds": 3600 } }));
@@ -75,7 +75,7 @@ fn later_session_clears_detached_row() {
 }
 
 #[test]
-fn other_testbed_is_refused() {
+fn session_of_other_testbed_is_rejected() {
     let node = Node::new(false);
     let mut holder = Session::start(&node, lease(10000));
     holder.apply(30, 1);
@@ -110,7 +110,7 @@ fn other_testbed_is_refused() {
 }
 
 #[test]
-fn last_shared_session_clears_row() {
+fn closing_last_session_clears_delays() {
     let node = Node::with_foreign_state(true);
     let mut sessions = [
         Session::start(&node, lease(10000)),

@@ -40,7 +40,7 @@ fn lock_blocks_changes_until_released() {
         assert!(refusal.starts_with(expected), "{refusal}");
     }
     assert_eq!(node.snapshot(), during, "what was refused was not done");
-    // Reading needs no lock, and a session cannot release another's.
+    // Reading needs no lock, and a session cannot release another session's lock.
     assert!(other.status().is_object());
     assert_eq!(other.ask(&json!("release")), "released");
     assert!(taken_by(&mut other, "Bob").is_some());

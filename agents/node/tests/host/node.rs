@@ -103,8 +103,8 @@ impl Node {
         without_counter(&shown)
     }
 
-    /// Returns the foreign state of the interface, which must not change. longhaul's filters are
-    /// excluded by their preference.
+    /// Returns the traffic control state of the interface that does not belong to longhaul, and so
+    /// must not change. longhaul's filters are recognised by their `pref` value.
     pub(crate) fn foreign_state(&self) -> String {
         let shown = self.run(
             "tc -j qdisc show dev eth0; tc -j class show dev eth0; tc filter show dev eth0 egress pref 7; \

@@ -15,7 +15,7 @@ fn panic(node: &Node, args: &[&str], code: i32) -> String {
 }
 
 #[test]
-fn ends_keeper_and_removes_state() {
+fn stops_keeper_and_removes_state() {
     let node = Node::with_foreign_state(true);
     assert_eq!(panic(&node, &[], 0), NOTHING);
     let session = Session::delaying(&node, lease(10000), 3);
@@ -59,7 +59,7 @@ fn kills_unresponsive_processes() {
 }
 
 #[test]
-fn removes_partial_state_keeps_foreign() {
+fn removes_partial_state_but_keeps_foreign_state() {
     let node = Node::new(false);
     let before = node.snapshot();
     let list = "tc qdisc add dev eth0 clsact; tc filter add dev eth0 egress protocol ip pref 19528 handle 120: u32 divisor 256";
@@ -73,7 +73,8 @@ fn removes_partial_state_keeps_foreign() {
         assert_eq!(panic(&node, &[], 0), removed, "{setup}");
         assert_eq!(node.snapshot(), before, "{setup}");
     }
-    // Rules whose device is gone: packets to their destinations would be lost.
+    // Create rules whose target device is missing, so that packets to their destinations would be
+    // lost.
     node.run(list);
     let removed = format!("removed: IPv4 filters of eth0\n{NOTHING}");
     assert_eq!(panic(&node, &[], 0), removed);

@@ -1,5 +1,5 @@
-//! Tests that the agent refuses with a reason before changing anything, and keeps only minimal
-//! privileges.
+//! Tests that the agent rejects unsuitable setups with an explanation before changing anything, and
+//! keeps only minimal privileges.
 
 use serde_json::json;
 

@@ -52,7 +52,7 @@ fn state(session: &mut Session) -> Value {
     session.ask(&json!({ "switches": { "from": 0 } }))["switched"].clone()
 }
 
-/// Waits until the round trip shows this delay and not the other.
+/// Waits until a ping shows `delay_ms` rather than the test's other delay.
 fn wait_for_delay(node: &Node, session: &mut Session, delay_ms: u64) {
     eventually(&format!("packets are delayed by {delay_ms} ms"), || {
         // This also renews the session's lease.
@@ -63,7 +63,7 @@ fn wait_for_delay(node: &Node, session: &mut Session, delay_ms: u64) {
     });
 }
 
-/// Kills the worker and waits for another.
+/// Kills the worker and waits for its replacement to start.
 fn kill_worker(node: &Node) {
     let worker = node.process("lh-worker");
     send(worker, Signal::SIGKILL);
@@ -116,7 +116,7 @@ fn new_worker_resumes_replay() {
     ]);
     assert_eq!(shown, json!([2, 1, next, null]), "{state}");
     assert!(number(last, "begun_ns") >= next, "{state}");
-    // The last state stays after the end, too.
+    // The last step also stays in effect after the replay has ended.
     kill_worker(&node);
     wait_for_delay(&node, &mut session, FAR);
     let status = session.status();
@@ -162,7 +162,8 @@ fn missed_switches_are_recorded() {
             .to_string()
             .contains("left out: the worker was replaced")
     });
-    // All switches due during the gap are recorded, and the last of them is made at its end.
+    // Every switch that was due while no worker ran is recorded as missed, and precedes the first
+    // switch that was made.
     let mut planned = missed.iter().map(|stamp| number(stamp, "planned_ns"));
     assert!(
         planned.all(|planned| (from..until).contains(&planned)),
@@ -179,7 +180,7 @@ fn missed_switches_are_recorded() {
 }
 
 #[test]
-fn stopped_replay_restores_only_row() {
+fn new_worker_does_not_resume_stopped_replay() {
     let node = Node::new(true);
     let mut session = Session::start(&node, lease(10000));
     let steps = [(Duration::ZERO, NEAR), (lease(1000), FAR)];
@@ -193,7 +194,8 @@ fn stopped_replay_restores_only_row() {
     assert_eq!(status["differences"], json!([]));
     assert_eq!(status.get("replay"), None);
     assert_eq!(state(&mut session)["phase"], "none");
-    // The state before a pending timeline is restored as well, and the timeline waits.
+    // If a replay has not started yet, the new worker restores the current delays and keeps the
+    // replay pending.
     session.apply(NEAR, 1);
     let start = begin(&mut session, &[(lease(100_000), FAR)], None);
     kill_worker(&node);

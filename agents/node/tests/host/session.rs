@@ -69,8 +69,8 @@ impl Session {
         i32::try_from(self.front.id()).unwrap()
     }
 
-    /// Sends a request and returns its ID. Write errors are ignored; a dead front shows in its
-    /// missing answers.
+    /// Sends a request and returns its ID. Write errors are ignored, because missing responses
+    /// already reveal that the front process has died.
     pub(crate) fn send(&mut self, request: &Value) -> u64 {
         self.next_id += 1;
         let line = json!({ "id": self.next_id, "request": request });
@@ -109,7 +109,7 @@ impl Session {
         answer["response"].clone()
     }
 
-    /// Applies [`row`], which must work.
+    /// Applies the delays built by [`row`], and asserts that the request succeeds.
     pub(crate) fn apply(&mut self, delay_ms: u64, paths: u64) {
         let answer = self.ask(&row(delay_ms, paths));
         assert!(answer.get("applied").is_some(), "{answer}");
@@ -119,8 +119,8 @@ impl Session {
         self.ask(&json!("status"))["status"].clone()
     }
 
-    /// Closes the input, waits for the end, and returns the exit code and what was written to
-    /// standard error.
+    /// Closes standard input and waits for the process to exit. Returns its exit code and standard
+    /// error.
     pub(crate) fn end(mut self) -> (Option<i32>, String) {
         drop(self.input.take());
         while self.next().is_some() {}

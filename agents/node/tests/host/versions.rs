@@ -18,7 +18,7 @@ fn first_release_sessions_still_work() {
             let known = &answer["response"];
             assert_eq!(missing(known, &found), None, "{request}\n{found}");
             assert_eq!(name(known), name(&found));
-            // Those commands refuse an agent that reports another version.
+            // Commands of the first release reject an agent that reports a different version.
             assert_eq!(known["hello"]["version"], found["hello"]["version"]);
         }
         assert_eq!(session.end().0, Some(0));
@@ -26,7 +26,7 @@ fn first_release_sessions_still_work() {
 }
 
 #[test]
-fn renewed_keeper_keeps_delays() {
+fn replacing_keeper_preserves_delays() {
     let node = Node::new(false);
     let renewing = || Session::with_options(&node, &["--lease", "10s", "--renew"]);
     let mut first = Session::start(&node, lease(10000));
