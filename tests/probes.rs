@@ -132,7 +132,8 @@ fn loss_is_reported_per_direction() {
         )
         .samples;
         for sample in &samples {
-            // Requests and answers of node 0 are dropped; the requests of node 1 arrive at it.
+            // Requests and replies from node 0 are dropped, but requests from node 1 still reach
+            // node 0.
             assert_eq!(
                 (sample.one_way.is_some(), sample.rtt),
                 (sample.from == 1, None),
@@ -144,7 +145,7 @@ fn loss_is_reported_per_direction() {
 }
 
 #[test]
-fn unroutable_probes_are_refused() {
+fn unroutable_probes_count_as_refused() {
     in_own_namespaces(|| {
         let lab = Bridged::build(1);
         let nowhere = |node| {
@@ -306,7 +307,7 @@ fn concurrent_measurements_do_not_mix() {
 
 /// Runs `ping` throughout, with packets that have the size and magic number of probes.
 #[test]
-fn foreign_echoes_do_not_count() {
+fn unrelated_pings_are_not_counted() {
     in_own_namespaces(|| {
         let lab = Bridged::build(2);
         let order = order(2, v4, 20, Span::from_millis(5));
@@ -336,7 +337,7 @@ fn foreign_echoes_do_not_count() {
 
 /// Only the kernel answers echo requests; the prober just listens.
 #[test]
-fn prober_never_answers() {
+fn prober_does_not_send_echo_replies() {
     in_own_namespaces(|| {
         let lab = Bridged::build(2);
         lab.nodes[1].run("sysctl -q -w net.ipv4.icmp_echo_ignore_all=1");
@@ -414,7 +415,7 @@ fn garbage_changes_nothing(address: fn(usize) -> IpAddr) {
     let reports = lab.measure(&[0, 1], &order);
     stop.store(true, Ordering::Relaxed);
     let garbage = flooding();
-    // A busy machine sends few in the second that the probes take.
+    // The bound is low, because a busy machine sends little garbage during the second of probing.
     assert!(garbage > 100, "only {garbage} packets of garbage were sent");
     let collected = collect(&reports, 60);
     assert_eq!(
@@ -430,7 +431,8 @@ fn garbage_changes_nothing(address: fn(usize) -> IpAddr) {
         .iter()
         .filter(|sample| sample.rtt.is_some())
         .collect();
-    // A flood may fill a buffer on a slow machine; then a probe is lost, but never wrong.
+    // On a slow machine, a flood may fill a buffer. A probe may then be lost, but its delay must
+    // never be wrong.
     assert!(
         answered.len() >= 60,
         "{} of 120 probes were answered beside {garbage} packets of garbage",
@@ -456,14 +458,14 @@ fn garbage_changes_nothing(address: fn(usize) -> IpAddr) {
 }
 
 #[test]
-fn garbage_over_ipv4_changes_nothing() {
+fn ipv4_garbage_does_not_affect_results() {
     in_own_namespaces(|| {
         garbage_changes_nothing(v4);
     });
 }
 
 #[test]
-fn garbage_over_ipv6_changes_nothing() {
+fn ipv6_garbage_does_not_affect_results() {
     in_own_namespaces(|| {
         garbage_changes_nothing(v6);
     });

@@ -1,18 +1,19 @@
-//! Follows the advice in the messages about tables and lists, and checks the delays that result.
+//! Applies the fixes that error messages about tables and lists suggest, and checks the resulting
+//! delays.
 
 use crate::mistakes::run;
 
-/// A step that an error message advises. Each string is the start of a backticked part of that
+/// A fix that an error message suggests. Each string is the start of a backticked snippet in that
 /// message.
 #[derive(Debug, Clone, Copy)]
 enum Advice {
-    /// Appends the part to the command.
+    /// Appends the snippet to the command.
     Option(&'static str),
-    /// Runs the part as the command.
+    /// Runs the snippet as the command.
     Command(&'static str),
-    /// Inserts the part as the first line of the file.
+    /// Inserts the snippet as the first line of the file.
     FirstLine(&'static str),
-    /// Replaces the first occurrence of the first string in the file with the part.
+    /// Replaces the first occurrence of the first string in the file with the snippet.
     Replace(&'static str, &'static str),
     /// For advice in prose: a phrase of the message, the text to replace in the file, and its
     /// replacement.
@@ -21,7 +22,7 @@ enum Advice {
 
 use Advice::{Command, Edit, FirstLine, Replace};
 
-/// Returns the last backticked part of `message` that begins with `start`.
+/// Returns the last backticked snippet in `message` that begins with `start`.
 fn quoted<'m>(message: &'m str, start: &str) -> &'m str {
     let found = message
         .split('`')
@@ -65,7 +66,7 @@ const AS_TABLE: Advice = Command("matrix convert --from table");
 
 #[test]
 #[rustfmt::skip]
-fn advice_on_matrices_works() {
+fn suggested_fixes_for_matrices_work() {
     let cases: &[(&str, &[Advice], &str)] = &[
         ("# kind: rtt\n,a,b\na,0,8\nb,6,0\n", &[SPLIT], "a,0,4"),
         ("RTT,a,b\na,0,8\nb,6,0\n", &[SPLIT], "a,0,4"),
@@ -93,7 +94,7 @@ fn advice_on_matrices_works() {
 
 #[test]
 #[rustfmt::skip]
-fn advice_on_lists_works() {
+fn suggested_fixes_for_lists_work() {
     const DROP: Advice = Command("matrix convert --from pairs");
     const DERIVE: Advice = Command("longhaul matrix generate pairs");
     let cases: &[(&str, &[Advice], &str)] = &[
@@ -118,7 +119,7 @@ fn advice_on_lists_works() {
 
 #[test]
 #[rustfmt::skip]
-fn advice_of_other_readers_works() {
+fn suggested_fixes_for_other_formats_work() {
     const TABLE: &str = "matrix convert --from table";
     // A quarter of the equator is 10,007.5 km: half of 3.956 ms + 19.83 µs for each km.
     const APART: &str = "a,0,101.205";

@@ -1,11 +1,13 @@
-//! Follows the advice in the messages about logs of measuring tools and about topologies.
+//! Applies the fixes that error messages about measurement logs and topologies suggest, and checks
+//! the results.
 
 use std::fs;
 use std::process::Command;
 
 use Step::{Append, Edit, Instead, List, Run};
 
-/// A step that an error message advises. The first string is the start of the backticked advice.
+/// A fix that an error message suggests. The first string is the start of the backticked
+/// suggestion.
 enum Step {
     /// Adds the advised line to the address list, with the second string replacing its placeholder.
     List(&'static str, &'static str),
@@ -98,7 +100,7 @@ fn mtr(hop: &str) -> String {
 
 #[test]
 #[rustfmt::skip]
-fn advice_on_ping_logs_works() {
+fn suggested_fixes_for_ping_logs_work() {
     let json = r#"{"report": {"mtr": {"dst": "x.example"}, "hubs": [{"host": "192.0.2.2", "Avg": 21}]}}"#;
     let cases: [(&str, &str, &[Step]); 19] = [
         ("matrix check in", PING, &[Run("matrix convert", "a,b=in")]),
@@ -130,7 +132,7 @@ fn advice_on_ping_logs_works() {
 
 #[test]
 #[rustfmt::skip]
-fn advice_on_atlas_results_works() {
+fn suggested_fixes_for_atlas_results_work() {
     const COMMAND: &str = "matrix convert --from atlas --split-rtt halves in";
     const RESULT: &str = r#"{"msm_id": 1, "prb_id": 7, "from": "192.0.2.1", "dst_name": "x.example", "dst_addr": "192.0.2.2", "result": [{"rtt": 20}, {"rtt": 22}]}"#;
     const OTHER: &str = r#"{"prb_id": 8, "from": "192.0.2.3", "dst_addr": "192.0.2.2", "result": [{"rtt": 9}]}"#;
@@ -146,7 +148,7 @@ fn advice_on_atlas_results_works() {
 }
 
 #[test]
-fn advice_on_owping_logs_works() {
+fn suggested_fixes_for_owping_logs_work() {
     const THERE: &str = "--- owping statistics from [a]:1 to [b]:2 ---
 one-way delay min/median/max = 9/10.5/12 ms, (err=0.1 ms)
 ";
@@ -169,7 +171,7 @@ $";
 
 #[test]
 #[rustfmt::skip]
-fn advice_on_topologies_works() {
+fn suggested_fixes_for_topologies_work() {
     const CONVERT: &str = "matrix convert in";
     const LAB: &str = "topology:\n  nodes: {a: {}, b: {}}\n  links:\n  - endpoints: [a:e1, b:e1]\n    KEY\n";
     const KOLLAPS: &str = "<experiment><services><service name='a'/><service name='b'/></services>\
@@ -198,7 +200,7 @@ fn advice_on_topologies_works() {
 }
 
 #[test]
-fn advice_on_tcconfig_works() {
+fn suggested_fixes_for_tcconfig_work() {
     const RULE: &str =
         r#"{"eth0": {"outgoing": {"dst_network=192.0.2.2/32": {"delay": "5ms", "loss": 1}}}}"#;
     let steps = [

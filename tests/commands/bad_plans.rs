@@ -506,7 +506,7 @@ fn accepts_quoted_capacities() {
 
 /// If the topology cannot be read, references to its nodes cause no further errors.
 #[test]
-fn missing_topology_hides_node_errors() {
+fn missing_topology_suppresses_node_errors() {
     let missing = refusal("nowhere.csv: there is no such file");
     let nodes = "{each: {cpu: 1000, memory: 512}, b: {cpu: 4000}}";
     let named = "{n1: {cpu: 1000, memory: 512}, n2: {cpu: 1000, memory: 512}}";
@@ -517,7 +517,7 @@ fn missing_topology_hides_node_errors() {
     assert_eq!(check(&plan.replace("m.csv", "nowhere.csv")), missing);
 }
 
-/// All errors are reported in file order, except those that follow from another.
+/// All errors are reported in file order, except those that are a consequence of another error.
 #[test]
 #[rustfmt::skip]
 fn reports_all_errors_in_order() {

@@ -1,4 +1,4 @@
-//! Runs that are split, merged, extended and compared.
+//! Tests of splitting, merging, extending and comparing runs.
 
 #[path = "../support/campaign.rs"]
 mod campaign;
@@ -81,7 +81,7 @@ fn merged_shards_equal_one_run() {
     assert_eq!(record["trials"], 12);
     assert_eq!(record["parts"].as_array().unwrap().len(), 4);
 
-    // The plan as written repeats a point, and must not count twice.
+    // The plan's unswept values duplicate one point of the sweep, which must not be counted twice.
     let metrics = read(folder, "merged/metrics.csv");
     assert_has(&metrics, ",metric,value,unit,delay,delay unit\n");
     for (ending, count) in [(",,ms", 4), (",5,ms", 4), (",20,ms", 4)] {
@@ -162,7 +162,7 @@ fn resume_adds_repetitions_and_points() {
 }
 
 #[test]
-fn interrupted_extension_is_finished() {
+fn resume_completes_interrupted_extension() {
     let directory = with_plan(PLAN);
     let folder = directory.path();
     trials(folder, "plan.yaml --output grown");
@@ -172,7 +172,8 @@ fn interrupted_extension_is_finished() {
     )
     .unwrap();
     trials(folder, "plan.yaml --output whole");
-    // As after a crash before the first trial was moved: the new plan's files, and no trials.
+    // Simulate a crash before the first trial was moved: the folder has the new plan's files, but
+    // no trials.
     longhaul(
         folder,
         "run plan.yaml --shard 99/99 --output grown/.extension-moving",
@@ -190,7 +191,7 @@ fn interrupted_extension_is_finished() {
 }
 
 #[test]
-fn kept_plan_repeats_its_settings() {
+fn saved_plan_keeps_command_line_overrides() {
     let directory = with_plan(PLAN);
     let folder = directory.path();
     trials(
@@ -206,7 +207,7 @@ fn kept_plan_repeats_its_settings() {
 }
 
 #[test]
-fn until_decided_stops_once_decided() {
+fn until_decided_stops_when_claims_are_decided() {
     let claim = "claims: [{says: slower, metric: p50, of: turns, above: near}]\n";
     let directory = with_plan(
         &(PLAN
@@ -332,7 +333,8 @@ fn locked_run_directory_is_refused() {
             "another longhaul command is writing to it",
         );
     }
-    // Closing is not enough: a child that another test is starting may hold a copy.
+    // Unlock explicitly. Closing the file is not enough, as a child that another test is starting
+    // may hold a copy of the descriptor.
     lock.unlock().unwrap();
     trials(folder, "plan.yaml --output run --resume");
 }
@@ -364,7 +366,7 @@ claims:
     let main = read(folder, "run/figures/main.svg");
     assert_has(&main, ">distance<");
     assert_has(&main, ">near, work 5ms<");
-    // Two lines through the sweep's two delays and that of the plan as written.
+    // Expect two lines of three points each: the sweep's two delays and the plan's unswept delay.
     let lines: Vec<_> = main
         .lines()
         .filter(|line| line.contains("class=\"line\""))

@@ -139,7 +139,7 @@ fn help_examples_parse_and_fit() {
 
 /// `-h` shows only the common options and a few examples, which roughly fit on one screen.
 #[test]
-fn short_help_is_short() {
+fn short_help_fits_line_limit() {
     for (args, _) in commands() {
         let mut args: Vec<&str> = args.iter().map(String::as_str).collect();
         args.push("-h");
@@ -435,7 +435,7 @@ fn run_in(folder: &Path, line: &str) -> Output {
 }
 
 #[test]
-fn outputs_do_not_replace_foreign_files() {
+fn outputs_do_not_overwrite_unrelated_files() {
     const MATRIX: &str = ",a,b\na,0,20\nb,20,0\n";
     let folder = tempfile::tempdir().unwrap();
     for (line, file) in [
@@ -461,7 +461,7 @@ fn outputs_do_not_replace_foreign_files() {
         );
         assert_eq!(std::fs::read(&path).unwrap(), MATRIX.as_bytes(), "{line}");
         if line.starts_with("replay") {
-            // With `--force` it would need a running lab.
+            // Skip this command, which would need a running lab once `--force` is given.
             continue;
         }
         assert!(

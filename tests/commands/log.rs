@@ -3,7 +3,7 @@
 use std::process::Command;
 
 #[test]
-fn logs_host_requests_from_handshake() {
+fn logs_host_requests_starting_with_handshake() {
     let folder = tempfile::tempdir().unwrap();
     let inventory = "\
 apiVersion: longhaul/v1

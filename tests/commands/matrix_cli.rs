@@ -67,7 +67,7 @@ fn every_subcommand_has_examples() {
 }
 
 #[test]
-fn example_needs_no_file() {
+fn example_option_needs_no_file() {
     assert_eq!(
         printed("stats --example"),
         printed("stats matrices/trade.csv")
@@ -316,7 +316,7 @@ fn converts_ping_logs_and_pair_lists() {
 }
 
 #[test]
-fn unit_options_apply_or_fail() {
+fn unit_options_take_effect_or_fail() {
     let folder = tempfile::tempdir().unwrap();
     let path = file(&folder, "a.csv", ",a,b\na,0,240\nb,240,0\n");
     let halves = printed(&format!("convert {path} --split-rtt halves"));

@@ -1,4 +1,4 @@
-//! Runs `longhaul` on valid documents with one mistake each.
+//! Helpers that introduce one mistake at a time into a valid document, and run `longhaul` on it.
 
 use std::process::Command;
 
@@ -32,10 +32,10 @@ pub(crate) fn refusal(message: &str) -> Outcome {
     (Some(2), format!("error: {message}\n"))
 }
 
-/// Asserts that the document is accepted, and refused with each mistake.
+/// Asserts that the document is accepted, and that it is rejected after introducing each mistake.
 ///
-/// Each mistake is the text to replace in the document (possibly all of it), its replacement, and
-/// the expected message.
+/// Each mistake consists of the text to replace in the document (possibly all of it), its
+/// replacement, and the expected message.
 pub(crate) fn assert_refused(
     check: impl Fn(&str) -> Outcome,
     document: &str,

@@ -95,7 +95,7 @@ const PLACEMENT: &str = "placement:\n  services: {generated: {services: 9, calle
 const CHAINS: &str = "chains:\n  services: 3\n  replicas: 6\n  cores: 4\n  work: 20ms\n  messageBytes: 1000\n\
     \x20 load: {rate: 50/s}\n  duration: 5s\n";
 
-/// Runs a plan with these strategies in `folder`. Returns the output, and its text.
+/// Runs a plan with these strategies in `folder`. Returns the process output, both raw and as text.
 fn run(folder: &Path, strategies: &str, rest: &str) -> (Output, String) {
     let plan = format!("{PLAN}strategies: [{strategies}]\n{rest}");
     fs::write(folder.join("plan.yaml"), plan).expect("written");

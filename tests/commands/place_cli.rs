@@ -36,7 +36,7 @@ fn text(output: &Output) -> String {
 }
 
 #[test]
-fn example_is_placed_and_read_back() {
+fn example_placement_can_be_read_back() {
     let folder = tempfile::tempdir().unwrap();
     let (file, picture) = (
         folder.path().join("placed.yaml"),
@@ -87,7 +87,7 @@ fn example_is_placed_and_read_back() {
             .unwrap()
             .contains("nginx-thrift")
     );
-    // Starting from the result, no further move pays.
+    // Starting from the result, no further move reduces the cost.
     let again = text(&place(&[("--from", &file)], &[]));
     assert!(again.contains("Nothing moves."), "{again}");
 }
@@ -166,7 +166,7 @@ fn refused(overrides: &[(&str, &Path)], args: &[&str]) -> String {
 }
 
 #[test]
-fn errors_name_their_location() {
+fn errors_report_location() {
     let folder = tempfile::tempdir().unwrap();
     let edges = folder.path().join("edges.csv");
     std::fs::write(&edges, "from,to,stress\nnginx-thrift,nobody,1\n").unwrap();

@@ -121,7 +121,7 @@ fn run_directory_is_self_contained() {
 }
 
 #[test]
-fn run_with_only_counts_as_finished() {
+fn only_option_marks_run_as_finished() {
     let folder = tempfile::tempdir().unwrap();
     let two = PLAN.replace(
         "[{policy: round-robin}]",

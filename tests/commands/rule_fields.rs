@@ -1,4 +1,4 @@
-//! The fields of a rule mean the same in impairment files, traces and lists of pairs.
+//! Tests that rule fields have the same meaning in impairment files, traces and lists of pairs.
 
 use std::fs;
 use std::process::Command;
@@ -87,7 +87,7 @@ fn options_combine_with_later_rules() {
 }
 
 #[test]
-fn contradictions_are_refused() {
+fn contradictory_fields_are_rejected() {
     for (rules, expected) in [
         (
             "defaults: {keepOrder: true, reorder: 1%}",
@@ -113,7 +113,7 @@ fn contradictions_are_refused() {
 }
 
 #[test]
-fn list_deviation_becomes_jitter() {
+fn deviation_column_becomes_jitter() {
     for (list, options, expected) in [
         (
             "from,to,delay,std\na,b,20,2\n",
@@ -162,7 +162,7 @@ fn list_deviation_becomes_jitter() {
 }
 
 #[test]
-fn set_has_option_per_field() {
+fn set_command_has_option_for_each_field() {
     let help = run(&[], &["set", "--help"]).unwrap();
     for field in RULE_FIELDS {
         assert!(

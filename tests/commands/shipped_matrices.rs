@@ -49,7 +49,7 @@ fn output(arguments: &[&str]) -> String {
 }
 
 #[test]
-fn matrices_load_and_name_source() {
+fn matrices_load_and_cite_their_source() {
     let sizes: BTreeMap<String, usize> = shipped()
         .into_keys()
         .map(|name| (name.clone(), load(&name).len()))
@@ -146,7 +146,7 @@ fn copied_delays_match_sources() {
         (trade.round_trip(0, 1), trade.round_trip(0, 8)),
         (Rtt::from_millis(11), Rtt::from_millis(57))
     );
-    // Sums of the tables in the sources.
+    // The expected values are the sums of all delays in the original tables.
     for (name, sum) in [
         ("trade.csv", 971),
         ("trade-m2.csv", 965),
@@ -176,7 +176,8 @@ fn missing_aws_pairs_are_derived() {
     let micros = |ms: f64| Delay::from_millis_f64(ms).unwrap();
     assert_eq!(delay(&world, "Frankfurt", "Virginia"), micros(91.26 / 2.0));
     assert_eq!(delay(&world, "Virginia", "Frankfurt"), micros(91.11 / 2.0));
-    // Over Virginia: 17.28 ms from Tokyo to Seoul, and half of 225.48 from Tokyo to Frankfurt.
+    // Derived via Tokyo: half of the 35.08 ms round trip from Seoul, plus half of the 225.48 ms to
+    // Frankfurt.
     assert_eq!(
         delay(&world, "Seoul", "Frankfurt"),
         micros(35.08 / 2.0 + 225.48 / 2.0)

@@ -1,4 +1,5 @@
-//! Options for tables take effect or are refused, and every kind of table may be a workbook.
+//! Tests that table options either take effect or are rejected, and that every kind of table may be
+//! a workbook.
 
 use crate::mistakes::run;
 use crate::workbooks::{sheet, workbook};
@@ -42,7 +43,7 @@ fn longhaul(command: &str) -> (Option<i32>, String) {
 
 #[test]
 #[rustfmt::skip]
-fn sheet_takes_effect() {
+fn sheet_option_selects_worksheet() {
     // 0.5 × 1 KB × 40 ms + 0.5 × 3 KB × 30 ms
     let cost = "65 KB·ms";
     for (command, expected) in [

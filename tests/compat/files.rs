@@ -124,9 +124,9 @@ fn first_release_run_resumes() {
     assert_eq!(trial(folder.path()), trial(&fixtures()), "it ran again");
 }
 
-/// `fixtures/e2ccf95` holds the files of that commit, without pictures and HTML pages.
+/// `fixtures/e2ccf95` holds the files written by commit e2ccf95, without pictures and HTML pages.
 #[test]
-fn second_release_runs_are_reported() {
+fn generates_reports_for_second_release_runs() {
     let folder = tempfile::tempdir().unwrap();
     copy(&fixtures().join("e2ccf95"), folder.path());
     for (name, maker) in [("verify", Maker::Verify), ("replay", Maker::Replay)] {

@@ -1,4 +1,5 @@
-//! Runs current commands against a recorded first-release lab, and the reverse.
+//! Runs current commands against a recorded first-release lab, and recorded first-release commands
+//! against a current lab.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Write};

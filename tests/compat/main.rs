@@ -1,5 +1,5 @@
-//! Compatibility with earlier releases: this version accepts what they wrote, left running or
-//! offered. `tests/compat/api` checks the Rust API.
+//! Compatibility with earlier releases: this version must accept their files, their running
+//! processes and their command-line options. `tests/compat/api` checks the Rust API.
 #![allow(clippy::unwrap_used)]
 
 /// Unchanged benches of the first release, which must keep compiling.

@@ -1,4 +1,4 @@
-//! Managers start from the states that earlier releases stored.
+//! Tests that managers can start from the state that earlier releases stored.
 
 use std::fs;
 use std::path::Path;

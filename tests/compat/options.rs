@@ -1,4 +1,4 @@
-//! Every command and option in the help of a release is still accepted.
+//! Tests that every command and option in the help of an earlier release is still accepted.
 
 use std::fs;
 
@@ -7,7 +7,7 @@ use longhaul::cli::Cli;
 
 use crate::files::fixtures;
 
-/// Returns whether `line`, such as `lab up --detach`, names a command or one of its options.
+/// Returns `true` if `line`, such as `lab up --detach`, names a command or one of its options.
 fn is_offered(mut command: &Command, line: &str) -> bool {
     for word in line.split_whitespace() {
         if let Some(option) = word.strip_prefix("--") {
@@ -27,7 +27,7 @@ fn is_offered(mut command: &Command, line: &str) -> bool {
 }
 
 #[test]
-fn released_options_are_offered() {
+fn released_options_are_still_accepted() {
     let mut command = Cli::command();
     command.build();
     assert!(!is_offered(&command, "lab up --no-such-option"));

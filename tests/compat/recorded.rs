@@ -43,14 +43,15 @@ pub(crate) fn name(value: &Value) -> &str {
         .unwrap_or_default()
 }
 
-/// Describes the first field of `recorded` that `found` lacks or has with another type, if any.
+/// Describes the first field of `recorded` that is missing from `found` or has a different type
+/// there, if any.
 pub(crate) fn missing(recorded: &Value, found: &Value) -> Option<String> {
     match (recorded, found) {
         (Value::Object(fields), Value::Object(_)) => fields.iter().find_map(|(key, value)| {
             let Some(found) = found.get(key) else {
                 return Some(format!("{key} is missing"));
             };
-            // The abilities of this machine's kernel may differ.
+            // The kernel capabilities of this machine may differ from the recorded ones.
             let inside = if key == "abilities" {
                 None
             } else {

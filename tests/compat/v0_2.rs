@@ -127,12 +127,12 @@ fn chains_run_resumes() {
 }
 
 #[test]
-fn run_of_real_programs_is_reported() {
+fn generates_report_for_real_program_run() {
     assert_reported("programs");
 }
 
 #[test]
-fn run_with_policy_program_repeats() {
+fn policy_program_run_can_be_repeated() {
     programs::require("python3");
     let folder = assert_reported("own-policy");
     run(folder.path(), "run own-policy/plan.yaml --output new");
@@ -144,7 +144,7 @@ fn run_with_policy_program_repeats() {
 }
 
 #[test]
-fn failed_conversation_replays() {
+fn recorded_policy_conversation_can_be_replayed() {
     programs::require("python3");
     let folder = copies(&["own-policy-failed", "protocol"]);
     let conversation = "own-policy-failed/failed/p0-t0-r0-s1/conversation.txt";
@@ -154,7 +154,7 @@ fn failed_conversation_replays() {
 }
 
 #[test]
-fn policy_programs_get_the_same_fields() {
+fn policy_queries_keep_released_fields() {
     programs::require("python3");
     let folder = copies(&["protocol"]);
     for (kind, program) in [
@@ -186,13 +186,13 @@ fn policy_programs_get_the_same_fields() {
 }
 
 #[test]
-fn measurements_have_the_same_fields() {
+fn measurements_keep_released_fields() {
     namespaces::require();
     assert_eq!(made_by(&stored("verify")), Some(Maker::Verify));
     assert_eq!(made_by(&stored("replay")), Some(Maker::Replay));
     let folder = copies(&["files"]);
     let files = folder.path().join("files");
-    // The verdict is of no interest here, and depends on the machine's load.
+    // Ignore the verdict, which depends on the machine's load.
     for (name, line) in [
         ("verify", "verify net.csv"),
         (

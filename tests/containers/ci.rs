@@ -44,7 +44,7 @@ pub(super) fn shop() -> Engine {
 }
 
 #[test]
-fn services_get_delays_of_regions() {
+fn services_get_their_regions_delays() {
     in_own_namespaces(|| {
         let engine = shop();
         let halves = [
@@ -124,7 +124,7 @@ fn set_and_replay_accept_regions() {
 }
 
 #[test]
-fn ci_rejects_missing_region_ignores_old_failure() {
+fn ci_requires_regions_and_ignores_earlier_failures() {
     in_own_namespaces(|| {
         let mut engine = shop();
         let ci = "ci --matrix regions.csv --split-rtt halves -- true";
@@ -146,7 +146,7 @@ fn ci_rejects_missing_region_ignores_old_failure() {
 }
 
 #[test]
-fn test_processes_exit_with_ci() {
+fn ci_exit_kills_test_processes() {
     in_own_namespaces(|| {
         let engine = shop();
         let options = "ci --compose compose.yaml --matrix regions.csv --split-rtt halves -- sh -c";

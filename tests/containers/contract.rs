@@ -52,7 +52,7 @@ impl Subject for Engine {
 }
 
 #[test]
-fn compose_project_keeps_contract() {
+fn compose_project_satisfies_testbed_contract() {
     in_own_namespaces(|| {
         let mut engine = shop();
         contract::check(&mut engine);
@@ -61,7 +61,7 @@ fn compose_project_keeps_contract() {
 }
 
 #[test]
-fn wrong_namespace_is_left_alone() {
+fn wrong_namespace_is_not_modified() {
     in_own_namespaces(|| {
         let mut engine = shop();
         Engine::start(&mut engine, "bystander", "10.77.0.9", &[]);

@@ -14,8 +14,8 @@ use tempfile::TempDir;
 
 use super::{left_behind, wait_until};
 
-/// A script that mimics the `docker` commands that longhaul uses. The project exists while the file
-/// `up` does.
+/// A script that mimics the `docker` commands that longhaul uses. The project counts as running
+/// while the file `up` exists.
 const DOCKER: &str = r#"#!/bin/sh
 cd "${0%/*}/containers" || exit 1
 case "$1 $2" in
@@ -301,7 +301,7 @@ impl Engine {
         self.longhaul(arguments).output().unwrap()
     }
 
-    /// Starts longhaul, with its output in the files `out` and `err`.
+    /// Starts longhaul, with its standard output in the file `out` and its standard error in `err`.
     pub(super) fn begin(&self, arguments: &[&str]) -> Child {
         let mut command = self.longhaul(arguments);
         command

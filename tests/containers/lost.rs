@@ -41,7 +41,7 @@ fn undelayed_containers_are_reported() {
             let output = run(&engine, command, code);
             assert!(output.contains(UNDELAYED), "{output}");
         }
-        // No other container shows that there were delays.
+        // The missing delays must be reported even if no running container still has its delays.
         engine.stop("shop-web-1");
         engine.stop("shop-web-2");
         assert!(run(&engine, "status", 1).contains(UNDELAYED));
@@ -52,7 +52,7 @@ fn undelayed_containers_are_reported() {
 }
 
 #[test]
-fn follower_is_replaced_and_exits() {
+fn follower_process_is_replaced_and_exits() {
     in_own_namespaces(|| {
         let mut engine = shop();
         for command in ["clear", "panic"] {

@@ -15,8 +15,8 @@ use std::process::Output;
 use longhaul_harness::namespaces;
 use nix::unistd::{Pid, Uid};
 
-/// Runs `body` of the calling test in network and mount namespaces of its own. An ordinary user
-/// also gets a user namespace.
+/// Runs `body` of the calling test in new network and mount namespaces. An ordinary user also gets
+/// a user namespace.
 fn in_own_namespaces(body: impl FnOnce()) {
     let user: &[&str] = if Uid::effective().is_root() {
         &[]

@@ -28,7 +28,7 @@ fn shop() -> Engine {
     engine
 }
 
-/// Runs longhaul on the shop, asserts its exit code, and returns its output.
+/// Runs longhaul on the `shop` project, asserts its exit code, and returns its output.
 fn run(engine: &Engine, args: &str, code: i32) -> String {
     let args: Vec<&str> = args.split(' ').chain(["--hosts", "shop.yaml"]).collect();
     let (out, errors) = assert_exit(&engine.run(&args), code);
@@ -49,7 +49,7 @@ fn is_untouched(engine: &Engine) -> bool {
 }
 
 #[test]
-fn each_network_is_delayed_and_proved() {
+fn each_network_is_delayed_and_verified() {
     in_own_namespaces(|| {
         let engine = shop();
         let output = run(&engine, "verify net.csv --out proof", 0);
@@ -141,7 +141,7 @@ fn delays_follow_network_changes() {
 }
 
 #[test]
-fn late_second_network_is_reported() {
+fn second_network_joined_later_is_reported() {
     in_own_namespaces(|| {
         let mut engine = shop();
         run(&engine, "apply net.csv --for 10m", 0);

@@ -59,17 +59,16 @@ fn ci_delays_new_containers_or_fails() {
 }
 
 #[test]
-fn docker_keeps_the_contract() {
+fn docker_satisfies_testbed_contract() {
     check_contract(&DOCKER);
 }
 
 #[test]
-fn podman_keeps_the_contract() {
+fn podman_satisfies_testbed_contract() {
     check_contract(&PODMAN);
 }
 
-/// Runs `body` in namespaces of its own, with a shell that starts the engine and then runs
-/// `script`.
+/// Runs `body` in new namespaces, with a shell that starts the engine and then runs `script`.
 fn with_shell(engine: &Engine, script: &str, body: impl FnOnce(Command, TempDir)) {
     if !root_or_skip()
         || engine

@@ -72,7 +72,7 @@ fn delays_follow_restarted_containers() {
             Signal::SIGINT,
         )
         .unwrap();
-        // Both have run for a moment without their delays.
+        // Expect a failure, because both containers ran without their delays for a moment.
         assert_eq!(apply.wait().unwrap().code(), Some(1));
         assert!(engine.ping_ms("three", "one") < 20.0);
         engine.assert_clean();
@@ -80,7 +80,7 @@ fn delays_follow_restarted_containers() {
 }
 
 #[test]
-fn follower_lives_as_long_as_delays() {
+fn follower_process_runs_until_delays_end() {
     in_own_namespaces(|| {
         let mut engine = three();
         let apply = ["apply", "--hosts", "shop.yaml", "net.csv", "--for", "10m"];
@@ -129,7 +129,7 @@ fn rejects_invalid_containers() {
 }
 
 #[test]
-fn agentless_address_gets_full_round_trip() {
+fn address_without_agent_gets_whole_round_trip() {
     in_own_namespaces(|| {
         let engine = three();
         engine.write(

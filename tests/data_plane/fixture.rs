@@ -116,8 +116,8 @@ impl Origin {
         self.heads.lock().unwrap().clone()
     }
 
-    /// Frames requests naively, by `Content-Length` or chunks alone, so that a smuggled request
-    /// would be recorded.
+    /// Serves one connection. Splits requests naively, by `Content-Length` or chunks alone, so that
+    /// a smuggled request would be recorded.
     fn serve(&self, mut stream: TcpStream) {
         let mut bytes = Vec::new();
         loop {

@@ -53,7 +53,8 @@ impl Scripted {
             for (connection, stream) in listener.incoming().map_while(Result::ok).enumerate() {
                 let (seen, script) = (Arc::clone(&seen), Arc::clone(&script));
                 seen.0.lock().unwrap().connections += 1;
-                // If a connection ends early, the test judges that at the client's end.
+                // Ignore errors here. If a connection ends early, the test detects that on the
+                // client side.
                 thread::spawn(move || serve(stream, connection, &seen, &*script));
             }
         });
@@ -103,7 +104,7 @@ fn serve(
         seen.0.lock().unwrap().frames.push((head[3], bytes));
         seen.1.notify_all();
         match (head[3], head[4]) {
-            // Settings are acknowledged.
+            // Acknowledge SETTINGS frames.
             (4, 0) => stream.write_all(&frame(4, 1, 0, &[]))?,
             (1, _) => {
                 for action in script(request) {

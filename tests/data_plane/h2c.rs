@@ -165,7 +165,7 @@ fn forwards_to_nginx_across_goaways() {
     });
 }
 
-/// A hyper server that holds requests to `/held` until `party` of them have arrived, and records
+/// A hyper server that blocks requests to `/held` until `party` of them have arrived, and records
 /// the concurrency per connection.
 struct BarrierServer {
     address: SocketAddr,
@@ -511,7 +511,7 @@ fn retries_unprocessed_streams_after_goaway() {
 
 /// An instance that shuts down during the handshake sends its settings and GOAWAY together.
 #[test]
-fn goaway_during_handshake_loses_nothing() {
+fn goaway_during_handshake_loses_no_request() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     let closing = thread::spawn(move || {
@@ -643,7 +643,7 @@ fn handles_timeouts_and_client_disconnects() {
 
 /// HTTP/1.0 requests may lack a host. An invalid host is rejected before any instance sees it.
 #[test]
-fn host_becomes_authority() {
+fn host_header_becomes_http2_authority() {
     let Some(nginx) = Nginx::start(1_000) else {
         return;
     };

@@ -23,9 +23,9 @@ fn statuses(address: SocketAddr, bytes: &[u8]) -> Vec<u16> {
         .collect()
 }
 
-/// Ambiguous requests, which lenient and strict servers would read differently.
+/// Sends ambiguous requests, which lenient and strict servers would read differently.
 #[test]
-fn rejects_ambiguous_heads() {
+fn rejects_ambiguous_request_heads() {
     let (origin, proxy) = set_up("");
     let smuggled = "GET /smuggled HTTP/1.1\r\nHost: h\r\n\r\n";
     for headers in [
@@ -156,7 +156,7 @@ fn ambiguous_chunks_close_connection() {
 }
 
 #[test]
-fn large_heads_are_refused() {
+fn rejects_oversized_request_heads() {
     let (origin, proxy) = set_up("");
     let long = format!(
         "GET / HTTP/1.1\r\nHost: h\r\nX: {}\r\n\r\n",
@@ -209,7 +209,7 @@ fn disconnects_slow_clients() {
         assert!(!waited, "it still waits");
     }
     assert!(start.elapsed() < TIMEOUT);
-    // Trickling bytes does not extend the timeout for the head.
+    // Sending bytes slowly does not extend the timeout for the request head.
     let mut dripping = connect(proxy.address());
     let head = "GET / HTTP/1.1\r\nHost: h\r\nX: ".to_owned() + &"x".repeat(10_000);
     let start = Instant::now();

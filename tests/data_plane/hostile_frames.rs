@@ -95,7 +95,7 @@ fn rapid_resets_close_connection() {
     assert_eq!(get(proxy.address()).status, 200);
 }
 
-/// An endless sequence of CONTINUATION frames.
+/// The client sends an endless sequence of CONTINUATION frames.
 #[test]
 fn continuation_flood_closes_connection() {
     let (origin, proxy) = set_up("");
@@ -124,7 +124,7 @@ fn continuation_flood_closes_connection() {
     );
 }
 
-/// Headers that expand enormously when decoded, and oversized dynamic tables.
+/// The client sends headers that expand enormously when decoded, and oversized dynamic tables.
 #[test]
 fn rejects_hpack_bombs() {
     let (origin, proxy) = set_up("");
@@ -179,7 +179,7 @@ fn rejects_hpack_bombs() {
     );
 }
 
-/// PING and SETTINGS frames from a client that never reads the acknowledgements.
+/// The client floods the proxy with PING and SETTINGS frames, and never reads the acknowledgements.
 #[test]
 fn ping_and_settings_floods_are_bounded() {
     let (_origin, proxy) = set_up("timeouts: {body: 300ms}");

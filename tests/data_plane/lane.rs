@@ -211,7 +211,7 @@ fn small_bodies_take_fast_path() {
 
 /// Tries each unusual response as a connection's first and second request, followed by a plain one.
 #[test]
-fn unusual_responses_affect_one_request() {
+fn unusual_response_affects_only_its_request() {
     let large = "x".repeat(1_000_000);
     let long = format!("HTTP/1.1 200 OK\r\nContent-Length: 1000000\r\n\r\n{large}");
     let chunked = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n";
@@ -291,8 +291,8 @@ fn unusual_responses_affect_one_request() {
                     "{current}"
                 );
                 expected.push(current.to_owned());
-                // A GET on a reused connection is retried once, as the close may have crossed it in
-                // flight.
+                // A GET on a reused connection is retried once, as the server may have closed the
+                // connection while the request was in flight.
                 if method == "GET" && ["/none", "/broken"].contains(&current) {
                     expected.push(current.to_owned());
                 }
@@ -405,7 +405,7 @@ fn client_disconnect_closes_upstream() {
 
 /// Clients do not notice when an instance closes an idle connection.
 #[test]
-fn idle_upstream_may_close() {
+fn closed_idle_upstream_causes_no_error() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let proxy = Files::new("", &[("i1", listener.local_addr().unwrap())]).run();
     let mut stream = connect(proxy.address());

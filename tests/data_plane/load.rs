@@ -226,7 +226,7 @@ fn reports_missed_schedule() {
 }
 
 #[test]
-fn judges_many_clients_over_both_protocols() {
+fn measures_many_clients_over_http1_and_http2() {
     let service = Program::start(&["service", "--time", "500us", "--name", "i1"]);
     for version in [&[][..], &["--http2"]] {
         let folder = tempfile::tempdir().unwrap();
@@ -320,7 +320,8 @@ fn distinguishes_kinds_of_failure() {
     );
 }
 
-/// The load goes through a proxy to an application, and the proxy's byte counts confirm the mix.
+/// Sends the load through a proxy to an application. The proxy's byte counts confirm the mix of
+/// request kinds.
 #[test]
 fn reports_each_request_kind() {
     let app = Application::start();

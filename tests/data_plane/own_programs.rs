@@ -49,7 +49,7 @@ fn policy_queries_are_pipelined() {
 }
 
 #[test]
-fn serves_while_new_program_starts() {
+fn proxy_serves_while_new_policy_program_starts() {
     let (files, _origin) = files(IN_THREES);
     choose(&files, "policy: round-robin");
     let proxy = files.start();

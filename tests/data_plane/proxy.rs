@@ -56,7 +56,7 @@ fn strips_hop_by_hop_headers() {
 }
 
 #[test]
-fn policy_picks_and_gets_outcomes() {
+fn policy_picks_instances_and_receives_outcomes() {
     let (first, second) = (Origin::start(), Origin::start());
     let proxy = Files::new("", &[("i1", first.address), ("i2", second.address)]).run();
     let mut stream = connect(proxy.address());
@@ -247,12 +247,12 @@ fn handles_signal_right_after_start() {
 }
 
 #[test]
-fn lame_duck_answers_and_closes() {
+fn lame_duck_mode_responds_then_closes_connection() {
     let origin = Origin::start();
     let proxy = Files::new("timeouts: {lameDuck: 3s}\n", &[("i1", origin.address)]).run();
     let mut kept = connect(proxy.address());
     proxy.signal(Signal::SIGTERM);
-    // The second request takes the path through hyper.
+    // The first request takes the fast path, and the second is handled by hyper.
     for request in [
         "GET / HTTP/1.1\r\nHost: h\r\n\r\n",
         "POST / HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nhi\r\n0\r\n\r\n",

@@ -115,7 +115,7 @@ requests: {post: {to: a, responseBytes: 7, then: [{to: b}, {together: [{to: b}, 
 }
 
 #[test]
-fn full_queue_rejects_at_once() {
+fn full_queue_rejects_requests_immediately() {
     let service = Program::start(&["service", "--time", "30s", "--queue", "0"]);
     let mut first = connect(service.address());
     first.write_all(GET.as_bytes()).unwrap();

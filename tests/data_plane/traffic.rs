@@ -225,7 +225,7 @@ fn proxy_and_service_byte_counts_match() {
         outcomes(&[(">a", 9, 0), ("a>b", 9, 0), ("a>c", 12, 0), ("b>c", 6, 0)])
     );
 
-    // Calls to c fail: `read` gets 502, and that answer has bytes as well.
+    // Calls to `c` fail: `read` gets a 502 response, whose bytes are counted as well.
     let (_, gone) = app.services.pop().unwrap();
     gone.signal(Signal::SIGTERM);
     assert!(gone.wait().success());

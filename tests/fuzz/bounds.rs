@@ -30,30 +30,31 @@ fn size(layout: &Layout) -> isize {
     layout.size().cast_signed()
 }
 
-// SAFETY: every call is handed to the system's allocator as it came; counting neither allocates nor
-// touches the memory.
+// SAFETY: every call is forwarded unchanged to the system allocator. Counting neither allocates nor
+// accesses the allocated memory.
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         count(size(&layout));
-        // SAFETY: the caller keeps the contract of `GlobalAlloc::alloc`.
+        // SAFETY: the caller upholds the contract of `GlobalAlloc::alloc`.
         unsafe { System.alloc(layout) }
     }
 
     unsafe fn dealloc(&self, memory: *mut u8, layout: Layout) {
         count(-size(&layout));
-        // SAFETY: the memory came from the system's allocator by the methods here.
+        // SAFETY: the memory was allocated by the system allocator, through the methods of this
+        // impl.
         unsafe { System.dealloc(memory, layout) }
     }
 
     unsafe fn realloc(&self, memory: *mut u8, layout: Layout, length: usize) -> *mut u8 {
         count(length.cast_signed() - size(&layout));
-        // SAFETY: as in `dealloc`; the caller keeps the contract of `GlobalAlloc::realloc`.
+        // SAFETY: as in `dealloc`; the caller upholds the contract of `GlobalAlloc::realloc`.
         unsafe { System.realloc(memory, layout, length) }
     }
 
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         count(size(&layout));
-        // SAFETY: the caller keeps the contract of `GlobalAlloc::alloc_zeroed`.
+        // SAFETY: the caller upholds the contract of `GlobalAlloc::alloc_zeroed`.
         unsafe { System.alloc_zeroed(layout) }
     }
 }

@@ -12,8 +12,8 @@ use crate::{Target, bounds, named};
 
 static TARGET: OnceLock<&Target> = OnceLock::new();
 
-// SAFETY: the signature of `LLVMFuzzerRunDriver` in LLVM's `FuzzerInterface.h`; linking
-// libfuzzer-sys provides it.
+// SAFETY: this matches the signature of `LLVMFuzzerRunDriver` in LLVM's `FuzzerInterface.h`.
+// Linking libfuzzer-sys provides the symbol.
 unsafe extern "C" {
     fn LLVMFuzzerRunDriver(
         count: *mut c_int,
@@ -26,8 +26,8 @@ extern "C" fn one_input(start: *const u8, length: usize) -> c_int {
     let input = if length == 0 {
         &[][..]
     } else {
-        // SAFETY: libFuzzer gives the address of that many bytes, which it keeps until this
-        // returns.
+        // SAFETY: libFuzzer passes a pointer to `length` bytes, which stay valid until this
+        // function returns.
         unsafe { std::slice::from_raw_parts(start, length) }
     };
     let target = TARGET.get().unwrap();
@@ -50,7 +50,7 @@ fn guided() {
     let _ = TARGET.set(named(&name));
     std::panic::set_hook(Box::new(|cause| {
         eprintln!("{cause}");
-        // libFuzzer keeps the input of a process that aborts.
+        // Abort, because libFuzzer then saves the failing input.
         std::process::abort();
     }));
     let args = std::env::var("LONGHAUL_FUZZ_ARGUMENTS").unwrap_or_default();
@@ -62,7 +62,8 @@ fn guided() {
     pointers.push(std::ptr::null_mut());
     let mut count = c_int::try_from(args.len()).unwrap();
     let mut arguments = pointers.as_mut_ptr();
-    // SAFETY: `arguments` points to `count` texts and a null, which live until the call returns.
+    // SAFETY: `arguments` points to `count` C strings followed by a null pointer, all of which
+    // outlive the call.
     let code = unsafe { LLVMFuzzerRunDriver(&raw mut count, &raw mut arguments, one_input) };
     assert_eq!(code, 0, "libFuzzer ends with {code}");
 }

@@ -32,8 +32,8 @@ fn numbered(
     })
 }
 
-/// Asserts that an eightfold input takes less than 24 times as long, unless the time is too short
-/// to measure.
+/// Asserts that an input eight times as large takes less than 24 times as long, unless the time is
+/// too short to measure.
 fn check(inputs: &[(&str, &str, Make)]) {
     check_growth(inputs, (8_000, 64_000), 24);
 }

@@ -89,7 +89,7 @@ targets! {
 }
 
 #[test]
-fn corpus_is_used_and_small() {
+fn corpus_matches_targets_and_stays_small() {
     let folders = play::folders();
     assert!(
         folders

@@ -1,4 +1,5 @@
-//! Concurrent commands on the same hosts: the result is that of one command, never a mixture.
+//! Tests that concurrent commands on the same hosts leave the result of one command, never a
+//! mixture.
 
 use std::time::{Duration, Instant};
 
@@ -130,7 +131,8 @@ fn verify_holds_lock_until_lease_expires() {
             pings(&fixture).iter().all(|ms| *ms < 80.0),
             "what waited in vain has changed nothing"
         );
-        // A silent command loses the lock with its lease, and the next one gets it.
+        // An unresponsive command loses the lock when its lease expires, and the next command
+        // acquires it.
         verifying.signal(Signal::SIGSTOP);
         fixture.run_expecting(
             &[

@@ -42,7 +42,7 @@ impl Subject for Fixture {
 }
 
 #[test]
-fn hosts_keep_the_contract() {
+fn hosts_satisfy_testbed_contract() {
     in_own_namespaces(|| {
         let mut fixture = Fixture::new(3);
         fixture.inventory("all.yaml", by_v4, |host| {

@@ -1,4 +1,4 @@
-//! Failures on hosts, and their messages.
+//! Tests of failures on hosts, and of their error messages.
 
 use std::fs;
 use std::time::Duration;
@@ -85,7 +85,7 @@ fn ssh_errors_change_nothing() {
 }
 
 #[test]
-fn routes_determine_interface() {
+fn interface_is_chosen_from_routes() {
     in_own_namespaces(|| {
         let fixture = Fixture::new(2);
         fixture.on(0, "ip link add br9 type bridge");

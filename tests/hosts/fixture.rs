@@ -18,7 +18,7 @@ use tempfile::TempDir;
 
 use crate::bridged_nodes::{Bridged, v4, v6};
 
-/// Runs `body` of the calling test in namespaces of its own, where /run is empty.
+/// Runs `body` of the calling test in new namespaces, in which `/run` is empty.
 pub(crate) fn in_own_namespaces(body: impl FnOnce()) {
     programs::require("sshd");
     let user: &[&str] = if Uid::effective().is_root() {
@@ -343,7 +343,7 @@ impl Fixture {
         matching.map(Pid::from_raw).collect()
     }
 
-    /// Waits up to `timeout` until a host has no longhaul filter or device. Returns whether that
+    /// Waits up to `timeout` until a host has no longhaul filter or device. Returns `true` if that
     /// happened.
     pub(crate) fn is_clear_within(&self, host: usize, timeout: Duration) -> bool {
         let deadline = Instant::now() + timeout;
@@ -412,7 +412,7 @@ impl Running {
         self.0.wait().unwrap().code()
     }
 
-    /// Returns the ssh processes that it has started.
+    /// Returns the ssh processes that this longhaul process has started.
     pub(crate) fn ssh_processes(&self) -> Vec<Pid> {
         children_of(self.0.id())
     }

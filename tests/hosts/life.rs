@@ -1,4 +1,4 @@
-//! Normal operation: delays on hosts are held, left, measured, watched and removed.
+//! Tests of normal operation on hosts: holding, detaching, measuring, watching and removing delays.
 
 use std::time::Duration;
 
@@ -10,7 +10,8 @@ use super::fixture::{Fixture, by_v4, by_v6, in_own_namespaces, stderr_path};
 
 const MATRIX: &str = "0,60,120\n40,0,80\n20,100,0\n";
 
-/// For verdicts, which judge medians. `Fixture::assert_round_trip` checks the accuracy.
+/// A wide tolerance for verdicts, which are based on medians. `Fixture::assert_round_trip` checks
+/// the accuracy.
 const WIDE: [&str; 2] = ["--tolerance", "0%,45ms"];
 
 /// The length of a lease, plus a margin for a busy machine.
@@ -91,7 +92,7 @@ fn delays_are_held_until_ctrl_c() {
 fn detached_delays_are_controllable_and_expire() {
     in_own_namespaces(|| {
         let fixture = Fixture::new(3);
-        // By IPv6, with the interface's own addresses.
+        // Connect over IPv6, and use the addresses of the interface.
         fixture.inventory("edge.yaml", by_v6, |_| "interface: eth0".to_owned());
         fixture.write("net.csv", MATRIX);
         let (text, _) = fixture.run_expecting(
@@ -279,7 +280,7 @@ fn verify_writes_results_and_cleans_up() {
 }
 
 #[test]
-fn separate_clocks_use_round_trips() {
+fn hosts_with_separate_clocks_measure_round_trips() {
     in_own_namespaces(|| {
         let fixture = Fixture::with_separate_kernels(2);
         fixture.inventory("edge.yaml", by_v4, addresses);

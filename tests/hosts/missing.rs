@@ -9,7 +9,8 @@ use super::bridged_nodes::{v4, v6};
 use super::fixture::{Fixture, by_v4, in_own_namespaces, stderr_path};
 
 const MATRIX: &str = "0,30,30,30\n30,0,30,30\n30,30,0,30\n30,30,30,0\n";
-/// For verdicts, which judge medians. `Fixture::assert_round_trip` checks the accuracy.
+/// A wide tolerance for verdicts, which are based on medians. `Fixture::assert_round_trip` checks
+/// the accuracy.
 const WIDE: [&str; 2] = ["--tolerance", "0%,45ms"];
 
 /// Creates four hosts on which a dead connection is noticed within two seconds.
@@ -70,7 +71,7 @@ fn unreachable_host_fails_only_its_paths() {
         measures_the_others(&fixture, reason);
         watches_the_others(&fixture, reason);
 
-        // A matrix is applied to all or to none.
+        // A matrix is applied either to all hosts or to none.
         fixture.write("other.csv", &MATRIX.replace("30", "60"));
         let (_, error) = fixture.run_expecting(
             &[
@@ -215,7 +216,7 @@ fn watches_the_others(fixture: &Fixture, reason: &str) {
 }
 
 #[test]
-fn verify_without_host_measures_others() {
+fn verify_measures_remaining_hosts() {
     in_own_namespaces(|| {
         let mut fixture = four_hosts();
         // Stop the first host, to show that it has no special role.

@@ -63,7 +63,7 @@ fn text(folder: &Path, name: &str) -> String {
 }
 
 #[test]
-fn programs_run_as_in_lab() {
+fn programs_run_on_hosts_as_in_lab() {
     in_own_namespaces(|| {
         let fixture = set_up(PLAN);
         fs::create_dir(fixture.path("bin")).unwrap();
@@ -153,7 +153,7 @@ fn programs_leave_nothing_behind() {
                 &folder,
             ];
             let running = fixture.start(&run, &output);
-            // Two on each of two nodes.
+            // Expect two processes on each of the two nodes.
             eventually("the programs do not begin", || processes_with(&sleeps) >= 4);
             match end {
                 "Ctrl-C" => running.signal(Signal::SIGINT),

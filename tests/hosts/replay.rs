@@ -18,7 +18,8 @@ const FAR: &str = "0,200,20\n20,0,200\n200,20,0\n";
 const IS_NEAR: std::ops::Range<f64> = 39.0..130.0;
 const IS_FAR: std::ops::Range<f64> = 219.0..400.0;
 
-/// For verdicts, which judge medians. `Fixture::assert_round_trip` checks the accuracy.
+/// A wide tolerance for verdicts, which are based on medians. `Fixture::assert_round_trip` checks
+/// the accuracy.
 const WIDE: [&str; 2] = ["--tolerance", "0%,45ms"];
 
 fn hosts(fixture: &Fixture) {
@@ -121,7 +122,7 @@ fn interrupt(running: Running, log: &Path, code: i32) -> String {
 }
 
 #[test]
-fn hosts_switch_together() {
+fn hosts_switch_delays_simultaneously() {
     in_own_namespaces(|| {
         let fixture = Fixture::new(3);
         hosts(&fixture);

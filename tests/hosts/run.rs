@@ -96,7 +96,7 @@ fn trials_run_on_hosts() {
 }
 
 #[test]
-fn programs_balance_on_hosts() {
+fn policy_programs_balance_requests_on_hosts() {
     in_own_namespaces(|| {
         let fixture = Fixture::new(3);
         fixture.inventory("edge.yaml", by_v4, |_| "interface: eth0".to_owned());
@@ -123,7 +123,7 @@ fn programs_balance_on_hosts() {
                 .filter(|line| line.contains(instance))
                 .count()
         };
-        // Until the first answer both have the same share.
+        // Until the policy first answers, both instances get the same share.
         assert!(on(",i2,") > 5 * on(",i1,"), "{requests}");
 
         fixture.write("plan.yaml", &plan("[no-such-python3, own/mine.sh]"));

@@ -10,7 +10,8 @@ use super::user::User;
 
 const NODES: [&str; 3] = ["a", "b", "c"];
 const MATRIX: &str = ",a,b,c\na,0,0.25,20.125\nb,3,0,125\nc,8.5,50,0\n";
-/// The values of [`MATRIX`], so that the expectation does not pass through longhaul's reader.
+/// The values of [`MATRIX`], repeated here so that the expected delays do not depend on longhaul's
+/// parser.
 const DELAYS_MS: [[f64; 3]; 3] = [[0.0, 0.25, 20.125], [3.0, 0.0, 125.0], [8.5, 50.0, 0.0]];
 const PROBES: usize = 200;
 

@@ -167,7 +167,7 @@ fn multicast_survives_link_flap() {
     user.succeed(&["lab", "down"]);
 }
 
-/// Returns whether an IPv4 packet of this size gets from `a` to `b` without fragmentation.
+/// Returns `true` if an IPv4 packet of this size gets from `a` to `b` without fragmentation.
 fn packet_passes(user: &User, bytes: u32) -> bool {
     let payload = (bytes - 28).to_string();
     let ping = [
@@ -179,7 +179,7 @@ fn packet_passes(user: &User, bytes: u32) -> bool {
 }
 
 #[test]
-fn mtu_limits_packets() {
+fn mtu_limits_packet_size() {
     let user = User::all().pop().unwrap();
     user.write("net.csv", MATRIX);
     user.write(

@@ -61,7 +61,7 @@ fn scheduling_states(threads: &[PathBuf]) -> Vec<String> {
         .collect()
 }
 
-/// Returns whether any of the threads runs within a second.
+/// Returns `true` if any of the threads runs within a second.
 fn any_runs(threads: &[PathBuf]) -> bool {
     let before = scheduling_states(threads);
     std::thread::sleep(Duration::from_secs(1));
@@ -69,7 +69,7 @@ fn any_runs(threads: &[PathBuf]) -> bool {
 }
 
 #[test]
-fn lab_spins_only_while_packets_flow() {
+fn lab_keeps_cpus_awake_only_during_traffic() {
     for user in User::all() {
         user.write("net.csv", "0,5\n5,0\n");
         let up = user.succeed(&["lab", "up", "net.csv", "--detach", "--keep-awake"]);
@@ -104,7 +104,7 @@ fn lab_spins_only_while_packets_flow() {
 }
 
 #[test]
-fn killed_measurement_leaves_no_spinner() {
+fn killed_measurement_leaves_no_spinning_thread() {
     let user = User::all().pop().unwrap();
     user.write("net.csv", "0,5\n5,0\n");
     let mut command = user.command(&[

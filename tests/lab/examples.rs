@@ -11,9 +11,10 @@ use longhaul::cli::Cli;
 
 use super::user::describe;
 
-/// Runs the lines of `examples` in one shell folder, in a network of their own: some clear all of
-/// the host's delays, some listen. Each line is a number of seconds, after which it gets Ctrl-C, a
-/// tab, and the example.
+/// A shell script that runs the lines of the file `examples` in order, keeping the working
+/// directory from one to the next. It is run in a separate network namespace, because some examples
+/// clear all of the host's delays and others listen on ports. Each line holds the seconds after
+/// which to send Ctrl-C, a tab, and the example.
 const RUNNER: &str = r#"
 ip link set lo up
 here=$PWD
@@ -31,14 +32,14 @@ exit $code' example "$here" "$example" "$results/place" < /dev/null > "$results/
 done 3< "$results/examples"
 "#;
 
-/// Seconds for an example that ends by itself; a busy machine takes many times as long as an idle
-/// one.
+/// Timeout in seconds for an example that exits by itself. It is long, because a busy machine is
+/// many times slower than an idle one.
 const TIMEOUT_SECONDS: u32 = 120;
 
-/// Seconds after which Ctrl-C ends an example that would go on.
-const GLANCE: u32 = 4;
+/// Seconds after which Ctrl-C is sent to an example that would run forever.
+const INTERRUPT_AFTER_SECONDS: u32 = 4;
 
-/// Examples that go on until Ctrl-C.
+/// Substrings that identify examples which run until Ctrl-C.
 const ENDLESS: [&str; 7] = [
     "until Ctrl-C",
     "longhaul lab forward",
@@ -49,8 +50,8 @@ const ENDLESS: [&str; 7] = [
     "longhaul manager --config servers/manager.yaml",
 ];
 
-/// Words of examples that need hosts, a cluster, containers or a kernel of one's own, and what
-/// longhaul says without them.
+/// Substrings that identify examples which need hosts, a cluster, containers or longhaul's kernel,
+/// each with the error text that is expected without them.
 const ELSEWHERE: [(&str, &str); 7] = [
     ("--virtual", "needs longhaul's kernel"),
     ("longhaul kernel", "kernel"),
@@ -61,7 +62,7 @@ const ELSEWHERE: [(&str, &str); 7] = [
     ("longhaul ci", "compose"),
 ];
 
-/// Programs of examples that a machine may lack, with stand-ins.
+/// Programs that the examples use but a machine may lack, each with a stub script.
 const TOOLS: [(&str, &str); 7] = [
     ("jq", "cat > /dev/null"),
     ("less", "cat > /dev/null"),
@@ -75,13 +76,13 @@ const TOOLS: [(&str, &str); 7] = [
     ("no-ssh", "echo no ssh here >&2; exit 255"),
 ];
 
-/// Examples that stand together and are typed one after the other.
+/// The examples of one document or help page, which are run in order.
 struct Page {
     name: String,
     examples: Vec<String>,
 }
 
-/// The lines of a document's code that call longhaul, without prompts.
+/// Collects the `longhaul` commands in a document's code blocks, without their prompts.
 fn document(name: &str) -> Page {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(name);
     let text = fs::read_to_string(path).unwrap();
@@ -100,7 +101,7 @@ fn document(name: &str) -> Page {
     }
 }
 
-/// The examples of a command's help and of those below it.
+/// Collects the examples in the help of a command and of its subcommands.
 fn help(above: &str, command: &clap::Command) -> Vec<Page> {
     let name = format!("{above}{} ", command.get_name());
     let notes = command.get_after_help().map(ToString::to_string);
@@ -122,14 +123,14 @@ fn help(above: &str, command: &clap::Command) -> Vec<Page> {
 }
 
 fn seconds(example: &str) -> u32 {
-    let goes_on = ENDLESS.iter().any(|word| example.contains(word))
+    let is_endless = ENDLESS.iter().any(|word| example.contains(word))
         && !["--rounds", "--check", "--dry-run"]
             .iter()
             .any(|word| example.contains(word));
-    if goes_on { GLANCE } else { TIMEOUT_SECONDS }
+    if is_endless { INTERRUPT_AFTER_SECONDS } else { TIMEOUT_SECONDS }
 }
 
-/// Runs lines one after the other in a new folder; the outputs in their order.
+/// Runs the lines in order in a new folder, and returns their outputs.
 fn run(lines: &[&str]) -> Vec<Output> {
     let folder = tempfile::Builder::new().prefix("lh").tempdir().unwrap();
     let results = folder.path().join("results");
@@ -194,10 +195,10 @@ fn write_program(path: &Path, text: &str) {
     fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
 }
 
-/// Examples whose answer is no, so that they exit with 1.
+/// Examples that are expected to exit with code 1, because they report a negative result.
 const NEGATIVE: [&str; 1] = ["longhaul matrix diff"];
 
-/// Returns what is wrong with the end of an example.
+/// Returns a description of the failure if an example did not end as expected.
 fn fault(example: &str, output: &Output) -> Option<String> {
     let printed = String::from_utf8_lossy(&output.stdout);
     let errors = String::from_utf8_lossy(&output.stderr);
@@ -210,20 +211,22 @@ fn fault(example: &str, output: &Output) -> Option<String> {
     let is_expected = match output.status.code() {
         Some(0) => true,
         Some(1) if NEGATIVE.iter().any(|start| example.starts_with(start)) => true,
-        // A busy machine may send load late or give no verdict, but never a wrong one.
+        // On a busy machine, load may be sent late or a verdict may be inconclusive, but a verdict
+        // must never be wrong.
         Some(1) => printed.contains("schedule was NOT kept") && printed.contains(", 0 not sent"),
         Some(2) => printed.contains("too busy"),
-        Some(124 | 130) => seconds(example) == GLANCE,
+        Some(124 | 130) => seconds(example) == INTERRUPT_AFTER_SECONDS,
         _ => false,
     };
     let is_fine = lacks_testbed || (is_expected && !has_error && !printed.contains("FAIL"));
     (!is_fine).then(|| format!("{example}\n{}", describe(output)))
 }
 
-/// Pages at the same time: most examples wait.
+/// Number of pages to run in parallel. Most examples spend their time waiting.
 const AT_ONCE: usize = 4;
 
-/// Runs the examples of pages, each with a line before it.
+/// Runs the examples of all `pages`, with the command `before` ahead of each, and asserts that none
+/// fails.
 fn check(pages: &[Page], before: &str) {
     let next = AtomicUsize::new(0);
     let check_some = || {
@@ -250,14 +253,14 @@ fn check(pages: &[Page], before: &str) {
 }
 
 #[test]
-fn examples_of_readme_and_tour_work_in_an_empty_folder() {
+fn readme_and_tour_examples_work() {
     let pages = [document("README.md"), document("docs/tour.md")];
     assert!(pages.iter().all(|page| page.examples.len() > 10));
     check(&pages, "true");
 }
 
 #[test]
-fn examples_of_guides_work() {
+fn guide_examples_work() {
     let with_files = ["docs/guides/testbed.md", "docs/guides/cluster.md"].map(document);
     let without_files = [document("docs/guides/research.md")];
     let mut pages = with_files.iter().chain(&without_files);
@@ -266,17 +269,17 @@ fn examples_of_guides_work() {
     check(&without_files, "true");
 }
 
-/// Commands whose examples work on a running lab.
+/// Commands whose examples need a running lab.
 const ON_A_LAB: [&str; 11] = [
     "apply", "set", "replay", "measure", "status", "watch", "clear", "exec", "forward", "programs",
     "down",
 ];
 
 #[test]
-fn examples_of_help_work_in_the_folder_of_the_examples() {
+fn help_examples_work() {
     let pages = help("", &Cli::command());
     assert!(pages.len() > 40);
-    // Measurements of many minutes, which have tests of their own in `bench.rs`.
+    // Skip the benchmarks, which take many minutes and are tested in `bench.rs`.
     let pages = pages
         .into_iter()
         .filter(|page| !page.name.starts_with("longhaul bench "));

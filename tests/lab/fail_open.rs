@@ -46,7 +46,7 @@ impl<'a> Fixture<'a> {
     fn ping(&self) -> Output {
         let target = self.inside.to_string();
         let mut args = vec!["--target", &target, "--net"];
-        // As root the lab has no user namespace of its own.
+        // A lab that was started by root has no separate user namespace.
         if !shares_namespace("user", self.inside) {
             args.extend(["--user", "--preserve-credentials"]);
         }
@@ -81,7 +81,7 @@ impl Drop for Fixture<'_> {
     }
 }
 
-/// Returns whether a process is in the same namespace as this one.
+/// Returns `true` if a process is in the same namespace as this one.
 fn shares_namespace(kind: &str, pid: i32) -> bool {
     namespace("self", kind) == namespace(&pid.to_string(), kind)
 }
@@ -104,7 +104,7 @@ fn child_named(pid: u32, name: &str) -> Option<i32> {
     })
 }
 
-/// Returns whether the `fdinfo` of any file descriptor of the process contains `text`.
+/// Returns `true` if the `fdinfo` of any file descriptor of the process contains `text`.
 fn has_fd_with(pid: i32, text: &str) -> bool {
     let folder = PathBuf::from(format!("/proc/{pid}/fdinfo"));
     std::fs::read_dir(folder)
@@ -116,7 +116,7 @@ fn has_fd_with(pid: i32, text: &str) -> bool {
         })
 }
 
-/// Returns whether the process has a delay line thread.
+/// Returns `true` if the process has a delay line thread.
 fn has_line(pid: i32) -> bool {
     std::fs::read_dir(format!("/proc/{pid}/task"))
         .into_iter()
@@ -203,7 +203,7 @@ fn in_the_same_network(first: i32, second: i32) -> bool {
     first.is_some() && first == second
 }
 
-/// Returns whether the process is gone, or is a zombie that its stopped parent cannot reap.
+/// Returns `true` if the process is gone, or is a zombie that its stopped parent cannot reap.
 fn is_dead(pid: i32) -> bool {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     stat.rsplit_once(") ")

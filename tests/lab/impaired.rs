@@ -30,7 +30,7 @@ fn many_probes() -> [&'static str; 6] {
 }
 
 #[test]
-fn verify_judges_loss_duplicates_and_jitter() {
+fn verify_checks_loss_duplicates_and_jitter() {
     let user = User::all().pop().unwrap();
     user.write("net.csv", MATRIX);
     user.write("net.yaml", FILE);
@@ -133,7 +133,7 @@ fn measure_uses_applied_impairments() {
 }
 
 #[test]
-fn unobservable_impairments_are_not_judged() {
+fn unobservable_impairments_get_no_verdict() {
     let user = User::all().pop().unwrap();
     user.write("net.csv", MATRIX);
     let unproved = "{from: a, rate: 5mbit}, {from: b, service: \"tcp:443\", delay: 60ms}";

@@ -7,7 +7,7 @@ use super::host::{Host, processes_of};
 use super::ping::assert_round_trip;
 use super::user::User;
 
-/// Three nodes; n1→n3 is far, n3→n2 is not impaired.
+/// Three nodes. The path n1→n3 has a long delay, and n3→n2 has none.
 const MATRIX: &str = "0,100,200\n50,0,150\n250,0,0\n";
 
 /// Returns the round-trip times that `ping` reports, in milliseconds.
@@ -131,7 +131,7 @@ fn differences(user: &User) -> usize {
 }
 
 #[test]
-fn reports_taken_and_unknown_names() {
+fn reports_duplicate_and_unknown_names() {
     for user in User::all() {
         user.write("net.csv", MATRIX);
         user.succeed(&["lab", "up", "net.csv", "--detach"]);

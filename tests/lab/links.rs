@@ -217,7 +217,7 @@ fn senders_share_adjustable_downlink() {
 }
 
 #[test]
-fn verify_judges_rates_by_throughput() {
+fn verify_checks_rates_by_measuring_throughput() {
     for user in User::all() {
         user.write("net.csv", MATRIX);
         let nodes = "nodes: {a: {up: 5mbit}, b: {down: 2mbit, queue: 50ms}}";
@@ -246,7 +246,7 @@ fn verify_judges_rates_by_throughput() {
 }
 
 #[test]
-fn trace_keeps_downlink_of_base() {
+fn trace_keeps_downlink_from_base_file() {
     let user = User::all().pop().unwrap();
     up(&user, "nodes: {b: {down: 1mbit, queue: 200ms}}\n");
     user.succeed(&["clear"]);

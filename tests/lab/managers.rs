@@ -57,8 +57,8 @@ fn migrations_survive_leader_loss() {
     // Gossip finds the third manager, whose address was not configured anywhere.
     let registration: f64 = metric(&trial, "registration");
     assert!((1.0..1_000.0).contains(&registration), "{registration} ms");
-    // The simulation makes the same decisions until a leader is lost. After that, milliseconds
-    // decide the election.
+    // The simulation makes the same decisions until a leader is lost. After that, the election
+    // depends on timing differences of milliseconds.
     let order = lines(&trial.join("order.csv"));
     assert!(
         order
@@ -71,7 +71,7 @@ fn migrations_survive_leader_loss() {
     unchanged(&user, &host);
 }
 
-/// Round trips of 500 and 800 ms, longer than Raft's usual timeouts.
+/// Uses round trips of 500 and 800 ms, which are longer than Raft's usual timeouts.
 #[test]
 fn distant_managers_keep_leader_and_migrate() {
     let user = User::all().pop().unwrap();

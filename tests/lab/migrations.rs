@@ -175,7 +175,7 @@ fn migrations_survive_kills_at_every_step() {
 }
 
 #[test]
-fn failed_check_is_undone() {
+fn failed_check_rolls_back_migration() {
     let mut group = Group::new(7411, ['k'; 3], "");
     group.write("unready", "");
     group.restart();
@@ -205,7 +205,7 @@ fn failed_check_is_undone() {
 }
 
 #[test]
-fn wrong_keys_move_nothing() {
+fn mismatched_keys_prevent_migrations() {
     let mut group = Group::new(7412, ['a', 'b', 'c'], "");
     group.restart();
     group.wait_for(|group| {

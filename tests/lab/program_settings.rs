@@ -1,4 +1,4 @@
-//! `user`, `cores` and `memory` of the programs in a lab.
+//! Tests of the `user`, `cores` and `memory` settings of the programs in a lab.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
@@ -63,9 +63,10 @@ fn users_outside_etc_passwd_are_found() {
     }
 }
 
-/// Root can limit programs wherever control groups are writable. Other users depend on the machine.
+/// Root can limit programs wherever control groups are writable. For other users, it depends on the
+/// machine.
 #[test]
-fn limits_apply_or_are_refused_with_advice() {
+fn resource_limits_apply_or_fail_with_advice() {
     for user in User::all() {
         let mut command = lab_up(&user, "cores: 0.5, memory: 64Mi", "cat /proc/self/cgroup");
         let output = command.output().unwrap();

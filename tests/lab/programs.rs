@@ -91,7 +91,8 @@ programs:
     }
 }
 
-/// A program logs the time continuously. Its gaps are at least as long as it was stopped or killed.
+/// A program logs the time continuously. The gaps in its log must be at least as long as the
+/// periods in which it was stopped or killed.
 #[test]
 fn events_stop_and_restart_programs() {
     const PLAN: &str = r#"strategies: [{name: one}]
@@ -220,8 +221,8 @@ fn misbehaving_programs_are_cleaned_up() {
     }
 }
 
-/// In a pod, programs have no PID namespace that would kill them. The holder and init each clean up
-/// if the other dies.
+/// In a pod, programs have no PID namespace whose exit would kill them. The holder process and init
+/// each clean up if the other dies.
 #[test]
 fn cleanup_works_without_namespaces() {
     let mark = format!("5432109{}", std::process::id());

@@ -29,8 +29,8 @@ fn send(user: &User, arguments: &str) -> Child {
         .unwrap()
 }
 
-/// Returns the datagrams that b receives at a port during `work`, and until `silence` seconds pass
-/// without one.
+/// Returns the datagrams that `b` receives on `port` during `work`, and afterwards until none
+/// arrives for `silence` seconds.
 fn receive(user: &User, port: &str, silence: &str, work: impl FnOnce()) -> Vec<Datagram> {
     let (mut sink, mut output) = started(
         user,
@@ -82,19 +82,20 @@ fn longest_delay_ms(user: &User, arguments: &[&str]) -> f64 {
 }
 
 #[test]
-fn backlog_leaves_at_the_new_rate() {
+fn queued_packets_drain_at_new_rate() {
     let user = User::all().pop().unwrap();
     user.write(
         "dip.csv",
         "time,from,to,delay,rate\n0,a,b,20,10mbit\n1,a,b,20,100kbit\n2,a,b,20,10mbit\n",
     );
     let longest = longest_delay_ms(&user, &["dip.csv", "--length", "4s"]);
-    // The queue's own longest wait is 0.92 s. At the old rate it would be 9 s.
+    // The longest wait in the queue should be 0.92 s. It would be 9 s if the queue kept draining at
+    // the old rate.
     assert!((500.0..2_500.0).contains(&longest), "{longest} ms");
 }
 
 #[test]
-fn delivery_trace_pause_holds_packets() {
+fn pause_in_delivery_trace_delays_packets() {
     let user = User::all().pop().unwrap();
     let mut trace = String::new();
     for millis in (1..=1_000).chain(3_001..=4_000) {

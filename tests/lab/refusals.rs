@@ -1,4 +1,5 @@
-//! Systems that refuse namespaces: every command names the cause, and the advice works.
+//! Tests on systems that deny namespaces: every command must report the cause, and the suggested
+//! fix must work.
 //!
 //! All restrictions apply to child processes of an ordinary user only.
 #![allow(unsafe_code)] // `pre_exec` installs a seccomp filter.
@@ -18,10 +19,11 @@ programs:\n  duration: 1s\n  load: [{on: a, run: 'true'}]
 
 const LAB_UP: &str = "./longhaul lab up net.csv --detach";
 
-/// Succeeds if a lab can start.
+/// A shell command that succeeds if a lab can start.
 const UP_AND_DOWN: &str = "./longhaul lab up net.csv --detach && ./longhaul lab down";
 
-/// Root without this capability needs a user namespace, as an ordinary user does.
+/// A command prefix that drops `CAP_SYS_ADMIN`. Without it, root needs a user namespace, as an
+/// ordinary user does.
 const UNPRIVILEGED: &str = "setpriv --bounding-set -sys_admin";
 
 /// Shell functions that replace the tools used in the advice, as the tests have no privileges on
@@ -131,7 +133,7 @@ fn all_commands_explain_the_apparmor_restriction() {
 }
 
 #[test]
-fn apparmor_is_suspected_without_its_sysctl() {
+fn apparmor_is_suggested_when_sysctl_is_missing() {
     let user = ordinary_user();
     let script = format!("{}; {LAB_UP}", restrict_like_ubuntu(&user));
     let message = refusal(&shell(&user, &script).output().unwrap());
@@ -146,7 +148,7 @@ fn apparmor_is_suspected_without_its_sysctl() {
 }
 
 #[test]
-fn limits_are_named_and_can_be_raised() {
+fn reports_limits_and_how_to_raise_them() {
     let user = ordinary_user();
     for (kind, limit) in [("user", 0), ("mnt", 0), ("pid", 0), ("net", 0), ("net", 3)] {
         let close = format!("sysctl -w user.max_{kind}_namespaces={limit}");
@@ -165,7 +167,7 @@ fn limits_are_named_and_can_be_raised() {
 }
 
 #[test]
-fn program_namespace_limits_are_named() {
+fn reports_namespace_limits_for_programs() {
     let user = ordinary_user();
     let script = "sysctl -w user.max_ipc_namespaces=0; ./longhaul run plan.yaml";
     let message = refusal(&in_namespaces(&user, script));
@@ -189,7 +191,7 @@ fn program_namespace_limits_are_named() {
 }
 
 #[test]
-fn missing_capabilities_of_root_are_named() {
+fn reports_missing_root_capabilities() {
     let user = ordinary_user();
     for (dropped, named) in [("-all", "CAP_SYS_ADMIN"), ("-net_admin", "CAP_NET_ADMIN")] {
         let script = format!("setpriv --bounding-set {dropped} {LAB_UP}");
@@ -199,7 +201,7 @@ fn missing_capabilities_of_root_are_named() {
 }
 
 #[test]
-fn chroot_is_named_and_pivot_root_works() {
+fn reports_chroot_but_works_after_pivot_root() {
     let user = ordinary_user();
     let folder = user.folder().display();
     let prepare = "mkdir -p jail && mount --rbind / jail";
@@ -214,7 +216,7 @@ fn chroot_is_named_and_pivot_root_works() {
 }
 
 #[test]
-fn missing_proc_is_named() {
+fn reports_missing_proc() {
     let user = ordinary_user();
     let script = format!("mount -t tmpfs tmpfs /proc; {LAB_UP}");
     let message = refusal(&in_namespaces(&user, &script));
@@ -228,7 +230,7 @@ fn missing_proc_is_named() {
 fn filtered(user: &User, arguments: &[&str], call: libc::c_long, action: u32) -> Output {
     let call = u32::try_from(call).unwrap();
     let mut filter = [
-        // The number of the call is at offset 0.
+        // The system call number is at offset 0.
         (libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, 0, 0),
         (libc::BPF_JMP | libc::BPF_JEQ | libc::BPF_K, 1, call),
         (libc::BPF_RET | libc::BPF_K, 0, action),
@@ -241,7 +243,7 @@ fn filtered(user: &User, arguments: &[&str], call: libc::c_long, action: u32) ->
         k,
     });
     let mut command = user.command(arguments);
-    // SAFETY: the closure makes two system calls, and the kernel copies the filter that it owns.
+    // SAFETY: the closure only makes two system calls. It owns the filter, which the kernel copies.
     unsafe {
         command.pre_exec(move || {
             let program = libc::sock_fprog {
@@ -260,7 +262,7 @@ fn filtered(user: &User, arguments: &[&str], call: libc::c_long, action: u32) ->
 }
 
 #[test]
-fn seccomp_filters_are_named() {
+fn reports_seccomp_filters() {
     let user = ordinary_user();
     let denial = libc::SECCOMP_RET_ERRNO | libc::EPERM.unsigned_abs();
     for (call, action) in [

@@ -344,7 +344,7 @@ fn samples_record_their_step() {
 
 /// Configured loss is not a failure, and leaves enough probes to judge the delay.
 #[test]
-fn intended_loss_passes() {
+fn configured_loss_passes_verification() {
     let user = User::all().pop().unwrap();
     user.write("net.csv", "0,25,25\n25,0,25\n25,25,0\n");
     user.write(

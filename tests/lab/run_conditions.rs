@@ -11,8 +11,8 @@ use crate::user::User;
 /// One-way delays; instances are on a and d.
 const DELAYS: &str = ",a,b,c,d\na,0,200,20,30\nb,200,0,200,200\nc,20,200,0,12\nd,30,200,12,0\n";
 
-/// `b` is near `a` and far from `d`; `AFTER` reverses that. The far delay is long enough to tell it
-/// from the near one on a busy machine.
+/// The delays before the change: `b` is near `a` and far from `d`. `AFTER` reverses that. The far
+/// delay is long enough to be distinguishable from the near one on a busy machine.
 const BEFORE: &str = ",a,b,c,d\na,0,10,20,30\nb,10,0,15,600\nc,20,15,0,12\nd,30,600,12,0\n";
 const AFTER: &str = ",a,b,c,d\na,0,600,20,30\nb,600,0,15,5\nc,20,15,0,12\nd,30,5,12,0\n";
 
@@ -246,7 +246,7 @@ fn delay_change_reaches_packets_and_proxies() {
                 "as {}: {same:?}",
                 user.name()
             );
-            // Requests that had ended before are excluded: a slow start may have lost some.
+            // Exclude requests that ended before the change, since a slow start may have lost some.
             let lost: Vec<_> = requests
                 .iter()
                 .filter(|line| number(line, "intended_ms") + number(line, "latency_ms") >= begun)

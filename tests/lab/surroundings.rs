@@ -1,4 +1,4 @@
-//! Labs in unusual environments set up by a parent process, a script or another user.
+//! Tests of labs in unusual environments set up by a parent process, a script or another user.
 #![allow(unsafe_code)] // `pre_exec` runs between fork and exec.
 
 use std::io::{BufRead, BufReader, Read, Write};

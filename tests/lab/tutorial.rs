@@ -11,14 +11,16 @@ const PAGE: &str = include_str!("../../docs/tutorial.md");
 /// Time that etcd, its disk and a busy machine may add to a write.
 const OVERHEAD_MS: f64 = 60.0;
 
-/// A reader's shell in an empty folder, with the tutorial's commands that have not run yet.
+/// Simulates a reader's shell in an empty folder. Holds the tutorial's commands that have not run
+/// yet.
 struct Reader {
     user: User,
     commands: std::vec::IntoIter<&'static str>,
 }
 
 impl Reader {
-    /// Saves each block that follows a file name and a colon, and collects the prompted commands.
+    /// Saves each code block that follows a file name and a colon, and collects the commands that
+    /// follow a prompt.
     fn new(user: User) -> Self {
         let parts: Vec<&str> = PAGE.split("```").collect();
         let mut commands = Vec::new();
@@ -99,7 +101,7 @@ fn tutorial_works_as_written() {
             return;
         }
     }
-    // The last user is not root. After a panic, the removal of its folder ends the lab.
+    // The last user is not root. If the test panics, removing that user's folder stops the lab.
     let mut reader = Reader::new(User::all().pop().unwrap());
 
     reader.expect("verify", "PASS");

@@ -68,7 +68,7 @@ impl User {
         }
     }
 
-    /// Returns whether this user differs from the one that runs the tests.
+    /// Returns `true` if this user differs from the one that runs the tests.
     pub(crate) fn is_other(&self) -> bool {
         self.ordinary
     }

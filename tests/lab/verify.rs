@@ -95,7 +95,7 @@ fn check_result(text: &str) {
 }
 
 #[test]
-fn verifies_ipv6_and_subtracted_base() {
+fn verifies_ipv6_with_baseline_subtracted() {
     for user in User::all() {
         user.write("net.csv", MATRIX);
         user.succeed(

@@ -76,7 +76,7 @@ fn read(user: &User, file: &str) -> Vec<u8> {
 }
 
 #[test]
-fn verify_is_exact() {
+fn verify_measures_exact_delays() {
     for user in users() {
         let [json, _] = run(
             &user,
@@ -120,7 +120,7 @@ fn seed_determines_all_randomness() {
 }
 
 #[test]
-fn lab_run_saves_results_on_both_clocks() {
+fn lab_run_saves_results_in_either_time_mode() {
     for user in users() {
         let longhaul = user.command(&[]).get_program().to_str().unwrap().to_owned();
         // Another lab must not confuse the script's commands.
@@ -176,7 +176,7 @@ fn syscall_and_fsync_costs_are_configurable() {
 }
 
 #[test]
-fn busy_waits_finish_and_warn_if_unrepeatable() {
+fn busy_waits_finish_and_warn_if_nondeterministic() {
     let user = users().pop().unwrap();
     let on_clock =
         "python3 -c 'import time\nend = time.time() + 0.1\nwhile time.time() < end: pass'";
@@ -327,7 +327,7 @@ fn plan_is_deterministic_across_workers_and_resume() {
 }
 
 #[test]
-fn starter_plan_takes_two_round_trips() {
+fn starter_plan_measures_two_round_trips() {
     let user = users().pop().unwrap();
     user.succeed(&["plan", "new", "programs", "--output", "plan.yaml"]);
     let command = "run plan.yaml --set testbed=virtual --trial p0-t0-r0-s0 --output out";
@@ -450,7 +450,7 @@ programs:
 "#;
 
 #[test]
-fn shards_repeat_trial_and_its_variables() {
+fn shard_reproduces_trial_of_full_run() {
     let user = users().pop().unwrap();
     user.write("plan.yaml", CLOCK_PLAN);
     run(&user, &["run", "plan.yaml", "--output", "whole"], 0);
@@ -502,7 +502,7 @@ fn shards_repeat_trial_and_its_variables() {
 }
 
 #[test]
-fn balancing_repeats_in_virtual_time() {
+fn balancing_is_deterministic_in_virtual_time() {
     let user = users().pop().unwrap();
     user.write(
         "plan.yaml",

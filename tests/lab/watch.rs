@@ -96,13 +96,13 @@ fn intended_impairments_are_not_errors() {
 }
 
 #[test]
-fn names_paths_outside_tolerance_and_fails() {
+fn lists_paths_outside_tolerance_and_fails() {
     for user in User::all() {
-        // Errors of `n1` and `n2` are excused if their delay lines are late. `n3` has no delay
-        // line.
+        // Errors on paths from `n1` and `n2` are tolerated if their delay lines run late. `n3` has
+        // no delay line.
         user.write("net.csv", "0,100,200\n50,0,150\n0,0,0\n");
         user.succeed(&["lab", "up", "net.csv", "--detach"]);
-        // No measurement is that exact.
+        // No real measurement can meet this tolerance.
         let output = user.run(&["watch", "--rounds", "1", "--tolerance", "1ns"]);
         let printed = String::from_utf8(output.stdout).unwrap();
         assert_eq!(output.status.code(), Some(1), "{printed}");

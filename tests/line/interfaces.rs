@@ -185,8 +185,8 @@ pub(crate) fn tunnelled_traffic_is_delayed() {
     assert_eq!(tc.traffic().unwrap().dropped, 0);
 }
 
-/// The capture program passes on large segments for the kernel to split. With filters, the line
-/// splits them.
+/// With BPF capture, large segments are passed on for the kernel to split. With capture by filters,
+/// the delay line splits them.
 pub(crate) fn large_segments_are_delayed_once() {
     if programs::find_or_skip("ethtool").is_none() {
         return;
@@ -218,7 +218,7 @@ fn tun() -> File {
         .write(true)
         .open("/dev/net/tun")
         .unwrap();
-    // SAFETY: all-zero is a valid value of this plain structure.
+    // SAFETY: all zeros is a valid value for this plain C struct.
     let mut request: libc::ifreq = unsafe { std::mem::zeroed() };
     for (to, from) in request.ifr_name.iter_mut().zip(b"tun0") {
         *to = libc::c_char::from_ne_bytes([*from]);
@@ -228,7 +228,7 @@ fn tun() -> File {
     // SAFETY: the kernel reads the request, which outlives the call.
     unsafe { make_tun(file.as_raw_fd(), &raw const request) }.unwrap();
     run("ip address add 10.78.0.1/24 dev tun0");
-    // Disable address generation before bringing it up, or it sends packets of its own.
+    // Disable address generation before bringing the device up, or the kernel sends packets on it.
     run("ip link set tun0 addrgenmode none");
     run("ip link set tun0 up");
     file

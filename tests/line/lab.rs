@@ -15,7 +15,7 @@ use longhaul::units::Delay;
 use longhaul_harness::{Holder, namespaces, root_or_skip};
 use nix::sched::{CloneFlags, setns};
 
-/// Time after which anything in a test counts as stuck.
+/// Timeout for any wait in a test.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The user that a test runs as.
@@ -36,7 +36,8 @@ pub(crate) fn inside(user: User, body: impl FnOnce()) {
     }
 }
 
-/// This namespace with `eth0`, `lh0` and `lh1`, and another one at the other end of `eth0`.
+/// Two network namespaces: the current one (the near side) with `eth0`, `lh0` and `lh1`, and
+/// another (the far side) at the other end of `eth0`.
 ///
 /// Packets to `10.77.0.2`, `10.77.0.3` and their IPv6 equivalents are redirected; those to `.4` are
 /// not.
@@ -45,7 +46,7 @@ pub(crate) struct Lab {
 }
 
 impl Lab {
-    /// Builds both sides.
+    /// Sets up the near and the far side.
     pub(crate) fn new() -> Self {
         let lab = Self {
             far: Holder::network(),
@@ -160,7 +161,7 @@ pub(crate) fn run(command: &str) -> String {
     stdout.into_owned()
 }
 
-/// Starts a line with the given prefixes and delays in milliseconds.
+/// Starts a delay line with the given prefixes and delays in milliseconds.
 pub(crate) fn line(paths: &[(&str, u64)]) -> Line {
     let line = Line::start(&LineConfig::default()).unwrap();
     line.set_paths(&table(paths)).unwrap();

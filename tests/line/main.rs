@@ -247,7 +247,7 @@ fn rapid_updates_lose_no_packets() {
     let counted = std::sync::Arc::clone(&arrived);
     let sending = std::thread::spawn(move || {
         for number in 0..PACKETS {
-            // Overdue packets follow at once; a machine that is too slow sends for longer.
+            // Overdue packets are sent immediately, so a slow machine only takes longer.
             while begun.elapsed() < Duration::from_micros(100) * number
                 || number - arrived.load(std::sync::atomic::Ordering::Relaxed) >= MAX_IN_FLIGHT
             {

@@ -1,4 +1,4 @@
-//! `longhaul run --on slurm` on a real Slurm, in namespaces of its own.
+//! Tests of `longhaul run --on slurm` against a real Slurm, which runs in separate namespaces.
 
 #[path = "../support/campaign.rs"]
 mod campaign;

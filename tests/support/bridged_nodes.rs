@@ -18,10 +18,10 @@ use longhaul::units::Span;
 use longhaul_harness::{namespaces, programs};
 use nix::sched::{CloneFlags, unshare};
 
-/// Set in the process that runs inside the namespaces.
+/// Environment variable that is set in the process that runs inside the namespaces.
 const INSIDE: &str = "LONGHAUL_TEST_INSIDE_NAMESPACES";
 
-/// Moves a process with one thread into a user and a network namespace of its own.
+/// Moves the calling process, which must be single-threaded, into new user and network namespaces.
 pub fn enter_own_namespaces() {
     if std::env::var_os(INSIDE).is_none() {
         let status = programs::command("unshare")
@@ -33,14 +33,14 @@ pub fn enter_own_namespaces() {
     }
 }
 
-/// Runs `body` of the calling test in a user and a network namespace of its own.
+/// Runs `body` of the calling test in new user and network namespaces.
 pub fn in_own_namespaces(body: impl FnOnce()) {
     namespaces::run(namespaces::UNPRIVILEGED, body);
 }
 
 type Job = Box<dyn FnOnce() + Send>;
 
-/// A thread in a network namespace of its own.
+/// A thread that runs in a separate network namespace.
 pub struct Node {
     jobs: Option<Sender<Job>>,
     thread: Option<JoinHandle<()>>,

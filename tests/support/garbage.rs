@@ -106,8 +106,8 @@ fn v6_packet(
     packet
 }
 
-/// Returns messages that the two-node measurement `run` must ignore, each with whether to give it a
-/// valid checksum.
+/// Returns messages that the two-node measurement `run` must ignore. The flag is `true` for those
+/// that get a valid checksum.
 fn messages(run: u64, [request, reply]: [u8; 2]) -> Vec<(Vec<u8>, bool)> {
     let good = |kind| probe(kind, run, 1, 0, 0);
     let mut all = vec![

@@ -14,7 +14,7 @@ use longhaul::shaping::{Abilities, BackendChoice, Row};
 /// A node that only supports `clear`, which reports 7 operations.
 #[derive(Default)]
 pub(crate) struct IdleNode {
-    /// Whether `clear` was called.
+    /// True if `clear` was called.
     pub(crate) cleared: bool,
 }
 

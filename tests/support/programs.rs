@@ -14,7 +14,7 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
 pub(crate) struct Program {
     pub(crate) child: Child,
     pub(crate) announcement: serde_json::Value,
-    /// Files that it needs while it runs.
+    /// A temporary folder with files that the process needs while it runs.
     pub(crate) files: Option<tempfile::TempDir>,
 }
 
@@ -41,7 +41,7 @@ impl Program {
         }
     }
 
-    /// Returns the address that it listens on.
+    /// Returns the address that the process listens on.
     pub(crate) fn address(&self) -> SocketAddr {
         self.announcement["listening"]
             .as_str()
@@ -67,7 +67,7 @@ impl Program {
         }
     }
 
-    /// Returns its resident memory, in kB.
+    /// Returns the resident memory of the process, in kB.
     pub(crate) fn resident(&self) -> u64 {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.child.id())).unwrap();
         let line = status

@@ -7,8 +7,8 @@ use crate::source::Source;
 /// Maximum number of lines of a file without its tests.
 const MAX_LINES: usize = 500;
 
-/// Folders and files that must be free of side effects. So must every file whose first line says
-/// "Pure".
+/// Folders and files that must be free of side effects. The rule also applies to every file whose
+/// first line contains "Pure".
 pub(crate) const PURE: &[&str] = &[
     "src/core/src/wording.rs",
     "src/core/src/formats.rs",

@@ -190,7 +190,7 @@ fn line_of(tree: &TokenTree) -> usize {
     tree.span().start().line
 }
 
-/// Returns whether the trees start with `#[cfg(test)]` or `#[test]`.
+/// Returns `true` if the trees start with `#[cfg(test)]` or `#[test]`.
 fn is_test_attribute(trees: &[TokenTree]) -> bool {
     let [TokenTree::Punct(punct), TokenTree::Group(attribute), ..] = trees else {
         return false;
@@ -243,7 +243,8 @@ fn flatten(trees: &[TokenTree], words: &mut Vec<Word>) {
             TokenTree::Literal(_) => word("\"\"", line),
             TokenTree::Punct(punct) => {
                 joined.push(punct.as_char());
-                // Only `::` is needed as one word.
+                // `::` is the only multi-character punctuation that the rules need as a single
+                // token.
                 if punct.as_char() == ':' && punct.spacing() == Spacing::Joint && joined.len() == 1
                 {
                     continue;

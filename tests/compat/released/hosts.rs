@@ -46,7 +46,7 @@ fn assert_round_trip(fixture: &Fixture, ms: f64) {
 }
 
 #[test]
-fn versions_control_each_others_hosts() {
+fn old_and_new_versions_share_hosts() {
     in_own_namespaces(|| {
         let fixture = Fixture::new(2);
         fixture.inventory("edge.yaml", by_v4, |host| {
@@ -104,7 +104,7 @@ fn push_keeps_existing_delays() {
 }
 
 #[test]
-fn keeper_upgrade_disturbs_no_packet() {
+fn keeper_upgrade_does_not_disturb_traffic() {
     in_own_namespaces(|| {
         let fixture = Fixture::new(2);
         fixture.inventory("edge.yaml", by_v4, |host| {
@@ -116,7 +116,8 @@ fn keeper_upgrade_disturbs_no_packet() {
         succeed(&fixture, &released, "apply near.csv --detach --for 1h");
         let keepers = fixture.processes(0);
         let pings = fixture.begin_on(1, &format!("ping -n -i 0.004 -w 6 {}", v4(0)));
-        // This is what a command does when a host's keeper does not understand its request.
+        // Replace the agent, as a command does when a host's keeper does not understand its
+        // request.
         install(&fixture, Path::new(CURRENT));
         let session = [
             "session",

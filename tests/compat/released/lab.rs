@@ -1,4 +1,4 @@
-//! Checks that each version lists, enters, changes and stops a lab of the other.
+//! Checks that each version can list, enter, change and stop a lab that the other version started.
 
 use std::path::Path;
 use std::process::Command;
@@ -9,7 +9,7 @@ use crate::program;
 const CURRENT: &str = env!("CARGO_BIN_EXE_longhaul");
 
 #[test]
-fn versions_control_each_others_labs() {
+fn old_and_new_versions_share_labs() {
     let released = program::released();
     for (first, second) in [
         (released.as_path(), Path::new(CURRENT)),

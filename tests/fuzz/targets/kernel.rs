@@ -1,4 +1,5 @@
-//! Input from kernels, other tools and networks: netlink, packets, frames, the lab's control lines.
+//! Fuzz targets for input from kernels, other tools and networks: netlink messages, packets, frames
+//! and the lab's control protocol.
 
 use longhaul::testbed::lab;
 use longhaul::{measure, netlink, tc};

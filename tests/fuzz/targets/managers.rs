@@ -24,7 +24,8 @@ pub(crate) const DOMAINS: &[&str] = &[
     "}",
 ];
 
-/// Checks that the cut of a parsed file of services is at most its total affinity.
+/// Parses a file of services, and checks that the affinity between different domains (the cut) is
+/// at most the total affinity.
 pub(crate) fn domains(bytes: &[u8]) {
     let names = ["x", "y"].map(str::to_owned);
     match Domains::parse("d.yaml", bytes, &names) {

@@ -216,7 +216,8 @@ pub(crate) fn any(bytes: &[u8]) {
 
 /// Asserts that writing and reading `matrix` in every format preserves its delays exactly.
 pub(crate) fn assert_round_trips(matrix: &DelayMatrix) {
-    // A short list may name many nodes, and the bounds are for parsing, not for writing all paths.
+    // Skip large matrices. A short list may name many nodes, and the resource limits are meant for
+    // parsing, not for writing all paths.
     if matrix.len() > 64 {
         return;
     }
@@ -225,7 +226,7 @@ pub(crate) fn assert_round_trips(matrix: &DelayMatrix) {
         (again.names(), again.delays(), &again.metadata),
         (matrix.names(), matrix.delays(), &matrix.metadata)
     );
-    // Comments do not depend on the unit, so with thousands of them one unit is enough.
+    // Comments do not depend on the unit, so test only one unit if there are thousands of comments.
     let units = if matrix.metadata.comments.len() > 1_000 {
         1
     } else {

@@ -171,7 +171,8 @@ pub(crate) const PROXY: &[&str] = &[
     "]",
 ];
 
-/// Checks that what was read is within the bounds that the rest of the proxy relies on.
+/// Parses a proxy configuration, and checks that its values are within the bounds that the rest of
+/// the proxy relies on.
 pub(crate) fn proxy_config(bytes: &[u8]) {
     let Ok(text) = std::str::from_utf8(bytes) else {
         return;

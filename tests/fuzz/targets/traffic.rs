@@ -1,4 +1,4 @@
-//! Files of edges and names, and files of queries.
+//! Fuzz targets for the traffic input files: edges, names and queries.
 
 use std::time::Duration;
 

@@ -175,7 +175,7 @@ pub(crate) const INVENTORY: &[&str] = &[
     "-1",
 ];
 
-/// Checks that what was read keeps the promises that the rest of the program relies on.
+/// Parses an inventory, and checks the invariants that the rest of the program relies on.
 pub(crate) fn inventory(bytes: &[u8]) {
     let Ok(text) = std::str::from_utf8(bytes) else {
         return;

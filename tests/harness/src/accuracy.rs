@@ -1,8 +1,8 @@
 //! Bounds on the error of a delay.
 //!
-//! A busy machine can make any packet late, but none early. In real time the tests therefore judge
-//! the minimum of many probes. In virtual time (`tests/uml/run`) computing takes no time, so they
-//! judge every probe.
+//! A busy machine can make any packet late, but never early. In real time the tests therefore check
+//! the minimum of many probes. In virtual time (`tests/uml/run`) computation takes no time, so they
+//! check every probe.
 
 /// Largest one-way error of the fastest of many probes in real time, in milliseconds.
 const MAX_REAL_ERROR_MS: f64 = 0.5;
@@ -13,7 +13,7 @@ pub const MAX_VIRTUAL_NETEM_ERROR_MS: f64 = 0.005;
 /// Largest one-way error of the user-space line in virtual time, in milliseconds.
 pub const MAX_VIRTUAL_LINE_ERROR_MS: f64 = 0.05;
 
-/// Results are printed with three decimals.
+/// Allowance for rounding, since results are printed with three decimals.
 const ROUNDING_MS: f64 = 0.001;
 
 /// Arguments of `ping` for one batch of probes, before the destination.
@@ -22,15 +22,15 @@ pub const PING_BATCH: [&str; 8] = ["-q", "-n", "-c", "20", "-i", "0.01", "-W", "
 /// Number of batches after which a minimum that is still too high is a failure.
 const MAX_BATCHES: usize = 15;
 
-/// Returns whether the test runs in virtual time.
+/// Returns `true` if the test runs in virtual time.
 pub fn time_is_virtual() -> bool {
     std::env::var_os("LONGHAUL_VIRTUAL_TIME").is_some()
 }
 
 /// Returns the value of `--tolerance` for a command whose verdict must be PASS.
 ///
-/// Verdicts judge medians. In real time these depend on the machine's load, so the tolerance is
-/// wide, and [`assert_minimum`] or [`assert_round_trip`] checks the accuracy.
+/// Verdicts are based on medians. In real time, medians depend on the machine's load, so the
+/// tolerance is wide, and [`assert_minimum`] or [`assert_round_trip`] checks the accuracy.
 pub fn tolerance() -> &'static str {
     if time_is_virtual() {
         "0%,50us"
@@ -39,7 +39,7 @@ pub fn tolerance() -> &'static str {
     }
 }
 
-/// Returns the largest error of the fastest of many packets on one path, in milliseconds.
+/// Returns the largest allowed error for the fastest of many packets on one path, in milliseconds.
 pub fn max_error_ms() -> f64 {
     if time_is_virtual() {
         MAX_VIRTUAL_LINE_ERROR_MS
@@ -48,7 +48,7 @@ pub fn max_error_ms() -> f64 {
     }
 }
 
-/// Asserts that the fastest of many probes took its one-way delay.
+/// Asserts that the fastest of many probes matches the intended one-way delay.
 #[track_caller]
 pub fn assert_minimum(path: &str, intended_ms: f64, minimum_ms: f64) {
     assert_within(path, intended_ms, minimum_ms, max_error_ms());
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn busy_batches_do_not_fail_a_round_trip() {
+    fn round_trip_check_retries_slow_batches() {
         let mut minima = [47.0, 42.5, 40.08].into_iter();
         assert_round_trip("a, b", 40.0, || summary(minima.next().expect("a batch")));
     }

@@ -1,7 +1,8 @@
-//! The contract of every kind of testbed, checked through the `longhaul` binary and `ping`.
+//! The contract that every kind of testbed must satisfy, checked through the `longhaul` binary and
+//! `ping`.
 //!
-//! The sixth rule, that only the right namespace is changed, needs an engine that lies. It is
-//! checked in `tests/containers/contract.rs`.
+//! The sixth rule, that only the right namespace is changed, needs a container engine that reports
+//! wrong data. It is checked in `tests/containers/contract.rs`.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -27,7 +28,7 @@ pub trait Subject {
     /// Returns a folder that longhaul can read and write.
     fn folder(&self) -> PathBuf;
 
-    /// Starts longhaul, with both of its outputs in `output`.
+    /// Starts longhaul, with its standard output and standard error redirected to `output`.
     fn start(&self, arguments: &[&str], output: File) -> Child;
 
     /// Returns the options that select the testbed.
@@ -54,7 +55,7 @@ pub trait Subject {
         None
     }
 
-    /// Returns whether it is a lab, whose delays need no holder.
+    /// Returns `true` if the testbed is a lab, whose delays persist without a running command.
     fn is_lab(&self) -> bool {
         false
     }
@@ -132,8 +133,8 @@ impl Running {
         self.finish()
     }
 
-    /// Waits until the holder reports lost delays, then interrupts it unless it exits by itself, as
-    /// it does when all are lost.
+    /// Waits until the command that holds the delays reports lost ones. Then interrupts the
+    /// command, unless it exits by itself, as it does when all delays are lost.
     fn interrupt_unless_it_notices(mut self) -> (i32, String) {
         wait_until("the holder notices", || {
             self.output().contains("another command")
@@ -208,7 +209,7 @@ fn write_files(folder: &Path, entries: &[&str]) {
 }
 
 impl Suite<'_> {
-    /// Starts a command line, in which `@` stands for the folder.
+    /// Starts a command line, in which `@` is replaced with the test's folder.
     fn start(&mut self, command: &str, options: &str) -> Running {
         self.commands += 1;
         let output = self.folder.join(format!("output-{}", self.commands));
@@ -298,7 +299,7 @@ impl Suite<'_> {
     }
 
     fn cut_path_is_measured(&mut self) {
-        // `verify` starts a lab of its own.
+        // `verify` starts a separate lab.
         let options = if self.subject.is_lab() {
             ""
         } else {
@@ -331,7 +332,8 @@ impl Suite<'_> {
                     .is_some_and(|ping| is_delayed(&ping))
             });
             self.run("status", 0);
-            // It has sent packets before it was delayed.
+            // The new node may have sent packets before it was delayed, which makes the command
+            // fail.
             let (code, output) = holder.interrupt();
             assert!(
                 code == 1 || output.contains("from its first packet"),

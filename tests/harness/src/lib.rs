@@ -1,4 +1,4 @@
-//! Shared code of the tests of all crates.
+//! Test helpers shared by all crates.
 //!
 //! A test never passes silently without its checks. If something optional is missing, it calls
 //! [`skip`]. If something essential is missing, it panics with the command that installs it.
@@ -16,7 +16,7 @@ mod skip;
 pub use holder::Holder;
 pub use skip::{root_or_skip, skip};
 
-/// Returns whether the test runs as root, possibly of a user namespace.
+/// Returns `true` if the test runs as root, possibly of a user namespace.
 pub fn is_root() -> bool {
     nix::unistd::geteuid().is_root()
 }

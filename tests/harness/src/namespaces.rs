@@ -1,4 +1,4 @@
-//! Runs tests in namespaces of their own.
+//! Runs tests in new namespaces.
 //!
 //! A process with several threads cannot enter a user namespace. So a test starts its executable
 //! again under `unshare`, and that copy runs the test's body.
@@ -11,7 +11,8 @@ use std::sync::OnceLock;
 
 use crate::{is_root, programs, skip};
 
-/// Set in the copy, to the variant of the test that it runs.
+/// Environment variable that is set in the re-executed test process. Its value is the variant of
+/// the test to run.
 const INSIDE: &str = "LONGHAUL_TEST_INSIDE";
 
 /// The user and group `nobody`, which every system has.
@@ -20,7 +21,7 @@ pub const NOBODY: u32 = 65_534;
 /// Arguments of `unshare` for a network namespace that needs no privileges.
 pub const UNPRIVILEGED: &[&str] = &["--user", "--map-root-user", "--net"];
 
-/// Returns whether this process is the copy inside the namespaces.
+/// Returns `true` if this is the re-executed test process inside the namespaces.
 pub fn is_inside() -> bool {
     variant().is_some()
 }
@@ -89,7 +90,7 @@ pub fn run_as_ordinary_user(body: impl FnOnce()) {
 }
 
 /// Runs the test called `test` again under `unshare` with these arguments, and asserts that it
-/// passes. The copy gets `variant` from [`variant`].
+/// passes. The child process can read `variant` with [`variant`].
 pub fn rerun(arguments: &[&str], test: &str, variant: &str) {
     require();
     rerun_under(programs::command("unshare").args(arguments), test, variant);
@@ -110,7 +111,7 @@ fn assert_passes(command: &mut Command, test: &str, variant: &str) {
     let stderr = String::from_utf8_lossy(&output.stderr);
     skip::forward(&stderr);
     print!("{stdout}{stderr}");
-    // A wrong name would select no test, and succeed.
+    // With a wrong name, the child would run no test and still succeed.
     assert!(
         output.status.success() && stdout.contains(" 1 passed"),
         "`{test}` ({variant}) failed in its namespaces: {}",

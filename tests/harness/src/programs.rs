@@ -1,4 +1,4 @@
-//! Other programs that tests run.
+//! Finds the external programs that tests run.
 
 use std::env;
 use std::ffi::OsString;
@@ -38,7 +38,7 @@ pub fn require(name: &str) -> PathBuf {
     find(name).unwrap_or_else(|| panic!("{}", missing(name)))
 }
 
-/// Returns a command for a required program, which can in turn find the others.
+/// Returns a command for a required program, with a `PATH` in which it can find the other programs.
 pub fn command(name: &str) -> Command {
     let mut command = Command::new(require(name));
     command.env("PATH", search_path());

@@ -6,13 +6,13 @@ use std::io::Write;
 /// Start of every line that reports a skip.
 const PREFIX: &str = "SKIP: ";
 
-/// Reports that the calling test leaves out some or all of its checks.
+/// Reports that the calling test skips some or all of its checks.
 pub fn skip(reason: impl Display) {
     let reason = reason.to_string().trim().replace('\n', "; ");
     report(&format!("{}: {reason}", crate::test_name()));
 }
 
-/// Returns whether the test runs as root, and reports a skip if it does not.
+/// Returns `true` if the test runs as root, and reports a skip if it does not.
 #[must_use]
 pub fn root_or_skip() -> bool {
     let is_root = crate::is_root();
@@ -23,7 +23,7 @@ pub fn root_or_skip() -> bool {
     is_root
 }
 
-/// Repeats the skips in the captured `output` of a child process.
+/// Prints the skip reports found in the captured `output` of a child process.
 pub(crate) fn forward(output: &str) {
     for line in output.lines().filter_map(|line| line.strip_prefix(PREFIX)) {
         report(line);
@@ -31,8 +31,8 @@ pub(crate) fn forward(output: &str) {
 }
 
 fn report(line: &str) {
-    // The test runner discards the output of `eprintln!` for a test that passes. A single write
-    // keeps the line whole among those of other threads.
+    // Write directly, because the test runner discards `eprintln!` output of passing tests. A
+    // single write keeps the line from interleaving with the output of other threads.
     let line = format!("\n{PREFIX}{line}\n");
     std::io::stderr()
         .write_all(line.as_bytes())
@@ -45,7 +45,8 @@ mod tests {
 
     use crate::namespaces;
 
-    /// Runs itself as a test runner that captures output, and once more below that.
+    /// Re-executes itself twice: under a test runner that captures output, and from there through
+    /// `rerun_under`.
     #[test]
     fn skip_survives_capture_and_rerun() {
         const TEST: &str = "skip::tests::skip_survives_capture_and_rerun";
