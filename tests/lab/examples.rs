@@ -127,7 +127,11 @@ fn seconds(example: &str) -> u32 {
         && !["--rounds", "--check", "--dry-run"]
             .iter()
             .any(|word| example.contains(word));
-    if is_endless { INTERRUPT_AFTER_SECONDS } else { TIMEOUT_SECONDS }
+    if is_endless {
+        INTERRUPT_AFTER_SECONDS
+    } else {
+        TIMEOUT_SECONDS
+    }
 }
 
 /// Runs the lines in order in a new folder, and returns their outputs.
