@@ -119,8 +119,8 @@ fn pure_modules_have_no_side_effects() {
     assert_findings(
         rules::purity,
         "src/a.rs",
-        "//! Tea. Pure.\nuse nix::unistd;",
-        &["src/a.rs:2: a pure module uses nix::unistd"],
+        "//! Tea. Performs no\n//! I/O.\nuse nix::unistd;",
+        &["src/a.rs:3: a pure module uses nix::unistd"],
     );
     assert_findings(
         rules::purity,

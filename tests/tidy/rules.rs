@@ -8,7 +8,7 @@ use crate::source::Source;
 const MAX_LINES: usize = 500;
 
 /// Folders and files that must be free of side effects. The rule also applies to every file whose
-/// first line contains "Pure".
+/// summary says "Performs no I/O" or "Pure".
 pub(crate) const PURE: &[&str] = &[
     "src/core/src/wording.rs",
     "src/core/src/formats.rs",
@@ -197,8 +197,13 @@ pub(crate) fn purity(source: &Source) -> Vec<Finding> {
 }
 
 fn calls_itself_pure(source: &Source) -> bool {
-    let summary = source.text.lines().next().unwrap_or_default();
-    summary.contains("Pure") || summary.ends_with("pure.")
+    let lines: Vec<&str> = source
+        .text
+        .lines()
+        .map_while(|line| line.strip_prefix("//! "))
+        .collect();
+    let summary = lines.join(" ");
+    summary.contains("Performs no I/O") || lines.first().is_some_and(|line| line.contains("Pure"))
 }
 
 /// Requires skips to be reported by `longhaul_harness::skip`, as the test runner hides other

@@ -1,4 +1,4 @@
-//! Decides when to ping a supervised process, and when it counts as hung. Pure.
+//! Decides when to ping a supervised process, and when it counts as hung. Performs no I/O.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! The link that a lab's nodes share: their fixed addresses, and its effect on rows. Pure.
+//! The link that a lab's nodes share: their fixed addresses, and its effect on rows. Performs no
+//! I/O.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};

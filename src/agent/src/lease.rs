@@ -1,4 +1,5 @@
-//! Tracks the leases that keep delays in place: those of sessions, and detached ones. Pure.
+//! Tracks the leases that keep delays in place: those of sessions, and detached ones. Performs no
+//! I/O.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! Application models: services, their demands and traffic, and the call trees of requests. Pure.
+//! Application models: services, their demands and traffic, and the call trees of requests.
+//! Performs no I/O.
 
 mod calls;
 mod document;

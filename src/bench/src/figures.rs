@@ -1,4 +1,5 @@
-//! Benchmark results: repeated values, their median, and comparisons with baselines. Pure.
+//! Benchmark results: repeated values, their median, and comparisons with baselines. Performs no
+//! I/O.
 
 use serde::Serialize;
 

@@ -1,4 +1,4 @@
-//! Formats benchmark results as text and as JSON. Pure.
+//! Formats benchmark results as text and as JSON. Performs no I/O.
 
 use serde::Serialize;
 

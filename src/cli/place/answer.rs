@@ -1,4 +1,5 @@
-//! Formats the result of `longhaul place` as text, as JSON and as a placement file. Pure.
+//! Formats the result of `longhaul place` as text, as JSON and as a placement file. Performs no
+//! I/O.
 
 use std::fmt::Write;
 

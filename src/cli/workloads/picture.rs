@@ -1,4 +1,4 @@
-//! The traffic of a namespace as a picture. Pure.
+//! The traffic of a namespace as a picture. Performs no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 

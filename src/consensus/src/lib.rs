@@ -1,4 +1,4 @@
-//! Domains that agree on migrations of services, as in DREAMS. Pure.
+//! Domains that agree on migrations of services, as in DREAMS. Performs no I/O.
 //!
 //! - [`Domains`]: services, their affinities and their locations.
 //! - [`manager`]: the manager of a domain; [`EventRecord`] is an entry of its event log.

@@ -1,4 +1,5 @@
-//! Escapes CSV cells that a spreadsheet would treat as formulas, using a leading apostrophe. Pure.
+//! Escapes CSV cells that a spreadsheet would treat as formulas, using a leading apostrophe.
+//! Performs no I/O.
 
 use std::borrow::Cow;
 

@@ -1,4 +1,5 @@
-//! Identifiers of longhaul's JSON formats, stored in each document's `format` field. Pure.
+//! Identifiers of longhaul's JSON formats, stored in each document's `format` field. Performs no
+//! I/O.
 //!
 //! Files from older versions have no such field. A breaking change increments the version number.
 

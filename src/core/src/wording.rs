@@ -1,4 +1,5 @@
-//! Sanitises untrusted text for messages: one line, no control characters, bounded length. Pure.
+//! Sanitises untrusted text for messages: one line, no control characters, bounded length. Performs
+//! no I/O.
 //!
 //! All user-visible text is filtered with [`is_terminal_control`]: single strings by [`excerpt`]
 //! and [`OneLine`], whole outputs by `terminal::Shown`.

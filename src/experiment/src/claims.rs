@@ -1,4 +1,4 @@
-//! Renders the claims of many runs as one Markdown page, by publication and ID. Pure.
+//! Renders the claims of many runs as one Markdown page, by publication and ID. Performs no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;

@@ -1,4 +1,4 @@
-//! [`Table`]: a trial's CSV file, with columns defined by a [`TableRow`] struct. Pure.
+//! [`Table`]: a trial's CSV file, with columns defined by a [`TableRow`] struct. Performs no I/O.
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};

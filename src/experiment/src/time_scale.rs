@@ -1,4 +1,4 @@
-//! [`TimeScale`]: time dilation for testbeds. Pure.
+//! [`TimeScale`]: time dilation for testbeds. Performs no I/O.
 //!
 //! Stretching all durations of a plan by the same factor lets a small machine keep up with a load
 //! that would otherwise need a larger one.

@@ -1,4 +1,4 @@
-//! Protocol messages for external balancers. Pure.
+//! Protocol messages for external balancers. Performs no I/O.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Protocol messages for external schedulers of service chains. Pure.
+//! Protocol messages for external schedulers of service chains. Performs no I/O.
 
 use longhaul_core::units::{Moment, Span};
 use longhaul_core::wording::excerpt;

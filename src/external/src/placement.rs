@@ -1,4 +1,4 @@
-//! Protocol messages for external placement policies. Pure.
+//! Protocol messages for external placement policies. Performs no I/O.
 
 mod recorded;
 

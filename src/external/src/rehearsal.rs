@@ -1,4 +1,5 @@
-//! [`Rehearsal`]: replays a built-in or recorded conversation and validates each answer. Pure.
+//! [`Rehearsal`]: replays a built-in or recorded conversation and validates each answer. Performs
+//! no I/O.
 //!
 //! A recorded line starts with `→` for longhaul or `←` for the program. Recorded answers are only
 //! used to count how many differ now.

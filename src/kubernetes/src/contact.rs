@@ -1,4 +1,4 @@
-//! Detects that a node's delays cut it off from the API server. Pure.
+//! Detects that a node's delays cut it off from the API server. Performs no I/O.
 //!
 //! Such delays could never be removed through the server, so the node turns them off itself.
 //!

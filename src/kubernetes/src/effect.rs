@@ -1,4 +1,4 @@
-//! Verifies delays by pinging delayed peers and counting the backend's packets. Pure.
+//! Verifies delays by pinging delayed peers and counting the backend's packets. Performs no I/O.
 
 use std::net::IpAddr;
 

@@ -1,4 +1,4 @@
-//! Scheduler extender logic: ranks nodes by their delay to a pod's group. Pure.
+//! Scheduler extender logic: ranks nodes by their delay to a pod's group. Performs no I/O.
 
 use std::collections::BTreeMap;
 

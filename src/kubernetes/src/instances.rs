@@ -1,4 +1,4 @@
-//! Generates the proxy's files from the `EndpointSlice`s of opted-in services. Pure.
+//! Generates the proxy's files from the `EndpointSlice`s of opted-in services. Performs no I/O.
 //!
 //! Kubernetes copies a service's labels to its slices, so that nothing else has to be watched.
 

@@ -1,4 +1,4 @@
-//! The lifetime fields of `NodeDelays` and `PodDelays` specs. Pure.
+//! The lifetime fields of `NodeDelays` and `PodDelays` specs. Performs no I/O.
 //!
 //! `duration` counts from the creation of the object, so the same file can be applied at any time.
 

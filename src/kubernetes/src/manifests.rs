@@ -1,4 +1,4 @@
-//! Renders the embedded Kubernetes manifests from `manifests/`. Pure.
+//! Renders the embedded Kubernetes manifests from `manifests/`. Performs no I/O.
 
 use std::fmt;
 use std::str::FromStr;

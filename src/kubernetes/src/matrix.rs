@@ -1,4 +1,4 @@
-//! Builds a cluster's delay matrix from the rows that its nodes measured. Pure.
+//! Builds a cluster's delay matrix from the rows that its nodes measured. Performs no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};

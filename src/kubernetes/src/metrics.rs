@@ -1,4 +1,4 @@
-//! Prometheus metrics, by default with one series per node or pair of zones. Pure.
+//! Prometheus metrics, by default with one series per node or pair of zones. Performs no I/O.
 
 use std::collections::BTreeMap;
 use std::fmt;

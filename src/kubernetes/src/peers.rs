@@ -1,4 +1,4 @@
-//! Chooses the peers that each node measures. Pure.
+//! Chooses the peers that each node measures. Performs no I/O.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

@@ -1,4 +1,4 @@
-//! The `PodDelays` custom resource: delays between pods, by region. Pure.
+//! The `PodDelays` custom resource: delays between pods, by region. Performs no I/O.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

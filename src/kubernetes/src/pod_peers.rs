@@ -1,4 +1,4 @@
-//! State that the agents of all nodes exchange before a pod may start. Pure.
+//! State that the agents of all nodes exchange before a pod may start. Performs no I/O.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;

@@ -1,4 +1,4 @@
-//! A whole `PodDelays` object: which pods it selects, and the paths between them. Pure.
+//! A whole `PodDelays` object: which pods it selects, and the paths between them. Performs no I/O.
 
 use std::time::SystemTime;
 

@@ -1,4 +1,4 @@
-//! Reads the load-balancing settings of a `Service` from its labels. Pure.
+//! Reads the load-balancing settings of a `Service` from its labels. Performs no I/O.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! A pod with the region that determines its delays. Pure.
+//! A pod with the region that determines its delays. Performs no I/O.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

@@ -1,4 +1,4 @@
-//! Delays for requests to the cluster IP of a Service. Pure.
+//! Delays for requests to the cluster IP of a Service. Performs no I/O.
 //!
 //! Such a request leaves its pod before a backend is chosen, so its path is unknown. If all
 //! backends are equally far, the cluster IP is simply treated as an address of one of them.

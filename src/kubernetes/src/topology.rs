@@ -1,4 +1,5 @@
-//! Latencies between zones and regions, scheduler costs, and groups of nearby nodes. Pure.
+//! Latencies between zones and regions, scheduler costs, and groups of nearby nodes. Performs no
+//! I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,5 @@
 //! A queue in front of a rate limiter. Each packet is sent at the rate in effect when it leaves the
-//! queue. Pure.
+//! queue. Performs no I/O.
 //!
 //! A bottleneck has no clock. Before adding a packet or changing the settings at a given time, the
 //! caller must remove all packets that depart up to that time.

@@ -1,4 +1,4 @@
-//! The Internet checksum (RFC 1071). Pure.
+//! The Internet checksum (RFC 1071). Performs no I/O.
 
 /// Folds a sum of 16-bit words into 16 bits by adding the carries back in.
 pub(crate) fn fold(mut sum: u64) -> u16 {

@@ -1,4 +1,4 @@
-//! Decides at random what happens to a packet, in the same order as netem. Pure.
+//! Decides at random what happens to a packet, in the same order as netem. Performs no I/O.
 //!
 //! A packet may be duplicated, lost, corrupted or reordered; otherwise it gets its delay with
 //! jitter. A duplicate has its own loss, corruption and delay, but is not duplicated again. All

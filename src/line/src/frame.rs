@@ -1,4 +1,4 @@
-//! Parses the destination, protocol and ports of a frame. Pure.
+//! Parses the destination, protocol and ports of a frame. Performs no I/O.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 

@@ -1,4 +1,4 @@
-//! Points in time on the monotonic clock. Pure.
+//! Points in time on the monotonic clock. Performs no I/O.
 
 use longhaul_core::units::{Delay, Span};
 

@@ -1,4 +1,4 @@
-//! Finds the receivers of a frame by its hardware address. Pure.
+//! Finds the receivers of a frame by its hardware address. Performs no I/O.
 //!
 //! Paths are selected by IP address. On a link with known neighbours, a packet to any other address
 //! of a neighbour takes the path to that neighbour, and a multicast or broadcast becomes one

@@ -1,4 +1,4 @@
-//! The offload header before each captured frame (`struct virtio_net_hdr`). Pure.
+//! The offload header before each captured frame (`struct virtio_net_hdr`). Performs no I/O.
 
 use super::buffer::OFFLOAD_HEADER;
 

@@ -1,4 +1,4 @@
-//! The table of paths, and the lookup of the path that applies to a packet. Pure.
+//! The table of paths, and the lookup of the path that applies to a packet. Performs no I/O.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};

@@ -1,4 +1,5 @@
-//! Implements [`Payload`] for packets: length on the wire, duplication and corruption. Pure.
+//! Implements [`Payload`] for packets: length on the wire, duplication and corruption. Performs no
+//! I/O.
 
 use super::buffer::{OFFLOAD_HEADER, Packet};
 use super::checksum::fold;

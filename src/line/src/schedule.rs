@@ -1,4 +1,4 @@
-//! Decides which packets are held, until when, and in which order they leave. Pure.
+//! Decides which packets are held, until when, and in which order they leave. Performs no I/O.
 //!
 //! ```text
 //! offer ─► uplink ─► loss, jitter, … ─► bottleneck of the path ─► heap by due time ─► pop_due

@@ -1,4 +1,4 @@
-//! Splits a large segment into frames, as a network card would. Pure.
+//! Splits a large segment into frames, as a network card would. Performs no I/O.
 //!
 //! For a socket that bypasses the qdisc, the kernel does not segment in software. It drops segments
 //! that the driver cannot split.

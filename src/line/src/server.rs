@@ -1,5 +1,5 @@
 //! Computes when a bottleneck transmits packets, from a rate or from the delivery times of a trace.
-//! Pure.
+//! Performs no I/O.
 
 use longhaul_core::units::{Rate, Span};
 use longhaul_shaping::DeliveryTimes;

@@ -1,4 +1,4 @@
-//! Decides when the line's thread wakes up. Pure.
+//! Decides when the line's thread wakes up. Performs no I/O.
 //!
 //! Waking up for each packet costs more than handling it. Captured packets have kernel timestamps,
 //! so they can wait in the capture queue for part of their delay without leaving any later. Under

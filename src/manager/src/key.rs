@@ -1,4 +1,4 @@
-//! Authenticates packets with HMAC-SHA-256 and a key that all managers share. Pure.
+//! Authenticates packets with HMAC-SHA-256 and a key that all managers share. Performs no I/O.
 
 use std::fmt;
 

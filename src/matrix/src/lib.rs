@@ -1,4 +1,4 @@
-//! The N×N delay matrix, its statistics and the comparison of two matrices. Pure.
+//! The N×N delay matrix, its statistics and the comparison of two matrices. Performs no I/O.
 //!
 //! The crate `longhaul-formats` reads, writes and generates matrices.
 

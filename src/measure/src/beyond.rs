@@ -1,4 +1,5 @@
-//! Checks measured loss, duplication, reordering and jitter against the intended values. Pure.
+//! Checks measured loss, duplication, reordering and jitter against the intended values. Performs
+//! no I/O.
 //!
 //! A share of probes is shown with its 95 % Wilson interval. Because a verification covers hundreds
 //! of paths, a value fails only if it would occur by chance less than once in 16,000 times. A value

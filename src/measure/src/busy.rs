@@ -1,4 +1,4 @@
-//! Marks paths as not measured if a busy machine explains their errors. Pure.
+//! Marks paths as not measured if a busy machine explains their errors. Performs no I/O.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! Chernoff bounds on shares of probes, valid for any sample size. Pure.
+//! Chernoff bounds on shares of probes, valid for any sample size. Performs no I/O.
 
 /// Returns the Kullback–Leibler divergence of the share `seen` from `expected`.
 ///

@@ -1,4 +1,4 @@
-//! Offsets between the clocks of several hosts, and their precision. Pure.
+//! Offsets between the clocks of several hosts, and their precision. Performs no I/O.
 //!
 //! A remote clock is read at some point between request and reply, so half the round trip bounds
 //! the error, however asymmetric the path. The fastest round trip gives the best bound. Readings

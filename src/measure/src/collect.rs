@@ -1,4 +1,4 @@
-//! Merges the reports of all nodes into samples. Pure.
+//! Merges the reports of all nodes into samples. Performs no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Compares measured with intended delays, per path and overall. Pure.
+//! Compares measured with intended delays, per path and overall. Performs no I/O.
 
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Delay, Deviation, Rtt, Span};

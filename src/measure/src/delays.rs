@@ -1,4 +1,4 @@
-//! Judges a path's measured delays against its expected distribution. Pure.
+//! Judges a path's measured delays against its expected distribution. Performs no I/O.
 //!
 //! Jitter makes the median uncertain, and with reordering most of a few probes may skip the delay.
 //! Both are allowed for, but a path only passes if its probes were really delayed:

@@ -1,4 +1,5 @@
-//! Wire format of probes: ICMP or `ICMPv6` echo requests that identify their run and probe. Pure.
+//! Wire format of probes: ICMP or `ICMPv6` echo requests that identify their run and probe.
+//! Performs no I/O.
 
 use std::net::IpAddr;
 

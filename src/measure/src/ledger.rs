@@ -1,4 +1,4 @@
-//! Records the probes of a running prober, and detects when it is complete. Pure.
+//! Records the probes of a running prober, and detects when it is complete. Performs no I/O.
 
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Span;

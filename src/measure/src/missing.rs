@@ -1,4 +1,4 @@
-//! Nodes that missed all or part of a measurement; their paths never pass. Pure.
+//! Nodes that missed all or part of a measurement; their paths never pass. Performs no I/O.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! Finds probes that arrived after later ones, due to jitter, reordering or a shorter delay. Pure.
+//! Finds probes that arrived after later ones, due to jitter, reordering or a shorter delay.
+//! Performs no I/O.
 
 use std::collections::BTreeMap;
 

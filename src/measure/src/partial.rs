@@ -1,4 +1,4 @@
-//! Adjusts a comparison for nodes and paths that were not measured. Pure.
+//! Adjusts a comparison for nodes and paths that were not measured. Performs no I/O.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! The exact confidence interval of a median. Pure.
+//! The exact confidence interval of a median. Performs no I/O.
 
 pub use longhaul_core::statistics::nearest_rank as percentile;
 

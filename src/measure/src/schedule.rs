@@ -1,4 +1,4 @@
-//! The probe schedule: a round-robin tournament with precomputed send times. Pure.
+//! The probe schedule: a round-robin tournament with precomputed send times. Performs no I/O.
 //!
 //! In each round a node exchanges probes with at most one peer (circle method; with an odd number
 //! of nodes one rests). The two partners send half an interval apart, and a round's matches are

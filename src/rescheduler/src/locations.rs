@@ -1,4 +1,5 @@
-//! The nodes of each workload and the round trips between them, for tables and diagrams. Pure.
+//! The nodes of each workload and the round trips between them, for tables and diagrams. Performs
+//! no I/O.
 
 use std::collections::BTreeMap;
 

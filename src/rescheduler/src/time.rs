@@ -1,4 +1,4 @@
-//! Timestamps and durations as they are written in cluster objects. Pure.
+//! Timestamps and durations as they are written in cluster objects. Performs no I/O.
 
 use std::fmt;
 use std::ops::Add;

@@ -1,4 +1,4 @@
-//! Timeouts for requests to agents. Pure.
+//! Timeouts for requests to agents. Performs no I/O.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! [`Growth`]: CPU time and memory by input size, and the growth exponent. Pure.
+//! [`Growth`]: CPU time and memory by input size, and the growth exponent. Performs no I/O.
 
 use super::usage::Usage;
 use crate::figures::{Row, Unit, median};

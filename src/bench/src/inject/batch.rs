@@ -1,4 +1,5 @@
-//! Generates `tc -batch` input for longhaul's own layout and for a root-qdisc layout. Pure.
+//! Generates `tc -batch` input for longhaul's own layout and for a root-qdisc layout. Performs no
+//! I/O.
 
 use std::collections::BTreeMap;
 

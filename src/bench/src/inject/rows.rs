@@ -1,5 +1,5 @@
 //! The destination lists that `bench inject` applies. Only one address in each list belongs to a
-//! real node. Pure.
+//! real node. Performs no I/O.
 
 use std::net::{IpAddr, Ipv4Addr};
 

@@ -1,4 +1,5 @@
-//! Interleaves loads in turns of 100 ms, so that background noise affects all alike. Pure.
+//! Interleaves loads in turns of 100 ms, so that background noise affects all alike. Performs no
+//! I/O.
 
 use longhaul_core::units::{Moment, Span};
 use longhaul_dataplane::workload::load::{Schedule, Slot, Trace};

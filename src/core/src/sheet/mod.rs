@@ -1,4 +1,4 @@
-//! Lenient parser for user-supplied tables, shared by all list and matrix readers. Pure.
+//! Lenient parser for user-supplied tables, shared by all list and matrix readers. Performs no I/O.
 //!
 //! A [`Sheet`] is parsed from bytes. It holds the notes above and below the table and the rows
 //! between them, without empty rows and columns. [`Numbers`] parses its cells, [`Columns`] its

@@ -1,5 +1,5 @@
 //! Decides which files an output may overwrite: empty files, and files of the same kind that
-//! longhaul wrote. Pure.
+//! longhaul wrote. Performs no I/O.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! Parses and validates the proxy's [`Config`], with source locations in errors. Pure.
+//! Parses and validates the proxy's [`Config`], with source locations in errors. Performs no I/O.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! Selects the headers to forward. Pure.
+//! Selects the headers to forward. Performs no I/O.
 
 use hyper::Version;
 use hyper::header::{

@@ -1,4 +1,4 @@
-//! Handles `Max-Forwards` in TRACE and OPTIONS requests (RFC 9110, section 7.6.2). Pure.
+//! Handles `Max-Forwards` in TRACE and OPTIONS requests (RFC 9110, section 7.6.2). Performs no I/O.
 
 use std::fmt::Write;
 

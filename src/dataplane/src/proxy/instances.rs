@@ -1,4 +1,5 @@
-//! Parses the instance file, which lists the addresses of each service's instances. Pure.
+//! Parses the instance file, which lists the addresses of each service's instances. Performs no
+//! I/O.
 //!
 //! ```yaml
 //! apiVersion: longhaul/v1

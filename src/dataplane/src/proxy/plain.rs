@@ -1,4 +1,4 @@
-//! Parses and rewrites plain HTTP/1.1 messages in one pass, for the fast path. Pure.
+//! Parses and rewrites plain HTTP/1.1 messages in one pass, for the fast path. Performs no I/O.
 //!
 //! A plain message is complete, has a fixed length and uses no unusual headers; nearly all messages
 //! are plain. Nothing is rejected here: any other message goes to hyper, behind

@@ -1,4 +1,5 @@
-//! [`Protocol`]: the HTTP version of a service's instances, and request conversion. Pure.
+//! [`Protocol`]: the HTTP version of a service's instances, and request conversion. Performs no
+//! I/O.
 
 use std::net::SocketAddr;
 

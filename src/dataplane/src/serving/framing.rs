@@ -1,4 +1,4 @@
-//! Finds message boundaries on an HTTP/1.1 connection, using the strictest rules. Pure.
+//! Finds message boundaries on an HTTP/1.1 connection, using the strictest rules. Performs no I/O.
 //!
 //! A lenient parser can be made to see a different request than the next hop does, which is request
 //! smuggling. Ambiguous messages are therefore rejected before hyper sees them (RFC 9112, sections

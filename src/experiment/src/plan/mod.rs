@@ -1,4 +1,5 @@
-//! Plans: experiments in YAML, validated before anything runs. Pure. The caller reads the files.
+//! Plans: experiments in YAML, validated before anything runs. Performs no I/O. The caller reads
+//! the files.
 //!
 //! ```text
 //! text ─document─► located fields ─build─► Plan ─trials─► Trial, Trial, …

@@ -1,4 +1,5 @@
-//! [`Command`]: a command that a plan runs on nodes, and its placeholder expansion. Pure.
+//! [`Command`]: a command that a plan runs on nodes, and its placeholder expansion. Performs no
+//! I/O.
 
 use regex::Regex;
 

@@ -1,4 +1,4 @@
-//! Timeline events that act on programs, and validation of their order. Pure.
+//! Timeline events that act on programs, and validation of their order. Performs no I/O.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! Computes a plan's metrics as statistics of the values that programs output. Pure.
+//! Computes a plan's metrics as statistics of the values that programs output. Performs no I/O.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Collects the programs and files that a plan's commands refer to. Pure.
+//! Collects the programs and files that a plan's commands refer to. Performs no I/O.
 
 use std::collections::BTreeMap;
 

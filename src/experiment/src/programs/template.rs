@@ -1,4 +1,5 @@
-//! Command lines with `{name}` placeholders: split into arguments, then expanded per node. Pure.
+//! Command lines with `{name}` placeholders: split into arguments, then expanded per node. Performs
+//! no I/O.
 
 use std::collections::BTreeMap;
 use std::iter::Peekable;

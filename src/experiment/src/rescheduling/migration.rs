@@ -1,4 +1,4 @@
-//! [`Migration`]: the state machine that moves a service without losing a request. Pure.
+//! [`Migration`]: the state machine that moves a service without losing a request. Performs no I/O.
 //!
 //! The new instance starts and is announced. Once every balancer knows it, the old one is
 //! withdrawn, drains and ends. If the new one fails first, the old one stays.

@@ -1,4 +1,5 @@
-//! [`Rescheduler`]: TraDE's adaptive scheduler, which decides when services move, and where. Pure.
+//! [`Rescheduler`]: TraDE's adaptive scheduler, which decides when services move, and where.
+//! Performs no I/O.
 
 use std::collections::{BTreeMap, VecDeque};
 

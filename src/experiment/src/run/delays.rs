@@ -1,4 +1,4 @@
-//! Generates the delay and impairment files of a run directory. Pure.
+//! Generates the delay and impairment files of a run directory. Performs no I/O.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! [`Description`]: a resolved plan with everything that a report needs. Pure.
+//! [`Description`]: a resolved plan with everything that a report needs. Performs no I/O.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};

@@ -1,4 +1,4 @@
-//! Status conditions of Kubernetes objects. Pure.
+//! Status conditions of Kubernetes objects. Performs no I/O.
 
 use std::time::SystemTime;
 

@@ -1,4 +1,4 @@
-//! Derives the status of a `NodeDelays` object from the state of its node. Pure.
+//! Derives the status of a `NodeDelays` object from the state of its node. Performs no I/O.
 
 use std::time::{Duration, SystemTime};
 

@@ -1,4 +1,4 @@
-//! Schedules a node's measurements and turns their results into status updates. Pure.
+//! Schedules a node's measurements and turns their results into status updates. Performs no I/O.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 

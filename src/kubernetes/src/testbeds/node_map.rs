@@ -1,4 +1,4 @@
-//! Parses the `--map` option. Pure.
+//! Parses the `--map` option. Performs no I/O.
 
 use std::str::FromStr;
 

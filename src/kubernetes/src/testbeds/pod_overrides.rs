@@ -1,4 +1,4 @@
-//! Implements `longhaul set` for delays that a `PodDelays` object keeps. Pure.
+//! Implements `longhaul set` for delays that a `PodDelays` object keeps. Performs no I/O.
 //!
 //! The rule is applied to the running pods and to two imaginary pods per region, which represent
 //! pods that start later. The paths of the imaginary pods determine the overrides between regions.

@@ -1,4 +1,4 @@
-//! Renders the `traffic` and `rescheduler` manifest sets. Pure.
+//! Renders the `traffic` and `rescheduler` manifest sets. Performs no I/O.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,5 @@
-//! Controlled Delay (RFC 8289): drops at a rising rate while packets wait too long. Pure.
+//! Controlled Delay (RFC 8289): drops at a rising rate while packets wait too long. Performs no
+//! I/O.
 
 use longhaul_core::units::Span;
 use longhaul_shaping::QueueSettings;

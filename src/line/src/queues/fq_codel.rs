@@ -1,4 +1,5 @@
-//! Flow queuing with Controlled Delay (RFC 8290): flows take turns, and new ones go first. Pure.
+//! Flow queuing with Controlled Delay (RFC 8290): flows take turns, and new ones go first. Performs
+//! no I/O.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -1,4 +1,5 @@
-//! Queue disciplines: which packet a bottleneck sends next, and which it drops or marks. Pure.
+//! Queue disciplines: which packet a bottleneck sends next, and which it drops or marks. Performs
+//! no I/O.
 
 mod codel;
 mod fq_codel;

@@ -1,4 +1,5 @@
-//! PIE (RFC 8033) as in Linux: drops arrivals at random, based on the queueing delay. Pure.
+//! PIE (RFC 8033) as in Linux: drops arrivals at random, based on the queueing delay. Performs no
+//! I/O.
 
 use longhaul_core::random::{ChaCha8Rng, Streams, unit_interval};
 use longhaul_core::units::Span;

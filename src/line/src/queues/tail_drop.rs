@@ -1,4 +1,4 @@
-//! First in, first out, dropping arrivals while the queue is full. Pure.
+//! First in, first out, dropping arrivals while the queue is full. Performs no I/O.
 
 use super::{Backlog, Discipline, Entry, Fifo, Item};
 use crate::moment::Moment;

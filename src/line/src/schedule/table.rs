@@ -1,4 +1,4 @@
-//! Replaces the path table of a schedule while it holds packets. Pure.
+//! Replaces the path table of a schedule while it holds packets. Performs no I/O.
 
 use std::collections::HashMap;
 

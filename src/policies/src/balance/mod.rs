@@ -1,4 +1,4 @@
-//! Request balancing: picks the instance of a service for each request. Pure.
+//! Request balancing: picks the instance of a service for each request. Performs no I/O.
 //!
 //! Time is an argument and randomness comes from a seeded stream, so the simulator and the proxy
 //! run the same code.

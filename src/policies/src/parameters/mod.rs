@@ -1,4 +1,4 @@
-//! Policy parameters: their names, types, bounds and defaults. Pure.
+//! Policy parameters: their names, types, bounds and defaults. Performs no I/O.
 //!
 //! A policy declares its parameters once. Plans, sweeps, `longhaul policies` and the policy's
 //! constructor all use that declaration, so an invalid value is rejected where it is written and

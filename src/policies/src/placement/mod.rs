@@ -1,4 +1,5 @@
-//! Service placement: assigns services to nodes so that their traffic sees low delay. Pure.
+//! Service placement: assigns services to nodes so that their traffic sees low delay. Performs no
+//! I/O.
 //!
 //! Randomness comes from a seeded stream, and the deadline is a closure.
 //!

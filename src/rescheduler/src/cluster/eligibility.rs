@@ -1,4 +1,4 @@
-//! Rules that decide whether a pod may be moved at all. Pure.
+//! Rules that decide whether a pod may be moved at all. Performs no I/O.
 
 use serde::Deserialize;
 use serde_json::Value;

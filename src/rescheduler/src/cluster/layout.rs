@@ -1,4 +1,4 @@
-//! Pod positions and node capacities, with hypothetical moves applied. Pure.
+//! Pod positions and node capacities, with hypothetical moves applied. Performs no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 

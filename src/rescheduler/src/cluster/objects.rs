@@ -1,4 +1,5 @@
-//! Partial models of Kubernetes objects other than pods, with the fields that moves need. Pure.
+//! Partial models of Kubernetes objects other than pods, with the fields that moves need. Performs
+//! no I/O.
 
 use std::net::IpAddr;
 

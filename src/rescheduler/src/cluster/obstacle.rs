@@ -1,4 +1,4 @@
-//! [`Obstacle`]: why a node cannot take a pod. Pure.
+//! [`Obstacle`]: why a node cannot take a pod. Performs no I/O.
 
 /// The reason why a pod cannot move to a node.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

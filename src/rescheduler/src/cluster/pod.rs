@@ -1,4 +1,4 @@
-//! The fields of pods that moves depend on. Pure.
+//! The fields of pods that moves depend on. Performs no I/O.
 
 use std::net::IpAddr;
 use std::time::Duration;

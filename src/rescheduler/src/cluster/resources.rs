@@ -1,4 +1,4 @@
-//! Amounts of CPU, memory and other resources. Pure.
+//! Amounts of CPU, memory and other resources. Performs no I/O.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The scheduling constraints of a move. Pure.
+//! The scheduling constraints of a move. Performs no I/O.
 //!
 //! The scheduler places the replacement while the old pod still runs, and nothing checks the state
 //! after the eviction. A move must satisfy the constraints at both moments.

@@ -1,4 +1,5 @@
-//! Label selectors, node selector terms and tolerations, as the scheduler matches them. Pure.
+//! Label selectors, node selector terms and tolerations, as the scheduler matches them. Performs no
+//! I/O.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The `Rescheduler` custom resource. Pure.
+//! The `Rescheduler` custom resource. Performs no I/O.
 
 use std::collections::BTreeMap;
 

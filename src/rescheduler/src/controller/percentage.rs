@@ -1,4 +1,4 @@
-//! Serde support for percentages in a `Rescheduler`'s spec. Pure.
+//! Serde support for percentages in a `Rescheduler`'s spec. Performs no I/O.
 
 use serde::{Deserialize, Deserializer, de};
 

@@ -1,4 +1,5 @@
-//! Response time statistics, and the decision to keep or roll back a round of moves. Pure.
+//! Response time statistics, and the decision to keep or roll back a round of moves. Performs no
+//! I/O.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! Decides when a round of moves starts, continues and is rolled back. Pure.
+//! Decides when a round of moves starts, continues and is rolled back. Performs no I/O.
 
 use std::time::Duration;
 

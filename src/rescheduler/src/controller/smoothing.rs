@@ -1,4 +1,5 @@
-//! The mean of recent delay matrices, so that noise between equal nodes causes no moves. Pure.
+//! The mean of recent delay matrices, so that noise between equal nodes causes no moves. Performs
+//! no I/O.
 
 use std::collections::VecDeque;
 use std::time::Duration;

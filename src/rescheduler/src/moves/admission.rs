@@ -1,4 +1,4 @@
-//! Checks a requested move against the cluster and chooses its pod. Pure.
+//! Checks a requested move against the cluster and chooses its pod. Performs no I/O.
 
 use super::object::{MoveSpec, Subject};
 use crate::cluster::{Immovable, Layout, Obstacle, Snapshot};

@@ -1,4 +1,4 @@
-//! The `PodMove` custom resource. Pure.
+//! The `PodMove` custom resource. Performs no I/O.
 
 use std::fmt;
 

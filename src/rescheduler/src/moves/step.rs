@@ -1,4 +1,4 @@
-//! The state machine of a move that has started. Pure.
+//! The state machine of a move that has started. Performs no I/O.
 
 use std::time::Duration;
 

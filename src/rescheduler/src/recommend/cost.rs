@@ -1,4 +1,4 @@
-//! The objectives of a recommendation and their units. Pure.
+//! The objectives of a recommendation and their units. Performs no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

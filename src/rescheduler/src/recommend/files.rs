@@ -1,4 +1,5 @@
-//! Exports the placement problem of a recommendation as input files for `longhaul place`. Pure.
+//! Exports the placement problem of a recommendation as input files for `longhaul place`. Performs
+//! no I/O.
 
 use serde_json::{Map, Value, json};
 

@@ -1,4 +1,4 @@
-//! Recommends moves from traffic, delays and the state of a cluster. Pure.
+//! Recommends moves from traffic, delays and the state of a cluster. Performs no I/O.
 //!
 //! One replica of each movable workload is free, and all other pods are pinned. Any placement
 //! policy can then decide, and spreading constraints become lists of allowed nodes. The policy's

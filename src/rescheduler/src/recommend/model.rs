@@ -1,4 +1,4 @@
-//! Builds the placement problem of a namespace. Pure.
+//! Builds the placement problem of a namespace. Performs no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Traffic as a graph of workloads. Pure.
+//! Traffic as a graph of workloads. Performs no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -1,4 +1,4 @@
-//! Traffic as a CSV file, which `longhaul place` also reads. Pure.
+//! Traffic as a CSV file, which `longhaul place` also reads. Performs no I/O.
 
 use std::fmt::Write;
 use std::time::Duration;

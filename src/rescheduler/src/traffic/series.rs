@@ -1,4 +1,5 @@
-//! Parses files of `PromQL` queries and converts the query results to traffic edges. Pure.
+//! Parses files of `PromQL` queries and converts the query results to traffic edges. Performs no
+//! I/O.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

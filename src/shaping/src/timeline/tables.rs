@@ -1,4 +1,5 @@
-//! A timeline as one whole table per step, for testbeds whose nodes change while it runs. Pure.
+//! A timeline as one whole table per step, for testbeds whose nodes change while it runs. Performs
+//! no I/O.
 
 use super::{Pace, Switch, Timeline, TimelineBuilder, TimelineError};
 use crate::intended::Intended;

@@ -1,4 +1,4 @@
-//! A small assembler for BPF: typed instructions, labels, and their bytes. Pure.
+//! A small assembler for BPF: typed instructions, labels, and their bytes. Performs no I/O.
 //!
 //! It covers only what the capture program needs, and leaves validation to the kernel's verifier.
 

@@ -1,4 +1,4 @@
-//! The BPF capture program, which selects the packets for the delay line. Pure.
+//! The BPF capture program, which selects the packets for the delay line. Performs no I/O.
 //!
 //! ```text
 //! IPv4, IPv6 ──► Neighbour Discovery? ──yes──► pass

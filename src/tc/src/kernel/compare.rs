@@ -1,4 +1,4 @@
-//! Converts between patterns and the keys of u32 rules. Pure.
+//! Converts between patterns and the keys of u32 rules. Performs no I/O.
 //!
 //! u32 reads 32 bits at fixed offsets from the IP header, so ports are only matched after an IPv4
 //! header without options (except in later fragments) or directly after an IPv6 header. Header

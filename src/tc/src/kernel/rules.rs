@@ -1,4 +1,4 @@
-//! Converts between filter keys and u32 rules with their handles. Pure.
+//! Converts between filter keys and u32 rules with their handles. Performs no I/O.
 //!
 //! All handles are explicit, because the kernel's own numbering stops at 2,048 rules per bucket. A
 //! handle consists of a table (12 bits), a bucket (8) and a node (12); the kernel tries a bucket's

@@ -1,4 +1,4 @@
-//! Commands that fix each [`Cause`]. Pure.
+//! Commands that fix each [`Cause`]. Performs no I/O.
 
 use std::fmt::{self, Write};
 use std::os::unix::ffi::OsStrExt;

@@ -1,4 +1,4 @@
-//! Parses the output of container engines. Pure.
+//! Parses the output of container engines. Performs no I/O.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

@@ -1,4 +1,4 @@
-//! The networks of containers, and which network connects two of them. Pure.
+//! The networks of containers, and which network connects two of them. Performs no I/O.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

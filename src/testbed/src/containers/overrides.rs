@@ -1,5 +1,6 @@
 //! Changes that other commands, such as `set`, have made to the delays of a compose project. They
-//! are kept by container name, so that they survive restarts and reach new containers. Pure.
+//! are kept by container name, so that they survive restarts and reach new containers. Performs no
+//! I/O.
 
 use std::collections::BTreeMap;
 

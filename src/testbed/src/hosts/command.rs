@@ -1,4 +1,4 @@
-//! Builds ssh arguments and the scripts that run on a host. Pure.
+//! Builds ssh arguments and the scripts that run on a host. Performs no I/O.
 
 use crate::inventory::{Host, Interface, Inventory};
 use longhaul_core::topology::NodeIndex;

@@ -1,4 +1,5 @@
-//! Builds the testbed's nodes from the inventory and the addresses that hosts report. Pure.
+//! Builds the testbed's nodes from the inventory and the addresses that hosts report. Performs no
+//! I/O.
 
 use std::net::IpAddr;
 

@@ -1,4 +1,4 @@
-//! The inventory: a testbed's hosts, their addresses, and how to reach them. Pure.
+//! The inventory: a testbed's hosts, their addresses, and how to reach them. Performs no I/O.
 //!
 //! ```yaml
 //! apiVersion: longhaul/v1

@@ -1,4 +1,4 @@
-//! A first-come, first-served lock, so that commands change a lab one at a time. Pure.
+//! A first-come, first-served lock, so that commands change a lab one at a time. Performs no I/O.
 
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Matches the entries of a table with the nodes of a testbed. Pure.
+//! Matches the entries of a table with the nodes of a testbed. Performs no I/O.
 
 use std::fmt::Display;
 

@@ -1,4 +1,4 @@
-//! Adapts the probe interval of a long measurement after each of its parts. Pure.
+//! Adapts the probe interval of a long measurement after each of its parts. Performs no I/O.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! [`Summary`]: aggregate statistics of a load run. Pure.
+//! [`Summary`]: aggregate statistics of a load run. Performs no I/O.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! [`Mix`]: the request kinds that an application's clients send, and their weights. Pure.
+//! [`Mix`]: the request kinds that an application's clients send, and their weights. Performs no
+//! I/O.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;

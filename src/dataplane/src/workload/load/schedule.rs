@@ -1,4 +1,4 @@
-//! [`Schedule`]: generates the send times of all clients. Pure.
+//! [`Schedule`]: generates the send times of all clients. Performs no I/O.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;

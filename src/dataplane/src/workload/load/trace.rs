@@ -1,4 +1,4 @@
-//! [`Trace`], an explicit list of requests, and [`Source`], a trace or a schedule. Pure.
+//! [`Trace`], an explicit list of requests, and [`Source`], a trace or a schedule. Performs no I/O.
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
 //! [`quality`]: the share of good requests, which succeeded within the latency bound, over sliding
-//! windows. Pure.
+//! windows. Performs no I/O.
 
 use serde::Serialize;
 

@@ -1,4 +1,4 @@
-//! [`Overhead`]: estimates the server's own CPU time per request. Pure.
+//! [`Overhead`]: estimates the server's own CPU time per request. Performs no I/O.
 
 use longhaul_core::units::Span;
 

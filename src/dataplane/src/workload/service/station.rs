@@ -1,4 +1,4 @@
-//! [`Station`]: the queueing model of a service's cores. Pure.
+//! [`Station`]: the queueing model of a service's cores. Performs no I/O.
 
 use rand_chacha::ChaCha8Rng;
 

@@ -1,4 +1,5 @@
-//! Request and response for a trial in virtual time. Both ends are the same program. Pure.
+//! Request and response for a trial in virtual time. Both ends are the same program. Performs no
+//! I/O.
 
 use std::collections::BTreeMap;
 

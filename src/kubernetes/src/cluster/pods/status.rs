@@ -1,5 +1,6 @@
 //! The status of a `PodDelays`. Each agent writes the report of its node, and any agent derives the
-//! conditions from all reports, so that a node without an agent is noticed by the others. Pure.
+//! conditions from all reports, so that a node without an agent is noticed by the others. Performs
+//! no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;

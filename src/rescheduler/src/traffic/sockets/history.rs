@@ -1,4 +1,4 @@
-//! The recent traffic of a node's pods, in intervals. Pure.
+//! The recent traffic of a node's pods, in intervals. Performs no I/O.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, Ipv4Addr};

@@ -1,4 +1,4 @@
-//! Turns the totals of one pod's sockets into increments by caller. Pure.
+//! Turns the totals of one pod's sockets into increments by caller. Performs no I/O.
 
 use std::collections::{BTreeSet, HashMap};
 
