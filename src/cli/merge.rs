@@ -32,12 +32,14 @@ pub(super) struct MergeArgs {
 
 pub(super) fn run(args: &MergeArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     // A refused merge must not create the folder.
-    let _lock = args
-        .output
-        .is_dir()
-        .then(|| RunLock::acquire(&args.output))
-        .transpose()?;
-    let merged = campaign::merge(&args.runs, &args.output)?;
+    let is_new = !args.output.exists();
+    let _lock = RunLock::acquire(&args.output)?;
+    let merged = campaign::merge(&args.runs, &args.output).inspect_err(|_| {
+        if is_new {
+            // This removes only an empty folder.
+            let _ = std::fs::remove_dir(&args.output);
+        }
+    })?;
     report(&merged, &args.output, out)?;
     writeln!(
         out,
