@@ -1,4 +1,4 @@
-//! Message parts that all protocols share.
+//! Message types and helpers shared by the protocols of all external policies.
 
 use longhaul_core::units::{Moment, Rtt, Span};
 use longhaul_core::wording::short;
@@ -17,7 +17,7 @@ const MAX_ERROR_CHARS: usize = 200;
 /// Maximum decision time that a program may report, in milliseconds.
 const MAX_TOOK_MS: f64 = 60_000.0;
 
-/// A decision, and the delay after the query at which it takes effect.
+/// A policy's decision, and how long after the query it takes effect.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Decision<T> {
     pub decided: T,
@@ -85,7 +85,8 @@ pub(crate) fn line(message: &impl Serialize) -> String {
     serde_json::to_string(message).unwrap_or_default()
 }
 
-/// Converts a plan's parameters to JSON. Text that parses as a number or a boolean becomes one.
+/// Converts a plan's policy parameters to JSON. Values that parse as numbers or booleans get those
+/// JSON types.
 pub fn parameters(free: &[(String, String)]) -> Value {
     Value::Object(
         free.iter()
@@ -114,7 +115,7 @@ pub(crate) fn answer<T: DeserializeOwned>(line: &str) -> Result<T, ReplyError> {
     })
 }
 
-/// Validates `tookMs` and returns it as the delay of the decision.
+/// Validates a reply's `tookMs` field and returns it as the time until the decision takes effect.
 pub(crate) fn took(ms: Option<f64>) -> Result<Span, ReplyError> {
     let ms = ms.unwrap_or(0.0);
     (0.0..=MAX_TOOK_MS)

@@ -19,22 +19,22 @@ use crate::{Partner, ReplyError};
 
 pub use recorded::problem;
 
-/// The `kind` in the hello message.
+/// Value of the hello message's `kind` field for placement policies.
 pub const KIND: &str = "placement";
 
-/// The reason for re-placing running services.
+/// The missed target that triggers a new placement of running services.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ReplacementTrigger {
     /// Mean response time; `None` if no request was answered.
     pub mean_ms: Option<Millis>,
     pub target_ms: Millis,
-    /// Share of requests that failed, if that is the reason.
+    /// Fraction of requests that failed, if failures triggered the new placement.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failed: Option<f64>,
 }
 
-/// Context of a query that is not part of the problem.
+/// Information that a placement query carries in addition to the [`Problem`].
 #[derive(Debug, Clone, Default)]
 pub struct Situation {
     pub at: Moment,
@@ -240,10 +240,10 @@ pub fn placed(reply: &str, problem: &Problem) -> Result<Decision<Placement>, Rep
 pub struct ProgramPlacer<'a> {
     partner: &'a mut dyn Partner,
     pub situation: Situation,
-    /// Delay after which the last placement takes effect.
+    /// Time from the most recent query until its placement takes effect.
     took: Span,
     error: Option<ReplyError>,
-    /// True if placements that increase the overload are rejected.
+    /// True if placements that exceed node capacity by more than the current one are rejected.
     keeps_capacity: bool,
 }
 
@@ -265,14 +265,15 @@ impl<'a> ProgramPlacer<'a> {
         })
     }
 
-    /// Queries a placement and returns it, or the program's error.
+    /// Asks the program for a placement and returns it, or the program's error.
     pub fn decide(&mut self, problem: &Problem) -> Result<Placed, ReplyError> {
         let placed = self.place(problem, NO_DEADLINE);
         self.check()?;
         Ok(placed)
     }
 
-    /// Returns the delay after which the last placement takes effect, or the program's error.
+    /// Returns the time from the most recent query until its placement takes effect, or the
+    /// program's error.
     pub fn check(&mut self) -> Result<Span, ReplyError> {
         self.error.take().map_or(Ok(self.took), Err)
     }
@@ -288,7 +289,7 @@ impl<'a> ProgramPlacer<'a> {
     }
 }
 
-/// Checks that `placement` is no more overloaded than the current one.
+/// Checks that `placement` does not exceed node capacity by more than the current placement does.
 pub(crate) fn check_capacity(problem: &Problem, placement: &Placement) -> Result<(), ReplyError> {
     let now = problem
         .current()

@@ -1,4 +1,4 @@
-//! [`Process`]: an external program connected by three pipes.
+//! [`Process`]: an external program with piped standard input, output and error.
 //!
 //! Reads and writes are interleaved to avoid deadlock, and all descendants are killed along with
 //! the program.
@@ -26,7 +26,7 @@ use self::conversation::Conversation;
 pub use self::conversation::{RECEIVED_PREFIX, SENT_PREFIX};
 use crate::{Failure, Partner, ReplyError};
 
-/// Real-time limit for a reply, also when the simulation runs in virtual time.
+/// Wall-clock timeout for a reply. It applies even when the simulation runs in virtual time.
 pub const REPLY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Maximum length of a line from the program.
@@ -62,15 +62,15 @@ enum SpawnError {
     Fcntl(#[from] nix::Error),
 }
 
-/// Error message for output between two questions or after the last one.
+/// Error message for a line that the program prints while no question is pending.
 pub(crate) const UNSOLICITED_OUTPUT: &str = "it printed a line without a question";
 
-/// A running program.
+/// A running external policy program.
 pub struct Process {
     name: String,
     child: Child,
     mark: Mark,
-    /// `None` once the program's input is closed.
+    /// The program's standard input, or `None` once it is closed.
     input: Option<ChildStdin>,
     output: ChildStdout,
     errors: Option<ChildStderr>,
@@ -166,7 +166,7 @@ impl Process {
     }
 
     /// Closes the program's input and waits for it to exit. Output after the last answer is an
-    /// error, because earlier answers may then have been misattributed.
+    /// error, because earlier answers may then have been matched to the wrong questions.
     pub fn end(&mut self) -> Result<(), ReplyError> {
         self.write();
         self.input = None;
@@ -228,7 +228,7 @@ impl Process {
         let _ = poll(&mut pipes, timeout.unwrap_or(PollTimeout::MAX));
     }
 
-    /// Waits for a line.
+    /// Blocks until the program prints a complete line, and returns it.
     fn line(&mut self) -> Result<String, ReplyError> {
         let deadline = Instant::now() + self.timeout;
         let mut searched = 0;
@@ -280,7 +280,8 @@ impl Process {
         }
     }
 
-    /// Returns the error for a closed output, with the exit status if the program exits soon.
+    /// Builds the error for a program that closed its standard output. It includes the exit status
+    /// if the program exits shortly afterwards.
     fn closed(&mut self) -> ReplyError {
         let deadline = Instant::now() + DRAIN_TIMEOUT;
         while Instant::now() < deadline {

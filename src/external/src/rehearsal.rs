@@ -1,8 +1,8 @@
-//! [`Rehearsal`]: replays a built-in or recorded conversation and validates each answer. Performs
-//! no I/O.
+//! [`Rehearsal`]: replays a built-in or recorded conversation against a policy program and
+//! validates each answer. Performs no I/O.
 //!
-//! A recorded line starts with `→` for longhaul or `←` for the program. Recorded answers are only
-//! used to count how many differ now.
+//! A recorded line starts with `→` if longhaul sent it, or `←` if the program did. Recorded answers
+//! are only used to count how many of the new answers differ.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ mod built_in;
 
 pub use built_in::built_in;
 
-/// A line that longhaul sends.
+/// A message that longhaul sends to the program during a replay.
 #[derive(Debug, Clone, PartialEq)]
 struct Line {
     /// One-based line number in the file.
@@ -31,7 +31,7 @@ struct Line {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Rehearsal(Vec<Line>);
 
-/// The result of a rehearsal in which all answers were valid.
+/// The result of a replay in which all of the program's answers were valid.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct RehearsalSummary {
     /// The kind of question that the program subscribed to, if it had a choice.
@@ -50,7 +50,8 @@ pub enum Subscription {
     Chains(chains::QueryKind),
 }
 
-/// The kinds of question: the field that identifies each, and its name in `asks`.
+/// For each kind of question, the message field that identifies it and the value of `asks` with
+/// which a program subscribes to it.
 const CHOICES: [(&str, &str); 3] = [("done", "weights"), ("pick", "picks"), ("path", "paths")];
 
 /// An invalid answer, with the line number of its question.
@@ -60,7 +61,7 @@ pub struct RehearsalError {
     pub cause: ReplyError,
 }
 
-/// The instances that each node currently knows.
+/// The names of the service instances currently available to each node.
 type Present = BTreeMap<String, Vec<String>>;
 
 impl Rehearsal {
@@ -105,7 +106,8 @@ impl Rehearsal {
         kind.unwrap_or_default()
     }
 
-    /// Returns the nodes in the hello message. Empty unless decisions are per node.
+    /// Returns the node names in the hello message. Empty unless the policy decides separately for
+    /// each node.
     pub fn nodes(&self) -> Vec<&str> {
         let hello = self
             .0
@@ -239,7 +241,8 @@ impl Rehearsal {
 }
 
 impl Subscription {
-    /// Returns the value of `asks` that selects this kind.
+    /// Returns the value of the `asks` field with which a program subscribes to this kind of
+    /// question.
     fn name(self) -> &'static str {
         match self {
             Self::Balancing(balancing::QueryKind::Weights { .. }) => "weights",
@@ -250,7 +253,7 @@ impl Subscription {
     }
 }
 
-/// Parses an answer without `tookMs`, which may differ between runs.
+/// Parses an answer and drops its `tookMs` field, which may differ between runs.
 fn without_time(reply: &str) -> Value {
     let mut answer: Value = serde_json::from_str(reply).unwrap_or_default();
     if let Some(fields) = answer.as_object_mut() {
@@ -291,8 +294,8 @@ fn track_instances(message: &Value, present: &mut Present) {
     instances.retain(|name| !removed.contains(&name.as_str()));
 }
 
-/// Returns the line's text. In a completion, the recorded instance is replaced by the one that the
-/// program picked.
+/// Returns the line's text. If it reports a completed request, the recorded instance is replaced by
+/// the one that the program picked in this replay.
 fn with_current_pick(line: &Line, picked: &mut BTreeMap<u64, String>) -> String {
     let request = line.message["end"].as_u64();
     let Some(instance) = request.and_then(|request| picked.remove(&request)) else {

@@ -33,8 +33,8 @@ impl AddressList {
         list
     }
 
-    /// Creates a list from a lab's default addresses, for use when the user gave no list. Readers
-    /// add a note if their result depends on it.
+    /// Creates a list from a lab's default addresses, for use when the user gave no list. Parsers
+    /// warn the user if their result depends on these addresses.
     #[doc(hidden)]
     pub fn assumed(entries: Vec<(NodeName, IpAddr)>) -> Self {
         Self {
@@ -149,7 +149,8 @@ impl AddressList {
     }
 }
 
-/// Returns a note that the result relies on [`AddressList::assumed`] for `address`.
+/// Returns a note telling the user that `address` was assumed to belong to `name` (see
+/// [`AddressList::assumed`]).
 pub(crate) fn assumption_note(address: IpAddr, name: &NodeName) -> String {
     format!(
         "{address} is taken for `{name}`, as in a lab with the nodes in the order of the command; \
@@ -202,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_lists_report_location() {
+    fn address_list_errors_include_location() {
         for case in [
             "a,10.0.0.1,x\n => a.csv:1: has 3 fields; a line is `name,address`",
             "a,10.0.0.1/24\n => a.csv:1: column 2: `10.0.0.1/24` is not an IP address; write one such as 10.0.0.2 or \

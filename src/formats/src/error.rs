@@ -77,7 +77,7 @@ impl From<std::io::Error> for Problem {
     }
 }
 
-/// Constructors for [`ReadError`]s located in a sheet.
+/// Extension trait for creating a [`ReadError`] that points to a position in a sheet.
 pub(crate) trait SheetErrors {
     fn read_error(&self, place: Place, problem: impl Into<Problem>) -> ReadError;
 
@@ -182,7 +182,7 @@ pub enum Problem {
     Ragged {
         found: usize,
         expected: usize,
-        /// The line that determines the expected field count.
+        /// Number of the line that determines the expected field count.
         first: u64,
     },
     #[error(
@@ -204,13 +204,13 @@ pub enum Problem {
     )]
     RowOrder {
         found: String,
-        /// The name of the corresponding column.
+        /// The name of the column at the same index as the row.
         expected: NodeName,
     },
     #[error("row name `{found}` matches no column; expected `{expected}`")]
     RowName {
         found: String,
-        /// The name of the corresponding column.
+        /// The name of the column at the same index as the row.
         expected: NodeName,
     },
     #[error("the cell is empty; write the {0} in {unit}", unit = .1.plural())]
@@ -253,7 +253,7 @@ pub enum Problem {
     FullCircle(String),
     #[error("`{name}` already appears in line {first}; keep one of the two")]
     ListedTwice {
-        /// The city, or the two ends of the pair.
+        /// The name of the duplicated city or node pair.
         name: String,
         first: u64,
     },
@@ -269,7 +269,7 @@ pub enum Problem {
         "`delays_ns[{row}]` has {found} delays, `names` has {names} names; give each name one delay"
     )]
     JsonRow {
-        /// The 0-based row.
+        /// The 0-based row index.
         row: usize,
         found: usize,
         names: usize,
@@ -290,7 +290,7 @@ pub enum Problem {
     Matrix(#[from] MatrixError),
 }
 
-/// Formats the maximum value for `kind`.
+/// Formats the largest allowed one-way delay or round trip, depending on `kind`.
 pub(crate) fn limit(kind: Kind) -> String {
     match kind {
         Kind::OneWay => MAX_DELAY.to_string(),

@@ -60,7 +60,8 @@ const ROOTS: [(&str, &str); 4] = [
     ),
 ];
 
-/// Describes a file from another tool, if its prefix or its JSON keys identify it.
+/// Returns a description of another tool's file, if its first characters or its JSON keys identify
+/// it.
 pub(super) fn describe(text: &str) -> Option<&'static str> {
     let start = text.trim_start();
     if let Some((_, what)) = STARTS.iter().find(|(known, _)| start.starts_with(known)) {
@@ -107,7 +108,7 @@ pub fn describe_work_model(text: &str) -> Option<&'static str> {
     is_model.then_some(MUBENCH)
 }
 
-/// Describes JSON by its keys.
+/// Returns a description of another tool's JSON file, if its keys identify it.
 fn describe_json(text: &str) -> Option<&'static str> {
     if contains_all(text, &["\"prb_id\"", "\"msm_id\""]) {
         return Some(ATLAS);
@@ -147,7 +148,7 @@ fn is_fping_line(line: &str) -> bool {
     })
 }
 
-/// Describes XML by its first element.
+/// Returns a description of another tool's XML file, if its root element identifies it.
 pub(super) fn by_root(root: &str) -> Option<&'static str> {
     ROOTS
         .iter()
@@ -160,7 +161,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn recognizes_metrics_and_work_models() {
+    fn recognizes_prometheus_metrics_and_mubench_models() {
         for (text, expected) in [
             ("# HELP up x\n", Some(ISTIO)),
             ("# TYPE istio_requests_total counter\n", Some(ISTIO)),

@@ -18,7 +18,8 @@ pub(super) fn parser_of(text: &str) -> Parse {
     format.map_or(csv::parse, |format| format.parse)
 }
 
-/// All formats for `--from`. To add one, write a module and list it here.
+/// All formats that `matrix convert --from` can select. To add one, write a module and list it
+/// here.
 pub const NAMED_FORMATS: [&NamedFormat; 6] = [
     &tcconfig::FORMAT,
     &ping::FORMAT,

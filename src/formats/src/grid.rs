@@ -20,7 +20,7 @@ use longhaul_matrix::{MAX_NODES, MatrixError};
 
 /// Value of a cell of a [`Grid`].
 pub trait Quantity: Sized + Copy + PartialEq + FromStr<Err = UnitError> + fmt::Display {
-    /// The table field that holds values of this type.
+    /// The quantity, as named in table headers, that values of this type represent.
     const FIELD: Field;
 
     /// Parses a bare number in the file's `unit`. Returns `None` if it is invalid or needs a unit.
@@ -58,7 +58,7 @@ impl Quantity for Rate {
     }
 }
 
-/// An optional value for each path.
+/// A table with an optional value, such as jitter, loss or rate, for each path.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Grid<T> {
     /// The node names in order, or `None` if the file has no names.
@@ -85,11 +85,11 @@ impl<T: Quantity> Grid<T> {
         }
     }
 
-    /// Parses CSV in any layout of a delay matrix.
+    /// Parses CSV in any layout that is accepted for a delay matrix.
     ///
-    /// The unit comes from the cell (`0.5%`, `10mbit`), the corner, a title or a `# unit:` line;
-    /// bare times are milliseconds. Empty cells, `-` and the diagonal have no value. `file` is the
-    /// name used in errors, and `ends` overrides the table's row orientation.
+    /// The unit comes from the cell (`0.5%`, `10mbit`), the top-left cell, a title or a `# unit:`
+    /// line; times without a unit are milliseconds. Empty cells, `-` and the diagonal have no
+    /// value. `file` is the name used in errors, and `ends` overrides the table's row orientation.
     pub fn parse(file: &str, bytes: &[u8], ends: Option<RowEnds>) -> Result<Self, ReadError> {
         let (sheet, notes) = arrange(Sheet::parse(file, bytes)?);
         let rows: Vec<Row> = sheet.rows().take(MAX_NODES + 2).collect();
@@ -126,7 +126,7 @@ impl<T: Quantity> Grid<T> {
     }
 }
 
-/// Returns the unit that a table's notes declare for `field`.
+/// Returns the unit that a table's comment lines or titles declare for `field`.
 fn declared_unit(sheet: &Sheet<'_>, field: Field) -> Result<Option<Unit>, ReadError> {
     sheet.notes().iter().try_fold(None, |unit, note| {
         apply_note(note, field, unit)
@@ -134,8 +134,8 @@ fn declared_unit(sheet: &Sheet<'_>, field: Field) -> Result<Option<Unit>, ReadEr
     })
 }
 
-/// Returns the unit that applies after reading `note`. A directive replaces `unit`, while a title
-/// only sets it if it is `None`.
+/// Returns the unit that applies after reading `note`. A `# unit:` line replaces `unit`, while a
+/// title only sets it if it is `None`.
 fn apply_note(note: &Note, field: Field, unit: Option<Unit>) -> Result<Option<Unit>, SheetProblem> {
     if let Some((Key::Unit, value)) = note.stated() {
         return stated_unit(value)
@@ -154,7 +154,7 @@ fn apply_note(note: &Note, field: Field, unit: Option<Unit>) -> Result<Option<Un
     note.title().unit_for(field)
 }
 
-/// Returns the unit that the corner cell declares for `field`.
+/// Returns the unit that the table's top-left cell declares for `field`.
 fn unit_in_corner(corner: &str, field: Field) -> Result<Option<Unit>, SheetProblem> {
     let column = Column::from_header(corner, 0);
     column.check_subject(field)?;
@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_cells_report_location() {
+    fn cell_errors_include_location() {
         for case in [
             "# unit: us\na,b\n0%,4\n1%,0%\n => x.csv:1: `us` in `unit: us` is not a known unit; write % instead",
             "a,b\n0%,101%\n1%,0%\n => x.csv:2: column 2: `101%` is too large for a probability",

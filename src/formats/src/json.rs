@@ -25,14 +25,15 @@ use longhaul_core::units::{Delay, DelayUnit};
 use longhaul_matrix::{DelayMatrix, Metadata};
 pub(super) use tree::Json;
 
-/// Maximum size of a foreign document in bytes. Its parsed tree needs many times that in memory.
+/// Maximum size in bytes of another tool's JSON document. Its parsed tree needs many times that in
+/// memory.
 const MAX_FOREIGN_BYTES: usize = 256 << 20;
 
 /// longhaul's own JSON document. `unit` is always `ns` and exists for human readers.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Document {
-    /// Absent in older and hand-written files.
+    /// The format identifier, which is absent in older and hand-written files.
     #[serde(default)]
     format: Option<String>,
     names: Vec<NodeName>,
@@ -44,7 +45,8 @@ struct Document {
     date: Option<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     comments: Vec<String>,
-    /// Signed, so that a negative delay can be reported with its path.
+    /// The delays in nanoseconds, by row. They are signed so that a negative delay can be reported
+    /// with its path.
     delays_ns: Vec<Vec<i64>>,
 }
 

@@ -1,4 +1,5 @@
-//! Notes shared by all table readers, so that the wording is the same for every format.
+//! User-facing notes on how a table was interpreted. All table readers share them, so that the
+//! wording is the same for every format.
 
 use longhaul_core::sheet::{Row, Sheet};
 use longhaul_core::topology::{NodeIndex, NodeName};
@@ -16,7 +17,7 @@ pub(crate) fn first_few(items: impl Iterator<Item = String>, count: usize) -> St
     }
 }
 
-/// Returns a note listing the paths that took the value of their reverse path.
+/// Returns a note listing the missing paths that were filled with the value of their reverse path.
 pub(crate) fn filled_paths(names: &[NodeName], paths: &[(NodeIndex, NodeIndex)]) -> Option<String> {
     let labels = paths.iter().map(|(from, to)| {
         let [from, to] = [from, to].map(|node| excerpt(names[*node].as_str()));
@@ -28,7 +29,7 @@ pub(crate) fn filled_paths(names: &[NodeName], paths: &[(NodeIndex, NodeIndex)])
     })
 }
 
-/// Returns a note listing the ignored columns, by header or else by number.
+/// Returns a note listing the ignored columns, by header or, if they have none, by number.
 pub fn unused_columns(
     sheet: &Sheet<'_>,
     header: Option<&Row>,
@@ -44,7 +45,7 @@ pub fn unused_columns(
     (!labels.is_empty()).then(|| format!("columns that are not used: {}", labels.join(", ")))
 }
 
-/// Returns a note listing all columns except the `used` ones.
+/// Returns a note that lists all columns except the `used` ones as ignored.
 pub(crate) fn other_columns(
     sheet: &Sheet<'_>,
     header: Option<&Row>,

@@ -10,7 +10,7 @@ pub enum RttSplit {
     Halves,
 }
 
-/// The path endpoint that a table's rows, or the outer keys of JSON, represent.
+/// Whether a table's rows, or the outer keys of a JSON object, represent senders or receivers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RowEnds {
     /// Each row holds the delays from its node.
@@ -35,7 +35,7 @@ pub struct ReadOptions {
 }
 
 impl ReadOptions {
-    /// Halves `matrix` if round trips are to be split.
+    /// Halves all values in `matrix` if `split_rtt` is set.
     pub(crate) fn split(self, matrix: DelayMatrix) -> DelayMatrix {
         if self.split_rtt.is_some() {
             matrix.halved()

@@ -14,7 +14,7 @@ pub enum Place {
         line: u64,
         column: usize,
     },
-    /// The delay of a path in JSON.
+    /// The position of a delay in a JSON matrix.
     Element {
         /// The 0-based row and column.
         index: (usize, usize),

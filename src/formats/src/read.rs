@@ -32,14 +32,14 @@ pub fn read_from(
     parse(name, &read_bytes_from(name, reader)?, options)
 }
 
-/// Reads the bytes of an open file or stream as UTF-8. `name` is used in errors.
+/// Reads an open file or stream and returns its contents as UTF-8 bytes. `name` is used in errors.
 pub fn read_bytes_from(name: &str, reader: impl Read) -> Result<Vec<u8>, ReadError> {
     read_limited(reader, SheetChoice::Only)
         .map(|file| file.bytes)
         .map_err(|problem| ReadError::new(name, Place::File, problem))
 }
 
-/// Reads the bytes of a file as UTF-8, for the parsers of lists and plans.
+/// Reads a file and returns its contents as UTF-8 bytes, for the parsers of lists and plans.
 pub fn read_bytes(path: &Path) -> Result<Vec<u8>, ReadError> {
     Ok(read_path(path, |file| read_limited(file, SheetChoice::Only))?.bytes)
 }
@@ -109,7 +109,7 @@ fn open(path: &Path) -> Result<Input<File>, Problem> {
     })
 }
 
-/// Reads all input, but stops early on binary data or a table with too many nodes.
+/// Reads the input to its end, but fails early on binary data or a table with too many nodes.
 fn read_limited(reader: impl Read, choice: SheetChoice<'_>) -> Result<TableFile, Problem> {
     collect(reader, choice, MAX_BYTES, |head| {
         if csv::is_too_large(head) {
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn unit_notes_apply_but_prose_does_not() {
+    fn unit_is_read_from_declarations_but_not_from_prose() {
         for (note, us) in [
             ("# units: us", 250),
             ("# unit = us", 250),

@@ -1,4 +1,4 @@
-//! The interface between the file formats and their registry.
+//! The types with which each file format registers its parser.
 
 use std::error::Error;
 
@@ -35,16 +35,16 @@ pub enum FormatReader {
     File(fn(&str, &[u8], ReadOptions) -> Result<DelayMatrix, AnyError>),
     Nodes(fn(&[NodeFile], &AddressList, ReadOptions) -> Result<DelayMatrix, ReadError>),
     Logs(fn(&[PingLog], &AddressList, ReadOptions) -> Result<DelayMatrix, ReadError>),
-    /// Takes several files that contain the node names themselves.
+    /// Takes several files whose contents identify the nodes.
     Files(fn(&[PlainFile], &AddressList, ReadOptions) -> Result<DelayMatrix, ReadError>),
 }
 
 type AnyError = Box<dyn Error + Send + Sync>;
 
-/// A node's name, its file's name for errors, and the file's contents.
+/// One node's input file: the node's name, the file name used in errors, and the contents.
 pub type NodeFile = (NodeName, String, Vec<u8>);
 
-/// A file's name for errors, and its contents.
+/// An input file: the name used in errors, and the contents.
 pub type PlainFile = (String, Vec<u8>);
 
 #[derive(Debug, Clone, PartialEq, Eq)]

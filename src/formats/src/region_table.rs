@@ -1,5 +1,5 @@
-//! Reads region latency tables as cloud providers publish them: with gaps, units, remarks and rows
-//! in any order.
+//! Reads inter-region latency tables as cloud providers publish them: with empty cells, units,
+//! comments and rows in any order.
 
 use crate::error::SheetErrors;
 use std::collections::HashMap;
@@ -54,7 +54,7 @@ struct JsonTable;
 
 impl FormatProblem for JsonTable {}
 
-/// Marks a cell without a number.
+/// Sentinel value for a cell without a number.
 const GAP: u64 = u64::MAX;
 
 /// Parses a region table into a matrix with one node per region. `file` is the name used in errors.
@@ -100,9 +100,9 @@ pub struct RegionTable {
     pub names: Vec<NodeName>,
     pub metadata: Metadata,
     kind: Kind,
-    /// Row-major nanoseconds.
+    /// The cell values in nanoseconds, in row-major order.
     cells: Vec<u64>,
-    /// Number of gaps filled from the reverse path.
+    /// Number of empty cells that were filled with the value of the reverse path.
     filled: usize,
     /// Notes on how the table was read.
     pub(crate) notes: Vec<String>,
@@ -189,7 +189,7 @@ impl RegionTable {
         (ns != GAP).then(|| self.one_way(ns, true))
     }
 
-    /// Returns a comment on how many gaps were filled from the reverse path.
+    /// Returns a metadata comment that says how many empty cells were filled from the reverse path.
     pub(super) fn fill_comment(&self) -> Option<String> {
         let filled = self.filled;
         (filled > 0).then(|| format!("filled: {filled} paths without a number, from the way back"))
@@ -284,8 +284,8 @@ impl Reader<'_> {
         }
     }
 
-    /// Treats a triangle of zeros as missing values. Programs that can only write numbers save
-    /// half-filled tables this way.
+    /// Treats the cells on one side of the diagonal as missing if they are all zero. Programs that
+    /// can only write numbers save triangular tables this way.
     fn clear_half_of_zeros(&mut self) {
         let n = self.names.len();
         let paths = (0..n * n).filter(|index| index / n != index % n);
@@ -302,7 +302,8 @@ impl Reader<'_> {
         }
     }
 
-    /// Fills gaps from the reverse path and returns the filled paths.
+    /// Fills each empty cell with the value of the reverse path, and returns the paths that were
+    /// filled.
     fn fill(&mut self) -> Result<Vec<(NodeIndex, NodeIndex)>, Problem> {
         let n = self.names.len();
         let mut filled = Vec::new();
@@ -346,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn published_layouts_give_same_matrix() {
+    fn cloud_provider_layouts_give_same_matrix() {
         for text in [
             "Source,US East (N. Virginia),\"Europe, Ireland\",Mumbai\nUS East (N. Virginia),,68.5,190\n\
              \"Europe, Ireland\",68.5,,122\nMumbai,190,122,\n",
@@ -383,7 +384,7 @@ mod tests {
     }
 
     #[test]
-    fn records_dropped_and_filled_cells() {
+    fn dropped_and_filled_cells_are_noted_in_comments() {
         let text = "# unit: ns\n# source: somebody\n,a,b\na,5,7\nb,,\n";
         let matrix = parse_table("t.csv", text.as_bytes(), HALVES).unwrap();
         let both = Delay::round_trip(matrix.delay(0, 1), matrix.delay(1, 0));
@@ -402,7 +403,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_tables_report_location() {
+    fn table_errors_include_location() {
         for case in [
             " => t.csv: is empty; write one row of delays per node",
             ",a\na,1\n => t.csv: a delay matrix needs at least 2 nodes, this one has 1",

@@ -1,5 +1,5 @@
 //! Converts one sheet of an Excel workbook to CSV text for the table readers. Numbers keep their
-//! full value and the unit shown by their format.
+//! full precision and the unit shown by their number format.
 
 mod cells;
 mod number_format;
@@ -29,10 +29,10 @@ pub(super) const HEAD_BYTES: u64 = 4;
 /// Size limit of a workbook.
 pub const MAX_BYTES: u64 = 64 << 20;
 
-/// Size limit of the unpacked parts of a workbook, and of the text of a sheet.
+/// Size limit in bytes for a workbook's decompressed contents, and for the CSV text of a sheet.
 pub const MAX_UNPACKED: u64 = 1 << 30;
 
-/// Maximum number of cells in a sheet, including enclosed empty ones; enough for 3,000 nodes.
+/// Maximum number of cells in a sheet's used range, including empty ones; enough for 3,000 nodes.
 pub const MAX_CELLS: u64 = 10_000_000;
 
 #[derive(Debug, thiserror::Error)]
@@ -91,7 +91,7 @@ enum WorksheetProblem {
 
 impl FormatProblem for WorksheetProblem {}
 
-/// Selects the sheet of a workbook.
+/// Specifies which sheet of a workbook to read.
 #[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SheetChoice<'a> {
@@ -186,8 +186,8 @@ fn list_names(sheets: &[SheetEntry]) -> String {
     names.join(", ")
 }
 
-/// Formats a number so that its point is unambiguously decimal: `1.125` becomes `1.1250`, as it
-/// could otherwise mean 1125.
+/// Formats a number so that its decimal point cannot be mistaken for a thousands separator: `1.125`
+/// becomes `1.1250`.
 pub(crate) fn decimal(number: f64) -> String {
     let text = number.to_string();
     match text.split_once('.') {

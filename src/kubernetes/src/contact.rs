@@ -17,16 +17,17 @@ type Moment = Duration;
 
 /// How long the server must be silent before the delays are suspected as the cause.
 const SILENCE: Duration = Duration::from_secs(30);
-/// Length of a trial without delays. Including the time to remove and reapply them, it stays below
-/// 5 s.
+/// How long the delays are turned off to test whether they block the API server. Including the time
+/// to remove and reapply them, the interruption stays below 5 s.
 const TRIAL: Duration = Duration::from_secs(3);
-/// How long the server has to respond after the delays are restored.
+/// How long the API server has to respond after the delays are turned back on.
 const PROOF: Duration = Duration::from_secs(8);
-/// Number of answered trials needed to conclude that the delays cut the node off. The server must
-/// be silent whenever the delays are restored in between. One trial is not enough, because a server
-/// may recover during a trial.
+/// How many times the API server must respond with the delays off, and stay silent with them back
+/// on, before the delays are considered the cause. Once is not enough, because the server may
+/// happen to recover while they are off.
 const TRIALS: u32 = 3;
-/// Initial interval between trials while the server is down. It doubles after each trial.
+/// Initial interval between tests with the delays off, while the API server is down. It doubles
+/// after each test.
 const NEXT_TRIAL: Duration = Duration::from_secs(5 * 60);
 
 /// State machine that tracks contact with the API server.
@@ -40,14 +41,16 @@ pub(crate) struct Contact {
 enum Phase {
     /// Delays are on. Holds the time of the last response.
     Heard(Moment),
-    /// Delays are off. Holds the start of the trial and the number of earlier answered trials.
+    /// Delays are off as a test. Holds the test's start time and the number of earlier tests in
+    /// which the server responded.
     Trial(Moment, u32),
-    /// Delays are back on after an answered trial. Holds the start time and the number of answered
-    /// trials.
+    /// Delays are back on after the server responded without them. Holds the start time and the
+    /// number of tests in which the server responded.
     Proof(Moment, u32),
-    /// The server was silent even without delays. Holds the time of the next trial.
+    /// The server was silent even without delays. Holds the time of the next test with the delays
+    /// off.
     Absent(Moment),
-    /// The server responds only without delays.
+    /// The delays cut the node off: the API server responds only while they are off.
     CutOff,
 }
 
@@ -87,7 +90,7 @@ impl Contact {
         !matches!(self.phase, Phase::Trial(..) | Phase::CutOff)
     }
 
-    /// Returns the time until continued silence causes the next transition.
+    /// Returns the time until the next state transition if the API server stays silent.
     pub(crate) fn time_left(&self, now: Moment) -> Duration {
         let end = match self.phase {
             Phase::Heard(since) => since + SILENCE,
@@ -104,12 +107,14 @@ impl Contact {
         self.phase == Phase::CutOff
     }
 
-    /// Returns `true` if the delays are off while waiting for a response.
+    /// Returns `true` if the delays are temporarily off to test whether the API server then
+    /// responds.
     pub(crate) const fn is_on_trial(&self) -> bool {
         matches!(self.phase, Phase::Trial(..))
     }
 
-    /// Returns `true` if no check is in progress: the server responds, or the verdict is final.
+    /// Returns `true` if no connectivity test is in progress: either the API server responds, or
+    /// the delays are known to cut it off.
     pub(crate) const fn is_fine(&self) -> bool {
         matches!(self.phase, Phase::Heard(_) | Phase::CutOff)
     }
@@ -119,8 +124,9 @@ impl Contact {
 mod tests {
     use super::*;
 
-    /// Simulates a server for `seconds`; `answers` gets the second and whether delays are on.
-    /// Returns the seconds without delays and the final state.
+    /// Simulates an API server for `seconds`. `answers` decides whether it responds, given the
+    /// current second and whether the delays are on. Returns the seconds in which the delays were
+    /// off, and the final state.
     fn simulate(seconds: u64, answers: impl Fn(u64, bool) -> bool) -> (Vec<u64>, Contact) {
         let mut contact = Contact::new(Duration::ZERO);
         let mut off = Vec::new();
@@ -138,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn delays_blocking_server_stay_off() {
+    fn delays_that_block_the_api_server_stay_off() {
         let (off, contact) = simulate(1_000, |_, is_delayed| !is_delayed);
         assert!(contact.is_cut_off());
         assert_eq!(
@@ -150,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn server_outage_keeps_delays() {
+    fn delays_stay_on_during_api_server_outage() {
         for away in [1, 29, 30, 31, 33, 34, 36, 60, 90, 329, 331, 333, 3_600] {
             let (off, contact) = simulate(away + 100, |second, _| second >= away);
             assert!(
@@ -169,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn detects_cutoff_after_outage() {
+    fn blocking_delays_are_detected_after_server_outage() {
         let (_, contact) = simulate(1_000, |second, is_delayed| second > 60 && !is_delayed);
         assert!(contact.is_cut_off());
     }

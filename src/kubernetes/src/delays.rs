@@ -62,7 +62,8 @@ pub struct NodeDelaysSpec {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct Path {
-    /// Name of the receiving node. Individual services of a node have separate paths.
+    /// Name of the receiving node. A node has several entries if some of its services are impaired
+    /// differently.
     pub to: String,
     /// The receiver's addresses and networks, each optionally restricted to a service.
     pub selectors: Vec<Selector>,
@@ -101,7 +102,7 @@ pub struct NodeDelaysStatus {
     pub backend: Option<String>,
     #[serde(default)]
     pub paths: usize,
-    /// `Accepted`, `Applied` and `Effective`.
+    /// The status conditions `Accepted`, `Applied` and `Effective`.
     #[serde(default)]
     pub conditions: Vec<Condition>,
 }
@@ -130,7 +131,7 @@ impl From<Object<Value, Value>> for Declared {
 }
 
 impl Declared {
-    /// Parses a whole object, whose expiry may be given as a `duration`.
+    /// Parses a `NodeDelays` object from JSON. Its expiry may be given as a `duration`.
     pub(crate) fn read(object: Value) -> serde_json::Result<Self> {
         let spec = resolved_spec(&object).and_then(|spec| parse_spec(&spec));
         let declared = Self::from(serde_json::from_value::<Object<Value, Value>>(object)?);
@@ -140,7 +141,8 @@ impl Declared {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Task {
-    /// Apply the row with the given backend, until the given time if there is one.
+    /// Apply these outgoing impairments with the given backend, until the expiry time if there is
+    /// one.
     Delay(longhaul_shaping::Row, BackendChoice, Option<SystemTime>),
     /// Nothing is delayed: the delays have expired.
     Expired,
@@ -148,10 +150,11 @@ pub enum Task {
 }
 
 impl NodeDelaysSpec {
-    /// Builds the spec for `row`. `receiver` names the node that each path leads to.
+    /// Builds the spec for a node's outgoing impairments, `row`. `receiver` names the node that
+    /// each path leads to.
     ///
-    /// Falls back to the `row` field if a receiver is unknown or an impairment is more than a plain
-    /// delay.
+    /// Falls back to the spec's raw `row` field if a receiver is unknown or an impairment is more
+    /// than a plain delay.
     pub fn from_row(
         row: &longhaul_shaping::Row,
         receiver: impl Fn(&RowPath) -> Option<String>,
@@ -232,8 +235,8 @@ impl NodeDelaysSpec {
 }
 
 impl Path {
-    /// Builds the path's impairment. `number` identifies the path, so that its random draws and
-    /// rate limit have separate state.
+    /// Builds the path's impairment. `number` identifies the path, so that each path gets its own
+    /// random number stream and rate limiter.
     fn impairment(&self, number: u16) -> Result<Impairment, ImpairmentError> {
         path_impairment(self.delay, self.jitter, self.loss, self.rate, number)
     }
@@ -340,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_round_trip_through_spec() {
+    fn node_impairments_round_trip_through_spec() {
         let plain = Impairment::delay(Delay::from_millis(8));
         let lossy = Impairment {
             loss: Loss::Random(Share::new("1%".parse().unwrap())),

@@ -1,4 +1,5 @@
-//! Verifies delays by pinging delayed peers and counting the backend's packets. Performs no I/O.
+//! Verifies that delays are in effect, from pings to delayed peers and the backend's packet
+//! counter. Performs no I/O.
 
 use std::net::IpAddr;
 
@@ -62,8 +63,8 @@ pub(crate) fn peers(row: &Row) -> Vec<Peer> {
     peers
 }
 
-/// Evaluates the median round trips to `peers` and the number of packets that the backend handled
-/// meanwhile.
+/// Decides whether the delays are in effect, given the median round trips to `peers` and the number
+/// of packets that the backend handled during the pings.
 pub(crate) fn judge(peers: &[Peer], round_trips: &[Option<Rtt>], packets: u64) -> Finding {
     if peers.is_empty() {
         return finding(
@@ -122,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn pings_most_delayed_peers() {
+    fn peers_with_longest_delays_are_pinged() {
         let mut row = Row::from_iter([
             path(2, 32, 5),
             path(3, 32, 0),
@@ -144,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn effective_requires_delayed_and_counted_pings() {
+    fn verification_needs_delayed_pings_and_backend_packets() {
         let peers = [(2, 8), (3, 20)].map(|(last, ms)| Peer {
             address: [10, 0, 0, last].into(),
             delay: Delay::from_millis(ms),

@@ -1,4 +1,5 @@
-//! Scheduler extender logic: ranks nodes by their delay to a pod's group. Performs no I/O.
+//! Scheduler extender logic: ranks nodes by their delay to the other pods with the same group
+//! label. Performs no I/O.
 
 use std::collections::BTreeMap;
 
@@ -66,9 +67,10 @@ pub fn group_of(pod: &Pod) -> Option<String> {
     Some(format!("{}/{label}", pod.namespace().unwrap_or_default()))
 }
 
-/// Scores nodes by their mean delay to the group's nodes: 10 for the nearest, 0 for the farthest.
+/// Scores nodes by their mean delay to the nodes in `group`, which run the pod's peers: 10 for the
+/// nearest, 0 for the farthest.
 ///
-/// Unmeasured nodes score 0, as do all nodes if the group has no node yet.
+/// Unmeasured nodes score 0, as do all nodes if `group` is empty.
 pub fn priorities(matrix: &DelayMatrix, group: &[String], nodes: &[String]) -> Vec<HostPriority> {
     let by_name = indices_by_name(matrix);
     let group = indices(&by_name, group);
@@ -130,14 +132,14 @@ fn indices(by_name: &BTreeMap<&str, NodeIndex>, nodes: &[String]) -> Vec<NodeInd
         .collect()
 }
 
-/// A policy that chooses one node.
+/// A placement policy that chooses a single node for a pod.
 pub struct Decider {
     scorer: Box<dyn Scorer>,
 }
 
 impl Decider {
-    /// Creates a decider from a plug-in. It weighs only latency, since kube-scheduler has already
-    /// dropped nodes that lack resources.
+    /// Creates the policy from a scheduler scoring plug-in. It considers only latency, since
+    /// kube-scheduler has already filtered out nodes that lack resources.
     pub fn new(plugin: &'static Plugin, seed: u64) -> Result<Self, ParameterError> {
         // Scores are not rounded, so that small differences between nodes count.
         let wanted = [
@@ -161,7 +163,7 @@ impl Decider {
         })
     }
 
-    /// Returns the best of `nodes` for a new pod of a group, or `None` if the group has no node yet
+    /// Returns the best of `nodes` for a new pod, or `None` if no pod of its group is scheduled yet
     /// or no latency is known.
     pub fn decide(
         &mut self,
@@ -185,8 +187,8 @@ impl Decider {
     }
 }
 
-/// Builds a placement problem from the group's pods on their nodes. The new pod is the last
-/// service.
+/// Builds a placement problem with one service for each scheduled pod of the group. The new pod is
+/// the last service.
 fn problem(matrix: &DelayMatrix, group: &[NodeIndex]) -> Option<Problem> {
     let resources = ["cpu", "memory"].map(|name| Resource {
         name: name.to_owned(),
@@ -245,7 +247,7 @@ mod tests {
     use longhaul_core::units::Delay;
     use longhaul_policies::placement::plugins::PLUGINS;
 
-    /// Nodes a, b and c on a line, 1 ms and 5 ms apart.
+    /// Returns a matrix with nodes a, b and c in a line, 1 ms and 5 ms apart.
     fn line() -> DelayMatrix {
         let names = ["a", "b", "c"].map(|name| name.parse().unwrap()).to_vec();
         DelayMatrix::new(

@@ -1,6 +1,7 @@
-//! Generates the proxy's files from the `EndpointSlice`s of opted-in services. Performs no I/O.
+//! Generates the proxy's configuration and instance list from the `EndpointSlice`s of the Services
+//! that opted in to load balancing. Performs no I/O.
 //!
-//! Kubernetes copies a service's labels to its slices, so that nothing else has to be watched.
+//! Kubernetes copies a Service's labels to its slices, so nothing else has to be watched.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -29,7 +30,7 @@ pub(crate) fn read_slice(mut object: Value) -> serde_json::Result<EndpointSlice>
     serde_json::from_value(object)
 }
 
-/// Node-specific inputs for the proxy's files.
+/// Node-specific inputs for generating the proxy's configuration and instance list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Setup<'a> {
     pub instances_file: &'a str,
@@ -39,13 +40,14 @@ pub(crate) struct Setup<'a> {
     pub has_ipv6: bool,
 }
 
-/// The proxy's files as JSON, which the proxy parses as YAML.
+/// The proxy's configuration and instance list. They are written as JSON, which the proxy parses as
+/// YAML.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Files {
-    /// Configuration; `None` while there is no service.
+    /// The proxy's configuration; `None` while no Service has opted in.
     pub config: Option<Value>,
     pub instances: Value,
-    /// Effective settings by service name.
+    /// The load-balancing settings in effect, by Service name.
     pub settings: BTreeMap<String, Value>,
     pub faults: Vec<Fault>,
 }
@@ -118,8 +120,8 @@ fn with_port(address: &str, port: impl std::fmt::Display) -> String {
     }
 }
 
-/// Generates the files for `slices`. `check` validates a configuration, and `last` holds the
-/// previous effective settings.
+/// Generates the proxy's configuration and instance list from `slices`. `check` validates a
+/// configuration, and `last` holds the settings that were previously in effect.
 pub(crate) fn files(
     slices: &[EndpointSlice],
     setup: &Setup<'_>,
@@ -174,8 +176,8 @@ fn config(setup: &Setup<'_>, services: &[Value]) -> Value {
     })
 }
 
-/// Returns the probe address of each node's proxy. During a rollout a node has two proxies; the
-/// ready one wins.
+/// Returns the address at which each node's proxy answers probes. During a rollout a node has two
+/// proxies; the ready one is used.
 fn probes<'a>(mut proxies: Vec<&'a Endpoint>, setup: &Setup<'_>) -> BTreeMap<&'a String, String> {
     proxies.sort_by_key(|endpoint| (!is_ready(endpoint), is_ipv6(endpoint) != setup.has_ipv6));
     let mut probes = BTreeMap::new();
@@ -268,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn files_list_services_and_ready_pods() {
+    fn proxy_config_lists_services_and_ready_pods() {
         let proxies = json!([{"addresses": ["10.1.0.9"], "nodeName": "n1"}, {"addresses": ["fd00::9"], "nodeName": "n2"}]);
         let pods = json!([
             {"addresses": ["10.1.0.1"], "nodeName": "n1", "targetRef": {"name": "a"}},

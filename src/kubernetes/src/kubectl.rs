@@ -17,7 +17,7 @@ use longhaul_testbed::process::{self, Input};
 
 /// Namespace and application name of the testbed's pods.
 pub(crate) const TESTBED: &str = "longhaul-testbed";
-/// Name of the agent container in those pods.
+/// Name of the agent container in the testbed's pods.
 const CONTAINER: &str = "agent";
 /// Part of `kubectl`'s error message for a kind that the cluster does not know.
 pub(crate) const UNKNOWN_KIND: &str = "the server doesn't have a resource type";
@@ -27,7 +27,7 @@ const TIMEOUT: Duration = Duration::from_secs(40);
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 /// Polling interval while pods are starting.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Waiting reasons of containers that are starting normally.
+/// Values of a container's `waiting.reason` that indicate a normal start.
 const ABOUT_TO_START: [&str; 3] = ["", "ContainerCreating", "PodInitializing"];
 /// Maximum number of object names per command.
 const BATCH_SIZE: usize = 500;
@@ -57,7 +57,7 @@ pub enum KubectlError {
     )]
     Hangs {
         program: String,
-        /// The first arguments of the command.
+        /// The first arguments of the `kubectl` command.
         command: String,
         waited: Duration,
     },
@@ -191,7 +191,7 @@ fn testbed_node(pod: &Value, node: &Value, address: IpAddr) -> TestbedNode {
 }
 
 impl Kubectl {
-    /// Reads the latencies that the nodes measured, skipping unreadable objects.
+    /// Reads the `NodeLatencies` objects of all nodes, skipping those that cannot be parsed.
     pub fn latencies(&self) -> Result<Vec<Row>, KubectlError> {
         let objects = self.list(&[&format!("{PLURAL}.{GROUP}")])?;
         Ok(objects
@@ -241,8 +241,8 @@ impl Kubectl {
         }
     }
 
-    /// Lists the pods of a set of agents. Looks in the namespace named after the set first, then in
-    /// all namespaces.
+    /// Lists the agent pods of the manifest set `set`. Looks in the namespace of the same name
+    /// first, then in all namespaces.
     pub(crate) fn pods_of_set(&self, set: &str) -> Result<Vec<Value>, KubectlError> {
         let selector = format!("--selector=app.kubernetes.io/name={set}");
         match self.list(&["pods", "--namespace", set, &selector]) {
@@ -253,8 +253,8 @@ impl Kubectl {
         }
     }
 
-    /// Returns the `kubectl exec` command line for the pods of a set of agents, up to but excluding
-    /// the pod name.
+    /// Returns the `kubectl exec` command line for the agent pods of the manifest set `set`, up to
+    /// but excluding the pod name.
     pub(crate) fn exec_in_set(&self, set: &str) -> Result<Vec<String>, KubectlError> {
         let pods = self.pods_of_set(set)?;
         Ok(self.exec_in(
@@ -269,8 +269,8 @@ impl Kubectl {
         sets.is_ok_and(|sets| sets.iter().any(is_new))
     }
 
-    /// Returns the running pod of `set` on each of `nodes`, by node name. Waits for pods that are
-    /// starting.
+    /// Returns the running agent pod of the manifest set `set` on each of `nodes`, by node name.
+    /// Waits for pods that are starting.
     pub(crate) fn agents(
         &self,
         set: &str,
@@ -368,7 +368,7 @@ impl Kubectl {
         self.program.as_deref().unwrap_or("kubectl")
     }
 
-    /// Runs a command, and returns its output.
+    /// Runs `kubectl` with `args` and returns its standard output.
     #[doc(hidden)]
     pub fn run(&self, args: &[&str], input: Option<String>) -> Result<Vec<u8>, KubectlError> {
         let program = self.program().to_owned();
@@ -444,7 +444,7 @@ mod tests {
     }
 
     #[test]
-    fn running_returns_nodes_or_helpful_error() {
+    fn lists_running_testbed_nodes_or_explains_why_none() {
         let node = json!({
             "metadata": {"name": "a", "uid": "7"},
             "spec": {"podCIDRs": ["10.244.0.0/24"]},

@@ -69,5 +69,5 @@ pub use pods::{KeptDelays, PODS, PodChoice, PodError, REGION, RegionPodsError};
 pub use region_pod::{RegionPod, region_of};
 pub use spec::SpecError;
 
-/// Name of the testbed that all sessions with the nodes of a cluster belong to.
+/// The testbed name used by all agent sessions on a cluster's nodes.
 pub const TESTBED: &str = "kubernetes";

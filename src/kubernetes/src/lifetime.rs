@@ -10,7 +10,7 @@ use crate::spec::SpecError;
 use longhaul_core::units::Span;
 use longhaul_testbed::port::Lifetime;
 
-/// Returns the spec of an object, with `expires` in place of `duration`.
+/// Returns an object's spec with any relative `duration` converted to an absolute `expires` time.
 pub(crate) fn resolved_spec(object: &Value) -> Result<Value, SpecError> {
     let mut spec = object["spec"].clone();
     let Some(duration) = spec

@@ -10,7 +10,7 @@ use longhaul_core::units::Span;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Set {
-    /// Agents that measure periodically.
+    /// Agents that periodically measure the latency between nodes.
     Measure,
     /// Agent pods that make the nodes a testbed.
     Testbed,
@@ -20,7 +20,8 @@ pub enum Set {
     Scheduler,
     /// Metrics, with a dashboard and alerts.
     Metrics,
-    /// Costs for the network-aware plug-ins of scheduler-plugins.
+    /// A `NetworkTopology` object with measured costs, for the network-aware plug-ins of the
+    /// scheduler-plugins project.
     NetworkTopology,
     /// Node labels that identify groups of nearby nodes.
     NodeLabels,
@@ -118,11 +119,11 @@ pub struct ManifestOptions {
     pub image: String,
     pub interval: Span,
     pub scheduler_image: String,
-    /// The extender's mode and policy.
+    /// The scheduler extender's mode and placement policy, in that order.
     pub scheduler: [String; 2],
     /// How long kube-scheduler waits for the extender's response.
     pub patience: Span,
-    /// Release of the cluster.
+    /// Kubernetes release of the target cluster.
     pub release: Release,
 }
 
@@ -132,7 +133,7 @@ pub const DEFAULT_IMAGE: &str = concat!("longhaul:", env!("CARGO_PKG_VERSION"));
 /// Default image of kube-scheduler.
 pub const DEFAULT_SCHEDULER_IMAGE: &str = "registry.k8s.io/kube-scheduler:v1.34.0";
 
-/// This constant and the following ones are the strings in the manifests that the options replace.
+/// The text in the manifests that is replaced with the configured image.
 pub(crate) const IMAGE: &str = concat!("image: longhaul:", env!("CARGO_PKG_VERSION"));
 const INTERVAL: &str = "--interval=600s";
 const SCHEDULER_IMAGE: &str = "image: registry.k8s.io/kube-scheduler:v1.34.0";
@@ -141,7 +142,7 @@ const SCHEDULER: &str = "--mode=score, --policy=argmax";
 const SCHEDULER_CONFIGURATION: &str = "kubescheduler.config.k8s.io/v1";
 const CONFIGURATION: &str = "longhaul.dev/configuration: ";
 
-/// Renders all objects of a set as one YAML document stream.
+/// Renders all objects of a manifest set as one multi-document YAML stream.
 pub fn manifests(set: Set, options: &ManifestOptions) -> String {
     let [mode, policy] = &options.scheduler;
     let text = set
@@ -164,8 +165,8 @@ fn image_field(name: &str) -> String {
     format!("image: {}", Value::from(name))
 }
 
-/// Annotates a set's pods with the hash of its `ConfigMap`s, since pods restart only when their own
-/// template changes.
+/// Annotates the pod templates in a manifest set with a hash of its `ConfigMap`s, since pods
+/// restart only when their own template changes.
 fn with_configuration(text: &str) -> String {
     let config_maps = text
         .split("---\n")
@@ -233,7 +234,8 @@ fn is_digest(digest: &str) -> bool {
     })
 }
 
-/// Marks a line, with everything nested below it, as requiring a minimum Kubernetes release.
+/// YAML comment that marks a manifest line, with everything nested below it, as requiring a minimum
+/// Kubernetes release.
 const SINCE: &str = " # since ";
 
 /// Removes the lines that `release` does not support.
@@ -330,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn sets_do_not_share_namespaces() {
+    fn manifest_sets_do_not_share_namespaces() {
         let all: Vec<String> = SETS.into_iter().flat_map(namespaces).collect();
         for set in SETS {
             let own = namespaces(set);
@@ -384,7 +386,7 @@ mod tests {
     }
 
     #[test]
-    fn config_change_updates_pod_hash() {
+    fn config_map_change_updates_pod_template_hash() {
         assert_ne!(config_hash(200), config_hash(2_000));
         let [file] = Set::Scheduler.files() else {
             panic!()
@@ -397,7 +399,7 @@ mod tests {
     }
 
     #[test]
-    fn adapts_to_older_releases() {
+    fn manifests_adapt_to_older_kubernetes_releases() {
         for (release, expected) in [
             ("v1.20.2", "config.k8s.io/v1beta1\n"),
             ("1.24", "config.k8s.io/v1beta2\n"),

@@ -1,4 +1,4 @@
-//! Builds a cluster's delay matrix from the rows that its nodes measured. Performs no I/O.
+//! Builds a cluster's delay matrix from the `NodeLatencies` objects of its nodes. Performs no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
@@ -9,7 +9,8 @@ use longhaul_matrix::{DelayMatrix, Metadata};
 use super::objects::Row;
 use super::peers::MAX_FULL_MESH_NODES;
 
-/// Number of measurements that a node may miss before its row counts as missing.
+/// Number of measurement intervals after which a node's last result is considered stale and treated
+/// as missing.
 const STALE_INTERVALS: u32 = 3;
 
 /// The latest measured latencies of a cluster.
@@ -39,8 +40,8 @@ pub struct Round {
     pub lost: u32,
 }
 
-/// Combines the rows of all nodes at time `now`. A path that was measured only in the reverse
-/// direction uses that round trip.
+/// Combines the measurements of all nodes at time `now`. A path that was measured only in the
+/// reverse direction uses that round trip.
 pub fn latencies(rows: &[Row], now: SystemTime) -> Latencies {
     let recent: Vec<&Row> = rows.iter().filter(|row| is_fresh(row, now)).collect();
     let mut fresh = recent.clone();
@@ -194,8 +195,8 @@ mod tests {
     const BEFORE: &str = "2026-12-21T10:00:00Z";
     const OLD: &str = "2026-12-21T08:00:00Z";
 
-    /// Builds a row from round trips in milliseconds, written as `b 4, c -`, where `-` means no
-    /// answer.
+    /// Builds a `NodeLatencies` object from round trips in milliseconds, written as `b 4, c -`,
+    /// where `-` means no answer.
     fn row((name, measured, paths): &(&str, &str, &str)) -> Row {
         let paths: Vec<_> = paths
             .split(", ")
@@ -276,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn reports_paths_and_oldest_time() {
+    fn reports_path_statistics_and_oldest_measurement_time() {
         let rows = [("b", LATEST, "a 6"), ("a", BEFORE, "b 4")];
         let found = latencies(
             &rows.each_ref().map(row),

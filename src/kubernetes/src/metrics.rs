@@ -29,7 +29,7 @@ type Series = Family<Vec<(&'static str, String)>, Gauge<f64, AtomicU64>>;
 
 /// The cluster state from which metrics are generated.
 pub(crate) struct Observed<'a> {
-    /// Rows of all nodes.
+    /// The `NodeLatencies` objects of all nodes.
     pub rows: &'a [Row],
     pub latencies: &'a Latencies,
     /// Zones of the nodes.
@@ -229,7 +229,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn pair_series_are_opt_in() {
+    fn metrics_per_node_pair_are_opt_in() {
         let now = humantime::parse_rfc3339("2026-12-22T10:05:00Z").unwrap();
         let rows = [("n\"1", "n2"), ("n2", "n\"1")].map(|(name, to)| {
             let paths = json!([{"to": to, "p50": "8ms", "p99": "9ms", "lost": 1}]);

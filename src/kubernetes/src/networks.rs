@@ -8,13 +8,15 @@ use serde_json::Value;
 
 use super::kubectl::{Kubectl, KubectlError, TestbedNode, UNKNOWN_KIND, node_name, text};
 
-/// Kinds that record Calico's per-node address blocks: its CRD, and the kind of its API server.
+/// The resource kinds that record Calico's per-node address blocks: one from its CRD and one from
+/// its own API server.
 const CALICO: [&str; 2] = [
     "blockaffinities.crd.projectcalico.org",
     "blockaffinities.projectcalico.org",
 ];
 
-/// Result of checking the pod networks, limited to the objects that the user may read.
+/// The result of checking that each pod's address is in its node's networks. Only objects that the
+/// user may read are checked.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PodNetworks {
     /// A pod whose address is outside its node's networks, if any.
@@ -138,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn finds_stray_pods() {
+    fn finds_pods_outside_their_node_networks() {
         let nodes = [
             node("a", &["10.244.0.0/24", "fd00:1::/64"]),
             node("b", &["10.244.1.0/24"]),

@@ -10,9 +10,10 @@ use serde_json::Value;
 use super::as_text;
 use longhaul_core::units::{Rtt, Span};
 
-/// API group of all objects.
+/// API group of longhaul's custom resources.
 pub const GROUP: &str = "longhaul.dev";
-/// Version of the group. Changes only add fields, so that no conversion is ever needed.
+/// API version of longhaul's custom resources. Changes only add fields, so that no conversion is
+/// ever needed.
 pub const VERSION: &str = "v1alpha1";
 /// Kind of the objects with measured latencies.
 pub const KIND: &str = "NodeLatencies";
@@ -54,7 +55,7 @@ pub struct Peer {
     pub address: IpAddr,
 }
 
-/// Result of the last measurement.
+/// The result of a node's latest latency measurement.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct NodeLatenciesStatus {
@@ -69,7 +70,7 @@ pub struct NodeLatenciesStatus {
     pub conditions: Vec<Condition>,
 }
 
-/// Round trips to a peer.
+/// Round-trip statistics for one peer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PathLatency {
     pub to: String,
@@ -95,7 +96,7 @@ pub struct PathLatency {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Condition {
-    /// Name, such as `Measured`.
+    /// The condition's type, such as `Measured`.
     #[serde(rename = "type")]
     pub kind: String,
     /// `True` or `False`.
@@ -125,7 +126,7 @@ pub type Row = Object<NodeLatenciesSpec, NodeLatenciesStatus>;
 /// Parses a `NodeLatencies` object leniently, since the API server may store objects that longhaul
 /// cannot read.
 ///
-/// Returns the row, or `None` if the metadata or spec is invalid, and an error message for each
+/// Returns the object, or `None` if its metadata or spec is invalid, and an error message for each
 /// invalid part.
 pub fn read_row(object: &Value) -> (Option<Row>, Vec<String>) {
     let mut faults = Vec::new();
@@ -150,7 +151,7 @@ fn part<T: DeserializeOwned>(object: &Value, name: &str, faults: &mut Vec<String
         .ok()
 }
 
-/// The part of an object's metadata that matters here.
+/// The metadata fields of a Kubernetes object that longhaul uses.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Metadata {
@@ -171,7 +172,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn read_row_reports_invalid_parts() {
+    fn invalid_parts_of_latency_object_are_reported() {
         let peers = json!([{"node": "b", "address": "10.0.0.2"}]);
         let valid = json!({"interval": "10m", "probes": 10, "peers": peers});
         let measured = json!({"paths": [{"to": "b", "p50": "1ms", "lost": 0}]});

@@ -12,11 +12,11 @@ pub const MAX_FULL_MESH_NODES: usize = 300;
 #[doc(hidden)]
 #[deprecated(since = "0.3.0", note = "renamed to `MAX_FULL_MESH_NODES`")]
 pub const MAX_WHOLE: usize = MAX_FULL_MESH_NODES;
-/// In a larger cluster, the number of peers on each side of a node in the ring of nodes sorted by
-/// name.
+/// Number of peers that a node measures on each side of itself in the ring of nodes sorted by name.
+/// Applies to clusters too large for a full mesh.
 const PEERS_PER_SIDE: usize = 32;
 
-/// An agent that is ready.
+/// A measuring agent whose pod is ready.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Agent {
     pub node: String,
@@ -58,7 +58,8 @@ pub fn peers_of(agents: &[Agent], turn: u64) -> BTreeMap<String, Vec<Peer>> {
     all
 }
 
-/// Returns the distances around the ring of nodes that are measured in `turn`.
+/// Returns the range of offsets, in the ring of nodes sorted by name, at which each node measures
+/// peers in round `turn`.
 fn distances(nodes: usize, turn: u64) -> RangeInclusive<usize> {
     let farthest = nodes / 2;
     let turns = farthest.div_ceil(PEERS_PER_SIDE);

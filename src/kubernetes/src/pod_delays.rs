@@ -21,10 +21,10 @@ use longhaul_shaping::{BackendChoice, Impairment, NetworkIntent, PathIntent, Row
 pub const POD_DELAYS_KIND: &str = "PodDelays";
 /// Plural resource name of the kind, as used in API paths.
 pub const POD_DELAYS_PLURAL: &str = "poddelays";
-/// Default name of an object.
+/// Default name of a `PodDelays` object.
 pub const POD_DELAYS_NAME: &str = "longhaul";
 
-/// Delays between pods.
+/// The spec of a `PodDelays` object.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct PodDelaysSpec {
@@ -67,7 +67,8 @@ pub struct RegionPath {
         skip_serializing_if = "Option::is_none"
     )]
     pub rate: Option<Rate>,
-    /// Alternative to the fields above: an impairment in the format of the session protocol.
+    /// The whole impairment in the format of the agent protocol, as an alternative to individual
+    /// fields such as `delay`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub impairment: Option<Impairment>,
 }
@@ -79,11 +80,11 @@ pub struct PodDelaysStatus {
     pub nodes: BTreeMap<String, NodeState>,
 }
 
-/// Report of a node's agent.
+/// One node's entry in the status of a `PodDelays` object, written by that node's agent.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct NodeState {
-    /// Fingerprint of the generation and of all pods that this node delays packets to. Empty while
-    /// some of its pods are not delayed.
+    /// Fingerprint of the object's generation and of all pods that this node delays packets to.
+    /// Empty while some of this node's pods are not delayed.
     pub peers: String,
     /// Generation of the object that this report refers to.
     #[serde(default)]
@@ -208,12 +209,12 @@ impl RegionDelays {
         })
     }
 
-    /// Returns `true` if any path names the region with this label.
+    /// Returns `true` if the region label `region` matches the sender or receiver of any path.
     pub fn knows(&self, region: &str) -> bool {
         region_of(&self.regions, region).is_some()
     }
 
-    /// Returns the regions that the paths name.
+    /// Returns all regions that appear as the sender or receiver of a path.
     pub(crate) fn regions(&self) -> &[String] {
         &self.regions
     }
@@ -302,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn table_round_trips_through_spec() {
+    fn region_table_round_trips_through_spec() {
         let names = ["eu", "us"].map(|name| name.parse().unwrap());
         let delays = [0, 20, 30, 0].map(Delay::from_millis);
         let matrix = longhaul_matrix::DelayMatrix::new(names.to_vec(), delays.to_vec()).unwrap();

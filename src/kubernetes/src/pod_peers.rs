@@ -7,8 +7,8 @@ use super::pod_delays::PodDelaysStatus;
 use super::region_pod::RegionPod;
 use longhaul_core::random::fnv1a;
 
-/// Returns a fingerprint of a generation and its pods. Agents with equal fingerprints apply the
-/// same delays to the same pods.
+/// Returns a fingerprint of a `PodDelays` generation and its selected pods. Agents with equal
+/// fingerprints apply the same delays to the same pods.
 pub(crate) fn peers(generation: i64, pods: &[RegionPod]) -> String {
     let mut text = generation.to_string();
     for pod in pods {
@@ -18,7 +18,7 @@ pub(crate) fn peers(generation: i64, pods: &[RegionPod]) -> String {
     format!("{:016x}", fnv1a(text.bytes()))
 }
 
-/// Returns the UID prefixes of the starting pods, for a node's report.
+/// Returns the UID prefixes of the starting pods, for this node's entry in the `PodDelays` status.
 pub(crate) fn starting(pods: &[RegionPod]) -> Vec<String> {
     pods.iter()
         .filter(|pod| pod.is_starting)
@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn fingerprint_tracks_pods_and_generation() {
+    fn fingerprint_changes_with_pods_and_generation() {
         let pods = [pod("a", "eu", 1), pod("c", "us", 3)];
         let now = peers(2, &pods);
         assert_eq!(now, peers(2, &pods.clone()));

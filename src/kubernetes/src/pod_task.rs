@@ -1,4 +1,5 @@
-//! A whole `PodDelays` object: which pods it selects, and the paths between them. Performs no I/O.
+//! Parses and validates a `PodDelays` object: which pods it selects, and the impairments between
+//! them. Performs no I/O.
 
 use std::time::SystemTime;
 
@@ -12,14 +13,14 @@ use crate::region_pod::{RegionPod, region_of};
 use crate::spec::{SpecError, parse_spec};
 use longhaul_shaping::{BackendChoice, Impairment, NetworkIntent, PathIntent};
 
-/// Label by which a namespace lets objects of other namespaces delay its pods.
+/// Label with which a namespace allows `PodDelays` objects in other namespaces to delay its pods.
 pub(crate) const ALLOW_DELAYS: &str = "longhaul.dev/allow-delays";
 
-/// Prefix that marks an override's endpoint as a single pod, `pod:NAMESPACE/NAME`, instead of a
-/// region.
+/// Prefix that marks the sender or receiver of a path override as a single pod,
+/// `pod:NAMESPACE/NAME`, instead of a region.
 const POD: &str = "pod:";
 
-/// The fields of the spec that [`PodDelaysSpec`] does not have.
+/// The fields of a `PodDelays` spec that are parsed separately from [`PodDelaysSpec`].
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct Extras {
@@ -70,7 +71,7 @@ pub(crate) fn not_allowed(namespace: &str) -> String {
     )
 }
 
-/// Formats a pod as the endpoint of an override.
+/// Formats a pod as `pod:NAMESPACE/NAME`, for use as the sender or receiver of a path override.
 pub(crate) fn pod_end(pod: &RegionPod) -> String {
     format!("{POD}{}/{}", pod.namespace, pod.name)
 }
@@ -127,7 +128,7 @@ impl PodTask {
     }
 }
 
-/// Returns the indices of the pods that match an override's endpoint.
+/// Returns the indices of the pods that `end` selects. `end` is a region or `pod:NAMESPACE/NAME`.
 fn matching(end: &str, pods: &[RegionPod]) -> Vec<usize> {
     (0..pods.len())
         .filter(|pod| {
@@ -200,7 +201,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn reads_namespaces_and_suspension() {
+    fn namespaces_and_suspend_fields_are_parsed() {
         let mut object = object();
         object["spec"]["namespaces"] = json!(["two", "shop"]);
         object["spec"]["suspend"] = json!(true);

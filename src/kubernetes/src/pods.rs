@@ -18,7 +18,7 @@ use super::region_pod::RegionPod;
 pub const PODS: &str = "longhaul-pods";
 /// Pod label that names the pod's region.
 pub const REGION: &str = "longhaul.dev/region";
-/// The spelling of the region label in compose files.
+/// Alternative name of the region label, as used in Docker Compose files.
 const SHORT_REGION: &str = "longhaul.region";
 /// Node label that gives the default region of the node's pods.
 pub(crate) const NODE_REGION: &str = "topology.kubernetes.io/region";
@@ -85,17 +85,18 @@ fn label(object: &Value, name: &str) -> Option<String> {
     label.filter(|label| !label.is_empty()).map(str::to_owned)
 }
 
-/// Returns the region from a pod's own label, in either spelling.
+/// Returns the region from a pod's own `longhaul.dev/region` or `longhaul.region` label.
 pub(crate) fn own_region(pod: &Value) -> Option<String> {
     label(pod, REGION).or_else(|| label(pod, SHORT_REGION))
 }
 
-/// Returns `true` if a pod has terminated for good.
+/// Returns `true` if a pod has terminated and will not restart.
 pub(crate) fn has_ended(pod: &Value) -> bool {
     matches!(text(pod, "/status/phase"), "Succeeded" | "Failed")
 }
 
-/// Parses a pod, given the object of its node. Returns `None` if the pod has no address yet.
+/// Parses a pod, given the `Node` object that it runs on. Returns `None` if the pod has no address
+/// yet.
 pub(crate) fn read_pod(pod: &Value, node: &Value) -> Result<Option<RegionPod>, PodError> {
     let name = text(pod, "/metadata/name").to_owned();
     let namespace = text(pod, "/metadata/namespace").to_owned();
@@ -328,7 +329,8 @@ impl Kubectl {
     }
 
     /// Returns the Services with a cluster IP that select some of `pods`, which must share a
-    /// namespace. Packets to a cluster IP leave a pod before their receiver is chosen.
+    /// namespace. These need special handling, because packets to a cluster IP leave a pod before
+    /// their receiver is chosen.
     pub fn services_to(&self, pods: &[RegionPod]) -> Vec<String> {
         let Some(first) = pods.first() else {
             return Vec::new();

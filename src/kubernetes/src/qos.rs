@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-/// Opt-in label of a Service: `true`, or `proxies` for the proxies' own Service.
+/// Label with which a Service opts in to load balancing. Its value is `true`, or `proxies` on the
+/// proxies' own Service.
 pub(crate) const QOS_LABEL: &str = "longhaul.dev/qos";
 const PREFIX: &str = "longhaul.dev/";
-/// The settings labels and their default values.
+/// The labels that configure load balancing, with their default values.
 const DEFAULTS: [(&str, &str); 5] = [
     ("policy", "qedgeproxy"),
     ("protocol", "http1"),
@@ -15,10 +16,11 @@ const DEFAULTS: [(&str, &str); 5] = [
     ("at-least", "0.9"),
     ("window", "10s"),
 ];
-/// Known labels that are not settings. A `Service` may share them with its pods.
+/// Known `longhaul.dev/` labels that are not load-balancing settings. A `Service` may share them
+/// with its pods.
 const OTHER_LABELS: [&str; 2] = ["qos", "group"];
 
-/// Result of reading the labels of a service.
+/// The load-balancing settings and errors found in a Service's labels.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Reading {
     /// Effective settings; `None` if the service has not opted in.
@@ -168,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_label_falls_back() {
+    fn invalid_label_falls_back_to_last_or_default_value() {
         let good = read_labels(
             &[("qos", "true"), ("within", "50ms"), ("at-least", "0.8")],
             None,

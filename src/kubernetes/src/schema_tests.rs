@@ -44,8 +44,8 @@ fn pattern(schema: &Value) -> Regex {
     Regex::new(schema["pattern"].as_str().unwrap()).unwrap()
 }
 
-/// Returns the pattern of a path's field, cached because property tests ask for it thousands of
-/// times.
+/// Returns the regex with which the CRD schema validates a field of a path. It is cached because
+/// property tests ask for it thousands of times.
 fn field_pattern(field: &str) -> Regex {
     static PATTERNS: Mutex<BTreeMap<String, Regex>> = Mutex::new(BTreeMap::new());
     PATTERNS
@@ -105,9 +105,9 @@ fn schema_and_parser_agree_on_selectors() {
     }
 }
 
-/// Uses the forms that `longhaul apply` writes and the documentation shows.
+/// The test values are in the formats that `longhaul apply` writes and the documentation shows.
 #[test]
-fn schema_accepts_released_objects() {
+fn schema_accepts_generated_and_documented_values() {
     let path = json!({"to": "worker-b", "selectors": ["10.0.1.8/32", "10.42.2.0/24"], "delay": "8ms", "jitter": "1ms", "loss": "0.5%", "rate": "100mbit"});
     let spec = json!({"expires": "2026-12-24T18:00:00Z", "paths": [path], "except": ["10.0.1.8/32 tcp:10250"]});
     assert!(parse_spec::<NodeDelaysSpec>(&spec).is_ok());
@@ -150,7 +150,7 @@ fn schema_rejects_invalid_quantities() {
 
 proptest! {
     #[test]
-    fn schema_accepts_all_parsed_quantities(
+    fn schema_accepts_every_quantity_the_parser_accepts(
         time in times(),
         loss in "[ \u{2003}]?-?[0-9]{0,2}\\.?[0-9]{0,2} ?%?%? ?",
         rate in " ?[0-9]{0,3}\\.?[0-9]{0,2} ?[kKmMgGt]?([bB]it|bps|)s? ?",

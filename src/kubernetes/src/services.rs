@@ -83,12 +83,13 @@ pub(crate) fn frontends<'a>(
 struct Backends<'a> {
     frontend: &'a Frontend,
     ports: BTreeMap<NodeIndex, BTreeSet<u16>>,
-    /// True if each client has the same path to all backends, and all backends are selected pods.
+    /// True if all backends are selected pods, and each client has the same impairments to all of
+    /// them.
     are_equally_far: bool,
 }
 
-/// Extends the paths between pods to their Services. Returns a note for each Service whose requests
-/// may get only the reply's delay.
+/// Extends the impairments between pods to traffic sent through Services' cluster IPs. Returns a
+/// note for each Service whose round trips may get only the reply's one-way delay.
 pub(crate) fn route(
     network: &mut NetworkIntent,
     pods: &[RegionPod],
@@ -197,8 +198,8 @@ fn classify<'a>(
     }
 }
 
-/// Returns the impairments of a direct request and of its reply, with the whole round-trip delay
-/// moved onto the reply.
+/// Returns the impairments for a request sent straight to a backend pod and for its reply, with the
+/// whole round-trip delay moved onto the reply.
 fn split(request: Impairment, reply: Impairment) -> (Impairment, Impairment) {
     let (whole, mut direct) = reply.absorb(request);
     // A path with 100 % loss must drop direct requests as well.
@@ -231,7 +232,8 @@ fn reply_ports(path: &PathIntent) -> Vec<u16> {
         .collect()
 }
 
-/// Moves the round-trip delay back onto the replies after the applied paths have been changed.
+/// Moves the whole round-trip delay of Service traffic onto the replies again, after the
+/// impairments in `rows` have been changed.
 pub(crate) fn reroute(nodes: &[Node], rows: &mut [Row]) {
     for server in 0..nodes.len() {
         for client in (0..nodes.len()).filter(|client| *client != server) {
@@ -261,7 +263,8 @@ mod tests {
     use crate::pod_task::PodTask;
     use crate::pod_task::tests::{object, pod};
 
-    /// Routes a Service whose backends' addresses end in the given bytes.
+    /// Computes the impairments and notes for a Service whose backends' addresses end in the given
+    /// bytes.
     fn routed(backends: &[u8], protocol: &str) -> (NetworkIntent, Vec<String>) {
         let pods = [
             pod("a", "eu", 1),
@@ -290,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn equidistant_backends_share_path() {
+    fn cluster_ip_gets_delay_of_equidistant_backends() {
         let (network, notes) = routed(&[3, 4], "TCP");
         assert_eq!(network.networks[&2], ["10.96.0.9/32".parse().unwrap()]);
         assert!(
@@ -302,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn unequal_backends_delay_only_replies() {
+    fn replies_carry_round_trip_if_backend_delays_differ() {
         for backends in [[2, 3], [3, 99]] {
             let (network, notes) = routed(&backends, "TCP");
             assert!(network.networks.is_empty() && notes.is_empty());
@@ -314,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn udp_to_unequal_backends_is_reported() {
+    fn udp_service_with_differing_backend_delays_is_reported() {
         assert!(routed(&[3, 4], "UDP").1.is_empty());
         assert!(routed(&[2, 3], "UDP").1[0].contains("service `web`"));
     }

@@ -89,8 +89,8 @@ fn field(path: &str) -> String {
     }
 }
 
-/// Returns an example of the field for serde's own errors about invalid types and missing fields,
-/// which suggest no fix. Returns `""` for other errors.
+/// Returns an example value for `field` if `cause` is serde's error for an invalid type or a
+/// missing field, which suggests no fix. Returns `""` for other errors.
 fn example(field: &str, cause: &str) -> String {
     let missing = cause
         .strip_prefix("missing field `")
@@ -115,8 +115,8 @@ mod tests {
     use super::*;
     use crate::delays::NodeDelaysSpec;
 
-    /// Each line has a JSON pointer into a valid spec, a new value, the field that the error names,
-    /// and a part of the error.
+    /// Test cases, one per line: a JSON pointer into a valid spec, the invalid value to put there,
+    /// the field that the error must name, and text that the error must contain.
     const MISTAKES: &str = r#"
         /paths/0/selectors | ["n1"] | spec.paths[0].selectors[0] | write for example 10.0.0.2
         /paths/0/selectors | "10.0.0.2" | spec.paths[0].selectors | write for example selectors: [10.0.1.8

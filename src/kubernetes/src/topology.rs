@@ -20,7 +20,7 @@ pub(crate) const LATENCY_GROUP: &str = "longhaul.dev/latency-group";
 
 /// Maximum one-way delay between two nodes of a latency group.
 const MAX_GROUP_DELAY: Delay = Delay::from_millis(2);
-/// Name of the scheduler-plugins algorithm that reads measured costs.
+/// Name of the weights entry in a `NetworkTopology` object that holds measured costs.
 const WEIGHTS: &str = "NetperfCosts";
 
 /// The values of one label, by node name.
@@ -88,7 +88,8 @@ pub(crate) fn network_topology(
     json!({ "configmapName": CONFIG_MAP, "weights": [{ "name": WEIGHTS, "topologyList": lists }] })
 }
 
-/// Builds the costs between the values of the label `key`.
+/// Builds the `NetworkTopology` cost list between the values of the node label `key`, such as
+/// zones.
 fn cost_list(rounds: &[Round], key: &str, labels: &NodeLabels, scale: f64) -> Value {
     let mut origins: BTreeMap<String, Vec<Value>> = BTreeMap::new();
     for ((from, to), delay) in medians(rounds, labels) {
@@ -152,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn zone_delay_is_median() {
+    fn delay_between_zones_is_median_of_their_paths() {
         let zones = labels(&[("a1", "a"), ("a2", "a"), ("b1", "b"), ("b2", "b")]);
         let rounds = [
             round("a1", "b1", 8),
@@ -173,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn costs_are_sorted_whole_numbers() {
+    fn network_costs_are_sorted_integers() {
         let zones = labels(&[("a1", "a"), ("b1", "b"), ("c1", "c")]);
         let rounds = [
             round("c1", "a1", 152),
@@ -201,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn groups_contain_only_nearby_nodes() {
+    fn latency_groups_contain_only_nearby_nodes() {
         let names = ["a", "b", "c"].map(|name| name.parse().unwrap()).to_vec();
         // b is near to both others, which are far from each other.
         let matrix = DelayMatrix::new(

@@ -1,8 +1,9 @@
-//! The broker: a process that opens sockets in nodes, and kills the nodes' programs at the end.
+//! The broker: a helper process that opens sockets in nodes, and kills the nodes' programs when the
+//! lab ends.
 //!
-//! An ordinary user's test process cannot enter the lab's namespaces, but it can use a socket that
-//! was opened in them. A request is one byte with a namespace attached. The response is an `errno`,
-//! with the socket attached if there is one.
+//! An unprivileged test process cannot enter the lab's namespaces, but it can use a socket that was
+//! opened in them. A request is one byte with a namespace file descriptor attached. The response is
+//! an `errno`, with the socket attached if there is one.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -40,7 +41,8 @@ const SOCKETS: [(u8, Domain, Type); 4] = [
 /// How long a killed program may take to exit. One that hangs in the kernel is left behind.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A connection to a broker. Dropping it kills the programs in all watched namespaces.
+/// A connection to the broker, the helper process that opens sockets in nodes. Dropping it kills
+/// the programs in all namespaces passed to [`watch`](Self::watch).
 pub(crate) struct Broker {
     stream: UnixStream,
     child: Child,
@@ -105,7 +107,8 @@ impl Drop for Broker {
     }
 }
 
-/// Receives one byte and its attachment, or `None` at the end of the stream.
+/// Receives one byte and the file descriptor passed with it, if any. Returns `None` at the end of
+/// the stream.
 fn receive(stream: BorrowedFd<'_>) -> io::Result<Option<(u8, Option<OwnedFd>)>> {
     loop {
         match receive_files(stream, MsgFlags::empty()) {
@@ -119,10 +122,11 @@ fn receive(stream: BorrowedFd<'_>) -> io::Result<Option<(u8, Option<OwnedFd>)>> 
 /// Identifies a namespace by its device and inode.
 type NamespaceId = (u64, u64);
 
-/// The watched namespaces. Keeping their files open prevents the kernel from reusing the inodes.
+/// The network namespaces whose programs the broker kills on exit. Keeping their files open
+/// prevents the kernel from reusing the inodes.
 type Watched = BTreeMap<NamespaceId, File>;
 
-/// Serves the requests on standard input until it ends, then kills the programs.
+/// Serves requests on standard input until it closes, then kills the programs in the lab's nodes.
 pub(crate) fn main() -> io::Result<()> {
     close_all_but(&[0, 1, 2]);
     let (_, limit) = getrlimit(Resource::RLIMIT_NOFILE)?;

@@ -1,4 +1,4 @@
-//! Describes a lab before it starts.
+//! [`Builder`]: configures and starts a lab.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -16,11 +16,11 @@ use longhaul_testbed::lab::addressing::MAX_LAB_NODES;
 /// The file name that error messages show for the text passed to [`Builder::yaml`].
 const INLINE_FILE: &str = "inline.yaml";
 
-/// The description of a lab, created by [`Lab::builder`].
+/// A builder that configures and starts a lab, created by [`Lab::builder`].
 ///
-/// The nodes come from one call of [`nodes`](Self::nodes), [`file`](Self::file) or
-/// [`yaml`](Self::yaml). Delays and impairments are then applied in order. Mistakes are reported by
-/// [`start`](Self::start).
+/// The nodes come from one call to [`nodes`](Self::nodes), [`file`](Self::file) or
+/// [`yaml`](Self::yaml). Delays and impairments are then applied in order. Configuration errors are
+/// reported by [`start`](Self::start).
 #[derive(Debug, Clone, Default)]
 #[must_use]
 pub struct Builder {
@@ -105,8 +105,8 @@ impl Builder {
         self
     }
 
-    /// Sets the error that [`Lab::verify`] allows in a path's median: the larger of a percentage of
-    /// its delay and a duration. The default is 5 % and 1 ms.
+    /// Sets how far [`Lab::verify`] allows a path's median delay to deviate from the configured
+    /// delay: the larger of `percent` of that delay and `duration`. The default is 5 % and 1 ms.
     pub fn tolerance(mut self, percent: f64, duration: Duration) -> Self {
         self.settings.percent = percent;
         self.settings.duration = duration;

@@ -1,7 +1,7 @@
-//! Makes a command start in a node.
+//! Configures a `Command` to run inside a node.
 //!
-//! The program stays a direct child in the caller's process namespace, so that its ID, signals and
-//! exit status work as usual. The broker kills it when the lab ends.
+//! The program stays a direct child in the caller's PID namespace, so that its ID, signals and exit
+//! status work as usual. The lab's helper process (the broker) kills it when the lab ends.
 #![allow(unsafe_code)] // `Command::pre_exec` runs between fork and exec.
 
 use std::io;
@@ -16,8 +16,8 @@ use nix::unistd::{AccessFlags, access, sethostname};
 
 use longhaul_testbed::lab::NodeNamespaces;
 
-/// Makes `command` enter the node before it executes. The command fails to start if `node` is an
-/// error, or once `lab` is gone.
+/// Makes `command` enter the node's namespaces before it executes. Spawning fails if `node` is an
+/// error, or once the lab has been dropped.
 pub(crate) fn start_in(
     command: &mut Command,
     node: io::Result<NodeNamespaces>,

@@ -1,8 +1,8 @@
-//! Runs the processes of a lab in copies of the user's executable.
+//! Runs a lab's helper processes by re-executing the user's executable.
 //!
-//! A process with several threads cannot enter a user namespace, so a lab needs new processes. A
-//! test harness has its own `main`; a constructor that runs before it recognises these processes by
-//! their `argv[0]`, and never returns in them.
+//! A multi-threaded process cannot enter a user namespace, so a lab needs new processes. A test
+//! harness has its own `main`, so a constructor that runs before `main` recognises these processes
+//! by their `argv[0]` and never returns in them.
 #![allow(unsafe_code)] // The constructor's link section, and signal dispositions.
 
 use std::process::{Command, ExitCode, Stdio};
@@ -17,7 +17,7 @@ use longhaul_agent::command::{lab_environment, rescue, serve_lab_node};
 use longhaul_agent::process::keep_freed_memory;
 use longhaul_testbed::lab::{self, AGENT_COMMAND, HOLDER_COMMAND};
 
-/// The `argv[0]` of all processes of a lab.
+/// The `argv[0]` that identifies a lab's helper processes.
 const NAME: &str = "longhaul-lab-process";
 
 const PROBE_COMMAND: &str = "probe";
@@ -54,7 +54,7 @@ extern "C" fn run_if_lab_process() {
     process::exit(code);
 }
 
-/// Prepares this executable for being started as a process of a lab.
+/// Prepares this executable to be re-executed as a lab's helper process.
 pub(crate) fn install() -> Result<(), Error> {
     // C libraries other than glibc pass no arguments to constructors.
     if !cfg!(target_env = "gnu") {
@@ -68,7 +68,7 @@ pub(crate) fn install() -> Result<(), Error> {
     Ok(())
 }
 
-/// Returns a command that starts this executable as the process `subcommand`.
+/// Returns a command that re-executes this executable as the helper process named `subcommand`.
 pub(crate) fn command(subcommand: &str) -> Command {
     let mut command = lab::own_program();
     command.arg(subcommand).stderr(Stdio::null());
@@ -77,10 +77,10 @@ pub(crate) fn command(subcommand: &str) -> Command {
 
 type Environment = Vec<(String, String)>;
 
-/// Returns the variables that tell the agents of a lab what the kernel supports.
+/// Returns the environment variables that tell a lab's agents which features the kernel supports.
 ///
-/// The probe forks, which is not safe among the threads of a test harness, so it runs in a separate
-/// process. The result is cached.
+/// Feature detection forks, which is not safe in a multi-threaded test harness, so it runs in a
+/// separate process. The result is cached.
 pub(crate) fn agent_environment(nodes: usize) -> Result<Environment, Error> {
     static CACHE: [OnceLock<Environment>; 2] = [OnceLock::new(), OnceLock::new()];
     let is_large = nodes > longhaul_agent::command::MAX_NODES_WITH_PROGRAMS;

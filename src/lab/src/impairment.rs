@@ -26,7 +26,7 @@ use longhaul_shaping::intended::{PathChanges, PathRule, RULE_FIELDS};
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[must_use]
 pub struct Impairment {
-    /// Names and values, as in an impairment file.
+    /// The property names and values to set, written as in an impairment file.
     fields: Vec<(String, String)>,
 }
 
@@ -41,8 +41,8 @@ impl Impairment {
         self.with("delay", &format!("{}ns", delay.as_nanos()))
     }
 
-    /// Varies the delay of each packet by up to this much in both directions. This may reorder
-    /// packets, unless `keep-order` is set.
+    /// Varies the delay of each packet by up to plus or minus `jitter`. This may reorder packets,
+    /// unless `keep-order` is set.
     pub fn jitter(self, jitter: Duration) -> Self {
         self.with("jitter", &format!("{}ns", jitter.as_nanos()))
     }
@@ -95,7 +95,8 @@ impl Impairment {
         self.with(name, &format!("{percent:.7}%"))
     }
 
-    /// Returns the rule that makes this change between the two ends.
+    /// Returns the rule that applies this impairment to the paths between the two node patterns in
+    /// `ends`.
     pub(crate) fn rule(&self, ends: [&str; 2], both_ways: bool) -> Result<PathRule, Error> {
         // A rule without fields would reset the paths.
         if self.fields.is_empty() {

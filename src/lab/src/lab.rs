@@ -29,13 +29,14 @@ pub struct Lab {
     control: Mutex<Control>,
 }
 
-/// Opens sockets and namespaces, even while [`Control`] is busy with a verification.
+/// The connections used to open sockets and namespaces in nodes. They stay usable while [`Control`]
+/// is busy with a verification.
 struct Access {
     broker: Option<Broker>,
     connection: Connection,
 }
 
-/// Changes and measures the network. Closing this connection stops the lab.
+/// The connection used to change and measure the network. Closing it stops the lab.
 struct Control {
     connection: Connection,
     network: Network,
@@ -182,12 +183,14 @@ impl Lab {
         &self.nodes
     }
 
-    /// Returns a reference that can no longer be upgraded once the lab is dropped.
+    /// Returns a weak reference for checking whether the lab still exists: upgrading fails once the
+    /// lab is dropped.
     pub(crate) fn liveness(&self) -> Weak<()> {
         Arc::downgrade(&self.alive)
     }
 
-    /// Calls `request` with the namespaces of a node and the broker, which is started on first use.
+    /// Calls `request` with a node's namespaces and the broker (the helper process that opens
+    /// sockets in them), which is started on first use.
     pub(crate) fn with_broker<T>(
         &self,
         node: NodeIndex,
@@ -232,7 +235,8 @@ impl fmt::Debug for Lab {
     }
 }
 
-/// Ignores poisoning: the guarded state is only replaced as a whole.
+/// Locks `mutex`, ignoring poisoning. That is safe because the guarded state is only replaced as a
+/// whole.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -11,7 +11,8 @@ use longhaul_shaping::intended::{Intended, IntendedError, PathRule};
 #[derive(Debug, Clone)]
 pub(crate) struct Network {
     initial: Intended,
-    /// The impairments without the partitions, so that healing restores them.
+    /// The configured impairments, kept separately from the partitions so that healing restores
+    /// them.
     impaired: Intended,
     cuts: BTreeSet<(NodeIndex, NodeIndex)>,
 }
@@ -65,7 +66,7 @@ impl Network {
     }
 }
 
-/// Changes the paths that `rule` selects. After an error, some of them may have changed.
+/// Applies `rule` to the paths that it selects. On error, some of them may already have changed.
 pub(crate) fn apply_rule(intended: &mut Intended, rule: &PathRule) -> Result<(), Error> {
     let before = intended.clone();
     match intended.change(rule, Spot::File, &before, read_bytes) {

@@ -1,4 +1,4 @@
-//! Sockets and programs in a node.
+//! [`Node`]: opens sockets and runs programs inside a node of a lab.
 
 use std::ffi::OsStr;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};

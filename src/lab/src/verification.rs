@@ -16,7 +16,7 @@ use longhaul_testbed::{MeasureOptions, Measured, Testbed, lab};
 const PROBE_INTERVAL: Span = Span::from_millis(8);
 const MAX_PROBES: u32 = 100_000;
 
-/// The number of paths that are displayed.
+/// Maximum number of paths in the `Display` output of a [`Verification`].
 const MAX_SHOWN: usize = 30;
 
 #[derive(Debug, Clone, Copy)]
@@ -64,7 +64,7 @@ pub enum Verdict {
     Pass,
     /// The result is inconclusive, because the machine was too busy or there were too few probes.
     NotMeasured,
-    /// Something is outside the tolerance.
+    /// At least one measurement is outside the tolerance.
     Fail,
 }
 
@@ -106,7 +106,7 @@ pub struct PathReport {
     pub lost: u32,
     /// The verdict on the path.
     pub verdict: Verdict,
-    /// Why the path does not pass.
+    /// The reason why the path did not pass, or `None` if it passed.
     pub reason: Option<&'static str>,
 }
 

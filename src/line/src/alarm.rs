@@ -14,7 +14,7 @@ use super::moment::Moment;
 use longhaul_core::units::Span;
 
 const BEST_NICENESS: i32 = -20;
-/// The shortest time slice that the scheduler grants.
+/// The shortest time slice that the Linux scheduler grants.
 const SLICE: Span = Span::from_micros(100);
 
 #[derive(Debug)]
@@ -62,7 +62,7 @@ impl Alarm {
         Ok(others.map(|fd| fd.is_some() && answers.next().unwrap_or(false)))
     }
 
-    /// Sets the timer, which also clears its expiry.
+    /// Sets the timer to expire at `until`, and clears any earlier expiration.
     fn arm(&mut self, until: Option<Moment>) -> nix::Result<()> {
         match until {
             _ if until == self.armed && !self.has_expired => {}
@@ -111,8 +111,8 @@ pub fn raise_priority() -> i32 {
     niceness
 }
 
-/// Requests short time slices, so that the thread runs soon after waking. This needs no privilege.
-/// Kernels before 6.12 ignore it.
+/// Requests short time slices, so that the thread runs soon after waking. This needs no privileges.
+/// Kernels before 6.12 ignore the request.
 fn ask_for_short_slices(niceness: i32) {
     let size = size_of::<Attributes>();
     let attributes = Attributes {

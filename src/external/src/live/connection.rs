@@ -1,4 +1,4 @@
-//! [`Connection`]: a thread that talks to a program.
+//! [`Connection`]: a thread that exchanges messages with an external policy program.
 //!
 //! Queries are pipelined, and replies arrive in query order.
 
@@ -21,10 +21,10 @@ use longhaul_core::wording::short;
 /// Callback that receives a reply and its response time.
 pub(super) type Reply = Box<dyn FnOnce(String, Duration) + Send>;
 
-/// Interval for checking on a program with a pending query.
+/// Interval between checks that the program is still running, while a query is pending.
 const BUSY_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Interval for checking on an idle program.
+/// Interval between checks that the program is still running, while no query is pending.
 const IDLE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Maximum size of the transcript kept for error reports. A proxy may run for months.
@@ -33,20 +33,20 @@ const MAX_TRANSCRIPT_BYTES: usize = 2_000_000;
 /// Number of recent queries kept with their replies, which the balancer validates later.
 const MAX_RECENT: usize = 64;
 
-/// A line for the thread to send to the program.
+/// A line for the connection thread to send to the program.
 enum Command {
     Tell(String),
     Ask(String, Instant, Reply),
 }
 
-/// State that the thread and the balancer share.
+/// State shared between the connection thread and the load balancer.
 #[derive(Debug, Default)]
 struct Shared {
     /// Send times of the unanswered queries.
     pending: VecDeque<Instant>,
     /// The most recent queries with their replies.
     recent: VecDeque<(String, String)>,
-    /// The start of the transcript.
+    /// The beginning of the transcript, kept for error reports.
     conversation: String,
     /// The reason why the program stopped answering.
     failure: Option<String>,
@@ -77,14 +77,15 @@ struct PendingQuery {
 pub(super) struct Connection {
     /// Command line of the program.
     program: String,
-    /// Set to `None` on drop, which stops the thread.
+    /// Channel to the connection thread. It is set to `None` on drop, which stops the thread.
     commands: Option<Sender<Command>>,
-    /// Wakes the thread.
+    /// Socket that wakes the connection thread when written to.
     waker: UnixStream,
     shared: Arc<Mutex<Shared>>,
 }
 
-/// All connection threads. Each exits with its balancer and its program.
+/// Handles of all connection threads. A thread ends when its balancer is dropped or its program
+/// exits.
 static THREADS: Mutex<Vec<JoinHandle<()>>> = Mutex::new(Vec::new());
 
 /// Waits until the programs of all dropped balancers have exited.
@@ -101,7 +102,8 @@ fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
 }
 
 impl Connection {
-    /// Starts a program and waits for the handshake. The query kind is `None` if the program fails.
+    /// Starts a program and waits for the handshake. Also returns the kind of query that the
+    /// program subscribes to, or `None` if the handshake fails.
     pub(super) fn start(
         config: &LiveConfig,
         hello: String,
@@ -142,7 +144,7 @@ impl Connection {
         Ok((connection, asks.recv().ok()))
     }
 
-    /// Sends a notification. It is flushed with the next query.
+    /// Queues a notification, which needs no reply. It is flushed with the next query.
     pub(super) fn tell(&self, line: String) {
         self.send(Command::Tell(line));
     }
@@ -167,8 +169,8 @@ impl Connection {
         let _ = (&self.waker).write_all(&[0]);
     }
 
-    /// Returns `true` if the program has failed or a query is older than `limit`, in which case a
-    /// new one would be late too.
+    /// Returns `true` if the program has failed, or if a query has been pending for longer than
+    /// `limit`, so that a new query would be answered late too.
     pub(super) fn is_behind(&self, limit: Duration) -> bool {
         let shared = lock(&self.shared);
         let oldest = shared.pending.front();
@@ -183,7 +185,7 @@ impl Connection {
         lock(&self.shared).conversation.clone()
     }
 
-    /// Records an invalid reply as the failure, unless one is already recorded.
+    /// Records an invalid reply as the program's failure, unless a failure is already recorded.
     pub(super) fn fail(&self, error: &ReplyError, answer: &str) {
         let mut shared = lock(&self.shared);
         let asked = shared.recent.iter().rfind(|(_, line)| line == answer);
@@ -221,7 +223,8 @@ fn handshake(
     }
 }
 
-/// Relays lines until the command channel closes or the program fails.
+/// Relays queries to the program and its replies back, until the command channel closes or the
+/// program fails.
 fn serve(
     mut process: Process,
     commands: &Receiver<Command>,

@@ -1,11 +1,11 @@
-//! [`Pace`]: converts between real time and the time of a plan that runs faster or slower.
+//! [`Pace`]: converts between real time and plan time, for plans that are sped up or slowed down.
 //!
-//! Programs always see plan time.
+//! External policy programs always see plan time.
 
 use longhaul_core::units::{Moment, Rtt, Span};
 use longhaul_policies::balance::{Completion, Qos};
 
-/// Plan seconds per real second.
+/// The speed at which a plan runs, in seconds of plan time per real second.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Pace(f64);
 

@@ -25,7 +25,7 @@ fn config(script: &str) -> LiveConfig {
     }
 }
 
-/// Starts a shell script as the balancer of a node with i1 far away and i2 near.
+/// Starts a shell script as the balancer of a node that is far from instance `i1` and near `i2`.
 fn live(script: &str) -> Live {
     let mut live = Live::start(&config(script), QOS, 1, ChaCha8Rng::seed_from_u64(1));
     // Use a long timeout, so that a busy machine cannot fail the test.
@@ -51,7 +51,7 @@ fn questions(live: &Live) -> Questions {
 }
 
 #[test]
-fn late_picks_fall_back_to_nearest() {
+fn late_reply_falls_back_to_nearest_instance() {
     let script = "read hello; echo '{\"ready\":true,\"asks\":\"picks\"}'; read add; read pick; echo '{\"instance\":\"i1\"}'; \
                   read pick; sleep 0.2; echo '{\"instance\":\"i1\"}'; read pick; echo '{\"instance\":\"i1\"}'; read end";
     let mut live = live(script);

@@ -1,5 +1,5 @@
-//! Rebuilds the problem of a recorded query, as far as needed to validate replies: names, current
-//! and allowed nodes, and demands.
+//! Rebuilds a placement problem from a recorded query. Only the parts needed to validate replies
+//! are restored: names, current and allowed nodes, and resource demands.
 
 use std::collections::BTreeMap;
 
@@ -51,7 +51,7 @@ struct Entry {
     allowed: Option<Vec<NodeName>>,
 }
 
-/// Parses the problem of a recorded query.
+/// Parses the placement problem in a recorded query.
 pub fn problem(message: &Value) -> Result<Problem, String> {
     let question = Question::deserialize(message)
         .map_err(|error| excerpt(&format!("the question: {error}")))?;

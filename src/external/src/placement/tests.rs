@@ -105,7 +105,7 @@ fn placement_reply_is_parsed_and_validated() {
     }
 }
 
-/// A partner that completes the handshake and then always gives the same reply.
+/// A fake program that completes the handshake and then always gives the same reply.
 struct Fixed(&'static str);
 
 impl Partner for Fixed {
@@ -127,7 +127,7 @@ fn overload_error(problem: &Problem, keeps_capacity: bool) -> Option<ReplyError>
 }
 
 #[test]
-fn capacity_check_rejects_added_overload() {
+fn placement_that_increases_overload_is_rejected() {
     let problem = problem();
     assert_eq!(overload_error(&problem, false), None);
     let expected = "`n1` has 1000 of cpu, and the services there ask for 1050";

@@ -10,31 +10,31 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
 
-/// Name of the environment variable that holds the mark.
+/// Name of the environment variable that tags a policy program and its descendants.
 pub(super) const VARIABLE: &str = "LONGHAUL_POLICY";
 
 /// Maximum number of kill passes. Several are needed because processes may fork meanwhile.
 const MAX_PASSES: usize = 20;
 
-/// Counter that makes the marks of this process unique.
+/// Number of programs started so far, used to make each [`Mark`] unique.
 static STARTED: AtomicU64 = AtomicU64::new(0);
 
-/// Marks of the running programs.
+/// The [`Mark`] values of all policy programs that are currently running.
 static RUNNING: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
 /// True if this process is about to exit.
 static IS_ENDING: AtomicBool = AtomicBool::new(false);
 
-/// Kills all programs of this process and their descendants. The caller must exit next, because
-/// threads that wait for a program then block forever.
+/// Kills all policy programs that this process started, and their descendants. The caller must exit
+/// afterwards, because threads that wait for a program then block forever.
 pub fn end_all() {
     IS_ENDING.store(true, Ordering::SeqCst);
     let running = RUNNING.lock().unwrap_or_else(PoisonError::into_inner);
     kill_marked(|mark| running.iter().any(|own| own == mark));
 }
 
-/// Kills the programs that `processes` started, and their descendants. A killed process cannot do
-/// that itself.
+/// Kills the policy programs that `processes` started, and their descendants. Use this when killing
+/// `processes`, which then get no chance to clean up their own children.
 pub fn end_started_by(processes: &[u32]) {
     if !processes.is_empty() {
         kill_marked(|mark| {
@@ -52,7 +52,7 @@ pub(super) fn wait_if_ending() {
     }
 }
 
-/// The unique mark of one program.
+/// A unique tag in a program's environment, which its descendants inherit and can be found by.
 pub(super) struct Mark(String);
 
 impl Drop for Mark {
@@ -77,7 +77,7 @@ impl Mark {
         &self.0
     }
 
-    /// Kills the program, its process group and all processes with its mark.
+    /// Kills the program, its process group and all processes that inherited this tag.
     pub(super) fn end_all(&self, child: &Child) {
         if let Ok(pid) = i32::try_from(child.id()) {
             // This fails if all processes in the group have already exited.
@@ -99,8 +99,8 @@ fn kill_marked(matches: impl Fn(&str) -> bool) {
     }
 }
 
-/// Returns the running processes whose mark `matches` accepts. Zombies have no environment and are
-/// skipped.
+/// Returns the running processes whose [`Mark`] value satisfies `matches`. Zombies have no
+/// environment and are skipped.
 fn marked(matches: &impl Fn(&str) -> bool) -> Vec<Pid> {
     let prefix = format!("{VARIABLE}=");
     longhaul_core::processes::all()

@@ -1,4 +1,4 @@
-//! Tests with misbehaving programs.
+//! Tests of `Process` with misbehaving programs.
 
 use std::fs;
 

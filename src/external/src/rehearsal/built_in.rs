@@ -1,4 +1,4 @@
-//! Short built-in conversations for programs without a recording.
+//! Short built-in conversations for testing a policy program when no recording is available.
 
 mod chains;
 
@@ -15,7 +15,7 @@ use crate::process::SENT_PREFIX;
 
 const NODES: [&str; 2] = ["Paris", "Oslo"];
 
-/// Instances with their RTTs from both nodes, in milliseconds.
+/// Instance names, each with its RTTs from the two client nodes in milliseconds.
 const INSTANCES: [(&str, [u64; 2]); 4] = [
     ("i1", [3, 28]),
     ("i2", [12, 19]),
@@ -121,7 +121,7 @@ fn completion(node: usize, instance: usize, request: u64) -> Completion {
     }
 }
 
-/// Returns a weight query after ten requests to each instance.
+/// Returns a query for new weights, which reports ten completed requests to each instance.
 fn weights(now: Moment, node: usize, instances: &[usize]) -> String {
     let done = instances.iter().map(|instance| {
         let mut done = Done::default();
@@ -133,7 +133,8 @@ fn weights(now: Moment, node: usize, instances: &[usize]) -> String {
     balancing::done(now, NODES[node], done)
 }
 
-/// Returns a pick query and the completion of that request on `instance`.
+/// Returns two messages: a query to pick an instance for a request, and the notification that
+/// `instance` completed it.
 fn request(now: Moment, node: usize, second: u64, instance: usize) -> [String; 2] {
     let number = second * 2 + node as u64 + 1;
     let completion = completion(node, instance, number);

@@ -1,10 +1,10 @@
-//! Tests of rehearsals with in-process programs.
+//! Tests that replay conversations against in-process fake programs.
 
 use serde_json::json;
 
 use super::*;
 
-/// A program that answers with a closure and records its notifications.
+/// A fake program that answers by calling a closure and records the notifications it receives.
 struct Program<F>(F, Vec<String>);
 
 impl<F: FnMut(&Value) -> Value + Send> Partner for Program<F> {
@@ -54,7 +54,7 @@ fn pick_i2(question: &Value) -> Value {
 }
 
 #[test]
-fn completion_names_picked_instance() {
+fn completion_message_names_the_picked_instance() {
     let mut program = Program(pick_i2, Vec::new());
     balancing().play(&mut program).expect("right answers");
     let ends: Vec<&String> = program
@@ -81,7 +81,7 @@ fn move_front_to_n2(question: &Value) -> Value {
 }
 
 #[test]
-fn play_stops_at_first_invalid_answer() {
+fn replay_stops_at_first_invalid_answer() {
     // i1 is removed after seven seconds.
     let wrong = play(&balancing(), weigh_i1).expect_err("i1 is gone");
     assert!(matches!(&wrong.cause, ReplyError::Wrong(why) if why.contains("add up to 0")));
@@ -139,7 +139,7 @@ fn mismatched_question_kind_is_reported() {
 }
 
 #[test]
-fn comparison_ignores_took_ms() {
+fn answer_comparison_ignores_decision_time() {
     let mut ms = 0;
     let mut program = |question: &Value| {
         ms += 1;
@@ -161,7 +161,7 @@ fn move_nothing(question: &Value) -> Value {
 }
 
 #[test]
-fn recorded_answers_are_compared() {
+fn new_answers_are_compared_with_recorded_ones() {
     let text = "→ {\"hello\":\"longhaul/policy/v1\",\"kind\":\"placement\"}\n← {\"ready\":true}\n\
                 → {\"nodes\":{\"n1\":{}},\"services\":{\"a\":{\"on\":\"n1\",\"fixed\":false}}}\n← {\"placement\":{\"a\":\"n1\"}}\n";
     let rehearsal = Rehearsal::parse(text).expect("a conversation");
@@ -194,7 +194,7 @@ fn pick_i4(question: &Value) -> Value {
 }
 
 #[test]
-fn chain_program_gets_subscribed_questions() {
+fn chain_scheduler_gets_only_subscribed_questions() {
     let chains = built_in("chains", &json!({})).expect("there is one");
     let sidecars = play(&chains, chain_program("picks")).expect("right answers");
     let central = play(&chains, chain_program("paths")).expect("right answers");

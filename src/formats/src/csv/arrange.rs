@@ -1,5 +1,5 @@
-//! Normalizes square tables whose row names are not in the first column, or that have remark
-//! columns.
+//! Normalizes square tables whose row names are not in the first column, or that have free-text
+//! comment columns.
 
 use std::collections::{HashMap, HashSet};
 
@@ -7,8 +7,8 @@ use super::cell::looks_like_number;
 use crate::notes;
 use longhaul_core::sheet::{Column, Field, Note, Row, Sheet, is_missing_value};
 
-/// Moves the row names to the first column and drops remark columns. Returns the sheet and notes on
-/// how it was interpreted.
+/// Moves the row names to the first column and drops comment columns. Returns the sheet and notes
+/// on how it was interpreted.
 pub(crate) fn arrange(sheet: Sheet<'_>) -> (Sheet<'_>, Vec<String>) {
     let sample = sheet.sample();
     let [header, rows @ ..] = &sample[..] else {
@@ -50,7 +50,7 @@ pub(crate) fn arrange(sheet: Sheet<'_>) -> (Sheet<'_>, Vec<String>) {
     (sheet.with_columns(order), notes)
 }
 
-/// Returns `true` if the header names are all uppercase. The corner cell may have lowercase
+/// Returns `true` if the header names are all uppercase. The top-left cell may have lowercase
 /// letters.
 fn is_in_capitals(header: &Row) -> bool {
     let mixed = header
@@ -80,7 +80,8 @@ pub(crate) fn names_column(header: &Row, rows: &[Row]) -> Option<usize> {
     })
 }
 
-/// Finds the text columns that belong to no node and do not affect the meaning of the values.
+/// Finds the comment columns: text columns that belong to no node and do not affect the meaning of
+/// the values.
 fn remark_columns(
     sheet: &Sheet<'_>,
     header: &Row,
@@ -121,12 +122,12 @@ fn remark_columns(
         .collect()
 }
 
-/// A column that may hold remarks.
+/// A column that may hold free-text comments rather than delays.
 struct Candidate {
     place: usize,
     /// The header in uppercase.
     header: String,
-    /// True if the header is a word that marks remarks, such as `notes`.
+    /// True if the header is a typical title of a comment column, such as `notes`.
     is_titled_remark: bool,
     texts: usize,
     numbers: usize,
@@ -177,7 +178,7 @@ mod tests {
     use longhaul_core::units::Span;
 
     #[test]
-    fn readers_detect_name_and_remark_columns() {
+    fn row_name_and_comment_columns_are_detected() {
         for (table, note) in [
             ("oslo,rome,node\n0,3,oslo\n4,0,rome\n", ""),
             ("rome,oslo,\n3,0,oslo\n0,4,rome\n", ""),

@@ -1,4 +1,5 @@
-//! Parses one cell into nanoseconds, with precise errors.
+//! Parses the delay in one table cell into nanoseconds, with a specific error for each kind of
+//! mistake.
 
 use crate::error::{Kind, Problem, max_rtt};
 use longhaul_core::sheet::{Numbers, is_missing_value, trimmed};
@@ -13,7 +14,8 @@ pub(crate) fn parse(text: &str, kind: Kind, unit: DelayUnit) -> Result<u64, Prob
     read(text, Numbers::default(), kind, unit)
 }
 
-/// Parses a cell into nanoseconds using the file's number format, kind and default unit.
+/// Parses a cell into nanoseconds using the file's number format, kind (one-way or round-trip) and
+/// default unit.
 pub(crate) fn read(
     cell: &str,
     numbers: Numbers,
@@ -55,7 +57,7 @@ pub(crate) fn looks_like_number(text: &str) -> bool {
     )
 }
 
-/// Diagnoses why `text`, normalized as `plain`, is not a valid delay.
+/// Returns the reason why `text` is not a valid delay. `plain` is `text` in normalized form.
 fn explain(text: &str, plain: &str, kind: Kind, unit: DelayUnit, error: &UnitError) -> Problem {
     let shown = excerpt(text);
     let unsigned = plain.strip_prefix(['-', '+']).unwrap_or(plain);
@@ -136,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn names_do_not_look_like_numbers() {
+    fn node_names_are_not_mistaken_for_numbers() {
         for name in ["a", "n1", "10.0.0.1", "us-east-1", "", "1e", "3com"] {
             assert!(!looks_like_number(name), "{name}");
         }

@@ -8,15 +8,15 @@ use longhaul_core::sheet::{Row, Sheet, is_missing_value};
 pub(crate) enum Layout {
     Unnamed,
     Header,
-    /// Names in the first row and first column; the corner cell is empty or free text.
+    /// Names are in the first row and first column; the top-left cell is empty or free text.
     HeaderAndColumn,
-    /// Names in the first row and first column, without a corner cell.
+    /// Names are in the first row and first column, and the header omits the top-left cell.
     NoCorner,
 }
 
 impl Layout {
-    /// Detects the layout of a sheet. `is_cell` returns whether a text is a value rather than a
-    /// name.
+    /// Detects where a sheet has its node names. `is_cell` must return `true` for text that is a
+    /// value rather than a name.
     pub(crate) fn detect(
         sheet: &Sheet<'_>,
         is_cell: impl Fn(&str) -> bool,
@@ -157,7 +157,7 @@ mod tests {
     use longhaul_core::sheet::Sheet;
 
     #[test]
-    fn detects_name_layout() {
+    fn detects_position_of_node_names() {
         for (text, expected) in [
             ("0,3\n4,0", Some(Layout::Unnamed)),
             ("0,nan\n4,0", Some(Layout::Unnamed)),

@@ -1,4 +1,5 @@
-//! [`Meaning`]: the unit and kind of a file's values, inferred from its notes, titles and headers.
+//! [`Meaning`]: the unit of a file's values and their kind (one-way or round-trip), inferred from
+//! its comment lines, titles and headers.
 
 use super::header::{key_and_value, parse_kind};
 use super::orientation::Orientation;
@@ -10,7 +11,7 @@ use longhaul_core::units::DelayUnit;
 use longhaul_core::wording::excerpt;
 use longhaul_matrix::Metadata;
 
-/// A file's declarations about its values, each with its line number.
+/// What a file declares about its values, such as their unit and whether they are round trips.
 #[derive(Debug, Default)]
 pub(crate) struct Meaning {
     unit: Option<(DelayUnit, u64)>,
@@ -21,7 +22,7 @@ pub(crate) struct Meaning {
     pub(crate) metadata: Metadata,
 }
 
-/// The resolved unit and kind of a file's values.
+/// The final unit of a file's values, and whether they are one-way delays or round trips.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Scale {
     pub(crate) unit: DelayUnit,
@@ -29,8 +30,8 @@ pub(crate) struct Scale {
 }
 
 impl Meaning {
-    /// Reads the unit and kind from a sheet's notes: first from explicit directives, then from
-    /// titles.
+    /// Reads the unit and kind (one-way or round-trip) of a sheet's values: first from directives
+    /// such as `# unit: ms`, then from titles.
     pub(crate) fn from_notes(sheet: &Sheet<'_>) -> Result<Self, ReadError> {
         let mut meaning = Self::default();
         if let Some(first) = sheet.rows().next()
@@ -102,7 +103,8 @@ impl Meaning {
         Ok(())
     }
 
-    /// Applies the unit, kind and orientation in the table's corner cell.
+    /// Records the unit, kind (one-way or round-trip) and row orientation stated in the table's
+    /// top-left cell.
     pub(crate) fn apply_corner(&mut self, sheet: &Sheet<'_>, first: &Row) -> Result<(), ReadError> {
         let corner = first.get(0);
         self.orientation.apply_corner(corner);
@@ -124,7 +126,8 @@ impl Meaning {
         self.apply_header(sheet, first.line, &column)
     }
 
-    /// Applies the unit and kind implied by a column header, corner cell or title.
+    /// Records the unit and kind (one-way or round-trip) implied by a column header, top-left cell
+    /// or title.
     pub(crate) fn apply_header(
         &mut self,
         sheet: &Sheet<'_>,
@@ -172,13 +175,14 @@ impl Meaning {
         self.unit
     }
 
-    /// Returns `true` if the file declares or implies the kind.
+    /// Returns `true` if the file declares or implies whether its values are one-way or round-trip.
     pub(crate) fn has_kind(&self) -> bool {
         self.kind.is_some()
     }
 
-    /// Combines the file's declarations with `options`. `--split-rtt` is required for round trips,
-    /// marks values of unknown kind as round trips, and is an error for one-way delays.
+    /// Combines the file's declarations with `options`. The `--split-rtt` option is required if the
+    /// file holds round trips, and is an error if it holds one-way delays. If the file does not
+    /// say, the option marks the values as round trips.
     pub(crate) fn resolve(
         &self,
         sheet: &Sheet<'_>,
@@ -238,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn infers_unit_and_kind_from_notes() {
+    fn infers_unit_and_delay_kind_from_comment_lines() {
         let table = "a,b\n0,12\n13,0\n";
         for (notes, split, unit, kind) in [
             ("", false, DelayUnit::Ms, Kind::OneWay),

@@ -1,5 +1,5 @@
-//! Delay matrices in CSV: metadata lines (`# unit: ms`), with or without names, in any form that
-//! [`sheet`](longhaul_core::sheet) reads.
+//! Reads delay matrices from CSV in any form that [`sheet`](longhaul_core::sheet) accepts. Node
+//! names and metadata lines (`# unit: ms`) are optional.
 
 pub(crate) mod arrange;
 pub(crate) mod cell;
@@ -20,7 +20,8 @@ use longhaul_core::units::Delay;
 use longhaul_matrix::{DelayMatrix, MAX_NODES};
 use meaning::Meaning;
 
-/// Parses a CSV matrix or a complete list of pairs. `file` is the name used in errors.
+/// Parses a CSV matrix, or a list with one line per node pair that covers all pairs. `file` is the
+/// name used in errors.
 pub(super) fn parse(
     file: &str,
     text: &str,
@@ -161,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn reports_ambiguous_corners_and_half_tables() {
+    fn reports_ambiguous_orientation_and_triangular_tables() {
         let error = read("dst,a,b\na,0,4\nb,3,0\n").unwrap_err().to_string();
         assert!(
             error.contains("the corner `dst` does not say whether the rows"),
@@ -224,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn placeholder_corner_does_not_drop_first_node() {
+    fn placeholder_in_top_left_cell_keeps_first_node() {
         for text in ["-,12,13\n12,-,14\n13,14,-\n", "-;12;13\n12;-;14\n13;14;-\n"] {
             let delays = delays_ms(text, ReadOptions::default());
             assert_eq!(delays, [0.0, 12.0, 13.0, 12.0, 0.0, 14.0, 13.0, 14.0, 0.0]);

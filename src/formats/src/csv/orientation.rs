@@ -7,12 +7,12 @@ use longhaul_core::wording::excerpt;
 use longhaul_matrix::DelayMatrix;
 use longhaul_matrix::statistics::asymmetry;
 
-/// A file's declarations about its row orientation.
+/// What a file declares about whether its rows are senders or receivers.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub(crate) struct Orientation {
     /// The orientation declared by a line such as `# rows: receivers`.
     stated: Option<RowEnds>,
-    /// The orientation implied by the corner cell (`None` if ambiguous), and that cell's text.
+    /// The orientation implied by the top-left cell (`None` if ambiguous), and that cell's text.
     corner: Option<(Option<RowEnds>, String)>,
 }
 
@@ -29,14 +29,15 @@ impl Orientation {
         self.stated = Some(ends(rows));
     }
 
-    /// Records the orientation implied by the corner cell.
+    /// Records the orientation implied by the table's top-left cell.
     pub(crate) fn apply_corner(&mut self, corner: &str) {
         if let Some((rows, is_sure)) = rows_by_corner(corner) {
             self.corner = Some((is_sure.then(|| ends(rows)), excerpt(corner)));
         }
     }
 
-    /// Resolves the orientation; `given` is the `--rows` option. Fails if the corner is ambiguous.
+    /// Decides whether rows are senders or receivers; `given` is the `--rows` option. Fails if the
+    /// top-left cell is ambiguous.
     pub(crate) fn rows(&self, given: Option<RowEnds>) -> Result<RowEnds, Problem> {
         match (given.or(self.stated), &self.corner) {
             (Some(rows), _) => Ok(rows),

@@ -97,7 +97,7 @@ pub(crate) fn column_names(
     Ok(names)
 }
 
-/// Maps the names of an uppercase header to their spelling in the first column.
+/// Maps the node names in an all-uppercase header to their spelling in the first column.
 fn row_spellings(sheet: &Sheet<'_>, first: &Row, skipped: usize) -> HashMap<String, String> {
     let mut spellings = HashMap::new();
     let differs = sheet

@@ -54,7 +54,7 @@ pub struct Cities<'a> {
     pub cities: &'a [City],
     /// The round-trip time at zero distance.
     pub base: Rtt,
-    /// Additional round trip per kilometre.
+    /// Round-trip time added per kilometre of distance.
     pub per_km: Rtt,
     /// The minimum round-trip time.
     pub floor: Rtt,
@@ -64,8 +64,8 @@ pub struct Cities<'a> {
 }
 
 impl<'a> Cities<'a> {
-    /// Creates a generator with the default fit: 3.956 ms + 0.01983 ms/km, at least 1 ms, without
-    /// noise.
+    /// Creates a generator with the default parameters: an RTT of 3.956 ms + 0.01983 ms/km, at
+    /// least 1 ms, without noise.
     pub const fn with_default_fit(cities: &'a [City]) -> Self {
         Self {
             cities,
@@ -170,7 +170,7 @@ pub fn parse_cities_with_note(
     Ok((cities, note))
 }
 
-/// Fails if a note declares a unit other than degrees.
+/// Fails if a comment line or title in the sheet declares a unit other than degrees.
 fn check_degrees(sheet: &Sheet<'_>) -> Result<(), ReadError> {
     for note in sheet.notes() {
         if let Some((Key::Unit, unit)) = note.stated()
@@ -192,7 +192,7 @@ struct CityColumns {
     name: usize,
     latitude: usize,
     longitude: usize,
-    /// The number of cells of a row.
+    /// The expected number of cells in each row.
     width: usize,
 }
 
@@ -326,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn europe_matches_known_statistics() {
+    fn european_cities_have_expected_mean_and_max_rtt() {
         let cities = europe();
         let matrix = Cities::with_default_fit(&cities).generate().unwrap();
         let trips: Vec<f64> = matrix
@@ -363,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn noise_respects_deviation_and_floor() {
+    fn noise_has_given_deviation_and_respects_minimum_rtt() {
         let cities = europe();
         let quiet = Cities::with_default_fit(&cities);
         let noisy = Cities {
@@ -426,7 +426,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_lists_report_location() {
+    fn city_list_errors_include_location() {
         for case in [
             "a,1\n => c.csv:1: has 2 fields; a line is `name,latitude,longitude`",
             "name,lat,lon\na,north,1\n => c.csv:2: column 2: `north` is not a latitude; write decimal degrees from -90 \

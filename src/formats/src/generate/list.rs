@@ -95,7 +95,7 @@ pub(crate) fn read_list(sheet: &Sheet<'_>, options: ReadOptions) -> Result<Pairs
     Ok(read_rows(sheet, header.as_ref(), options, false)?.0)
 }
 
-/// The jitter column of a list of pairs.
+/// The values in the jitter column of a list of node pairs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListedJitter {
     /// The one-way jitter of each path, in matrix order.
@@ -125,7 +125,7 @@ pub fn parse_with_jitter(
     Ok((matrix, jitter))
 }
 
-/// Reads a list whose first row is known to be its header.
+/// Reads a list of node pairs whose first row is known to be its header.
 pub(crate) fn read_records(sheet: &Sheet<'_>, options: ReadOptions) -> Result<Pairs, ReadError> {
     Ok(read_rows(sheet, sheet.rows().next().as_ref(), options, false)?.0)
 }
@@ -229,7 +229,7 @@ struct Sample {
     is_back: bool,
 }
 
-/// State accumulated while reading a list.
+/// State accumulated while reading a list of node pairs.
 struct ListReader<'a> {
     sheet: &'a Sheet<'a>,
     numbers: Numbers,
@@ -345,7 +345,7 @@ impl ListReader<'_> {
 }
 
 struct Edges {
-    /// Both directions of each pair, sorted.
+    /// The listed delays, with one edge for each direction of each pair, sorted.
     all: Vec<Edge>,
     /// The paths that are missing from the list, and so take the delay of their reverse path.
     filled: Vec<(NodeIndex, NodeIndex)>,

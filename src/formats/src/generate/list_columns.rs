@@ -1,4 +1,5 @@
-//! Selects the columns of a list of pairs, and checks that the others can safely be ignored.
+//! Finds the sender, receiver and delay columns in a list of node pairs, and checks that the other
+//! columns can safely be ignored.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -13,7 +14,7 @@ use longhaul_core::sheet::{
 };
 use longhaul_core::units::{DelayUnit, Unit};
 
-/// Headers of columns that name the quantity measured in each row.
+/// Headers of columns whose cells say which quantity a row measures.
 const QUANTITIES: [&str; 8] = [
     "metric",
     "measure",
@@ -111,8 +112,9 @@ impl ListColumns {
     }
 }
 
-/// Maps the header to columns and records their unit and kind in `meaning`. Also returns a note
-/// that lists the unused columns. A jitter column is unused unless `reads_jitter` is set.
+/// Identifies the columns from the header, and records the delays' unit and kind (one-way or
+/// round-trip) in `meaning`. Also returns a note that lists the unused columns. A jitter column is
+/// unused unless `reads_jitter` is set.
 pub(super) fn read_header(
     sheet: &Sheet<'_>,
     header: &Row,
@@ -202,8 +204,8 @@ fn no_delays(columns: &[Column]) -> ColumnProblem {
     })
 }
 
-/// Ranks how vague the header of a delay column is. Lower is better: `latency`, then `value`, then
-/// `latency_rank`.
+/// Returns the priority of a candidate delay column, based on its header. Lower is preferred:
+/// `latency`, then `value`, then `latency_rank`.
 fn vagueness(column: &Column) -> u8 {
     if column.strange.is_some() || column.odd_unit.is_some() {
         2
@@ -264,14 +266,14 @@ fn quantity(cell: &Column) -> Option<Field> {
     })
 }
 
-/// Relation of an unused column to the delays.
+/// The kind of data in an unused column, which determines whether it can be ignored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Role {
     /// Metadata, or a quantity that does not affect the delay.
     Remark,
     /// Jitter or loss, which a matrix cannot hold.
     Impairment,
-    /// A second column of delays with an equally good header.
+    /// A second delay column whose header has the same priority as the chosen one.
     Rival,
     Unknown,
 }
@@ -303,7 +305,8 @@ fn role(column: &Column, value: &Column) -> Role {
     }
 }
 
-/// Checks the unused columns. Fails with the index of the first one that could affect the values.
+/// Checks that the unused columns can be ignored. Fails with the index of the first one that could
+/// affect the delays.
 fn check_unused(
     sheet: &Sheet<'_>,
     unused: &[&Column],
@@ -360,7 +363,8 @@ fn check_unused(
     }
 }
 
-/// Checks one cell of an unused column. `first` is an earlier row for the same path.
+/// Returns an error if the cell in `row` shows that the unused `column` cannot be ignored. `value`
+/// is the delay column, and `first` is an earlier row for the same path.
 fn cell_problem(
     column: &Column,
     role: Role,
@@ -388,8 +392,8 @@ fn cell_problem(
     })
 }
 
-/// Returns the indices of the sender and receiver columns, preferring the best-ranked names if
-/// there are several.
+/// Returns the indices of the sender and receiver columns. Among several candidates, those with the
+/// least ambiguous headers are chosen.
 fn ends(columns: &[Column], there: usize) -> Result<(usize, usize), Problem> {
     let best = with_field(columns, Field::From)
         .flat_map(|from| with_field(columns, Field::To).map(move |to| (from, to)))
@@ -421,8 +425,8 @@ fn ends(columns: &[Column], there: usize) -> Result<(usize, usize), Problem> {
     }
 }
 
-/// Ranks how ambiguous the header of an endpoint column is. Lower is better: `source` may also mean
-/// the data's origin, and `start` a time.
+/// Returns the priority of a candidate sender or receiver column. Lower is preferred. Ambiguous
+/// headers come last: `source` may also mean the data's origin, and `start` a time.
 fn ambiguity(column: &Column) -> u8 {
     match column.text.to_lowercase().as_str() {
         "from" | "to" => 0,

@@ -1,4 +1,5 @@
-//! [`Pairs`]: builds a matrix from a list of pairs, deriving missing pairs by shortest path.
+//! [`Pairs`]: builds a matrix from a list of node pairs. Unlisted pairs get the shortest-path delay
+//! over the listed ones.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -17,7 +18,7 @@ pub(super) type Edge = ((NodeIndex, NodeIndex), Delay);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Pairs {
     pub(super) names: Vec<NodeName>,
-    /// Both directions of each pair, sorted.
+    /// The listed delays, with one edge for each direction of each pair, sorted.
     pub(super) given: Vec<Edge>,
     pub(super) metadata: Metadata,
     /// Notes on how the list was read.
@@ -43,7 +44,7 @@ impl Pairs {
         self.given.len() / 2
     }
 
-    /// Returns the number of possible unordered pairs of the list's nodes.
+    /// Returns the number of unordered node pairs that a complete list would have.
     pub fn all(&self) -> usize {
         self.names.len() * self.names.len().saturating_sub(1) / 2
     }
@@ -116,7 +117,8 @@ impl Pairs {
         }
     }
 
-    /// Returns a comment that says which pairs were given and which were derived.
+    /// Returns a metadata comment that says which pairs were listed and which were derived by
+    /// shortest path.
     fn derivation(&self) -> String {
         let given = self.given();
         let all = self.all();
@@ -301,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn honours_quantity_column() {
+    fn column_naming_another_quantity_is_rejected() {
         let options = ReadOptions {
             ignore_unsupported: true,
             ..ReadOptions::default()
@@ -329,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_lists_report_location() {
+    fn pair_list_errors_include_location() {
         for case in [
             "place,city a,city b,ms\nx,a,b,1\n => p.csv:1: does not say which columns are the ends of the \
              paths; call them `from` and `to`",

@@ -1,4 +1,5 @@
-//! [`Random`]: random delays that grow with index distance, as in the `TraDE` experiments.
+//! [`Random`]: random delays that grow with the difference between node indices, as in the
+//! experiments of the `TraDE` paper.
 
 use super::{GenerateError, Stream, rng, unit_interval};
 use longhaul_core::topology::NodeName;
@@ -14,7 +15,7 @@ use longhaul_matrix::DelayMatrix;
 pub struct Random {
     pub nodes: usize,
     pub base: Delay,
-    /// The maximum delay added by distance.
+    /// Upper bound of the delay term that grows with the difference between node indices.
     pub addition: Delay,
     pub seed: u64,
 }
@@ -37,7 +38,8 @@ impl Random {
         Ok(DelayMatrix::new(names, delays)?)
     }
 
-    /// Evaluates the formula for one path, with `addition` in [0, 1) and `factor` in [0.5, 1.5).
+    /// Computes the delay of one path from two random samples: `addition` in [0, 1) and `factor` in
+    /// [0.5, 1.5).
     fn delay(self, from: usize, to: usize, addition: f64, factor: f64) -> Delay {
         if from == to {
             return Delay::ZERO;

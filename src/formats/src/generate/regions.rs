@@ -1,4 +1,4 @@
-//! [`Regions`]: regions on a line, each with the same number of nodes.
+//! [`Regions`]: generates delays for equally sized regions that are arranged in a line.
 
 use super::GenerateError;
 use longhaul_core::topology::NodeName;
@@ -27,8 +27,8 @@ pub struct Regions {
 }
 
 impl Regions {
-    /// Creates regions with the default delays: 0.7 ms within, 3 ms to a neighbour, and 2 ms per
-    /// further step.
+    /// Creates a generator with the default delays: 0.7 ms within a region, 3 ms to a neighbouring
+    /// region, and 2 ms more for each further region.
     pub const fn with_default_delays(regions: usize, nodes_each: usize) -> Self {
         Self {
             regions,

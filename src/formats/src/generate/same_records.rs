@@ -47,7 +47,7 @@ fn read(lines: &str, bytes: &[u8]) -> Result<DelayMatrix, ReadError> {
 }
 
 #[test]
-fn formats_agree_on_values_and_notes() {
+fn all_formats_give_same_values_and_notes() {
     const FILLED: &str = "paths without a value take that of the way back: `b` → `a`";
     for (lines, back, note) in [
         ("from,to,delay\na,b,10\nb,a,12", 12.0, ""),
@@ -87,7 +87,7 @@ fn formats_agree_on_values_and_notes() {
 }
 
 #[test]
-fn formats_agree_on_errors() {
+fn all_formats_give_same_errors() {
     for case in [
         "from,to,delay\na,b,1\na,c,2 => add the missing ones (`b` – `c`)",
         "from,to,delay\na,b,1\na,c,2\nb,c, => add the missing ones (`b` – `c`)",

@@ -1,4 +1,5 @@
-//! [`Spread`]: expands a region table to several nodes per region.
+//! [`Spread`]: expands a table of delays between regions into a matrix with several nodes per
+//! region.
 
 use super::GenerateError;
 use crate::error::SheetErrors;
@@ -8,7 +9,8 @@ use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::Delay;
 use longhaul_matrix::DelayMatrix;
 
-/// Nodes assigned to the regions of a table; each path gets the delay between its regions.
+/// An assignment of nodes to the regions of a delay table. Each path gets the delay between its
+/// endpoints' regions.
 #[derive(Debug, Clone)]
 pub struct Spread<'a> {
     pub table: &'a RegionTable,

@@ -13,7 +13,7 @@ use quick_xml::events::{BytesStart, Event};
 /// Target size of a batch, small enough for its tree to fit in the CPU cache.
 pub(super) const BATCH_BYTES: usize = 32 * 1024;
 
-/// Maximum size of the enclosing tags, which are parsed again for each batch.
+/// Maximum size of the root and graph start tags, which are parsed again for each batch.
 const MAX_HEAD_BYTES: usize = 4 * 1024;
 
 pub(super) struct Batches<'a> {
@@ -21,14 +21,15 @@ pub(super) struct Batches<'a> {
     /// The start tags of the root and the graph, joined into one line. They declare the XML
     /// namespaces.
     head: String,
-    /// The matching end tags.
+    /// The end tags of the graph and root elements, appended to each batch.
     tail: String,
-    /// Byte ranges of consecutive edges. Any edges not covered come after the last range.
+    /// Byte range of each batch of consecutive edges. Edges that are in no batch come after the
+    /// last range.
     runs: Vec<Range<usize>>,
 }
 
 impl<'a> Batches<'a> {
-    /// Finds the edges of the first graph, in runs of about `bytes`.
+    /// Finds the edges of the first graph and groups them into batches of about `bytes` bytes.
     pub(super) fn new(text: &'a str, bytes: usize) -> Self {
         let mut batches = Self {
             text,
@@ -105,7 +106,8 @@ impl<'a> Batches<'a> {
         self.tail = format!("</{}>{}", tag.name().into_inner(), self.tail);
     }
 
-    /// Reads up to the end of the graph, or to the first error.
+    /// Records the byte ranges of the batches, reading up to the end of the graph or the first
+    /// error.
     fn find_runs(&mut self, reader: &mut Reader<&[u8]>, bytes: usize) {
         let mut follows_edge = false;
         loop {
@@ -184,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn batches_split_by_size_and_element() {
+    fn batch_ends_at_size_limit_or_non_edge_element() {
         assert_eq!(start_lines(1), [6, 6, 8, 10, 10]);
         assert_eq!(start_lines(BATCH_BYTES), [6, 10]);
         let batches = Batches::new(FILE, 1);
@@ -208,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn malformed_xml_is_reported_first() {
+    fn malformed_xml_is_reported_before_other_errors() {
         let text = FILE
             .replace("source=\"ä\"", "")
             .replace("target=\"d\"", "a='' a=''");

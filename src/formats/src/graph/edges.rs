@@ -17,12 +17,13 @@ pub(crate) struct Edge<'a> {
     pub(crate) target: Cow<'a, str>,
     /// Overrides the graph's default: `Some(true)` if the edge is directed.
     pub(crate) directed: Option<bool>,
-    /// The text of the latency, the meaning of its key, and its line.
+    /// The latency attribute's text, the unit and kind that its key implies, and its line number.
     pub(crate) latency: Option<(Cow<'a, str>, Meaning, u64)>,
     pub(crate) line: u64,
 }
 
-/// A compact list of edges without their strings, since a complete graph has millions.
+/// A list of edges that stores no per-edge strings, to save memory: a complete graph may have
+/// millions of edges.
 #[derive(Debug, Default)]
 pub(crate) struct EdgeList {
     /// An interned number for each node id used by an edge. The node may be declared later in the
@@ -30,8 +31,8 @@ pub(crate) struct EdgeList {
     numbers: HashMap<Box<str>, u32>,
     links: Vec<Link>,
     has_latency: bool,
-    /// The latency error of the last link, deferred so that syntax and node errors are reported
-    /// first.
+    /// The error from parsing the last edge's latency, deferred so that syntax and node errors are
+    /// reported first.
     failure: Option<Failure>,
 }
 
@@ -190,7 +191,7 @@ impl Edges {
             && (0..nodes).all(|from| self.direct_delays(from).iter().all(Option::is_some))
     }
 
-    /// Returns a note if some path is shorter than the direct edge between its endpoints.
+    /// Returns a note if some multi-hop route is faster than the direct edge between its endpoints.
     pub(super) fn detour(&self, matrix: &DelayMatrix) -> Option<String> {
         let mut longer = Vec::new();
         for from in 0..matrix.len() {
@@ -223,7 +224,7 @@ impl Edges {
 }
 
 impl Link {
-    /// Returns the source and target nodes, resolved through `nodes`.
+    /// Returns the source and target nodes. `nodes` maps interned ids to node indices.
     fn between(&self, nodes: &[NodeIndex]) -> (NodeIndex, NodeIndex) {
         self.ends.map(|number| nodes[number as usize]).into()
     }
@@ -244,8 +245,8 @@ impl Link {
     }
 }
 
-/// Returns the number of parallel edges, of which the shortest is used. Fails if an undirected edge
-/// is listed in both directions with different delays, which is ambiguous.
+/// Counts parallel edges, among which the lowest delay is used. Fails if an undirected edge is
+/// listed in both directions with different delays, which is ambiguous.
 fn check_repeated(
     mut links: Vec<Link>,
     nodes: &[NodeIndex],

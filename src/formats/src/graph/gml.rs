@@ -128,7 +128,7 @@ struct Reader<'a, 'l> {
     /// their raw entries would need several times the memory.
     graph: Graph<'a>,
     graphs: usize,
-    /// Cache of the meanings of edge keys.
+    /// Cached classification of each edge attribute key, such as latency or impairment.
     keys: HashMap<&'a str, Option<Attribute>>,
     latencies: &'l mut Latencies,
 }

@@ -103,16 +103,17 @@ fn build_graph(
     Ok(graph)
 }
 
-/// Keys, defaults and lines of a document.
+/// State for reading a GraphML document: its `<key>` declarations, default values and line index.
 struct Reader<'a> {
-    /// The name of each attribute by the id of its key, and its meaning for an edge.
+    /// Maps each `<key>` id to its attribute name and, if it is relevant to edges, its
+    /// classification.
     keys: HashMap<&'a str, (&'a str, Option<Attribute>)>,
     /// Default latencies and impairments, for edges that do not specify any.
     defaults: Vec<Data<'a>>,
     lines: LineEnds,
 }
 
-/// An edge attribute: its name, its meaning, and its text and line.
+/// An edge attribute: its name, its classification, and its text with the line number.
 type Data<'a> = (&'a str, Attribute, (Cow<'a, str>, u64));
 
 impl<'a> Reader<'a> {
@@ -140,7 +141,8 @@ impl<'a> Reader<'a> {
         self.lines.line(node)
     }
 
-    /// Records the parts of the root, its keys and the first graph that the parser ignores.
+    /// Records in `unread` what the parser ignores in the root element, its `<key>` elements and
+    /// the first `<graph>`.
     fn check_frame(&self, root: Node<'_, '_>, graph: Node<'_, '_>, unread: &mut Unread) {
         for parent in [root, graph] {
             self.check(parent, Part::GraphAttribute, unread);
@@ -253,14 +255,16 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Returns the id of a `<key>` element, with its attribute's name and meaning.
+/// Returns the id of a `<key>` element, with the name and classification of the attribute that it
+/// declares.
 fn parse_key<'a>(key: Node<'a, '_>) -> Option<(&'a str, (&'a str, Option<Attribute>))> {
     let id = key.attribute("id")?;
     let name = key.attribute("attr.name").unwrap_or(id);
     Some((id, (name, Attribute::from_key(name))))
 }
 
-/// An index of a document's line ends. `roxmltree` would count from the start for each lookup.
+/// The offsets of a document's line ends, for fast line number lookups. `roxmltree` would rescan
+/// the text for each lookup.
 pub(crate) struct LineEnds {
     ends: Vec<usize>,
     first_line: u64,

@@ -14,13 +14,13 @@ use longhaul_matrix::Metadata;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Meaning {
-    /// Priority among the keys of one edge; lower is preferred.
+    /// Priority of this key if an edge has several latency keys; lower is preferred.
     pub(crate) rank: u8,
     pub(crate) round_trip: bool,
     pub(crate) unit: Option<DelayUnit>,
 }
 
-/// Meaning of the key of an edge's attribute, such as `latency`, `delay_us`, `rttMs` or
+/// Classification of an edge attribute by its key, such as `latency`, `delay_us`, `rttMs` or
 /// `packet_loss`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Attribute {
@@ -32,11 +32,12 @@ pub(crate) enum Attribute {
     Impairment,
 }
 
-/// Ranks below this belong to `latency` and `delay` keys, which must agree if an edge has several.
+/// Exclusive upper bound on the ranks of `latency` and `delay` keys. If an edge has several such
+/// keys, their values must agree.
 const PLAIN_RANK_LIMIT: u8 = 4;
 
 impl Attribute {
-    /// Classifies `key`. Returns `None` if it is irrelevant.
+    /// Classifies an attribute key. Returns `None` if it names neither a latency nor an impairment.
     pub(crate) fn from_key(key: &str) -> Option<Self> {
         // Fast path for the most common keys in large files.
         match key {
@@ -83,9 +84,9 @@ pub(crate) struct Latencies {
     /// Fallback unit for numbers without one.
     default: Option<DelayUnit>,
     unit_used: bool,
-    /// The number of dropped impairments for each key.
+    /// For each loss or jitter key, the number of values that were ignored.
     dropped: BTreeMap<String, usize>,
-    /// Latency keys that were ignored in favour of a better one.
+    /// Latency keys that were ignored because another key had higher priority.
     unused: BTreeSet<String>,
 }
 
@@ -108,13 +109,13 @@ impl Latencies {
         }
     }
 
-    /// Returns `true` if round trips are to be split.
+    /// Returns `true` if round trips are to be halved into one-way delays.
     pub(crate) fn splits(&self) -> bool {
         self.options.split_rtt.is_some()
     }
 
-    /// Returns the best latency among an edge's attributes, and rejects or drops its impairments.
-    /// Round trips are preferred if they are to be split, one-way delays otherwise.
+    /// Returns the preferred latency among an edge's attributes, and rejects or drops its
+    /// impairments. Round trips are preferred with `--split-rtt`, one-way delays otherwise.
     pub(crate) fn choose<'k, T>(
         &mut self,
         attributes: impl Iterator<Item = (&'k str, Attribute, T)>,

@@ -99,7 +99,7 @@ fn latencies(file: &str, options: ReadOptions) -> Result<Latencies, ReadError> {
     Ok(Latencies::new(options))
 }
 
-/// Collapses a graph into the matrix of its shortest paths.
+/// Converts a graph to the matrix of its shortest-path delays.
 pub(super) fn collapse(
     file: &str,
     graph: Graph<'_>,
@@ -109,7 +109,7 @@ pub(super) fn collapse(
         .map_err(|(line, problem)| ReadError::at_line(file, line, problem))
 }
 
-/// Implements [`collapse`]. Errors use line 0 for the whole file.
+/// Implements [`collapse`]. Errors that concern the whole file have line number 0.
 fn build_matrix(mut graph: Graph<'_>, latencies: &Latencies) -> Result<DelayMatrix, Failure> {
     if graph.vertices.len() > MAX_NODES {
         return Err((0, Problem::TooManyNodes));

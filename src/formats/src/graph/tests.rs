@@ -41,7 +41,7 @@ graph [
 "#;
 
 #[test]
-fn graph_collapses_to_shortest_paths() {
+fn matrix_holds_shortest_path_delays() {
     let links = SHADOW.replace(
         "latency \"1 s\" ]",
         "latency \"1 s\" ] node [ id 9 ] edge [ source 2 target 9 latency \"1 ms\" ]",
@@ -247,7 +247,7 @@ fn name_is_used_when_label_repeats_id() {
 }
 
 #[test]
-fn identifies_foreign_formats() {
+fn identifies_files_of_other_tools() {
     for case in [
         "<?xml version='1.0'?><network/> => is a network of SNDlib",
         "?SNDlib native format; type: network; version: 1.0\n => is a network of SNDlib",
@@ -299,7 +299,7 @@ const PLAIN: &str = "<graphml><key id='d' for='edge' attr.name='delay'/><graph e
 <node id='a'/><node id='b'/><edge source='a' target='b'><data key='d'>3 ms</data></edge></graph></graphml>";
 
 #[test]
-fn ignored_parts_produce_a_note() {
+fn ignored_attributes_and_elements_are_reported() {
     let gml = pair("latency_ms 10");
     let gml = gml.as_str();
     for (text, from, to, note) in [

@@ -6,7 +6,8 @@ use super::Attribute;
 use crate::csv::cell::excerpt;
 use longhaul_core::sheet::{Column, Field};
 
-/// Lowercase edge attributes that are either read or purely descriptive.
+/// Edge attribute names, in lowercase, that are never reported as ignored because they are either
+/// parsed or purely descriptive.
 const HARMLESS: [&str; 15] = [
     "id",
     "key",
@@ -39,13 +40,14 @@ pub(crate) enum Part {
 
 #[derive(Debug, Default)]
 pub(crate) struct Unread {
-    /// The keys seen in each part, and whether to report them. Cached because large files repeat a
-    /// few keys.
+    /// The keys seen in each part of the graph, each with `true` if it must be reported. Cached
+    /// because large files repeat a few keys.
     keys: BTreeMap<Part, BTreeMap<String, bool>>,
 }
 
 impl Unread {
-    /// Records a skipped key, to be reported if it could matter.
+    /// Records a key that the parser skipped. It is reported if it might affect a delay, link or
+    /// name.
     pub(crate) fn check(&mut self, part: Part, key: &str) {
         let keys = self.keys.entry(part).or_default();
         if !keys.contains_key(key) {

@@ -1,4 +1,5 @@
-//! Unit and kind annotations next to the values of a JSON document or record.
+//! Reads the JSON entries that declare the unit of the delays and whether they are one-way or
+//! round-trip.
 
 use std::borrow::Cow;
 
@@ -10,7 +11,7 @@ use crate::graph::{Attribute, Latencies, Meaning};
 use longhaul_core::sheet::{Column, Key, Note, Way, stated_unit, way_of};
 use longhaul_core::units::{DelayUnit, Unit, UnknownUnit};
 
-/// Keys whose string values describe the data, as a title does.
+/// Keys whose string values are free-text descriptions, which are interpreted like a table's title.
 const TITLES: [&str; 7] = [
     "title",
     "name",
@@ -21,7 +22,7 @@ const TITLES: [&str; 7] = [
     "quantity",
 ];
 
-/// The unit and kind of the values, as far as annotations declare them.
+/// The unit and kind (one-way or round-trip) that a JSON object declares for its values, if any.
 #[derive(Debug, Default, Clone, Copy)]
 pub(super) struct Annotations {
     pub(super) unit: Option<DelayUnit>,
@@ -79,7 +80,7 @@ impl Annotations {
         Ok(Self::default())
     }
 
-    /// Takes the unit and kind from a parsed title, key or corner cell.
+    /// Takes the unit and kind (one-way or round-trip) from a parsed title, key or top-left cell.
     pub(super) fn from_column(column: &Column) -> Result<Self, Problem> {
         let round_trip = column.way.map(|way| way == Way::RoundTrip);
         Ok(Self {

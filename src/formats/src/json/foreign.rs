@@ -151,7 +151,8 @@ pub(super) const CONTENT: [&str; 9] = [
 /// Keys under which a wrapper object may hold the node names.
 const NAMES: [&str; 5] = ["names", "nodes", "labels", "regions", "hosts"];
 
-/// The values of a document, with their node names, unit and kind.
+/// The part of a JSON document that holds the delays, with their node names, unit and kind (one-way
+/// or round-trip).
 struct Payload<'a> {
     content: &'a Json,
     /// The nodes in the order of rows and columns.
@@ -356,7 +357,7 @@ fn square(
     Ok(())
 }
 
-/// Reads one record per row, keyed by node name.
+/// Reads a matrix from one JSON object per row, whose keys are node names.
 fn matrix_rows(
     records: &[Json],
     meaning: Meaning,

@@ -15,7 +15,7 @@ use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::Delay;
 use longhaul_matrix::{DelayMatrix, MAX_NODES, MatrixError};
 
-/// Nodes in the order of their first mention, and the samples of each path.
+/// The delay samples collected for each path, and the nodes in order of first appearance.
 #[derive(Default)]
 pub(super) struct Paths {
     names: Vec<NodeName>,

@@ -124,8 +124,9 @@ struct Keys<'j> {
 }
 
 impl<'j> Keys<'j> {
-    /// Returns the column index and unit for `key`. Records may spell an endpoint or the delay
-    /// differently, so a new key reuses a synonym's column unless the record has both.
+    /// Returns the column index and unit for `key`. Records may use different keys for the same
+    /// endpoint or delay field, so a new key shares the column of its synonym, unless one record
+    /// has both keys.
     fn column_for(
         &mut self,
         key: &'j str,

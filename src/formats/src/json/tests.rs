@@ -39,7 +39,7 @@ fn assert_rejected(text: &str, options: ReadOptions, part: &str) {
 }
 
 #[test]
-fn all_shapes_give_same_matrix() {
+fn all_json_layouts_give_same_matrix() {
     for text in [
         r#"[["", "b", "a"], ["b", 0, 12], ["a", "13.5", null]]"#,
         r#"[["", "b", "a"], ["b", NaN, 12], ["a", 13.5, NaN]]"#,

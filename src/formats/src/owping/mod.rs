@@ -88,7 +88,7 @@ pub(super) fn parse_owpings(
 struct Paths {
     names: Vec<NodeName>,
     indices: HashMap<NodeName, NodeIndex>,
-    /// For each path, the median of every run that has one.
+    /// For each path, the median delay of each owping run that reports one.
     medians: BTreeMap<(NodeIndex, NodeIndex), Vec<Delay>>,
     comments: Vec<String>,
     remarks: Vec<String>,
@@ -200,7 +200,8 @@ one-way delay min/median/max = 12100/12500/19000 us, (err=645 us)
 no reordering
 ";
 
-    /// The same data as printed by `-M`. Only newer releases have `MEDIAN`.
+    /// The same measurement in owping's machine-readable (`-M`) format. Only newer releases print
+    /// `MEDIAN`.
     const MACHINE: &str = "\
 SUMMARY\t3.00\nFROM_HOST\tparis\nFROM_ADDR\t10.77.0.1\nTO_HOST\tb.example\nTO_ADDR\t10.77.0.2
 BUCKET_WIDTH\t0.0001\nSENT\t5\nSYNC\t1\nMAXERR\t6.45e-05\nDUPS\t0\nLOST\t1\nMIN\t0.00911
@@ -238,7 +239,7 @@ SENT\t5\nSYNC\t1\nMAXERR\t0.000645\nLOST\t0\nMEDIAN\t0.0125
     }
 
     #[test]
-    fn options_do_not_change_the_result() {
+    fn owping_output_variants_give_same_matrix() {
         let header = "--- owping statistics from [paris]:8774 to [10.77.0.2]:9071 ---\n";
         let packet = "seq_no=0          delay=9.11 ms\t(sync, err=0.645 ms)\n";
         let in_us = "12100/12500/19000 us, (err=645 us)";
@@ -270,7 +271,7 @@ SENT\t5\nSYNC\t1\nMAXERR\t0.000645\nLOST\t0\nMEDIAN\t0.0125
     }
 
     #[test]
-    fn large_clock_error_adds_note() {
+    fn large_clock_error_is_reported() {
         assert!(read(BOTH).unwrap().remarks().is_empty());
         let rough = read(&BOTH.replace("0.645 ms", "3 ms")).unwrap();
         assert!(rough.remarks()[0].contains("from paris to oslo may be wrong by 3 ms"));

@@ -32,13 +32,13 @@ pub(super) struct Host<'a> {
     pub(super) address: Option<IpAddr>,
 }
 
-/// The result of one session in one direction.
+/// The result of one owping test session in one direction.
 pub(super) struct Summary<'a> {
     pub(super) line: u64,
     pub(super) ends: [Host<'a>; 2],
     /// Packets lost and sent, as printed.
     pub(super) counts: Option<(&'a str, &'a str)>,
-    /// `None` if more than half of the packets were lost.
+    /// The median one-way delay, or `None` if more than half of the packets were lost.
     pub(super) median: Option<Delay>,
     /// The estimated clock error, including its unit.
     pub(super) error: Option<String>,
@@ -154,7 +154,8 @@ fn key_and_value(line: &str) -> Option<(&str, &str)> {
 struct Record<'a> {
     line: u64,
     values: HashMap<&'a str, &'a str>,
-    /// The histogram of delays: a multiple of the bucket width, and the number of packets.
+    /// The delay histogram. Each entry is a delay, as a multiple of the bucket width, and its
+    /// packet count.
     buckets: Vec<(i64, u64)>,
     is_in_buckets: bool,
 }
@@ -186,7 +187,8 @@ impl<'a> Record<'a> {
             .map_err(|_| SummaryProblem::Incomplete(key))
     }
 
-    /// Version 2 of the summary has `FROM [address]:port` instead of `FROM_HOST` and `FROM_ADDR`.
+    /// Reads the sender or receiver from keys such as `FROM_HOST` and `FROM_ADDR`, or from `FROM
+    /// [address]:port` in version 2 of the summary format.
     fn host(&self, [name, address, both]: [&'static str; 3]) -> Result<Host<'a>, SummaryProblem> {
         if let Some(host) = self.get(both).ok().and_then(in_brackets) {
             return Ok(host);

@@ -28,8 +28,8 @@ pub(crate) const FORMAT: NamedFormat = NamedFormat {
 /// Maximum file size in bytes, since parsed JSON needs several times the memory of its text.
 pub const MAX_BYTES: usize = 64 << 20;
 
-/// Builds a matrix from the round trips between probes. A probe is named by its listed address, or
-/// else by its id.
+/// Builds a matrix from the round trips between RIPE Atlas probes. A probe takes its name from the
+/// address list, or else from its id.
 pub(super) fn parse_atlas(
     files: &[PlainFile],
     addresses: &AddressList,
@@ -90,7 +90,7 @@ fn shared_name_note(names: &BTreeMap<u64, NodeName>) -> Option<String> {
     })
 }
 
-/// Result of one probe at one time.
+/// One ping measurement by one RIPE Atlas probe.
 struct PingResult<'a> {
     file: &'a str,
     probe: u64,
@@ -193,7 +193,8 @@ fn text<'v>(entry: &'v Value, keys: &[&str]) -> Option<&'v str> {
     keys.iter().find_map(|key| entry[*key].as_str())
 }
 
-/// Names each probe after a listed address in any of its results, or else `probe-ID`.
+/// Names each Atlas probe by looking up its addresses in the address list. An unlisted probe is
+/// named `probe-ID`.
 fn probe_names(
     results: &[PingResult<'_>],
     addresses: &AddressList,
@@ -223,7 +224,7 @@ fn probe_names(
     Ok(names)
 }
 
-/// Adds the addresses of the probes to the list.
+/// Returns `addresses` extended with the Atlas probes' own addresses and names.
 fn with_probes(
     addresses: &AddressList,
     results: &[PingResult<'_>],

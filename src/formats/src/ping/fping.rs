@@ -1,4 +1,4 @@
-//! Parses fping output. Each line names its target, so no context is needed.
+//! Parses fping output. Each line names its target, so lines can be parsed independently.
 
 use serde_json::Value;
 
@@ -46,7 +46,8 @@ pub(super) fn line(line: &str) -> Result<Option<(Host, Event)>, Problem> {
     Ok(event.map(|event| (host, event)))
 }
 
-/// Splits off the target, which `-A` with `-d` or `-n` shows as `name (address)`.
+/// Splits the target host off the start of a line. With `-A` and either `-d` or `-n`, fping prints
+/// it as `name (address)`.
 fn split_host(line: &str) -> Option<(Host, &str)> {
     let (name, rest) = line.split_once(char::is_whitespace)?;
     let rest = rest.trim_start();
@@ -66,7 +67,7 @@ fn elapsed(text: &str) -> Option<&str> {
     Some(time.trim()).filter(|time| cell::looks_like_number(time))
 }
 
-/// Reads the text after the target and its colon.
+/// Parses the probe results that follow `target :` in a line.
 fn probes(text: &str, line: &str) -> Result<Option<Event>, Problem> {
     if let Some(counts) = text.strip_prefix("xmt/rcv/%") {
         let mut numbers = counts
@@ -105,7 +106,8 @@ fn is_sample(word: &str) -> bool {
     word == "-" || cell::looks_like_number(word)
 }
 
-/// Reads a line of `-J`: `{"resp": {"host": "10.0.0.2", "seq": 0, "size": 64, "rtt": 0.052}}`.
+/// Parses a line of `fping -J` output, such as `{"resp": {"host": "10.0.0.2", "seq": 0, "size": 64,
+/// "rtt": 0.052}}`.
 pub(super) fn json(document: &Value) -> Result<Option<(Host, Event)>, Problem> {
     let (kind, content) = document
         .as_object()

@@ -34,7 +34,8 @@ const UNRESOLVED: [&str; 4] = [
     "nodename nor servname provided, or not known",
 ];
 
-/// Reads all targets of a log. If the log covers a single pair, its headers may be missing.
+/// Reads the results for all target hosts in a log. If the log covers a single node pair, the
+/// header lines that name the target may be missing.
 pub(super) fn read(text: &str, is_single_pair: bool) -> Result<Vec<Target>, Failure> {
     let text = paste::clean(text);
     if let Some(program) = other_program(&text) {
@@ -107,7 +108,7 @@ struct PingRun {
     run: Run,
     responder: Option<IpAddr>,
     sequences: HashSet<u64>,
-    /// True if the final average has been read.
+    /// True if the run's closing statistics line with the average RTT has been read.
     is_complete: bool,
 }
 
@@ -115,9 +116,9 @@ struct PingRun {
 #[derive(Default)]
 struct FpingRun {
     run: Run,
-    /// The intervals of `-Q`, which count only if the final summary is missing.
+    /// The interval summaries of `fping -Q`, which are used only if the final summary is missing.
     intervals: Vec<Run>,
-    /// The number of the last interval in `intervals`.
+    /// Sequence number of the `fping -Q` interval that was last added to `intervals`.
     interval: usize,
 }
 
@@ -126,17 +127,19 @@ struct Reader<'a> {
     is_single_pair: bool,
     targets: Vec<Target>,
     indices: HashMap<Host, usize>,
-    /// Ping targets by address, for interleaved runs and runs whose header is missing.
+    /// The index of each ping target by address, used to assign replies when runs are interleaved
+    /// or lack a header.
     by_address: HashMap<IpAddr, usize>,
     by_name: HashMap<String, usize>,
-    /// Targets of lines that look like a Windows header but may be prose.
+    /// Indices of targets seen only in a line that resembles a Windows ping header but may be
+    /// ordinary text.
     unconfirmed: HashSet<usize>,
     pings: HashMap<usize, PingRun>,
     fpings: HashMap<usize, FpingRun>,
     mtr: mtr::Collector<'a>,
-    /// The target that the next line of ping output belongs to.
+    /// Index of the target that the next line of ping output belongs to.
     current: Option<usize>,
-    /// The number of the current interval of `fping -Q`, or 0.
+    /// Sequence number of the current `fping -Q` interval, or 0 before the first one.
     interval: usize,
     intervals: usize,
     line: u64,
@@ -256,14 +259,14 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    /// Returns `true` if the target has a run of ping that has not ended.
+    /// Returns `true` if the target at `index` has an unfinished ping run.
     fn is_running(&self, index: usize) -> bool {
         self.pings
             .get(&index)
             .is_some_and(|ping| ping.run.answered.is_none() && !ping.is_complete)
     }
 
-    /// Switches to the target named in a statistics header.
+    /// Makes the host named in a `--- NAME ping statistics ---` line the current target.
     fn switch_to(&mut self, name: &str) {
         let current = self.current.filter(|index| self.is_running(*index));
         match (current, self.by_name.get(name).copied()) {

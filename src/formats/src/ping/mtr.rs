@@ -19,18 +19,18 @@ const NARROW_WIDTH: usize = 29;
 /// Maximum number of command-line arguments searched for the destination.
 const MAX_ARGUMENTS: usize = 64;
 
-/// The columns that are read.
+/// Titles of the mtr report columns that the parser uses.
 const COLUMNS: [&str; 5] = ["Avg", "Snt", "Rcv", "Drop", "Loss%"];
 
-/// A route with the values of its last hop.
+/// One mtr report: a traced route and the statistics of its last hop.
 #[derive(Default)]
 struct Report {
     line: u64,
     destination: Option<String>,
-    /// The last hop and the one before it, as `name`, `address` or `name (address)`.
+    /// The host of the last hop, as `name`, `address` or `name (address)`.
     last: Option<String>,
     before: Option<String>,
-    /// The number of the last hop.
+    /// The hop number of the last hop.
     distance: u32,
     may_be_cut: bool,
     /// The last hop's values for [`COLUMNS`].
@@ -88,7 +88,8 @@ impl Report {
         })
     }
 
-    /// Builds the run from whichever count columns `-o` selected.
+    /// Converts the last hop's statistics to a [`Run`], using whichever packet count columns
+    /// `mtr -o` selected.
     fn run(&self) -> Result<Run, Problem> {
         let [average, sent, received, dropped, loss] = &self.values;
         let average = milliseconds(average.as_deref().ok_or(PingProblem::NoAverage)?)?;
@@ -111,14 +112,14 @@ impl Report {
     }
 }
 
-/// Collects the reports of a log.
+/// Parser state that collects the mtr reports in a log.
 #[derive(Default)]
 pub(super) struct Collector<'a> {
     reports: Vec<Report>,
     /// The column titles of the text report that is being read, if any.
     titles: Option<Vec<&'a str>>,
     csv_titles: Vec<&'a str>,
-    /// Arguments of the last command line in the log.
+    /// Arguments of the most recent shell command in the log, which may name mtr's destination.
     arguments: Vec<&'a str>,
 }
 

@@ -13,7 +13,7 @@ use longhaul_matrix::{DelayMatrix, MAX_NODES, half};
 
 type Path = (NodeIndex, NodeIndex);
 
-/// All runs from one node to another.
+/// The combined results of all ping runs from one node to another.
 #[derive(Default)]
 struct Measured {
     results: Results,
@@ -34,7 +34,7 @@ pub(super) struct Pairs {
     addresses: AddressList,
     listed: HashSet<NodeName>,
     measured: BTreeMap<Path, Measured>,
-    /// Notes for the first assumed address, and for the first pair with several addresses.
+    /// A note about the first address that was assumed to be a lab's default address.
     assumption: Option<String>,
     pooled: Option<String>,
 }
@@ -59,8 +59,8 @@ impl Pairs {
         })
     }
 
-    /// Adds the results of a target. `to` is the target's node, if it was given on the command
-    /// line.
+    /// Adds the results for one pinged host. `to` is that host's node, if it was given on the
+    /// command line.
     pub(super) fn add(
         &mut self,
         file: &str,
@@ -113,7 +113,7 @@ impl Pairs {
         Ok(())
     }
 
-    /// Finds the node of a target by its name, or in the list of addresses.
+    /// Finds the node for a pinged host, by its name or in the address list.
     fn resolve(&mut self, target: &Target) -> Result<NodeName, Problem> {
         let Host { text, address } = &target.host;
         if let Ok(name) = text.parse::<NodeName>()
@@ -231,8 +231,8 @@ impl Pairs {
         }
     }
 
-    /// Returns a note on the first path whose median omits replies, because of truncated logs or
-    /// summary-only runs.
+    /// Returns a note about the first path whose median is based on only some of the replies,
+    /// because a log is truncated or a run has only a summary.
     fn partial_note(&self) -> Option<String> {
         self.measured.iter().find_map(|((from, to), measured)| {
             let shown = measured.results.partial()?;

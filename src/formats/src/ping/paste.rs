@@ -8,7 +8,7 @@ const ESCAPE: char = '\u{1b}';
 const BELL: char = '\u{7}';
 const BACKSPACE: char = '\u{8}';
 
-/// Programs whose command lines are recognised.
+/// Programs whose invocations are recognised in pasted terminal output.
 const PROGRAMS: [&str; 8] = [
     "ping", "ping4", "ping6", "fping", "fping6", "hping", "hping3", "mtr",
 ];
@@ -107,7 +107,8 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    /// Skips white space. Returns the number of the line and all remaining text, if there is any.
+    /// Skips whitespace, then returns the current line number and the remaining text, or `None` at
+    /// the end.
     pub(super) fn peek(&mut self) -> Option<(u64, &'a str)> {
         self.take(self.rest.len() - self.rest.trim_start().len());
         (!self.rest.is_empty()).then_some((self.line, self.rest))
@@ -123,8 +124,8 @@ impl<'a> Cursor<'a> {
         self.take(found.map_or(self.rest.len(), |start| start + end.len()))
     }
 
-    /// Consumes one JSON value. On error, returns the line in the whole text and the parser's
-    /// message.
+    /// Consumes one JSON value. On error, returns the line number within the whole text and the
+    /// parser's message.
     pub(super) fn take_json(&mut self) -> Result<Value, (u64, String)> {
         let mut values = serde_json::Deserializer::from_str(self.rest).into_iter();
         let value = values.next().transpose().map_err(|error| {

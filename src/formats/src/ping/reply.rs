@@ -28,7 +28,8 @@ pub(super) struct Reply {
     pub(super) from: Option<IpAddr>,
     /// True if the program marked the reply as a duplicate.
     pub(super) duplicate: bool,
-    /// True if the line ends with a parenthesized remark, as duplicates do in any language.
+    /// True if the line ends with a parenthesized remark such as `(DUP!)`, which is how ping marks
+    /// duplicates in every language.
     pub(super) has_remark: bool,
 }
 
@@ -91,7 +92,8 @@ pub(super) fn reply(line: &str) -> Result<Option<Reply>, Problem> {
     }))
 }
 
-/// Returns the field that precedes the TTL, which is the sequence number if its key is translated.
+/// Returns the field that precedes the TTL. This locates the sequence number when its key is in
+/// another language.
 fn field_before_ttl<'f, 'a>(fields: &'f [Field<'a>]) -> Option<&'f Field<'a>> {
     fields
         .windows(2)
@@ -182,8 +184,8 @@ pub(super) fn decode(bytes: &[u8]) -> Cow<'_, str> {
     text::decode(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes))
 }
 
-/// Parses a round trip in milliseconds. A comma is always decimal, since ping tools do not group
-/// thousands.
+/// Parses a round trip in milliseconds. A comma is always a decimal separator, since ping tools do
+/// not group thousands.
 pub(super) fn milliseconds(number: &str) -> Result<Rtt, Problem> {
     let number = number.trim().trim_end_matches('.').replace(',', ".");
     cell::parse(&number, Kind::Rtt, DelayUnit::Ms).map(Rtt::from_nanos)

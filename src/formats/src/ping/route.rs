@@ -20,12 +20,13 @@ pub(super) struct Route {
     /// True if the previous hop is the same host, which means that a router reported the
     /// destination as unreachable.
     pub(super) repeated: bool,
-    /// True if the name fills its column and may be truncated.
+    /// True if the last hop's name fills the whole report column and so may be truncated.
     pub(super) may_be_cut: bool,
 }
 
 impl Route {
-    /// Checks that the last hop may be the destination.
+    /// Fails if the report itself shows that the destination was not reached: the last hop is
+    /// silent, repeated or has another address.
     pub(super) fn check_end(&self, to: Option<&NodeName>) -> Result<(), PingProblem> {
         let wanted = self.destination.as_deref().and_then(parse_address);
         let is_reached = match (wanted, self.address) {

@@ -1,4 +1,4 @@
-//! The targets in a log, and the results of the runs that probed them.
+//! The pinged hosts in a log, and the results measured for each.
 
 use std::net::IpAddr;
 
@@ -35,7 +35,7 @@ pub(super) struct Target {
     pub(super) host: Host,
     pub(super) line: u64,
     pub(super) results: Results,
-    /// The last hop, for an mtr report.
+    /// The route's last hop, if the results come from an mtr report.
     pub(super) route: Option<Route>,
 }
 
@@ -50,14 +50,14 @@ impl Target {
     }
 }
 
-/// One run of a program against one target.
+/// One invocation of ping, fping or mtr against one target host.
 #[derive(Debug, Default)]
 pub(super) struct Run {
     pub(super) replies: Vec<Rtt>,
     pub(super) timeouts: u64,
-    /// The run's average, used only if there are no individual replies.
+    /// The run's average RTT, used only if the log has no individual replies.
     pub(super) average: Option<Rtt>,
-    /// Counts from the run's statistics.
+    /// The number of probes sent, according to the run's closing statistics.
     pub(super) sent: Option<u64>,
     pub(super) answered: Option<u64>,
 }
@@ -72,7 +72,7 @@ impl Run {
     }
 }
 
-/// The results of any number of runs. Their order does not matter.
+/// The combined results of any number of ping runs, independent of their order.
 #[derive(Debug, Default)]
 pub(super) struct Results {
     replies: Vec<Rtt>,

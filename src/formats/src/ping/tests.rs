@@ -71,7 +71,7 @@ fn assert_rejected(text: &str, part: &str) {
 }
 
 #[test]
-fn pair_log_may_lack_header() {
+fn log_of_single_pair_needs_no_header() {
     let replies: String = IPUTILS.split_inclusive('\n').skip(1).collect();
     let two_runs = format!("{replies}{IPUTILS}");
     for text in [replies, two_runs] {
@@ -139,7 +139,7 @@ fn halves_median_and_reports_losses() {
 }
 
 #[test]
-fn fping_needs_only_one_direction() {
+fn fping_log_needs_only_one_direction_per_pair() {
     let per_probe = "10.77.0.2 : [0], 64 bytes, 4.00 ms (4.00 avg, 0% loss)\n\
                      [1795304582.24189] 10.77.0.3 : [0], 64 bytes, 8.00 ms (8.00 avg, 0% loss)\n\
                      10.77.0.2 : [1], timed out (4.00 avg, 50% loss)\n\n\
@@ -161,13 +161,13 @@ fn fping_needs_only_one_direction() {
 }
 
 #[test]
-fn pair_log_accepts_unlisted_target() {
+fn log_of_single_pair_accepts_unknown_address() {
     let log = log("x", Some("y"), "192.0.2.1 : 5.000001\n");
     assert_eq!(delays(log), [0.0, 2.500_001, 2.5, 0.0]);
 }
 
 #[test]
-fn invalid_logs_report_location() {
+fn log_errors_include_location() {
     for case in [
         " => : has no output of ping or fping; give the log of a finished run",
         "hello\n => :1: `hello` is not a line of ping, fping, hping or mtr; give the output of `LC_ALL=C ping`, \
@@ -412,7 +412,7 @@ fn reports_unresolved_hosts() {
 }
 
 #[test]
-fn unreached_mtr_host_uses_reverse_delay() {
+fn unreached_mtr_destination_gets_reverse_path_delay() {
     let lost = log("a", None, &mtr_json(""));
     let (ms, comments) = read(&[lost, log("b", None, "10.77.0.1 : 4\n")]).unwrap();
     assert_eq!(ms, [0.0, 2.0, 2.0, 0.0]);

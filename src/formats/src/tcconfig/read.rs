@@ -26,7 +26,8 @@ use longhaul_matrix::DelayMatrix;
 /// Gbit/s.
 const UNLIMITED: f64 = 10e9;
 
-/// netem's default queue limit in packets, which newer releases print.
+/// netem's default queue limit in packets, which newer tcconfig releases print even if it was not
+/// set.
 const DEFAULT_LIMIT: f64 = 1_000.0;
 
 /// Builds a matrix from one tcconfig file per node. A path without a matching rule has a delay of
@@ -103,7 +104,7 @@ pub fn parse_tcconfig(
     Ok(matrix)
 }
 
-/// The delays of one host by destination.
+/// One host's tcconfig delay rules, by destination network.
 #[derive(Default)]
 struct Rules {
     delays: HashMap<IpNet, Delay>,
@@ -257,7 +258,8 @@ impl Rules {
     }
 }
 
-/// Returns `true` if an attribute has an effect. Older releases print `None` for unset attributes.
+/// Returns `true` if a rule's attribute has an effect. Older tcconfig releases print `None` for
+/// unset attributes.
 fn is_set(key: &str, value: &Json) -> bool {
     if key == "filter_id" || key == "direct_qlen" || *value == Json::Null {
         return false;
@@ -295,11 +297,12 @@ fn factor(unit: &str) -> f64 {
 /// The packets that a rule selects.
 enum Filter {
     Destination(IpNet),
-    /// A selector other than the destination, with its key.
+    /// A filter on something other than the destination network. Holds the filter's key.
     Unsupported(String),
 }
 
-/// Parses a filter such as `dst_network=10.0.0.2/32, protocol=ip`, in the spelling of any release.
+/// Parses a filter such as `dst_network=10.0.0.2/32, protocol=ip`, accepting the key spellings of
+/// all tcconfig releases.
 fn parse_filter(filter: &str) -> Result<Filter, TcconfigProblem> {
     let mut network = None;
     let mut ipv6 = false;
@@ -345,10 +348,11 @@ fn delay(filter: &str, value: &Json) -> Result<Delay, Problem> {
     cell::parse(&short_unit(&text), Kind::OneWay, DelayUnit::Ms).map(Delay::from_nanos)
 }
 
-/// Tracks the source position of a document's keys, visited in order, for error messages.
+/// Finds the source positions of a JSON document's keys, for error messages. Keys must be visited
+/// in document order.
 struct KeyLocator<'a> {
     text: &'a str,
-    /// Start of the last key.
+    /// Byte offset of the most recently visited key.
     offset: usize,
     next: usize,
 }
@@ -366,7 +370,8 @@ impl KeyLocator<'_> {
         }
     }
 
-    /// Returns the entries of `value`, or an error at the last key if it is not an object.
+    /// Returns the entries of `value` or, if it is not an object, an error located at the most
+    /// recently visited key.
     fn object<'j>(&self, file: &str, value: &'j Json) -> Result<&'j [(String, Json)], ReadError> {
         if matches!(value, Json::Object(_)) {
             return Ok(value.entries());

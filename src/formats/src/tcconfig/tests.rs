@@ -133,7 +133,7 @@ fn output_matches_tcshow_format() {
 }
 
 #[test]
-fn notes_unused_rules_and_multiple_interfaces() {
+fn unused_rules_and_multiple_interfaces_are_reported() {
     let text = r#"{"eth0": {"outgoing": {"dst-network=10.0.0.2/32": {"delay": "5ms"}}},
                    "eth1": {"outgoing": {"dst-network=10.0.0.9/32": {"delay": "7ms"}}}}"#;
     let matrix = read([text, "{}", "{}"], ReadOptions::default()).unwrap();

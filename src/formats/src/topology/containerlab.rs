@@ -24,7 +24,8 @@ use longhaul_core::yaml::{self, At, Ordered, Spot, Text};
 /// Node kinds that only forward packets.
 const BRIDGES: [&str; 2] = ["bridge", "ovs-bridge"];
 
-/// Types of links with two endpoints. A link without a type is `brief`.
+/// Link types that connect two nodes inside the lab. containerlab calls a link without a type
+/// `brief`.
 const INSIDE_TYPES: [&str; 4] = ["veth", "veth-stitch", "brief", ""];
 
 /// Link types that lead out of the lab, or have no other end.
@@ -37,7 +38,8 @@ const OUTSIDE_TYPES: [&str; 6] = [
     "dummy",
 ];
 
-/// Link and endpoint keys that affect neither endpoints nor impairments.
+/// Link and endpoint keys that can be ignored, because they affect neither which nodes are linked
+/// nor the impairments.
 const OTHER_KEYS: [&str; 5] = ["interface", "mac", "mtu", "ipv4", "ipv6"];
 
 /// Link and endpoint keys with free-form content.
@@ -73,7 +75,7 @@ struct TopologyDocument {
     other: Keys,
 }
 
-/// Unknown keys and their content.
+/// The keys of a YAML mapping that have no dedicated field, with their values.
 type Keys = BTreeMap<String, Content>;
 
 #[derive(Deserialize)]
@@ -88,7 +90,8 @@ enum Content {
 struct NodeDocument {
     kind: Option<String>,
     group: Option<String>,
-    /// Not a valid containerlab key at this level, but a likely mistake that is reported in a note.
+    /// A misplaced `netem` key. containerlab does not accept it at this level, so it is reported to
+    /// the user as a likely mistake.
     netem: Option<IgnoredAny>,
 }
 
@@ -283,7 +286,8 @@ fn line(spot: Spot) -> u64 {
 }
 
 impl TopologyDocument {
-    /// Returns a node's kind, falling back to its group and then the defaults.
+    /// Returns a node's containerlab `kind`, falling back to that of its group and then to the
+    /// topology's defaults.
     fn kind<'a>(&'a self, own: Option<&'a NodeDocument>) -> Option<&'a str> {
         let group = own
             .and_then(|node| node.group.as_ref())
@@ -346,7 +350,7 @@ struct Reader<'a> {
     /// Names of the nodes that represent the host machine.
     machines: Vec<&'a str>,
     links: Vec<Link>,
-    /// Line and type of each link out of the lab.
+    /// Line number and type of each link that leads out of the lab.
     outside: Vec<(u64, String)>,
     unread: BTreeSet<String>,
     has_netem: bool,

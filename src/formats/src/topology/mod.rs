@@ -68,11 +68,12 @@ pub enum JitterShape {
     Normal,
 }
 
-/// The end-to-end effects of all paths in a topology.
+/// The end-to-end delay, jitter, loss and rate of all paths in a topology.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TopologyPaths {
     pub matrix: DelayMatrix,
-    /// The effects of each path in row-major order; the delays equal those in `matrix`.
+    /// The delay, jitter, loss and rate of each path in row-major order; the delays equal those in
+    /// `matrix`.
     pub effects: Vec<LinkEffects>,
     pub jitter: JitterShape,
 }
@@ -87,7 +88,8 @@ pub(super) const KOLLAPS: Format = Format {
     parse: |file, text, options| delays(file, kollaps::parse(text), options),
 };
 
-/// Parses a topology with all its link effects. Returns `None` for other formats.
+/// Parses a topology, including the jitter, loss and rate of its links. Returns `None` for other
+/// formats.
 pub fn parse_topology(
     file: &str,
     bytes: &[u8],
@@ -110,8 +112,8 @@ pub fn parse_topology(
         .map_err(|failure| error(file, failure))
 }
 
-/// Returns only the delays of a topology. Other link effects are an error unless
-/// `ignore_unsupported` is set.
+/// Returns only the delays of a topology. Impairments that a matrix cannot hold, such as jitter or
+/// loss, are an error unless `ignore_unsupported` is set.
 fn delays(
     file: &str,
     topology: Result<Topology, Failure>,
@@ -171,7 +173,7 @@ fn is_quantity(name: &str) -> bool {
     )
 }
 
-/// Returns a note listing the ignored parts of a file that may be meant for links.
+/// Returns a note listing the ignored parts of a file that may have been intended as link settings.
 fn unread_note(parts: BTreeSet<String>) -> Option<String> {
     const MAX_PARTS: usize = 8;
     let count = parts.len();
@@ -272,8 +274,8 @@ impl NodeTable {
 }
 
 impl LinkEffects {
-    /// Describes an effect that a delay matrix cannot hold. Rates are ignored silently, since every
-    /// link has one.
+    /// Describes an impairment that a delay matrix cannot hold, if there is one. Rates are ignored
+    /// silently, since every link has one.
     fn beyond_delay(&self) -> Option<String> {
         if self.jitter != Span::ZERO {
             return Some(format!("a jitter of {}", self.jitter));

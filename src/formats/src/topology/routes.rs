@@ -1,4 +1,4 @@
-//! Computes routes through a topology and the combined effects of their links.
+//! Computes routes through a topology and combines the impairments of the links along each route.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -7,7 +7,7 @@ use super::Routing;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Delay, Probability, Rate, Span};
 
-/// The effects of a link, or a sequence of links, on packets in one direction.
+/// The impairments that a link, or a sequence of links, applies to packets in one direction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct LinkEffects {
     pub delay: Delay,
@@ -52,7 +52,7 @@ fn either(a: Probability, b: Probability) -> Probability {
 
 /// The routes between all hosts of a topology.
 pub(super) struct Routes {
-    /// The effects of each path in row-major order; `None` if unreachable.
+    /// The combined impairments of each path in row-major order; `None` if unreachable.
     pub(super) effects: Vec<Option<LinkEffects>>,
     /// A pair that has several minimum-hop routes with different delays.
     pub(super) ambiguous: Option<(NodeIndex, NodeIndex)>,
@@ -60,7 +60,7 @@ pub(super) struct Routes {
     pub(super) shares_rates: bool,
 }
 
-/// A route to a node.
+/// A candidate route from the start node to another node, with its combined impairments.
 #[derive(Debug, Clone, Copy, Default)]
 struct Route {
     effects: LinkEffects,

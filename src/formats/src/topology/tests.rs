@@ -16,7 +16,7 @@ fn names(matrix: &DelayMatrix) -> Vec<&str> {
     matrix.names().iter().map(NodeName::as_str).collect()
 }
 
-/// Formats the effects of one path.
+/// Formats the impairments of one path.
 fn describe(paths: &TopologyPaths, from: usize, to: usize) -> String {
     let effects = paths.effects[from * paths.matrix.len() + to];
     let rate = effects.rate.map_or("-".to_owned(), |rate| rate.to_string());
@@ -85,7 +85,7 @@ fn containerlab_link_syntaxes_are_equivalent() {
 }
 
 #[test]
-fn ignored_parts_produce_a_note() {
+fn ignored_keys_and_elements_are_reported() {
     for (text, from, to, note) in [
         (
             LAB,
@@ -156,7 +156,7 @@ fn ignored_parts_produce_a_note() {
 }
 
 #[test]
-fn containerlab_reports_errors() {
+fn invalid_containerlab_files_are_rejected() {
     for (from, to, message) in [
         (
             "loss: 10",
@@ -239,7 +239,7 @@ const EXPERIMENT: &str = "\
 </dynamic></experiment>";
 
 #[test]
-fn kollaps_reads_fractions_and_both_rates() {
+fn kollaps_loss_is_a_fraction_and_rates_are_per_direction() {
     let paths = read_paths(EXPERIMENT).unwrap();
     assert_eq!(names(&paths.matrix), ["a", "b", "c"]);
     assert_eq!(paths.jitter, JitterShape::Normal);
@@ -254,7 +254,7 @@ fn kollaps_reads_fractions_and_both_rates() {
 }
 
 #[test]
-fn kollaps_schedule_yields_steps() {
+fn kollaps_dynamic_events_become_schedule_steps() {
     let schedule = parse_schedule("t", EXPERIMENT).unwrap().unwrap();
     let steps: Vec<String> = schedule
         .steps
@@ -284,7 +284,7 @@ fn kollaps_schedule_yields_steps() {
 }
 
 #[test]
-fn kollaps_reports_errors() {
+fn invalid_kollaps_files_are_rejected() {
     for (from, to, message) in [
         (
             "drop='0.1'",
@@ -352,7 +352,7 @@ fn kollaps_reports_errors() {
 }
 
 #[test]
-fn matrix_rejects_effects_other_than_delay() {
+fn matrix_import_rejects_impairments_other_than_delay() {
     let error = parse("t", EXPERIMENT.as_bytes(), ReadOptions::default())
         .unwrap_err()
         .to_string();
@@ -412,9 +412,9 @@ fn routing_prefers_fewer_hops_then_lower_delay() {
 }
 
 proptest! {
-    /// On a line of nodes, each path's delay is the sum of its links.
+    /// In a chain of nodes, each path's delay is the sum of its link delays.
     #[test]
-    fn line_delays_add_up(delays in prop::collection::vec((0u32..500, 0u32..500), 1..8)) {
+    fn link_delays_add_up_along_a_chain(delays in prop::collection::vec((0u32..500, 0u32..500), 1..8)) {
         let nodes: Vec<String> = (0..=delays.len()).map(|n| format!("n{n}: {{}}")).collect();
         let links = delays.iter().enumerate().map(|(n, (there, back))| format!(
             "  - {{endpoints: ['n{n}:r', 'n{}:l'], netem: [{{delay: {there}ms}}, {{delay: {back}ms}}]}}\n", n + 1

@@ -33,7 +33,8 @@ pub(super) struct Cells {
 }
 
 impl Cells {
-    /// Reads the cells of a sheet. The preceding `Survey` must have found at least one cell.
+    /// Reads the cells of a sheet. The sheet's `Survey` (the first pass over its XML) must have
+    /// found at least one cell.
     pub(super) fn read(
         workbook: &mut Xlsx<Cursor<&[u8]>>,
         name: &str,
@@ -94,8 +95,9 @@ impl Cells {
             .map(|row| row.iter().map(|index| &self.values[*index as usize]))
     }
 
-    /// Rejects dates that may be names or delays converted by Excel. A date is accepted below a
-    /// header such as `timestamp`, alone in its row, or next to a label such as `Date:`.
+    /// Rejects date cells that may be names or delays that Excel converted automatically. A date is
+    /// accepted below a header such as `timestamp`, alone in its row, or next to a label such as
+    /// `Date:`.
     fn check_dates(&self) -> Result<(), WorkbookProblem> {
         if self.values.iter().all(|value| value.kind != CellType::Date) {
             return Ok(());
@@ -224,7 +226,8 @@ fn iso_date(date: &ExcelDateTime) -> String {
     format!("{year:04}-{month:02}-{day:02}T{hour:02}:{rest}")
 }
 
-/// Appends a cell, quoting anything that separator detection could mistake for a separator.
+/// Appends a cell to a CSV line, quoting it if it contains a character that could be detected as
+/// the separator.
 fn push_field(text: &mut String, cell: &str, is_first: bool) {
     // A comment must keep its `#` at the start of the line, and does not affect separator
     // detection.

@@ -6,7 +6,7 @@ use super::decimal;
 /// The parts of a number format that affect the meaning of the value.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct NumberFormat {
-    /// Text before and after the digits.
+    /// Literal text that is displayed before the digits.
     prefix: String,
     suffix: String,
     /// True if the number is displayed multiplied by 100.
@@ -41,14 +41,15 @@ impl NumberFormat {
     }
 }
 
-/// One of the `;`-separated sections of a format code. Unless there are conditions, the first
-/// applies to positive numbers.
+/// One of the `;`-separated sections of a format code. Unless the code has conditions such as
+/// `[>100]`, the first section applies to positive numbers.
 #[derive(Default)]
 struct Section {
     format: NumberFormat,
     has_digits: bool,
     has_condition: bool,
-    /// True if a comma follows the last digit, which divides by 1,000.
+    /// True if a comma follows the last digit placeholder, which makes Excel display the value
+    /// divided by 1,000.
     is_scaled: bool,
 }
 

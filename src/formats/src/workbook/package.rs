@@ -10,7 +10,8 @@ use super::{WorkbookProblem, malformed};
 
 type Archive<'a> = ZipArchive<Cursor<&'a [u8]>>;
 
-/// Size limit of the parts that list sheets and relationships, which are parsed as trees.
+/// Size limit for the archive's XML files that list sheets and relationships, which are parsed into
+/// DOM trees.
 const MAX_INDEX_BYTES: u64 = 32 << 20;
 
 /// The `calcId` of Excel 2007. Libraries that do not evaluate formulas write the same value.
@@ -20,26 +21,27 @@ const LIBRARY_CALC_ID: &str = "124519";
 pub(super) struct SheetEntry {
     pub(super) name: String,
     pub(super) is_hidden: bool,
-    /// Index of its part in the archive; `None` for charts and other sheets without cells.
+    /// Index of the sheet's XML file in the archive; `None` for charts and other sheets without
+    /// cells.
     part: Option<usize>,
 }
 
 pub(super) struct Package<'a> {
     archive: Archive<'a>,
     sheets: Vec<SheetEntry>,
-    /// True if the writer left formula calculation to the program that opens the workbook.
+    /// True if the program that wrote the workbook did not evaluate its formulas.
     is_uncalculated: bool,
 }
 
-/// A link from one part to another.
+/// An OOXML relationship: a reference from one file in the archive to another.
 struct Relationship {
-    /// The last segment of its type, such as `worksheet`.
+    /// The last segment of the relationship's type URI, such as `worksheet`.
     kind: String,
     target: String,
 }
 
 impl<'a> Package<'a> {
-    /// Opens a workbook whose parts unpack to at most `limit` bytes.
+    /// Opens a workbook whose contents decompress to at most `limit` bytes.
     pub(super) fn open(bytes: &'a [u8], limit: u64) -> Result<Self, WorkbookProblem> {
         let mut archive = ZipArchive::new(Cursor::new(bytes)).map_err(malformed)?;
         let parts = index_parts(&mut archive, limit)?;
@@ -107,8 +109,9 @@ fn is_uncalculated(properties: roxmltree::Node<'_, '_>) -> bool {
             && properties.attribute("calcId") == Some(LIBRARY_CALC_ID)
 }
 
-/// Maps part names to indices and checks their total size. The central directory has every size,
-/// even for streamed parts, and `zip` never reads past it.
+/// Maps the archive's file names to indices and checks their total decompressed size. The ZIP
+/// central directory records every size, even for streamed files, and the `zip` crate never reads
+/// more than that.
 fn index_parts(
     archive: &mut Archive<'_>,
     limit: u64,
@@ -128,7 +131,8 @@ fn index_parts(
     Ok(parts)
 }
 
-/// Normalizes a part name. Names are case-insensitive, and some writers use backslashes.
+/// Normalizes the name of a file in the archive. Names are case-insensitive, and some programs
+/// write backslashes.
 fn normalise(name: &str) -> String {
     name.replace('\\', "/")
         .trim_start_matches('/')
@@ -152,7 +156,8 @@ fn read_part(
     Ok(Some(text.into_owned()))
 }
 
-/// Returns a part's relationships by id. The empty name denotes the package itself.
+/// Returns the relationships of a file in the archive, by id. The empty name denotes the package
+/// itself.
 fn relationships(
     archive: &mut Archive<'_>,
     parts: &HashMap<String, usize>,

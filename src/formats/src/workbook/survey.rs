@@ -1,7 +1,7 @@
-//! [`Survey`]: a streaming pass over a sheet's XML.
+//! [`Survey`]: a streaming first pass over a sheet's XML.
 //!
-//! It finds the true extent, which the `dimension` element often misstates, and formulas that were
-//! never calculated.
+//! It finds the sheet's actual size, which the `dimension` element often misstates, and formulas
+//! that were never calculated.
 
 use std::io::BufRead;
 
@@ -13,7 +13,7 @@ use super::{MAX_CELLS, WorkbookProblem, malformed};
 
 #[derive(Debug, Default)]
 pub(super) struct Survey {
-    /// The number of rows and columns, from `A1` to the last cells with a value.
+    /// The number of rows, from the first row to the last one that has a value.
     pub(super) rows: u64,
     pub(super) columns: u64,
     /// The first formula without a computed value.
@@ -92,7 +92,7 @@ impl Cell {
 struct Scanner<R> {
     reader: Reader<R>,
     buffer: Vec<u8>,
-    /// Position of the next cell, if it has no address.
+    /// Position to assume for the next cell if it has no explicit address.
     next: Position,
     merged: Vec<(Position, Position)>,
 }

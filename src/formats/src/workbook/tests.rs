@@ -126,7 +126,7 @@ fn separators_in_cells_are_quoted() {
 }
 
 #[test]
-fn merged_cells_show_their_value() {
+fn merged_cell_value_fills_its_range() {
     let lines = "Delays in us\nfrom,to,delay,back\na,b,1000,\n,c,2000,3000\nb,c,4000,5000";
     let merged = ["A1:D1", "A3:A4", "C3:D3"].map(|range| format!(r#"<mergeCell ref="{range}"/>"#));
     let xml = format!(
@@ -175,7 +175,7 @@ fn ignores_declared_dimension() {
 }
 
 #[test]
-fn declared_sizes_are_not_trusted() {
+fn understated_zip_entry_size_cannot_bypass_limit() {
     let mut bytes = workbook(&[("a", sheet(MATRIX) + &" ".repeat(100_000))], "");
     assert!(Package::open(&bytes, 110_000).is_ok());
     assert!(matches!(

@@ -19,9 +19,9 @@ use super::follow::{follow, objects};
 use super::outcome::{failure, needs_write, next_start, node_index, result};
 use crate::objects::{NodeLatencies, NodeLatenciesSpec, NodeLatenciesStatus};
 
-/// Interval between two probes of a path.
+/// Interval between consecutive probes on one path.
 const PROBE_INTERVAL: Span = Span::from_millis(20);
-/// Longest round trip that a probe waits for.
+/// Timeout for the reply to a probe.
 const GRACE: Span = Span::from_millis(2_000);
 /// Lead time for the prober to open its sockets before a measurement.
 const LEAD_TIME: Duration = Duration::from_millis(500);
@@ -91,14 +91,15 @@ where
     }
 }
 
-/// Parses the node's object. An invalid object is logged and treated as missing.
+/// Parses the node's `NodeLatencies` object. An invalid object is logged and treated as missing.
 fn read(object: Option<DynamicObject>) -> Option<NodeLatencies> {
     let read = object?.try_parse();
     read.inspect_err(|error| tracing::warn!(%error, "cannot read the object of this node"))
         .ok()
 }
 
-/// Writes the status. After a failure, the next measurement writes it again.
+/// Writes the status of the node's `NodeLatencies` object. If that fails, it is retried after the
+/// next measurement.
 async fn write(api: &Api<NodeLatencies>, node: &str, status: &NodeLatenciesStatus) {
     let patch = Patch::Merge(json!({ "status": status }));
     match api
@@ -115,8 +116,8 @@ fn ping(order: &ProbeOrder) -> Result<ProbeReport, ProbeError> {
     IcmpProber::round_trips_only(stop).run(order)
 }
 
-/// Builds this node's probe order. All agents sort the nodes the same way, so each node has one
-/// peer at a time.
+/// Builds the instructions for this node's prober. All agents sort the nodes the same way, so each
+/// node probes one peer at a time.
 fn order_for(node: &str, spec: &NodeLatenciesSpec, start: SystemTime) -> ProbeOrder {
     let me = node_index(&spec.peers, node);
     let mut addresses: Vec<IpAddr> = spec.peers.iter().map(|peer| peer.address).collect();
@@ -125,7 +126,7 @@ fn order_for(node: &str, spec: &NodeLatenciesSpec, start: SystemTime) -> ProbeOr
     order(start, me, addresses, spec.probes, GRACE)
 }
 
-/// Builds a probe order that begins at `start`.
+/// Builds the prober's instructions for a measurement that begins at `start`.
 pub(super) fn order(
     start: SystemTime,
     me: NodeIndex,

@@ -6,7 +6,7 @@ use longhaul_core::wording::short;
 
 use crate::objects::Condition;
 
-/// Maximum length of a message that the schema allows, in characters.
+/// Maximum length of a condition's message that the CRD schema allows, in characters.
 const MAX_MESSAGE_CHARS: usize = 1_000;
 
 /// Builds a condition. It keeps the transition time of the previous condition if the status is

@@ -11,7 +11,7 @@ use crate::lifetime::instant;
 use crate::objects::Condition;
 use crate::spec::SpecError;
 
-/// Type of the condition which reports that the delays were temporarily off.
+/// Name of the status condition that reports that the delays were temporarily off.
 const INTERRUPTED: &str = "Interrupted";
 
 /// Condition reason for delays that ended because their agent exited.
@@ -20,9 +20,9 @@ const STOPPED: &str = "Stopped";
 /// State of a node's delays.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Outcome {
-    /// The object is invalid, so nothing is delayed.
+    /// The `NodeDelays` object is invalid, so nothing is delayed.
     Invalid(SpecError),
-    /// The object's end time has passed.
+    /// The `NodeDelays` object has expired.
     Expired,
     /// The object's spec suspends the delays.
     Suspended,
@@ -38,13 +38,14 @@ pub(super) enum Outcome {
     Held(Option<Backend>, usize, Finding),
 }
 
-/// Periods in which an object's delays were off, during a connectivity check or an agent restart.
+/// The periods in which a node's delays were temporarily off, during an API server connectivity
+/// check or an agent restart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct Gaps {
     count: u32,
     total: Duration,
     last: Option<(SystemTime, Duration)>,
-    /// True if the last gap was caused by an agent restart.
+    /// True if the most recent interruption was caused by an agent restart.
     is_restart: bool,
 }
 
@@ -56,7 +57,7 @@ impl Gaps {
         self.is_restart = false;
     }
 
-    /// Records the gap since the previous agent exited.
+    /// Records that the delays were off from `start`, when the previous agent exited, until `now`.
     pub(super) fn restarted(&mut self, start: SystemTime, now: SystemTime) {
         self.add(start, now.duration_since(start).unwrap_or_default());
         self.is_restart = true;
@@ -202,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn gaps_are_reported_until_object_changes() {
+    fn interruptions_are_reported_until_spec_changes() {
         let now = SystemTime::UNIX_EPOCH + Duration::from_secs(100);
         let mut gaps = Gaps::default();
         let before = status(held(), &gaps, 3, now, &NodeDelaysStatus::default());

@@ -21,9 +21,9 @@ use crate::lifetime::resolved_spec;
 use crate::spec::{SpecError, parse_spec};
 use crate::testbeds::NODE_DELAYS_TOKEN;
 
-/// Interval between checks of the delays and of the API server.
+/// Interval between checks that the delays are still applied and the API server is reachable.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
-/// Interval between checks while the API server does not respond.
+/// Interval between connectivity checks while the API server does not respond.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval between verifications of the delays by ping.
 const VERIFY_INTERVAL: Duration = Duration::from_secs(60);
@@ -50,8 +50,8 @@ pub(super) async fn run(
     Ok(())
 }
 
-/// Waits until the object is deleted, replaced or gets a new spec. Ignores status changes, which
-/// the agent itself makes.
+/// Waits until the `NodeDelays` object is deleted, replaced or gets a new spec. Ignores status
+/// changes, which the agent itself makes.
 async fn replaced(
     object: &mut watch::Receiver<Option<DynamicObject>>,
     desired: &Desired,
@@ -64,7 +64,7 @@ async fn replaced(
     }
 }
 
-/// The desired state of a node, read from its object. The spec may be invalid.
+/// The desired state of a node, read from its `NodeDelays` object. The spec may be invalid.
 struct Desired {
     /// UID and generation of the object.
     version: (Option<String>, i64),
@@ -105,14 +105,15 @@ pub(super) fn version(object: &impl ResourceExt) -> (Option<String>, i64) {
 struct Reconciler<'a> {
     api: Api<DynamicObject>,
     node: &'a str,
-    /// Used to update the object when the watch lags behind.
+    /// Publishes a newer version of the `NodeDelays` object when polling finds one before the watch
+    /// does.
     object: watch::Sender<Option<DynamicObject>>,
     holder: Holder,
     start: Instant,
     contact: Contact,
     /// True if the API server responded to the last poll.
     is_answering: bool,
-    /// Version of the object that `contact`, `gaps` and `proof` refer to.
+    /// UID and generation of the object that the `contact`, `gaps` and `proof` fields refer to.
     current_version: Option<(Option<String>, i64)>,
     gaps: Gaps,
     off_since: Option<(SystemTime, Instant)>,
@@ -175,7 +176,8 @@ impl<'a> Reconciler<'a> {
         }
     }
 
-    /// Removes the delays and records that in the status, since no other agent may follow.
+    /// Removes the delays at shutdown and records that in the status, because there may be no
+    /// successor agent to do so.
     async fn stop(mut self) {
         let was_delaying = self.holder.release();
         let desired = self.object.borrow().as_ref().map(Desired::from_object);
@@ -191,7 +193,7 @@ impl<'a> Reconciler<'a> {
         }
     }
 
-    /// Reconciles the node with its object, then sleeps until the next check is due.
+    /// Reconciles the node with its `NodeDelays` object, then sleeps until the next check is due.
     async fn reconcile(&mut self, desired: &Desired) {
         if self.current_version.as_ref() != Some(&desired.version) {
             self.current_version = Some(desired.version.clone());
@@ -325,7 +327,8 @@ impl<'a> Reconciler<'a> {
         patch_status(&self.api, self.node, patch, Conflicts::Log).await;
     }
 
-    /// Returns the latest verification result, renewing it if it is older than `VERIFY_INTERVAL`.
+    /// Returns the latest result of verifying the delays by ping, verifying again if it is older
+    /// than `VERIFY_INTERVAL`.
     async fn proof(&mut self) -> Finding {
         if let Some((at, finding)) = &self.proof
             && at.elapsed() < VERIFY_INTERVAL

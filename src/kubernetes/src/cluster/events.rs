@@ -13,8 +13,8 @@ use crate::instances::Fault;
 /// Maximum length of an event's note, in characters.
 const MAX_NOTE_CHARS: usize = 1_000;
 
-/// Records `fault` as an event on its service. The proxies of all nodes find the same fault, so the
-/// event's name is a hash of the fault, which prevents duplicates.
+/// Records a label error as a Kubernetes event on its Service. The proxies of all nodes find the
+/// same error, so the event is named by a hash of `fault` to prevent duplicates.
 pub(super) async fn write_fault(client: Client, fault: Fault) {
     let mut hasher = DefaultHasher::new();
     fault.hash(&mut hasher);

@@ -1,7 +1,7 @@
-//! Watches the custom object of one node.
+//! Watches the custom resource that belongs to one node.
 //!
-//! Objects are watched untyped, because kube drops events whose object it cannot deserialize,
-//! including deletions.
+//! Objects are watched untyped, because the `kube` crate drops events whose object it cannot
+//! deserialize, including deletions.
 
 use std::time::{Duration, Instant};
 
@@ -15,8 +15,8 @@ use tokio::sync::watch;
 /// Lifetime of a watch in seconds. It bounds the time until a silently dropped connection is
 /// noticed.
 const WATCH_SECONDS: u32 = 60;
-/// Time after which a kind that the API server does not know counts as deleted. A starting server
-/// briefly reports existing kinds as unknown.
+/// How long the API server must report a resource kind as unknown before its CRD is considered
+/// deleted. A starting server briefly reports existing kinds as unknown.
 const UNKNOWN_KIND_GRACE: Duration = Duration::from_secs(30);
 
 /// Returns the configuration of a watch that is renewed regularly.
@@ -57,7 +57,8 @@ pub(super) async fn follow(
     }
 }
 
-/// Tracks for how long a watch has been failing because the server does not know its kind.
+/// Tracks how long a watch has been failing because the API server does not know the watched
+/// resource kind.
 #[derive(Debug, Default)]
 pub(super) struct UnknownKindTimer {
     since: Option<Instant>,
@@ -65,7 +66,7 @@ pub(super) struct UnknownKindTimer {
 
 impl UnknownKindTimer {
     /// Records the error of a watch event, or `None` for a successful one. Returns `true` if the
-    /// kind now counts as deleted.
+    /// kind has been unknown for so long that its CRD is considered deleted.
     pub(super) fn record(&mut self, error: Option<&watcher::Error>) -> bool {
         if !error.is_some_and(is_unknown) {
             self.since = None;

@@ -18,12 +18,12 @@ use super::outcome::round_trips;
 use crate::effect::{Finding, Peer, judge, peers};
 use crate::testbeds::{host, inventory};
 
-/// Pings per node.
+/// Number of pings sent to each peer when verifying the delays.
 const PINGS: u32 = 3;
 /// Lead time before the first ping.
 const LEAD_TIME: Duration = Duration::from_millis(50);
 
-/// Owner of the delays of this node or of one of its pods. Dropping it removes them.
+/// A guard that keeps delays applied on this node or in one of its pods. Dropping it removes them.
 pub(super) struct Holder {
     name: String,
     /// The address of the pod; `None` for the node itself.
@@ -62,9 +62,9 @@ impl Holder {
         }
     }
 
-    /// Applies the delays of `row` unless they are already applied. Returns the backend, or `None`
-    /// if a node's row has no paths. A pod without paths keeps its session, so that it counts as
-    /// delayed.
+    /// Applies the outgoing impairments in `row` unless they are already applied. Returns the
+    /// backend in use, or `None` for a node with no paths to impair. A pod without paths keeps its
+    /// session, so that it counts as delayed.
     pub(super) fn hold(
         &mut self,
         row: &Row,
@@ -108,14 +108,14 @@ impl Holder {
         })
     }
 
-    /// Returns `true` if applied delays are no longer in force. If so, the next
+    /// Returns `true` if the delays were applied but have since been lost. If so, the next
     /// [`hold`](Self::hold) applies them again.
     pub(super) fn take_interruption(&mut self) -> bool {
         self.held.take_if(|held| !held.is_in_force()).is_some()
     }
 
-    /// Removes the delays unless another session has replaced them. Returns `true` if any were
-    /// held.
+    /// Removes the delays unless another session has replaced them. Returns `true` if this guard
+    /// had delays applied.
     pub(super) fn release(&mut self) -> bool {
         let Some(mut held) = self.held.take() else {
             return false;
@@ -130,8 +130,8 @@ impl Holder {
         true
     }
 
-    /// Opens a session with the agent of the pod, or of the interface that leads to the other
-    /// nodes.
+    /// Opens a session with the agent for the pod or, for a node, for the network interface that
+    /// leads to the other nodes.
     fn connect(&self, row: &Row) -> anyhow::Result<Hosts> {
         let host = Host {
             interface: match self.pod {

@@ -40,7 +40,7 @@ use longhaul_dataplane::remote::{self, Others, RemoteCommand};
 use longhaul_dataplane::serving::signalled;
 use longhaul_testbed::lab::program::{HOLD_COMMAND, hold_main, serve};
 
-/// Minimum and maximum interval between measurements.
+/// Minimum and maximum allowed interval between latency measurements.
 const INTERVALS: [Span; 2] = [Span::from_millis(10_000), Span::from_millis(24 * 3_600_000)];
 
 /// Measures the latencies between the nodes of a Kubernetes cluster. `longhaul manifests measure`

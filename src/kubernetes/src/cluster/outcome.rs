@@ -13,14 +13,14 @@ use crate::objects::{NodeLatenciesSpec, NodeLatenciesStatus, PathLatency, Peer};
 const LEAD: Duration = Duration::from_secs(2);
 /// New peers are measured at the next multiple of this interval, so that all agents start together.
 const NEW_PEERS_INTERVAL: Span = Span::from_millis(10_000);
-/// A median counts as changed if it moves by more than this fraction and more than this many
-/// milliseconds.
+/// Thresholds above which a median RTT counts as changed: a fraction and a number of milliseconds.
+/// Both must be exceeded.
 const CHANGE_THRESHOLD: (f64, f64) = (0.1, 0.05);
 /// Age after which an unchanged status is written again.
 const MAX_STATUS_AGE: Duration = Duration::from_secs(30 * 60);
 
-/// Returns the next start time shared by all agents: a multiple of `interval`, or an earlier time
-/// for new peers.
+/// Returns the start time of the next measurement, which is the same for all agents: a multiple of
+/// `interval`, or an earlier time if there are new peers.
 pub(super) fn next_start(now: SystemTime, interval: Span, is_new: bool) -> SystemTime {
     let step = if is_new {
         interval.min(NEW_PEERS_INTERVAL)
@@ -122,7 +122,7 @@ fn path(to: &str, index: NodeIndex, probes: u32, report: &ProbeReport) -> PathLa
     }
 }
 
-/// Rounds to microseconds, which is the accuracy of the clocks and shorter to print.
+/// Rounds an RTT to microseconds, which matches the clocks' accuracy and keeps the status short.
 fn round_to_micros(rtt: Rtt) -> Rtt {
     Rtt::from_micros((rtt.as_nanos() + 500) / 1_000)
 }
@@ -179,8 +179,7 @@ mod tests {
         }
     }
 
-    /// Builds a report with one answered probe for each pair of node and round-trip time in
-    /// microseconds.
+    /// Builds a probe report with one answered probe for each `(node, RTT in microseconds)` entry.
     fn report(answers: &[(NodeIndex, u64)]) -> ProbeReport {
         ProbeReport {
             sent: answers
@@ -197,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn start_times_are_aligned() {
+    fn measurements_start_at_multiples_of_the_interval() {
         for (now, is_new, expected) in [
             ("2026-12-21T10:03:00Z", false, "2026-12-21T10:10:00Z"),
             // Too late for 10:10.
@@ -263,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn failure_keeps_previous_result() {
+    fn failed_measurement_keeps_previous_result() {
         let start = at("2026-12-21T10:10:00Z");
         let none = NodeLatenciesStatus::default();
         let before = result(&spec(&["a"]), "b", &report(&[(0, 1)]), start, &none);

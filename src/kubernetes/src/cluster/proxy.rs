@@ -1,5 +1,5 @@
-//! Runs a node's load-balancing proxy as a child process and keeps its files in sync with the
-//! cluster's services.
+//! Runs a node's load-balancing proxy as a child process and keeps its configuration files in sync
+//! with the cluster's Services.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
@@ -29,9 +29,9 @@ use super::slices::slices;
 use crate::instances::{Files, PORT, Setup, files, read_slice};
 use crate::qos::QOS_LABEL;
 
-/// Changes within this interval are handled together.
+/// Debounce interval: `EndpointSlice` changes within it are handled together.
 const DEBOUNCE: Duration = Duration::from_millis(50);
-/// File names of the proxy's configuration and instance list.
+/// File name of the proxy's configuration.
 const CONFIG: &str = "proxy.json";
 const INSTANCES: &str = "instances.json";
 
@@ -47,9 +47,9 @@ type Slices = BTreeMap<String, EndpointSlice>;
 /// Lifecycle stage of this program.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stage {
-    /// The services are not known yet.
+    /// The cluster's Services have not been listed yet.
     Starting,
-    /// No service has opted in.
+    /// No Service has opted in to load balancing.
     Idle,
     Serving,
     /// Shutdown was requested.
@@ -120,7 +120,7 @@ fn insert_slice(slices: &mut Slices, object: &DynamicObject) {
     }
 }
 
-/// The node's proxy process and the files last written for it.
+/// The node's proxy process and the configuration files last written for it.
 struct Balancer {
     client: Client,
     folder: PathBuf,
@@ -162,8 +162,8 @@ impl Balancer {
         }
     }
 
-    /// Writes the files if they have changed, and starts the proxy once there is at least one
-    /// service.
+    /// Writes the proxy's configuration files if they have changed, and starts the proxy once there
+    /// is at least one Service.
     async fn update(&mut self, slices: &[EndpointSlice]) -> anyhow::Result<()> {
         let setup = Setup {
             instances_file: INSTANCES,
@@ -257,8 +257,9 @@ fn write_atomically(folder: &Path, name: &str, content: &Value) -> anyhow::Resul
         .with_context(|| format!("write {}", file.display()))
 }
 
-/// Starts this executable as `longhaul-proxy` and waits until it listens. Before that it has no
-/// signal handlers, so a signal would kill it. The child is killed when its handle is dropped.
+/// Starts this executable as `longhaul-proxy` and waits until it listens, because until then it has
+/// no signal handlers and a reload signal would kill it. The child is killed when its handle is
+/// dropped.
 async fn start(config: &Path) -> anyhow::Result<Child> {
     let mut command = Command::new("/proc/self/exe");
     command

@@ -1,7 +1,7 @@
 //! An API server client whose requests time out.
 //!
-//! kube waits for a response indefinitely, even for the initial list of a watch, which has no idle
-//! timeout.
+//! By default the `kube` crate waits for a response indefinitely, even for the initial list of a
+//! watch, which has no idle timeout.
 
 use std::io;
 use std::time::Duration;
@@ -38,13 +38,13 @@ pub(super) struct ResponseTimeout(Duration);
 /// How to handle responses of a busy server, such as 429 Too Many Requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Busy {
-    /// Let kube retry with backoff.
+    /// Let the `kube` client retry the request with backoff.
     Retry,
-    /// Return such responses to the caller.
+    /// Return the error response to the caller without retrying.
     Return,
 }
 
-/// Creates a client for the surrounding cluster, or for kubectl's current context.
+/// Creates a client for the cluster that this process runs in, or for kubectl's current context.
 pub(super) async fn client(busy: Busy) -> Result<Client, Error> {
     let mut config = Config::infer().await.map_err(Error::InferConfig)?;
     config.default_retry = busy == Busy::Retry;
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn refusals_count_as_reachable() {
+    async fn refused_connection_or_request_proves_server_reachable() {
         let closed = std::net::TcpListener::bind("127.0.0.1:0")
             .unwrap()
             .local_addr()

@@ -1,5 +1,5 @@
-//! The scheduler extender's HTTP server. It tracks the matrix and the nodes of grouped pods, and
-//! answers kube-scheduler.
+//! The scheduler extender's HTTP server. It tracks the delay matrix and where pods with a group
+//! label run, and answers kube-scheduler's requests.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -36,7 +36,7 @@ use crate::objects::CONFIG_MAP;
 /// How long a scheduling decision is remembered while its pod has not yet been observed on the
 /// node.
 const DECISION_TTL: Duration = Duration::from_secs(30);
-/// Maximum request size in bytes. The names of 5,000 nodes take a quarter of it.
+/// Maximum request size in bytes. A request that names 5,000 nodes needs about a quarter of this.
 const MAX_REQUEST: usize = 4 << 20;
 
 /// Influence on kube-scheduler.
@@ -64,7 +64,7 @@ pub(super) struct SchedulerArgs {
     namespace: String,
 }
 
-/// The group and node of a scheduled pod.
+/// The group label of a scheduled pod, and the node that it is assigned to.
 #[derive(Debug, Clone)]
 struct Placed {
     group: String,
@@ -76,7 +76,7 @@ struct State {
     matrix: Option<DelayMatrix>,
     /// Pods that have a group label.
     pods: Store<Pod>,
-    /// Recent decisions whose pods have not been observed on a node yet.
+    /// Recent scheduling decisions whose pods have not been observed on a node yet.
     decided: BTreeMap<String, (Placed, Instant)>,
     decider: Option<Decider>,
 }

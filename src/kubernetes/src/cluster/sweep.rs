@@ -14,7 +14,8 @@ pub(super) fn sweep_pods() {
     sweep("sweep-pods", |output| &output.stderr);
 }
 
-/// Runs a subcommand of the agent. If it fails, logs the output stream that `leftovers` selects.
+/// Runs a cleanup subcommand of the agent. If it fails, logs its stdout or stderr, whichever
+/// `leftovers` returns.
 fn sweep(subcommand: &str, leftovers: fn(&Output) -> &[u8]) {
     match Command::new(AGENT).arg(subcommand).output() {
         Ok(output) if output.status.success() => {}

@@ -13,7 +13,7 @@ use longhaul_rescheduler::traffic::sockets::{Observer, PORT};
 
 use super::server::{Answer, any_address, serve};
 
-/// The folder in which containerd and CRI-O pin the network namespaces of pods.
+/// The directory in which containerd and CRI-O bind-mount the network namespaces of pods.
 const NAMESPACES: &str = "/run/netns";
 
 pub(super) async fn run() -> anyhow::Result<()> {

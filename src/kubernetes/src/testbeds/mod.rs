@@ -27,15 +27,16 @@ use longhaul_testbed::inventory::{Host, Interface, Inventory, Reach, SshTarget};
 use longhaul_testbed::port::{Event, Gap, Identity, mismatch};
 use longhaul_testbed::{ErrorKind, TestbedError};
 
-/// Lock token of `NodeDelays` objects. `apply --for` uses the same token, so that it can hand its
-/// delays over to the objects.
+/// Token with which agents lock a node for a `NodeDelays` object. `apply --for` uses the same
+/// token, so that the objects can take over its delays.
 pub(crate) const NODE_DELAYS_TOKEN: &str = "NodeDelays";
 
 /// Timeout for the agents to apply an object.
 const AGENT_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
-/// Interval between lookups of the selection's members while a command holds delays.
+/// Interval between checks of which nodes or pods match the selection, while a command keeps delays
+/// applied.
 const MEMBERSHIP_INTERVAL: Duration = Duration::from_secs(2);
 
 impl From<KubectlError> for TestbedError {
@@ -98,7 +99,8 @@ pub(crate) fn host(name: &str, agent: &str, addresses: Vec<IpAddr>) -> Result<Ho
     })
 }
 
-/// Reports, once each, the nodes that start to match the selection while a command holds delays.
+/// Tracks nodes that begin to match the selection while a command keeps delays applied, so that
+/// each is reported once.
 #[derive(Debug, Default)]
 struct Newcomers {
     last_check: Option<Instant>,
@@ -114,8 +116,9 @@ struct Newcomer {
 }
 
 impl Newcomers {
-    /// Calls `look_up` if a check is due or `is_final` is set. Only the final check fails if the
-    /// cluster is unreachable, because delays outlast an outage of the API server.
+    /// Reports newly matching nodes, calling `look_up` to find them if a check is due or `is_final`
+    /// is set. Only the final check fails if the cluster is unreachable, because the delays stay
+    /// applied during an API server outage.
     fn report(
         &mut self,
         is_final: bool,

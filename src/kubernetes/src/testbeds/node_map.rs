@@ -7,7 +7,7 @@ use longhaul_core::topology::NodeName;
 /// Mapping from the nodes of a matrix to the nodes of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NodeMap {
-    /// Matches the nodes in the order of their names.
+    /// Pairs matrix nodes with cluster nodes in the order of their names.
     Sorted,
     /// Explicit pairs of matrix node and cluster node.
     Pairs(Vec<(NodeName, NodeName)>),

@@ -24,7 +24,8 @@ pub(super) struct NodeObjects<'a> {
 }
 
 impl NodeObjects<'_> {
-    /// Builds a `List` of objects that give the nodes these rows.
+    /// Builds a Kubernetes `List` with one `NodeDelays` object for each node's outgoing
+    /// impairments.
     pub(super) fn list(
         &self,
         nodes: &[Node],
@@ -39,8 +40,8 @@ impl NodeObjects<'_> {
         json!({ "apiVersion": "v1", "kind": "List", "items": items.collect::<Vec<_>>() })
     }
 
-    /// Writes objects that keep `rows` applied until `until`, and waits for every agent to take
-    /// them over.
+    /// Writes `NodeDelays` objects that keep the impairments in `rows` applied until `until`, and
+    /// waits for every agent to apply its object.
     pub(super) fn keep(
         &self,
         nodes: &[Node],
@@ -75,7 +76,7 @@ impl NodeObjects<'_> {
         })
     }
 
-    /// Waits until the status of each object is current, and returns the objects.
+    /// Waits until each object's status refers to its latest spec, and returns the objects.
     fn wait_for_agents(&self) -> Result<Vec<Declared>, TestbedError> {
         let start = Instant::now();
         loop {
@@ -99,7 +100,7 @@ impl NodeObjects<'_> {
         }
     }
 
-    /// Reads the objects of these nodes.
+    /// Reads the `NodeDelays` objects of these nodes.
     pub(super) fn declared(&self) -> Result<Vec<Declared>, TestbedError> {
         let mut found = self.kubectl.delays()?;
         found.retain(|object| {
@@ -110,7 +111,8 @@ impl NodeObjects<'_> {
         Ok(found)
     }
 
-    /// Fails if any of the nodes has an object, because its agent would revert any change.
+    /// Fails if any of the nodes has a `NodeDelays` object, because its agent would revert any
+    /// change.
     pub(super) fn ensure_none(&self) -> Result<(), TestbedError> {
         let Some(first) = self.declared()?.into_iter().next() else {
             return Ok(());
@@ -259,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn ignores_small_expiry_changes() {
+    fn specs_with_slightly_different_expiry_are_equivalent() {
         let now = humantime::parse_rfc3339("2026-12-22T12:00:00Z").unwrap();
         let wanted = ends("2026-12-22T14:00:00Z");
         let permanent = NodeDelaysSpec {

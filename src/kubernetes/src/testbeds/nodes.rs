@@ -27,7 +27,7 @@ use longhaul_testbed::port::{
 };
 use longhaul_testbed::{ErrorKind, Testbed, TestbedError};
 
-/// Selects nodes of a cluster.
+/// Criteria that select the cluster nodes to use as a testbed.
 #[derive(Debug, Clone, Default)]
 pub struct NodeSelection {
     pub kubectl: Kubectl,
@@ -35,9 +35,9 @@ pub struct NodeSelection {
     pub selector: Option<String>,
     /// Mapping from matrix nodes to cluster nodes; `None` matches them by name.
     pub map: Option<NodeMap>,
-    /// True if the nodes' vital services are impaired too.
+    /// True if essential node services, such as the kubelet, etcd and SSH, are impaired too.
     pub no_protect: bool,
-    /// True if the packets of pods are not impaired.
+    /// True if only the nodes' own traffic is impaired, not that of their pods.
     pub nodes_only: bool,
 }
 
@@ -141,8 +141,8 @@ impl NodeSelection {
         )
     }
 
-    /// Deletes the objects of the selected nodes, whether or not their agents run. Returns the
-    /// number deleted and the nodes with agents.
+    /// Deletes the `NodeDelays` objects of the selected nodes, whether or not their agents are
+    /// running. Returns the number deleted and the nodes that have agents.
     fn delete_objects(&self) -> Result<(usize, Option<Vec<TestbedNode>>), TestbedError> {
         let nodes = match self.nodes(Purpose::Inspect) {
             Ok(nodes) => Some(nodes),
@@ -275,8 +275,8 @@ impl NodeAdapter {
         self.selection.objects_of(&self.nodes)
     }
 
-    /// Returns the matching nodes that are not connected, each with a flag that is true if this is
-    /// intended. The agents tolerate no taints, so control-plane nodes have no agent.
+    /// Returns the selected nodes that have no agent session, each with `true` if that is expected.
+    /// For example, the agents tolerate no taints, so control-plane nodes have no agent.
     fn unconnected(&self) -> Result<Vec<(Value, bool)>, TestbedError> {
         let mut nodes = self.selection.matching()?;
         nodes.retain(|node| {
@@ -322,7 +322,8 @@ impl NodeAdapter {
         events
     }
 
-    /// Describes the exclusions that apply to services at the nodes' own addresses.
+    /// Returns a message listing the services at the nodes' own addresses that `exclusions` exempts
+    /// from delays, if any.
     fn exceptions<'a>(&self, exclusions: impl IntoIterator<Item = &'a Selector>) -> Option<String> {
         let own: BTreeSet<&IpAddr> = self.nodes.iter().flat_map(|node| &node.addresses).collect();
         let services: BTreeSet<Service> = exclusions
@@ -364,8 +365,9 @@ impl Adapter for NodeAdapter {
         Some("choose nodes with --selector or --map, or write the cluster's names into the matrix")
     }
 
-    /// Returns, for each node, the selectors that are never impaired: vital services at the node's
-    /// own addresses. The same ports on pods are still delayed.
+    /// Returns, for each node, selectors for the traffic that is never impaired: essential
+    /// services, such as the kubelet, at the node's own addresses. The same ports on pods are still
+    /// delayed.
     fn protected(&self) -> Vec<Vec<Selector>> {
         self.nodes
             .iter()

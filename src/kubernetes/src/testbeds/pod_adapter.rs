@@ -1,4 +1,4 @@
-//! The testbed adapter for connected pods.
+//! The testbed adapter for selected pods, once sessions with their agents are open.
 
 use super::pod_overrides::overrides_after;
 use super::pods::{PodSelection, Related, region, replace, undelayable};
@@ -18,8 +18,8 @@ use longhaul_testbed::{ErrorKind, Testbed, TestbedError};
 use serde_json::json;
 use std::cell::RefCell;
 
-/// The first session protocol version whose rules can match only the source or only the destination
-/// port, which Services need.
+/// The first agent protocol version whose rules can match on just the source port or just the
+/// destination port, which is needed to delay Service traffic.
 const ONE_SIDED_PORTS: u32 = 6;
 
 pub(super) struct PodAdapter {
@@ -29,7 +29,7 @@ pub(super) struct PodAdapter {
     obstacles: Vec<(String, PodError)>,
     /// True if the agents can delay requests to Services.
     can_route: bool,
-    /// Notes about Services, collected when a table was last fitted to the pods.
+    /// Warnings about Services, collected when a region table was last mapped onto the pods.
     caveats: RefCell<Option<Vec<String>>>,
     newcomers: Newcomers,
 }
@@ -48,7 +48,7 @@ impl PodAdapter {
         }
     }
 
-    /// Returns the active object that delays these pods, if any.
+    /// Returns the unexpired, unsuspended `PodDelays` object that delays these pods, if any.
     fn active_object(&self) -> Result<Option<Related>, TestbedError> {
         Ok(self
             .selection

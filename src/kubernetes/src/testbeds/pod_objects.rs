@@ -24,8 +24,8 @@ fn kind() -> String {
     format!("{POD_DELAYS_PLURAL}.{GROUP}")
 }
 
-/// Lists the objects of all namespaces or, if that is forbidden, of `fallback`. `None` means the
-/// namespace of kubectl's context.
+/// Lists the `PodDelays` objects in all namespaces or, if that is forbidden, in the namespace
+/// `fallback`. `None` means the namespace of kubectl's context.
 pub(super) fn list(
     kubectl: &Kubectl,
     fallback: Option<&str>,
@@ -42,8 +42,8 @@ pub(super) fn list(
     }
 }
 
-/// Like [`list`], but returns no objects if the user may not list any. Used by commands about
-/// nodes.
+/// Like [`list`], but returns an empty list if the user may not list any objects. Used by commands
+/// that operate on nodes rather than pods.
 pub(super) fn list_visible(kubectl: &Kubectl) -> Result<Vec<PodObject>, KubectlError> {
     match list(kubectl, None) {
         Err(KubectlError::Failed(why)) if why.contains(FORBIDDEN) => Ok(Vec::new()),
@@ -161,7 +161,7 @@ impl PodObject {
             .ok_or_else(|| format!("{self} has been deleted meanwhile").into())
     }
 
-    /// Returns the nodes' reports on the current generation.
+    /// Returns the per-node status entries that refer to the object's current generation.
     fn states(&self) -> Vec<(String, NodeState)> {
         let status: PodDelaysStatus =
             serde_json::from_value(self.0["status"].clone()).unwrap_or_default();
@@ -173,8 +173,8 @@ impl PodObject {
             .collect()
     }
 
-    /// Returns the nodes of `pods` whose agents have not yet reported a problem or agreed on the
-    /// set of peers.
+    /// Returns the nodes of `pods` that are still pending: their agents have neither reported a
+    /// problem nor agreed on the set of pods to delay.
     pub(super) fn pending<'a>(&self, pods: &[&'a RegionPod]) -> BTreeSet<&'a str> {
         let states: BTreeMap<String, NodeState> = self.states().into_iter().collect();
         let nodes: BTreeSet<&str> = pods.iter().map(|pod| &*pod.node).collect();
@@ -271,7 +271,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn canonical_ignores_order_and_spelling() {
+    fn selector_normalization_ignores_order_and_spelling() {
         assert_eq!(
             canonical("app==geth, part in (eu, us)"),
             canonical("part in (eu,us),app = geth")

@@ -1,7 +1,8 @@
-//! Implements `longhaul set` for delays that a `PodDelays` object keeps. Performs no I/O.
+//! Implements `longhaul set` for delays that are stored in a `PodDelays` object. Performs no I/O.
 //!
-//! The rule is applied to the running pods and to two imaginary pods per region, which represent
-//! pods that start later. The paths of the imaginary pods determine the overrides between regions.
+//! The rule is applied to the running pods and to two placeholder pods per region, which represent
+//! pods that start later. The paths of the placeholder pods determine the overrides between
+//! regions.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
@@ -15,12 +16,12 @@ use longhaul_shaping::{Impairment, Row};
 use longhaul_testbed::port::mismatch;
 use longhaul_testbed::{ErrorKind, TestbedError};
 
-/// Base address of the imaginary pods. `2001:db8::/32` is reserved for documentation, so no real
-/// pod has an address in it.
+/// Base address of the placeholder pods that represent pods started later. `2001:db8::/32` is
+/// reserved for documentation, so no real pod has an address in it.
 const IMAGINARY: u128 = 0x2001_0db8 << 96;
 
-/// Applies `rule` and returns the resulting overrides and the changed paths between `pods`. `names`
-/// are the pods' node names.
+/// Applies `rule` and returns the object's resulting path overrides and the changed paths between
+/// `pods`. `names` are the pods' names as testbed nodes.
 pub(super) fn overrides_after(
     task: &PodTask,
     pods: &[RegionPod],
@@ -109,7 +110,7 @@ fn imaginary(number: u32, region: &str) -> RegionPod {
     }
 }
 
-/// Clears the fields of an impairment that depend on the pods' indices.
+/// Clears an impairment's random seed and stream number, which depend on the pods' indices.
 const fn portable(impairment: Impairment) -> Impairment {
     Impairment {
         seed: None,
@@ -127,7 +128,7 @@ mod tests {
     use crate::pod_task::tests::{object, pod};
     use longhaul_shaping::intended::PathChanges;
 
-    /// Applies rules one after the other, and describes the overrides.
+    /// Applies `rules` in order and returns the resulting path overrides as text.
     fn after(rules: &[([&str; 2], Option<&str>)]) -> Vec<String> {
         let pods = [pod("a", "eu", 1), pod("c", "us", 3)];
         let names = ["a", "c"].map(|name| name.parse().unwrap());
@@ -151,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn overrides_cover_regions_and_pods() {
+    fn rules_become_region_and_pod_overrides() {
         let regions = (["eu", "us"], Some("+10ms"));
         let pods = (["a", "c"], Some("+5ms"));
         assert_eq!(after(&[regions]), ["eu us 50ms"]);

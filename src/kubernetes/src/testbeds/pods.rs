@@ -21,16 +21,16 @@ use longhaul_core::units::Delay;
 use longhaul_testbed::port::{Delays, Lifetime, Purpose, mismatch, refuse_node_settings};
 use longhaul_testbed::{ErrorKind, TestbedError};
 
-/// The file with the namespace of the pod that this program runs in.
+/// The file from which a process inside a pod can read the pod's namespace.
 const POD_NAMESPACE: &str = "/var/run/secrets/kubernetes.io/serviceaccount/namespace";
 
-/// Selects pods of a cluster.
+/// Criteria that select the pods to use as a testbed.
 #[derive(Debug, Clone, Default)]
 pub struct PodSelection {
     pub kubectl: Kubectl,
     pub labels: String,
-    /// Comma-separated namespaces; the object is created in the first. `None` means the namespace
-    /// of kubectl's context.
+    /// Comma-separated namespaces; the `PodDelays` object is created in the first. `None` means the
+    /// namespace of kubectl's context.
     pub namespaces: Option<String>,
     /// Label selector for the pods' nodes.
     pub node_selector: Option<String>,
@@ -101,8 +101,8 @@ impl PodSelection {
         }])
     }
 
-    /// Finds the objects that select some of these pods, or would select the same ones. Also
-    /// returns the other objects.
+    /// Returns the `PodDelays` objects that select some of these pods or have an equivalent
+    /// selection, and separately all other objects.
     pub(super) fn related(&self) -> Result<(Vec<Related>, Vec<PodObject>), TestbedError> {
         let objects = pod_objects::list(&self.kubectl, self.namespaces.as_deref())?;
         if objects.is_empty() {
@@ -142,7 +142,8 @@ impl PodSelection {
         Ok((related, others))
     }
 
-    /// Deletes the objects that affect these pods. Returns a line of output for each.
+    /// Deletes the `PodDelays` objects that affect these pods. Returns a message for the user about
+    /// each.
     pub(super) fn delete_objects(&self) -> Result<Vec<String>, TestbedError> {
         let mut lines = Vec::new();
         for Related { object, is_same } in self.related()?.0 {
@@ -202,8 +203,8 @@ impl PodSelection {
         Ok(object)
     }
 
-    /// Fails unless the additional namespaces allow delays. The agents check this too, so a user
-    /// who may not read namespaces gets the error from them.
+    /// Fails unless every selected namespace after the first has the label that allows delays. The
+    /// agents check this too, so a user who may not read namespaces gets the error from them.
     pub(super) fn check_namespaces(&self) -> Result<(), TestbedError> {
         for name in self
             .namespaces
@@ -224,8 +225,8 @@ impl PodSelection {
         Ok(())
     }
 
-    /// Creates the object, or replaces the one for the same pods. Fails if some of the pods belong
-    /// to another object.
+    /// Creates the `PodDelays` object, or replaces an existing one that selects the same pods.
+    /// Fails if another object already delays some of the pods.
     pub(super) fn write(&self, mut object: Value) -> Result<PodObject, TestbedError> {
         let (related, others) = self.related()?;
         let own_namespace = self.namespace_names()?.swap_remove(0);
@@ -336,8 +337,8 @@ pub(super) fn replace(
     Ok(())
 }
 
-/// Returns the relevant pods that cannot be delayed. Pods without an address send nothing, so they
-/// are skipped.
+/// Returns the pods that cannot be delayed, except those without an address, which send no packets
+/// anyway.
 pub(super) fn undelayable(
     obstacles: &[(String, PodError)],
 ) -> impl Iterator<Item = &(String, PodError)> {

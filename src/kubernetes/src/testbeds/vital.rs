@@ -1,4 +1,4 @@
-//! The services of nodes that are never impaired by default.
+//! Essential node services, whose traffic is exempt from impairments by default.
 
 use crate::kubectl::Kubectl;
 use longhaul_shaping::Service;
@@ -32,7 +32,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn vital_services_parse() {
+    fn essential_service_definitions_are_valid() {
         assert!(
             VITAL
                 .iter()

@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn write_access_limited_to_namespaces() {
+    fn rescheduler_may_write_only_in_given_namespaces() {
         let namespaces = ["shop", "no", "shop"].map(str::to_owned);
         let text = rescheduler_manifests("a:1", Release::CURRENT, &namespaces, None).unwrap();
         let objects: Vec<Value> = text

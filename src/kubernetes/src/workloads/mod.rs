@@ -1,4 +1,5 @@
-//! The command line's access to a user's workloads, and the manifests that observe and move them.
+//! CLI access to a user's workloads, and the manifests of the components that observe their traffic
+//! and move their pods.
 
 mod api;
 mod manifests;

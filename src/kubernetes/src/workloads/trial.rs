@@ -64,7 +64,7 @@ pub enum TrialError {
     Api(#[from] ApiError),
 }
 
-/// The objects of an application.
+/// The Kubernetes objects in an application's manifests.
 #[derive(Debug, Clone)]
 pub struct Objects(Vec<Value>);
 
@@ -110,8 +110,9 @@ impl Objects {
             .collect()
     }
 
-    /// Restricts all pods to `nodes`, and gives Deployments a preference for their start nodes. The
-    /// preference has the lowest weight, so that the rescheduler's moves override it.
+    /// Restricts all pods to `nodes`, and gives each Deployment a preferred node affinity for its
+    /// nodes in `start`. The preference has the lowest weight, so that the rescheduler's moves
+    /// override it.
     fn confine(&mut self, nodes: Option<&[String]>, start: &BTreeMap<String, Vec<String>>) {
         for object in self
             .0
@@ -185,7 +186,8 @@ fn on_node(term: &Value, node: &str) -> Value {
 pub struct Summary {
     pub moves: Vec<PodMove>,
     pub rollbacks: usize,
-    /// The error of the last round's predicted gain, as a share of the prediction.
+    /// The error in the improvement that the rescheduler predicted for its last round of moves, as
+    /// a fraction of the prediction.
     pub prediction_error: Option<f64>,
     /// The reason why the rescheduler cannot observe the application, if any.
     pub problem: Option<String>,
@@ -202,8 +204,8 @@ fn namespace_path() -> String {
 }
 
 impl<'a> TrialNamespace<'a> {
-    /// Creates the namespace, and lets the rescheduler act in it. The caller holds the testbed, so
-    /// an existing namespace is a leftover.
+    /// Creates the namespace and allows the rescheduler to act in it. The caller has exclusive use
+    /// of the testbed, so an existing namespace is left over from an earlier trial.
     pub fn create(
         kubectl: &'a Kubectl,
         window: Duration,

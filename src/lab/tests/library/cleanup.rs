@@ -35,7 +35,8 @@ fn own_a_lab() {
 
 struct Owner {
     process: Child,
-    /// The owner's runtime directory, whose path is also its marker.
+    /// The runtime directory of the process that owns the lab. Its path is also the value of
+    /// [`MARKER`].
     folder: TempDir,
 }
 
@@ -74,7 +75,7 @@ impl Owner {
         Some(owner)
     }
 
-    /// Returns the command lines of all processes that have the marker.
+    /// Returns the command lines of all processes that inherited the owner's [`MARKER`] variable.
     fn descendants(&self) -> Vec<String> {
         let marker = format!("{MARKER}={}\0", self.folder.path().display());
         let mut commands = Vec::new();
@@ -99,7 +100,8 @@ impl Owner {
         }
     }
 
-    /// Sends a line, and returns `true` if the owner's test has passed.
+    /// Sends `line` to the process that owns the lab, and returns `true` if that process's test
+    /// passed.
     fn finish(&mut self, line: &str) -> bool {
         writeln!(self.process.stdin.as_ref().unwrap(), "{line}").unwrap();
         self.process.wait().unwrap().success()
@@ -114,7 +116,7 @@ impl Owner {
 }
 
 #[test]
-fn drop_leaves_nothing() {
+fn dropping_lab_leaves_nothing_behind() {
     if let Some(mut owner) = Owner::start() {
         assert!(owner.finish("drop"));
         owner.assert_nothing_is_left();
@@ -122,7 +124,7 @@ fn drop_leaves_nothing() {
 }
 
 #[test]
-fn panic_leaves_nothing() {
+fn panic_in_owner_leaves_nothing_behind() {
     if let Some(mut owner) = Owner::start() {
         assert!(!owner.finish("panic"));
         owner.assert_nothing_is_left();
@@ -130,7 +132,7 @@ fn panic_leaves_nothing() {
 }
 
 #[test]
-fn sigkill_leaves_nothing() {
+fn sigkill_of_owner_leaves_nothing_behind() {
     if let Some(mut owner) = Owner::start() {
         // Kill the whole process group, as nextest does after a timeout.
         killpg(

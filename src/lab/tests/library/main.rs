@@ -23,7 +23,7 @@ fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)
 }
 
-/// Returns a builder whose verdicts do not depend on how busy the machine is.
+/// Returns a lab builder whose verification results do not depend on how busy the machine is.
 fn builder() -> Builder {
     namespaces::require();
     Lab::builder().tolerance(0.0, ms(15))

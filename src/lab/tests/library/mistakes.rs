@@ -20,7 +20,7 @@ fn pair() -> Builder {
 }
 
 #[test]
-fn start_rejects_invalid_descriptions() {
+fn start_rejects_invalid_configuration() {
     let file = "apiVersion: longhaul/v1\nregions: {all: [a, b]}\ndelays: {all: {all: 1ms}}\n";
     let misspelt = format!("{file}defaults: {{dely: 1ms}}");
     let programs = format!("{file}programs: {{start: [{{name: x, on: a, run: 'sleep 1'}}]}}");
@@ -77,6 +77,6 @@ fn invalid_changes_leave_network_unchanged() {
 
 #[test]
 #[should_panic(expected = "the lab has no node `oslo`; it has paris, tokyo")]
-fn unknown_node_panic_lists_known_names() {
+fn panic_for_unknown_node_lists_known_names() {
     two_nodes(ms(1)).node("oslo");
 }

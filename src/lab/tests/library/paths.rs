@@ -1,4 +1,4 @@
-//! Impairments, partitions and verdicts.
+//! Tests of impairments, partitions and verification.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -9,7 +9,7 @@ use longhaul_lab::{Impairment, Lab, Verdict};
 
 use crate::{TIMEOUT, builder, ms, two_nodes};
 
-/// Asserts the round trip that `ping` measures.
+/// Asserts that `ping` measures a round trip of about `millis` milliseconds between the two nodes.
 #[track_caller]
 fn assert_round_trip(lab: &Lab, from: &str, to: &str, millis: f64) {
     accuracy::assert_round_trip(&format!("{from} to {to}"), millis, || {
@@ -19,7 +19,8 @@ fn assert_round_trip(lab: &Lab, from: &str, to: &str, millis: f64) {
     });
 }
 
-/// Returns `true` if `from` gets an answer from a closed TCP port of `to`.
+/// Returns `true` if `from` can reach `to`, which shows as a refused connection to a closed TCP
+/// port rather than a timeout.
 fn reaches(lab: &Lab, from: &str, to: &str, is_expected: bool) -> bool {
     let timeout = if is_expected { TIMEOUT } else { ms(300) };
     match lab
@@ -86,7 +87,7 @@ fn heal_keeps_impairments_and_reset_removes_them() {
 }
 
 #[test]
-fn partition_overrides_exceptions_and_links() {
+fn partition_overrides_per_port_rules_and_uplinks() {
     let file = "
 apiVersion: longhaul/v1
 regions: {all: [a, b, c]}
@@ -105,7 +106,7 @@ paths:
 }
 
 #[test]
-fn one_way_impairment_skips_reverse_path() {
+fn one_way_impairment_leaves_reverse_path_unchanged() {
     let lab = two_nodes(ms(5));
     let [paris, tokyo] = ["paris", "tokyo"].map(|name| {
         let socket = lab

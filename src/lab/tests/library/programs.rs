@@ -1,4 +1,4 @@
-//! Programs in nodes.
+//! Tests of running programs in nodes.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -7,7 +7,7 @@ use std::os::unix::process::ExitStatusExt;
 use crate::{ms, two_nodes};
 
 #[test]
-fn program_sees_node_and_caller_files() {
+fn program_sees_node_host_name_and_callers_files() {
     let lab = two_nodes(ms(1));
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("input"), "text\n").unwrap();
@@ -40,7 +40,7 @@ fn kill_terminates_program() {
 }
 
 #[test]
-fn spawn_fails_without_program_or_lab() {
+fn spawn_fails_if_program_is_missing_or_lab_has_ended() {
     let lab = two_nodes(ms(1));
     let missing = lab.node("paris").command("./missing").status().unwrap_err();
     assert_eq!(missing.kind(), ErrorKind::NotFound);

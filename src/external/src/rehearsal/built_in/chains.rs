@@ -1,5 +1,5 @@
-//! The built-in conversation for chains: two services with three instances each, and a delay that
-//! grows.
+//! The built-in conversation for call-chain schedulers: two services with three instances each, and
+//! a network delay that grows.
 
 use longhaul_core::units::{Moment, Span};
 use serde_json::Value;
@@ -51,7 +51,7 @@ pub(super) fn lines(parameters: &Value) -> Vec<String> {
     lines
 }
 
-/// Returns a delay notification with the regions `ms` milliseconds apart.
+/// Returns a notification that the delay between the regions is now `ms` milliseconds.
 fn delays(at: Moment, ms: u64) -> String {
     let [near, far] = [1, ms].map(Span::from_millis);
     chains::delays(at, &[vec![near, far], vec![far, near]])

@@ -3,7 +3,7 @@
 use super::{log, read};
 use crate::PingLog;
 
-/// Each case has replies after 10 and 12 ms and one lost probe, as translated by iputils.
+/// Each case is iputils output in one language, with replies after 10 and 12 ms and one lost probe.
 #[test]
 fn reads_localized_iputils() {
     for (header, from, sequence, ttl, time, lost, statistics) in [

@@ -102,7 +102,7 @@ fn pastes(text: &str) -> Vec<String> {
 }
 
 #[test]
-fn options_and_pasting_preserve_result() {
+fn tool_options_and_terminal_noise_do_not_change_result() {
     for text in outputs().iter().flat_map(|output| pastes(output)) {
         for to in [None, Some("b")] {
             let delays = read(&[log("a", to, &text)]).map(|(ms, _)| ms);
@@ -166,7 +166,7 @@ fn interleaved_pings_keep_targets_separate() {
 }
 
 #[test]
-fn pasted_command_gives_mtr_destination() {
+fn mtr_destination_is_taken_from_pasted_command() {
     let report = report(&["  1.|-- 10.0.0.1", "  2.|-- 10.0.0.2"]);
     let pasted = |command| read(&[log("a", Some("b"), &format!("$ {command}\n{report}"))]);
     assert_eq!(pasted("mtr -rn 10.0.0.2").unwrap().0, [0.0, 6.0, 6.0, 0.0]);
@@ -175,7 +175,7 @@ fn pasted_command_gives_mtr_destination() {
 }
 
 #[test]
-fn unsupported_output_suggests_option() {
+fn error_for_unsupported_output_suggests_option() {
     for (text, message) in [
         (
             "x 0 33000\nh 0 10.77.0.2\np 0 839 33000\n".to_owned(),
@@ -205,7 +205,7 @@ fn unsupported_output_suggests_option() {
 }
 
 #[test]
-fn partial_logs_and_assumptions_produce_notes() {
+fn incomplete_logs_and_assumed_addresses_are_reported() {
     let cut = PING.replace("3 packets transmitted, 3", "90 packets transmitted, 90");
     let lab = AddressList::assumed(addresses().entries().to_vec());
     for (text, note) in [

@@ -10,7 +10,7 @@ use crate::graph::LineEnds;
 use crate::topology::problem::FormProblem;
 use crate::topology::{Failure, Routing};
 
-/// Each list element and the name of its entries.
+/// The XML elements that hold lists, each with the element name of its entries.
 const LISTS: [(&str, &str); 4] = [
     ("services", "service"),
     ("bridges", "bridge"),

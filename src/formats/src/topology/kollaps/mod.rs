@@ -71,7 +71,7 @@ pub(super) fn parse(text: &str) -> Result<Topology, Failure> {
     Ok(topology)
 }
 
-/// A topology document whose nodes have been collected.
+/// State for reading the links of a Kollaps document, after its nodes have been collected.
 struct Reader<'a, 'input> {
     root: Node<'a, 'input>,
     lines: LineEnds,

@@ -1,4 +1,5 @@
-//! Converts the `<dynamic>` section of a Kollaps topology into a sequence of path states.
+//! Converts the `<dynamic>` section of a Kollaps topology into a sequence of steps, each with the
+//! state of all paths.
 
 use roxmltree::Node;
 
@@ -19,11 +20,12 @@ const MAX_PATHS: usize = 4_000_000;
 /// The latest allowed event time, a year after the start.
 const MAX_TIME: Span = Span::from_secs(366 * 86_400);
 
-/// The paths of a topology over time.
+/// The state of a topology's paths over time, as a sequence of steps.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TopologySchedule {
     pub steps: Vec<TopologyStep>,
-    /// The time of the last event, if it is a service event after the last step.
+    /// The time of the final event, if that event starts or stops a service after the last network
+    /// change.
     pub until: Option<Span>,
 }
 
@@ -84,7 +86,7 @@ fn read(text: &str) -> Result<TopologySchedule, Failure> {
     Ok(TopologySchedule { steps, until })
 }
 
-/// One entry of the schedule.
+/// One event in the `<dynamic>` section of a Kollaps topology.
 struct Event {
     at: Span,
     line: u64,
@@ -100,7 +102,7 @@ enum Action {
     LinkLeaves([NodeIndex; 2]),
     /// Brings all links of a node up (`true`) or down.
     Node(NodeIndex, bool),
-    /// A program starts or ends.
+    /// A service's process starts or stops, which does not change the network.
     Process,
 }
 
@@ -238,7 +240,8 @@ impl Network {
         Ok(())
     }
 
-    /// Returns the links between two nodes whose state equals `up`. Fails if there are none.
+    /// Returns the links between two nodes that are up if `up` is `true`, or down otherwise. Fails
+    /// if there are none.
     fn find(
         &mut self,
         [from, to]: [NodeIndex; 2],

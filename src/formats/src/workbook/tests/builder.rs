@@ -17,8 +17,8 @@ const OFFICE: &str = "http://schemas.openxmlformats.org/officeDocument/2006/rela
 const PACKAGE: &str = "http://schemas.openxmlformats.org/package/2006/relationships";
 
 /// Builds a workbook from sheet names and XML, with `properties` after the sheet list. A sheet
-/// named `hidden` is hidden, and one named `chart` is a chart sheet. Sizes follow the data in the
-/// archive, as LibreOffice and Google Sheets write them.
+/// named `hidden` is hidden, and one named `chart` is a chart sheet. Each ZIP entry's size is
+/// written after its data, as LibreOffice and Google Sheets do.
 pub(crate) fn workbook(sheets: &[(&str, String)], properties: &str) -> Vec<u8> {
     let mut parts = Vec::new();
     let mut list = Vec::new();

@@ -31,7 +31,7 @@ const VERIFY_INTERVAL: Duration = Duration::from_secs(60);
 
 type Object = watch::Receiver<Option<DynamicObject>>;
 
-/// The namespaces in which each object currently delays pods.
+/// The namespaces in which each `PodDelays` object currently delays pods.
 pub(super) type ActiveObjects = Arc<Mutex<BTreeMap<Key, Vec<String>>>>;
 
 pub(super) struct Group {
@@ -41,11 +41,11 @@ pub(super) struct Group {
     active: ActiveObjects,
     held: HeldPods,
     writer: Writer,
-    /// The object generation that the fields below refer to.
+    /// The generation of the `PodDelays` object that is being reconciled.
     generation: i64,
     interruption: Option<String>,
     proof: Option<(Instant, Proof)>,
-    /// True if this generation has been applied at least once.
+    /// True if the current generation's delays have been applied at least once.
     has_applied: bool,
 }
 
@@ -99,8 +99,8 @@ impl Group {
         }
     }
 
-    /// Describes the gap since this node's previous agent exited, if that agent delayed pods of the
-    /// same generation.
+    /// Describes the period without delays since this node's previous agent exited, if that agent
+    /// had applied the same generation of the object.
     fn gap_since(&self, predecessor: &NodeReport) -> Option<String> {
         let had_pods = predecessor.state.delayed > 0 || predecessor.stopped.is_some();
         let since = predecessor
@@ -181,7 +181,8 @@ impl Group {
         }
     }
 
-    /// Reports an invalid object. Returns the time until the next check.
+    /// Reports in its status that the `PodDelays` object is invalid. Returns the time until the
+    /// next check.
     async fn refuse(&mut self, why: &str, object: &DynamicObject) -> Duration {
         self.set_active(&[]);
         self.held.release().await;
@@ -229,8 +230,8 @@ impl Group {
         pause(is_done).min(left.unwrap_or(Duration::MAX))
     }
 
-    /// Removes the delays and lets waiting pods start, unless another object may be about to delay
-    /// them.
+    /// Removes this object's delays and lets waiting pods start, except those that another
+    /// `PodDelays` object may be about to delay.
     async fn stand_by(&mut self, mut pods: Vec<RegionPod>, object: &DynamicObject) -> bool {
         self.set_active(&[]);
         if self.held.len() > 0 {
@@ -252,8 +253,8 @@ impl Group {
         self.writer.report(object, None).await && are_open
     }
 
-    /// Delays this node's pods, reports that, and opens the gates of the pods that all nodes know
-    /// about. Returns `true` if reconciliation is complete.
+    /// Applies the delays to this node's pods, reports that in the status, and lets a waiting pod
+    /// start once all nodes delay packets to it. Returns `true` if reconciliation is complete.
     async fn apply(&mut self, task: &PodTask, snapshot: &Snapshot, object: &DynamicObject) -> bool {
         let pods = &snapshot.pods;
         let mut network = task.network(pods);
@@ -320,8 +321,8 @@ impl Group {
             && waiting.is_empty()
     }
 
-    /// Returns `true` if a verification is due. An unsuccessful one is repeated sooner, as peers
-    /// may have started since.
+    /// Returns `true` if the delays are due to be verified by ping. An unsuccessful verification is
+    /// repeated sooner, as peers may have started since.
     fn needs_proof(&self) -> bool {
         self.proof.as_ref().is_none_or(|(at, proof)| {
             at.elapsed()

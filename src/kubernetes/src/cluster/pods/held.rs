@@ -1,5 +1,5 @@
-//! The pods of this node that one object delays, and the start gates of pods waiting for their
-//! delays.
+//! The pods on this node that one `PodDelays` object delays, and their start gates: sockets that
+//! are opened to let a waiting pod's containers start.
 
 use std::collections::BTreeMap;
 use std::os::unix::net::UnixListener;
@@ -16,7 +16,7 @@ use crate::region_pod::RegionPod;
 
 pub(super) struct HeldPods {
     claim: hold::Holder,
-    /// Sessions by pod UID. `gates` has the same keys.
+    /// The agent session that keeps each pod's delays applied, by pod UID.
     holders: BTreeMap<String, Holder>,
     gates: BTreeMap<String, UnixListener>,
 }
@@ -25,13 +25,13 @@ pub(super) struct HeldPods {
 #[derive(Debug, Default)]
 pub(super) struct Outcome {
     pub(super) failures: Vec<String>,
-    /// Describes a pod that was running without its delays.
+    /// A message describing a pod that was found running without its delays, if any.
     pub(super) interruption: Option<String>,
 }
 
 impl HeldPods {
-    /// Creates an empty set. `object` is the owner's name, shown in the error that others get when
-    /// they try to claim these pods.
+    /// Creates an empty set of delayed pods. `object` names the owning `PodDelays` object in the
+    /// error that others get when they try to delay the same pods.
     pub(super) fn new(object: String) -> Self {
         Self {
             claim: hold::Holder {
@@ -51,8 +51,9 @@ impl HeldPods {
         self.holders.contains_key(&pod.uid)
     }
 
-    /// Delays the pods in `rows` and releases all others. Unless `is_first`, a new pod that is
-    /// already running counts as an interruption.
+    /// Applies the delays in `rows` to their pods and removes the delays of all other pods. Unless
+    /// `is_first` is set, a new pod that is already running is reported as having run without
+    /// delays.
     pub(super) async fn hold(
         &mut self,
         rows: Vec<(RegionPod, Row)>,
@@ -116,7 +117,8 @@ impl HeldPods {
         outcome
     }
 
-    /// Lets the containers of `pods` start. Returns `true` if all gates could be opened.
+    /// Opens the start gate (a listening socket) of each of `pods`, which lets its containers
+    /// start. Returns `true` if all gates could be opened.
     pub(super) async fn open_gates(&mut self, pods: Vec<RegionPod>) -> bool {
         let mut tasks = JoinSet::new();
         for pod in pods
@@ -139,7 +141,8 @@ impl HeldPods {
         are_open
     }
 
-    /// Closes all gates except those of `pods`. An open gate keeps its network namespace alive.
+    /// Closes the start gates of all pods except `pods`. A gate's open socket would keep the pod's
+    /// network namespace alive.
     pub(super) fn retain_gates(&mut self, pods: &[RegionPod]) {
         self.gates
             .retain(|uid, _| pods.iter().any(|pod| pod.uid == *uid));
@@ -150,7 +153,7 @@ impl HeldPods {
         Some(self.holders.values_mut().next()?.prove().await)
     }
 
-    /// Removes all delays and closes all gates.
+    /// Removes all delays and closes the sockets that let waiting pods start.
     pub(super) async fn release(&mut self) {
         self.gates.clear();
         let mut tasks = JoinSet::new();

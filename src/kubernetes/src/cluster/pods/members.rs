@@ -33,7 +33,7 @@ enum Kind {
 }
 
 impl Kind {
-    /// Returns the name of `object` and the part of it that is stored.
+    /// Returns the name of `object` and the subset of its fields that is cached.
     fn entry<K: Resource + Serialize>(self, object: &K) -> (String, Value) {
         // Nodes change all the time, and only their labels matter.
         let value = if self == Self::Node {
@@ -45,7 +45,7 @@ impl Kind {
     }
 }
 
-/// The objects of one watch, by name.
+/// A cache of the objects that one Kubernetes watch reports, by name.
 #[derive(Debug)]
 struct Store {
     kind: Kind,
@@ -54,7 +54,8 @@ struct Store {
     listed: BTreeMap<String, Value>,
 }
 
-/// A store's index and its watch event, which is `None` if the watch failed.
+/// A watch event with the index of the [`Store`] that it belongs to. The event is `None` if the
+/// watch failed.
 type Change = (usize, Option<Event<(String, Value)>>);
 
 pub(super) struct Members {
@@ -176,7 +177,8 @@ impl Members {
             .flat_map(|store| store.known.iter().flatten())
     }
 
-    /// Returns the current state of the pods, or `None` until all initial lists are complete.
+    /// Returns the current state of the selected pods, or `None` until every watch has delivered
+    /// its initial list.
     pub(super) fn snapshot(&self, task: &PodTask) -> Option<Snapshot> {
         if self.stores.iter().any(|store| store.known.is_none()) {
             return None;

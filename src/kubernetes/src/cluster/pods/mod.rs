@@ -43,8 +43,8 @@ fn key(object: &DynamicObject) -> Key {
     (object.namespace().unwrap_or_default(), object.name_any())
 }
 
-/// Applies the delays of all `PodDelays` objects until `shutdown` completes. CLI commands also have
-/// sessions in this container.
+/// Applies the delays of all `PodDelays` objects until `shutdown` completes. CLI commands may open
+/// their own agent sessions in the same container meanwhile.
 pub(super) async fn run(
     client: Client,
     node: &str,
@@ -75,7 +75,8 @@ struct Groups {
 }
 
 impl Groups {
-    /// Forwards object changes to the groups. API errors are logged and the watch continues.
+    /// Forwards each change of a `PodDelays` object to its reconciler task. API errors are logged
+    /// and the watch continues.
     async fn follow(&mut self) {
         let api: Api<DynamicObject> = Api::all_with(self.client.clone(), &kind());
         let mut events = watcher(api, watch_config()).default_backoff().boxed();
@@ -131,7 +132,8 @@ impl Groups {
         }
     }
 
-    /// Removes all delays and records that in the statuses, since no other agent may follow.
+    /// Removes all delays and records that in each object's status, because there may be no
+    /// successor agent to do so.
     async fn shut_down(self) {
         let tasks: Vec<_> = self.all.into_values().map(|(_, task)| task).collect();
         let all = futures_util::future::join_all(tasks);

@@ -13,12 +13,13 @@ use crate::objects::Condition;
 use crate::pod_delays::NodeState;
 use crate::pod_peers::peers;
 
-/// The report of one node's agent. A field without a value is written as `null`, which removes it.
+/// One node's entry in the status of a `PodDelays` object. An unset field is serialized as `null`,
+/// so that the merge patch removes it.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub(super) struct NodeReport {
     #[serde(flatten)]
     pub(super) state: NodeState,
-    /// The result of the last pings from one of the node's pods.
+    /// The latest result of verifying the delays by pinging from one of the node's pods.
     #[serde(default)]
     pub(super) proof: Option<Proof>,
     /// Describes the last time that one of the node's pods ran without delays.
@@ -40,7 +41,7 @@ pub(super) struct Proof {
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct Summary {
     pub(super) observed_generation: i64,
-    /// Number of pods that match and have an address.
+    /// Number of pods that match the selector and have an IP address.
     pub(super) selected: usize,
     pub(super) delayed: usize,
     pub(super) conditions: Vec<Condition>,
@@ -64,7 +65,8 @@ pub(super) enum Phase<'a> {
 }
 
 impl Status {
-    /// Derives the summary for this generation of the object.
+    /// Derives the cluster-wide part of the status, including its conditions, for this generation
+    /// of the object.
     pub(super) fn summarise(&self, phase: Phase<'_>, generation: i64, now: SystemTime) -> Summary {
         let reports: BTreeMap<&str, &NodeReport> = self
             .nodes

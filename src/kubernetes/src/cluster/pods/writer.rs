@@ -12,8 +12,8 @@ use super::{Key, kind};
 use crate::cluster::requests::{Conflicts, patch_status};
 use crate::objects::Condition;
 
-/// How long a summary must be stale before it is rewritten. The agents need a moment to agree after
-/// each pod change, and that should not show up as a condition.
+/// How long the cluster-wide part of the status must be out of date before it is rewritten. The
+/// agents need a moment to agree after each pod change, and that should not show up as a condition.
 const SETTLE_TIME: Duration = Duration::from_millis(900);
 
 pub(super) struct Writer {
@@ -21,7 +21,7 @@ pub(super) struct Writer {
     recorder: Recorder,
     node: String,
     name: String,
-    /// The time since which the object's summary has been out of date.
+    /// The time since which the cluster-wide part of the status has been out of date.
     stale_since: Option<Instant>,
 }
 
@@ -41,8 +41,8 @@ impl Writer {
         }
     }
 
-    /// Writes or removes the report of this node. Returns `true` if the object's status now
-    /// reflects it.
+    /// Writes this node's entry in the status, or removes it if `report` is `None`. Returns `true`
+    /// if the status now reflects it.
     pub(super) async fn report(&self, object: &DynamicObject, report: Option<NodeReport>) -> bool {
         status(object).nodes.get(&self.node) == report.as_ref()
             || self
@@ -50,7 +50,8 @@ impl Writer {
                 .await
     }
 
-    /// Updates the summary if it is stale. Returns `true` if it was already up to date.
+    /// Updates the cluster-wide part of the status if it is stale. Returns `true` if it was already
+    /// up to date.
     pub(super) async fn summarise(&mut self, object: &DynamicObject, phase: Phase<'_>) -> bool {
         let status = status(object);
         let generation = object.metadata.generation.unwrap_or_default();
@@ -97,7 +98,8 @@ impl Writer {
     }
 }
 
-/// Returns the event for a changed condition, or `None` if the change does not merit one.
+/// Returns the Kubernetes event to record for a changed condition, or `None` if the change is not
+/// worth reporting.
 fn event(condition: &Condition) -> Option<Event> {
     let type_ = match (&*condition.kind, &*condition.status, &*condition.reason) {
         ("Applied", _, "Pending" | "Invalid") => return None,

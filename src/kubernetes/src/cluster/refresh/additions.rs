@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use crate::topology::LATENCY_GROUP;
 
-/// Names of the add-ons' `ConfigMap`s.
+/// Name of the `ConfigMap` that enables the metrics add-on.
 pub(super) const METRICS: &str = "longhaul-metrics";
 pub(super) const TOPOLOGY: &str = "longhaul-network-topology";
 pub(super) const LABELS: &str = "longhaul-node-labels";
@@ -92,7 +92,8 @@ impl Settings {
         }
     }
 
-    /// Returns the network cost per millisecond (default 1).
+    /// Returns the factor that converts milliseconds of delay to scheduler network costs (default
+    /// 1).
     pub(super) fn scale(&self) -> anyhow::Result<f64> {
         let scale: Option<f64> = self
             .value("scale")
@@ -151,8 +152,8 @@ pub(super) async fn write_topology(
     Ok(())
 }
 
-/// Returns an owner reference to the add-on's `ClusterRole`, or `None` if it cannot be read, as in
-/// earlier releases.
+/// Returns an owner reference to the add-on's `ClusterRole`, or `None` if the role cannot be read,
+/// as with the manifests of earlier releases.
 async fn owner(client: &Client) -> Option<Value> {
     let role = Api::<ClusterRole>::all(client.clone())
         .get_metadata(TOPOLOGY)

@@ -11,8 +11,8 @@ const PROXY: &str = "longhaul-proxy";
 const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
 const REFRESH: &str = "longhaul-refresh";
 
-/// Creates the alias while the proxies are installed, and deletes it afterwards. A Service that the
-/// refresh controller did not create is left alone.
+/// Creates the alias Service while the proxies are installed, and deletes it once they are
+/// uninstalled. A Service that the refresh controller did not create is left alone.
 pub(super) async fn keep_alias(client: &Client) -> anyhow::Result<()> {
     let own: Api<Service> = Api::default_namespaced(client.clone());
     let alias = match own.get_opt(PROXY).await {

@@ -35,7 +35,7 @@ const SERVICE: &str = "kubernetes.io/service-name=longhaul-agent";
 /// Pause between two refreshes while measurements are missing.
 const PAUSE: Duration = Duration::from_secs(5);
 const MAX_PAUSE: Duration = Duration::from_secs(60);
-/// Pause between two writes in a large cluster.
+/// Pause between consecutive `NodeLatencies` writes in a large cluster.
 const WRITE_PAUSE: Duration = Duration::from_millis(50);
 /// Number of nodes per page of a list request.
 const PAGE_SIZE: u32 = 500;
@@ -64,11 +64,12 @@ pub(super) async fn run(client: Client, interval: Span, probes: u32) -> anyhow::
 
 struct Refresh {
     client: Client,
-    /// API for endpoint slices, set once the server's version of them has been discovered.
+    /// API for `EndpointSlice`s, set once the API version that the server supports has been
+    /// discovered.
     slices: Option<Api<DynamicObject>>,
     nodes: Api<Node>,
     rows: Api<NodeLatencies>,
-    /// Untyped API for the same objects as `rows`, so that invalid ones can be listed.
+    /// Untyped API for `NodeLatencies` objects, so that invalid ones can be listed too.
     objects: Api<DynamicObject>,
     outputs: Outputs,
     interval: Span,
@@ -97,7 +98,7 @@ impl Refresh {
         tokio::time::sleep(pause).await;
     }
 
-    /// Updates all objects. Returns `true` if every node has a recent result.
+    /// Updates all `NodeLatencies` objects. Returns `true` if every node has a recent measurement.
     async fn refresh(&mut self) -> anyhow::Result<bool> {
         let slices = match &self.slices {
             Some(slices) => slices,
@@ -140,8 +141,8 @@ impl Refresh {
         Ok(Rows { rows, faults })
     }
 
-    /// Writes changed or unreadable specs, and deletes the objects of nodes that are gone. Returns
-    /// `true` if there was anything to change.
+    /// Rewrites the `NodeLatencies` specs that have changed or cannot be parsed, and deletes the
+    /// objects of removed nodes. Returns `true` if there was anything to change.
     async fn write_rows(
         &self,
         agents: &[Agent],

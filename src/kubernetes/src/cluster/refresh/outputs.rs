@@ -46,11 +46,12 @@ pub(super) struct Outputs {
     missing: Option<Vec<String>>,
     /// The metrics text shared with the metrics server; `None` until the server has been started.
     metrics: Option<Arc<Mutex<Option<String>>>>,
-    /// Last written state of the scrape annotation.
+    /// Whether the Prometheus scrape annotation was last set or removed; `None` before the first
+    /// write.
     is_scraped: Option<bool>,
     /// Nodes that have a latency-group label.
     labelled: BTreeSet<String>,
-    /// Last logged error of each output.
+    /// The last error logged for each output, kept to avoid logging it again.
     failures: BTreeMap<&'static str, String>,
     unreadable: Vec<(ObjectReference, String)>,
 }
@@ -278,8 +279,8 @@ impl Outputs {
         settings.reject_unknown_keys(&["pairs"])
     }
 
-    /// Sets or removes the annotation that makes Prometheus scrape the metrics. Earlier releases
-    /// set it in their manifests and lack permission to change it.
+    /// Sets or removes the annotation that makes Prometheus scrape the metrics. The manifests of
+    /// earlier releases set it statically and do not grant permission to change it.
     async fn annotate_for_scraping(&mut self, is_scraped: bool) {
         if self.is_scraped == Some(is_scraped) {
             return;
@@ -358,7 +359,7 @@ impl Outputs {
         label(nodes, changes).await
     }
 
-    /// Removes all latency-group labels immediately.
+    /// Removes the latency-group label from all nodes without waiting for the next refresh.
     pub(super) async fn unlabel(&mut self, nodes: &Api<Node>) {
         let changes = std::mem::take(&mut self.labelled)
             .into_iter()
@@ -371,7 +372,8 @@ impl Outputs {
     }
 }
 
-/// Responds to a scrape. Prometheus rejects a response without a media type.
+/// Responds to a Prometheus scrape. The content type must be set, or Prometheus rejects the
+/// response.
 fn answer(request: &Request<Incoming>, metrics: &Mutex<Option<String>>) -> Answer {
     let text = metrics
         .lock()

@@ -18,8 +18,8 @@ use crate::topology::LATENCY_GROUP;
 
 const SETTLE_TIME: Duration = Duration::from_secs(1);
 
-/// Removes the add-on and the node labels. The Helm chart runs this before uninstalling, because
-/// Helm revokes the refresh controller's permissions in its own order.
+/// Removes the node label add-on and its labels. The Helm chart runs this before uninstalling,
+/// because Helm may revoke the refresh controller's permissions before the controller can clean up.
 pub(in crate::cluster) async fn remove_labels(client: Client) -> anyhow::Result<()> {
     let additions = Api::<ConfigMap>::namespaced(client.clone(), ADDON_NAMESPACE);
     additions
@@ -44,7 +44,8 @@ pub(in crate::cluster) async fn remove_labels(client: Client) -> anyhow::Result<
     Ok(())
 }
 
-/// Yields an item whenever the add-on, or the refresh controller's namespace, is deleted.
+/// Yields an item whenever the node label add-on, or the refresh controller's namespace, is
+/// deleted.
 pub(super) fn removals(client: &Client) -> impl Stream<Item = ()> + use<> {
     let own = client.default_namespace().to_owned();
     let addition = watch(

@@ -1,5 +1,5 @@
-//! The rescheduler process. Its servers run on the async runtime, and its loops on dedicated
-//! threads.
+//! The rescheduler process. Its HTTP servers run on the async runtime, and its control loops on
+//! dedicated threads.
 
 mod api;
 mod webhook;
@@ -37,9 +37,9 @@ const WEBHOOK_PORT: u16 = 9443;
 const METRICS_PORT: u16 = 9100;
 
 const LEASE_INTERVAL: Duration = Duration::from_secs(3);
-/// The time between the steps of a move.
+/// Polling interval while a pod move is in progress.
 const MOVE_INTERVAL: Duration = Duration::from_millis(500);
-/// The polling interval while no move is active. A watch reports new moves immediately.
+/// Polling interval while no pod move is in progress. A watch reports new moves immediately.
 const IDLE_INTERVAL: Duration = Duration::from_secs(5);
 const CONTROLLER_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -137,7 +137,7 @@ async fn listen(port: u16) -> anyhow::Result<TcpListener> {
         .with_context(|| format!("listen at port {port}"))
 }
 
-/// Wakes the executor whenever a `PodMove` changes.
+/// Wakes the thread that carries out pod moves whenever a `PodMove` object changes.
 async fn watch_moves(client: Client, namespace: String, wake: mpsc::SyncSender<()>) {
     let kind = GroupVersionKind::gvk(POD_MOVES.group, POD_MOVES.version, "PodMove");
     let resource = ApiResource::from_gvk_with_plural(&kind, POD_MOVES.plural);

@@ -27,7 +27,7 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A certificate for the rescheduler's Service. Its key never leaves this process.
 pub(super) struct Identity {
     acceptor: TlsAcceptor,
-    /// The certificate as the value of `caBundle`.
+    /// The certificate, encoded for the `caBundle` field of the webhook configuration.
     bundle: Value,
 }
 
