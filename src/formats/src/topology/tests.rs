@@ -414,7 +414,7 @@ fn routing_prefers_fewer_hops_then_lower_delay() {
 proptest! {
     /// In a chain of nodes, each path's delay is the sum of its link delays.
     #[test]
-    fn link_delays_add_up_along_a_chain(delays in prop::collection::vec((0u32..500, 0u32..500), 1..8)) {
+    fn path_delay_is_sum_of_links(delays in prop::collection::vec((0u32..500, 0u32..500), 1..8)) {
         let nodes: Vec<String> = (0..=delays.len()).map(|n| format!("n{n}: {{}}")).collect();
         let links = delays.iter().enumerate().map(|(n, (there, back))| format!(
             "  - {{endpoints: ['n{n}:r', 'n{}:l'], netem: [{{delay: {there}ms}}, {{delay: {back}ms}}]}}\n", n + 1
