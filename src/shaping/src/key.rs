@@ -15,26 +15,27 @@ use super::{Block, Caught, ClassId, Pattern, Profile, Selector, Table};
 pub enum Key {
     /// The device that captured packets are sent to.
     Device(DeviceKind),
-    /// The HTB qdisc at that device's root.
+    /// The HTB root qdisc of the device that captured packets are sent to.
     Root,
     Class(ClassId),
-    /// The netem qdisc of a class.
+    /// The netem qdisc attached to an HTB class.
     Leaf(ClassId),
     /// A filter object on the HTB qdisc, which selects a packet's class.
     Classify(FilterKey),
-    /// A destination of the user-space delay line.
+    /// An entry in the user-space delay line's destination table.
     Line(Selector),
-    /// A rule of a profile of the capture program.
+    /// A protocol and port rule in one of the BPF capture program's rule sets.
     Service(Profile, Block),
-    /// A prefix in the capture program's table.
+    /// A destination prefix in the BPF capture program's lookup table.
     Caught(Caught),
     /// The interface's `clsact` qdisc, which the capture filters attach to.
     Clsact,
-    /// The downlink's ingress queue.
+    /// The queue that limits the rate of the node's incoming traffic.
     Inbound,
     /// A filter that redirects one sender's packets to the ingress queue.
     Sender(IpNet),
-    /// A filter object on the interface, which redirects packets to the device.
+    /// A filter object on the node's interface, which redirects outgoing packets to longhaul's
+    /// device.
     Capture(FilterKey),
     /// The BPF program that replaces the capture filters. It is detached when its process exits.
     Program,
@@ -42,13 +43,13 @@ pub enum Key {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum DeviceKind {
-    /// An intermediate functional block, on which the kernel delays packets.
+    /// An IFB (intermediate functional block) device, on which the kernel delays packets.
     Ifb,
     /// A veth pair, at whose other end a user-space process delays packets.
     Veth,
 }
 
-/// An object of a filter list.
+/// Identifies an object in a list of u32 filters, such as a hash table or a rule.
 ///
 /// Exemptions and tables sort before their rules, and more specific rules before less specific
 /// ones. If rules are added in this order and deleted in reverse, every packet gets either its old
@@ -58,8 +59,8 @@ pub enum FilterKey {
     /// The filter list of one address family, with its own tc preference.
     Chain(Family),
     Table(Table),
-    /// An unlinked table left by a killed process, identified by its number. Only occurs in state
-    /// read from the kernel.
+    /// An orphaned hash table left by a killed process, identified by its number. Only occurs in
+    /// state read from the kernel.
     Stray(Family, u16),
     /// A rule that exempts packets which must never be delayed.
     Exempt(Exempt),
@@ -88,11 +89,11 @@ pub enum Family {
 /// neighbours appear unreachable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Exempt {
-    /// Type 133.
+    /// Router Solicitation (type 133).
     RouterSolicitation,
-    /// Types 134 and 135.
+    /// Router Advertisement and Neighbour Solicitation (types 134 and 135).
     RouterAdvertisementNeighbourSolicitation,
-    /// Types 136 and 137.
+    /// Neighbour Advertisement and Redirect (types 136 and 137).
     NeighbourAdvertisementRedirect,
 }
 
@@ -146,7 +147,7 @@ impl FilterKey {
         }
     }
 
-    /// Returns the objects in the same list that this one depends on.
+    /// Returns the objects in the same filter list that this one depends on.
     fn parents(&self) -> Vec<Self> {
         match self {
             Self::Chain(_) => vec![],
@@ -170,8 +171,8 @@ impl Key {
         )
     }
 
-    /// Returns the objects that this one depends on, except a capture rule's target device, which
-    /// is part of its setting.
+    /// Returns the objects that this one depends on. A capture rule's target device is not
+    /// included, because it is stored in the rule's setting rather than its key.
     pub fn parents(&self) -> Vec<Self> {
         match self {
             Self::Device(_) | Self::Clsact | Self::Inbound => vec![],

@@ -15,11 +15,11 @@ use longhaul_core::units::{Rate, Span, Unit, scaled_decimal};
 /// Size of a full Ethernet frame, in bytes.
 const FRAME: u64 = 1_514;
 
-/// Minimum downlink rate: the kernel's token bucket must fit a whole packet, and holds at most four
-/// seconds.
+/// Minimum downlink rate. The kernel's token bucket must fit a whole packet, and holds at most four
+/// seconds' worth of tokens.
 pub(crate) const MIN_DOWNLINK_RATE: Rate = Rate::from_bits_per_second(8_000);
 
-/// Capacity of the queue of a rate limit, excluding the packet being sent.
+/// Queue capacity of a rate-limited link, excluding the packet being sent.
 ///
 /// A value may also be a handle for [`QueueSettings`](crate::QueueSettings). Call
 /// [`size`](Self::size) before matching on it.
@@ -28,12 +28,12 @@ pub(crate) const MIN_DOWNLINK_RATE: Rate = Rate::from_bits_per_second(8_000);
 pub enum Queue {
     /// Maximum waiting time of a packet.
     Time(Span),
-    /// Maximum number of wire packets.
+    /// Maximum number of packets, counted as they appear on the wire.
     Packets(u32),
     Bytes(u64),
 }
 
-/// A link that all paths of a node share.
+/// A node's rate-limited uplink or downlink, which all of its paths share.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Link {
@@ -41,12 +41,12 @@ pub struct Link {
     pub queue: Queue,
 }
 
-/// A node's ingress link, shared by the other nodes.
+/// A rate limit on the combined traffic that a node receives from the other nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Downlink {
     pub link: Link,
-    /// Addresses and networks of the nodes that share it.
+    /// Addresses and networks of the nodes whose traffic passes through the downlink.
     pub senders: Vec<IpNet>,
 }
 
@@ -120,8 +120,9 @@ enum QueueErrorKind {
 }
 
 impl QueueError {
-    /// Wraps the error of another rule field. Adding a variant to the public enum of trace problems
-    /// would be a breaking change, and this is the only extensible type in it.
+    /// Wraps an error in a rule field other than the queue. Adding a variant to the public
+    /// `TraceProblem` enum would be a breaking change, and this is the only extensible type that it
+    /// contains.
     pub(crate) fn from_field_error(message: String) -> Self {
         Self(QueueErrorKind::Field(message))
     }

@@ -17,9 +17,9 @@ pub enum Loss {
     None,
     /// Random loss, with the same probability for each packet.
     Random(Share),
-    /// Bursty loss by the two-state model.
+    /// Bursty loss according to the two-state Gilbert–Elliott model.
     Gilbert(GilbertElliott),
-    /// Bursty and isolated loss by the four-state model.
+    /// Bursty and isolated loss according to netem's four-state Markov model.
     States(FourState),
 }
 
@@ -58,7 +58,7 @@ pub struct FourState {
 }
 
 impl Loss {
-    /// Returns the share of random loss, or zero for the other models.
+    /// Returns the probability and correlation of random loss, or zero for the Markov models.
     pub(super) fn share(self) -> Share {
         match self {
             Self::Random(share) => share,
@@ -104,8 +104,8 @@ impl FourState {
         Ok(())
     }
 
-    /// Returns the parameters in the kernel's order, clamped so that those leaving one state sum to
-    /// at most `u32::MAX`.
+    /// Returns the transition probabilities in the kernel's order, clamped so that those out of any
+    /// one state sum to at most `u32::MAX`.
     pub(super) fn in_kernel(self) -> [u32; 5] {
         let [p13, p31, p32, p14, p23] =
             [self.p13, self.p31, self.p32, self.p14, self.p23].map(Probability::to_kernel_u32);

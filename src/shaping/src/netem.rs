@@ -6,7 +6,8 @@ use longhaul_core::units::{Delay, Rate, Span};
 
 /// Rate that a queue must sustain for the whole delay without drops: 10 Gbit/s.
 const LINE_RATE: Rate = Rate::from_gigabits(10);
-/// Packet size assumed for that rate. Offloaded packets are larger and need fewer slots.
+/// Packet size, in bits, assumed when sizing a queue. Offloaded packets are larger and need fewer
+/// slots.
 const PACKET_BITS: u128 = 1_500 * 8;
 /// Minimum queue length: about 0.1 s at 10 Gbit/s. Unused slots cost nothing, and when a long delay
 /// is shortened, its queued packets must not fill the new queue.
@@ -18,7 +19,7 @@ const MIN_LIMIT_AT_RATE: u128 = 1_000;
 
 /// The options of a netem qdisc.
 ///
-/// Correlations and shares are the kernel's fractions of 2^32 − 1.
+/// As in the kernel, probabilities and correlations are fractions of 2^32 − 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub struct Netem {
     pub delay: Delay,
@@ -33,26 +34,27 @@ pub struct Netem {
     /// Markov-chain loss model, which replaces `loss`.
     pub chain: Option<LossChain>,
     pub duplicate: LossShare,
-    /// Share of packets that skip the delay.
+    /// Probability that a packet skips the delay and thus overtakes others.
     pub reorder: LossShare,
     /// Distance in packets between reordering candidates; 0 without reordering.
     pub gap: u32,
-    /// Share of packets with one bit flipped.
+    /// Probability that one bit of a packet is flipped.
     pub corrupt: LossShare,
     /// Rate limit, if any.
     pub rate: Option<RateShape>,
-    /// Seed of the kernel's generator. Correlated draws and corrupted bits ignore it.
+    /// Seed of the kernel's random number generator. It does not affect correlated draws or which
+    /// bit is corrupted.
     pub seed: Option<u64>,
-    /// Distinguishes otherwise equal qdiscs that must not share random state or a bottleneck.
-    /// Stored only in the mark.
+    /// Distinguishes otherwise equal qdiscs that must not share random state or a bottleneck. The
+    /// kernel only sees it as part of the [mark](Self::mark).
     pub stream: u16,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub struct LossShare {
-    /// The share, as a fraction of 2^32 − 1.
+    /// The probability, as a fraction of 2^32 − 1.
     pub share: u32,
-    /// Correlation with the previous draw.
+    /// Correlation of each random number with the previous one.
     pub correlation: u32,
 }
 
@@ -70,7 +72,7 @@ pub struct RateShape {
     pub rate: Rate,
     /// Bytes added to (or taken from) each packet's length.
     pub packet_overhead: i32,
-    /// Bytes per cell, 0 without cells.
+    /// Link-layer cell size in bytes, as in ATM; 0 if the link has no cells.
     pub cell_size: u32,
     /// Bytes added per cell.
     pub cell_overhead: i32,
@@ -86,8 +88,9 @@ impl Netem {
         }
     }
 
-    /// Packs the settings that the kernel does not report back into a number that it does report:
-    /// the distribution, the presence of a seed, the stream, and the tag of a custom table.
+    /// Packs the settings that the kernel does not report back into a number that it does report.
+    /// They are the jitter distribution, the presence of a seed, the `stream` number, and the tag
+    /// of a custom distribution table.
     pub fn mark(&self) -> u32 {
         let tag = match self.distribution {
             Distribution::Own(table) => table.tag(),
@@ -135,8 +138,8 @@ pub fn limit_for(delay: Delay) -> u32 {
     packets(LINE_RATE, delay, MIN_LIMIT)
 }
 
-/// Like [`limit_for`], for another rate. The minimum of 1,000 also serves as the rate limit's
-/// queue.
+/// Like [`limit_for`], but at `rate` and with a minimum of 1,000 packets, which also serves as the
+/// rate limiter's queue.
 pub fn limit_at(rate: Rate, delay: Delay) -> u32 {
     packets(rate, delay, MIN_LIMIT_AT_RATE)
 }
@@ -152,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn limit_sustains_ten_gigabits() {
+    fn queue_limit_is_sized_for_ten_gigabits() {
         for (ms, packets) in [
             (0, 100_000),
             (10, 100_000),

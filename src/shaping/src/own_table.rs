@@ -14,14 +14,14 @@ use super::TABLE_SCALE;
 use longhaul_core::random::fnv1a;
 use longhaul_core::units::Span;
 
-/// Minimum number of entries that describes a distribution usefully.
+/// Minimum number of table entries; fewer cannot describe a distribution usefully.
 const MIN_ENTRIES: usize = 64;
 /// Maximum number of entries that netem accepts.
 const MAX_ENTRIES: usize = 16_384;
 /// Maximum number of tables per process; each takes up to 32 KiB.
 const MAX_TABLES: usize = 4_096;
 
-/// The tables of this process by digest.
+/// The distribution tables interned in this process, keyed by content hash.
 static TABLES: RwLock<BTreeMap<u64, Entries>> = RwLock::new(BTreeMap::new());
 
 /// Placeholder for a table in the kernel that this process does not know.
@@ -154,7 +154,8 @@ impl OwnTable {
             .map_or_else(|| "".into(), |entries| Arc::clone(&entries.name))
     }
 
-    /// Returns a non-zero 13-bit tag for the table.
+    /// Returns a non-zero 13-bit tag that identifies the table in a qdisc read back from the
+    /// kernel.
     #[allow(clippy::cast_possible_truncation)] // below 2^13
     pub(super) const fn tag(self) -> u16 {
         (self.digest % 0x1fff) as u16 + 1
@@ -178,8 +179,8 @@ impl OwnTable {
         format!("{:016x}", self.digest)
     }
 
-    /// Parses a reference. The content may follow later in the same document, so the caller must
-    /// check [`is_known`](Self::is_known) at the end.
+    /// Parses the hexadecimal ID of a table. The table's content may follow later in the same
+    /// document, so the caller must check [`is_known`](Self::is_known) at the end.
     pub(super) fn from_reference(text: &str) -> Result<Self, TableError> {
         let digest =
             u64::from_str_radix(text, 16).map_err(|_| TableError::Unknown(text.to_owned()))?;
@@ -281,9 +282,10 @@ mod tests {
         assert_eq!(OwnTable::from_reference("table"), Err(unknown));
     }
 
-    /// Programs that forward rows may sort their fields alphabetically.
+    /// A table may be defined after its first use, because programs that forward the JSON may sort
+    /// its fields alphabetically.
     #[test]
-    fn table_may_follow_its_reference() {
+    fn table_may_be_defined_after_its_use() {
         let entries: Vec<i16> = (0..64).collect();
         let row = |name: &str| {
             let own = format!("own:{:016x}", digest("late", &entries));
@@ -311,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn ambiguous_tag_is_unknown() {
+    fn tag_collision_yields_placeholder_table() {
         let first = OwnTable::new("tag", vec![7; 64]).unwrap();
         assert_eq!(OwnTable::from_tag(first.tag()), first);
         let twin = (i16::MIN..=i16::MAX)

@@ -1,4 +1,4 @@
-//! [`Pattern`]: the match of a single kernel filter rule, derived from selectors.
+//! [`Pattern`]: the match condition of a single kernel filter rule, derived from traffic selectors.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -42,7 +42,7 @@ pub struct PortBlock {
 }
 
 impl Side {
-    /// Both sides, in the order in which they are tried.
+    /// Both port fields, in the order in which filter rules test them.
     pub const ALL: [Self; 2] = [Self::Destination, Self::Source];
 }
 

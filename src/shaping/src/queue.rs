@@ -19,14 +19,16 @@ pub(crate) use syntax::{QueueDocument, is_discipline, parse};
 
 const FIRST_HANDLE: u64 = 1 << 63;
 
-/// Per-process limits on the number of distinct settings and of their delivery times.
+/// Per-process limits on the number of interned queue settings and on the delivery times that they
+/// contain.
 const MAX_INTERNED: usize = 4_096;
 const MAX_INTERNED_DELIVERIES: usize = 64_000_000;
 
-/// Maximum number of deliveries in one trace. Each takes a few bytes in the messages to an agent.
+/// Maximum number of entries in a packet-delivery trace. Each takes a few bytes in the messages to
+/// an agent.
 pub const MAX_DELIVERIES: usize = 2_000_000;
 
-/// Bytes of IP packets that one delivery carries.
+/// Bytes of IP traffic that may be sent at each entry of a packet-delivery trace.
 const DELIVERY_BYTES: u64 = 1_500;
 
 static INTERNED: RwLock<Vec<QueueSettings>> = RwLock::new(Vec::new());
@@ -52,15 +54,16 @@ pub enum Discipline {
 #[non_exhaustive]
 pub struct QueueSettings {
     pub kind: Discipline,
-    /// The size, beyond which packets are dropped regardless of the discipline.
+    /// Queue capacity, beyond which packets are dropped regardless of the discipline.
     pub limit: Queue,
-    /// True if to mark ECN-capable packets instead of dropping them.
+    /// True if ECN-capable packets are marked instead of dropped.
     pub ecn: bool,
     /// The target queueing delay of the discipline.
     pub target: Span,
-    /// The time for which `CoDel` tolerates a longer wait, or the time between updates of PIE.
+    /// For `CoDel`, how long the queueing delay may exceed the target; for PIE, the update
+    /// interval.
     pub interval: Span,
-    /// The times at which packets leave. If set, they replace the rate.
+    /// The times at which packets may leave the queue. If set, they replace the link's rate limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deliveries: Option<DeliveryTimes>,
 }
@@ -159,7 +162,7 @@ impl QueueSettings {
 }
 
 impl Queue {
-    /// Returns all settings. A plain size is a tail-drop queue.
+    /// Returns the queue's full settings. A queue that has only a size uses tail drop.
     pub fn settings(self) -> QueueSettings {
         self.interned()
             .unwrap_or_else(|| QueueSettings::tail_drop(self))
@@ -279,7 +282,7 @@ impl DeliveryTimes {
         Rate::from_bits_per_second((bits * 1_000 / self.period_ms()).max(8))
     }
 
-    /// Returns the time of a delivery, counting through all repetitions.
+    /// Returns the time of the delivery at `index`, which keeps counting when the trace repeats.
     pub fn time(&self, index: u64) -> Span {
         let count = self.millis.len() as u64;
         let within = self.millis[usize::try_from(index % count).unwrap_or(0)];

@@ -8,7 +8,8 @@ use rand_chacha::ChaCha8Rng;
 use super::{LossChain, LossShare, Netem, TABLE_SCALE};
 use longhaul_core::units::Span;
 
-/// Random state of a path: its generator, correlation history and loss chain state.
+/// Random state of a path: its generator, the previous values of correlated draws, and the Markov
+/// loss state.
 #[derive(Debug, Clone)]
 pub struct PathDice {
     rng: ChaCha8Rng,
@@ -22,7 +23,8 @@ pub struct PathDice {
     jitter_table: Option<Arc<[i16]>>,
 }
 
-/// States of netem's loss chains. The Gilbert–Elliott model only uses `Good` and `LostInBurst`.
+/// States of netem's Markov loss models. The Gilbert–Elliott model only uses `Good` and
+/// `LostInBurst`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum LossState {
     Good,
@@ -157,8 +159,8 @@ impl Correlated {
     }
 }
 
-/// Advances the four-state chain. As in netem, a draw exactly on the boundary between two
-/// transitions takes neither.
+/// Advances the four-state loss model. As in netem, a random number exactly on the boundary between
+/// two transitions triggers neither.
 fn next_of_four(state: LossState, [p13, p31, p32, p14, p23]: [u32; 5], draw: u32) -> LossState {
     match state {
         LossState::Good if draw < p14 => LossState::LostAlone,

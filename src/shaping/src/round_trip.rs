@@ -6,8 +6,8 @@ use longhaul_core::units::{Delay, Probability, Span};
 
 impl Impairment {
     /// Merges the delay, jitter and random loss of the `opposite` direction into this one,
-    /// preserving the mean, variance and delivery probability of a round trip. Also returns the
-    /// remaining impairment of the opposite direction.
+    /// preserving the mean, variance and delivery probability of a round trip. Returns the merged
+    /// impairment, and the part of `opposite` that could not be merged.
     #[doc(hidden)]
     #[must_use]
     pub fn absorb(self, opposite: Self) -> (Self, Self) {

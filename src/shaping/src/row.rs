@@ -15,7 +15,7 @@ use longhaul_matrix::{DelayMatrix, MatrixError};
 /// One path of a row: the packets that it selects and their impairment.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RowPath {
-    /// The addresses and networks of the receiver, each with all services or with one.
+    /// The receiver's addresses and networks, each optionally restricted to one service.
     #[serde(alias = "prefixes")]
     pub selectors: Vec<Selector>,
     pub impairment: Impairment,
@@ -43,7 +43,7 @@ impl RowPath {
     }
 }
 
-/// Serialized form of a [`Row`], including the custom tables that its paths refer to.
+/// Serialized form of a [`Row`], including the custom jitter distributions that its paths refer to.
 #[derive(Serialize, Deserialize)]
 struct WrittenRow {
     #[serde(default, skip_serializing_if = "Tables::is_empty")]
@@ -110,8 +110,8 @@ impl Row {
 
     /// Builds the row of node `from`; `impairment` returns the impairment towards each node.
     ///
-    /// Each path with random effects or a rate gets its own stream, which is reproducible if there
-    /// is a seed.
+    /// Each path with random effects or a rate limit gets its own random number stream, which is
+    /// reproducible if there is a seed.
     pub fn from_paths(
         nodes: &[Node],
         from: NodeIndex,
@@ -223,8 +223,8 @@ impl Row {
         self
     }
 
-    /// Returns the row with the node addresses in `before` replaced by those in `now`, which lists
-    /// the same nodes. Addresses that a node has lost are dropped.
+    /// Returns the row with each node's old addresses (`before`) replaced by its new ones (`now`).
+    /// Both must list the same nodes. Addresses that a node no longer has are dropped.
     #[must_use]
     pub fn readdressed(&self, before: &[Node], now: &[Node]) -> Self {
         let mut moves: BTreeMap<IpNet, Vec<IpNet>> = BTreeMap::new();
@@ -412,7 +412,7 @@ impl PathIntent {
     }
 }
 
-/// Impairments of all paths between some nodes, and the networks behind each node.
+/// Impairments of all paths between a set of nodes, and the IP networks reached through each node.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct NetworkIntent {
     pub paths: Vec<PathIntent>,
@@ -461,8 +461,8 @@ impl NetworkIntent {
     }
 }
 
-/// Gives an impairment with random effects or a rate its own stream and seed, derived from the path
-/// and the service's index.
+/// Gives an impairment with random effects or a rate limit its own random number stream and seed,
+/// derived from the path and the service's index.
 pub(super) fn with_own_stream(
     impairment: Impairment,
     [from, to]: [NodeIndex; 2],
@@ -592,7 +592,7 @@ mod tests {
     }
 
     #[test]
-    fn many_services_share_no_stream_or_seed() {
+    fn each_service_gets_distinct_stream_and_seed() {
         let seeded = Impairment {
             seed: Some(1),
             ..lossy()
@@ -610,7 +610,7 @@ mod tests {
     }
 
     #[test]
-    fn services_become_paths_and_exclusions() {
+    fn service_rules_yield_paths_and_exclusions() {
         let slow = Impairment::delay(Delay::from_millis(5));
         let [web, ssh, dns, icmp] =
             ["tcp:443", "tcp:22", "udp:53", "icmp"].map(|text| text.parse::<Service>().unwrap());
@@ -685,7 +685,7 @@ mod tests {
     }
 
     #[test]
-    fn random_paths_get_own_stream() {
+    fn each_path_gets_its_own_random_stream() {
         let nodes = nodes(3);
         let seeded = Impairment {
             seed: Some(7),

@@ -1,4 +1,4 @@
-//! [`RowChange`]: the difference between two rows.
+//! [`RowChange`]: an update to the impairments that one node applies to its outgoing packets.
 
 use std::collections::BTreeMap;
 
@@ -56,7 +56,7 @@ impl RowChange {
         }
     }
 
-    /// Returns `true` if the change is a no-op for every row.
+    /// Returns `true` if the change has no effect, whichever row it is applied to.
     pub fn is_empty(&self) -> bool {
         matches!(self, Self::Paths(set) if set.paths.is_empty())
     }

@@ -1,4 +1,5 @@
-//! Reads and edits single paths of a row, remembering the originally applied row.
+//! Reads and edits single paths of a [`Row`], keeping the originally applied row so that edits can
+//! be undone.
 
 use ipnet::IpNet;
 
@@ -7,7 +8,7 @@ use super::{Impairment, PathIntent, Row, RowPath, Selector, Service};
 use longhaul_core::topology::{Node, NodeIndex};
 
 impl Row {
-    /// Returns the impairments of packets to `node`, without exceptions.
+    /// Returns the impairments of packets to `node`, omitting the list of exempt services.
     pub fn to_node(&self, node: &Node) -> PathIntent {
         let mut intent = PathIntent::default();
         for path in &self.paths {
@@ -115,7 +116,7 @@ impl Row {
     }
 }
 
-/// Returns the service that `path` selects on `node`, or `None` if it leads elsewhere.
+/// Returns the service that `path` matches, or `None` if its destination is not `node`.
 fn service_to(path: &RowPath, node: &Node) -> Option<Service> {
     let prefixes = node.prefixes();
     path.selectors

@@ -11,7 +11,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::Side;
 use longhaul_core::wording::excerpt;
 
-/// The packets to a prefix that belong to a service.
+/// Matches packets by destination prefix and service (protocol and ports).
 ///
 /// It is written as the prefix and an optional service: `10.0.0.2/32`, `10.0.0.0/24 tcp`,
 /// `10.0.0.0/24 tcp:22`, `fd00::/64 udp:5000-5010`. An address without a length selects that host.
@@ -26,7 +26,8 @@ pub struct Selector {
 /// A class of traffic by protocol and ports. More specific services sort first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Service {
-    /// A port range as source or destination, thus covering both directions of a connection.
+    /// Packets whose source or destination port is in the range, which covers both directions of a
+    /// connection.
     Port(Transport, PortRange),
     Protocol(Protocol),
     All,
@@ -164,13 +165,13 @@ impl PortRange {
         })
     }
 
-    /// Returns the only side on which the ports match, or `None` if they match on both.
+    /// Returns whether only source or only destination ports match, or `None` if both do.
     #[doc(hidden)]
     pub const fn side(self) -> Option<Side> {
         self.side
     }
 
-    /// Returns `true` if these ports match on this side of a packet.
+    /// Returns `true` if the range applies to the given port field (source or destination).
     #[doc(hidden)]
     pub fn matches_on(self, side: Side) -> bool {
         self.side.is_none_or(|only| only == side)

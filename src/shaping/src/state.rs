@@ -16,20 +16,20 @@ pub enum Setting {
     Leaf(Netem),
     Rule(Target),
     Line(Impairment),
-    /// Parameters of the ingress queue.
+    /// Token bucket parameters of the downlink's ingress queue.
     Bucket(Bucket),
-    /// Action of the capture program for a prefix.
+    /// The BPF capture program's action for a destination prefix.
     Caught(Catch),
-    /// Verdicts of a profile of the capture program.
+    /// The BPF capture program's verdicts for a protocol and port rule.
     Service(Verdicts),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Target {
-    /// Assign packets to this class (for rules on the device).
+    /// Assign packets to this HTB class. Used by filter rules on longhaul's device.
     Class(ClassId),
-    /// Redirect packets to the device (for rules on the interface). Rules of earlier releases also
-    /// store a class in the packet's priority.
+    /// Redirect packets to longhaul's device. Used by filter rules on the node's interface. Rules
+    /// of earlier releases also store an HTB class in the packet's priority.
     Detour(Option<ClassId>),
     /// A target that longhaul did not create. Only occurs in state read from the kernel.
     Elsewhere,

@@ -9,11 +9,11 @@ use super::Family;
 /// Maximum nesting depth of subtables. The kernel follows at most eight links.
 const MAX_DEPTH: usize = 3;
 
-/// A hash table of rules, all for prefixes of one length.
+/// A u32 hash table of filter rules, all for prefixes of the same length.
 ///
-/// The top of a list links to one table per prefix length, hashed by the last whole byte of the
-/// prefix. An overfull bucket links to a subtable that hashes another byte and may have subtables
-/// itself.
+/// A filter list's root table links to one table per prefix length, hashed by the last whole byte
+/// of the prefix. An overfull bucket links to a subtable that hashes another byte and may have
+/// subtables itself.
 ///
 /// Tables sort by family, then longest prefix first, then parents before their subtables.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -37,13 +37,13 @@ struct Step {
 pub struct HashField {
     /// The index of the byte within the address, from 0.
     pub byte: u8,
-    /// The bits of that byte that belong to the prefix.
+    /// Mask of the bits in the hashed byte that belong to the prefix.
     pub mask: u8,
 }
 
 impl HashField {
-    /// Returns the field for `byte` in prefixes of length `bits`, or `None` if they end before that
-    /// byte.
+    /// Returns the hash field for address byte `byte` of prefixes that are `bits` long, or `None`
+    /// if they end before that byte.
     fn new(bits: u8, byte: u8) -> Option<Self> {
         let before = u32::from(byte) * 8;
         let count = u32::from(bits)
@@ -132,7 +132,7 @@ impl Table {
         }
     }
 
-    /// Returns the bucket for `prefix`, which must have the table's length.
+    /// Returns the bucket for `prefix`, which must have the table's prefix length.
     pub fn bucket(self, prefix: &IpNet) -> u8 {
         self.field().map_or(0, |field| match prefix {
             IpNet::V4(net) => field.value(&net.addr().octets()),

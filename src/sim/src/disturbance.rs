@@ -13,7 +13,7 @@ use super::Streams;
 pub struct Disturbances {
     nodes: usize,
     kinds: Vec<Netem>,
-    /// Index into `kinds` for each disturbed path.
+    /// For each path, its index into `kinds`, or `None` if it has no jitter or loss.
     paths: Vec<Option<usize>>,
     streams: Option<Streams>,
     /// Random state of each path, created at its first packet.
@@ -21,8 +21,9 @@ pub struct Disturbances {
 }
 
 impl Disturbances {
-    /// Creates the disturbances of `nodes` nodes, with impairments from `path`. Each path gets its
-    /// own random stream from `streams`; seeds in impairments only apply to live runs.
+    /// Creates the jitter and loss state for `nodes` nodes; `path` returns each path's impairment.
+    /// Each path gets its own random stream from `streams`, as seeds in impairments only apply to
+    /// real networks.
     pub fn new(
         nodes: usize,
         path: impl Fn(NodeIndex, NodeIndex) -> Impairment,

@@ -14,7 +14,7 @@ const MIN_RETRANSMIT_TIMEOUT: Span = Span::from_millis(200);
 /// Maximum retransmission timeout: Linux's `TCP_RTO_MAX`.
 const MAX_RETRANSMIT_TIMEOUT: Span = Span::from_secs(120);
 
-/// Number of probes per measurement.
+/// Number of probes per round-trip measurement.
 const PROBES: usize = 5;
 
 /// Delays between nodes, including from each node to itself.
@@ -22,8 +22,8 @@ const PROBES: usize = 5;
 pub struct Network {
     nodes: usize,
     delays: Vec<Delay>,
-    /// Precomputed round trips, so that a balancer which scans all instances reads one contiguous
-    /// row.
+    /// Precomputed round-trip times, so that a load balancer that scans all instances reads
+    /// contiguous memory.
     round_trips: Vec<Rtt>,
     cut: Vec<bool>,
     disturbances: Disturbances,
@@ -35,7 +35,7 @@ pub enum Passage {
     /// The packet arrives after this time.
     Takes(Span),
     Lost,
-    /// One of the nodes is cut off.
+    /// The packet is dropped because the sender or the receiver is partitioned from the network.
     Cut,
 }
 

@@ -5,7 +5,7 @@ use std::collections::BinaryHeap;
 
 use longhaul_core::units::{Moment, Span};
 
-/// Pending events in time order. The clock is at the time of the last event taken.
+/// Pending events in time order. The simulation clock is the time of the last dequeued event.
 #[derive(Debug)]
 pub struct Queue<E> {
     heap: BinaryHeap<Planned<E>>,
@@ -23,7 +23,7 @@ struct Planned<E> {
 }
 
 impl<E> Queue<E> {
-    /// Creates an empty queue with the clock at the start.
+    /// Creates an empty queue with the clock at the start of the simulation.
     pub fn new() -> Self {
         Self {
             heap: BinaryHeap::new(),
@@ -33,12 +33,12 @@ impl<E> Queue<E> {
         }
     }
 
-    /// Returns the time of the last event taken.
+    /// Returns the current simulation time, which is that of the last dequeued event.
     pub fn now(&self) -> Moment {
         self.now
     }
 
-    /// Returns the number of events taken so far.
+    /// Returns the number of events dequeued so far.
     pub fn taken(&self) -> u64 {
         self.taken
     }

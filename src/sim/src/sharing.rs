@@ -21,7 +21,7 @@ pub struct Sharing {
     arrivals: u64,
 }
 
-/// Units of service per nanosecond.
+/// Fixed-point scale of the attained-service counter: units per nanosecond of work.
 const PARTS: u128 = 1 << 16;
 
 impl Sharing {

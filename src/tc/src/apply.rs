@@ -12,8 +12,8 @@ pub trait TrafficControl {
     /// Executes the operations in order. After an error, any subset of them may have taken effect.
     fn execute(&mut self, operations: &[Operation]) -> Result<(), TcError>;
 
-    /// Performs the reads for the next [`execute`](Self::execute) in advance, so that it only has
-    /// to write.
+    /// Reads the kernel state for the next [`execute`](Self::execute) in advance, so that it only
+    /// has to write.
     fn get_ready(&mut self) -> Result<(), TcError> {
         Ok(())
     }
@@ -48,7 +48,7 @@ pub fn apply(tc: &mut dyn TrafficControl, wanted: &State) -> Result<Applied, App
     transition(tc, &before, wanted)
 }
 
-/// Applies `row`, numbering classes so that unchanged paths are undisturbed.
+/// Applies the impairments in `row`, numbering HTB classes so that unchanged paths are undisturbed.
 pub fn impair(
     tc: &mut dyn TrafficControl,
     row: &Row,
@@ -85,7 +85,7 @@ pub fn prepare_device(
     transition(tc, &before, &passive).map(|_| passive)
 }
 
-/// The precomputed operations for a row, ready to be executed.
+/// The precomputed kernel operations that apply a node's impairments, ready to be executed.
 #[derive(Debug, Clone)]
 pub struct Prepared {
     before: State,
@@ -193,8 +193,8 @@ fn execute_and_verify(
     }
 }
 
-/// Describes a setting in the terms of impairment files. Returns `None` for kernel details that
-/// have no such terms.
+/// Describes a kernel setting in the vocabulary of impairment files. Returns `None` for kernel
+/// details that have no equivalent there.
 fn describe(setting: Option<&Setting>) -> Option<String> {
     match setting {
         None => Some("absent".to_owned()),

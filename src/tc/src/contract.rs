@@ -84,7 +84,7 @@ pub(super) fn wide_row(count: u32, distinct: u32, first: u64) -> Row {
         .collect()
 }
 
-/// Checks the whole contract. `tc` must be empty, and is left empty.
+/// Runs the whole contract test suite. `tc` must have no longhaul objects, and is left without any.
 pub(super) fn suite(bench: &mut Bench<'_>) {
     apply_is_idempotent(bench);
     changes_delays_in_place(bench);

@@ -75,7 +75,8 @@ impl Probe {
         has_ports.then_some([self.source_port, self.destination_port])
     }
 
-    /// Returns the rank of a matching selector (smaller is better), or `None` if it does not match.
+    /// Returns the match priority of `selector` for this packet (smaller wins), or `None` if it
+    /// does not match.
     fn fit(&self, selector: &Selector) -> Option<(Reverse<u8>, u8, u16)> {
         let (level, width) = match selector.service {
             Service::All => (9, 0),
@@ -202,7 +203,8 @@ fn any_selector() -> impl Strategy<Value = Selector> {
     })
 }
 
-/// Generates valid rows with exclusions; some overfill a bucket.
+/// Generates valid per-node impairments with exclusions; some have enough prefixes to overfill a
+/// u32 hash bucket.
 pub(super) fn any_row() -> impl Strategy<Value = Row> {
     let crowd = prop::option::weighted(0.3, (0u32..4, 10u32..30));
     let paths = prop::collection::vec((any_selector(), 0u64..6), 0..24);
@@ -249,7 +251,7 @@ fn is_valid(row: &Row) -> bool {
     desired(row, Backend::Userspace, &without_tcx(), &State::default()).is_ok()
 }
 
-/// Returns all abilities except BPF capture.
+/// Returns a kernel feature set in which everything except BPF capture is available.
 pub(super) fn without_tcx() -> Abilities {
     Abilities {
         tcx: Ability::missing("no", "none"),

@@ -1,4 +1,4 @@
-//! Applies rows to a testbed atomically: if one node fails, all nodes are rolled back.
+//! Applies impairments to a testbed atomically: if one node fails, all nodes are rolled back.
 
 use super::operations::{NodeFailure, OperationError};
 use super::{Testbed, TestbedError};
@@ -24,8 +24,8 @@ impl dyn Testbed + '_ {
         self.apply(rows, backends)
     }
 
-    /// Applies one row to each node, with that node's choice of back-end. The rows replace all
-    /// earlier delays. If one node fails, all nodes are rolled back.
+    /// Applies each node's outgoing impairments (its row) with that node's choice of back-end,
+    /// replacing all earlier ones. If one node fails, all nodes are rolled back.
     pub fn apply(
         &mut self,
         rows: Vec<Row>,
@@ -39,8 +39,8 @@ impl dyn Testbed + '_ {
         applied
     }
 
-    /// Modifies the current delays: `change` computes new rows from the nodes' statuses while the
-    /// nodes are locked. If one node fails, all nodes are rolled back.
+    /// Modifies the current impairments: `change` computes the new ones from the nodes' statuses
+    /// while the nodes are locked. If one node fails, all nodes are rolled back.
     pub fn change<T, E: From<OperationError>>(
         &mut self,
         change: impl FnOnce(&[Node], &[NodeStatus]) -> Result<(Vec<Row>, T), E>,
@@ -61,7 +61,7 @@ impl dyn Testbed + '_ {
         Ok((self.apply_reserved(rows, &backends)?, extra))
     }
 
-    /// Fails unless there is a node for each row of a matrix.
+    /// Fails unless the matrix size `matrix` matches the number of nodes.
     pub(super) fn check_size(&self, matrix: usize) -> Result<(), OperationError> {
         let testbed = self.nodes().len();
         if matrix == testbed {
@@ -168,7 +168,8 @@ mod tests {
 
     type Rows = Vec<Option<(Row, Backend)>>;
 
-    /// Returns a testbed that applies every row, except that node `refusing` rejects 7 ms delays.
+    /// Returns a fake testbed that accepts all impairments, except that node `refusing` rejects 7
+    /// ms delays.
     fn testbed_with_faulty_node(rows: &Mutex<Rows>, refusing: NodeIndex) -> impl Testbed {
         let count = rows.lock().unwrap().len();
         fake(count, move |node, request| {

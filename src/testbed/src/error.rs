@@ -19,7 +19,7 @@ pub enum ErrorKind {
     NoSuchLab,
     /// The selection matches no running node.
     NoNodes,
-    /// Another command or a cluster object holds the nodes.
+    /// The nodes are in use by another command or a Kubernetes object.
     Held,
     /// The delays do not match the testbed's nodes.
     Mismatch,
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn kind_survives_conversions() {
+    fn error_kind_survives_conversions() {
         let error = OperationError::from(TestbedError::new(ErrorKind::Held, "taken"));
         let error = TestbedError::from(error).with_advice("wait");
         assert_eq!(error.kind(), ErrorKind::Held);

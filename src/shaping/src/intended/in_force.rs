@@ -1,4 +1,4 @@
-//! Manual changes (`longhaul set`) to rows that are already applied.
+//! Applies manual path changes (`longhaul set`) on top of each node's current impairments.
 
 use std::path::Path;
 
@@ -9,7 +9,7 @@ use longhaul_core::yaml::Spot;
 use longhaul_formats::read_bytes;
 use longhaul_matrix::MatrixError;
 
-/// Updated rows, and the paths that changed.
+/// The result of a manual change: each node's new impairments, and the paths that changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SetRows {
     pub rows: Vec<Row>,
@@ -26,9 +26,10 @@ pub struct SetPath {
 }
 
 impl PathRule {
-    /// Applies the rule on top of the current rows of all nodes.
+    /// Applies the rule on top of each node's current impairments (`rows`).
     ///
-    /// The new rows remember the originally applied state, which a rule without changes restores.
+    /// The new rows keep a copy of the originally applied impairments, so that a reset rule can
+    /// restore them.
     pub fn on_rows(
         &self,
         nodes: &[Node],
@@ -75,8 +76,8 @@ impl PathRule {
 }
 
 impl SetRows {
-    /// Adds exclusions for each node's `protected` traffic to rows that had no paths `before`, and
-    /// thus no exclusions yet.
+    /// Excludes each node's `protected` traffic from impairment in rows that were empty `before`
+    /// the change, and thus have no exclusions yet.
     #[must_use]
     pub fn protecting(mut self, before: &[Row], protected: &[Vec<Selector>]) -> Self {
         for (from, (row, before)) in self.rows.iter_mut().zip(before).enumerate() {
@@ -124,7 +125,8 @@ impl Row {
 }
 
 impl Intended {
-    /// Reconstructs the paths' impairments from `rows`, without exceptions.
+    /// Reconstructs each path's impairments from the per-node `rows`, omitting the lists of exempt
+    /// services.
     fn from_rows(nodes: &[Node], rows: &[Row]) -> Result<Self, MatrixError> {
         let mut intended = Self::plain(Row::to_matrix(nodes, rows)?);
         for (from, row) in rows.iter().enumerate() {
@@ -156,7 +158,7 @@ mod tests {
             .collect()
     }
 
-    /// Returns the rows of three nodes 10 ms apart, with seeded jitter.
+    /// Returns the per-node impairments for three nodes 10 ms apart, with seeded jitter.
     fn applied() -> Vec<Row> {
         let matrix = parse("m", b"0,10,10\n10,0,10\n10,10,0\n", ReadOptions::default()).unwrap();
         let beyond = Impairment {
@@ -228,7 +230,7 @@ mod tests {
         assert_eq!(back.rows, first);
     }
 
-    /// Returns the applied rows with 5 ms for one service from n1 to n2.
+    /// Returns the three-node fixture with a 5 ms delay added for one service from n1 to n2.
     fn with_service() -> Vec<Row> {
         let mut rows = applied();
         let mut intent = rows[0].to_node(&nodes()[1]);
@@ -246,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn unimpaired_service_follows_path_again() {
+    fn service_rule_survives_temporary_zero_delay() {
         let none = PathChanges {
             jitter: Some(longhaul_core::units::Span::ZERO),
             ..delay("0ms")
@@ -270,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn first_paths_exclude_protected_traffic() {
+    fn impairing_empty_row_excludes_protected_traffic() {
         let before = [Row::default(), Row::default(), Row::default()];
         let vital: Selector = "10.0.0.2 tcp:6443".parse().unwrap();
         let protected = [vec![], vec![vital], vec![]];
@@ -297,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn queue_applies_to_existing_links() {
+    fn queue_change_applies_only_to_existing_links() {
         let queue = links(Some(["", "20ms"]), Some(["", "20ms"]));
         let rule = PathRule::new(["n1", "*"], false, &queue);
         let alone = rule.on_rows(&nodes(), &applied(), &Regions::default());

@@ -1,9 +1,9 @@
-//! Access links: rates that all paths of a node share.
+//! Access links: a node's uplink and downlink rate limits, which all of its paths share.
 
 use super::values::RateOrNone;
 use crate::{Link, Queue};
 
-/// Change of a link; fields that are `None` keep their value.
+/// A change to a node's uplink or downlink; fields that are `None` keep their value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct LinkChange {
     pub rate: Option<RateOrNone>,
@@ -11,7 +11,7 @@ pub struct LinkChange {
 }
 
 impl LinkChange {
-    /// Returns the link after the change. A queue alone does not create a link.
+    /// Returns the link after the change. Setting only a queue size does not create a link.
     pub(super) fn on(self, before: Option<Link>) -> Option<Link> {
         let rate = match self.rate {
             Some(RateOrNone(rate)) => rate?,

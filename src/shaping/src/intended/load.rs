@@ -206,7 +206,7 @@ fn side_notes<T: Quantity>(side: Option<&Side<T>>) -> Vec<String> {
         .collect()
 }
 
-/// A difference between the nodes of a table and those of the delay matrix.
+/// A mismatch between the nodes of a jitter, loss or rate table and those of the delay matrix.
 #[derive(Debug, thiserror::Error)]
 enum NodeMismatch {
     #[error("it has {found} nodes, the matrix has {expected}")]
@@ -237,7 +237,7 @@ fn order<T: Quantity>(grid: &Grid<T>, names: &[NodeName]) -> Result<Vec<NodeInde
 }
 
 impl Sides {
-    /// Adds the jitter from a list of pairs, unless there is a jitter table.
+    /// Uses the jitter values from a file that lists node pairs, unless a jitter table was given.
     fn with_listed(self, file: &str, listed: Option<ListedJitter>) -> Self {
         let Some(ListedJitter {
             spans,

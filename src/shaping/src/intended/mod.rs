@@ -63,21 +63,23 @@ pub struct Intended {
     networks: BTreeMap<NodeIndex, Vec<IpNet>>,
     /// Downlink of each node that has one.
     downlinks: BTreeMap<NodeIndex, Link>,
-    /// The `queue` under `defaults`. It also applies to paths that get their rate from a trace.
+    /// The `queue` setting in the file's `defaults` section. It also applies to paths that get
+    /// their rate from a trace.
     default_queue: Option<Queue>,
-    /// Traffic to each node that is excluded on every path.
+    /// For each node, the incoming traffic that is excluded from impairment on every path.
     protected: Vec<Vec<Selector>>,
     regions: Regions,
     /// Delay within each region, if the matrix entries are regions.
     within: Vec<Option<Delay>>,
-    /// Number of leading entries that are regions, in a table that also has the services in them.
+    /// Number of leading matrix entries that are regions, if the matrix also has entries for the
+    /// services in those regions.
     region_entries: usize,
     /// True if the file lists programs for a lab to start.
     has_programs: bool,
     mtu: Option<Mtu>,
 }
 
-/// Paths of the jitter, loss and rate tables that accompany the delay matrix.
+/// File paths of the jitter, loss and rate tables that accompany the delay matrix.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct SideFiles {
     pub jitter: Option<PathBuf>,
@@ -159,7 +161,8 @@ impl Intended {
         Loader { options, read }.load(path, beside)
     }
 
-    /// Excludes each node's `protected` traffic, unless a path has a rule for it.
+    /// Excludes each node's `protected` traffic from impairment, unless a path has an explicit rule
+    /// for that traffic.
     #[must_use]
     pub fn protecting(self, protected: Vec<Vec<Selector>>) -> Self {
         Self { protected, ..self }
@@ -281,7 +284,7 @@ impl Intended {
         self.downlinks.get(&node).copied()
     }
 
-    /// Returns the queue for paths that have a rate but no queue of their own.
+    /// Returns the queue for paths that have a rate limit but no queue setting of their own.
     pub const fn default_queue(&self) -> Option<Queue> {
         self.default_queue
     }
@@ -341,7 +344,7 @@ impl Intended {
         (!parts.is_empty()).then(|| parts.join(", "))
     }
 
-    /// Returns the row of each of `nodes`, which must be in the matrix's order.
+    /// Returns the outgoing impairments of each of `nodes`, which must be in the matrix's order.
     pub fn rows(&self, nodes: &[Node]) -> Vec<Row> {
         let network = self.network();
         (0..nodes.len())

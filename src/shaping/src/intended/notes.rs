@@ -1,4 +1,5 @@
-//! Warnings about probabilities that correlation distorts.
+//! Warnings about correlation settings that make an effect's actual probability differ from the
+//! configured one.
 
 use std::collections::BTreeMap;
 
@@ -7,12 +8,12 @@ use crate::Share;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Probability;
 
-/// Paths by effect name and configured share.
+/// Paths grouped by effect name (such as loss) and by configured probability and correlation.
 type CorrelatedShares = BTreeMap<(&'static str, Share), Vec<(NodeIndex, NodeIndex)>>;
 
 impl Intended {
-    /// Returns one note for each share whose effective value is far from the configured one because
-    /// of its correlation.
+    /// Returns one warning for each configured probability whose effective value is very different
+    /// because of its correlation setting.
     pub fn notes(&self) -> Vec<String> {
         let mut notes = Vec::new();
         for ((what, share), paths) in self.correlated_shares() {

@@ -68,7 +68,7 @@ impl PathRule {
         Self(rule)
     }
 
-    /// Returns a rule for all paths that has no fields yet.
+    /// Returns a rule that matches all paths and sets nothing yet.
     #[doc(hidden)]
     pub fn everywhere() -> Self {
         Self(Rule::default())
@@ -146,9 +146,9 @@ pub struct PathChanges {
     pub rate: Option<RateOrNone>,
     /// Queue of the rate limit.
     pub queue: Option<Queue>,
-    /// Link that all paths of the sender share.
+    /// Change to the sending node's uplink, which all of its outgoing paths share.
     pub uplink: Option<LinkChange>,
-    /// Link that all paths to the sender share.
+    /// Change to the sending node's downlink, which all of its incoming paths share.
     pub downlink: Option<LinkChange>,
 }
 

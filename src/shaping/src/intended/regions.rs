@@ -62,7 +62,7 @@ impl Regions {
 #[derive(Debug)]
 pub(super) struct Nodes {
     names: Vec<NodeName>,
-    /// Index of each name, since files may have thousands of rules.
+    /// Node index by name, for fast lookups in files with thousands of rules.
     indices: HashMap<String, NodeIndex>,
     pub(super) regions: Regions,
 }
@@ -88,7 +88,7 @@ impl Regional {
 }
 
 impl Nodes {
-    /// Returns the nodes listed under the regions of a file without a matrix.
+    /// Returns the nodes listed in the region definitions, for a file that has no delay matrix.
     pub(super) fn listed(document: &Document) -> Result<Vec<NodeName>, LocatedProblem> {
         let mut names: Vec<NodeName> = Vec::new();
         let mut known: HashSet<NodeName> = HashSet::new();

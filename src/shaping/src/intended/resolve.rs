@@ -16,13 +16,13 @@ use longhaul_core::yaml::Spot;
 use longhaul_formats::Grid;
 use longhaul_matrix::DelayMatrix;
 
-/// The entries of a table that has services and nodes in addition to its regions.
+/// A region-to-region delay matrix, expanded with extra entries for services and nodes.
 pub(super) struct Expansion<'a> {
-    /// The table of regions. Its regions are the first entries.
+    /// The original delay matrix. Its regions are the first entries of the expanded one.
     pub(super) regions: &'a DelayMatrix,
-    /// The region of each entry.
+    /// The region index of each entry in the expanded matrix.
     pub(super) homes: Vec<NodeIndex>,
-    /// Regions and services, with the entries that they contain.
+    /// Each region and service, with the matrix entries that belong to it.
     pub(super) groups: Regions,
 }
 
@@ -48,7 +48,7 @@ impl<T: longhaul_formats::Quantity> Side<T> {
     }
 }
 
-/// The tables that accompany the delay matrix.
+/// The jitter, loss and rate tables that accompany the delay matrix.
 #[derive(Debug, Default)]
 pub(super) struct Sides {
     pub(super) jitter: Option<Side<Span>>,
@@ -80,9 +80,9 @@ pub(super) struct Resolver<'a> {
     regional: Option<(Regional, Spot)>,
     /// The region of each node, if the matrix was expanded from a table of regions.
     homes: Option<&'a [NodeIndex]>,
-    /// Links that all paths from a node share.
+    /// Each node's uplink, which all of its outgoing paths share.
     uplinks: BTreeMap<NodeIndex, Link>,
-    /// Links that all paths to a node share.
+    /// Each node's downlink, which all of its incoming paths share.
     pub(super) downlinks: BTreeMap<NodeIndex, Link>,
 }
 
@@ -135,8 +135,8 @@ impl<'a> Resolver<'a> {
         })
     }
 
-    /// Returns the row-major delays of all paths, and the intents of paths that have more than a
-    /// delay.
+    /// Returns the row-major delays of all paths, and the impairments of those paths that have more
+    /// than a delay.
     pub(super) fn paths(&self) -> Result<(Vec<Delay>, Intents), IntendedError> {
         let n = self.matrix.len();
         let mut delays = vec![Delay::ZERO; n * n];
@@ -158,7 +158,8 @@ impl<'a> Resolver<'a> {
         Ok((delays, intents))
     }
 
-    /// Returns the additional networks of each node.
+    /// Returns the IP networks that are reached through each node, in addition to its own
+    /// addresses.
     pub(super) fn networks(&self) -> Result<BTreeMap<NodeIndex, Vec<ipnet::IpNet>>, IntendedError> {
         let mut all = BTreeMap::new();
         for (name, extras) in &self.document.nodes.0 {
@@ -191,8 +192,8 @@ impl<'a> Resolver<'a> {
         IntendedError::new(self.file, spot, problem)
     }
 
-    /// Returns `true` if a path is within one region of a table of regions. Only rules that name
-    /// both ends apply there.
+    /// Returns `true` if the matrix was expanded from regions and both ends of the path are in the
+    /// same one. Only rules that name both ends apply to such a path.
     fn is_local(&self, (from, to): (NodeIndex, NodeIndex)) -> bool {
         self.homes.is_some_and(|homes| homes[from] == homes[to])
     }

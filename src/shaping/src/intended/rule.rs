@@ -9,7 +9,7 @@ use crate::{Aspect, Impairment, ImpairmentError, Jitter, Loss, Queue, Reorder, S
 use longhaul_core::units::{Probability, Span};
 use longhaul_core::yaml::{At, Spot, Text};
 
-/// Source location of a part of an impairment.
+/// The file and position at which an impairment field was set.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Origin<'a> {
     pub(super) file: &'a str,
@@ -19,7 +19,8 @@ pub(super) struct Origin<'a> {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Layer<'a> {
     pub(super) impairment: Impairment,
-    /// Applied in `finish`, like `is_per_packet`, because later rules may change related fields.
+    /// Mean length of loss bursts. Like `is_per_packet`, it is only applied in `finish`, because
+    /// later rules may change related fields.
     burst_length: Option<BurstLength>,
     is_per_packet: bool,
     /// Source locations, indexed by [`Aspect`].
@@ -69,7 +70,7 @@ impl<'a> Layer<'a> {
 }
 
 impl Rule {
-    /// Runs the checks that do not depend on the nodes.
+    /// Validates the rule as far as possible without knowing the nodes.
     pub(super) fn check(&self) -> Result<(), LocatedProblem> {
         let losses = [
             spot(self.loss)
@@ -212,7 +213,8 @@ fn spot<T>(at: Option<At<T>>) -> Option<Spot> {
     at.map(|at| at.spot)
 }
 
-/// Overrides the given parts of a share. A zero probability also clears an inherited correlation.
+/// Returns `below` with its probability and correlation replaced where given. A zero probability
+/// also clears an inherited correlation.
 fn share(
     below: Share,
     probability: Option<Probability>,

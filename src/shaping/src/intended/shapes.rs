@@ -1,4 +1,4 @@
-//! Distributions loaded from files: `tc` quantile tables and measured delays.
+//! Jitter distributions loaded from files: `tc` quantile tables and measured delay samples.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -73,7 +73,8 @@ impl Shapes {
         Ok(())
     }
 
-    /// Resolves a rule's distribution, given the rule's jitter.
+    /// Returns the jitter distribution for `shape`, or `None` if its file was not loaded. For a
+    /// file of samples, also returns the jitter that scales the distribution.
     pub(super) fn prepared(
         &self,
         shape: &Shape,

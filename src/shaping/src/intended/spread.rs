@@ -19,7 +19,8 @@ impl Intended {
         self.within.get(region).copied().flatten()
     }
 
-    /// Expands a network of regions into one of `nodes`, each given with its region index.
+    /// Expands region-to-region impairments into node-to-node ones. Each of `nodes` is given with
+    /// its region index.
     pub fn spread(&self, nodes: &[(NodeName, NodeIndex)]) -> Result<Self, MatrixError> {
         let mut delays = Vec::with_capacity(nodes.len() * nodes.len());
         let mut paths = BTreeMap::new();

@@ -76,7 +76,7 @@ impl<'a> Step<'a> {
             .is_none_or(|wider| wider.value.covers(&service))
     }
 
-    /// Applies the rule to a path's `layer`.
+    /// Applies the rule to `layer`, the impairment that earlier rules have built up for the path.
     pub(super) fn apply(
         &self,
         names: &[NodeName],
@@ -103,8 +103,8 @@ impl<'a> Step<'a> {
             .map_err(IntendedError::in_file(file))
     }
 
-    /// Applies the rule on top of `before`. Errors in parts that the rule does not set point to
-    /// `spot`.
+    /// Applies the rule on top of the impairments `before`. Errors in fields that the rule does not
+    /// set are reported at the source location `spot`.
     pub(super) fn changed(
         &self,
         names: &[NodeName],

@@ -1,5 +1,5 @@
-//! Uses an [`Intended`] as a lookup table for a changing set of nodes. Its entries are regions,
-//! services or nodes.
+//! Uses an [`Intended`] as an impairment lookup table for nodes that come and go. The table is
+//! keyed by region, service or node name.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::Delay;
 use longhaul_matrix::{DelayMatrix, MatrixError};
 
-/// A node with the names by which a table may refer to it.
+/// A node with the keys under which its impairments are looked up: name, service and region.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Member {
     pub name: NodeName,
@@ -21,7 +21,7 @@ pub struct Member {
     pub region: Option<String>,
 }
 
-/// Finds a region by the value of a label. Labels have no spaces: `washington-dc` matches
+/// Finds the region that a label value refers to. Labels have no spaces, so `washington-dc` matches
 /// `Washington DC`.
 pub fn find_region<N: ToString>(regions: &[N], label: &str) -> Option<usize> {
     let names: Vec<String> = regions.iter().map(N::to_string).collect();
@@ -37,8 +37,8 @@ fn fold(name: &str) -> String {
 }
 
 impl Intended {
-    /// Finds the entry of each member: by name or service if that works for all members, otherwise
-    /// also by region.
+    /// Returns the matrix index of each member. Matches by node or service name, and also by region
+    /// if that leaves any member unmatched.
     #[doc(hidden)]
     pub fn entries(&self, members: &[Member]) -> Vec<Option<NodeIndex>> {
         let names = self.matrix.names();
@@ -101,7 +101,8 @@ impl Intended {
         Ok(spread)
     }
 
-    /// Replaces the impairments of all paths, and the networks behind the nodes.
+    /// Replaces the impairments of all paths, and the IP networks that are reached through each
+    /// node.
     #[doc(hidden)]
     pub fn with_network(mut self, network: NetworkIntent) -> Result<Self, MatrixError> {
         let n = self.matrix.len();
@@ -127,7 +128,7 @@ impl Intended {
     }
 }
 
-/// A table in a form that can be sent to another process of the same version.
+/// A serializable impairment table, for sending to another process of the same longhaul version.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct EncodedTable {
     /// Carries the custom distributions, which must be deserialized before the paths that use them.

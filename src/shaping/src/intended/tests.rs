@@ -64,7 +64,7 @@ fn later_rules_win_field_by_field() {
 }
 
 #[test]
-fn far_end_moves_delay_to_sender() {
+fn sender_applies_round_trip_if_peer_cannot_delay() {
     let plain = load(
         &format!("{HEAD}paths: [{{from: a1, to: b1, loss: 1%}}]\n"),
         &[],
@@ -377,7 +377,7 @@ fn named_tables_match_iproute2() {
 }
 
 #[test]
-fn yaml_1_1_booleans_are_names() {
+fn yaml_1_1_boolean_words_parse_as_node_names() {
     let file = "apiVersion: longhaul/v1\nregions: {no: [y, n]}\ndelays: {no: {no: 5ms}}\npaths: [{from: y, to: no, loss: 1%}]\n";
     let intended = load(file, &[]).unwrap();
     assert_eq!(intended.matrix().names()[0].as_str(), "y");

@@ -112,7 +112,7 @@ pub(super) enum ShapeFile {
     Samples(PathBuf),
 }
 
-/// Map form of a [`Shape`]; exactly one field must be set.
+/// The YAML map form of a jitter distribution ([`Shape`]); exactly one field must be set.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct ShapeFields {

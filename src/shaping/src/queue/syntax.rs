@@ -28,7 +28,7 @@ fn discipline(name: &str) -> Result<Discipline, QueueSettingsError> {
         .ok_or_else(|| QueueSettingsError::UnknownKind(excerpt(name)))
 }
 
-/// Returns `true` if a text starts with the name of a discipline.
+/// Returns `true` if `text` starts with the name of a queue discipline.
 pub(crate) fn is_discipline(text: &str) -> bool {
     text.split_whitespace()
         .next()

@@ -36,7 +36,7 @@ fn text_yaml_and_json_agree() {
 }
 
 #[test]
-fn byte_sizes_never_become_handles() {
+fn byte_sizes_never_collide_with_settings_handles() {
     let managed: Queue = "codel".parse().unwrap();
     let Queue::Bytes(handle) = managed else {
         panic!("{managed:?}")

@@ -1,4 +1,5 @@
-//! [`TraceBase`]: the network that supplies every value that a trace has no column for.
+//! [`TraceBase`]: the baseline impairments of a trace, which supply every value that the trace has
+//! no column for.
 
 use std::collections::BTreeMap;
 

@@ -34,9 +34,9 @@ pub enum TimelineError {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TimelineStep {
-    /// Offset from the start of the pass.
+    /// Time of the step, relative to the start of each pass through the timeline.
     pub at: Span,
-    /// Display name: the file of its matrix, or the lines of the trace.
+    /// Display name: the step's matrix file, or its lines in the trace.
     pub name: String,
     /// The paths that the step changes, each with the new impairment that applies to pings. The
     /// first step starts from unimpaired paths.
@@ -46,16 +46,17 @@ pub struct TimelineStep {
 /// Downlink changes by step index and node; `None` removes the downlink.
 pub(super) type DownlinkChanges = BTreeMap<(usize, NodeIndex), Option<Link>>;
 
-/// Ordered steps for the paths between some nodes.
+/// A sequence of timed steps, each of which changes path impairments between a fixed set of nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Timeline {
     names: Vec<NodeName>,
     steps: Vec<TimelineStep>,
-    /// The complete network of each step that has service rules, exceptions or node networks.
+    /// The complete network state by step index, for steps that have service rules, exempt services
+    /// or networks reached through a node.
     whole: BTreeMap<usize, NetworkIntent>,
-    /// Downlinks of a trace. Those of impairment files are in `whole`.
+    /// Downlink changes from a trace. Downlinks from impairment files are stored in `whole`.
     downlinks: DownlinkChanges,
-    /// Traffic to each node that is excluded on every path.
+    /// For each node, the incoming traffic that is excluded from impairment on every path.
     protected: Vec<Vec<Selector>>,
     pace: Pace,
 }
@@ -113,8 +114,8 @@ impl Timeline {
         Self::from_trace(names, trace)
     }
 
-    /// Like [`Timeline::from_trace`], but each path has its row-major impairment from `base` until
-    /// the trace sets it.
+    /// Like [`Timeline::from_trace`], but each path keeps its impairment from the row-major `base`
+    /// until the trace sets it.
     pub fn from_trace_on(
         names: Vec<NodeName>,
         trace: &Trace,
@@ -181,7 +182,8 @@ impl Timeline {
         })
     }
 
-    /// Excludes each node's `protected` traffic, unless a path has a rule for it.
+    /// Excludes each node's `protected` traffic from impairment, unless a path has an explicit rule
+    /// for that traffic.
     #[must_use]
     pub fn protecting(self, protected: Vec<Vec<Selector>>) -> Self {
         Self { protected, ..self }
@@ -251,7 +253,8 @@ impl Timeline {
         }
     }
 
-    /// Iterates over all switches in order; endless if the replay is.
+    /// Iterates over all step transitions of the replay in order. The iterator is infinite if the
+    /// replay repeats forever.
     pub fn switches(&self) -> impl Iterator<Item = Switch> + use<> {
         let instants = self.steps.iter().map(|step| step.at);
         self.pace.switches(instants.collect())
@@ -287,8 +290,9 @@ impl Timeline {
         DelayMatrix::new(self.names.clone(), delays.collect())
     }
 
-    /// Returns the change of node `from`'s row at each step; `nodes` are the timeline's nodes. The
-    /// first change is a whole row, so that every pass starts from the same state.
+    /// Returns how the outgoing impairments of node `from` change at each step; `nodes` are the
+    /// timeline's nodes. The first change replaces all of them, so that every pass starts from the
+    /// same state.
     pub fn rows_of(&self, nodes: &[Node], from: NodeIndex) -> Vec<RowChange> {
         let mut now = vec![Impairment::default(); self.names.len()];
         let mut row = Row::default();
@@ -330,7 +334,7 @@ pub struct TimelineBuilder {
     names: Vec<NodeName>,
     before: Vec<Impairment>,
     steps: Vec<TimelineStep>,
-    /// The distinct changes so far, for sharing memory.
+    /// The distinct sets of path changes so far, so that identical steps can share memory.
     changes: BTreeSet<ChangedPaths>,
     whole: BTreeMap<usize, NetworkIntent>,
 }
@@ -370,7 +374,8 @@ impl TimelineBuilder {
         Ok(())
     }
 
-    /// Adds a step that may have services, exceptions and networks of nodes.
+    /// Adds a step that may also have service rules, exempt services and networks reached through a
+    /// node.
     pub fn add_intent(
         &mut self,
         at: Span,
@@ -422,7 +427,8 @@ mod tests {
         Span::from_millis(ms)
     }
 
-    /// Builds a two-node timeline from pairs of instant and first path's delay, in milliseconds.
+    /// Builds a two-node timeline from `(time, delay of the first path)` pairs, both in
+    /// milliseconds.
     fn steps(delays: &[(u64, u64)]) -> Result<Timeline, TimelineError> {
         let networks = delays.iter().map(|(at, delay)| {
             let paths = [0, *delay, 0, 0].map(|ms| Impairment::delay(Delay::from_millis(ms)));

@@ -22,7 +22,7 @@ pub struct StepChange {
     pub largest: Option<(Deviation, NodeIndex, NodeIndex)>,
     /// Median magnitude of the delay changes, in nanoseconds.
     pub median_ns: Option<u64>,
-    /// The shortest and the longest delay between two nodes afterwards.
+    /// The shortest and the longest path delay after the step.
     pub range: (Delay, Delay),
 }
 
@@ -41,7 +41,8 @@ pub fn changes_from<'a>(
     Network::new(before.to_vec(), timeline.names().len()).changes(timeline)
 }
 
-/// Running state of all paths, updated incrementally because a trace step changes few of them.
+/// Current impairments of all paths, updated incrementally because a trace step changes few of
+/// them.
 struct Network {
     nodes: usize,
     /// Impairments in row-major order.

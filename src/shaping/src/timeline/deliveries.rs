@@ -1,7 +1,8 @@
-//! Packet-delivery traces of Mahimahi.
+//! Packet-delivery traces in Mahimahi's format.
 //!
-//! Each line is an instant in milliseconds at which the link can deliver 1,500 bytes. The delay
-//! line follows these instants. Where that is impossible, they become a rate for each 100 ms.
+//! Each line is a time in milliseconds at which the link can deliver 1,500 bytes. The user-space
+//! delay line follows these times exactly. Where that is impossible, they are converted into an
+//! average rate per 100 ms window.
 
 use std::str::FromStr;
 
@@ -12,7 +13,7 @@ use crate::{DeliveryTimes, Impairment, Queue, QueueSettingsError};
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::{Rate, Span};
 
-/// Bits per delivery.
+/// Bits that the link can send at each entry of a delivery trace.
 const BITS: u64 = 8 * 1_500;
 
 /// Length in milliseconds of the window over which deliveries are averaged.
@@ -104,8 +105,8 @@ pub struct RatedPath {
 }
 
 impl TraceEntry {
-    /// Returns the entry at time zero for a path whose packets leave at `times`. The path keeps its
-    /// queue, or gets one as long as its [limit](Impairment::limit).
+    /// Returns the trace entry at time zero for a path whose packets leave at `times`. The path
+    /// keeps its queue, or gets one sized to its packet [limit](Impairment::limit).
     #[doc(hidden)]
     pub fn with_deliveries(
         [from, to]: [NodeName; 2],
@@ -133,7 +134,7 @@ impl TraceEntry {
 }
 
 impl Trace {
-    /// Returns the trace of entries from [`TraceEntry::with_deliveries`].
+    /// Builds a trace from entries created by [`TraceEntry::with_deliveries`].
     #[doc(hidden)]
     pub fn from_deliveries(entries: Vec<TraceEntry>) -> Self {
         Self::from_entries("--rate-trace", entries)

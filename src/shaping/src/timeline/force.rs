@@ -1,19 +1,20 @@
-//! [`Force`]: determines which switch of a replay was in effect when a probe was sent.
+//! [`Force`]: determines which step of a replayed timeline was in effect when a probe was sent.
 
 use serde::{Deserialize, Serialize};
 
 use longhaul_core::units::Delay;
 
-/// Record of a switch. All instants are nanoseconds since 1970 by the node's real-time clock.
+/// Record of a node's switch to a timeline step. All times are nanoseconds since the Unix epoch on
+/// the node's real-time clock.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SwitchStamp {
-    /// The number of the switch, from 1.
+    /// One-based sequence number of the switch within the replay.
     pub number: u64,
     pub step: usize,
     pub planned_ns: u64,
-    /// Time at which the first write started.
+    /// Time at which the node started writing the change to the kernel.
     pub begun_ns: u64,
-    /// Time at which the last write was acknowledged, or time of the failure.
+    /// Time at which the kernel acknowledged the last write, or at which the switch failed.
     pub done_ns: u64,
     pub operations: usize,
     /// Cause of a failure, after which the previous state stays in effect.
@@ -25,17 +26,18 @@ pub struct SwitchStamp {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplayGap {
     pub why: String,
-    /// Time of detection, nanoseconds since 1970 by the node's real-time clock.
+    /// Time at which the agent's loss was detected, in nanoseconds since the Unix epoch on the
+    /// node's real-time clock.
     pub from_ns: u64,
     /// Time at which the node had caught up with the replay, or `None` while the gap lasts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until_ns: Option<u64>,
 }
 
-/// Maximum distance between a probe and a switch that can affect it; no delay exceeds a minute.
+/// Maximum time between a probe and a step change that can affect it; no delay exceeds a minute.
 const REACH_NS: u64 = 60_000_000_000;
 
-/// The switches of one node that took effect, in order.
+/// One node's history of successful switches between timeline steps, in order.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Force {
     stamps: Vec<SwitchStamp>,
@@ -43,7 +45,7 @@ pub struct Force {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct InForce {
-    /// The number of the switch; 0 before the first.
+    /// Sequence number of the step change in effect; 0 before the first one.
     pub number: u64,
     /// True if the probe overlapped a switch of its path: it was in flight when the switch began,
     /// was sent during it, or was sent while older, slower packets were still in flight.
@@ -51,7 +53,7 @@ pub struct InForce {
 }
 
 impl Force {
-    /// Creates the history of one node from its stamps, ignoring failed switches.
+    /// Creates one node's history from its switch records, ignoring failed switches.
     pub fn new(stamps: &[SwitchStamp]) -> Self {
         let mut stamps = stamps.to_vec();
         stamps.retain(|stamp| stamp.error.is_none());

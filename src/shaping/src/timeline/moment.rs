@@ -1,5 +1,5 @@
-//! Instants of a timeline as text: `90`, `300ms`, `10m`, `1.5h`, counted from the start of the
-//! replay.
+//! Parses timeline offsets such as `90`, `300ms`, `10m` and `1.5h`, which count from the start of
+//! the replay.
 
 use longhaul_core::units::{Span, TimeProblem, parse_time};
 

@@ -1,4 +1,4 @@
-//! [`Pace`]: repetition and end of a replay, and the switches that result.
+//! [`Pace`]: how often a replay repeats, when it ends, and the resulting sequence of step changes.
 
 use std::fmt;
 use std::str::FromStr;
@@ -8,8 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::TimelineError;
 use longhaul_core::units::Span;
 
-/// Maximum number of switches in a replay. Each node receives all of its switches in a single
-/// message.
+/// Maximum number of step changes in a replay. Each node receives all of them in a single message.
 pub const MAX_SWITCHES: usize = 250_000;
 
 /// Maximum ratio between the lengths of the longest and the shortest packet-delivery trace.
@@ -52,10 +51,10 @@ impl fmt::Display for Repeat {
     }
 }
 
-/// One switch of a replay: a step in one of the passes.
+/// A scheduled change to a timeline step, in one particular pass of a replay.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Switch {
-    /// One-based number, counted across all passes.
+    /// One-based sequence number of the switch, counted across all passes.
     pub number: u64,
     /// Offset from the start of the replay.
     pub at: Span,
@@ -65,7 +64,7 @@ pub struct Switch {
 /// Pass length, number of passes and end of a replay.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Pace {
-    /// Length of a pass; needed only if there are several.
+    /// Duration of one pass through the timeline; needed only if the timeline repeats.
     pub length: Option<Span>,
     pub repeat: Repeat,
     /// Offset from the start of the replay at which switching stops.
@@ -73,8 +72,8 @@ pub struct Pace {
 }
 
 impl Pace {
-    /// Iterates over all switches, given the steps' `instants` within a pass. Endless if the replay
-    /// is.
+    /// Iterates over all step changes, given the steps' `instants` within a pass. The iterator is
+    /// infinite if the replay repeats forever.
     pub fn switches(self, instants: Vec<Span>) -> impl Iterator<Item = Switch> {
         self.switches_from(instants, 1)
     }

@@ -18,9 +18,9 @@ pub struct Schedule {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ScheduleStep {
-    /// Offset from the start of a pass.
+    /// Time of the step, relative to the start of each pass through the schedule.
     pub at: Span,
-    /// Path of the matrix, as written in the schedule.
+    /// File path of the step's matrix, as written in the schedule.
     pub matrix: String,
 }
 
@@ -83,7 +83,7 @@ struct Entry {
     matrix: String,
 }
 
-/// An instant in a file: text, or a plain number of seconds.
+/// A time offset in a schedule file: a duration with a unit, or a plain number of seconds.
 #[derive(Debug, Clone, Copy)]
 struct Time(Span);
 

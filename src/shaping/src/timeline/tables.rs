@@ -1,5 +1,5 @@
-//! A timeline as one whole table per step, for testbeds whose nodes change while it runs. Performs
-//! no I/O.
+//! A timeline stored as one complete impairment table per step, for testbeds whose nodes change
+//! during the replay. Performs no I/O.
 
 use super::{Pace, Switch, Timeline, TimelineBuilder, TimelineError};
 use crate::intended::Intended;
@@ -8,7 +8,7 @@ use longhaul_core::topology::NodeName;
 use longhaul_core::units::Span;
 use longhaul_matrix::MatrixError;
 
-/// The steps of a timeline, each as a table between regions, services or nodes.
+/// The steps of a timeline, each as an impairment table keyed by region, service or node.
 #[derive(Debug)]
 pub struct Tables {
     timeline: Timeline,
@@ -47,7 +47,8 @@ impl Tables {
         Self::from_files(steps, files, pace)
     }
 
-    /// Creates the tables from a `base` table, its file name, and a timeline over its entries.
+    /// Creates the per-step tables from a `base` table, its file name, and a timeline of changes to
+    /// it.
     pub fn from_changes(base: Intended, file: String, timeline: Timeline) -> Self {
         Self {
             timeline,

@@ -28,13 +28,14 @@ use longhaul_core::units::Span;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Trace {
     file: String,
-    /// Lines for paths, sorted by instant and then by line number.
+    /// Trace lines that set a path, sorted by time and then by line number.
     entries: Vec<TraceEntry>,
-    /// Lines for access links, in the same order.
+    /// Trace lines that set an access link, sorted by time and then by line number.
     links: Vec<NodeEntry>,
-    /// The columns that the file has for paths; `None` if the entries are whole impairments.
+    /// The path fields that the file has columns for; `None` if each entry replaces the path's
+    /// whole impairment.
     fields: Option<Vec<Field>>,
-    /// Values of other rule fields, by line number.
+    /// Values from additional columns such as `duplicate`, as one rule per line number.
     rules: BTreeMap<u64, PathRule>,
     /// Node names in order of first mention.
     names: Vec<NodeName>,
@@ -49,11 +50,11 @@ pub struct TraceEntry {
     pub at: Span,
     pub from: NodeName,
     pub to: NodeName,
-    /// Impairment of the path from then on.
+    /// Impairment of the path from this entry's time onwards.
     pub does: Impairment,
 }
 
-/// A line for the access link of a node.
+/// A trace line that sets a node's access link.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct NodeEntry {
     pub(super) line: u64,
@@ -165,7 +166,7 @@ impl Trace {
         }
     }
 
-    /// Returns the lines for paths, in chronological order.
+    /// Returns the trace lines that set a path, in chronological order.
     pub fn entries(&self) -> &[TraceEntry] {
         &self.entries
     }
@@ -175,7 +176,7 @@ impl Trace {
         self.names.clone()
     }
 
-    /// Returns the path of the base matrix, as written in the trace.
+    /// Returns the file path of the base matrix, as written in the trace.
     pub fn base(&self) -> Option<&str> {
         self.base.as_deref()
     }

@@ -110,7 +110,7 @@ pub enum TraceProblem {
     #[error("this time {}, and the one in line {first} {}; use one format for all", counting(*.is_clock), counting(!is_clock))]
     TwoClocks {
         first: u64,
-        /// True if this line's time is absolute and the time in line `first` is relative.
+        /// True if this line's timestamp is absolute while the one in line `first` is relative.
         is_clock: bool,
     },
     #[error("`{time}` is before the start at `{start}`")]

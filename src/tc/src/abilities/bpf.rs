@@ -1,4 +1,4 @@
-//! Probes packet capture by a BPF program attached with TCX.
+//! Detects whether packets can be captured by a BPF program attached with TCX.
 
 use nix::errno::Errno;
 

@@ -1,4 +1,4 @@
-//! Netlink probes of devices, qdiscs, filters and actions.
+//! Detects kernel support for devices, qdiscs, filters and actions by trying them over netlink.
 
 use netlink_packet_route::RouteNetlinkMessage;
 use netlink_packet_route::link::InfoKind;
@@ -17,7 +17,8 @@ const LOOPBACK: u32 = 1;
 /// Hint that names the packages in which distributions ship optional kernel modules.
 const EXTRA: &str = "distributions keep it in kernel-modules-extra or linux-modules-extra";
 
-/// Runs all probes in the calling thread's network namespace, which must be a scratch one.
+/// Runs all feature probes in the calling thread's network namespace, which must be a disposable
+/// one.
 pub(super) fn probe() -> Abilities {
     match Connection::open() {
         Ok(mut connection) => try_all(&mut connection),

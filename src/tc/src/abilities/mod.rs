@@ -107,7 +107,8 @@ fn in_user_namespace() -> Abilities {
     }
 }
 
-/// Marks all abilities as missing, since nothing works without a namespace.
+/// Reports all kernel features as unavailable, for when the network namespace to probe them in
+/// cannot be created.
 fn refused(failure: Failure, facts: &Facts) -> Abilities {
     let diagnosis = diagnose(failure, facts);
     Abilities::none(&diagnosis.problem(), &diagnosis.remedy())
@@ -173,8 +174,8 @@ mod tests {
             String::from_utf8(links.stdout).unwrap()
         }
 
-        /// Loading the IFB driver creates default devices on the host, whichever namespace triggers
-        /// it.
+        /// Probing must not leave `ifb0` and `ifb1` on the host, which the IFB driver creates by
+        /// default whichever namespace loads it.
         #[test]
         fn probe_leaves_no_host_devices() {
             let before = host_ifb_devices();

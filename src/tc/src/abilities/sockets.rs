@@ -1,4 +1,4 @@
-//! Probes of sockets, priorities and the TUN device.
+//! Detects support for socket features, scheduling priorities and the TUN device.
 #![allow(unsafe_code)] // ioctl and setpriority have no safe wrapper here
 
 use std::fs::OpenOptions;
@@ -13,7 +13,7 @@ use longhaul_shaping::Ability;
 /// Buffer size above any system's default limit.
 const LARGE: usize = 64 << 20;
 const TUN: &str = "/dev/net/tun";
-/// The highest priority of an ordinary task.
+/// The nice value that gives a non-real-time task the highest priority.
 const HIGHEST: i32 = -20;
 
 fn to_ability(what: &str, result: Result<(), Errno>, remedy: &str) -> Ability {
@@ -37,7 +37,7 @@ pub(super) fn packet_socket() -> Ability {
     )
 }
 
-/// Probes for buffers larger than `net.core.rmem_max`.
+/// Checks whether socket buffers may exceed `net.core.rmem_max`.
 pub(super) fn large_buffers() -> Ability {
     let set = socket(
         AddressFamily::Inet,

@@ -43,7 +43,7 @@ pub(super) enum Helper {
     MapLookup = 1,
     StoreBytes = 9,
     Redirect = 23,
-    /// Prepends zeroed bytes to the packet, as a link header.
+    /// Helper that prepends zeroed bytes to the packet, to make room for a link-layer header.
     ChangeHead = 43,
     /// Copies packet bytes at an offset from one of its headers.
     LoadBytesRelative = 68,

@@ -69,9 +69,9 @@ impl BpfError {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Place {
-    /// Never attached, or its interface is gone.
+    /// The program was never attached, or its interface is gone.
     Nowhere,
-    /// Attached to the interface and redirecting to the device.
+    /// The program is attached to the expected interface and redirects to the expected device.
     Here,
     /// Attached to another interface or redirecting to another device, for example after either was
     /// recreated.
@@ -191,7 +191,8 @@ fn wait_until_free(interface: u32) -> Result<(), BpfError> {
     Ok(())
 }
 
-/// Attaches an empty capture program to `interface` and detaches it again.
+/// Tests whether BPF capture works by attaching an empty capture program to `interface` and
+/// detaching it again.
 pub(super) fn try_on(interface: u32) -> Result<(), BpfError> {
     Capture::new()?.attach(interface, interface, false)
 }

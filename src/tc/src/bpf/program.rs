@@ -28,19 +28,21 @@ pub(super) struct Parts {
     pub(super) bare: bool,
 }
 
-/// Values of a prefix entry: pass or redirect. Any other value is the number of a profile.
+/// Special values in the prefix map: pass or redirect. Any other value is the ID of a profile (a
+/// set of protocol and port rules).
 pub(super) const PASS: u32 = 0;
 pub(super) const TAKE: u32 = 1;
-/// Redirect flag in each half of a service entry (destination ports first, then source ports). The
-/// higher bits hold the rank; of two matches the higher rank wins.
+/// Redirect flag in each half of a service map value (destination ports first, then source ports).
+/// The higher bits hold the match priority; if both ports match, the higher priority wins.
 pub(super) const TAKEN: u32 = 1;
 
-/// Prefix lengths of a service key that cover the profile, the protocol and the port.
+/// Prefix lengths, in bits, at which a service map key includes the rule set ID, the protocol and
+/// the port.
 pub(super) const PROFILE_BITS: u32 = 32;
 pub(super) const PROTOCOL_BITS: u32 = 48;
 pub(super) const PORT_BITS: u32 = 64;
 
-/// `TCX_NEXT`.
+/// `TCX_NEXT`: hands the packet to later programs and filters.
 const NEXT: i32 = -1;
 /// `TCX_PASS`: later programs and filters do not see the packet.
 const TO_DRIVER: i32 = 0;
@@ -53,10 +55,11 @@ const SKB_PRIORITY: i16 = 32;
 
 /// Stack offset of the IP header, aligned for its addresses. All offsets are relative to `R10`.
 const HEADER: i16 = -40;
-/// Stack offset of a prefix key: length in bits, then address.
+/// Stack offset of the prefix map's lookup key: length in bits, then address.
 const PREFIX_KEY: i16 = -64;
 const PREFIX_ADDRESS: i16 = PREFIX_KEY + 4;
-/// Stack offset of a service key: length in bits, then profile, protocol and port.
+/// Stack offset of the service map's lookup key: length in bits, then rule set ID, protocol and
+/// port.
 const SERVICE_KEY: i16 = -80;
 const SERVICE_PROFILE: i16 = SERVICE_KEY + 4;
 const SERVICE_PROTOCOL: i16 = SERVICE_KEY + 8;
@@ -70,7 +73,7 @@ const ICMP6: i32 = 58;
 const WITH_PORTS: [i32; 2] = [6, 17];
 /// The first byte of an IPv4 header without options.
 const PLAIN_IPV4: i32 = 0x45;
-/// The first Neighbour Discovery type, and the number of further ones.
+/// The first `ICMPv6` type of Neighbour Discovery, and the number of types that follow it.
 const FIRST_ND_TYPE: i32 = 133;
 const FURTHER_ND_TYPES: i32 = 4;
 const ND_HOP_LIMIT: i32 = 255;
@@ -167,7 +170,7 @@ fn ipv4(code: &mut Assembler, parts: &Parts) {
     code.jump(SERVICES);
 }
 
-/// Emits the IPv6 prefix lookup, like [`ipv4`]. Neighbour Discovery passes.
+/// Emits the IPv6 prefix lookup, like [`ipv4`]. Neighbour Discovery packets are never captured.
 fn ipv6(code: &mut Assembler, parts: &Parts) {
     read_packet(code, 0, HEADER, 40, LEAVE);
     code.load(Width::Byte, R8, R10, HEADER + 6);
@@ -188,8 +191,8 @@ fn ipv6(code: &mut Assembler, parts: &Parts) {
     code.set(R7, 40);
 }
 
-/// Emits a copy of packet bytes, counted from the network header, to the stack. Jumps to
-/// `too_short` if the packet ends earlier.
+/// Emits code that copies packet bytes to the stack, from an offset relative to the network header.
+/// It jumps to `too_short` if the packet ends earlier.
 fn read_packet(code: &mut Assembler, from: i32, to: i16, count: i32, too_short: Label) {
     code.set(R2, from);
     read_packet_at_r2(code, to, count, too_short);
@@ -213,7 +216,8 @@ fn read_packet_at_r2(code: &mut Assembler, to: i16, count: i32, too_short: Label
     code.jump_if(R0, Condition::Differs, 0, too_short);
 }
 
-/// Emits the prefix lookup. Falls through only if the entry is a profile, which is then in `R9`.
+/// Emits the prefix lookup. The code falls through only if the prefix has protocol and port rules,
+/// whose ID is then in `R9`.
 fn look_up_prefix(code: &mut Assembler, map: RawFd) {
     code.map(R1, map);
     code.point_to(R2, PREFIX_KEY);
@@ -224,7 +228,8 @@ fn look_up_prefix(code: &mut Assembler, map: RawFd) {
     code.jump_if(R9, Condition::Equal, PASS.cast_signed(), LEAVE);
 }
 
-/// Emits the service lookup: of the matching services of profile `R9`, the highest rank wins.
+/// Emits the protocol and port lookup in the rule set whose ID is in `R9`. The match with the
+/// highest priority wins.
 fn services(code: &mut Assembler, parts: &Parts) {
     code.store(Width::Word, R10, SERVICE_PROFILE, R9);
     // The protocol occupies two bytes of the key, the first of which is 0.
@@ -263,8 +268,8 @@ fn look_up_port(code: &mut Assembler, parts: &Parts, port: i16) {
     look_up_service(code, parts);
 }
 
-/// Emits a lookup that leaves a pointer to the service entry in `R0`. Every profile should match
-/// every packet; otherwise the packet passes.
+/// Emits a lookup that leaves a pointer to the service map entry in `R0`. Every rule set should
+/// match every packet; if nothing matches, the packet is not captured.
 fn look_up_service(code: &mut Assembler, parts: &Parts) {
     code.map(R1, parts.services);
     code.point_to(R2, SERVICE_KEY);

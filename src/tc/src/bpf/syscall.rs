@@ -34,7 +34,7 @@ pub(super) type Name = [u8; 16];
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Attached {
     pub(super) program: u32,
-    /// ID of the link, or 0 if the program was attached without one.
+    /// ID of the BPF link, or 0 if the program was attached without one.
     pub(super) link: u32,
 }
 
@@ -119,7 +119,7 @@ pub(super) struct LinkInfo {
     pub(super) id: u32,
     pub(super) program: u32,
     padding: u32,
-    /// Index of the link's interface, or 0 if that is gone.
+    /// Index of the interface that the BPF link is attached to, or 0 if the interface is gone.
     pub(super) interface: u32,
     attach_type: u32,
 }
@@ -223,8 +223,8 @@ pub(super) fn load(
     })
 }
 
-/// Attaches a program last on the egress of an interface in the calling thread's namespace. Closing
-/// the link's last descriptor detaches it.
+/// Attaches a program after all others on the egress of an interface in the calling thread's
+/// namespace. Returns a BPF link; closing its last descriptor detaches the program.
 pub(super) fn attach(program: BorrowedFd<'_>, interface: u32) -> Result<OwnedFd, Errno> {
     let mut attributes = LinkCreate {
         program: number(program),
@@ -254,7 +254,7 @@ pub(super) fn detach(link: BorrowedFd<'_>) -> Result<(), Errno> {
     unsafe { call(LINK_DETACH, &mut attributes).map(drop) }
 }
 
-/// Opens a link by ID. Requires `CAP_SYS_ADMIN`.
+/// Opens a BPF link by ID. Requires `CAP_SYS_ADMIN`.
 pub(super) fn link_by_id(id: u32) -> Result<OwnedFd, Errno> {
     by_id(LINK_BY_ID, id)
 }

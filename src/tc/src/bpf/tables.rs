@@ -55,7 +55,8 @@ impl Tables {
         })
     }
 
-    /// Sets the verdicts for a block of a profile; `None` removes the entry.
+    /// Sets the verdicts for a protocol and port block in the rule set `profile`; `None` removes
+    /// the entry.
     pub(crate) fn set_service(
         &self,
         profile: Profile,

@@ -22,7 +22,8 @@ use longhaul_shaping::{
 const TAKEN: i32 = 7;
 const PASSED: i32 = -1;
 
-/// Returns an unattached capture, or skips the test if this user cannot load programs.
+/// Returns a `Capture` that is not attached to an interface, or skips the test if this user cannot
+/// load BPF programs.
 fn capture() -> Option<Capture> {
     match abilities::probe().tcx {
         Ability::Present => Some(Capture::new().unwrap()),
@@ -150,7 +151,7 @@ fn longest_prefix_wins() {
 }
 
 #[test]
-fn neighbour_discovery_and_non_ip_pass() {
+fn neighbour_discovery_and_non_ip_are_not_captured() {
     let Some(capture) = capture() else { return };
     let program = load(&capture);
     capture
@@ -318,10 +319,10 @@ fn both_ways(rank: u32, taken: bool) -> Verdicts {
     }
 }
 
-/// The oracle's rows only have narrow port ranges, so this test uses a range that spans the upper
-/// half of all ports.
+/// Covers a port range that spans the upper half of all ports, since the randomised test only
+/// generates narrow ranges.
 #[test]
-fn higher_rank_wins_for_wide_blocks() {
+fn match_priority_holds_for_wide_port_ranges() {
     let Some(capture) = capture() else { return };
     let profile = Profile::nth(0);
     let upper = Block::Ports {

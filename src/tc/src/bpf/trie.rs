@@ -55,7 +55,8 @@ struct Batch {
     flags: u64,
 }
 
-/// A trie for longest-prefix lookups. Keys start with their length in bits; values are two numbers.
+/// A BPF map for longest-prefix lookups. Keys start with their prefix length in bits; each value is
+/// a pair of integers.
 #[derive(Debug)]
 pub(super) struct Trie<const KEY: usize>(OwnedFd);
 

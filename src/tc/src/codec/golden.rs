@@ -1,4 +1,5 @@
-//! Compares the codec with bytes that iproute2 6.1 sent, and with a second decoder.
+//! Compares the encoded netlink messages with those that iproute2 6.1 sent, and checks them with an
+//! independent decoder.
 //!
 //! Each test quotes its command. The requests were captured with `strace -e trace=sendmsg -e
 //! write=3 tc …` in a namespace, on a kernel that rejects netem and skbedit.
@@ -191,7 +192,7 @@ fn netem_64_bit_rate_matches_iproute2() {
 }
 
 #[test]
-fn second_decoder_reads_netem() {
+fn independent_decoder_parses_netem_options() {
     let netem = Netem {
         seed: Some(7),
         ..Netem::delay(Delay::from_nanos(12_345_678))

@@ -21,10 +21,10 @@ const TCA_HTB_CEIL64: u16 = 7;
 const VERSION: u32 = 3;
 /// Divisor for default quanta. Unused, since every class sets its own.
 const RATE_TO_QUANTUM: u32 = 10;
-/// With this link layer the kernel computes rates itself and needs no rate table.
+/// `TC_LINKLAYER_ETHERNET`, with which the kernel computes rates itself and needs no rate table.
 const LINKLAYER_ETHERNET: u8 = 1;
 
-/// Encodes the options of a root qdisc that sends unclassified packets directly.
+/// Encodes the options of an HTB root qdisc that sends unclassified packets without shaping them.
 pub(crate) fn root_options() -> Vec<u8> {
     let init = words([VERSION, RATE_TO_QUANTUM, 0, 0, 0]);
     Writer::default().attribute(TCA_HTB_INIT, &init).finish()

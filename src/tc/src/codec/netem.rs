@@ -1,4 +1,5 @@
-//! Options of a netem qdisc. They are always sent in full, because the kernel keeps omitted ones.
+//! Encodes and decodes netem qdisc options. All options are always sent, because the kernel keeps
+//! the old value of an omitted one.
 
 use super::attributes::{Fields, Writer, find, long_number, words};
 use super::{TICK_NS, Truncated};
@@ -93,7 +94,8 @@ fn loss_model(chain: LossChain) -> Writer {
 
 /// Encodes `struct tc_netem_rate`; a rate of zero means no limit.
 ///
-/// Without cells the kernel stores but ignores the cell overhead, so that field carries the mark.
+/// If the cell size is zero, the kernel stores but ignores the cell overhead. That field then
+/// carries `mark`, which encodes settings that the kernel does not report back.
 fn rate_structure(shape: Option<RateShape>, mark: u32) -> Vec<u8> {
     let Some(RateShape {
         rate,

@@ -50,10 +50,10 @@ pub(crate) struct Object {
     pub(crate) parent: Handle,
     /// For filters: preference in the upper half, protocol in network order in the lower.
     pub(crate) info: u32,
-    /// `htb`, `netem`, `u32`, …; empty where the kernel does not need it.
+    /// The object's type, such as `htb`, `netem` or `u32`; empty where the kernel does not need it.
     pub(crate) kind: String,
     pub(crate) options: Option<Vec<u8>>,
-    /// For filters: the chain, which is 0 for all of longhaul's.
+    /// For filters: the tc chain index. longhaul only uses chain 0.
     pub(crate) chain: u32,
 }
 

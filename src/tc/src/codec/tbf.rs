@@ -18,10 +18,10 @@ const PEAK: Rate = Rate::from_bits_per_second(1_000_000_000_000);
 /// Size of `struct tc_ratespec`.
 const RATE_STRUCTURE: usize = 12;
 
-/// Encodes the options of a bucket with a burst of `burst` bytes.
+/// Encodes the options of a token bucket with a burst of `burst` bytes.
 ///
-/// The burst must fit a whole packet of the interface: longer segments are split, and other longer
-/// packets are dropped. `split_above` lowers that length without lowering the burst.
+/// The burst must fit a whole packet of the interface: the kernel splits longer GSO packets and
+/// drops other longer packets. `split_above` lowers that size threshold without lowering the burst.
 pub(crate) fn options(bucket: &Bucket, burst: u32, split_above: Option<u32>) -> Vec<u8> {
     let bytes = bucket.rate.bytes_per_second();
     let time = u128::from(burst) * 1_000_000_000 / u128::from(bytes.max(1));

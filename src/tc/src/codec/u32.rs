@@ -4,7 +4,7 @@ use super::attributes::{Fields, NESTED, Writer, find, number, read, text, words}
 use super::{Handle, Truncated};
 
 pub(crate) const KIND: &str = "u32";
-/// Table number that refers to a list's root table, whatever its real number.
+/// `TC_U32_ROOT`: refers to a filter list's root hash table, whatever its real number.
 pub(crate) const TOP: u32 = 0xfff0_0000;
 
 const TCA_U32_CLASSID: u16 = 1;
@@ -49,12 +49,12 @@ pub(crate) enum Verdict {
     Class(Handle),
     /// Redirect the packet to another interface, optionally setting its priority.
     Redirect {
-        /// The priority: a class of that interface's qdisc.
+        /// The packet priority to set, which selects a class of the target interface's qdisc.
         priority: Option<Handle>,
         interface: u32,
     },
     Link {
-        /// The table, as the upper 12 bits of a handle.
+        /// The linked hash table, as the upper 12 bits of a handle.
         table: u32,
         hash: Hash,
     },
@@ -87,7 +87,7 @@ impl KeyMatch {
 pub(crate) struct Hash {
     /// Mask of the hashed bits, in network order.
     pub(crate) mask: u32,
-    /// The offset of the 32 bits from the start of the network header.
+    /// Byte offset of the hashed 32-bit word from the start of the network header.
     pub(crate) offset: u16,
 }
 

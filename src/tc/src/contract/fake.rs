@@ -1,4 +1,5 @@
-//! Tests against the fake: the contract, invalid rows, and rollback at every failure point.
+//! Tests against the in-memory fake kernel: the contract suite, invalid impairments, and rollback
+//! at every failure point.
 
 use super::*;
 use crate::{ApplyError, FakeTc};
@@ -73,7 +74,7 @@ fn unchanged_paths_are_untouched() {
     assert_eq!(change(10, 33), split);
 }
 
-/// Returns the error for a row, asserting that both back-ends agree.
+/// Returns the error from applying `row`, if any, asserting that both back-ends agree.
 fn refusal(row: &Row) -> Option<String> {
     let [netem, userspace] = [Backend::Netem, Backend::Userspace].map(|backend| {
         desired(row, backend, &Abilities::all(), &State::default())

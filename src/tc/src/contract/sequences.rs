@@ -1,5 +1,5 @@
-//! Property tests of row sequences: every operation is valid, and no impaired packet is missed
-//! during a change.
+//! Property tests that apply sequences of impairments: every operation is valid, and no packet
+//! escapes impairment during a change.
 
 use std::cmp::Reverse;
 
@@ -14,7 +14,7 @@ fn abilities(tcx: bool) -> Abilities {
     if tcx { Abilities::all() } else { without_tcx() }
 }
 
-/// Returns `true` if `table` and all its parents are linked.
+/// Returns `true` if the hash table `table` is reachable from the root through link rules.
 fn is_linked(state: &State, table: Table) -> bool {
     std::iter::successors(Some(table), |table| table.above().map(|(above, _)| above))
         .all(|table| state.contains(&Key::Capture(FilterKey::Link(table))))
@@ -35,8 +35,8 @@ fn rules(state: &State) -> Vec<(Pattern, Table, bool)> {
         .collect()
 }
 
-/// Returns `true` if a packet is captured by the program or, if that passes it, by the first
-/// matching rule.
+/// Returns `true` if a packet is captured, either by the BPF program or else by the first matching
+/// filter rule.
 fn takes(state: &State, rules: &[(Pattern, Table, bool)], probe: &Probe) -> bool {
     let fitting = rules.iter().filter(|(pattern, ..)| probe.fits(pattern));
     // Longest prefix first; then by table, because subtables come after the rules of their bucket;

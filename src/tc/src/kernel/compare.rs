@@ -14,9 +14,9 @@ use longhaul_shaping::{
     Exempt, Family, HashField, Pattern, PortBlock, Portion, Rank, Side, Transport,
 };
 
-/// A key that reads 16 MiB past the header, which aborts this list without a verdict so that the
-/// next list sees the packet. No action does that: "continue" tries the next rule, and "ok" ends
-/// all lists.
+/// A u32 key that reads 16 MiB past the header, which aborts the current filter list without a
+/// verdict so that the next list sees the packet. No tc action does that: "continue" tries the next
+/// rule, and "ok" ends all lists.
 const BEYOND_EVERY_PACKET: KeyMatch = KeyMatch::new(0, 0, 0x00ff_fffc);
 /// Matches an IPv4 header of five words, i.e. without options.
 const NO_OPTIONS: KeyMatch = KeyMatch::new(0x0f00_0000, 0x0500_0000, 0);
@@ -156,8 +156,8 @@ fn port_keys(
     keys
 }
 
-/// Reconstructs the pattern of a rule of `rank` from its keys. Returns `None` if longhaul would not
-/// create such keys.
+/// Reconstructs a rule's pattern from its u32 keys and its match priority `rank`. Returns `None` if
+/// longhaul would not create such keys.
 pub(super) fn pattern(family: Family, rank: Rank, found: &[KeyMatch]) -> Option<Pattern> {
     let first = i32::from(destination_offset(family));
     let address_keys = found

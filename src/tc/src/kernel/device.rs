@@ -12,10 +12,10 @@ use longhaul_shaping::DeviceKind;
 
 /// Name of the device; for a veth pair, of the end that packets are redirected to.
 pub(super) const NAME: &str = "lh0";
-/// Name of the pair's other end, from which the delay line reads.
+/// Name of the veth pair's second end, from which the delay line reads.
 pub(super) const FAR_NAME: &str = "lh1";
 
-/// Names of the devices that serve one interface.
+/// Names of the devices that longhaul creates to impair one interface.
 #[derive(Debug, Clone)]
 pub(super) struct Names {
     pub(super) near: String,
@@ -39,7 +39,7 @@ impl Names {
         }
     }
 
-    /// Returns the names of the pair for a delay line that runs next to netem.
+    /// Returns the veth pair's names for a delay line that runs alongside netem.
     pub(super) fn beside_netem() -> Self {
         Self {
             near: "lh2".to_owned(),
@@ -118,8 +118,8 @@ fn foreign(device: Link) -> TcError {
     }
 }
 
-/// Formats a device alias from its marker, its interface, and whether longhaul owns the interface's
-/// `clsact`.
+/// Formats a device's alias: longhaul's marker, the impaired interface, and whether longhaul owns
+/// that interface's `clsact` qdisc.
 pub(super) fn alias(device: &str, interface: &str, owns_hook: bool) -> String {
     let hook = if owns_hook { ":clsact" } else { "" };
     format!("{device}:{interface}{hook}")
@@ -134,7 +134,7 @@ pub(super) fn read_alias<'a>(device: &str, alias: &'a str) -> Option<(&'a str, b
     Some((fields.next()?, fields.next() == Some("clsact")))
 }
 
-/// Creates the device without addresses, marks it as longhaul's and sets it up.
+/// Creates the device without addresses, marks it as longhaul's and brings it up.
 pub(super) fn make(
     connection: &mut Connection,
     kind: DeviceKind,

@@ -26,7 +26,7 @@ fn unfit(interface: &str, why: String) -> Result<(), TcError> {
     })
 }
 
-/// Like [`examine`], for an interface served by the devices with the given names.
+/// Like [`examine`], but with the given `names` for longhaul's devices.
 pub(super) fn examine_with(names: &device::Names, interface: &str) -> Result<(), TcError> {
     let mut connection = Connection::open()?;
     if [device::NAME, device::FAR_NAME].contains(&interface) {

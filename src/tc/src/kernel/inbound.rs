@@ -21,7 +21,7 @@ use longhaul_core::units::Span;
 use longhaul_shaping::{Bucket, DeviceKind, Family, Key, Operation, Setting};
 
 const NAME: &str = "lhin0";
-/// First field of the device's alias, followed by the interface.
+/// Marker at the start of the downlink device's alias, followed by the interface name.
 const MARK: &str = "longhaul-in";
 /// The tc preference of the IPv4 filter list, which sorts after commonly used values. The IPv6 list
 /// uses the next value.
@@ -31,9 +31,9 @@ const ETHERNET_HEADER: u32 = 14;
 const USUAL_MTU: u32 = 1_500;
 /// Maximum lateness of kernel timers on a busy machine, in milliseconds.
 const MAX_TIMER_LAG_MS: u64 = 2;
-/// Queues of up to this many bytes split all large segments, because they would otherwise drop a
-/// whole segment even if part of it fits. In longer queues this hardly matters, and splitting would
-/// limit their throughput.
+/// Queues of up to this many bytes split all GSO packets, because they would otherwise drop a whole
+/// one even if part of it fits. In longer queues this hardly matters, and splitting would limit
+/// their throughput.
 const MAX_SPLITTING_QUEUE: u32 = 4 << 20;
 
 /// The parts of the downlink that exist in the kernel.
@@ -102,8 +102,8 @@ impl Inbound {
     }
 }
 
-/// Executes an operation on the device and its queue, or on a filter. `index` is that of
-/// `interface`, if it exists.
+/// Executes an operation on the downlink's device and queue, or on one of its filters. `index` is
+/// the interface index of `interface`, if it exists.
 pub(super) fn execute(
     connection: &mut Connection,
     operation: &Operation,
@@ -166,7 +166,8 @@ pub(super) fn execute(
     }
 }
 
-/// Builds the filter for a sender's packets. The kernel assigns the handle of a `new` one.
+/// Builds the ingress filter for a sender's packets. If `new` is set, the kernel assigns the
+/// handle.
 fn filter(
     operation: &Operation,
     sender: IpNet,
@@ -260,13 +261,13 @@ fn sender(object: &Object, rule: &Rule, device: u32) -> Option<IpNet> {
     (keys(&net) == rule.keys).then_some(net)
 }
 
-/// Returns `true` if an ingress filter is in one of longhaul's lists.
+/// Returns `true` if an ingress filter is in one of longhaul's filter lists.
 pub(super) fn is_ours(object: &Object) -> bool {
     let preferences = Family::ALL.map(|family| PREFERENCE + family as u16);
     object.kind == KIND && preferences.contains(&object.preference())
 }
 
-/// Finds the downlink's device, if it serves `interface`.
+/// Finds the downlink's device, if it was created for `interface`.
 fn find(connection: &mut Connection, interface: &str) -> Result<Option<Link>, TcError> {
     Ok(link::find(connection, NAME)?.filter(|link| serves(link) == Some(interface)))
 }
@@ -291,7 +292,8 @@ fn make(connection: &mut Connection, interface: &str) -> Result<Link, TcError> {
     Ok(made)
 }
 
-/// Returns the bytes sent during the maximum timer lag. A smaller burst would lower the rate.
+/// Returns the number of bytes that the link sends during the worst-case timer delay. A burst size
+/// below this would lower the rate.
 fn sent_between_timers(bucket: &Bucket) -> u32 {
     let bytes = bucket.rate.bytes_per_second() / 1_000 * MAX_TIMER_LAG_MS;
     u32::try_from(bytes).unwrap_or(u32::MAX)

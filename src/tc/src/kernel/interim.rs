@@ -29,11 +29,11 @@ use longhaul_shaping::{
 
 /// Names of the veth pair: the end that packets are redirected to, and the end that the line reads.
 const NAMES: [&str; 2] = ["lh2", "lh3"];
-/// First field of the device's alias, followed by the interface and, if the interim owns it,
-/// `clsact`.
+/// Marker at the start of the device's alias, followed by the interface name and, if the temporary
+/// delay line owns that qdisc, `clsact`.
 const MARK: &str = "longhaul-interim";
 
-/// A temporary delay line that replaces the regular one.
+/// A temporary delay line that keeps packets delayed while the regular one is recreated.
 pub struct Interim {
     interface: String,
     line: Line,
@@ -42,7 +42,8 @@ pub struct Interim {
 
 impl Interim {
     /// Captures all packets of `interface` and impairs them according to `row`. The regular filters
-    /// see no packets from now on; a capture program still runs first and passes on the rest.
+    /// see no packets from now on. A BPF capture program still runs first, so only the packets that
+    /// it passes arrive here.
     pub fn start(interface: &str, row: &Row) -> Result<Self, TcError> {
         let mut connection = Connection::open()?;
         tidy(interface)?;
@@ -109,7 +110,8 @@ impl Interim {
     }
 }
 
-/// Removes the leftovers of an interim, unless another process is still using it.
+/// Removes the kernel objects left by a temporary delay line, unless another process is still using
+/// them.
 pub fn tidy(interface: &str) -> Result<(), TcError> {
     let mut connection = Connection::open()?;
     let links = link::list(&mut connection)?;
@@ -119,7 +121,8 @@ pub fn tidy(interface: &str) -> Result<(), TcError> {
     }
 }
 
-/// Finds the device of an interim whose process is gone, and the interface that it served.
+/// Finds the device of a temporary delay line whose process is gone, and the interface that it was
+/// created for.
 pub(super) fn left(links: &[Link]) -> Option<(&Link, &str)> {
     let device = links
         .iter()
@@ -130,7 +133,7 @@ pub(super) fn left(links: &[Link]) -> Option<(&Link, &str)> {
     (!listens(&sockets, far.index)).then_some((device, interface))
 }
 
-/// Deletes the filters, `clsact` qdisc and device of an interim.
+/// Deletes the filters, `clsact` qdisc and device of a temporary delay line.
 pub(super) fn remove(
     connection: &mut Connection,
     links: &[Link],
@@ -150,8 +153,8 @@ pub(super) fn remove(
     Ok(connection.execute_one(link::delete(device))?)
 }
 
-/// Transfers ownership of the `clsact` qdisc to the regular state if that state uses it, or removes
-/// the qdisc if it is unused.
+/// Hands the `clsact` qdisc over to longhaul's regular setup if that uses it, or removes the qdisc
+/// if it is unused.
 fn leave_hook(connection: &mut Connection, outer: &Link) -> Result<(), TcError> {
     let filters = filters_at(connection, outer.index, Handle::EGRESS)?;
     let is_used = filters

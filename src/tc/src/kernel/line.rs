@@ -1,7 +1,7 @@
-//! Starts the delay line and maintains its table, for the kernel adapter.
+//! Starts the user-space delay line and maintains its destination table, for `KernelTc`.
 //!
-//! With netem, a line only handles packets whose impairment depends on their receiver. Filters on
-//! netem's device redirect those to a separate veth pair.
+//! With the netem back-end, the delay line only handles packets whose impairment depends on their
+//! receiver. Filters on netem's device redirect those to a separate veth pair.
 
 use super::device::{self, Names};
 use super::read::Snapshot;
@@ -17,7 +17,7 @@ pub(super) struct RunningLine {
     device: u32,
     /// Names of the veth pair that feeds the line.
     pub(super) names: Names,
-    /// The pair's drop count when the line started.
+    /// The veth pair's drop count when the delay line started.
     pub(super) lost_before: u64,
 }
 

@@ -24,7 +24,7 @@ pub(super) enum Medium {
 /// `IFLA_XFRM_COLLECT_METADATA` of `linux/if_link.h`.
 const XFRM_COLLECT_METADATA: u16 = 3;
 
-/// Advice for interfaces that only netem supports.
+/// Error message suffix for interfaces that only the netem back-end supports.
 const NETEM_ADVICE: &str = "or use a kernel with netem (`longhaul doctor` tells)";
 
 /// The reason why the delay line does not support an interface.
@@ -47,7 +47,8 @@ pub fn examine_for_line(interface: &str) -> Result<(), TcError> {
     detect(&mut Connection::open()?, interface).map(drop)
 }
 
-/// Returns the medium of `interface`, or an error if the user-space delay line does not support it.
+/// Returns the link-layer framing of `interface`, or an error if the user-space delay line does not
+/// support it.
 pub(super) fn detect(connection: &mut Connection, interface: &str) -> Result<Medium, TcError> {
     let link = link::get(connection, interface)?.ok_or_else(|| TcError::no_interface(interface))?;
     read(&link).map_err(|why| TcError::Unfit {

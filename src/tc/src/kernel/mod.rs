@@ -64,10 +64,10 @@ pub(crate) fn recognised(objects: &[(u32, super::codec::u32::Options)]) -> Resul
     Ok(())
 }
 
-/// Maximum time a table stays busy after the last link to it is deleted: the kernel frees links
-/// after a grace period.
+/// Maximum time a u32 hash table stays busy after the last rule that links to it is deleted. The
+/// kernel frees such rules after an RCU grace period.
 const GRACE: Duration = Duration::from_secs(5);
-/// Maximum age at which a snapshot is reused.
+/// Maximum age at which a cached snapshot of the kernel state is reused.
 const MAX_SNAPSHOT_AGE: Duration = Duration::from_secs(1);
 const GRACE_POLL: Duration = Duration::from_millis(2);
 
@@ -83,12 +83,14 @@ pub struct KernelTc {
     line: Option<RunningLine>,
     /// The other nodes on the interface's link, if known.
     neighbours: Vec<Neighbour>,
-    /// The last snapshot and the time at which reading it began. It is cleared when it is used.
+    /// The last snapshot of the kernel state, and the time at which reading it began. It is used at
+    /// most once.
     read: Option<(Instant, Snapshot)>,
     capture: Option<Capture>,
-    /// True if the capture program lets the line's packets pass, on an interface without a qdisc.
+    /// True if packets that the delay line emits may pass through the egress hook again. This
+    /// requires BPF capture and an interface without a qdisc.
     kernel_segments: bool,
-    /// Snapshot for the next execution.
+    /// Kernel state that was read in advance for the next call to `execute`.
     ready: Option<Snapshot>,
 }
 
@@ -187,8 +189,8 @@ impl KernelTc {
             .collect()
     }
 
-    /// Deletes unlinked tables, retrying while the kernel still counts a link that it has not freed
-    /// yet.
+    /// Deletes unreferenced hash tables, retrying while the kernel still counts a reference from a
+    /// deleted link rule.
     fn delete_unused(&mut self, mut requests: Vec<Request>) -> Result<(), TcError> {
         let deadline = Instant::now() + GRACE;
         loop {
@@ -263,7 +265,7 @@ impl KernelTc {
         }
     }
 
-    /// Removes the hook if longhaul created it and no other program uses it.
+    /// Removes the `clsact` qdisc if longhaul created it and no other program uses it.
     fn remove_hook(
         &mut self,
         clsact: &Object,
@@ -324,7 +326,8 @@ impl Stage {
 }
 
 impl Drop for KernelTc {
-    /// Removes the capture rules, since nothing would receive their packets without the line.
+    /// Removes the capture rules, since nothing would receive their packets once the delay line has
+    /// stopped.
     fn drop(&mut self) {
         if self.line.is_some() {
             // Errors cannot be reported here; the supervisor of this process cleans up again.

@@ -26,8 +26,8 @@ pub(super) fn filters_at(
     dump(connection, &at, RouteNetlinkMessage::GetTrafficFilter)
 }
 
-/// Ignores the error of deleting something absent: `ENOENT` for a list or filter, `EINVAL` for a
-/// `clsact` qdisc.
+/// Ignores the error from deleting an object that does not exist: `ENOENT` for a filter or filter
+/// list, `EINVAL` for a `clsact` qdisc.
 pub(super) fn unless_absent(result: Result<(), NetlinkError>) -> Result<(), TcError> {
     match result {
         Err(error) if matches!(error.errno(), Some(libc::ENOENT | libc::EINVAL)) => Ok(()),

@@ -37,7 +37,7 @@ const GET_STRINGS: u32 = 0x1b;
 const SET_FEATURES: u32 = 0x3b;
 const FEATURE_STRINGS: u32 = 4;
 const NAME_SIZE: usize = 32;
-/// Upper bound on the number of features.
+/// Upper bound on the number of ethtool features that a device reports.
 const MAX_FEATURES: usize = 1024;
 
 pub(super) fn restrict(device: &str) -> Result<(), TcError> {

@@ -1,4 +1,4 @@
-//! Updates and reads the capture program's maps and attachment, for the kernel adapter.
+//! Updates and reads the BPF capture program's maps and attachment, for `KernelTc`.
 
 use super::KernelTc;
 use super::medium::{self, Medium};
@@ -7,7 +7,7 @@ use crate::TcError;
 use crate::bpf::{Capture, Place};
 use longhaul_shaping::{Abilities, Ability, Caught, Key, Operation, Setting, State, Target};
 
-/// Adjusts `abilities` for the filters that other programs have attached to `interface`.
+/// Disables BPF capture in `abilities` if other programs have attached filters to `interface`.
 ///
 /// The capture program would redirect packets before those filters see them, although they may
 /// translate addresses or do accounting. longhaul's tc filters run after them instead.

@@ -28,14 +28,16 @@ pub(super) enum Hook {
 pub(super) struct FilterBook {
     pub(super) handles: BTreeMap<FilterKey, u32>,
     pub(super) settings: BTreeMap<FilterKey, Setting>,
-    /// Handles in use, except those of tables.
+    /// Filter handles in use, except those of hash tables.
     pub(super) used: BTreeSet<u32>,
     /// Table numbers in use, by longhaul or other programs.
     pub(super) tables: BTreeSet<u32>,
     pub(super) others: usize,
-    /// Number of `others` that belong to an [`Interim`](super::Interim).
+    /// Number of the filters counted in `others` that belong to a temporary delay line
+    /// ([`Interim`](super::Interim)).
     pub(super) passing: usize,
-    /// True if one of the `others` is a u32 filter, whose tables share numbers with longhaul's.
+    /// True if another program has a u32 filter here, whose hash tables share a number space with
+    /// longhaul's.
     pub(super) other_u32: bool,
 }
 
@@ -43,7 +45,7 @@ pub(super) struct FilterBook {
 pub(super) struct Snapshot {
     pub(super) interface: Option<u32>,
     pub(super) device: Option<Device>,
-    /// Near end of the veth pair that feeds a delay line next to netem.
+    /// The veth end that packets are redirected to, for a delay line that runs alongside netem.
     pub(super) side: Option<Device>,
     pub(super) hook: Hook,
     pub(super) capture: FilterBook,
@@ -210,7 +212,7 @@ fn hook(connection: &mut Connection, qdiscs: &mut Qdiscs, interface: u32) -> Res
 }
 
 /// Counts the ingress filters of other programs. longhaul's own filters are not counted, but they
-/// also occupy table numbers and keep all tables of the hook alive.
+/// also occupy table numbers and keep all hash tables of the `clsact` qdisc alive.
 fn others_among(ingress: &[Object]) -> FilterBook {
     let mut book = FilterBook::default();
     for object in ingress {

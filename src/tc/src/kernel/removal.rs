@@ -103,8 +103,8 @@ struct OwnDevice {
 }
 
 impl OwnDevice {
-    /// Returns `None` for foreign links. longhaul's devices are never up before they have their
-    /// alias.
+    /// Recognises one of longhaul's devices, or returns `None` for any other link. longhaul never
+    /// brings a device up before setting its alias.
     fn from_link(link: &Link) -> Option<Self> {
         if !device::Names::is_near(&link.name)
             || !matches!(link.kind.as_deref(), Some("ifb" | "veth"))
@@ -154,7 +154,8 @@ impl Sweeper<'_> {
         }
     }
 
-    /// Removes longhaul's lists from an interface, and its `clsact` if longhaul owns it.
+    /// Removes longhaul's filter lists from an interface, and its `clsact` qdisc if longhaul owns
+    /// it.
     fn interface(&mut self, link: &Link, device: Option<&OwnDevice>) -> Result<(), TcError> {
         let filters = filters_at(self.connection, link.index, Handle::EGRESS)?;
         let mut found = false;
@@ -251,8 +252,8 @@ impl Sweeper<'_> {
         Ok(!list.is_empty())
     }
 
-    /// Executes the requests and records the outcome. Retries tables, which stay busy briefly after
-    /// their last link is deleted.
+    /// Executes the requests and records the outcome. Retries deleting hash tables, which stay busy
+    /// briefly after the last rule that links to them is deleted.
     fn attempt(&mut self, what: String, requests: &[Request]) {
         let deadline = Instant::now() + GRACE;
         for request in requests.iter().filter(|_| !self.dry) {

@@ -15,19 +15,20 @@ use longhaul_shaping::{ClassId, Exempt, Family, FilterKey, Rank, Table, Target, 
 
 /// The tc preference of the IPv4 filter list. The IPv6 list uses the next value.
 const PREFERENCE: u16 = 19_528;
-/// The tc preference of the interim delay line's IPv4 filter, which runs before the regular lists.
-/// IPv6 uses the next value.
+/// The tc preference of the temporary delay line's IPv4 filter, which runs before the regular
+/// filter lists. IPv6 uses the next value.
 pub(super) const INTERIM_PREFERENCE: u16 = 19_526;
-/// First number of each family's top-level tables. All are below 0x800, where kernel-assigned
-/// numbers begin.
+/// First table number of the per-prefix-length hash tables, for IPv4 and IPv6. All are below 0x800,
+/// where kernel-assigned numbers begin.
 const LENGTH_TABLES: [u32; 2] = [0x100, 0x200];
 /// Numbers available for subtables.
 pub(super) const SUBTABLES: RangeInclusive<u32> = 0x300..=0x7ff;
-/// First of the table numbers that the kernel assigns to the roots of lists.
+/// First table number that the kernel assigns to the root tables of filter lists.
 const FIRST_KERNEL_TABLE: u32 = 0x800;
-/// Node of the first link in the root table, for the longest prefix. Exemptions come before it.
+/// The u32 node ID of the root table's first link rule, which is for the longest prefix. Exemption
+/// rules come before it.
 const FIRST_LINK: u32 = 0x10;
-/// Nodes for links within buckets, after all rules.
+/// The u32 node IDs for links to subtables, which come after all other rules in a bucket.
 const BUCKET_LINKS: RangeInclusive<u32> = 0xff0..=0xfff;
 const BUCKETS: u32 = 256;
 
@@ -48,7 +49,8 @@ pub(super) fn family_of(found: u16) -> Option<Family> {
         .find(|family| preference(*family) == found)
 }
 
-/// Returns `true` if a filter belongs to an interim delay line.
+/// Returns `true` if a filter belongs to the temporary delay line that is used while the regular
+/// one is recreated.
 pub(super) fn is_interim_filter(object: &Object) -> bool {
     Family::ALL
         .iter()
@@ -72,13 +74,13 @@ pub(super) trait Handles {
     fn handle(&self, table: Table) -> Option<u32>;
 }
 
-/// Returns the node numbers that rules of `rank` may use.
+/// Returns the u32 node IDs that rules with match priority `rank` may use.
 fn nodes(rank: Rank) -> RangeInclusive<u32> {
     let (first, last) = rank.places();
     u32::from(first)..=u32::from(last)
 }
 
-/// Returns the table and bucket of a rule, exemption or link, and the node numbers that it may use.
+/// Returns the table and bucket of a rule, exemption or link, and the u32 node IDs that it may use.
 pub(super) fn location(
     key: &FilterKey,
     handles: &impl Handles,
@@ -106,7 +108,7 @@ pub(super) fn location(
     }
 }
 
-/// longhaul's device and its root qdisc, as rules refer to them.
+/// The target of capture rules: longhaul's device and its root qdisc.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Detour {
     pub(super) device: u32,
@@ -181,7 +183,8 @@ pub(super) const fn class_handle(root: Handle, class: ClassId) -> Handle {
     Handle::new(root.major(), class.minor())
 }
 
-/// Returns the class of a handle under the root qdisc of this or an earlier release.
+/// Returns the class that `handle` refers to, accepting the root qdisc handle of this or an earlier
+/// release.
 pub(super) fn class_of(handle: Handle) -> Option<ClassId> {
     let is_own = [htb::ROOT, htb::FORMER_ROOT]
         .iter()
@@ -198,7 +201,7 @@ pub(super) enum Found {
     /// A longhaul object, with its target if it is a rule.
     Ours(FilterKey, Option<Target>),
     Top,
-    /// An object in an unlinked table, which is deleted with the table.
+    /// An object in an orphaned hash table, which is deleted with the table.
     Unused,
     /// An object that longhaul would never create.
     Foreign,
@@ -217,7 +220,7 @@ impl Handles for Tables {
 }
 
 impl Tables {
-    /// Identifies the tables of a `family`'s list by following the links among its objects.
+    /// Identifies the hash tables in one address family's filter list by following its link rules.
     pub(super) fn from_list<'a>(
         family: Family,
         objects: impl Iterator<Item = (u32, &'a Options)>,

@@ -1,4 +1,5 @@
-//! [`sweep`]: forcibly removes an interface's longhaul state, for supervisors.
+//! [`sweep`]: forcibly removes an interface's longhaul state, so that a supervising process can
+//! clean up after a failed one.
 
 use netlink_packet_route::RouteNetlinkMessage;
 

@@ -37,8 +37,8 @@ const FILTERS: &[CaptureMethod] = &[BY_FILTERS];
 const PROGRAM: &[CaptureMethod] = &[BY_PROGRAM];
 const BOTH: &[CaptureMethod] = &[BY_FILTERS, BY_PROGRAM];
 
-/// Re-runs the calling test in new namespaces for each capture method. Returns a lab inside those,
-/// and `None` outside.
+/// Re-runs the calling test in new namespaces for each capture method. Returns the test network in
+/// each re-run, and `None` in the original process.
 fn lab(kinds: &[CaptureMethod]) -> Option<Lab> {
     inside(kinds).then(Lab::new)
 }
@@ -140,7 +140,8 @@ fn everything() -> String {
     uncounted(&commands.map(run).join("\n"))
 }
 
-/// Strips the one counter that tc prints among HTB options.
+/// Removes the packet counter that `tc` prints among the HTB options, so that outputs can be
+/// compared.
 fn uncounted(shown: &str) -> String {
     let mut parts = shown.split("\"direct_packets_stat\":");
     let first = parts.next().unwrap_or_default().to_owned();

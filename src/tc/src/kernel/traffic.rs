@@ -10,7 +10,7 @@ use longhaul_core::units::Span;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Traffic {
     pub packets: u64,
-    /// Packets dropped for lack of capacity: a fault of the emulation, not emulated loss.
+    /// Packets dropped because the emulation ran out of capacity, as opposed to configured loss.
     pub dropped: u64,
     /// Packets that left more than a millisecond late. Always 0 for netem, which does not report
     /// this.

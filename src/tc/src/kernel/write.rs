@@ -198,11 +198,11 @@ fn filter_object(
 }
 
 impl FilterBook {
-    /// Allocates the handle for a new object: its fixed one, or a free one. Returns `None` if none
-    /// is left.
+    /// Allocates the handle for a new filter object: its fixed one, or a free one. Returns `None`
+    /// if none is left.
     ///
-    /// In the root table only the node can be chosen; the full handle is known after reading it
-    /// back.
+    /// In the root table only the u32 node ID can be chosen; the full handle is known after reading
+    /// it back.
     pub(super) fn allocate(&mut self, key: &FilterKey, setting: Setting) -> Option<u32> {
         let handle = match key {
             FilterKey::Chain(_) | FilterKey::Stray(..) => 0,

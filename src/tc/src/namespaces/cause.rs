@@ -1,4 +1,4 @@
-//! The reasons why a system refuses namespaces.
+//! The reasons why a system refuses to create namespaces.
 
 use std::fmt;
 

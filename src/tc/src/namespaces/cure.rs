@@ -7,14 +7,15 @@ use super::Namespace;
 use super::cause::Cause;
 use super::facts::{Facts, Launcher};
 
-/// The lowest limit on namespaces that is suggested. A lab needs one per node, and a few more.
+/// The lowest namespace limit to suggest to the user. A lab needs one namespace per node, and a few
+/// more.
 const SUGGESTED_LIMIT: u64 = 10_000;
 
-/// The limit that is suggested if the current one is not visible. The kernel's default is about
+/// The namespace limit to suggest if the current one is not visible. The kernel's default is about
 /// 4,000 per GiB of memory.
 const HIGH_LIMIT: u64 = 1_000_000;
 
-/// Shell commands, and the sentence that introduces them.
+/// A suggested fix: shell commands, and the sentence that introduces them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Cure {
     purpose: String,
@@ -110,7 +111,7 @@ fn as_root(facts: &Facts) -> String {
     format!("sudo {} …", shell_word(&facts.program.to_string_lossy()))
 }
 
-/// Returns the suffix for advice that has no effect inside a container.
+/// Returns the text to append to a fix that must be run on the host rather than inside a container.
 const fn on_the_host(facts: &Facts) -> &'static str {
     if in_container(facts) {
         ", on the host"

@@ -1,4 +1,5 @@
-//! Finds the cause of a [`Failure`] in the [`Facts`].
+//! Determines why creating a namespace failed ([`Failure`]), based on the system's settings
+//! ([`Facts`]).
 
 use std::fmt;
 
@@ -9,10 +10,11 @@ use super::cure::{Cure, cures};
 use super::facts::Capability;
 use super::{Facts, Failure, Namespace, Step};
 
-/// The profile that Ubuntu's kernel gives to the creator of a restricted user namespace.
+/// The AppArmor profile that Ubuntu's kernel gives to the creator of a restricted user namespace.
 const RESTRICTED_PROFILE: &str = "unprivileged_userns";
 
-/// The limit of a new user namespace. The limits of enclosing namespaces still apply.
+/// The initial value of `user.max_*_namespaces` in a new user namespace. The limits of enclosing
+/// namespaces still apply.
 const UNLIMITED: u64 = i32::MAX as u64;
 
 /// A failure with its cause and suggested fixes. Its `Display` output puts each command on a
@@ -95,7 +97,7 @@ fn cause_of_denial(step: Step, errno: Errno, facts: &Facts) -> Cause {
     }
 }
 
-/// Finds the capability that root lacks for a step.
+/// Returns the Linux capability whose absence made `step` fail for root, if any.
 fn missing_capability(step: Step, errno: Errno, facts: &Facts) -> Option<&'static str> {
     if !facts.is_root {
         return None;

@@ -56,7 +56,7 @@ pub(super) enum Capability {
 }
 
 impl Facts {
-    /// Reads the facts of the calling process.
+    /// Reads the settings that apply to the calling process.
     pub fn read() -> Self {
         let program = env::current_exe().unwrap_or_default();
         let in_pod = env::var_os("KUBERNETES_SERVICE_HOST").is_some();
@@ -66,8 +66,8 @@ impl Facts {
         })
     }
 
-    /// Parses the facts. `read` returns the text of a file, which is empty if the file exists but
-    /// is unreadable.
+    /// Parses the settings from system files. `read` returns the text of a file, which is empty if
+    /// the file exists but is unreadable.
     pub(super) fn parse(
         program: PathBuf,
         in_pod: bool,

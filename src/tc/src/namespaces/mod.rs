@@ -104,7 +104,7 @@ impl fmt::Display for Step {
     }
 }
 
-/// A step that the kernel refused.
+/// A namespace setup step that the kernel refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("cannot {step} ({})", errno.desc())]
 pub struct Failure {

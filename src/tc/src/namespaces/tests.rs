@@ -114,7 +114,7 @@ fn inapplicable_apparmor_is_not_blamed() {
 }
 
 #[test]
-fn profile_escapes_the_path() {
+fn apparmor_profile_escapes_program_path() {
     let facts = facts("/opt/it's {a}*/é", false, &[UBUNTU]);
     let text = diagnose(Failure::new(MapIds, EPERM), &facts).to_string();
     let profile = r#"profile opt.it_s__a__.__ "/opt/it\x27s\x20\x7ba\x7d\x2a/\xc3\xa9" flags"#;
@@ -122,7 +122,7 @@ fn profile_escapes_the_path() {
 }
 
 #[test]
-fn profile_reuses_packaged_name() {
+fn apparmor_profile_reuses_packaged_profile_name() {
     let facts = facts("/usr/bin/longhaul", false, &[UBUNTU]);
     let text = diagnose(Failure::new(MapIds, EPERM), &facts).to_string();
     assert!(
@@ -238,7 +238,7 @@ fn diagnoses_missing_kernel_features() {
 }
 
 #[test]
-fn reads_facts_of_current_process() {
+fn reads_settings_of_current_process() {
     let facts = Facts::read();
     assert!(facts.has_proc);
     assert_eq!(facts.is_root, nix::unistd::geteuid().is_root());

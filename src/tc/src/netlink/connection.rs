@@ -15,7 +15,7 @@ use nix::sys::time::{TimeVal, TimeValLike};
 use super::error::{BatchError, NetlinkError, Refusal, extended_text};
 
 /// Maximum number of requests per batch. The default receive buffer of 212,992 bytes holds 256
-/// error replies; half of that leaves room for the kernel's messages.
+/// error replies; using half of that leaves room for the kernel's error texts.
 const BATCH_MESSAGES: usize = 128;
 
 /// Maximum size of a batch in bytes. A batch larger than the send buffer is not sent at all.
@@ -27,7 +27,7 @@ const RECEIVE_BYTES: usize = 64 * 1024;
 /// Size of `struct nlmsghdr`.
 const HEADER: usize = 16;
 
-/// Number of attempts at a dump that races with changes.
+/// Maximum number of attempts at a dump that concurrent changes keep interrupting.
 const DUMP_ATTEMPTS: usize = 16;
 
 #[derive(Debug, Clone)]

@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn malformed_attributes_end_the_search() {
+    fn malformed_attribute_yields_no_error_text() {
         let mut tail = vec![0u8; 16];
         tail.extend([200, 0, 1, 0, b'x']);
         assert_eq!(extended_text(&tail), None);

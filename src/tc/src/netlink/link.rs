@@ -141,8 +141,8 @@ pub fn set_up(link: &Link) -> Request {
     set_flags(link, LinkFlags::Up, format!("set {} up", link.name))
 }
 
-/// Switches ARP and neighbour discovery off, for a device that only carries redirected packets, and
-/// sets it up.
+/// Builds a request that brings a link up with ARP and neighbour discovery disabled, for a device
+/// that only carries redirected packets.
 pub fn set_up_without_arp(link: &Link) -> Request {
     let what = format!("set {} up without ARP", link.name);
     set_flags(link, LinkFlags::Up | LinkFlags::Noarp, what)

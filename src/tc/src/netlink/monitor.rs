@@ -1,4 +1,4 @@
-//! Notifications of links being added, removed, renamed, or set up or down.
+//! Notifications of links being added, removed, renamed, or brought up or down.
 
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd};
@@ -11,7 +11,7 @@ use nix::sys::socket::{MsgFlags, recv};
 
 use super::connection::read_messages;
 
-/// `RTMGRP_LINK`.
+/// `RTMGRP_LINK`: the netlink multicast group for link changes.
 const LINKS: u32 = 1;
 
 /// Listens for changes of links in the network namespace of the process that opened it.

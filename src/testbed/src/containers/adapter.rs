@@ -18,7 +18,7 @@ use crate::port::{
 use crate::{ErrorKind, Testbed, TestbedError};
 use longhaul_shaping::intended::{Intended, Member, PathRule, Regions, find_region};
 
-/// The lock kind for Compose projects.
+/// The testbed kind under which Compose projects are locked.
 const KIND: &str = "project";
 
 /// Time between look-ups of new containers during a replay.
@@ -28,7 +28,7 @@ const NEWCOMER_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone)]
 pub struct Project {
     name: String,
-    /// The region of this machine, if it is to be a node.
+    /// The region of the local machine, if it takes part as a node.
     host_region: Option<String>,
 }
 
@@ -63,7 +63,7 @@ impl Project {
         TestbedError::new(ErrorKind::NoNodes, compose::without_members(&self.name))
     }
 
-    /// Fails unless every running member can get its delays from this table.
+    /// Fails unless `delays` can be applied to every running container of the project.
     pub fn check(&self, delays: &Delays) -> Result<(), TestbedError> {
         let roster = self.roster(Purpose::Apply)?;
         roster.check()?;
@@ -82,8 +82,8 @@ impl Project {
         }
     }
 
-    /// Returns a target without nodes, for a project that has not started yet. Nodes are added once
-    /// the target [follows](Target::follow) some delays.
+    /// Returns a target without nodes, for a project that has not started yet. Containers are added
+    /// as they start, once [`Target::follow`] has been called.
     pub fn connect_empty(&self) -> Result<Target, TestbedError> {
         self.target(Roster::default())
     }
@@ -110,7 +110,8 @@ impl Project {
         })
     }
 
-    /// Stops the follower and revokes the lock. Returns `true` if either existed.
+    /// Stops the background process that watches the project's containers, and revokes the
+    /// project's lock. Returns `true` if either existed.
     fn stop_holders(&self) -> Result<bool, TestbedError> {
         let was_held = Lock::revoke(KIND, &self.name);
         Ok(Record::end(&self.name)? || was_held)
@@ -217,13 +218,13 @@ impl Selection for Project {
 
 struct ProjectAdapter {
     project: Project,
-    /// The nodes of the current connection.
+    /// The containers that are currently connected as nodes.
     roster: Roster,
     holder: Option<Holder>,
     reconciler: Option<Reconciler>,
     lock: Option<Lock>,
-    /// True if this command runs inside the test of a `ci` command, which holds the project and
-    /// follows its containers.
+    /// True if this command was started by the test of a `longhaul ci` run, which already locks the
+    /// project and watches its containers.
     is_nested: bool,
     /// Names of the containers that were reported as new.
     newcomers: BTreeSet<String>,

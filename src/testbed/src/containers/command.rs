@@ -59,7 +59,7 @@ pub struct Compose {
     files: Vec<PathBuf>,
     profiles: Vec<String>,
     pub project: String,
-    /// The services of all profiles, except those that a label excludes.
+    /// The services of all Compose profiles, except those that a label excludes from the testbed.
     pub services: Vec<Member>,
 }
 
@@ -85,7 +85,7 @@ struct Config {
 
 #[derive(Debug, Deserialize)]
 struct Service {
-    /// A map, or with podman-compose possibly a list of `NAME=VALUE`.
+    /// The service's labels: a map, or with podman-compose possibly a list of `NAME=VALUE`.
     #[serde(default)]
     labels: Value,
 }
@@ -402,7 +402,7 @@ mod tests {
     }
 
     #[test]
-    fn override_file_requires_default_file() {
+    fn override_file_is_used_only_with_default_file() {
         let folder = tempfile::tempdir().unwrap();
         let [base, over, other] =
             ["compose.yaml", "compose.override.yaml", "ci.yaml"].map(|name| {

@@ -18,13 +18,13 @@ use longhaul_shaping::intended::Member;
 pub(super) const PROJECT: &str = "com.docker.compose.project";
 pub(super) const SERVICE: &str = "com.docker.compose.service";
 const NUMBER: &str = "com.docker.compose.container-number";
-/// Marks containers of `compose run`.
+/// Label that marks containers created by `compose run`.
 const ONE_OFF: &str = "com.docker.compose.oneoff";
 
 /// Label that assigns a service to a region.
 pub const REGION: &str = "longhaul.region";
 
-/// The spelling of the region label on pods.
+/// Alternative name of the region label, as used on Kubernetes pods.
 const LONG_REGION: &str = "longhaul.dev/region";
 /// Value of the region label that excludes a service from the testbed.
 pub const NO_REGION: &str = "none";
@@ -252,8 +252,8 @@ pub(super) fn relation(project: &str, labels: &Labels) -> Relation {
     }
 }
 
-/// Selects and names the nodes of a project. Guests whose IDs are in `adopted` are included
-/// regardless of their networks.
+/// Selects and names the nodes of a project. Containers that have a region but no project are
+/// included regardless of their networks if their IDs are in `adopted`.
 pub(super) fn residents(
     project: &str,
     found: &Found,

@@ -1,4 +1,5 @@
-//! The state that the reconciler carries from one connection to the next.
+//! The state that is kept when a Compose project's containers change and longhaul reconnects to
+//! them.
 
 use super::ledger::run_of;
 use super::overrides::{Key, Overrides};
@@ -8,14 +9,14 @@ use longhaul_core::topology::Node;
 use longhaul_shaping::Row;
 use std::collections::BTreeSet;
 
-/// A snapshot of the nodes of one connection, taken when it was opened.
+/// A snapshot of a Compose project's nodes, taken when longhaul connected to them.
 pub(super) struct Connected {
     pub(super) roster: Roster,
     /// The interfaces of each container. They change when the container leaves a network and
     /// rejoins it.
     pub(super) interfaces: Vec<BTreeSet<String>>,
     pub(super) nodes: Vec<Node>,
-    /// The rows that the delay table assigned to the nodes.
+    /// Each node's impairments according to the delay table, without manual changes.
     pub(super) baseline: Vec<Row>,
 }
 
@@ -37,9 +38,9 @@ pub(super) fn keys(roster: &Roster) -> Vec<Key> {
         .collect()
 }
 
-/// Records the overrides of the nodes that are in both connections, using their `statuses` in the
-/// `current` one. Returns `true` if there are at least two such nodes and all of them have been
-/// cleared.
+/// Records the manual changes on the nodes that are in both this connection and `current`, using
+/// their `statuses` in the latter. Returns `true` if there are at least two such nodes and all of
+/// them have had their delays cleared.
 pub(super) fn learn(
     overrides: &mut Overrides,
     old: &Connected,

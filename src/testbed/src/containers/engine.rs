@@ -31,7 +31,7 @@ enum Answer {
     Found(Vec<Details>),
 }
 
-/// The output of an engine.
+/// The output of a container engine's command.
 struct Output {
     code: Option<i32>,
     stdout: String,
@@ -75,7 +75,7 @@ pub fn with_label(engine: Engine, label: &str) -> Result<Vec<Container>, String>
     Ok(found.into_iter().map(|details| details.container).collect())
 }
 
-/// The containers that a listing includes.
+/// Selects which containers a listing includes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Scope {
     Running,

@@ -19,7 +19,7 @@ use serde_json::Value;
 use super::compose::Labels;
 use crate::inventory::Engine;
 
-/// An event of a container.
+/// A container lifecycle event reported by an engine.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Notice {
     pub(super) id: String,

@@ -1,6 +1,6 @@
-//! The background process that watches containers after a command such as `apply --for` has exited.
-//! It applies delays to containers that start later, and exits when the delays expire or a later
-//! command removes its record.
+//! The follower: a background process that watches containers after a command such as `apply --for`
+//! has exited. It applies delays to containers that start later, and exits when the delays expire
+//! or a later command removes its record file.
 
 use std::io::{self, BufRead, BufReader, Write};
 use std::os::unix::process::CommandExt;
@@ -22,23 +22,23 @@ use longhaul_core::program::version;
 use longhaul_shaping::BackendChoice;
 use longhaul_shaping::intended::EncodedTable;
 
-/// The hidden subcommand that runs this program as the follower.
+/// The hidden subcommand that runs this program as the background process that watches containers.
 pub const COMMAND: &str = "follow-containers";
 
 const READY: &str = "ready";
 
 const TICK: Duration = Duration::from_millis(50);
 
-/// Interval between checks for cleared delays.
+/// Interval between checks of whether another command has cleared the delays.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The containers to follow.
+/// The containers that the background process watches.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Task {
-    /// The containers of an inventory, which get their previous rows back after a restart.
+    /// The containers of an inventory, which get their previous impairments back after a restart.
     Inventory {
         inventory: Inventory,
-        /// The program that reaches the hosts that are not containers.
+        /// The ssh command for the inventory's hosts that are not containers.
         ssh: Vec<String>,
     },
     /// All current and future containers of a Compose project, starting with those of the
@@ -52,7 +52,8 @@ pub(crate) enum Task {
     },
 }
 
-/// Starts the follower, and returns when it is connected.
+/// Starts the background process that watches containers, and returns once it has connected to
+/// them.
 pub(crate) fn start(task: Task, stay: Duration) -> Result<(), TestbedError> {
     spawn(task, stay).map_err(|error| {
         format!("watch the containers; their delays are in force until they end: {error}").into()
@@ -196,7 +197,7 @@ fn hold_record(
     Record::hold_with(&inventory.testbed, containers.collect(), host_region, stay)
 }
 
-/// Main function of the follower.
+/// Entry point of the background process that watches containers.
 pub fn main() -> ExitCode {
     set_name("lh-follower");
     // The parent process may have blocked signals.

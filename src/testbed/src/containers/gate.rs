@@ -24,13 +24,14 @@ use super::procfs;
 
 use longhaul_core::processes::{self, Stat};
 
-/// Environment variable that disables the gate when set to `no`.
+/// Environment variable that, when set to `no`, disables pausing containers at startup.
 const VARIABLE: &str = "LONGHAUL_HOLD_STARTS";
 
-/// Polling interval. Runtimes take tens of milliseconds between fork and exec.
+/// Interval between scans for new container processes. Runtimes take tens of milliseconds between
+/// fork and exec.
 const POLL_INTERVAL: Duration = Duration::from_millis(3);
 
-/// Maximum time for which a process is held.
+/// Maximum time for which a starting container is paused.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Maximum number of new PIDs to probe one by one; beyond it, `/proc` is listed instead.
@@ -41,13 +42,14 @@ const FORKED_ONLY: u32 = 0x40;
 
 #[derive(Debug, Default)]
 struct Shared {
-    /// IDs of the containers to hold.
+    /// IDs of the containers to pause at startup.
     watched: BTreeSet<String>,
     /// The stopped init processes, each with the ID of its container.
     held: BTreeMap<u32, String>,
 }
 
-/// A handle to the gate. Dropping the last handle resumes all held processes.
+/// Pauses starting containers until their delays are in place. Dropping the last clone resumes all
+/// paused processes.
 #[derive(Debug, Clone)]
 pub(super) struct Gate(Arc<Mutex<Shared>>);
 
@@ -71,29 +73,29 @@ impl Gate {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Registers a container, so that the gate holds it whenever it starts.
+    /// Registers a container to be paused whenever it starts.
     pub(super) fn watch(&self, id: &str) {
         self.lock().watched.insert(id.to_owned());
     }
 
-    /// Returns `true` if the gate is holding any container.
+    /// Returns `true` if any container is paused at startup.
     pub(super) fn is_holding(&self) -> bool {
         !self.lock().held.is_empty()
     }
 
-    /// Returns the init PIDs of the containers that the gate is holding.
+    /// Returns the init PIDs of the containers that are paused at startup.
     pub(super) fn held(&self) -> BTreeSet<u32> {
         self.lock().held.keys().copied().collect()
     }
 
-    /// Resumes the held container whose init process is `pid`.
+    /// Resumes the paused container whose init process is `pid`.
     pub(super) fn release(&self, pid: u32) {
         self.lock().held.remove(&pid);
     }
 }
 
-/// Raises the priority of this thread and of the processes that it starts, so that a busy machine
-/// does not make the gate lose its race. Only root may do that.
+/// Raises the priority of this thread and of the processes that it starts, so that containers are
+/// caught before `exec` even on a busy machine. Only root may do that.
 pub(super) fn raise_priority() {
     // SAFETY: the call accesses no memory. On Linux it affects only the calling thread.
     unsafe { libc::setpriority(libc::PRIO_PROCESS, 0, -15) };

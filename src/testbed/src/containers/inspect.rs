@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn parses_output_of_each_engine() {
+    fn parses_output_of_each_container_engine() {
         let db = read(DOCKER).unwrap().remove(0).container;
         assert_eq!((db.name.as_str(), db.pid), ("shop-db-1", Some(4711)));
         assert_eq!(db.labels["com.docker.compose.service"], "db");

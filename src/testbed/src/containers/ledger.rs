@@ -13,9 +13,9 @@ pub(super) type Run = (String, u32);
 /// The container starts seen so far, and which of them have been handled.
 #[derive(Default)]
 pub(super) struct Ledger {
-    /// The name and the number of starts of each member, by ID.
+    /// The name and start count of each of the project's containers, by container ID.
     starts: BTreeMap<String, (String, usize)>,
-    /// Runs that have received their delays or have been reported.
+    /// Container runs that have received their delays, or have been reported as undelayed.
     pub(super) settled: BTreeSet<Run>,
     /// Names, by ID, of newly created containers that have a region but no project.
     pub(super) guests: BTreeMap<String, String>,
@@ -45,8 +45,9 @@ pub(super) fn may_be_member(project: &str, labels: &compose::Labels) -> bool {
 }
 
 impl Ledger {
-    /// Records an engine event. Returns `true` if the members may have changed. With
-    /// `adopts_guests`, new containers with a region join the project regardless of their network.
+    /// Records an engine event. Returns `true` if the project's set of containers may have changed.
+    /// With `adopts_guests`, new containers with a region join the project regardless of their
+    /// network.
     pub(super) fn note(
         &mut self,
         project: &str,
@@ -89,7 +90,7 @@ impl Ledger {
         false
     }
 
-    /// Reports containers that had a run that was never observed, by comparing their starts with
+    /// Reports containers that started and exited unobserved, by comparing their start events with
     /// the runs seen.
     pub(super) fn report_missed_runs(&mut self, events: &mut Vec<Event>) {
         let Self {

@@ -22,7 +22,7 @@ pub struct Snapshot {
 /// The state of the containers that were started since a [`Snapshot`], or were running then.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Readiness {
-    /// All services are ready. Contains notes on those that have finished.
+    /// All services are ready. Contains messages about those that have already exited.
     Ready(Vec<String>),
     /// Describes a container that is not ready yet.
     Waiting(String),

@@ -31,7 +31,7 @@ impl Located {
         }
     }
 
-    /// Returns `true` if the namespace still belongs to its container or its name.
+    /// Returns `true` if the path still refers to the namespace that was looked up.
     pub(crate) fn exists(&self) -> bool {
         self.fingerprint.is_some() && fingerprint(&self.file) == self.fingerprint
     }

@@ -17,7 +17,7 @@ use longhaul_core::units::Delay;
 use longhaul_shaping::intended::{FileProblem, Intended, Member, SetRows};
 use longhaul_shaping::{Impairment, PathIntent, Row};
 
-/// The machine with its region and its addresses.
+/// The local machine as a node of a Compose project, with its region and addresses.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Machine {
     pub(super) member: Member,
@@ -126,8 +126,8 @@ fn round_trip(there: &PathIntent, back: &PathIntent) -> (PathIntent, PathIntent)
     (both, rest)
 }
 
-/// Changes rows as if the machine had a separate row, with half of each round-trip delay in each
-/// direction.
+/// Changes the nodes' impairments as if the local machine delayed its own packets, with half of
+/// each round-trip delay in each direction.
 pub(super) fn change_as_one_way(
     nodes: &[Node],
     rows: &[Row],

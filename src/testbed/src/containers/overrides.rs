@@ -17,13 +17,13 @@ pub(super) struct Key {
 
 #[derive(Debug, Default)]
 pub(super) struct Overrides {
-    /// Every path seen so far; `None` if it matches the table.
+    /// The manual override of every path seen so far; `None` if the path matches the delay table.
     paths: BTreeMap<(Key, Key), Option<PathIntent>>,
     downlinks: BTreeMap<Key, Option<Link>>,
 }
 
 impl Overrides {
-    /// Records how the current row of node `from` differs from its row in the table.
+    /// Records how the current impairments of node `from` differ from those in the delay table.
     pub(super) fn learn(
         &mut self,
         (nodes, keys): (&[Node], &[Key]),
@@ -46,8 +46,9 @@ impl Overrides {
         }
     }
 
-    /// Returns the rows with the overrides applied. A new path inherits an override that all known
-    /// paths between the same groups share, so that a new container cannot cross a partition.
+    /// Returns the `baseline` impairments with the overrides applied. A new path inherits an
+    /// override that all known paths between the same regions or services share, so that a new
+    /// container cannot cross a partition.
     pub(super) fn apply(&self, (nodes, keys): (&[Node], &[Key]), baseline: &[Row]) -> Vec<Row> {
         let mut by_group: BTreeMap<(&str, &str), Option<&PathIntent>> = BTreeMap::new();
         for ((from, to), intent) in &self.paths {

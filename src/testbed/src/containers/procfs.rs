@@ -9,8 +9,8 @@ use super::Container;
 /// Length of a container's ID.
 const ID_LENGTH: usize = 64;
 
-/// Counters that grow when a program opens a connection or exchanges a datagram or a ping. Refused
-/// connections and neighbour discovery are not among them.
+/// Kernel network counters that grow when a program opens a connection or exchanges a datagram or a
+/// ping. Refused connections and neighbour discovery do not affect them.
 const TRAFFIC: [&str; 10] = [
     "TcpActiveOpens",
     "TcpPassiveOpens",

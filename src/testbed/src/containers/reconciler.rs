@@ -1,8 +1,8 @@
-//! Keeps the delays of a compose project in sync with its containers.
+//! Keeps the delays of a Compose project in sync with its containers.
 //!
-//! Whenever the engine reports a change, the members are looked up again, a new connection to all
-//! of them replaces the old one, and every row is computed from the table. The [gate](super::gate)
-//! holds starting containers meanwhile.
+//! Whenever the engine reports a change, the containers are looked up again, a new connection to
+//! all of them replaces the old one, and each node's impairments are recomputed from the delay
+//! table. Meanwhile, the [gate](super::gate) pauses starting containers.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -35,7 +35,7 @@ const POLL_WITHOUT_EVENTS: Duration = Duration::from_millis(500);
 /// middle of a change.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
-/// Time after which a persistent failure is reported and held containers are released.
+/// Time after which a persistent failure is reported and containers paused at startup are resumed.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Time that an engine may need to deliver an event.
@@ -43,7 +43,7 @@ const EVENT_LATENCY: Duration = Duration::from_millis(200);
 
 pub(super) const REPLAYS: &str = "has no delays, as a running replay does not reach new containers; use `longhaul ci --timeline`";
 
-/// Determines how long the delays last: while a command holds them, or until a deadline.
+/// Determines how long the delays last: as long as a command runs, or until a deadline.
 pub(super) enum Owner {
     Command(Holder),
     Until(Instant),
@@ -64,7 +64,8 @@ pub(super) struct Reconciler {
     next_lookup: Instant,
     failing_since: Option<Instant>,
     has_new_table: bool,
-    /// True if the connection matched the nodes at the last lookup. False during a replay.
+    /// True if the connected nodes matched the project's containers at the last lookup. False
+    /// during a replay.
     is_connection_current: bool,
     is_cleared: bool,
 }
@@ -232,8 +233,8 @@ impl Reconciler {
         Ok(())
     }
 
-    /// Removes from `roster` the containers that have no entry in the table, and reports every
-    /// container that cannot be delayed.
+    /// Removes from `roster` the containers that have no entry in the delay table, and reports
+    /// every container that cannot be delayed.
     fn set_aside_unknown(&mut self, roster: &mut Roster, events: &mut Vec<Event>) {
         let Delays { table, place, .. } = &self.delays;
         let mut entries = table.entries(&roster.members()).into_iter();
@@ -265,7 +266,8 @@ impl Reconciler {
             .extend(roster.unconnected.iter().map(run_of));
     }
 
-    /// Replaces the connection with a new one to the nodes of `roster`, and applies their rows.
+    /// Replaces the connection with a new one to the nodes of `roster`, and applies their
+    /// impairments.
     fn reconnect(
         &mut self,
         testbed: &mut Box<dyn Testbed>,
@@ -307,8 +309,8 @@ impl Reconciler {
         Ok(())
     }
 
-    /// Stops the keepers of containers that have exited or whose interfaces have changed, and saves
-    /// their overrides.
+    /// Stops the keepers (the agents' daemons) of containers that have exited or whose interfaces
+    /// have changed, and saves the manual changes to their delays.
     fn hand_over(
         &mut self,
         testbed: &mut dyn Testbed,
@@ -345,7 +347,7 @@ impl Reconciler {
         Ok(())
     }
 
-    /// Applies the table to the nodes of `next`, or else to those of the current connection.
+    /// Applies the delay table to the nodes of `next`, or else to those of the current connection.
     fn apply(
         &mut self,
         testbed: &mut dyn Testbed,
@@ -432,7 +434,7 @@ impl Reconciler {
         Ok(())
     }
 
-    /// Returns the rows that the table assigns to the nodes.
+    /// Returns each node's impairments according to the delay table, without manual changes.
     fn baseline(&self, connected: &Connected) -> Result<Vec<Row>, TestbedError> {
         let Delays { table, place, .. } = &self.delays;
         let members = connected.roster.members();

@@ -1,7 +1,9 @@
-//! The record of detached delays between containers, stored next to the lab folders.
+//! A file, stored next to the lab directories, that records container delays which outlast the
+//! command that applied them.
 //!
-//! The record outlives the containers and their keepers, so it distinguishes lost delays from
-//! cleared ones. The testbed's follower holds the file's lock, and exits when the file is removed.
+//! The record outlives the containers and their agents, so it distinguishes lost delays from
+//! cleared ones. The follower (the background process that watches the containers) holds the file's
+//! lock, and exits when the file is removed.
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
@@ -16,7 +18,8 @@ use crate::lab::registry::{check_root, make_root, remove_root, root};
 
 const FORMAT: &str = "longhaul/containers/v1";
 
-/// Timeout for the exit of a follower, which may be waiting for a container engine.
+/// Time to wait for the background process that watches containers to exit. It may be blocked on a
+/// container engine.
 const TIMEOUT: Duration = Duration::from_secs(40);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -69,7 +72,8 @@ impl Record {
         (record.until > SystemTime::now()).then_some(record)
     }
 
-    /// Writes a new record for a testbed, stopping the follower of the previous record.
+    /// Writes and locks a new record for a testbed, stopping the background process that holds the
+    /// previous one.
     pub fn hold(
         testbed: &str,
         containers: Vec<String>,
@@ -97,8 +101,8 @@ impl Record {
             .map_err(|error| format!("write {}: {error}", path.display()).into())
     }
 
-    /// Removes the record of a testbed and waits for the exit of its follower. Returns `true` if
-    /// there was a record.
+    /// Removes a testbed's record and waits for the background process that holds it to exit.
+    /// Returns `true` if there was a record.
     pub fn end(testbed: &str) -> Result<bool, TestbedError> {
         let Some(file) = open(testbed) else {
             return Ok(false);

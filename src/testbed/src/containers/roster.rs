@@ -19,9 +19,9 @@ use longhaul_shaping::intended::{Intended, Member};
 pub(super) struct Roster {
     pub(super) residents: Vec<Resident>,
     pub(super) machine: Option<Machine>,
-    /// Members that have no address.
+    /// The project's containers that have no IP address.
     pub(super) unconnected: Vec<Resident>,
-    /// The init PIDs of all listed containers, including those that are not members.
+    /// The init PIDs of all listed containers, including those that do not belong to the project.
     pub(super) listed: BTreeSet<u32>,
 }
 
@@ -86,7 +86,7 @@ impl Roster {
         )
     }
 
-    /// Returns the members whose packets cannot be delayed, each with the reason.
+    /// Returns the containers whose packets cannot be delayed, each with the reason.
     pub(super) fn obstacles(&self) -> Vec<(&Resident, String)> {
         let remedy = format!(
             "give it a network of its own, or leave it out with the label `{REGION}: {NO_REGION}`"
@@ -116,7 +116,7 @@ impl Roster {
         unconnected.collect()
     }
 
-    /// Fails if the packets of a member cannot be delayed.
+    /// Fails if any of the project's containers cannot have its packets delayed.
     pub(super) fn check(&self) -> Result<(), TestbedError> {
         if let Some((resident, why)) = self.obstacles().first() {
             return Err(mismatch(format!(

@@ -139,8 +139,8 @@ impl Adapter for HostList {
     }
 }
 
-/// Connects to the agents of an inventory's hosts, which is how every adapter but the lab reaches
-/// its nodes.
+/// Connects to the agents on an inventory's hosts. All testbed kinds except labs reach their nodes
+/// this way.
 pub fn connect_target(
     identity: Identity,
     inventory: &Inventory,

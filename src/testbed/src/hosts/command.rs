@@ -65,12 +65,12 @@ const LEASE: &str = "10s";
 #[derive(Debug, Clone, Copy)]
 pub(super) struct AgentChoice<'a> {
     pub version: &'a str,
-    /// Run the pushed agent, even if the inventory names another one.
+    /// Run the agent copied by `--push`, even if the inventory names another one.
     pub use_pushed: bool,
 }
 
-/// Returns the agent's arguments for a session on host `node`. With `renew`, a keeper of an earlier
-/// version is replaced first.
+/// Returns the agent's arguments for a session on host `node`. With `renew`, a keeper (the agent's
+/// daemon) of an earlier version is replaced first.
 pub(super) fn session_args(inventory: &Inventory, node: NodeIndex, renew: bool) -> Vec<String> {
     let mut args = vec!["session".to_owned(), "--interface".to_owned()];
     match &inventory.hosts[node].interface {

@@ -1,4 +1,5 @@
-//! Turns the exit of ssh or of the remote agent into an actionable message. Performs no I/O.
+//! Turns the exit status and error output of ssh or the remote agent into an actionable message.
+//! Performs no I/O.
 
 /// The exit code with which ssh reports its own errors. Any other code is the remote program's.
 const SSH_FAILED: i32 = 255;

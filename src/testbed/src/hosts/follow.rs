@@ -26,16 +26,16 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const REPLAYS: &str =
     "the testbed replays a timeline, which does not reach new networks; start the replay again";
 
-/// The state kept from the exit of a container until all containers are running again.
+/// The state saved when a container exits, and kept until all containers are running again.
 pub(super) struct Outage {
     /// The nodes with the addresses that `rows` refers to.
     before: Vec<Node>,
-    /// The row of each delayed node at the time the first container exited.
+    /// The impairments and back-end of each delayed node at the time the first container exited.
     rows: BTreeMap<NodeIndex, (Row, BackendChoice)>,
-    /// True if the other nodes are replaying a timeline, whose later steps would miss the new
-    /// networks.
+    /// True if the other nodes are replaying a timeline, whose later steps would not cover the
+    /// restarted containers' new networks.
     replays: bool,
-    /// The expiry time of each node's detached delays.
+    /// For each node, when its delays expire if they outlast the command that applied them.
     expiry: BTreeMap<NodeIndex, Instant>,
     missing: BTreeSet<NodeIndex>,
     /// Nodes that left their network without a restart.
@@ -110,7 +110,8 @@ impl Hosts {
         Ok(gone.collect())
     }
 
-    /// Saves the current rows, and stops the keepers in the abandoned network namespaces.
+    /// Saves each node's current impairments, and stops the keepers (the agents' daemons) in the
+    /// abandoned network namespaces.
     fn handle_exits(&mut self, ended: &[NodeIndex]) -> Result<(), TestbedError> {
         let mut outage = match self.outage.take() {
             Some(outage) => outage,
@@ -288,8 +289,8 @@ impl Hosts {
         Ok(joined)
     }
 
-    /// Applies the rows of the restarted nodes, and of other nodes whose destination addresses have
-    /// changed since `last`.
+    /// Reapplies the impairments of the restarted nodes, and of other nodes whose destination
+    /// addresses have changed since `last`.
     fn restore_rows(
         &mut self,
         joined: &[NodeIndex],
@@ -350,8 +351,8 @@ impl Hosts {
         Ok(())
     }
 
-    /// Builds the requests that restore the rows of the `joined` nodes, and of other nodes whose
-    /// destinations have changed since `last`.
+    /// Builds the requests that restore the impairments of the `joined` nodes, and of other nodes
+    /// whose destinations have changed since `last`.
     fn requests(
         &self,
         joined: &BTreeSet<NodeIndex>,
@@ -401,7 +402,7 @@ pub(crate) fn is_replaying(status: &NodeStatus) -> bool {
     matches!(phase, Some(ReplayPhase::Armed | ReplayPhase::Running))
 }
 
-/// Returns the row and back-end of each node that has delays.
+/// Returns the current impairments and back-end of each node that has delays.
 fn current_rows(
     statuses: BTreeMap<NodeIndex, NodeStatus>,
 ) -> BTreeMap<NodeIndex, (Row, BackendChoice)> {

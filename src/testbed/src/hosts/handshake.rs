@@ -25,8 +25,8 @@ pub(super) struct Handshake {
 const UPGRADE_ADVICE: &str = "bring this longhaul's agent with --push";
 
 impl Hosts {
-    /// Performs the handshake with these hosts concurrently. Agents of protocol 1 do not know that
-    /// request, and get a `Hello` instead.
+    /// Performs the handshake with these hosts concurrently. Agents that speak protocol version 1
+    /// do not support the handshake request, and get a `Hello` instead.
     pub(super) fn handshake(
         &mut self,
         nodes: &[NodeIndex],
@@ -93,8 +93,8 @@ impl Hosts {
             .and_then(|agent| agent.refusal(request, UPGRADE_ADVICE))
     }
 
-    /// Returns why a request is refused for a container that has joined a second network while its
-    /// keeper serves only one interface. Clearing is still allowed.
+    /// Returns the reason to refuse a request if a container has joined a second network while its
+    /// keeper (the agent's daemon) impairs only one interface. Clearing is still allowed.
     fn undelayed_network(&self, node: NodeIndex, request: &Request) -> Option<String> {
         let interface = &self.places.get(node)?.as_ref()?.interface;
         let is_partial =
@@ -105,7 +105,8 @@ impl Hosts {
         })
     }
 
-    /// Parses an answer, translating the failures of older agents.
+    /// Parses an agent's answer, converting the error responses of older agents into current
+    /// messages.
     fn read(&self, node: NodeIndex, answer: Answer) -> Result<Response, String> {
         let agent = self.agents[node].as_ref();
         match serde_json::from_value(answer.value) {

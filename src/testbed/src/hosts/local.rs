@@ -16,14 +16,14 @@ pub(super) struct Locals {
 }
 
 impl Locals {
-    /// Finds containers, and replaces them in the inventory by their network namespaces.
+    /// Looks up the inventory's containers, and replaces each with its network namespace.
     pub(super) fn find(inventory: &mut Inventory) -> Result<Self, TestbedError> {
         let hosts = inventory.hosts.clone();
         let located = locate(&mut inventory.hosts, true)?;
         Ok(Self { hosts, located })
     }
 
-    /// Repeats the lookup for the same hosts.
+    /// Looks up the network namespaces of the same hosts again.
     pub(super) fn find_again(
         inventory: &mut Inventory,
         before: &Self,
@@ -44,7 +44,7 @@ impl Locals {
         Ok(Self { hosts, located })
     }
 
-    /// Fails if the host was not found.
+    /// Fails if the host's container or network namespace was not found.
     pub(super) fn check(&self, node: NodeIndex) -> Result<(), String> {
         let located = self.located[node].as_ref();
         located.map(|_| ()).map_err(Clone::clone)

@@ -1,4 +1,5 @@
-//! Locks all hosts before any is changed, so that two commands never leave a mix of their rows.
+//! Locks all hosts before any is changed, so that two commands never leave a mix of their
+//! impairments.
 //!
 //! Hosts are locked in name order, and a waiting client holds only the locks before the contended
 //! one, so there is no deadlock. All remaining locks are tried at once, and those after the first
@@ -22,7 +23,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Returns the name that other commands are shown while this command owns the lock.
+/// Returns the name by which other commands see this one while it owns a host lock.
 pub(crate) fn own_name() -> String {
     let machine = gethostname().map_or_else(
         |_| "?".to_owned(),
@@ -112,7 +113,8 @@ impl Hosts {
         Ok(first)
     }
 
-    /// Marks all hosts as held. Skips older agents that do not support holds.
+    /// Registers `holder` on all hosts as the command that keeps their delays in place. Skips older
+    /// agents that do not support this.
     pub(super) fn hold_all(&mut self, holder: &Holder) -> Result<(), TestbedError> {
         let request = serde_json::to_value(HoldRequest::Hold(holder.clone()))?;
         let nodes: Vec<NodeIndex> = (0..self.links.len())

@@ -72,8 +72,8 @@ impl From<serde_json::Error> for TestbedError {
     }
 }
 
-/// Bounds on the number of clock readings, and the time after which no new round of readings
-/// starts.
+/// Limits for measuring a host's clock: the number of readings, and the time after which no new
+/// round of readings starts.
 const MAX_READINGS: usize = 8;
 const MIN_READINGS: usize = 2;
 const READING_TIME: Duration = Duration::from_millis(400);
@@ -84,7 +84,8 @@ enum Link {
     Lost(String),
 }
 
-/// An answer, with the local times at which it was requested and received.
+/// An agent's response, with the local times at which the request was sent and the response
+/// received.
 struct Answer {
     value: Value,
     asked_ns: u64,
@@ -104,11 +105,11 @@ pub struct Hosts {
     incoming: Receiver<(NodeIndex, SessionEvent)>,
     timeline: Timeline,
     last_id: u64,
-    /// Nesting depth of the lock, as one operation may be part of another.
+    /// Number of nested operations that currently hold the lock on the hosts.
     reservations: usize,
     starter: Starter,
     local: Locals,
-    /// Set while containers are missing.
+    /// State for restoring delays; set from a container's exit until all containers run again.
     outage: Option<Outage>,
     /// Time of the last check of the containers' interfaces.
     checked: Instant,
@@ -302,8 +303,8 @@ impl Hosts {
 /// after the line [`MARK`].
 pub type Start = Box<dyn Fn(&[&str]) -> Command + Send>;
 
-/// Returns a [`Start`] for each host, to run its agent outside of a session. See [`Hosts::connect`]
-/// for `version` and `push`.
+/// Returns a command builder for each host, to run its agent outside of a session. See
+/// [`Hosts::connect`] for `version` and `push`.
 pub fn starts(inventory: &Inventory, caller: &Caller, version: &str, push: bool) -> Vec<Start> {
     let ssh = Ssh::new(caller);
     inventory
@@ -473,7 +474,7 @@ impl Testbed for Hosts {
         }
     }
 
-    /// Clears the reachable hosts. The others clear themselves when their lease expires.
+    /// Removes the delays from reachable hosts. The others remove theirs when their lease expires.
     fn end(mut self: Box<Self>) -> Result<(), OperationError> {
         let hosts: &mut dyn Testbed = &mut *self;
         hosts.present()?.testbed().clear()?;

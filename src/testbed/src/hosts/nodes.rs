@@ -56,8 +56,9 @@ fn node(host: &Host, addresses: &[IpAddr]) -> Node {
     node
 }
 
-/// Returns the address of `to` that shares the longest prefix with one of `from`. A machine has an
-/// address in each network of its containers, and may be unreachable at the others.
+/// Returns the address of `to` that shares the longest prefix with an address of `from`. A machine
+/// has one address in each of its container networks, and a container may be unable to reach those
+/// in other networks.
 pub(super) fn nearest(from: &Node, to: &Node, ipv6: bool) -> Option<IpAddr> {
     let own = host_addresses(from, ipv6);
     host_addresses(to, ipv6)
@@ -121,7 +122,7 @@ hosts:
         parse("x", text).unwrap()
     }
 
-    /// Builds the nodes for the case that the first two hosts report these addresses and the third
+    /// Builds the nodes of three hosts, of which the first two report these addresses and the third
     /// is down.
     fn nodes(reported: [&[&str]; 2]) -> Result<Vec<Node>, String> {
         let [a, b] = reported.map(|addresses| Place {

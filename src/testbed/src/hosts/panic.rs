@@ -1,6 +1,6 @@
 //! Removes all longhaul state from hosts by running the agent's `panic` command on each.
 //!
-//! This needs neither a session nor a responsive keeper.
+//! This works without a session, and even if the keeper (the agent's daemon) is unresponsive.
 
 use std::io;
 use std::process::Command;
@@ -16,11 +16,11 @@ use crate::inventory::{Host, Inventory, Reach};
 use crate::process::{self, Input};
 use longhaul_core::wording::OneLine;
 
-/// Timeout for cleaning one host, which includes connecting, stopping a hung keeper and scanning
-/// all interfaces.
+/// Timeout for cleaning one host, which includes connecting, stopping a hung agent daemon and
+/// scanning all interfaces.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Maximum number of bytes kept of a host's output.
+/// Maximum number of output bytes kept per host.
 const MAX_OUTPUT: u64 = 4 << 20;
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,4 +1,5 @@
-//! Runs the programs of a trial on remote hosts, through a connection to each host's steward.
+//! Runs a trial's programs on remote hosts, through a connection to each host's steward (the agent
+//! process that supervises them).
 
 use std::collections::BTreeMap;
 use std::process::Command;
@@ -14,11 +15,11 @@ use longhaul_core::topology::NodeIndex;
 /// Timeout from the start of ssh to the first answer, also used for slow requests.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Timeout for a steward to end all programs.
+/// Timeout for a host to terminate all of a trial's programs.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(40);
 
-/// Connections to the stewards of a trial's nodes. Dropping this stops all their programs and waits
-/// for them to exit.
+/// Connections to the agent processes that supervise a trial's programs, one per node. Dropping
+/// this stops all programs and waits for them to exit.
 pub struct HostPrograms {
     /// The names of the nodes, for error messages.
     names: Vec<String>,
@@ -32,7 +33,7 @@ pub struct HostPrograms {
 }
 
 impl HostPrograms {
-    /// Connects to the stewards by running `calls`, one command per node.
+    /// Connects to each node's program supervisor by running `calls`, one command per node.
     pub fn connect(calls: Vec<Command>, names: Vec<String>) -> Result<Self, TestbedError> {
         let (sender, incoming) = channel();
         let timeline = Timeline::start();
@@ -58,18 +59,18 @@ impl HostPrograms {
         Ok(programs)
     }
 
-    /// Returns the folders of each node.
+    /// Returns the directories that the trial uses on each node.
     pub fn places(&self) -> &[Place] {
         &self.places
     }
 
-    /// Returns the folders of a program's node.
+    /// Returns the directories that the trial uses on the node that runs program `id`.
     pub fn place(&self, id: u64) -> &Place {
         &self.places[self.nodes[&id]]
     }
 
-    /// Creates the trial's folders on each node, and makes the host `names` (in `/etc/hosts`
-    /// format) known to its programs.
+    /// Creates the trial's directories on each node, and lets its programs resolve the host `names`
+    /// (in `/etc/hosts` format).
     pub fn prepare(&mut self, names: &str) -> Result<(), TestbedError> {
         for node in 0..self.sessions.len() {
             let names = names.to_owned();

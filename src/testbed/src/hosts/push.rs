@@ -141,8 +141,8 @@ mod tests {
 
     use super::*;
 
-    /// Runs the script with `sent` as input. Returns its success flag and the names of the files in
-    /// the folder.
+    /// Runs the install script with `sent` as input. Returns whether it succeeded, and the names of
+    /// the files in the target directory.
     fn received(sent: &[u8], sum: &str) -> (bool, Vec<String>) {
         let folder = tempfile::tempdir().unwrap();
         let script = receive_script("\"$XDG_CACHE_HOME/a/agent\"", sum);

@@ -1,4 +1,4 @@
-//! Upgrades outdated keepers after `--push`.
+//! Upgrades outdated keepers (the agents' daemons) after `--push`.
 //!
 //! If a keeper does not support a request, it is replaced by one of this version, which takes over
 //! its delays, and the request is retried.
@@ -24,13 +24,13 @@ pub(super) struct Starter {
     pub(super) inventory: Inventory,
     pub(super) ssh: Ssh,
     pub(super) version: String,
-    /// True if the agents were pushed.
+    /// True if this executable was copied to the hosts as their agent (`--push`).
     pub(super) pushed: bool,
     pub(super) incoming: Sender<(NodeIndex, SessionEvent)>,
 }
 
 impl Starter {
-    /// Starts a session with a host. With `renew`, an outdated keeper is replaced first.
+    /// Starts a session with a host. With `renew`, an outdated agent daemon is replaced first.
     pub(super) fn start(
         &self,
         node: NodeIndex,
@@ -54,7 +54,8 @@ impl Starter {
 }
 
 impl Hosts {
-    /// Sends requests to agents. Those that need a newer keeper are retried after upgrading it.
+    /// Sends requests to agents. If an agent's daemon is too old for a request, it is upgraded and
+    /// the request is retried.
     pub(super) fn ask_agents(
         &mut self,
         requests: Vec<(NodeIndex, Request)>,
@@ -100,7 +101,7 @@ impl Hosts {
         is_other && (is_unknown || self.refusal(node, request).is_some())
     }
 
-    /// Restarts the sessions with these hosts, so that the new agents replace the keepers.
+    /// Restarts the sessions with these hosts, so that the new agents replace the outdated daemons.
     fn renew(&mut self, nodes: &[NodeIndex]) -> Result<(), TestbedError> {
         self.end_sessions(nodes);
         for node in nodes {

@@ -1,4 +1,5 @@
-//! A session with one host: an ssh process, and the threads that talk to it and renew its lease.
+//! A session with one host: an ssh process, and the threads that exchange messages with it and send
+//! heartbeats.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::unix::process::CommandExt;
@@ -21,7 +22,8 @@ const MAX_LINE: u64 = 64 * 1024 * 1024;
 /// Number of trailing bytes of a host's standard error that are kept.
 const MAX_STDERR: usize = 8 * 1024;
 
-/// Interval between heartbeats; several fit into one lease.
+/// Interval between heartbeats. It is several times shorter than the lease, after which a host
+/// without heartbeats clears its delays.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Timeout for an ssh process to exit after its session has ended.
@@ -40,7 +42,8 @@ pub(super) enum SessionEvent {
     Ended,
 }
 
-/// A session with one host. When it ends, the host's delays are cleared unless they were detached.
+/// A session with one host. When it ends, the host's delays are cleared unless they were set to
+/// outlast the session.
 pub(super) struct Session {
     child: Child,
     /// Queue of lines to send. Dropping it ends the session.

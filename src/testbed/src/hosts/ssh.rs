@@ -47,7 +47,8 @@ pub(super) struct Ssh {
 
 #[derive(Debug, Clone)]
 enum Transport {
-    /// ssh, with the overriding options that its version supports.
+    /// Hosts are reached by ssh. Contains the options that disable interactive-use settings, as far
+    /// as this ssh version supports them.
     Ssh(Vec<&'static str>),
     Exec,
     Here,
@@ -148,8 +149,8 @@ fn version(program: &[String]) -> String {
     String::from_utf8_lossy(&buffer[..length.unwrap_or(0)]).into_owned()
 }
 
-/// Returns the overriding options for the ssh that reports this `version`. Programs other than
-/// OpenSSH get all of them, as they must accept ssh's options anyway.
+/// Returns the options that disable interactive-use settings and that an ssh of this `version`
+/// supports. Programs other than OpenSSH get all of them, as they must accept ssh's options anyway.
 fn neutral_options(version: &str) -> Vec<&'static str> {
     let release = version.split_once("OpenSSH_").and_then(|(_, rest)| {
         let (major, minor) = rest.split_once('.')?;

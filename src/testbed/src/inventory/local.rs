@@ -30,7 +30,7 @@ impl Reach {
 /// Name or id of a container, as `web` or `podman/web`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ContainerName {
-    /// The engine; `None` to search the usual ones.
+    /// The container engine; `None` to search Docker, Podman and nerdctl.
     pub engine: Option<Engine>,
     pub name: String,
 }
@@ -77,7 +77,7 @@ pub enum Engine {
     Docker,
     Podman,
     Nerdctl,
-    /// containerd, through its own client.
+    /// containerd, accessed through its `ctr` client.
     Ctr,
 }
 

@@ -36,7 +36,7 @@ pub const MAX_HOSTS: usize = 1_000;
 pub struct Inventory {
     /// Name of the testbed, which hosts record as the owner of their delays.
     pub testbed: String,
-    /// The program that reaches hosts, with leading arguments; `None` for the user's `ssh`.
+    /// The command used to reach hosts, with its leading arguments; `None` for the user's `ssh`.
     pub ssh_command: Option<Vec<String>>,
     pub hosts: Vec<Host>,
 }
@@ -59,13 +59,13 @@ pub struct Host {
     pub networks: Vec<IpNet>,
     /// The host's region, for tables of delays between regions.
     pub region: Option<String>,
-    /// Address of a pod: `ssh` leads to its node, where the agent enters the pod's network
-    /// namespace.
+    /// The pod's IP address, if the host is a Kubernetes pod. `ssh` then leads to the pod's cluster
+    /// node, where the agent enters the pod's network namespace.
     pub pod: Option<IpAddr>,
 }
 
 impl Host {
-    /// Returns `true` if this is a container whose networks are all delayed.
+    /// Returns `true` if this is a container whose traffic is delayed on all of its interfaces.
     pub(crate) fn has_all_interfaces(&self) -> bool {
         matches!(&self.interface, Interface::Named(name) if name == ALL_INTERFACES)
     }

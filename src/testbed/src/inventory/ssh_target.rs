@@ -6,11 +6,11 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct SshTarget {
-    /// User; `None` for the one in ssh's configuration.
+    /// User name; `None` to use the one from the ssh configuration.
     pub user: Option<String>,
     /// Host name, alias or address. An IPv6 address has no brackets.
     pub host: String,
-    /// Port; `None` for the one in ssh's configuration.
+    /// Port; `None` to use the one from the ssh configuration.
     pub port: Option<u16>,
 }
 

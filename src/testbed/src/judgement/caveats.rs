@@ -9,10 +9,11 @@ use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Span;
 use longhaul_measure::{Basis, Clocks, ProbeReport, overtaken};
 
-/// Probes that leave this much later than scheduled indicate an overloaded machine.
+/// Threshold for a probe's send delay behind schedule, beyond which the machine counts as
+/// overloaded.
 const LATE: Span = Span::from_millis(100);
 
-/// Errors of the delay elements themselves, as opposed to intended impairments.
+/// Counts of unintended drops and late packets caused by the emulation itself.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Faults {
     /// Packets dropped for lack of buffer space.
@@ -89,7 +90,8 @@ fn total(reports: &[ProbeReport], count: fn(&ProbeReport) -> u32) -> u64 {
     reports.iter().map(|report| u64::from(count(report))).sum()
 }
 
-/// Returns a note if some nodes cannot distinguish emulation drops from intended losses.
+/// Returns a note if some nodes cannot distinguish accidental drops by the emulation from
+/// configured loss.
 pub fn drops_note(statuses: &[NodeStatus]) -> Option<String> {
     let unknown = statuses
         .iter()
@@ -104,8 +106,8 @@ pub fn drops_note(statuses: &[NodeStatus]) -> Option<String> {
     })
 }
 
-/// Returns notes on whether one-way or round-trip times are judged, and on the accuracy of one-way
-/// figures.
+/// Returns notes on whether one-way or round-trip times are verified, and on the accuracy of
+/// one-way times.
 fn clock_notes(clocks: &Clocks, addresses: &BTreeSet<NodeIndex>) -> Vec<String> {
     let Clocks::Apart(hosts) = clocks else {
         return Vec::new();
@@ -199,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn address_only_node_adds_no_clock() {
+    fn address_only_node_is_not_a_separate_clock() {
         assert!(note(["a", "a", "address"]).contains("an address without an agent"));
         assert!(note(["a", "b", "address"]).contains("separate clocks"));
     }
@@ -216,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn only_severe_lateness_adds_note() {
+    fn only_severely_late_probes_cause_a_note() {
         assert_eq!(note_for_lateness(100), None);
         assert!(note_for_lateness(1_746).is_some_and(|note| note.contains("up to 1.746s late")));
     }

@@ -1,4 +1,5 @@
-//! Expected results of a measurement on impaired paths, and their judgement.
+//! Computes the expected results of a measurement on impaired paths, and checks the actual results
+//! against them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,9 +24,9 @@ pub struct Expectation {
     /// Paths with impairments other than delay, or whose delay differs from the matrix.
     impaired: BTreeMap<(NodeIndex, NodeIndex), Impairment>,
     beyond: BTreeMap<(NodeIndex, NodeIndex), Expected>,
-    /// Number of paths whose rate is too low for the probe interval.
+    /// Number of paths whose rate limit is so low that probes queue behind each other.
     crowded: usize,
-    /// Number of paths whose jitter cannot be judged at the probe interval, because they keep
+    /// Number of paths whose jitter cannot be verified at this probe interval, because they keep
     /// packets in order.
     ordered: usize,
     /// Numbers of paths with a rate, with corruption and with per-service rules. Pings cannot
@@ -36,12 +37,13 @@ pub struct Expectation {
     ipv6: bool,
     /// Planned time to probe each path once.
     each_probe: Span,
-    /// True if the medians of the unimpaired paths are subtracted from the samples.
+    /// True if each path's median delay without impairments is subtracted from its samples.
     subtracted: bool,
 }
 
 impl Expectation {
-    /// Creates the expectation for paths on which probes get the impairments that `pings` returns.
+    /// Creates the expected results of a measurement. `pings` returns the impairment that probes
+    /// experience on a path.
     pub fn new(
         matrix: &DelayMatrix,
         pings: impl Fn(NodeIndex, NodeIndex) -> Impairment,
@@ -100,15 +102,16 @@ impl Expectation {
         self
     }
 
-    /// Declares that the medians of the unimpaired paths are subtracted from the samples.
+    /// Declares that each path's median delay without impairments is subtracted from its samples.
     #[must_use]
     pub fn with_subtracted_base(mut self) -> Self {
         self.subtracted = true;
         self
     }
 
-    /// Judges `samples`, which may have the base subtracted. `late` holds the number of packets
-    /// that each node's delay line sent late during the measurement.
+    /// Checks `samples`, from which the baseline delay may have been subtracted, against the
+    /// expected results. `late` holds the number of packets that each node's delay line sent late
+    /// during the measurement.
     pub fn judge(
         &self,
         matrix: &DelayMatrix,
@@ -156,7 +159,7 @@ impl Expectation {
         (comparison, beyond)
     }
 
-    /// Marks the rates that were measured with streams as judged.
+    /// Marks the rate limits that a throughput test has measured as verified.
     #[must_use]
     pub fn with_rates(mut self, found: &[RatePath]) -> Self {
         let measured = found.iter().filter(|path| {
@@ -167,7 +170,7 @@ impl Expectation {
         self
     }
 
-    /// Returns the intended properties that the measurement does not judge.
+    /// Returns the configured path properties that the measurement does not verify.
     pub fn unproved(&self, comparison: &Comparison) -> Vec<Unproved> {
         let all = [
             ("delay", comparison.lost_as_intended()),
@@ -182,7 +185,8 @@ impl Expectation {
             .collect()
     }
 
-    /// Returns notes on the properties that are not judged, and caveats on the figures.
+    /// Returns notes on the path properties that were not verified, and caveats on the measured
+    /// values.
     pub fn notes(&self, comparison: &Comparison, beyond: &Beyond) -> Vec<String> {
         let shifted = comparison
             .paths
@@ -235,8 +239,8 @@ impl Expectation {
     }
 }
 
-/// Returns a note that the delay of `paths` paths is not judged, because all probes were lost as
-/// intended.
+/// Returns a note that the delay could not be verified on `paths` paths, because all their probes
+/// were lost as configured.
 pub fn lost_as_intended_note(paths: usize) -> Option<String> {
     (paths > 0).then(|| {
         let paths = pluralize(paths as u64, "paths");
@@ -244,7 +248,8 @@ pub fn lost_as_intended_note(paths: usize) -> Option<String> {
     })
 }
 
-/// Drops the expected share of reordered packets if the clocks are too uncertain to detect them.
+/// Removes the expected reordering ratio if the clocks are too uncertain to detect reordered
+/// packets.
 fn observable(clocks: &Clocks, (from, to): (NodeIndex, NodeIndex), expected: Expected) -> Expected {
     let is_known = clocks
         .bound(from, to)
@@ -328,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn rate_limited_jitter_needs_sparse_probes() {
+    fn verifying_jitter_under_rate_limit_needs_sparse_probes() {
         let matrix = longhaul_formats::parse(
             "m",
             b"0,50\n50,0\n",

@@ -51,7 +51,8 @@ impl Known {
             .map(|(node, status)| (!self.silent.contains_key(&node)).then_some(status))
     }
 
-    /// Returns the faults since `before`, summed over the nodes that responded both times.
+    /// Returns the emulation's unintended drops and late packets since `before`, summed over the
+    /// nodes that responded both times.
     pub fn faults_since(&self, before: &Self) -> Faults {
         self.statuses
             .iter()

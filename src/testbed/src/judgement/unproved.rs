@@ -1,5 +1,5 @@
-//! Reports what a measurement cannot prove: properties that probes cannot observe, and results with
-//! wide statistical bounds.
+//! Reports what a measurement cannot verify: properties that probes cannot observe, and results
+//! with wide statistical bounds.
 
 use std::collections::BTreeMap;
 
@@ -10,13 +10,13 @@ use longhaul_core::topology::NodeIndex;
 use longhaul_measure::{Beyond, BeyondPath, ShareFound};
 use longhaul_shaping::{Expected, SeenShare};
 
-/// A property of paths that a measurement does not judge.
+/// A configured path property that a measurement does not verify.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct Unproved {
     /// The property: `delay` (if all probes are lost as intended), `rate`, `jitter`, `corruption`
     /// or `rules for services`.
     pub what: &'static str,
-    /// Number of paths that should have the property.
+    /// Number of paths on which the property is configured but not verified.
     pub paths: usize,
 }
 
@@ -45,8 +45,8 @@ type ShareKind = (
     fn(&Expected) -> SeenShare,
 );
 
-/// Returns a note with the bounds used for judging, for each packet ratio whose 95 % confidence
-/// interval seems to contradict the verdict.
+/// Returns a note with the acceptance bounds for each packet ratio, such as loss, whose 95 %
+/// confidence interval seems to contradict the verdict.
 pub(super) fn bounds_notes(
     expected: &BTreeMap<(NodeIndex, NodeIndex), Expected>,
     beyond: &Beyond,

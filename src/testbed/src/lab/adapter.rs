@@ -8,10 +8,11 @@ use super::{Lab, find_running, folder};
 use crate::port::{Adapter, Holder, Identity, Lock, Purpose, Selection, Survey, Target};
 use crate::{Testbed, TestbedError};
 
-/// The file in a lab's folder that lists the programs of its lab file.
+/// Name of the file in a lab's directory that lists the programs which the lab is configured to
+/// start.
 const PROGRAMS: &str = "programs.json";
 
-/// Selects the lab of this name, or else the only one that is running.
+/// Selects a running lab by name or, if no name is given, the only one that is running.
 #[derive(Debug, Clone, Default)]
 pub struct RunningLab {
     pub name: Option<String>,

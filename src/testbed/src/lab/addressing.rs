@@ -80,8 +80,8 @@ pub fn host_names(nodes: &[Node]) -> Vec<Vec<String>> {
     names
 }
 
-/// Returns the primary host name of each node, which also names its folder. A node without any host
-/// name gets a unique one.
+/// Returns the primary host name of each node, which also names its directory. A node without any
+/// host name gets a unique one.
 pub fn known_names(nodes: &[Node]) -> Vec<String> {
     let all = host_names(nodes);
     all.iter()
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn hosts_file_lists_names_and_numbers() {
+    fn hosts_file_lists_node_names_and_numbered_aliases() {
         let text = hosts_file(&named(&["us-east4", "São Paulo", "n1"]));
         insta::assert_snapshot!(text, @r"
         127.0.0.1 localhost

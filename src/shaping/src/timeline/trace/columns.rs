@@ -21,7 +21,7 @@ use longhaul_core::units::{Delay, DelayUnit, Probability, Span, Unit, scaled_dec
 use longhaul_formats::Quantity;
 use longhaul_matrix::MAX_DELAY;
 
-/// The columns for paths; a trace of paths needs the first four.
+/// The columns of lines that set a path. The first four are required.
 const FIELDS: [Field; 7] = [
     Field::Time,
     Field::From,
@@ -50,7 +50,7 @@ pub(super) struct Reader<'s> {
     columns: Vec<Option<(Column, Option<Unit>)>>,
     links: LinkColumns,
     further: FieldColumns,
-    /// Values of the `further` columns, by line number.
+    /// Values from additional columns such as `duplicate`, as one rule per line number.
     pub(super) rules: BTreeMap<u64, PathRule>,
     roster: Roster,
 }
@@ -60,7 +60,7 @@ fn in_field(field: Field) -> impl Fn(TraceProblem) -> (Option<Field>, TraceProbl
 }
 
 impl<'s> Reader<'s> {
-    /// Reads the header and the notes above it.
+    /// Creates a parser from the header row and the `#` comment directives above it.
     pub(super) fn new(sheet: &'s Sheet<'s>, header: &Row) -> Result<Self, TraceError> {
         let mut reader = Self {
             sheet,
@@ -122,7 +122,7 @@ impl<'s> Reader<'s> {
         Ok((self.roster.into_names(), self.base))
     }
 
-    /// Applies the notes that precede `line`.
+    /// Applies the `#` comment directives, such as `# unit:`, that precede `line`.
     fn apply_notes_before(&mut self, line: u64) -> Result<(), TraceError> {
         while let Some(note) = self.notes.next_if(|note| note.line < line) {
             self.apply_note(note)
@@ -143,7 +143,7 @@ impl<'s> Reader<'s> {
         Ok(())
     }
 
-    /// Parses a line. The caller fills in its `at` from the returned timestamp.
+    /// Parses a trace line. The caller sets the line's `at` field from the returned timestamp.
     pub(super) fn line(&mut self, row: &Row) -> Result<(Timestamp, Line), TraceError> {
         self.apply_notes_before(row.line)?;
         self.path_or_node(row)
@@ -405,7 +405,7 @@ fn parse_header(
     Ok((columns, links, further))
 }
 
-/// Returns `true` if a note declares the unit of the time column, as in `times in ms`.
+/// Returns `true` if a comment declares the unit of the time column, as in `times in ms`.
 fn gives_time_unit(note: &Note) -> bool {
     let title = note.title();
     title.unit.is_some()
@@ -418,7 +418,7 @@ fn gives_time_unit(note: &Note) -> bool {
 
 const TIMES: [&str; 4] = ["time", "times", "timestamp", "timestamps"];
 
-/// Returns the kind of delay (one-way or round-trip) that a `# kind:` note declares.
+/// Returns the kind of delay (one-way or round-trip) that a `# kind:` comment declares.
 fn way(note: &Note) -> Option<Way> {
     match note.stated() {
         Some((Key::Kind, kind)) => way_of(kind),

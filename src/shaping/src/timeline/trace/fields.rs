@@ -1,4 +1,5 @@
-//! The columns of a trace for the remaining fields of a rule, such as `duplicate` or `burstLength`.
+//! Parses trace columns that set additional impairment fields, such as `duplicate` or
+//! `burstLength`.
 
 use longhaul_core::sheet::{Columns, Numbers, Row, SheetProblem, is_missing_value};
 
@@ -10,7 +11,7 @@ use crate::intended::{FileProblem, PathRule, RuleField};
 /// Fields that are parsed elsewhere, because their headers may carry units.
 const READ_ELSEWHERE: [&str; 5] = ["delay", "jitter", "loss", "rate", "queue"];
 
-/// The index of each column, with its field.
+/// The trace's additional columns, each as its index and the rule field that it sets.
 #[derive(Debug, Default)]
 pub(super) struct FieldColumns(Vec<(usize, RuleField)>);
 

@@ -13,7 +13,7 @@ use crate::{Link, Queue};
 /// The header names, for error messages.
 pub(super) const NAMES: &str = "queue, node, up, down";
 
-/// A problem with the index and name of its column.
+/// A parse error, with the index and name of the offending column, if any.
 pub(super) type CellProblem = (Option<(usize, &'static str)>, TraceProblem);
 
 #[derive(Debug)]

@@ -1,4 +1,5 @@
-//! Applies the lines of a trace to its base, instant by instant.
+//! Converts a trace into timeline steps by applying its lines to the baseline impairments in time
+//! order.
 
 use std::collections::BTreeMap;
 
@@ -13,8 +14,8 @@ use super::{NodeEntry, Trace, TraceEntry};
 use crate::{Impairment, Link};
 
 impl Trace {
-    /// Returns one step per instant, and the downlinks that the steps set. The base is part of the
-    /// first step.
+    /// Returns one step per distinct timestamp, and the downlinks that the steps set. The first
+    /// step also applies the baseline impairments.
     pub(in super::super) fn steps(
         &self,
         names: &[NodeName],
@@ -101,7 +102,7 @@ impl<'a> Network<'a> {
         })
     }
 
-    /// Applies the path lines that share one instant.
+    /// Applies a group of trace lines that set paths and have the same timestamp.
     fn set_paths(&mut self, entries: &[TraceEntry]) -> Result<(), TraceError> {
         let mut seen = BTreeMap::new();
         for entry in entries {
@@ -134,7 +135,8 @@ impl<'a> Network<'a> {
         Ok(())
     }
 
-    /// Applies the node lines that share one instant, and returns the downlinks that they set.
+    /// Applies a group of trace lines that set access links and have the same timestamp. Returns
+    /// the downlinks that they set.
     fn set_links(
         &mut self,
         entries: &[NodeEntry],

@@ -1,4 +1,4 @@
-//! Tests of trace parsing and errors, and of the replay against brute force.
+//! Tests of trace parsing and its errors, and of replays against a brute-force model.
 #![allow(clippy::unwrap_used)]
 
 use std::collections::BTreeMap;
@@ -193,7 +193,7 @@ fn base_applies_until_first_line() {
     assert_eq!(later, [(0, calm), (2_000, changed)]);
 }
 
-/// Returns a two-node base with 10 ms, `rate` and `queue` from a to b.
+/// Returns baseline impairments for two nodes, with 10 ms, `rate` and `queue` from a to b.
 fn base(rate: Option<&str>, queue: Option<&str>) -> TraceBase {
     let mut paths = vec![Impairment::default(); 4];
     paths[1] = Impairment {

@@ -9,7 +9,7 @@ use crate::kernel::read::FilterBook;
 use crate::oracle::{any_probe, any_row};
 use longhaul_shaping::{Abilities, Backend, Key, Pattern, Portion, Setting, State, desired};
 
-/// Handle of a list's top table, as the kernel assigns it.
+/// Handle of a filter list's root table, as the kernel assigns it.
 const KERNELS_TOP: u32 = 0x801 << 20;
 
 #[derive(Debug, PartialEq, Eq)]
@@ -46,8 +46,8 @@ impl List {
             .unwrap_or(Answer::None)
     }
 
-    /// Tries a bucket. Returns `Err` if no rule matches, and `Ok(Answer::None)` if the list is
-    /// aborted.
+    /// Matches a packet against the rules in one hash bucket. Returns `Err` if no rule matches, and
+    /// `Ok(Answer::None)` if the filter list is aborted.
     fn classify_from(
         &self,
         packet: &[u8],
@@ -91,7 +91,7 @@ impl List {
     }
 }
 
-/// Selects the filter keys of either the capture or the classifier.
+/// Selects either the filters that capture packets or those that assign them to HTB classes.
 type Select = fn(&Key) -> Option<&FilterKey>;
 
 const CAPTURE: Select = |key| {
@@ -195,7 +195,7 @@ fn stray(number: u16) -> Found {
 }
 
 #[test]
-fn unlinked_table_is_recognised_as_stray() {
+fn unreferenced_table_is_orphaned() {
     let table = Options::Table { divisor: 256 };
     let rule = Options::Rule(Rule {
         keys: keys(&whole("10.0.0.1/32")),
@@ -290,7 +290,7 @@ fn exempts_only_neighbour_discovery() {
 }
 
 #[test]
-fn longer_prefixes_are_linked_first() {
+fn longer_prefixes_are_tried_first() {
     let book = FilterBook::default();
     let node = |key| *location(&key, &book).unwrap().1.start();
     let link = |bits| node(FilterKey::Link(Table::for_length(Family::V6, bits)));

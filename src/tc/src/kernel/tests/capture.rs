@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// A path that captures everything must still pass Neighbour Discovery.
+/// Neighbour Discovery must stay unimpaired even on a path that matches all packets.
 #[test]
 fn neighbour_discovery_bypasses_impairment() {
     let Some(lab) = lab(BOTH) else { return };

@@ -5,7 +5,7 @@ use crate::codec::htb;
 use longhaul_shaping::ClassShape;
 
 #[test]
-fn drop_removes_capture_rules() {
+fn dropping_adapter_removes_capture_rules() {
     let Some(_lab) = lab(BOTH) else { return };
     let before = everything();
     let mut tc = KernelTc::open("eth0").unwrap();

@@ -67,7 +67,7 @@ fn orphaned_downlink_is_removed() {
 }
 
 #[test]
-fn downlink_can_precede_clsact() {
+fn downlink_can_be_applied_before_clsact_exists() {
     let Some(_lab) = lab(FILTERS) else { return };
     let before = everything();
     let mut tc = KernelTc::open("eth0").unwrap();

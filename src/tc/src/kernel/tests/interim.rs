@@ -1,9 +1,9 @@
-//! Tests of the temporary delay line that bridges a recreation of all other state.
+//! Tests of the temporary delay line that keeps packets delayed while all other state is recreated.
 
 use super::*;
 
 #[test]
-fn interim_keeps_packets_delayed() {
+fn temporary_delay_line_keeps_packets_delayed() {
     let Some(_lab) = lab(BOTH) else { return };
     let before = everything();
     let mut earlier = KernelTc::open("eth0").unwrap();
@@ -34,7 +34,7 @@ fn interim_keeps_packets_delayed() {
 }
 
 #[test]
-fn killed_interim_is_removed() {
+fn temporary_line_of_killed_process_is_removed() {
     let Some(_lab) = lab(FILTERS) else { return };
     let before = everything();
     let interim = Interim::start("eth0", &some_row()).unwrap();

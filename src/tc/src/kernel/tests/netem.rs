@@ -12,7 +12,7 @@ fn netem_backend_passes_contract() {
 }
 
 #[test]
-fn backend_can_switch_while_applied() {
+fn backend_can_change_while_delays_are_active() {
     let Some(_lab) = lab(BOTH) else { return };
     let before = everything();
     let mut tc = Leafless::open();
@@ -29,7 +29,7 @@ fn backend_can_switch_while_applied() {
 
 /// A dump that races with an interface's deletion may omit qdiscs; they must still be found.
 #[test]
-fn missing_qdiscs_are_queried() {
+fn qdiscs_missing_from_dump_are_queried_directly() {
     let Some(_lab) = lab(FILTERS) else { return };
     let mut connection = Connection::open().unwrap();
     let mut states = || {
@@ -52,10 +52,10 @@ fn missing_qdiscs_are_queried() {
     });
 }
 
-/// A tree with the old root handle, whose rules store the class in the priority, is updated in
-/// place.
+/// A qdisc tree from an earlier release, with the old root handle and rules that store the class in
+/// the packet priority, is updated in place.
 #[test]
-fn adopts_tree_of_earlier_release() {
+fn qdiscs_of_earlier_release_are_updated_in_place() {
     let Some(_lab) = lab(FILTERS) else { return };
     let before = everything();
     run("ip link add lh0 type ifb");

@@ -1,4 +1,5 @@
-//! Tests of coexistence with foreign objects, which are kept or reported as conflicts.
+//! Tests of coexistence with other programs' tc objects, which are either kept or reported as
+//! conflicts.
 
 use super::*;
 
@@ -30,7 +31,7 @@ fn foreign_objects_are_untouched() {
 }
 
 #[test]
-fn sweep_succeeds_where_clear_fails() {
+fn forced_cleanup_succeeds_where_clear_fails() {
     let Some(_lab) = lab(FILTERS) else { return };
     let before = everything();
     sweep("eth0").unwrap();

@@ -1,4 +1,5 @@
-//! Tests of BPF capture with foreign programs and filters, recreated interfaces and hung owners.
+//! Tests of BPF capture with other tools' programs and filters, recreated interfaces, and hung
+//! longhaul processes.
 
 use super::*;
 use crate::bpf;
@@ -59,7 +60,7 @@ fn foreign_egress_filters_disable_tcx() {
     assert_eq!(usable_tcx(), expected);
 }
 
-/// The two capabilities that an agent keeps suffice for everything, including reads.
+/// The two Linux capabilities that an agent retains suffice for all operations, including reads.
 #[test]
 fn agent_capabilities_are_sufficient() {
     const FEW: CaptureMethod = (
@@ -118,7 +119,7 @@ fn recreated_interface_is_captured_again() {
 }
 
 #[test]
-fn sweep_detaches_hung_program() {
+fn forced_cleanup_detaches_program_of_hung_process() {
     let Some(_lab) = lab(PROGRAM) else { return };
     let before = everything();
     let mut silent = KernelTc::open("eth0").unwrap();
@@ -142,7 +143,7 @@ fn sweep_detaches_hung_program() {
 }
 
 #[test]
-fn capture_method_switches_losslessly() {
+fn switching_capture_method_loses_no_packets() {
     let Some(_lab) = lab(PROGRAM) else { return };
     let before = everything();
     let mut tc = KernelTc::open("eth0").unwrap();

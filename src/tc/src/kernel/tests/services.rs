@@ -82,8 +82,9 @@ fn assert_classes(state: &State, expected: &BTreeMap<Delay, u64>, row: &Row) {
     assert_eq!(found, *expected, "{row:?}");
 }
 
-/// For random rows and packets, the kernel captures exactly what the oracle predicts, into the
-/// class of its delay. A later foreign list sees all other packets, including excluded ones.
+/// For random impairments and packets, the kernel captures exactly what the oracle predicts, and
+/// assigns each packet to the HTB class for its delay. Another program's later filter list sees all
+/// other packets, including excluded ones.
 #[test]
 fn kernel_capture_matches_oracle() {
     let Some(_lab) = lab(FILTERS) else { return };

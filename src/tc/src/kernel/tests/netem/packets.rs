@@ -252,10 +252,10 @@ fn correlated(probability: &str) -> Share {
     }
 }
 
-/// Covers loss chains, custom tables and correlation. Bounds are about five standard deviations
-/// wide.
+/// Covers Markov loss models, custom jitter distributions and correlation. Bounds are about five
+/// standard deviations wide.
 #[test]
-fn loss_models_and_tables_affect_pings() {
+fn loss_models_and_jitter_tables_affect_pings() {
     const MANY: &str = "-c 500 -l 30";
     let Some(lab) = lab(BOTH) else { return };
     let base = Impairment::delay(Delay::from_millis(5));
@@ -341,7 +341,8 @@ fn class_packets(root: &str, class: &str) -> u64 {
     number_after(&shown, " bytes ")
 }
 
-/// Runs the check with an HTB of handle `root` on the interface.
+/// Checks that delayed packets keep their class when the interface has an HTB qdisc with handle
+/// `root`.
 fn check_with_root(root: &str, tc: &mut KernelTc) {
     run(&format!(
         "tc qdisc add dev eth0 root handle {root}: htb default 30"
