@@ -303,7 +303,7 @@ impl Hosts {
 /// after the line [`MARK`].
 pub type Start = Box<dyn Fn(&[&str]) -> Command + Send>;
 
-/// Returns a command builder for each host, to run its agent outside of a session. See
+/// Returns a command builder ([`Start`]) for each host, to run its agent outside of a session. See
 /// [`Hosts::connect`] for `version` and `push`.
 pub fn starts(inventory: &Inventory, caller: &Caller, version: &str, push: bool) -> Vec<Start> {
     let ssh = Ssh::new(caller);
