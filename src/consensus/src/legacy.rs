@@ -1,12 +1,13 @@
-//! Converts log entries of version 1, which refer to services and domains by index.
+//! Converts Raft log entries of format version 1, which refer to services and domains by index
+//! rather than by name.
 
 use std::collections::BTreeSet;
 
 use crate::raft::{Damage, Record};
 use crate::{Domains, Migration, Moved};
 
-/// Converts an entry's data from indices to names. An unknown index becomes an unknown name, so the
-/// migration is reported as unmatched.
+/// Rewrites a log entry's payload to use names instead of indices. An unknown index becomes a
+/// placeholder name, so the migration is later reported as not matching the application.
 pub(crate) fn named(domains: &Domains, data: &[u8]) -> Vec<u8> {
     let Ok(migration) = postcard::from_bytes(data) else {
         return Vec::new();
@@ -31,7 +32,8 @@ pub(crate) fn moved(domains: &Domains, Migration { service, from, to }: Migratio
     }
 }
 
-/// Converts an entry's data from names to indices. Version 1 managers ignore unknown indices.
+/// Rewrites a log entry's payload to use indices instead of names, for version 1 managers. They
+/// ignore unknown indices.
 pub(crate) fn numbered(domains: &Domains, data: &[u8]) -> Vec<u8> {
     let Some(moved) = Moved::read(data) else {
         return Vec::new();
@@ -44,7 +46,7 @@ pub(crate) fn numbered(domains: &Domains, data: &[u8]) -> Vec<u8> {
     postcard::to_allocvec(&moved.migration(domains).unwrap_or(nothing)).unwrap_or_default()
 }
 
-/// Converts a version 1 record to names and returns its migrations.
+/// Rewrites the log entries in a version 1 record to use names, and returns their migrations.
 ///
 /// Fails if the application has changed since the record was written. This is detected when a
 /// service's first migration does not start in its declared domain.

@@ -1,4 +1,5 @@
-//! Domains that agree on migrations of services, as in DREAMS. Performs no I/O.
+//! Decentralized service placement as in the DREAMS paper: the managers of several domains vote on
+//! migrating services between them. Performs no I/O.
 //!
 //! - [`Domains`]: services, their affinities and their locations.
 //! - [`manager`]: the manager of a domain; [`EventRecord`] is an entry of its event log.

@@ -44,8 +44,8 @@ pub const MAX_PACKET_BYTES: usize = 4_096;
 #[deprecated(since = "0.3.0", note = "renamed to `MAX_PACKET_BYTES`")]
 pub const LONGEST_PACKET: usize = MAX_PACKET_BYTES;
 
-/// Time that the other managers of a new group wait before campaigning, so that the designated
-/// manager becomes the first leader.
+/// Time that all managers of a new group except the designated first leader wait before starting an
+/// election, so that the designated one wins.
 const HEAD_START: Span = Span::from_secs(2);
 
 /// Delay before the designated leader's first election campaign, which gives the other managers
@@ -55,7 +55,7 @@ const FIRST_ATTEMPT_DELAY: Span = Span::from_millis(200);
 /// Interval between RTT probes to all other managers.
 const PROBE_INTERVAL: Span = Span::from_secs(1);
 
-/// Configuration of a manager within its group.
+/// Configuration of one manager and of the group that it belongs to.
 #[derive(Debug, Clone)]
 pub struct Settings {
     pub own: DomainIndex,
@@ -64,9 +64,9 @@ pub struct Settings {
     pub address: SocketAddr,
     /// Configured addresses of the managers, by domain. Gossip discovers the missing ones.
     pub told: Vec<Option<SocketAddr>>,
-    /// Incarnation number. It must be greater than at every earlier start.
+    /// Incarnation number, which must increase each time the manager restarts.
     pub life: u64,
-    /// Parameters of the rules for proposals and votes.
+    /// Parameters that decide which migrations are proposed and how managers vote on them.
     pub rules: Rules,
     /// The rule for handing over leadership.
     pub rotation: Rotation,
@@ -83,7 +83,7 @@ pub enum Input {
     /// A packet from another manager.
     Packet(DomainIndex, Vec<u8>),
     Time,
-    /// The record with this number has been persisted.
+    /// Confirms that the record with this sequence number has been persisted.
     Kept(u64),
 }
 
@@ -110,7 +110,7 @@ pub enum Event {
     },
     /// This manager proposed a migration and requested votes.
     Proposed(Migration),
-    /// A manager has voted.
+    /// The manager of domain `by` voted on a proposed migration.
     Voted { by: DomainIndex, yes: bool },
     /// The migration was rejected, or too few managers voted in time.
     Rejected(Migration),
@@ -124,7 +124,8 @@ pub enum Event {
     Gone { domain: DomainIndex },
 }
 
-/// The manager of a domain.
+/// The state machine that represents one domain: it proposes, votes on and applies service
+/// migrations.
 #[derive(Debug)]
 pub struct Manager {
     settings: Settings,
@@ -150,7 +151,7 @@ pub struct Manager {
     refused: u64,
     /// Warnings already emitted, kept to suppress duplicates.
     warned: BTreeSet<String>,
-    /// Warnings from startup, emitted with the first output.
+    /// Warnings raised during startup, held back until the manager first produces output.
     startup_warnings: Vec<Output>,
 }
 
@@ -229,7 +230,7 @@ impl Manager {
         Ok(manager)
     }
 
-    /// Returns when the manager next needs [`Input::Time`].
+    /// Returns the time at which [`Input::Time`] must next be passed to the manager.
     pub fn wake_at(&self) -> Moment {
         let task = match &self.task {
             Task::Wait(at) => Some(*at),
@@ -243,7 +244,7 @@ impl Manager {
         )
     }
 
-    /// Returns this manager's view of where services run.
+    /// Returns the domain in which each service runs, as far as this manager knows.
     pub fn homes(&self) -> &Homes {
         &self.homes
     }
@@ -264,8 +265,8 @@ impl Manager {
         self.members.address(domain)
     }
 
-    /// Returns the domain of the manager that sent `bytes` from `address`. A manager without a
-    /// configured address identifies itself in its gossip.
+    /// Returns the domain of the manager that sent `bytes` from `address`. A sender whose address
+    /// is not configured is identified by the contents of its gossip packets.
     pub fn sender(&self, address: SocketAddr, bytes: &[u8]) -> Option<DomainIndex> {
         (0..self.settings.told.len())
             .find(|domain| self.address(*domain) == Some(address))

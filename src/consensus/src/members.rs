@@ -17,8 +17,9 @@ use serde::{Deserialize, Serialize};
 use crate::DomainIndex;
 use longhaul_core::units::{Moment, Span};
 
-/// Interval between announcements to absent managers and to one seed. The seed needs them because
-/// it forgets the other members when it restarts.
+/// Interval at which this manager announces itself to absent managers and to one seed (a manager
+/// with a configured address). The seed needs this because it forgets the other members when it
+/// restarts.
 const ANNOUNCE_INTERVAL: Span = Span::from_secs(1);
 
 /// Maximum size of a gossip packet, which fits into an Ethernet frame.

@@ -30,7 +30,7 @@ pub struct LogEntry {
     pub term: u64,
     /// One-based position in the log.
     pub index: u64,
-    /// The payload. It is empty for a leader's first entry.
+    /// The payload, which is empty in the no-op entry that a new leader appends.
     #[serde(with = "content")]
     pub data: Vec<u8>,
 }
@@ -98,7 +98,8 @@ const KINDS: [(Kind, MessageType); 10] = [
 ];
 
 impl RaftPacket {
-    /// Converts a message, or returns `None` for a local one that is never sent.
+    /// Converts a message of the `raft` crate to a packet. Returns `None` for local messages, which
+    /// are never sent.
     pub(crate) fn from_message(mut message: Message) -> Option<Self> {
         let (kind, _) = KINDS
             .into_iter()
@@ -152,7 +153,7 @@ impl RaftPacket {
         Self::from_message(message).unwrap_or_else(|| unreachable!("snapshots go over the network"))
     }
 
-    /// Converts the packet to a message for a group with these `members`.
+    /// Converts the packet to a message of the `raft` crate, for a group with these `members`.
     pub(crate) fn message(mut self, members: &ConfState) -> Message {
         let mut message = Message::default();
         if let Some((_, kind)) = KINDS.into_iter().find(|(kind, _)| *kind == self.kind) {

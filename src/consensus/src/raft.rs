@@ -20,7 +20,7 @@ use self::log::Log;
 pub use self::record::{Damage, Kept, Record};
 pub use crate::packet::{LogEntry, Member, RaftPacket};
 
-/// Time between two ticks.
+/// Duration of one tick of Raft's logical clock.
 const TICK: Span = Span::from_millis(25);
 
 /// Ticks between heartbeats: 125 ms.
@@ -30,11 +30,12 @@ const HEARTBEAT_TICKS: usize = 5;
 /// tolerates round trips of 250 ms.
 const ELECTION_TICKS: usize = 20;
 
-/// Additional election timeout for each later member in line, so that an earlier member's vote
-/// request arrives first and votes are not split.
+/// Election timeout added for each further position in the order of succession, so that an earlier
+/// member's vote request arrives first and votes are not split.
 const SUCCESSION_TICKS: usize = 12;
 
-/// Number of potential successors with staggered election timeouts. All other members wait longer.
+/// Number of members after the leader in the order of succession that get staggered election
+/// timeouts. All other members wait longer.
 const SUCCESSORS: usize = 4;
 
 /// Maximum random addition to the election timeout.
@@ -69,13 +70,13 @@ pub fn stretch(longest: Rtt) -> u64 {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Said {
     Send(RaftPacket),
-    /// Persist this record, then call [`Consensus::kept`] with its number. Number 0 needs no
-    /// confirmation.
+    /// Persist this record, then call [`Consensus::kept`] with its sequence number. The call is not
+    /// needed if the number is 0.
     Keep(u64, Record),
     /// A snapshot from another member replaces all entries up to its index, including entries not
     /// yet reported as committed.
     Restored(LogEntry),
-    /// An entry is committed and survives any failure.
+    /// This log entry has been committed, so it can no longer be lost.
     Committed(LogEntry),
     /// The known leader changed. `None` means that there is no leader.
     Leader(Option<Member>),
@@ -91,14 +92,14 @@ pub enum StartError {
     Damaged(#[from] Damage),
 }
 
-/// Packets that may be sent once a record is persisted.
+/// Outgoing packets that are held back until a record has been persisted.
 struct Pending {
     number: u64,
     is_kept: bool,
     packets: Vec<RaftPacket>,
 }
 
-/// A member of a group.
+/// A sans-I/O member of a Raft group.
 pub struct Consensus {
     node: RawNode<Log>,
     own: Member,
@@ -252,7 +253,7 @@ impl Consensus {
         self.process_ready(outputs);
     }
 
-    /// Confirms that the record with this number was persisted.
+    /// Confirms that the record with this sequence number was persisted.
     pub fn kept(&mut self, number: u64, outputs: &mut Vec<Said>) {
         if let Some(pending) = self
             .pending
@@ -306,8 +307,8 @@ impl Consensus {
         self.refused
     }
 
-    /// Returns `true` if a correct member could have sent the packet. The `raft` crate trusts its
-    /// peers and panics if they contradict committed entries.
+    /// Returns `true` if a correctly working member could have sent the packet. This check is
+    /// needed because the `raft` crate panics on packets that contradict committed entries.
     fn is_plausible(&self, packet: &RaftPacket) -> bool {
         let is_known =
             packet.to == self.own && packet.from != self.own && self.members.contains(&packet.from);
@@ -414,7 +415,7 @@ impl Consensus {
         }
     }
 
-    /// Sends the packets whose records are persisted, in order.
+    /// Sends, in order, the held-back packets whose records have been persisted.
     fn release(&mut self, outputs: &mut Vec<Said>) {
         while self.pending.front().is_some_and(|pending| pending.is_kept)
             && let Some(pending) = self.pending.pop_front()

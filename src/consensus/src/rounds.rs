@@ -111,7 +111,8 @@ mod tests {
         cuts(&domains(true), order, Rotation::AfterEach, 0)
     }
 
-    /// Golden values: with accurate views, the result depends on who leads first.
+    /// Checks against reference values that the final cross-domain affinity depends on which domain
+    /// leads first, given accurate affinities.
     #[test]
     fn result_depends_on_leader_order() {
         assert_eq!(rotating_cuts([2, 3, 1]), [630, 570, 395]);
@@ -122,8 +123,8 @@ mod tests {
         assert!(rotating_cuts([2, 1, 3]).ends_with(&[370, 180]));
     }
 
-    /// Golden value: with the beliefs of the published example, every leader order ends with a cut
-    /// of 395.
+    /// With the affinities that the domains assume in the published DREAMS example, every leader
+    /// order ends with a cross-domain affinity (cut) of 395.
     #[test]
     fn published_example_reaches_published_cut() {
         let starts = [[1, 2, 3], [2, 3, 1], [3, 1, 2]];
@@ -136,8 +137,8 @@ mod tests {
         }
     }
 
-    /// Golden value: if distances are normalised by the actual maximum and the leader does not
-    /// vote, some proposals are rejected.
+    /// Checks against a reference value that some proposals are rejected if RTTs are normalised by
+    /// their actual maximum and the leader does not vote.
     #[test]
     fn voters_reject_distant_moves() {
         let rules = Rules {
@@ -153,7 +154,8 @@ mod tests {
         assert_eq!(domains.cut(&domains.homes), 220);
     }
 
-    /// Golden values: a leader that stays while it has proposals empties its domain.
+    /// Checks against reference values that a leader that keeps leading while it has proposals
+    /// moves all services out of its domain.
     #[test]
     fn leader_without_rotation_empties_its_domain() {
         let cuts = cuts(&domains(true), [3, 1, 2], Rotation::WhenIdle, 0);

@@ -1,4 +1,5 @@
-//! SAGA's central placement: partitions the services into one set per domain with a minimal cut.
+//! Centralized placement with the SAGA algorithm: partitions the services into one set per domain,
+//! minimizing the affinity between sets (the cut).
 //!
 //! Recursive Kernighan–Lin bisection gives an initial partition, pairwise swaps improve it, and
 //! branch and bound makes it optimal if the search finishes within its budget.
@@ -11,14 +12,15 @@ use std::cmp::Reverse;
 use self::parts::Parts;
 use crate::{DomainIndex, Domains, ServiceIndex};
 
-/// Maximum number of services for which several starting orders are tried.
+/// Maximum number of services for which partitioning is repeated with several initial service
+/// orders.
 const MAX_MULTISTART_SERVICES: usize = 200;
 
-/// Number of starting orders to try.
+/// Number of initial service orders from which partitioning is tried.
 const STARTS: usize = 12;
 
-/// Returns the domain of each service. Set sizes result from repeated halving, and each set goes to
-/// the domain that holds most of its services.
+/// Computes a placement and returns the domain of each service. The services are partitioned by
+/// repeated halving, and each part goes to the domain that already holds most of its services.
 pub fn homes(domains: &Domains) -> Vec<DomainIndex> {
     let count = domains.services.len();
     let starts = if count <= MAX_MULTISTART_SERVICES {
@@ -59,7 +61,7 @@ fn partition(domains: &Domains, services: Vec<ServiceIndex>) -> Vec<Vec<ServiceI
     sets
 }
 
-/// Splits a set into two halves with a small cut.
+/// Splits a set of services into two halves with little affinity between them.
 fn bisect(domains: &Domains, set: &[ServiceIndex]) -> (Vec<ServiceIndex>, Vec<ServiceIndex>) {
     let (first, second) = set.split_at(set.len().div_ceil(2));
     let mut first = first.to_vec();
@@ -102,7 +104,7 @@ fn best_swaps(
     (best.0 > 0).then_some(swaps)
 }
 
-/// The state of a bisection during a pass.
+/// The state of a bisection during one Kernighan–Lin pass.
 struct Bisection<'a> {
     domains: &'a Domains,
     /// For each service, 1 or −1 depending on its half, or 0 if it is in neither.
@@ -176,7 +178,8 @@ impl<'a> Bisection<'a> {
     }
 }
 
-/// Assigns each set to a domain, greedily by the largest overlap with the current homes.
+/// Assigns each set of services to a domain, greedily choosing the largest overlap with the current
+/// placement.
 fn assign_domains(domains: &Domains, mut sets: Vec<Vec<ServiceIndex>>) -> Vec<DomainIndex> {
     let mut homes = domains.homes.real.clone();
     let mut free: Vec<DomainIndex> = (0..domains.names.len()).collect();

@@ -1,4 +1,4 @@
-//! The option `--backend`.
+//! The `--backend` command-line option.
 
 use clap::{Args, ValueEnum};
 

@@ -31,7 +31,7 @@ pub struct JsonText {
 }
 
 impl JsonFile {
-    /// Checks that the file is writable, before starting long-running work.
+    /// Checks that the JSON output file is writable, so that a long-running command can fail early.
     pub fn check(&self) -> anyhow::Result<()> {
         let Some(file) = &self.json else {
             return Ok(());
@@ -99,7 +99,8 @@ impl JsonText {
         self.json.is_some()
     }
 
-    /// Creates the option as if `--json` were given without a file, or not at all.
+    /// Creates the value of a bare `--json` (print to standard output) if `is_wanted` is set, and
+    /// that of an absent option otherwise.
     pub fn printed(is_wanted: bool) -> Self {
         Self {
             json: is_wanted.then(|| STDOUT.into()),
@@ -223,7 +224,7 @@ mod tests {
         path.unwrap_or_default().display().to_string()
     }
 
-    /// Parses a command line and returns its matrix and JSON file.
+    /// Parses a command line and returns its matrix argument and its `--json` value.
     fn read(line: &str) -> Option<(String, String)> {
         let arguments: Vec<OsString> = std::iter::once("tool")
             .chain(line.split(' '))

@@ -30,14 +30,14 @@ impl Progress {
         Self { bar }
     }
 
-    /// Shows a step of unknown length.
+    /// Shows `step` as the current activity, whose duration is unknown.
     pub fn set_step(&self, step: &str) {
         self.bar.set_style(ProgressStyle::default_spinner());
         self.bar.set_message(format!("{} …", OneLine(step)));
         self.bar.enable_steady_tick(TICK);
     }
 
-    /// Shows a step that takes `duration`.
+    /// Shows `step` as the current activity, which is expected to take `duration`.
     pub fn run(&self, step: &str, duration: Duration) {
         let total = u64::try_from(duration.as_millis())
             .unwrap_or(u64::MAX)
@@ -90,7 +90,7 @@ impl Drop for Progress {
     }
 }
 
-/// Progress of trials, and an estimate of the remaining time.
+/// A progress display for a series of trials, with an estimate of the remaining time.
 pub struct Trials {
     bar: ProgressBar,
     /// Duration of a trial in milliseconds, if it is known.

@@ -102,8 +102,8 @@ impl<T: Serialize> Named<T> {
     }
 }
 
-/// Serializes `document` as one line of JSON. `format` comes last because scripts extract the first
-/// value.
+/// Serializes `document` as one line of JSON. The `format` field comes last because scripts read
+/// the line's first value.
 pub fn line(format: &'static str, document: impl Serialize) -> String {
     #[derive(Serialize)]
     struct Line<T> {

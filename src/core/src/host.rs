@@ -58,7 +58,8 @@ impl NoiseMeter {
         }
     }
 
-    /// Returns the noise since [`start`](Self::start), or `None` if the kernel does not report it.
+    /// Returns the background load since [`start`](Self::start), or `None` if the kernel does not
+    /// report it.
     pub fn stop(self) -> Option<HostNoise> {
         let (stolen_before, total_before) = self.before?;
         let (stolen, total) = cpu_times()?;

@@ -25,7 +25,7 @@ pub const LONGEST_FILE: u64 = MAX_FILE_BYTES;
 #[derive(Debug)]
 pub struct Input<R> {
     reader: R,
-    /// Remaining byte budget; `None` for a regular file.
+    /// Number of bytes that may still be read from a stream; `None` for a regular file.
     remaining: Option<u64>,
 }
 
@@ -72,7 +72,8 @@ impl<R: Read> Read for Input<R> {
     }
 }
 
-/// Reads `path` and converts it to UTF-8 from any encoding supported for tables.
+/// Reads `path` and converts its contents to UTF-8, detecting the encoding as the table parser
+/// does.
 pub fn read(path: &Path) -> Result<Vec<u8>, TextProblem> {
     collect(Input::open(path)?, MAX_FILE_BYTES, |_| Ok(()))
 }

@@ -5,13 +5,14 @@
 //! linked against another. The `files` and `dns` sources are built in.
 #![allow(unsafe_code)] // glibc's function has no safe wrapper.
 
-/// Restricts lookups to the sources built into the program.
+/// Restricts host and user lookups to the name service (NSS) sources that are built into the
+/// program.
 #[cfg(all(target_env = "gnu", target_feature = "crt-static"))]
 pub(crate) fn use_built_in_sources() {
     use std::ffi::{c_char, c_int};
 
     unsafe extern "C" {
-        /// Declared in `nss.h`.
+        /// Overrides the `/etc/nsswitch.conf` sources for `database`. Declared in glibc's `nss.h`.
         fn __nss_configure_lookup(database: *const c_char, sources: *const c_char) -> c_int;
     }
 

@@ -17,7 +17,7 @@ pub struct Stat {
 }
 
 impl Stat {
-    /// Returns `None` if the process is gone.
+    /// Reads `/proc/<pid>/stat`. Returns `None` if the process no longer exists.
     pub fn read(pid: Pid) -> Option<Self> {
         // The name of a process need not be UTF-8.
         let line = fs::read(format!("/proc/{pid}/stat")).ok()?;
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn parses_stat_with_odd_name() {
+    fn parses_stat_with_special_characters_in_name() {
         let expected = Stat {
             is_running: true,
             parent: Pid::from_raw(3),

@@ -23,7 +23,7 @@ impl Streams {
         self.seed
     }
 
-    /// Returns the stream for component number `index` of type `kind`. It depends only on the seed,
+    /// Returns the random stream identified by `kind` and `index`. It depends only on the seed,
     /// `kind` and `index`, and is the same on every machine.
     pub fn stream(self, kind: &str, index: u64) -> ChaCha8Rng {
         let mut rng = ChaCha8Rng::seed_from_u64(self.seed);
@@ -32,7 +32,7 @@ impl Streams {
         rng
     }
 
-    /// Derives a child set of streams for component number `index` of type `kind`.
+    /// Derives an independent child set of streams, identified by `kind` and `index`.
     #[must_use]
     pub fn below(self, kind: &str, index: u64) -> Self {
         Self {
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn streams_depend_on_seed_kind_index() {
+    fn streams_depend_on_seed_kind_and_index() {
         assert_eq!(draw(1, "clients", 3), draw(1, "clients", 3));
         let draws = [
             draw(1, "clients", 3),

@@ -79,7 +79,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn nearest_rank_is_smallest_covering_value(
+        fn nearest_rank_matches_its_definition(
             mut values in prop::collection::vec(0u32..50, 1..60), percent in 1u32..=100
         ) {
             values.sort_unstable();

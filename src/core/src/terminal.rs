@@ -14,7 +14,7 @@ pub struct Shown<W: Write> {
 }
 
 impl<W: Write> Shown<W> {
-    /// Wraps `out`.
+    /// Creates a writer that escapes control characters and writes to `out`.
     pub fn new(out: W) -> Self {
         Self {
             out,
@@ -95,8 +95,8 @@ pub fn columns(stream: impl AsFd) -> Option<usize> {
     terminal_size::terminal_size_of(stream).map(|(terminal_size::Width(columns), _)| columns.into())
 }
 
-/// Wraps `text` after `head` into lines of at most `columns` characters, with a hanging indent of
-/// `indent` spaces. Overlong words, such as paths, are not split.
+/// Returns `head` followed by `text`, wrapped into lines of at most `columns` characters with a
+/// hanging indent of `indent` spaces. Overlong words, such as paths, are not split.
 pub fn hanging(head: &str, text: &str, indent: usize, columns: usize) -> String {
     let mut lines = vec![format!("{head:indent$}")];
     let mut empty = true;
@@ -157,7 +157,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn wrap_keeps_words_and_width(text in "([a-zé]{1,9} ){0,30}", columns in 20usize..80) {
+        fn wrapping_preserves_words_and_respects_width(text in "([a-zé]{1,9} ){0,30}", columns in 20usize..80) {
             let broken = hanging("head", &text, 6, columns);
             let words: Vec<&str> = broken.split_whitespace().skip(1).collect();
             prop_assert_eq!(words, text.split_whitespace().collect::<Vec<_>>());

@@ -46,16 +46,16 @@ pub enum UnitError {
     )]
     BitsOrBytes {
         text: String,
-        /// The rate if the unit counts bits.
+        /// The rate if the ambiguous unit is read as bits per second.
         bits: Rate,
-        /// The rate if it counts bytes.
+        /// The rate if the ambiguous unit is read as bytes per second.
         bytes: Rate,
     },
     #[error("`{}` is too large for a {what}", excerpt(.text))]
     TooLarge { what: &'static str, text: String },
 }
 
-/// Defines a newtype over unsigned nanoseconds with the conversions that all of them share.
+/// Defines a newtype over unsigned nanoseconds, with the conversions common to all time types.
 macro_rules! nanoseconds {
     ($(#[$doc:meta])* $name:ident, $what:literal) => {
         $(#[$doc])*

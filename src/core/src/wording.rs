@@ -7,7 +7,7 @@
 use std::fmt::{self, Display, Write};
 use std::path::Path;
 
-/// Maximum length of an excerpt, in characters.
+/// Maximum number of characters of user input that are quoted in a message.
 const MAX_EXCERPT_CHARS: usize = 40;
 
 /// Maximum length of a message, in characters: enough for two node names, some excerpts and a hint.
@@ -128,7 +128,7 @@ impl Write for BoundedLine {
 }
 
 /// Returns `true` if a terminal interprets `c` instead of printing it: control characters, line
-/// breaks, directional marks, and zero-width characters that no script needs.
+/// breaks, directional marks, and zero-width characters that no writing system needs.
 pub fn is_terminal_control(c: char) -> bool {
     c.is_control()
         || matches!(
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn escapes_invisible_names() {
+    fn escapes_text_made_only_of_invisible_characters() {
         assert_eq!(OneLine("\u{200b}").to_string(), "\\u{200b}");
         let found = OneLine("\u{200d}\u{3164}").to_string();
         assert_eq!(found, "\\u{200d}\\u{3164}");
@@ -232,7 +232,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn excerpt_is_one_bounded_line(text in "(\\PC|\\pC){0,60}") {
+        fn excerpt_is_single_line_of_limited_length(text in "(\\PC|\\pC){0,60}") {
             let shown = excerpt(&text);
             prop_assert!(!shown.chars().any(is_terminal_control) && shown.chars().count() <= MAX_EXCERPT_CHARS + 1);
             if text.chars().count() <= MAX_EXCERPT_CHARS && !text.chars().any(|c| is_terminal_control(c) || is_invisible(c)) {

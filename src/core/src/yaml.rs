@@ -35,7 +35,7 @@ pub enum Spot {
 impl Spot {
     pub const FILE: Self = Self::File;
 
-    /// Converts a parser location.
+    /// Converts a location reported by the YAML parser.
     pub fn from_location(location: serde_saphyr::Location) -> Self {
         if location == serde_saphyr::Location::UNKNOWN {
             return Self::File;
@@ -82,7 +82,8 @@ pub struct Complaint {
 /// Maximum number of YAML nodes (keys, scalars, lists and maps) in a file.
 pub const MAX_VALUES: usize = 250_000;
 
-/// Maximum nesting of lists and maps. Unoptimised, the parser takes up to 60 KB of stack per level.
+/// Maximum nesting depth of lists and maps. In unoptimised builds, the parser uses up to 60 KB of
+/// stack per level.
 pub const MAX_DEPTH: usize = 64;
 
 /// Deserializes a YAML file, stopping at the first error.

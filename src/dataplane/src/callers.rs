@@ -14,7 +14,8 @@ const MAX_CALLERS: usize = 1_000;
 /// Maximum length of a caller's name in bytes.
 const MAX_NAME_LEN: usize = 128;
 
-/// Entries by caller. Callers without a name share the entry of the empty name.
+/// Per-caller state, keyed by the calling service's name. Unnamed callers share the entry for the
+/// empty string.
 #[derive(Debug)]
 pub(crate) struct Callers<T>(Mutex<HashMap<Box<str>, T>>);
 

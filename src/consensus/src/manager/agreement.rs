@@ -1,4 +1,5 @@
-//! Applies committed migrations to a manager's application, and takes and restores snapshots.
+//! Applies committed migrations to a manager's view of service placement, and takes and restores
+//! Raft snapshots.
 
 use super::{Event, Manager, Output};
 use crate::agreed::{Agreed, Fit};
@@ -14,8 +15,8 @@ const SNAPSHOT_INTERVAL: u64 = 200;
 const LEGACY_SNAPSHOT_INTERVAL: u64 = 10_000;
 
 impl Manager {
-    /// Returns the migrated services that do not match this manager's application, each with the
-    /// reason.
+    /// Returns the services whose committed migrations do not match this manager's application
+    /// definition, each with the reason.
     pub fn unmatched(&self) -> impl Iterator<Item = (&String, String)> {
         self.agreed.services().filter_map(|service| {
             match self.agreed.fit(service, &self.settings.domains)? {
@@ -43,7 +44,8 @@ impl Manager {
         }
     }
 
-    /// Restores the agreed state from a snapshot. Returns `false` if it cannot be parsed.
+    /// Restores the replicated state from a snapshot. Returns `false` if the snapshot cannot be
+    /// parsed.
     pub(super) fn restore(&mut self, snapshot: &LogEntry, out: &mut Vec<Output>) -> bool {
         let Some((agreed, ledger)) = Agreed::read(&snapshot.data) else {
             return false;
@@ -57,7 +59,8 @@ impl Manager {
         true
     }
 
-    /// Moves a service to its agreed domain in the local view, and warns of mismatches.
+    /// Updates the local placement of `service` to its committed domain. Warns if that does not
+    /// match this manager's application definition.
     pub(super) fn settle(&mut self, service: &str, out: &mut Vec<Output>) {
         let domains = &self.settings.domains;
         let contradiction = self.agreed.contradiction(service, domains);

@@ -7,7 +7,7 @@ use crate::{DomainIndex, Domains};
 /// Encodes and decodes datagrams in a version that each peer supports.
 #[derive(Debug)]
 pub(super) struct Codec {
-    /// The latest version that each manager is known to support.
+    /// The highest protocol version that each manager is known to support.
     versions: Vec<Option<u8>>,
     parts: Vec<Parts>,
 }
@@ -35,7 +35,7 @@ impl Codec {
         datagram::write(packet, self.versions[to].unwrap_or(unknown), domains)
     }
 
-    /// Decodes a manager's datagram and records its version.
+    /// Decodes a datagram from another manager and records the protocol version that it uses.
     pub(super) fn decode(
         &mut self,
         from: DomainIndex,
@@ -47,7 +47,8 @@ impl Codec {
         Ok(packet)
     }
 
-    /// Adds a part of a manager's snapshot and returns the packet once it is complete.
+    /// Buffers one fragment of a snapshot. Returns the reassembled packet once all fragments have
+    /// arrived.
     pub(super) fn add_part(&mut self, from: DomainIndex, part: Part) -> Option<RaftPacket> {
         self.parts[from].add(part)
     }

@@ -7,20 +7,21 @@ use crate::DomainIndex;
 use crate::raft::stretch;
 use longhaul_core::units::{Rtt, Span};
 
-/// Weight of a new measurement in the mean.
+/// Weight of a new RTT sample in the exponentially weighted moving average.
 const EWMA_WEIGHT: f64 = 0.3;
 
 /// Number of recent samples to keep. Their minimum estimates the RTT without processing delays.
 const RECENT: usize = 5;
 
-/// Maximum round-trip time at which managers keep a stable leader.
+/// Longest round-trip time between managers at which the group still keeps a stable leader.
 pub const MAX_ROUND_TRIP: Rtt = Rtt::from_millis(1_200);
 
 #[doc(hidden)]
 #[deprecated(since = "0.3.0", note = "renamed to `MAX_ROUND_TRIP`")]
 pub const LONGEST_ROUND_TRIP: Rtt = MAX_ROUND_TRIP;
 
-/// Base interval between the first leader's election campaigns. A campaign takes two round trips.
+/// Interval between election attempts of the designated first leader, before scaling to the RTT. An
+/// election takes two round trips.
 const ATTEMPT_INTERVAL: Span = Span::from_millis(600);
 
 /// Round-trip time measurements to another manager.
@@ -87,7 +88,8 @@ impl Manager {
         }
     }
 
-    /// Returns the interval between the first leader's campaigns, scaled to the longest RTT.
+    /// Returns the interval between election attempts of the designated first leader, scaled to the
+    /// longest RTT.
     pub(super) fn attempt_interval(&self) -> Span {
         let longest = self
             .distances

@@ -1,15 +1,16 @@
-//! Carries out the migration in progress: the leader orders each step and commits its outcome.
+//! Carries out a migration step by step: the leader instructs a manager to run each step and
+//! commits the outcome.
 //!
-//! A manager runs a step only if the current leader orders it and the manager has applied that
-//! step's log entry. It therefore never acts without a quorum, nor on old entries while it replays
-//! its log.
+//! A manager runs a step only if the current leader instructs it to and the manager has applied
+//! that step's log entry. It therefore never acts without a quorum, nor on old entries while it
+//! replays its log.
 
 use super::{Manager, Output, Packet};
 use crate::execution::{Entry, Stage, Step};
 use crate::{DomainIndex, Homes, Migration, ServiceIndex};
 use longhaul_core::units::{Moment, Span};
 
-/// Interval at which the leader resends the order to run a step.
+/// Interval at which the leader repeats its request to run a migration step.
 const ORDER_INTERVAL: Span = Span::from_millis(100);
 
 /// Delay before a failed rollback step is retried.
@@ -29,7 +30,7 @@ pub(super) struct Execution {
     committed: Vec<Step>,
 }
 
-/// Progress of the step that this manager was ordered to run.
+/// Progress of the migration step that the leader asked this manager to run.
 #[derive(Debug, Default)]
 enum Job {
     #[default]
@@ -43,7 +44,7 @@ enum Job {
     },
 }
 
-/// The leader's view of the current step.
+/// The state that the leader keeps about the migration step in progress.
 #[derive(Debug)]
 struct Supervision {
     key: Key,
@@ -81,8 +82,8 @@ impl Manager {
         step
     }
 
-    /// Records the outcome of the running step. It is reported when the leader next resends its
-    /// order.
+    /// Records the outcome of the running migration step. The outcome is sent to the leader when it
+    /// next repeats its request.
     #[doc(hidden)]
     pub fn finish_job(&mut self, now: Moment, is_success: bool) {
         if let Some(Execution { job, .. }) = &mut self.execution
@@ -158,8 +159,8 @@ impl Manager {
         }
     }
 
-    /// On the leader, orders the current step to be run, or commits the transition to the next
-    /// stage.
+    /// On the leader, requests that the current migration step be run, or commits the transition to
+    /// the next stage.
     pub(super) fn drive_migration(&mut self, now: Moment, out: &mut Vec<Output>) {
         let Some(step) = self.ledger.open.clone().filter(|_| self.consensus.leads()) else {
             return;
@@ -225,7 +226,8 @@ impl Manager {
         }
     }
 
-    /// Handles the leader's order to run a step: starts the step, or replies with its outcome.
+    /// Handles the leader's request to run a migration step: starts the step, or replies with its
+    /// outcome.
     pub(super) fn handle_order(
         &mut self,
         now: Moment,

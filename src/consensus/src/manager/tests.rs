@@ -1,4 +1,5 @@
-//! Tests of managers with simulated disks in virtual time: snapshots and changing applications.
+//! Tests of log snapshots and of changes to the application, using managers with simulated disks in
+//! virtual time.
 #![allow(clippy::unwrap_used)]
 
 mod execution;
@@ -25,7 +26,7 @@ struct Trio {
     disks: Vec<Vec<Record>>,
     queue: Queue<SimEvent>,
     warnings: Vec<String>,
-    /// The largest number of entries that any disk held.
+    /// The largest number of log entries that any simulated disk has held.
     max_entries: usize,
 }
 
@@ -139,7 +140,7 @@ impl Trio {
 }
 
 #[test]
-fn snapshots_bound_log_and_restore_lagging_members() {
+fn snapshots_limit_log_size_and_restore_lagging_members() {
     let mut trio = Trio::new();
     trio.run(Span::from_secs(5));
     trio.managers[2] = None;
@@ -156,7 +157,8 @@ fn snapshots_bound_log_and_restore_lagging_members() {
     assert_eq!(trio.warnings, [""; 0]);
 }
 
-/// Migrated services stay in place when others are added or renamed, or declarations change.
+/// A migrated service stays in its new domain when other services are added or renamed, or the
+/// declared placement changes.
 #[test]
 fn migrations_survive_application_changes() {
     for seconds in [1, 30] {

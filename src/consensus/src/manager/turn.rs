@@ -26,7 +26,7 @@ pub(super) enum Task {
     /// This manager is not the leader.
     #[default]
     None,
-    /// Waiting to propose at the given time.
+    /// The leader waits until this time before proposing a migration.
     Wait(Moment),
     Vote(Round),
     Commit(Migration),
@@ -154,9 +154,9 @@ impl Manager {
         }
     }
 
-    /// Converts a migration from indices to names. The source is always the service's agreed
-    /// domain, even if that domain currently has no manager, because any other source would make
-    /// the migration stale.
+    /// Converts a migration from indices to names. The source is always the service's domain
+    /// according to the committed log, even if that domain currently has no manager, because a
+    /// migration from any other source would be ignored as stale.
     fn named(&self, migration: Migration) -> Moved {
         let moved = Moved::new(&self.settings.domains, migration);
         let home = self.agreed.home(&moved.service).cloned();
@@ -180,7 +180,8 @@ impl Manager {
         self.handle_raft_outputs(now, raft_outputs, out);
     }
 
-    /// Ends a turn and, if `hand_over` is set, transfers leadership to the next domain.
+    /// Ends this leader's round of proposing and voting. If `hand_over` is set, also transfers
+    /// leadership to the next domain.
     fn end_turn(&mut self, now: Moment, hand_over: bool, out: &mut Vec<Output>) {
         self.task = Task::Wait(now + self.settings.every);
         let order = &self.settings.order;

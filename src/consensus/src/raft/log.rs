@@ -1,6 +1,7 @@
 //! [`Log`]: a member's in-memory storage for the `raft` crate.
 //!
-//! That crate's own storage is meant for tests and loses a snapshot's index if no entry follows it.
+//! The storage that comes with `raft` is not used, because it is meant for tests and loses a
+//! snapshot's index if no entry follows it.
 
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::util::limit_size;

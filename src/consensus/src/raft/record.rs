@@ -15,7 +15,7 @@ pub struct Record {
     /// A snapshot that supersedes all earlier records and all entries up to its index.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshot: Option<LogEntry>,
-    /// Entries that overwrite the log from the first one's index on.
+    /// Log entries that replace all existing entries starting at the index of the first one.
     pub entries: Vec<LogEntry>,
 }
 
@@ -44,7 +44,7 @@ pub struct Kept {
 }
 
 impl Kept {
-    /// Replays the records of a group with `members` members.
+    /// Rebuilds the state by replaying `records`. `members` is the size of the group.
     pub(super) fn new(records: &[Record], members: usize) -> Result<Self, Damage> {
         let mut state = Self::default();
         records
@@ -64,8 +64,8 @@ impl Kept {
         }
     }
 
-    /// Applies a record of a group with `members` members, after checking that it is consistent
-    /// with the earlier records. The `raft` crate panics if the log has gaps.
+    /// Applies a record after checking that it is consistent with the earlier ones, because the
+    /// `raft` crate panics if the log has gaps. `members` is the size of the group.
     pub fn take(&mut self, record: Record, members: usize) -> Result<(), Damage> {
         if record.term < self.term {
             let term = record.term;

@@ -1,12 +1,13 @@
-//! Finds the minimum cut for sets of given sizes, by branch and bound.
+//! Finds the minimum-cut partition of the services into sets of given sizes, by branch and bound.
 
 use super::parts::{Links, Parts};
 use crate::ServiceIndex;
 
-/// Search budget, measured as visited nodes × services × sets.
+/// Search budget, measured as visited search-tree nodes × services × sets.
 const EFFORT: usize = 60_000_000;
 
-/// Returns the optimal partition with the same set sizes, or the best one found within the budget.
+/// Returns the optimal partition with the same set sizes as `known`, or the best one found within
+/// the search budget.
 pub(super) fn optimise(known: Parts) -> Parts {
     let services = known.set_of.len();
     let mut search = Search {
@@ -64,7 +65,8 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
-    /// Places the services from `depth` on, given the `cut` among the services already placed.
+    /// Recursively assigns the remaining services to sets, starting at position `depth`. `cut` is
+    /// the cut among the services already assigned.
     fn place(&mut self, depth: usize, cut: u64) {
         let Some(&service) = self.order.get(depth) else {
             self.min_cut = cut;
@@ -127,8 +129,8 @@ impl Search<'_> {
         }
     }
 
-    /// Returns a lower bound on the cut added by the services from `depth` on. It relies on each
-    /// service joining at most one set with free capacity.
+    /// Returns a lower bound on the cut that the unassigned services (from position `depth` on)
+    /// will add. It relies on each service joining at most one set with free capacity.
     fn bound(&self, depth: usize) -> u64 {
         self.order[depth..]
             .iter()

@@ -2,7 +2,7 @@
 
 use crate::ServiceIndex;
 
-/// Affinities of each service with others.
+/// Adjacency list: for each service, its neighbours and its affinity with each of them.
 pub(super) type Links = [Vec<(ServiceIndex, u32)>];
 
 #[derive(Debug, Clone)]

@@ -1,4 +1,5 @@
-//! [`Column`]: a header, corner cell or key parsed into a quantity, a unit and a direction.
+//! [`Column`]: the quantity, unit and delay kind (one-way or round-trip) parsed from a column
+//! header, a matrix's top-left cell or a key.
 
 use super::error::SheetProblem;
 use super::vocabulary::{self, Way};
@@ -66,7 +67,7 @@ impl Field {
             .unwrap_or_default()
     }
 
-    /// Returns `Some(true)` if `unit` is valid for this field, or `None` if the field has no units.
+    /// Returns whether `unit` is valid for this field, or `None` if the field has no units.
     pub fn takes(self, unit: Unit) -> Option<bool> {
         match self {
             Self::Delay
@@ -139,7 +140,7 @@ impl Field {
 /// A parsed column header: its meaning and the unit of its values.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Column {
-    /// The recognized field; `None` if no known word matches.
+    /// The meaning of the column; `None` if the header contains no known word.
     pub field: Option<Field>,
     /// The unit in the header: `us` in `delay_us`, `delay (us)`, `RTT [us]` and `latency in us`.
     pub unit: Option<Unit>,
@@ -147,7 +148,7 @@ pub struct Column {
     pub odd_unit: Option<String>,
     /// An unknown word that may be a unit or change the quantity, such as `rank` in `latency_rank`.
     pub strange: Option<String>,
-    /// The direction (one-way or round trip) in the header.
+    /// Whether the header declares one-way delays or round-trip times, if it declares either.
     pub way: Option<Way>,
     pub text: String,
     /// The 0-based column index.
@@ -155,7 +156,7 @@ pub struct Column {
 }
 
 impl Column {
-    /// Parses a header, the corner cell of a table, or a key.
+    /// Parses a column header, the top-left cell of a matrix, or a key.
     pub fn from_header(text: &str, index: usize) -> Self {
         let (outside, brackets) = without_brackets(text);
         let mut words = words(&outside);
@@ -253,7 +254,7 @@ impl Column {
         self.mentions_delays()
     }
 
-    /// Fails if this corner cell or title names a quantity other than `wanted`.
+    /// Fails if this text, a table's top-left cell or title, names a quantity other than `wanted`.
     pub fn check_subject(&self, wanted: Field) -> Result<(), SheetProblem> {
         let is_other = self.field.is_some_and(|field| {
             let is_quantity = field == Field::Hops
@@ -269,15 +270,15 @@ impl Column {
         Ok(())
     }
 
-    /// Ranks an endpoint column by how likely it holds node names: `from` is preferred to
-    /// `source_id`.
+    /// Returns the priority of a source or destination column as the provider of node names: `from`
+    /// is preferred to `source_id`.
     pub fn naming(&self) -> Option<usize> {
         vocabulary::end(&lower(&self.text)).map(|(_, rank)| rank)
     }
 }
 
 enum Bracket {
-    /// A unit and other known header words, as in `(ms, one-way)`.
+    /// Brackets that contain a unit or other known header words, as in `(ms, one-way)`.
     Unit(Option<Unit>, Vec<String>),
     /// An unknown or ambiguous unit.
     Odd(String),

@@ -79,8 +79,9 @@ impl Columns {
         Ok(())
     }
 
-    /// Fails, with the 0-based index, on the first column that is not in `used` or duplicates an
-    /// earlier one. Columns without a header, such as row numbers, are ignored.
+    /// Checks that every column is in `used` and that none duplicates an earlier one. The error
+    /// holds the 0-based index of the first offending column. Columns without a header, such as row
+    /// numbers, are ignored.
     pub fn check(&self, used: &[Field]) -> Result<(), (usize, SheetProblem)> {
         for (index, header) in self.0.iter().enumerate() {
             let column = header.text.clone();

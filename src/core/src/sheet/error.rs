@@ -39,9 +39,9 @@ pub enum SheetProblem {
     )]
     TwoReadings {
         text: String,
-        /// The value if the mark is a decimal separator.
+        /// The number's value if its point or comma is a decimal separator.
         decimal: String,
-        /// The value if the mark is a thousands separator.
+        /// The number's value if its point or comma is a thousands separator.
         thousands: String,
     },
     #[error("unknown decimal mark `{0}`; write point or comma")]

@@ -47,14 +47,16 @@ pub fn is_formula_error(cell: &str) -> bool {
         })
 }
 
-/// Properties of the rows without `#`, used to classify the rows with it.
+/// Properties of the lines that do not start with `#`, used to decide whether the others are data
+/// or comments.
 struct Table<'t> {
     separator: Separator,
     /// For each cell of the first data row, true if it is a number.
     shape: Vec<bool>,
-    /// The 0-based line of the first non-comment row.
+    /// The 0-based line number of the first non-comment row.
     first: usize,
-    /// First cells of `#` rows, with or without the `#`, that also occur elsewhere in the table.
+    /// First cells of rows starting with `#` whose text also occurs elsewhere in the table, with or
+    /// without the `#`.
     known: HashSet<&'t str>,
     /// Number of non-comment rows that contain numbers.
     rows: usize,
@@ -145,8 +147,8 @@ impl<'t> Table<'t> {
         shape == self.shape && (self.known.contains(name) || !is_commented_out)
     }
 
-    /// Returns the 0-based line of a commented header, as numpy and gnuplot write it directly above
-    /// the data.
+    /// Returns the 0-based line number of a header row written as a comment directly above the
+    /// data, as numpy and gnuplot do.
     fn header(&self, text: &str) -> Option<usize> {
         let first = text.lines().nth(self.first)?;
         if self.shape.is_empty() || !split(first, self.separator).any(is_number) {

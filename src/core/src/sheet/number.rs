@@ -69,11 +69,11 @@ impl DecimalMark {
 /// names both.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Numbers {
-    /// The mark declared by a `# decimal:` line.
+    /// The decimal separator declared by a `# decimal:` line.
     stated: Option<DecimalMark>,
     evidence: Evidence,
-    /// True if a point may be a thousands separator in the absence of other evidence.
-    /// Semicolon-separated files come from spreadsheets with decimal commas.
+    /// True if a point may be a thousands separator when no cell settles the question. This applies
+    /// to semicolon-separated files, which come from spreadsheets with decimal commas.
     ambiguous_point: bool,
 }
 
@@ -211,7 +211,7 @@ pub fn is_nothing(cell: &str) -> bool {
     is_missing_value(cell)
 }
 
-/// Returns `true` if a cell was meant as a number, with or without a unit.
+/// Returns `true` if a cell looks like a number, with or without a unit.
 pub fn is_number(cell: &str) -> bool {
     Parts::parse(cell).is_some_and(|parts| parts.has_known_unit())
 }
@@ -223,14 +223,15 @@ enum Shape {
     Integer,
     /// The decimal mark is unambiguous.
     Decimal(DecimalMark),
-    /// A single mark before three digits, which is either a decimal or a thousands separator.
+    /// A single point or comma before three digits, which is either a decimal or a thousands
+    /// separator.
     Ambiguous(DecimalMark),
 }
 
 struct Parts<'c> {
     cell: &'c str,
     negative: bool,
-    /// Digits with points and commas.
+    /// The digits of the number, including any points and commas.
     digits: Cow<'c, str>,
     /// True if digit groups were separated by spaces, apostrophes or underscores.
     grouped: bool,
@@ -333,7 +334,7 @@ fn ungrouped(number: &str) -> Option<Cow<'_, str>> {
         .then(|| Cow::Owned(groups.concat() + &number[whole..]))
 }
 
-/// Returns `true` if the marks in `digits` separate thousands, as in `1.234.567`.
+/// Returns `true` if the points or commas in `digits` separate thousands, as in `1.234.567`.
 fn has_thousands_groups(digits: &str) -> bool {
     let groups: Vec<&str> = digits.split(['.', ',']).collect();
     (1..=3).contains(&groups[0].len()) && groups[1..].iter().all(|group| group.len() == 3)
@@ -370,8 +371,8 @@ fn shape(digits: &str, grouped: bool) -> Option<Shape> {
     }
 }
 
-/// Classifies the mantissa of a number in scientific notation, where a single mark is always
-/// decimal.
+/// Classifies the mantissa of a number in scientific notation, where a single point or comma is
+/// always the decimal separator.
 fn scientific(digits: &str) -> Option<Shape> {
     let mut marks = digits.bytes().filter(|byte| b".,".contains(byte));
     match (marks.next(), marks.next()) {
@@ -416,7 +417,8 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    /// Normalizes each cell, giving `-` for a missing value and `?` for an ambiguous one.
+    /// Parses `cells` as one sheet and returns each as a plain decimal, or `-` if it is missing and
+    /// `?` if it is ambiguous.
     fn read(cells: &[&str]) -> Vec<String> {
         let mut numbers = Numbers::default();
         for cell in cells {

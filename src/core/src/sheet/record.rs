@@ -75,7 +75,7 @@ pub struct Rows<'s> {
     pub(super) records: Records<'s>,
     pub(super) columns: Range<usize>,
     pub(super) order: Option<Arc<[usize]>>,
-    /// Sorted numbers of the lines outside the table.
+    /// Sorted line numbers of the titles and captions around the table.
     pub(super) outside: &'s [u64],
 }
 
@@ -101,8 +101,8 @@ impl Iterator for Rows<'_> {
     }
 }
 
-/// Returns `true` if a record contains only separators, or is the divider line below the header of
-/// a Markdown table.
+/// Returns `true` if a record contains only separators, or is the divider line below a Markdown
+/// table's header.
 pub(super) fn is_layout(record: &StringRecord, separator: Separator) -> bool {
     let is_empty = record.iter().all(|cell| trimmed(cell).is_empty());
     is_empty || separator == Separator::Sign(b'|') && is_rule(record)

@@ -1,4 +1,4 @@
-//! [`Roster`]: the nodes of a list in the order of their first mention.
+//! [`Roster`]: the node names in an input table, in order of first occurrence.
 
 use std::collections::HashMap;
 
@@ -14,15 +14,16 @@ pub fn node_name(cell: &str) -> Result<NodeName, SheetProblem> {
     Ok(cell.parse()?)
 }
 
-/// The nodes of a list. Visually identical spellings are merged; names that differ only in case or
-/// similar details are rejected.
+/// The node names in an input table. Visually identical spellings are merged; names that differ
+/// only in case or similar details are rejected.
 #[derive(Debug, Clone, Default)]
 pub struct Roster {
     names: Vec<NodeName>,
     indices: HashMap<NodeName, NodeIndex>,
-    /// Cache of raw spellings, so that each is parsed only once in a list of millions of lines.
+    /// Node index by raw cell text, so that each spelling is parsed only once in a table with
+    /// millions of lines.
     spellings: HashMap<String, NodeIndex>,
-    /// Index and line of the first occurrence of each folded name.
+    /// Node index and line of first occurrence, by case-folded name.
     folded: HashMap<String, (NodeIndex, u64)>,
 }
 

@@ -62,8 +62,8 @@ fn majority(lines: &[String], predicate: impl Fn(&str) -> bool) -> bool {
     2 * lines.iter().filter(|line| predicate(line)).count() > lines.len()
 }
 
-/// Returns `true` if a line belongs to a Markdown table. In other tables, names may also start with
-/// `|`.
+/// Returns `true` if a line is a Markdown table row. A leading `|` is not enough, because a name in
+/// another format may start with one.
 fn is_markdown(line: &str) -> bool {
     let signs = line.matches('|').count();
     line.trim_start().starts_with('|')

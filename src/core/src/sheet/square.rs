@@ -1,4 +1,4 @@
-//! Tables that name their nodes in the first row and in the first column.
+//! Detects square tables, which name their nodes in both the first row and the first column.
 
 use super::{Row, Sheet};
 

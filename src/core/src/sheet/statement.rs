@@ -1,4 +1,4 @@
-//! Parses the notes around a table: directives such as `# unit: us`, and titles.
+//! Parses the lines above and below a table: titles, and directives such as `# unit: us`.
 
 use super::column::{Column, is_other_unit};
 use super::error::SheetProblem;
@@ -57,7 +57,7 @@ pub fn stated_unit(value: &str) -> Option<Unit> {
     Unit::from_name(value).or_else(|| Column::from_header(value, 0).unit.filter(|_| !has_number))
 }
 
-/// A line outside the table.
+/// A title, caption or comment line outside the table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Note {
     /// The 1-based line number.
@@ -122,11 +122,11 @@ impl Note {
         is_value(key, value).then_some((key, value))
     }
 
-    /// Extracts the unit and direction implied by a title or comment: `Latency in us`, `RTT (ms)`,
-    /// `# latency, us`.
+    /// Extracts the unit and delay kind (one-way or round-trip) implied by a title or comment:
+    /// `Latency in us`, `RTT (ms)`, `# latency, us`.
     ///
-    /// The field is [`Field::Rtt`] for round trips, or the quantity that the note mentions instead
-    /// of delays.
+    /// The result's field is [`Field::Rtt`] for round trips. If the note mentions a quantity other
+    /// than delay, the field is that quantity.
     pub fn title(&self) -> Column {
         let text = self.text.as_str();
         if text.len() < 2 {
@@ -207,8 +207,8 @@ impl Note {
         self.title().check_subject(wanted)
     }
 
-    /// Returns the path endpoint that the rows represent, if the note declares it: `# rows:
-    /// senders`, `Columns are the senders`.
+    /// Returns whether a matrix's rows are sources or destinations, if the note declares it: `#
+    /// rows: senders`, `Columns are the senders`.
     pub fn rows(&self) -> Option<Field> {
         // Fast path: a file may have thousands of notes, and nearly all of them return here.
         if !self
@@ -250,8 +250,8 @@ fn is_axis(word: &str) -> bool {
     ROWS.contains(&word) || COLUMNS.contains(&word)
 }
 
-/// Infers from the corner cell which path endpoint the rows represent: `From \\ To`, `Destination /
-/// Source`, `From → / To ↓`.
+/// Infers from a matrix's top-left cell whether its rows are sources or destinations: `From \\ To`,
+/// `Destination / Source`, `From → / To ↓`.
 ///
 /// The flag is `false` if the result is a guess: a single word such as `dst` may label either the
 /// first column or the first row, and one of two words may be unknown.
@@ -261,7 +261,8 @@ pub fn rows_by_corner(corner: &str) -> Option<(Field, bool)> {
         .or_else(|| by_order(corner))
 }
 
-/// Infers the rows' endpoint from arrows: the word with the down arrow labels the rows.
+/// Infers from arrows in the top-left cell whether rows are sources or destinations: the word with
+/// the down arrow labels the rows.
 fn by_arrow(corner: &str) -> Option<(Field, bool)> {
     let parts = corner.split(['/', '\\', '|', ',', ';']);
     let (down, others): (Vec<&str>, Vec<&str>) =
@@ -275,12 +276,13 @@ fn by_arrow(corner: &str) -> Option<(Field, bool)> {
     }
 }
 
-/// Returns the first path endpoint named in `text`.
+/// Returns the first path endpoint (source or destination) that `text` names.
 fn first_end(text: &str) -> Option<Field> {
     lower(text).iter().find_map(|word| end(word))
 }
 
-/// Infers the rows' endpoint from the order of two endpoint words, or from a single one.
+/// Infers whether rows are sources or destinations from the order of words such as `from` and `to`
+/// in the top-left cell, or from a single such word.
 fn by_order(corner: &str) -> Option<(Field, bool)> {
     let (outside, _) = without_brackets(corner);
     let lower = lower(&outside);
@@ -294,7 +296,7 @@ fn by_order(corner: &str) -> Option<(Field, bool)> {
     }
 }
 
-/// Returns the path endpoint that a singular or plural word names.
+/// Returns the path endpoint (source or destination) that `word` names, in singular or plural.
 fn end(word: &str) -> Option<Field> {
     let field = vocabulary::find(word).or_else(|| vocabulary::find(word.strip_suffix('s')?));
     match word {
@@ -323,8 +325,8 @@ fn key(text: &str) -> Option<Key> {
     key.map(|(_, key)| *key)
 }
 
-/// Recognizes a longer key that mentions a unit if its value is a unit: `display unit: us`, but not
-/// `business unit: Europe`.
+/// Recognizes a multi-word key as a unit directive if it mentions a unit and its value is one:
+/// `display unit: us`, but not `business unit: Europe`.
 fn unit_key(text: &str, value: &str) -> Option<Key> {
     let mentions_unit = lower(text)
         .iter()
@@ -334,7 +336,8 @@ fn unit_key(text: &str, value: &str) -> Option<Key> {
     (mentions_unit && is_unit).then_some(Key::Unit)
 }
 
-/// Returns `true` if the text after a key without `:` or `=` is a valid value rather than prose.
+/// For a directive without `:` or `=`, returns `true` if the text after the key is a valid value
+/// rather than prose.
 fn is_value(key: Key, value: &str) -> bool {
     let is_word = !value.is_empty() && !value.contains(char::is_whitespace);
     match key {
@@ -358,8 +361,8 @@ fn trim_trailing_separators(value: &str) -> &str {
     }
 }
 
-/// Returns `true` if the text does nothing but describe the values and their unit. A unit is then
-/// accepted anywhere in it.
+/// Returns `true` if a note only describes the table's values and their unit. In such a note, a
+/// unit is recognized at any position.
 fn is_of_values(words: &[String], text: &str) -> bool {
     let is_unit = |word: &String| {
         word.chars().count() > 1 && Unit::from_name(word).is_some() || is_country(word, text)
@@ -389,19 +392,19 @@ fn implied_unit(text: &str, words: &[String], is_plain: bool) -> Option<Unit> {
         })
 }
 
-/// Parses `name` as a unit unless it denotes a country in `text`.
+/// Parses `name` as a unit, unless it is the country `US` in `text`.
 fn parse_unit(name: &str, text: &str) -> Option<Unit> {
     Unit::from_name(name).filter(|_| !is_country(name, text))
 }
 
-/// Matches `(us)`, `(in us)` and `(us, median)`.
+/// Finds a unit in brackets, as in `(us)`, `(in us)` and `(us, median)`.
 fn unit_in_brackets(inside: &str, text: &str) -> Option<Unit> {
     let inside = trimmed(inside).trim_start_matches("in ");
     let first = inside.split([',', ';']).next().unwrap_or_default();
     parse_unit(inside, text).or_else(|| parse_unit(trimmed(first), text))
 }
 
-/// Matches `delays in us`.
+/// Finds a unit after the word `in`, as in `delays in us`.
 fn unit_after_in(words: &[String], text: &str) -> Option<Unit> {
     words
         .iter()
@@ -422,7 +425,7 @@ fn unit_after_in(words: &[String], text: &str) -> Option<Unit> {
         })
 }
 
-/// Matches `latency, us` and `latency: us`.
+/// Finds a unit after punctuation, as in `latency, us` and `latency: us`.
 fn unit_after_punctuation(outside: &str, text: &str) -> Option<Unit> {
     let (before, last) = outside.rsplit_once([',', ';', ':', '–', '—'])?;
     parse_unit(trimmed(last), text).filter(|_| {
@@ -433,7 +436,7 @@ fn unit_after_punctuation(outside: &str, text: &str) -> Option<Unit> {
     })
 }
 
-/// Matches `unit us` among other words.
+/// Finds a unit after the word `unit`, as in `unit us`, among other words.
 fn unit_after_keyword(words: &[String], text: &str) -> Option<Unit> {
     let index = words
         .iter()
@@ -442,7 +445,7 @@ fn unit_after_keyword(words: &[String], text: &str) -> Option<Unit> {
     parse_unit(next, text).filter(|_| next.chars().count() > 1)
 }
 
-/// Matches a column name such as `rtt_us`.
+/// Finds a unit in text written like a column name, such as `rtt_us`.
 fn unit_in_header(outside: &str) -> Option<Unit> {
     outside
         .split_whitespace()
@@ -511,7 +514,7 @@ mod tests {
     }
 
     #[test]
-    fn infers_units_from_titles_not_prose() {
+    fn infers_units_from_titles_but_not_from_prose() {
         for text in [
             "latency, us",
             "values are microseconds",

@@ -20,7 +20,8 @@ use crate::wording::excerpt;
 /// Number of lines used to detect the separator, and the maximum number of title lines.
 const HEAD_LINES: usize = 50;
 
-/// Keys that identify a note above or below the table even without `#`.
+/// Keys that mark a `key: value` line above or below the table as a note, even without a leading
+/// `#`.
 const KEYS: [&str; 12] = [
     "unit", "units", "kind", "source", "date", "note", "notes", "caption", "title", "table",
     "decimal", "quelle",
@@ -30,7 +31,7 @@ const KEYS: [&str; 12] = [
 pub struct Sheet<'t> {
     file: String,
     text: Cow<'t, str>,
-    /// Start of the records: byte offset and number of earlier lines.
+    /// Position at which the records start, as a byte offset and the number of preceding lines.
     start: (usize, u64),
     separator: Separator,
     notes: Vec<Note>,
@@ -120,7 +121,8 @@ impl<'t> Sheet<'t> {
         Self::from_text(file, text)
     }
 
-    /// Wraps generated comma-separated text without any detection; every line is a row.
+    /// Creates a sheet from program-generated CSV text, skipping format detection; every line is a
+    /// row.
     #[doc(hidden)]
     pub fn exact(file: &str, text: String, width: usize, notes: Vec<Note>) -> Self {
         Self {
@@ -178,8 +180,8 @@ impl<'t> Sheet<'t> {
         self.numbers
     }
 
-    /// Returns `true` if the file is a matrix written by longhaul, in which an empty corner cell
-    /// implies node names.
+    /// Returns `true` if the file is a matrix written by longhaul. In such a file, an empty
+    /// top-left cell means that the first row and column hold node names.
     pub fn is_own(&self) -> bool {
         self.is_own
     }
@@ -208,8 +210,8 @@ impl<'t> Sheet<'t> {
     }
 }
 
-/// Returns `true` if a row contains only units and at least one blank cell. A row without blanks
-/// could consist of names that look like units.
+/// Returns `true` if a row contains only units and at least one blank cell. The blank is required
+/// because a full row could consist of node names that look like units.
 fn is_unit_row(row: &Row) -> bool {
     let (blank, others): (Vec<&str>, Vec<&str>) = row.cells().partition(|cell| {
         is_missing_value(cell) || ["unit", "units"].contains(&cell.to_lowercase().as_str())
@@ -265,8 +267,8 @@ fn mark(value: &str) -> Result<DecimalMark, SheetProblem> {
     }
 }
 
-/// Returns `true` if the notes are those of a matrix written by longhaul, which always has decimal
-/// points.
+/// Returns `true` if the notes identify the file as a matrix written by longhaul, which always uses
+/// decimal points.
 fn is_own(notes: &[Note]) -> bool {
     let entries: Vec<(String, &str)> = notes
         .iter()
@@ -315,7 +317,7 @@ impl Candidate {
     }
 }
 
-/// Incrementally sorts records into titles, table body and captions.
+/// Classifies records, one at a time, as titles, table rows or captions.
 #[derive(Default)]
 struct Scanner {
     numbers: Numbers,
@@ -323,7 +325,7 @@ struct Scanner {
     head: Vec<Candidate>,
     /// Text rows below the last row with a number.
     tail: Vec<Candidate>,
-    /// Range of columns used by the rows between `head` and `tail`.
+    /// Range of columns used by the table rows, from the first to the last row with a number.
     body: Option<Range<usize>>,
     first_line: Option<u64>,
 }
@@ -418,8 +420,8 @@ impl Scanner {
     }
 }
 
-/// Returns `true` if a text row below a table of `width` columns is a caption rather than the row
-/// of one of `names`.
+/// Returns `true` if a text row below a table is a caption rather than the row of a node in
+/// `names`. `width` is the table's column count.
 fn is_caption(row: &Candidate, width: usize, names: &[NodeName]) -> bool {
     let text = row.text();
     text.starts_with("{:")
@@ -476,7 +478,7 @@ mod tests {
     }
 
     #[test]
-    fn rejects_unit_row() {
+    fn rejects_row_containing_only_units() {
         for text in [
             "from,to,delay\n,,ms\na,b,5\n",
             ",a,b\n,ms,ms\na,0,5\nb,6,0\n",

@@ -7,7 +7,8 @@ use encoding_rs::{WINDOWS_1250, WINDOWS_1252};
 
 use crate::wording::excerpt;
 
-/// Number of bytes checked before the rest is read; enough to detect binary data and any header.
+/// Number of bytes checked before the rest of a stream is read; enough to detect binary data and to
+/// cover any header.
 pub const HEAD_BYTES: u64 = 4 << 20;
 
 /// An error reading or decoding text.
@@ -31,12 +32,12 @@ pub enum TextProblem {
         /// The 0-based offset of the first byte that is not UTF-8.
         offset: usize,
         byte: u8,
-        /// The surrounding word decoded as Windows-1252, if it is alphanumeric.
+        /// The word around the invalid byte, decoded as Windows-1252, if it is alphanumeric.
         near: Option<String>,
     },
 }
 
-/// Describes a failed read in terms of the file that the user named.
+/// Returns a user-facing message for an error that occurred while reading a file.
 pub fn describe_io(error: &std::io::Error) -> String {
     match error.kind() {
         std::io::ErrorKind::NotFound => "there is no such file".to_owned(),
@@ -113,7 +114,7 @@ fn check_binary(bytes: &[u8]) -> Result<(), TextProblem> {
         .map_or(Ok(()), |offset| Err(TextProblem::Binary(offset)))
 }
 
-/// The width and order of code units.
+/// A Unicode encoding, identified by the width and byte order of its code units.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Encoding {
     Bytes,

@@ -1,4 +1,4 @@
-//! The vocabulary of headers, notes and corner cells, shared by all table readers.
+//! The words recognized in column headers, notes and top-left cells, shared by all table readers.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::LazyLock;
@@ -98,7 +98,8 @@ const FILLERS: [&str; 18] = [
     "time", "times", "node", "region", "host", "city", "values",
 ];
 
-/// Words that qualify `source` or `dst` with a kind of name, in order of preference.
+/// Words that may accompany `source` or `dst` in a header, as in `source_host`. Columns with
+/// earlier words are preferred for node names.
 pub(super) const NAMINGS: &str = ", name, label, node, host, hostname, machine, pod, service, server, probe, site, city, location, loc, \
      place, region, zone, datacenter, datacentre, dc, cluster, rack, id, ip, address, addr";
 
@@ -106,7 +107,7 @@ pub(super) const NAMINGS: &str = ", name, label, node, host, hostname, machine, 
 const DELAYS: &str =
     "delay, delays, latency, latencies, lag, lags, rtt, rtts, latenz, latenzen, latence, latencia";
 
-/// Words that may occur in a sentence that only describes the values.
+/// Words that may occur in a note that only describes the table's values.
 const SENTENCE: &str = "all, and, are, as, between, both, cell, cells, data, each, e2e, edge, edges, entries, entry, every, \
      expressed, figures, file, given, http, icmp, is, link, links, matrix, nodes, number, numbers, one, pair, \
      pairs, path, paths, ping, pings, round, rows, shown, sites, stated, table, tcp, these, this, trip, trips, \
@@ -118,10 +119,10 @@ pub(super) const ONE_WAY: &str =
 pub(super) const ROUND_TRIP: &str = "rtt, rtts, rtd, round trip, round trips, roundtrip, roundtrips, two way, twoway, 2 way, 2way, both ways, \
      there and back, rt";
 
-/// Programs and protocols that measure round trips.
+/// Names of programs and protocols that imply that the values are round-trip times.
 const PINGS: &str = "ping, pings, icmp";
 
-/// Splits one of the word lists above into its phrases.
+/// Splits a comma-separated word list into its phrases.
 pub(super) fn phrases(list: &'static str) -> impl Iterator<Item = &'static str> {
     list.split(", ")
 }
@@ -150,7 +151,7 @@ pub(super) fn is_delay(word: &str) -> bool {
     phrases(DELAYS).any(|known| known == word)
 }
 
-/// Returns `true` if `word` only describes the values, rather than a location or other context.
+/// Returns `true` if `word` describes a table's values, rather than a location or other context.
 pub(super) fn is_of_values(word: &str) -> bool {
     is_delay(word)
         || is_filler(word)
@@ -158,7 +159,7 @@ pub(super) fn is_of_values(word: &str) -> bool {
         || find(word) == Some(Field::Delay)
 }
 
-/// Words that turn a delay into a different quantity, regardless of the unit.
+/// Words that make a delay header denote a different quantity, regardless of its unit.
 const QUALIFIERS: &str =
     "ci, rank, ratio, score, error, err, diff, difference, delta, change, sum, total, log, offset";
 
@@ -215,7 +216,8 @@ pub(super) fn way(words: &[String]) -> Option<Way> {
     (has(words, ROUND_TRIP) || has(words, PINGS)).then_some(Way::RoundTrip)
 }
 
-/// Returns the direction that `text` mentions: `one-way`, `RTT`, `round trips`.
+/// Returns the delay kind (one-way or round-trip) that `text` mentions, as in `one-way`, `RTT` or
+/// `round trips`.
 pub fn way_of(text: &str) -> Option<Way> {
     way(&lower(text))
 }
@@ -250,7 +252,8 @@ pub(super) fn field(words: &[String]) -> Option<Field> {
         })
 }
 
-/// Returns the field of a word that overrides the rest of a header, such as `min` in `min_rtt`.
+/// Returns the field for a word that determines a header's meaning regardless of the other words,
+/// such as `min` in `min_rtt`.
 fn overriding_field(word: &str) -> Option<Field> {
     match word {
         "id" => Some(Field::Remark),
@@ -265,8 +268,8 @@ fn overriding_field(word: &str) -> Option<Field> {
     }
 }
 
-/// Returns the path endpoint named by a header such as `source_location` or `dst ip`, and its rank
-/// as a source of node names (0 is best).
+/// Returns the path endpoint named by a header such as `source_location` or `dst ip`, and the
+/// column's priority for supplying node names (0 is highest).
 pub(super) fn end(words: &[String]) -> Option<(Field, usize)> {
     let (index, field) = words.iter().enumerate().find_map(|(index, word)| {
         let field = find(word).filter(|field| matches!(field, Field::From | Field::To))?;

@@ -26,8 +26,8 @@ pub(super) fn words(text: &str) -> Vec<String> {
     words
 }
 
-/// Returns `true` if `c` belongs to a word. Replacement characters do, because `�s` and `?s` are
-/// garbled forms of `µs`.
+/// Returns `true` if `c` is part of a word. This includes replacement characters, because `�s` and
+/// `?s` are garbled forms of `µs`.
 fn is_word_char(c: char, next: Option<&char>) -> bool {
     let is_garbled = c == char::REPLACEMENT_CHARACTER
         || c == '?' && next.is_some_and(|next| next.is_alphabetic());
@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn splits_words_in_all_styles() {
+    fn splits_words_in_all_naming_conventions() {
         for (text, expected) in [
             ("packetLoss", "packet|Loss"),
             ("packet_loss", "packet|loss"),

@@ -16,7 +16,7 @@ use crate::wording::shown_path;
 /// Parent directory for runs without an explicit output directory.
 const RUNS: &str = "runs";
 
-/// Maximum number of bytes read from a `run.json` to identify its command.
+/// Maximum number of bytes read from a `run.json` to identify the command that wrote it.
 const MAX_RECORD_BYTES: u64 = 64 << 20;
 
 /// The first columns of `metrics.csv`.
@@ -85,7 +85,8 @@ pub enum FolderError {
     System(PathBuf, #[source] io::Error),
 }
 
-/// Checks that `maker` is allowed and able to write into `folder`, which need not exist.
+/// Checks that the command `maker` may use `folder` as its output directory and can write to it.
+/// The directory need not exist.
 pub fn check(folder: &Path, maker: Maker) -> Result<(), FolderError> {
     match is_empty(folder) {
         Ok(is_empty) => {
@@ -163,8 +164,8 @@ pub fn make(folder: &Path) -> Result<(), FolderError> {
     fs::create_dir_all(folder).map_err(|error| FolderError::System(folder.to_path_buf(), error))
 }
 
-/// Prepares `folder` for a new measurement. Moves any earlier measurement aside and returns its new
-/// path.
+/// Prepares `folder` for new results. If it holds earlier results, moves them aside and returns
+/// their new path.
 pub fn begin(folder: &Path, maker: Maker) -> Result<Option<PathBuf>, FolderError> {
     make(folder)?;
     super::sweep(folder);
@@ -181,7 +182,8 @@ pub fn begin(folder: &Path, maker: Maker) -> Result<Option<PathBuf>, FolderError
     Ok(Some(moved))
 }
 
-/// Renames `net` to `net.1` (or the next free number) and creates an empty `net`.
+/// Renames `folder` by appending `.1` (or the next free number) and creates an empty directory in
+/// its place.
 fn move_beside(folder: &Path) -> io::Result<PathBuf> {
     let real = folder.canonicalize()?;
     if std::env::current_dir()?.starts_with(&real) {
@@ -231,7 +233,8 @@ fn free_name(folder: &Path, name: &OsStr, separator: &str) -> PathBuf {
     }
 }
 
-/// Returns a line that reports where an earlier measurement was moved, or an empty string.
+/// Returns a message line that says where earlier results were moved, or an empty string if none
+/// were.
 pub fn moved_line(moved: Option<&Path>) -> String {
     moved.map_or_else(String::new, |moved| {
         format!("the earlier measurement is now in {}\n", shown_path(moved))
@@ -269,7 +272,7 @@ fn has_header(path: &Path, header: &str) -> bool {
     first_line(path).is_some_and(|line| line.starts_with(header))
 }
 
-/// Opens `path` only if it is a regular file, since other files may never end.
+/// Opens `path` only if it is a regular file, since reading a pipe or device may never end.
 fn open_regular(path: &Path) -> Option<File> {
     fs::metadata(path).ok().filter(fs::Metadata::is_file)?;
     File::open(path).ok()
@@ -296,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn only_same_command_reuses_folder() {
+    fn output_directory_is_reusable_only_by_same_command() {
         use Maker::{Bench, Replay, Report, Run, Verify};
         let base = tempfile::tempdir().unwrap();
         let with = |name: &str, file: &str, text: &str| {

@@ -49,8 +49,8 @@ pub fn write(path: &Path, bytes: impl AsRef<[u8]>) -> Result<(), WriteError> {
     write_with(path, |file| file.write_all(bytes.as_ref()))
 }
 
-/// Writes a file through `content`, which is called a second time if the file must be overwritten
-/// in place.
+/// Writes a file whose contents are produced by the callback `content`. The callback is called a
+/// second time if the file must be overwritten in place.
 pub fn write_with(
     path: &Path,
     content: impl Fn(&mut dyn Write) -> io::Result<()>,
@@ -106,8 +106,8 @@ pub fn check(path: &Path) -> Result<(), WriteError> {
     })
 }
 
-/// Returns `true` if an output may overwrite `path`. Pipes, devices and new files can always be
-/// written.
+/// Returns `true` if output of type `content` may overwrite `path`. Pipes, devices and new files
+/// can always be written.
 pub fn may_replace(path: &Path, content: own::Content, force: bool) -> Result<bool, WriteError> {
     let Destination::File { target, existing } =
         destination(path).map_err(|error| WriteError::new(path, error))?
@@ -250,7 +250,7 @@ fn replace(target: &Path, existing: Option<&Metadata>, content: WriteFn<'_>) -> 
     }
 }
 
-/// Creates a temporary file in `folder` and locks it against [`sweep`].
+/// Creates a temporary file in `folder` and locks it, so that [`sweep`] does not remove it.
 fn create_temp(folder: &Path) -> io::Result<tempfile::NamedTempFile> {
     let mut options = tempfile::Builder::new();
     options
@@ -328,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn sweep_removes_only_abandoned_files() {
+    fn cleanup_removes_only_abandoned_temp_files() {
         let folder = tempfile::tempdir().unwrap();
         let at = |name: &str| folder.path().join(name);
         fs::write(at(".longhaul-killed.part"), "").unwrap();

@@ -32,7 +32,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn removes_read_only_without_following_links() {
+    fn removes_read_only_directories_without_following_symlinks() {
         let folder = tempfile::tempdir().expect("a folder");
         let work = folder.path().join("work");
         let outside = folder.path().join("outside");

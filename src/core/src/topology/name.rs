@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_trimmed_and_checked() {
+    fn names_are_trimmed_and_validated() {
         assert_eq!(parsed(" Frankfurt "), Ok("Frankfurt".to_owned()));
         assert_eq!(parsed("  "), Err(NameError::Empty));
         assert_eq!(parsed("a\tb"), Err(NameError::Control("a\tb".to_owned())));

@@ -10,7 +10,7 @@ use super::NodeName;
 /// The 0-based index of a node in a matrix or node list.
 pub type NodeIndex = usize;
 
-/// A host that sends and receives. It has at least one address.
+/// A named host in a testbed, with at least one IP address.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Node {
     pub name: NodeName,

@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::decimal;
 
-/// The unit of the numbers in a file that have no unit suffix.
+/// The time unit that applies to a file's numbers unless they have their own unit suffix.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum DelayUnit {
@@ -24,7 +24,7 @@ pub enum DelayUnit {
 #[error("unknown unit `{0}`; write ms, us, s or ns")]
 pub struct UnknownUnit(pub String);
 
-/// Names in lower case: English, German, French and Spanish.
+/// Lowercase names of each unit in English, German, French and Spanish.
 const NAMES: [(DelayUnit, &str); 4] = [
     (
         DelayUnit::Ns,
@@ -140,7 +140,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn decimals_read_back_exactly(ns in 0u64..200_000_000_000, which in 0usize..4) {
+        fn formatted_decimals_round_trip_exactly(ns in 0u64..200_000_000_000, which in 0usize..4) {
             let unit = ALL[which];
             prop_assert_eq!(scaled_decimal(&unit.format(ns), unit.nanos()), Some(u128::from(ns)));
         }

@@ -1,4 +1,4 @@
-//! [`Moment`]: a point on a run's own clock, and the arithmetic between moments and spans.
+//! [`Moment`]: a point in time relative to the start of a run, and its arithmetic with durations.
 
 use std::fmt;
 use std::ops::{Add, AddAssign};

@@ -69,7 +69,7 @@ pub(super) fn rate_unit(name: &str) -> RateUnit {
 }
 
 impl fmt::Display for Rate {
-    /// Formats the shortest exact form.
+    /// Formats the rate in its shortest exact form.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let bits = self.bits_per_second();
         let (unit, scale) = UNITS

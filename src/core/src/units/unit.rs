@@ -1,4 +1,4 @@
-//! [`Unit`]: the units that table headers, notes and corner cells can declare.
+//! [`Unit`]: the units that a table can declare in its headers, notes or top-left cell.
 
 use super::DelayUnit;
 use super::rate::rate_unit;

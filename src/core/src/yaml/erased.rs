@@ -20,7 +20,8 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for Erased<T> {
     }
 }
 
-/// A seed that deserializes through a callback, so that the caller need not know the value's type.
+/// A `DeserializeSeed` that delegates to a callback, so that the caller need not know the value's
+/// type.
 pub(super) struct ErasedSeed<'a>(
     pub(super) &'a mut dyn FnMut(&mut dyn erased_serde::Deserializer) -> erased_serde::Result<()>,
 );
@@ -44,7 +45,7 @@ impl<E: Error> ErrorSlot<E> {
         call(&slot).map_err(|copy| slot.0.take().unwrap_or(copy))
     }
 
-    /// Stores an error and returns a copy of its text.
+    /// Stores the original error and returns a copy that holds only its message.
     pub(super) fn store(&self, error: E) -> E {
         let copy = E::custom(&error);
         self.0.set(Some(error));

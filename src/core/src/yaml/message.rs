@@ -5,7 +5,8 @@ use serde_saphyr::{DefaultMessageFormatter, Error, MessageFormatter};
 
 use super::{Complaint, MAX_DEPTH, MAX_VALUES, Spot};
 
-/// Describes `error`, which occurred in the file `bytes`.
+/// Converts a parser error into a user-facing message with its position. `bytes` is the file's
+/// contents.
 pub(super) fn complaint(error: &Error, bytes: &[u8]) -> Complaint {
     let location = error.location();
     Complaint {
@@ -162,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn user_text_cannot_fake_position() {
+    fn error_position_is_not_taken_from_quoted_input() {
         let complaint = parse::<Document>(b"name: a\nx at line 7, column 9: 1").unwrap_err();
         assert_eq!(complaint.spot.position(), (2, 1));
         assert!(complaint.words.contains("`x at line 7, column 9`"));

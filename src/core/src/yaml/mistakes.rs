@@ -19,7 +19,7 @@ pub const MAX_ERRORS: usize = 20;
 #[deprecated(since = "0.3.0", note = "renamed to `MAX_ERRORS`")]
 pub const MOST_MISTAKES: usize = MAX_ERRORS;
 
-/// Maximum total number of bytes parsed across all passes.
+/// Maximum total number of bytes parsed, summed over the repeated passes that collect errors.
 const MAX_TOTAL_BYTES: usize = 20_000_000;
 
 /// The result of parsing a file that may contain errors.
@@ -85,7 +85,8 @@ fn search<T: DeserializeOwned>(bytes: &[u8], first: Complaint) -> Checked<T> {
     }
 }
 
-/// Returns `true` if `error` reports a missing field that was not deliberately skipped.
+/// Returns `true` if `error` reports a missing field other than those `skipped` because of earlier
+/// errors.
 fn misses_other_field(error: &Error, skipped: &[String]) -> bool {
     match cause(error) {
         Error::SerdeMissingField { field, .. } => skipped.iter().all(|name| name != field),

@@ -11,15 +11,15 @@ use serde::de::{
 
 use super::erased::ErrorSlot;
 
-/// The index of a value in each enclosing list or map.
+/// The position of a value in a document, as its index in each enclosing list or map.
 pub(super) type Path = Vec<usize>;
 
 /// State of one parsing pass over a file.
 pub(super) struct Reading<'a> {
     pub(super) excluded: &'a [Path],
-    /// Path of the innermost value that failed.
+    /// Path of the innermost value that failed to deserialize.
     pub(super) failed: RefCell<Option<Path>>,
-    /// Names of the fields that were skipped.
+    /// Names of the fields that were skipped because they failed in an earlier pass.
     pub(super) skipped: RefCell<Vec<String>>,
 }
 
@@ -37,7 +37,7 @@ impl<'a> Reading<'a> {
     }
 }
 
-/// A visitor or a seed, with the path of its value.
+/// A serde `Visitor` or `DeserializeSeed`, with the path of the value that it reads.
 pub(super) struct Tracked<'a, T> {
     inner: T,
     reading: &'a Reading<'a>,
@@ -72,7 +72,8 @@ impl<'a, T> Tracked<'a, T> {
     }
 }
 
-/// A part of the parser: a deserializer, or access to a list, a map or an enum.
+/// A path-tracking wrapper around a serde deserializer, or around its accessor for a list, map or
+/// enum.
 struct Source<'a, A, E> {
     inner: A,
     reading: &'a Reading<'a>,
@@ -83,7 +84,7 @@ struct Source<'a, A, E> {
 }
 
 impl<'a, A, E: serde::de::Error> Source<'a, A, E> {
-    /// Passes a visitor or a seed to the parser.
+    /// Passes a serde `Visitor` or `DeserializeSeed` to the wrapped parser.
     fn call<V, R>(
         self,
         visitor: V,
@@ -100,7 +101,8 @@ impl<'a, A, E: serde::de::Error> Source<'a, A, E> {
         path
     }
 
-    /// Records that the entry at `path` failed. The first failure is the innermost.
+    /// Records that the entry at `path` failed to deserialize. Only the first failure is kept,
+    /// since it is the innermost.
     fn fail(&self, path: Path, error: E) -> E {
         self.reading.failed.borrow_mut().get_or_insert(path);
         self.slot.store(error)

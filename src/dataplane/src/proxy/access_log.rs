@@ -27,7 +27,7 @@ pub(super) struct Line<'a> {
     pub(super) uri: &'a Uri,
     pub(super) status: StatusCode,
     pub(super) instance: Option<&'a HeaderValue>,
-    /// Time from the request's arrival to the response head.
+    /// Time from the request's arrival until the response head is available.
     pub(super) took: Span,
 }
 

@@ -76,8 +76,8 @@ pub struct Timeouts {
     pub idle: Span,
     /// Grace period for requests in flight at shutdown.
     pub drain: Span,
-    /// Period before the drain in which the proxy still serves requests but closes each connection
-    /// after its response.
+    /// Period at the start of shutdown, before draining, in which the proxy still serves requests
+    /// but closes each connection after its response.
     pub lame_duck: Span,
 }
 
@@ -91,14 +91,14 @@ pub struct ProbeSettings {
 
 #[derive(Debug, Clone)]
 pub struct ServiceConfig {
-    /// Name of the service, as given in the service header.
+    /// Name of the service, which requests give in the service header to select it.
     pub name: String,
     pub decider: Decider,
     pub qos: Qos,
     /// Protocol used to reach the service's instances.
     pub protocol: Protocol,
-    /// Delay from adding the first instance to the policy's first maintenance run; `None` means one
-    /// maintenance interval.
+    /// Delay from adding the first instance until the policy's first periodic update; `None` means
+    /// one update interval.
     pub phase: Option<Span>,
 }
 
@@ -146,12 +146,12 @@ pub struct Config {
     pub listen: SocketAddr,
     /// Address of the admin socket, which serves the metrics.
     pub admin: Option<Admin>,
-    /// Path of the instance file, relative to the configuration.
+    /// Path of the file that lists the service instances, relative to the configuration file.
     pub instances: PathBuf,
     pub service_header: HeaderName,
     /// Random seed of the policies. If unset, each proxy picks its own.
     pub seed: Option<u64>,
-    /// Path of the access log, relative to the configuration.
+    /// Path of the access log, relative to the configuration file.
     pub access_log: Option<PathBuf>,
     pub probes: Option<ProbeSettings>,
     pub limits: Limits,
@@ -336,7 +336,7 @@ fn services(
     }
 }
 
-/// Validates a name, so that it is safe as a header value and as a metric label.
+/// Validates a service name, so that it is safe as a header value and as a metric label.
 pub(super) fn service_name(field: &Text) -> Result<String, LocatedError> {
     let name = field.value.as_str();
     if (1..=64).contains(&name.len())

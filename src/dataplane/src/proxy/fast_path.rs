@@ -39,11 +39,11 @@ use longhaul_policies::balance::Outcome;
 /// Size of one read in bytes. Larger messages leave the fast path.
 const READ_SIZE: usize = 16 * 1024;
 
-/// Maximum number of bytes buffered from a client while its request is pending. The rest waits in
-/// the kernel.
+/// Maximum number of pipelined bytes buffered from a client while its request is pending. Further
+/// bytes stay in the socket buffer.
 const MAX_PIPELINED_BYTES: usize = 64 * 1024;
 
-/// Output buffers with a larger capacity are freed rather than reused.
+/// Maximum capacity in bytes of an output buffer that is kept for reuse. Larger buffers are freed.
 const MAX_RETAINED_CAPACITY: usize = 4 * 1024;
 
 /// Serves a client until its connection closes.
@@ -75,7 +75,8 @@ pub(super) async fn serve(proxy: Arc<Proxy>, client: Client) {
 /// Reason for leaving the fast path.
 enum Exit {
     Closed,
-    /// hyper takes over, continuing the current request if it has been started.
+    /// The connection is handed to hyper, with the progress on the current request if it has been
+    /// started.
     HandOver(Option<Box<Handover>>),
 }
 
@@ -110,7 +111,7 @@ struct FastPath {
     shutdown: Option<Pin<Box<dyn Future<Output = ()> + Send>>>,
     /// The raw bytes of the current request, followed by any pipelined data.
     input: Vec<u8>,
-    /// Bytes to write next.
+    /// Bytes waiting to be written to the instance or the client.
     output: Vec<u8>,
 }
 
@@ -402,8 +403,8 @@ fn poll_write_all(
     Poll::Ready(Ok(()))
 }
 
-/// One timer for all timeouts of a client's task. It is never set further ahead than the shortest
-/// timeout, so it rarely needs a reset.
+/// A single timer for all timeouts of a client connection. It is never set further ahead than the
+/// shortest timeout, so it rarely needs a reset.
 struct LazyTimer {
     sleep: Pin<Box<Sleep>>,
     clock: Clock,

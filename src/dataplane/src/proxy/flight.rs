@@ -14,7 +14,8 @@ use longhaul_policies::balance::{InstanceId, Outcome, RequestId};
 pub(super) struct Flight {
     service: Arc<Service>,
     pub(super) upstream: Arc<Upstream>,
-    /// The request's ID in the policy, or `None` if the policy did not choose the instance.
+    /// The ID under which the policy tracks the request, or `None` if the policy did not choose the
+    /// instance.
     request: Option<RequestId>,
     clock: Clock,
     start: Moment,
@@ -34,8 +35,8 @@ impl Flight {
         Some(Self::new(service, upstream, request, clock, start))
     }
 
-    /// Like [`Self::begin`], but also supports external programs, which are asked without blocking
-    /// other requests.
+    /// Like [`Self::begin`], but also supports external balancing programs, which are queried
+    /// without blocking other requests.
     pub(super) async fn begin_async(
         service: &Arc<Service>,
         clock: Clock,
@@ -106,8 +107,8 @@ impl Flight {
 }
 
 impl Drop for Flight {
-    /// Reports a request without an outcome as timed out: the client disconnected, or the proxy is
-    /// shutting down.
+    /// Reports the request as timed out if no outcome has been reported. This happens when the
+    /// client disconnects or the proxy shuts down.
     fn drop(&mut self) {
         self.end(Outcome::TimedOut);
         self.upstream.leave();

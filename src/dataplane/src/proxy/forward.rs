@@ -47,7 +47,7 @@ pub(super) struct Endpoints {
     pub(super) local: SocketAddr,
 }
 
-/// Result of one attempt.
+/// Result of one attempt to send a request to an instance.
 enum AttemptResult {
     Answered(Response<Incoming>, Sender),
     /// The instance did not process the request, and the request can be sent again.
@@ -106,7 +106,8 @@ struct Exchange {
     request: Option<Request<RequestBody>>,
     arrival: Moment,
     deadline: Moment,
-    /// Traffic accounting for the request. It is moved into the response body later.
+    /// Byte and outcome accounting for the request. The response body takes it over once a response
+    /// arrives.
     account: Option<Account>,
     /// Name of the instance used in the last attempt.
     last_instance: Option<HeaderValue>,
@@ -136,8 +137,8 @@ impl Exchange {
         self.proxy().clock
     }
 
-    /// Resolves the request's service and prepares the request for an instance. A handed-over
-    /// request has already passed the in-flight limit.
+    /// Looks up the request's service and rewrites the request for forwarding. A request handed
+    /// over by the fast path has already been checked against the in-flight limit.
     fn begin(
         &mut self,
         request: Request<Incoming>,
@@ -172,7 +173,8 @@ impl Exchange {
         Ok(())
     }
 
-    /// Tries the request on instances until one responds, continuing where the fast path stopped.
+    /// Sends the request to one instance after another until one responds, resuming any attempt
+    /// that the fast path began.
     async fn run(
         &mut self,
         handover: Option<Handover>,

@@ -4,7 +4,7 @@ use super::flight::Flight;
 use super::resumed::ResumedStream;
 use super::traffic::Account;
 
-/// Progress of the fast path on a request.
+/// The state of a partly forwarded request, passed from the fast path to hyper.
 pub(super) struct Handover {
     pub(super) account: Account,
     /// The request as sent to an instance; `None` if the instance could not be reached.

@@ -33,7 +33,8 @@ const HOP_BY_HOP: [HeaderName; 9] = [
     UPGRADE,
 ];
 
-/// Maximum number of names in `Connection` that are honoured. Legitimate clients list far fewer.
+/// Maximum number of header names listed in a `Connection` header that are honoured. Legitimate
+/// clients list far fewer.
 const MAX_CONNECTION_OPTIONS: usize = 32;
 
 /// Removes hop-by-hop headers and adds the proxy to `Via`.
@@ -56,8 +57,8 @@ pub(super) fn prepare_for_next_hop(headers: &mut HeaderMap, received: Version) {
     headers.append(VIA, via(received));
 }
 
-/// Returns the header names that `Connection` lists, except `Content-Length` and `Host`, which must
-/// not be removed this way.
+/// Returns the hop-by-hop header names that `Connection` lists, except `Content-Length` and `Host`,
+/// which a peer must not be able to have removed.
 fn listed(headers: &HeaderMap) -> Vec<HeaderName> {
     headers
         .get_all(CONNECTION)

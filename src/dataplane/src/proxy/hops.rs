@@ -24,8 +24,8 @@ pub(super) fn count_hop<B>(request: &mut Request<B>) -> Option<Response<Bytes>> 
     None
 }
 
-/// Builds the final recipient's response: an echo of the request for TRACE, an empty body for
-/// OPTIONS.
+/// Builds the proxy's own response for when `Max-Forwards` is 0: an echo of the request for TRACE,
+/// an empty body for OPTIONS.
 fn final_response<B>(request: &Request<B>) -> Response<Bytes> {
     if request.method() == Method::OPTIONS {
         return Response::new(Bytes::new());

@@ -3,7 +3,7 @@
 //!
 //! The task that reads a client's request also writes it to the instance, and the task that
 //! receives the response also writes it to the client. With a separate task per connection, each
-//! request would wait twice for the scheduler to get through the rest of its burst.
+//! request in a burst would wait twice for the scheduler to run the tasks of all the others.
 
 use std::future::Future;
 use std::pin::{Pin, pin};

@@ -30,8 +30,8 @@ const MAX_CONNECTIONS: usize = 16;
 /// Flow-control window of one response in bytes.
 const STREAM_WINDOW: u32 = 256 * 1024;
 
-/// Flow-control window of a connection. It covers all streams, so that stalled clients do not hold
-/// up others.
+/// Flow-control window of a connection in bytes. It is the sum of all stream windows, so that
+/// stalled clients do not hold up others.
 const CONNECTION_WINDOW: u32 = 256 * STREAM_WINDOW;
 
 /// Maximum size of a response head in bytes.
@@ -60,7 +60,8 @@ struct PoolState {
 #[derive(Debug)]
 struct PooledConnection {
     sender: http2::SendRequest<RequestBody>,
-    /// Stream limit advertised on this connection, or else on an earlier one; 0 if unknown.
+    /// Stream limit that the instance advertised on this connection or, failing that, on an earlier
+    /// one; 0 if unknown.
     max_streams: Arc<AtomicUsize>,
     /// True once the peer's settings have arrived. No request is sent before then.
     has_settings: Arc<AtomicBool>,
@@ -105,7 +106,8 @@ impl StreamSlot {
         self.0.sender.clone().try_send_request(request).await
     }
 
-    /// Returns `true` if the peer's settings have arrived. Until then, no request has been sent.
+    /// Returns `true` if the peer's SETTINGS frame has arrived. No request is sent on the
+    /// connection before then.
     pub(super) fn has_settings(&self) -> bool {
         self.0.has_settings.load(Ordering::Relaxed)
     }
@@ -220,11 +222,11 @@ impl Http2Pool {
     }
 }
 
-/// The reading half of a connection, which signals the end of its first read.
+/// The read half of a connection, which sends a notification when its first read completes.
 #[derive(Debug)]
 struct Reader {
     half: OwnedReadHalf,
-    /// Dropped after the first read, which notifies the receiver.
+    /// A channel sender that is dropped after the first read, which notifies its receiver.
     unread: Option<oneshot::Sender<()>>,
 }
 

@@ -25,13 +25,14 @@ pub struct Instance {
     pub service: String,
     pub name: String,
     pub address: SocketAddr,
-    /// Address at which the proxy on the instance's node answers probes.
+    /// Address at which the proxy on the instance's node answers RTT probes.
     pub probe: Option<SocketAddr>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InstanceList {
-    /// Version number chosen by the file's writer, and echoed in `/instances`.
+    /// Version number chosen by the file's writer, and reported by the admin socket's `/instances`
+    /// endpoint.
     pub generation: Option<u64>,
     /// The instances, sorted by service and name.
     pub instances: Vec<Instance>,

@@ -25,7 +25,7 @@ struct OutcomeLabels {
     outcome: &'static str,
 }
 
-/// Labels of the counter of requests that the proxy rejected.
+/// Labels for the counter of rejected requests.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct ReasonLabels {
     reason: &'static str,
@@ -36,7 +36,7 @@ struct ServiceLabels {
     service: String,
 }
 
-/// A floating-point gauge, for shares and for times in seconds.
+/// A floating-point gauge, for fractions and for times in seconds.
 type FloatGauge = Gauge<f64, AtomicU64>;
 
 #[derive(Debug)]
@@ -53,7 +53,7 @@ pub(super) struct Metrics {
     /// 1 if the instance file was valid when last read, otherwise 0.
     pub(super) instances_valid: Gauge,
     pub(super) registry: Registry,
-    /// Counters of the admin socket's `/traffic`.
+    /// Traffic counters served by the admin socket's `/traffic` endpoint.
     pub(super) traffic: Traffic,
 }
 

@@ -19,7 +19,7 @@ pub(super) struct PlainRequest<'a> {
     pub(super) target: &'a str,
     /// The value of the header that names the service.
     pub(super) service: Option<&'a [u8]>,
-    /// The value of the caller header.
+    /// The value of the header that names the calling service.
     pub(super) caller: Option<&'a [u8]>,
     /// Total length of the request in bytes. Anything after it belongs to the next request.
     pub(super) length: usize,
@@ -62,10 +62,11 @@ enum HeaderKind {
     Unsupported,
 }
 
-/// Parses the request at the start of `bytes`, if it is plain, complete and has a head of at most
-/// `max_head` bytes. `header` is the lower-case name of the service header.
+/// Parses the request at the start of `bytes`, if the fast path can handle it and its head has at
+/// most `max_head` bytes. `header` is the lower-case name of the header that selects the service.
 ///
-/// Appends the request for the instance to `output`, possibly only in part if `None` is returned.
+/// Appends the rewritten request to `output`. If `None` is returned, `output` may hold a partial
+/// request.
 pub(super) fn request<'a>(
     bytes: &'a [u8],
     header: &str,
@@ -125,9 +126,10 @@ pub(super) fn request<'a>(
     })
 }
 
-/// Parses `bytes` as exactly one complete, plain response.
+/// Parses `bytes` as exactly one complete response that the fast path can handle.
 ///
-/// Appends the response for the client to `output`, possibly only in part if `None` is returned.
+/// Appends the rewritten response to `output`. If `None` is returned, `output` may hold a partial
+/// response.
 pub(super) fn response(
     bytes: &[u8],
     added: &AddedHeaders<'_>,
@@ -187,11 +189,11 @@ fn put(output: &mut Vec<u8>, pieces: &[&[u8]]) {
     }
 }
 
-/// Methods whose requests mean the same without a body as with an empty one.
+/// Methods for which an absent body is equivalent to an empty one.
 const LENGTH_OPTIONAL: [&str; 3] = ["GET", "DELETE", "OPTIONS"];
 
-/// Returns the method and target of a plain request line. HEAD and CONNECT are excluded, since
-/// their responses are framed differently.
+/// Returns the method and target of a request line, if the fast path supports it. HEAD and CONNECT
+/// are excluded, since their responses are framed differently.
 fn request_line(line: &[u8]) -> Option<(&str, &str)> {
     let line = std::str::from_utf8(line).ok()?;
     let (method, rest) = line.split_once(' ')?;
@@ -206,8 +208,8 @@ fn request_line(line: &[u8]) -> Option<(&str, &str)> {
     is_plain.then_some((method, target))
 }
 
-/// Returns the status of a plain status line. Interim responses and statuses that never have a body
-/// are excluded.
+/// Returns the code in a status line, if the fast path supports it. Interim responses and statuses
+/// that never have a body are excluded.
 fn status_line(line: &[u8]) -> Option<u16> {
     let rest = line.strip_prefix(b"HTTP/1.1 ")?;
     let (digits, reason) = rest.split_at_checked(3)?;
@@ -302,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn forwards_plain_request() {
+    fn fast_path_forwards_simple_request() {
         let head = "GET /a?b=c%20d HTTP/1.1\r\nHost: shop.example\r\nX-Longhaul-Service:s \r\nConnection: Keep-Alive\r\n\
             Keep-Alive: timeout=5\r\nCookie: a=1\r\nAccept:\t*/*\r\nX-Longhaul-Caller: c\r\nx-longhaul-caller: d\r\nX-Empty:\r\n\r\n";
         let bytes = format!("{head}GET /next");
@@ -470,9 +472,10 @@ mod tests {
     }
 
     proptest! {
-        /// A plain request is exactly one request under strict framing, before and after rewriting.
+        /// Any request that the fast path accepts is also exactly one request to the strict framing
+        /// validator, before and after rewriting.
         #[test]
-        fn plain_requests_pass_strict_framing(
+        fn fast_path_requests_pass_strict_framing_check(
             line in prop::sample::select(vec!["GET / HTTP/1.1", "POST /a HTTP/1.1", "GET / HTTP/1.0", "GET /\t HTTP/1.1"]),
             parts in prop::collection::vec(prop::sample::select(vec![
                 "Host: a\r\n", "Host:b\r\n", "X: y\r\n", "\r\n", "\n", "\r", " ", ":", "Content-Length: 3\r\n", "Cookie: c\r\n",

@@ -20,12 +20,12 @@ const LENGTH: usize = 24;
 const PROBE: [u8; 8] = *b"LHRT\x01\0\0\0";
 const REPLY: [u8; 8] = *b"LHRT\x02\0\0\0";
 
-/// Number of recent samples whose median is used. A single sample may include time spent waiting
-/// for a CPU.
+/// Number of recent RTT samples whose median is reported. The median discards samples that include
+/// time spent waiting for a CPU.
 const WINDOW: usize = 5;
 
-/// Probe interval for a new peer until its sample window is full. A single sample is unreliable,
-/// since it may come from a busy start-up.
+/// Probe interval for a new peer until it has been probed `WINDOW` times. The first sample alone is
+/// unreliable, since it may be taken while the CPU is busy with start-up.
 const NEWCOMER_INTERVAL: Span = Span::from_millis(80);
 
 /// Timeout for a reply.
@@ -165,7 +165,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn measures_peers_and_ignores_forgeries() {
+    fn measures_peer_rtt_and_ignores_forged_replies() {
         crate::serving::runtime().unwrap().block_on(async {
             // The peer is probed at its second address and replies from its first.
             let peer = UdpSocket::bind("0.0.0.0:0").await.unwrap();

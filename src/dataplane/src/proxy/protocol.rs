@@ -84,8 +84,8 @@ impl Protocol {
     }
 }
 
-/// Returns `true` if the client accepts trailers: the proxy forwards them between two HTTP/2 hops,
-/// and some instances check for it.
+/// Returns `true` if the client sent `TE: trailers`. The proxy forwards trailers between two HTTP/2
+/// hops, and some instances check for this header.
 fn accepts_trailers(headers: &HeaderMap) -> bool {
     headers
         .get_all(TE)

@@ -13,7 +13,8 @@ use super::traffic::Counters;
 /// The body of a forwarded request.
 #[derive(Debug)]
 pub(super) enum RequestBody {
-    /// The client's body, with the traffic counters if its bytes have not been counted yet.
+    /// A body streamed from the client, with the traffic counters to add its size to, unless it has
+    /// already been counted.
     Client(Incoming, Option<Arc<Counters>>),
     Empty,
 }

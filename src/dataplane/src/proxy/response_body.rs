@@ -35,7 +35,8 @@ pub(super) struct UpstreamBody {
     timeout: Duration,
     timer: Option<Pin<Box<Sleep>>>,
     _slot: Arc<RequestSlot>,
-    /// The request's traffic account and the response status, taken when the body ends.
+    /// The request's traffic accounting and the response status, which are recorded when the body
+    /// ends.
     account: Option<(Account, StatusCode)>,
 }
 
@@ -61,7 +62,8 @@ fn poll_next_frame(
     frame
 }
 
-/// Maximum number of times to yield to an HTTP/2 connection's task before giving up on prefetching.
+/// Maximum number of times to yield to an HTTP/2 connection's task while waiting for the first body
+/// frame.
 const MAX_PREFETCH_YIELDS: u32 = 2;
 
 /// Returns the first frame of a body if it arrived with the head, so that both can be sent in one

@@ -8,7 +8,8 @@ use std::task::{Context, Poll, Waker};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
-/// A stream to an instance, as handed to hyper.
+/// A TCP stream to an instance that lets hyper resume a request that the fast path has already
+/// sent.
 #[derive(Debug)]
 pub(super) struct ResumedStream {
     stream: TcpStream,

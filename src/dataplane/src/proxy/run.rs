@@ -62,7 +62,7 @@ pub struct Addresses {
     pub listening: SocketAddr,
     /// Address of the admin socket.
     pub admin: Option<String>,
-    /// Address at which peers' probes are answered.
+    /// Address at which RTT probes from other proxies are answered.
     pub probes: Option<SocketAddr>,
 }
 
@@ -174,7 +174,8 @@ pub fn run(
     ended
 }
 
-/// Stops the listener after a signal and the lame-duck period.
+/// Waits for a termination signal, keeps serving for the `lame_duck` period, then stops the
+/// listener.
 async fn stop_after(signalled: impl Future<Output = ()>, lame_duck: Duration, stopper: Stopper) {
     signalled.await;
     stopper.announce();
@@ -263,7 +264,8 @@ fn routes(config: &Config, before: &BTreeMap<String, Arc<Service>>, metrics: &Me
     }
 }
 
-/// The background task that probes peers, maintains the policies and reloads files.
+/// The background task that probes other proxies, runs the policies' periodic updates and reloads
+/// files.
 struct Housekeeper {
     path: PathBuf,
     config: Config,
@@ -276,7 +278,7 @@ struct Housekeeper {
     /// Time of the next round of probes to all peers.
     next_round: Moment,
     next_tidy: Moment,
-    /// Time of the next policy maintenance, by service name.
+    /// Time of each policy's next periodic update, by service name.
     next_maintenance: BTreeMap<String, Moment>,
     warn: fn(&str),
 }
@@ -319,7 +321,7 @@ impl Housekeeper {
         }
     }
 
-    /// Updates each service's instances from the current list.
+    /// Updates each service's instances from the most recently loaded instance file.
     fn sync_instances(&mut self) {
         let routes = self.proxy.routes();
         let now = self.proxy.clock.now();
@@ -419,7 +421,8 @@ impl Housekeeper {
         }
     }
 
-    /// Probes all peers if a round is due, and otherwise only the new ones.
+    /// Probes all peers if the probe interval has elapsed, and otherwise only the recently added
+    /// ones.
     async fn probe(&mut self, now: Moment, interval: Span) {
         let peers: BTreeSet<SocketAddr> = self
             .list

@@ -92,9 +92,9 @@ impl Sender {
 
 /// Classifies an HTTP/1.1 failure, and stores the request in `returned` if it can be retried.
 ///
-/// `copy` is set for a safe request on a reused connection. The instance may have closed that
-/// connection before the request arrived, in which case the request is repeated (RFC 9112, section
-/// 9.3.1).
+/// `copy` is a clone of the request, given if its method is safe and the connection was reused. The
+/// instance may have closed that connection before the request arrived, in which case the request
+/// is repeated (RFC 9112, section 9.3.1).
 fn classify_http1(
     mut failed: TrySendError<Request<RequestBody>>,
     is_idempotent: bool,
@@ -132,8 +132,9 @@ fn is_closed(error: &hyper::Error) -> bool {
 /// Classifies an HTTP/2 failure, and stores the request in `returned` if it can be retried.
 ///
 /// A request was not processed if the connection never received settings, its stream was refused,
-/// or its stream is above the last one of a GOAWAY (RFC 9113, section 8.7). That holds for every
-/// method, but a streamed body is gone, so `copy` exists only for requests without one.
+/// or its stream ID is above the last one in a GOAWAY (RFC 9113, section 8.7). That holds for every
+/// method, but a streamed body cannot be replayed, so the clone `copy` exists only for requests
+/// without a body.
 fn classify_http2(
     mut failed: TrySendError<Request<RequestBody>>,
     copy: Option<Box<Request<RequestBody>>>,
@@ -162,7 +163,7 @@ fn classify_http2(
     failure
 }
 
-/// Interprets a connection error for a request without a body.
+/// Decides from an HTTP/2 error whether a request without a body can be retried.
 fn classify_http2_error(error: &hyper::Error, slot: &StreamSlot) -> SendFailure {
     if !slot.has_settings() {
         slot.avoid();

@@ -25,7 +25,7 @@ pub(super) struct Service {
     pub(super) config: ServiceConfig,
     pub(super) traffic: Arc<ServiceTraffic>,
     latency: Histogram,
-    /// True if an external program is asked about each request.
+    /// True if an external balancing program is queried for each request.
     picks_asynchronously: bool,
     state: Mutex<State>,
 }
@@ -63,7 +63,7 @@ struct State {
     known: BTreeMap<Instance, InstanceId>,
     /// Removed instances that still have requests in flight.
     retired: Vec<Arc<Upstream>>,
-    /// Generation of the instance file.
+    /// Version number of the instance file from which the instances were loaded.
     generation: Option<u64>,
     requests: u64,
 }
@@ -71,7 +71,7 @@ struct State {
 /// An instance as the admin socket shows it.
 pub(super) struct InstanceStatus {
     pub(super) upstream: Arc<Upstream>,
-    /// Target share of requests.
+    /// Fraction of requests that the policy aims to send to this instance.
     pub(super) weight: f64,
     /// True if the instance was removed and gets no new requests.
     pub(super) is_retired: bool,
@@ -89,7 +89,7 @@ impl InstanceIds {
 }
 
 impl State {
-    /// Returns an instance that is not in `tried`, rotating with the request count.
+    /// Returns an instance that is not in `tried`, chosen round-robin by the request count.
     fn other_than(&self, tried: &[InstanceId]) -> Option<InstanceId> {
         let others: Vec<InstanceId> = self
             .known
@@ -171,8 +171,8 @@ impl Service {
         }
     }
 
-    /// Takes over the instances of the service that this one replaces and marks them as retired, so
-    /// that they stay visible while they have requests in flight.
+    /// Takes over the instances of `before`, the service that this one replaces after a reload.
+    /// They are marked as removed, but stay visible while they have requests in flight.
     pub(super) fn inherit(&self, before: &Self) {
         let before = before.state.lock();
         let upstreams = before.upstreams.values().chain(&before.retired).cloned();
@@ -217,7 +217,8 @@ impl Service {
         }
     }
 
-    /// Records the generation of the instance file, after its instances have been set.
+    /// Records the instance file's version number. Call this after setting the instances from that
+    /// file.
     pub(super) fn set_generation(&self, generation: Option<u64>) {
         self.state.lock().generation = generation;
     }
@@ -243,7 +244,7 @@ impl Service {
         self.picks_asynchronously
     }
 
-    /// Like [`pick`](Self::pick), for an external program that is asked about each request.
+    /// Like [`pick`](Self::pick), but queries an external balancing program for the instance.
     pub(super) async fn ask(
         &self,
         clock: Clock,
@@ -301,12 +302,12 @@ impl Service {
         !self.state.lock().known.is_empty()
     }
 
-    /// Returns the query statistics of the external program, if there is one.
+    /// Returns the query statistics of the external balancing program, if there is one.
     pub(super) fn questions(&self) -> Option<Questions> {
         self.state.lock().balancer.questions()
     }
 
-    /// Returns the policy's maintenance interval, if it has one.
+    /// Returns the interval between the policy's periodic updates, if it has any.
     pub(super) fn interval(&self) -> Option<Span> {
         self.state.lock().balancer.interval()
     }
@@ -330,8 +331,8 @@ impl Service {
         }
     }
 
-    /// Returns the generation of the instance file and the status of all instances, including
-    /// removed ones that still have requests.
+    /// Returns the instance file's version number and the status of all instances, including
+    /// removed ones that still have requests in flight.
     pub(super) fn statuses(&self) -> (Option<u64>, Vec<InstanceStatus>) {
         let mut state = self.state.lock();
         state.retired.retain(|upstream| upstream.in_flight() > 0);

@@ -63,11 +63,11 @@ pub(super) struct ServiceFields {
     pub(super) policy: Option<Text>,
     /// Command of an external balancing program, as an alternative to `policy`.
     pub(super) program: Option<At<Vec<String>>>,
-    /// Working directory of the program, relative to the configuration.
+    /// Working directory of the balancing program, relative to the configuration file.
     pub(super) folder: Option<Text>,
-    /// Name of this node, as passed to the program.
+    /// Name of this node, as passed to the balancing program.
     pub(super) node: Option<Text>,
-    /// Seconds of experiment time that the program sees per second of real time.
+    /// Seconds of experiment time that pass for the balancing program per second of real time.
     #[serde(rename = "timeScale")]
     pub(super) time_scale: Option<At<f64>>,
     pub(super) protocol: Option<Text>,

@@ -85,7 +85,7 @@ impl RequestSlot {
         &self.0
     }
 
-    /// Returns `true` if the number of requests, including this one, exceeds the limit.
+    /// Returns `true` if the number of requests in flight, including this one, exceeds the limit.
     pub(super) fn exceeds_limit(&self, limits: &Limits) -> bool {
         self.0.in_flight.load(Ordering::Relaxed) > limits.in_flight
     }

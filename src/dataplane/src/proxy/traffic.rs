@@ -13,11 +13,11 @@ use longhaul_core::units::Moment;
 /// Lowest status code that counts as a failure.
 const SERVER_ERROR: u16 = 500;
 
-/// Traffic of all current and former services.
+/// Traffic counters of all services, including those since removed from the configuration.
 #[derive(Debug, Default)]
 pub(super) struct Traffic(Mutex<BTreeMap<String, Arc<ServiceTraffic>>>);
 
-/// Traffic of a service by caller.
+/// Traffic counters of one service, by caller.
 #[derive(Debug, Default)]
 pub(super) struct ServiceTraffic {
     /// Counters for requests without a caller name. This is the common case, so it needs no lock.

@@ -21,7 +21,7 @@ use longhaul_policies::balance::InstanceId;
 /// Maximum number of idle HTTP/1.1 connections per instance.
 const MAX_IDLE_CONNECTIONS: usize = 256;
 
-/// Maximum age of an idle connection.
+/// Maximum time that a connection may stay idle before it is closed.
 const MAX_IDLE_TIME: Span = Span::from_secs(30);
 
 #[derive(Debug)]
@@ -95,12 +95,12 @@ impl Upstream {
         }
     }
 
-    /// Counts a request as in flight.
+    /// Increments the number of requests in flight.
     pub(super) fn enter(&self) {
         self.in_flight.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Counts a request as finished.
+    /// Decrements the number of requests in flight.
     pub(super) fn leave(&self) {
         self.in_flight.fetch_sub(1, Ordering::Relaxed);
     }

@@ -14,7 +14,7 @@ const MAX_LINE: u64 = 1_024;
 /// Final line after a complete file.
 const END_MARKER: &str = "end";
 
-/// Prefix of the final line after a read error.
+/// Prefix of the line that ends a transfer when the sender could not read the file.
 const ERROR_PREFIX: &str = "broken ";
 
 /// Reason why a transfer failed while the connection stayed usable.
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn files_round_trip_between_lines() {
+    fn files_round_trip_between_text_messages() {
         for length in [0, 1, MAX_CHUNK, 3 * MAX_CHUNK + 7] {
             let file: Vec<u8> = (0..=250).cycle().take(length).collect();
             let mut sent = Vec::new();

@@ -1,4 +1,5 @@
-//! The files of a trial on this node, served over standard input and output.
+//! Gives a remote controller access to a trial's files on this node, over standard input and
+//! output.
 
 use std::fs;
 use std::io::{self, BufRead, Seek, SeekFrom, Write};
@@ -25,8 +26,8 @@ enum Request {
         text: String,
     },
     Read(String),
-    /// Uploads a file. Its [`chunks`] follow the first response, and a second response follows
-    /// them.
+    /// Uploads a file. The node responds once to accept it, receives its [`chunks`], and responds
+    /// again with the result.
     Put {
         name: String,
         #[serde(default)]
@@ -41,15 +42,15 @@ enum Request {
     },
     /// Lists all files below a folder.
     List(String),
-    /// Fetches the instances of the proxy with this admin socket.
+    /// Fetches the instance list from the proxy whose admin socket has this name.
     Instances(String),
-    /// Fetches the traffic counters of the proxy with this admin socket.
+    /// Fetches the traffic counters from the proxy whose admin socket has this name.
     Traffic(String),
     /// Reads the monotonic clock in nanoseconds.
     Clock,
 }
 
-/// Serves files until the input ends.
+/// Serves file requests from standard input until it closes.
 pub(super) fn serve(folder: &Path) -> anyhow::Result<ExitCode> {
     empty(folder)?;
     // Keeping the folder open prevents its inode number from being reused.
@@ -102,7 +103,8 @@ fn respond(output: &mut impl Write, answer: anyhow::Result<Value>) -> io::Result
     output.flush()
 }
 
-/// Receives a file. The sender waits for the first response, so no chunks follow an early error.
+/// Receives an uploaded file. The sender waits for the upload to be accepted, so no chunks arrive
+/// if it is rejected.
 fn put(
     folder: &Path,
     name: &str,
@@ -164,7 +166,7 @@ fn answer(folder: &Path, request: Request) -> anyhow::Result<Value> {
     })
 }
 
-/// Returns the path of a visible file directly in `folder`.
+/// Joins `name` to `folder`, rejecting names that are empty, start with `.` or contain `/`.
 fn top_level_path(folder: &Path, name: &str) -> anyhow::Result<PathBuf> {
     ensure!(
         !name.is_empty() && !name.starts_with('.') && !name.contains('/'),
@@ -179,7 +181,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn put_and_get_interleave_with_requests() {
+    fn file_transfers_interleave_with_other_requests() {
         let top = tempfile::tempdir().unwrap();
         let input = concat!(
             r#"{"put": {"name": "in/tool", "executable": true}}"#,

@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_internal_links_without_looping() {
+    fn listing_includes_internal_symlinks_without_looping() {
         let top = tempfile::tempdir().unwrap();
         write(top.path(), "results/1.csv", "x").unwrap();
         symlink("1.csv", top.path().join("results/latest.csv")).unwrap();

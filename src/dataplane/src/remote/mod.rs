@@ -14,7 +14,7 @@ use longhaul_core::program::{finish, version};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-/// Input line that asks the program to shut down gracefully.
+/// Line on standard input that requests a graceful shutdown of the running program.
 const FINISH: &str = "finish";
 
 /// Programs and files of a trial on this node
@@ -78,7 +78,7 @@ struct Remote {
     command: RemoteCommand,
 }
 
-/// Runs the command line.
+/// Parses the process's arguments, runs the remote command and returns its exit code.
 pub fn command(others: &Others<impl Fn(&[String]) -> Command, impl Fn(&Path) -> i32>) -> ExitCode {
     let remote = Remote::parse();
     finish(|_| run(&remote.command, others))

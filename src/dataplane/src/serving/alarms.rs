@@ -24,7 +24,7 @@ pub struct Alarms {
 
 #[derive(Debug, Default)]
 struct Waiting {
-    /// Sleepers ordered by deadline, then by arrival.
+    /// Channels that wake the sleeping tasks, ordered by deadline and then by registration order.
     senders: BTreeMap<(Moment, u64), oneshot::Sender<()>>,
     next_id: u64,
 }

@@ -1,4 +1,4 @@
-//! [`Clock`]: the time base of a live run.
+//! [`Clock`]: the monotonic clock for runs in real time.
 
 use std::time::Instant;
 

@@ -5,15 +5,15 @@
 //! 2.2, 5, 6 and 11.2): bare LF line endings, folded lines, a length together with a transfer
 //! coding, two lengths, codings other than `chunked`, two hosts, and long chunk extensions.
 
-/// Maximum size of a head in bytes. hyper's own limit is much lower.
+/// Maximum size of a message head in bytes. hyper's own limit is much lower.
 const MAX_HEAD: usize = 256 * 1024;
 
 /// Maximum size of a chunk extension in bytes. `MAX_TRAILERS` limits all trailers together.
 const MAX_EXTENSION: usize = 128;
 const MAX_TRAILERS: usize = 8 * 1024;
 
-/// Maximum number of consecutive chunks of at most [`SMALL_CHUNK`] bytes. Each costs as much to
-/// process as a large one.
+/// Maximum number of consecutive chunks of at most [`SMALL_CHUNK`] bytes. They are limited because
+/// a small chunk costs as much to process as a large one.
 const MAX_SMALL_CHUNKS: u32 = 10_000;
 const SMALL_CHUNK: u64 = 8;
 
@@ -26,7 +26,8 @@ const MAX_EMPTY_LINES: u32 = 8;
 #[error("{what}")]
 pub struct Refusal {
     pub what: &'static str,
-    /// Offset of the rejected message in the bytes fed. Everything before it is valid.
+    /// Offset of the rejected message in the input passed to the validator. Everything before it is
+    /// valid.
     pub at: usize,
     /// True if the error is in the head, where an error response is still possible, rather than in
     /// the body.
@@ -67,7 +68,7 @@ enum Part {
 #[derive(Debug, Default)]
 pub struct Framing {
     part: Part,
-    /// The bytes of an incomplete head.
+    /// The bytes received so far of an incomplete message head.
     head: Vec<u8>,
     small_chunks: u32,
     empty_lines: u32,
@@ -147,7 +148,8 @@ impl Framing {
         Ok(length - before)
     }
 
-    /// Returns the state that follows a complete head, or an empty line before a head.
+    /// Returns the parser state that follows `head`, which is a complete message head or an empty
+    /// line before one.
     fn after(&mut self, head: &[u8]) -> Result<Part, &'static str> {
         if head != b"\r\n" {
             self.empty_lines = 0;
@@ -351,7 +353,8 @@ mod tests {
             .map(|refusal| refusal.what)
     }
 
-    /// Returns the reason why a request with a `Host` header and `headers` is rejected, if it is.
+    /// Validates a request that has a `Host` header plus `headers`, and returns the rejection
+    /// reason, if any.
     fn with(headers: &str) -> Option<&'static str> {
         rejection(&format!("POST /x HTTP/1.1\r\nHost: a\r\n{headers}\r\n"))
     }

@@ -19,13 +19,13 @@ use longhaul_core::units::Moment;
 /// Preface of an HTTP/2 connection (RFC 9113, section 3.4).
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
-/// Bytes passed to hyper in place of a rejected head. NUL is invalid anywhere in a head, and hyper
-/// parses a head once it sees its end. hyper therefore answers the earlier requests and then
-/// responds with 400.
+/// Bytes passed to hyper in place of a rejected request head, so that it answers the earlier
+/// requests and then responds with 400. The NUL makes the head invalid, and the empty line makes
+/// hyper parse it at once.
 const INVALID_HEAD: &[u8] = b"\0\r\n\r\n";
 
-/// State for a connection's timeouts, written by its I/O and read by its supervisor. Times are in
-/// nanoseconds, and 0 means not waiting.
+/// Activity of a connection, recorded during I/O and read by the code that enforces timeouts. Times
+/// are in nanoseconds, and 0 means not waiting.
 #[derive(Debug, Default)]
 pub(super) struct Activity {
     /// Time since which the server has been waiting for the client's next bytes.
@@ -36,7 +36,7 @@ pub(super) struct Activity {
     head: AtomicU64,
     /// 1 while a body is being read, otherwise 0.
     body: AtomicU32,
-    /// Number of requests without a response so far.
+    /// Number of requests that have not been answered yet.
     pub(super) in_flight: AtomicU32,
     /// Number of requests that the client cancelled before their response.
     pub(super) cancelled: AtomicU64,
@@ -49,14 +49,14 @@ pub(super) struct Activity {
 const CANCELLATION_ALLOWANCE: u64 = 256;
 
 impl Activity {
-    /// Returns `true` if the client cancels suspiciously many requests. Each one still causes work
-    /// for an instance.
+    /// Returns `true` if the client cancels suspiciously many requests, as in an HTTP/2 Rapid Reset
+    /// attack. Each cancelled request still causes work for an instance.
     pub(super) fn is_rapid_reset(&self) -> bool {
         let responses = self.responses.load(Ordering::Relaxed);
         self.cancelled.load(Ordering::Relaxed) > CANCELLATION_ALLOWANCE + responses
     }
 
-    /// Returns the time of the next check; `None` if the client exceeded a timeout.
+    /// Returns when the timeouts must next be checked, or `None` if the client has exceeded one.
     pub(super) fn next_check(&self, now: Moment, bounds: &Bounds) -> Option<Moment> {
         let stalled = self.stalled.lock().values().min().copied();
         let reading = self.reading.load(Ordering::Relaxed);
@@ -87,8 +87,8 @@ impl Activity {
 #[derive(Debug)]
 pub(super) struct Guarded {
     stream: TcpStream,
-    /// Bytes to return before reading more: those read to detect the version, or the replacement
-    /// for a rejected head.
+    /// Bytes to return before reading from the socket again: those read to detect the HTTP version,
+    /// or the replacement for a rejected head.
     buffered: Vec<u8>,
     /// True if a head was rejected, so that nothing more is read from the client.
     refused: bool,
@@ -99,8 +99,8 @@ pub(super) struct Guarded {
 }
 
 impl Guarded {
-    /// Reads enough to detect the HTTP version, for at most `limit`. `buffered` holds bytes that
-    /// were already read.
+    /// Wraps a client connection, reading for at most `limit` to detect its HTTP version.
+    /// `buffered` holds bytes that were already read.
     pub(super) async fn open(
         stream: TcpStream,
         mut buffered: Vec<u8>,
@@ -175,7 +175,8 @@ impl Guarded {
     }
 }
 
-/// Detects HTTP/2; the bytes read for that are appended to `buffered`.
+/// Returns `true` if the connection starts with the HTTP/2 preface. The bytes read are appended to
+/// `buffered`.
 async fn is_http2(stream: &TcpStream, buffered: &mut Vec<u8>) -> io::Result<bool> {
     loop {
         if buffered.len() >= PREFACE.len() || !PREFACE.starts_with(buffered) {

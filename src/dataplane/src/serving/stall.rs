@@ -14,7 +14,8 @@ use hyper::body::{Body, Frame, SizeHint};
 use super::Clock;
 use super::guarded::Activity;
 
-/// A body with optional stall tracking. Without a tracker it behaves like the inner body.
+/// A response body that can track how long the client has stalled it. With tracking disabled, it
+/// behaves like the inner body.
 pub(super) struct TrackedBody<B> {
     body: B,
     tracker: Option<StallTracker>,

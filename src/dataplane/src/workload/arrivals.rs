@@ -118,10 +118,10 @@ mod tests {
         }
     }
 
-    /// The count of Poisson arrivals has a variance equal to its mean; fixed arrivals have almost
-    /// none.
+    /// Checks the number of arrivals: its variance equals its mean for a Poisson process and is
+    /// almost zero for evenly spaced arrivals.
     #[test]
-    fn arrivals_match_rate_and_variance() {
+    fn arrival_counts_have_expected_mean_and_variance() {
         let pace: Pace = "100/s".parse().expect("a pace");
         for (arrivals, min, max) in [(Arrivals::Fixed, 0.0, 0.01), (Arrivals::Poisson, 0.8, 1.2)] {
             let counts: Vec<f64> = (0..2_000)

@@ -24,7 +24,7 @@ pub(super) enum SendError {
     /// No connection could be opened.
     #[error("connect: {0}")]
     Connect(io::Error),
-    /// The exchange failed on an open connection.
+    /// The request or response failed on an established connection.
     #[error("{0}")]
     Http(#[from] hyper::Error),
 }

@@ -79,8 +79,8 @@ fn exponential(rng: &mut ChaCha8Rng) -> f64 {
     -(1.0 - unit_interval(rng)).ln()
 }
 
-/// Returns the seconds until `requests` are expected, starting at `rate` and changing by `slope`
-/// per second.
+/// Returns the time in seconds until the expected request count reaches `requests`, if the rate
+/// starts at `rate` and changes by `slope` per second.
 fn time_for(requests: f64, rate: f64, slope: f64) -> f64 {
     // This form of the quadratic formula avoids catastrophic cancellation when the slope is small.
     let root = (rate * rate + 2.0 * slope * requests).max(0.0).sqrt();
@@ -108,7 +108,8 @@ mod tests {
             .collect()
     }
 
-    /// Ramps from 10/s to 50/s in 20 s, then drops to 20/s: 600 requests, then 200 every 10 s.
+    /// Returns a profile that ramps from 10/s to 50/s in 20 s (600 requests), then drops to 20/s
+    /// (200 requests every 10 s).
     fn ramp(arrivals: Arrivals) -> Profile {
         Profile {
             pace: pace("10/s"),

@@ -159,7 +159,7 @@ mod tests {
     /// Checks the mean and the coefficient of variation of many draws, whose standard error is cv /
     /// √n.
     #[test]
-    fn draws_match_mean_and_variation() {
+    fn samples_have_expected_mean_and_coefficient_of_variation() {
         let mean = Span::from_micros(5_500);
         for (model, cv) in [
             (ServiceTime::Fixed(mean), 0.0),

@@ -26,10 +26,11 @@ use crate::plan::{
 };
 use crate::timeline::timeline;
 
-/// Maximum number of clients per node in one entry or event.
+/// Maximum number of clients per node in one `clients` entry or timeline event.
 const MAX_CLIENTS: u32 = 10_000;
 
-/// Builds the scenario of a plan, if all topologies support it.
+/// Builds the balancing scenario from a plan. Fails if it is invalid for any of the plan's
+/// topologies.
 pub(super) fn balancing(part: &Part) -> Result<Balancing, Failure> {
     let own: Sections = part.parse()?;
     let document = &own.balancing.value;
@@ -62,7 +63,7 @@ pub(super) fn balancing(part: &Part) -> Result<Balancing, Failure> {
     Ok(Balancing { events, ..built })
 }
 
-/// Builds the scenario without its events.
+/// Builds the scenario, leaving out its timeline events.
 fn without_events(document: &BalancingDocument, part: &Part) -> Result<Balancing, Failure> {
     let ways = [
         ("ready", Connections::Ready),

@@ -1,18 +1,22 @@
-//! Per-client, per-instance, per-node and convergence metrics (QEdgeProxy's figures 5 to 9).
+//! Per-client, per-instance, per-node and convergence metrics, as in figures 5 to 9 of the
+//! QEdgeProxy paper.
 
-/// Request counts: `(total, good)`.
+/// Request counts, as `(total, answered in time)`.
 pub(super) type Count = (u32, u32);
 
-/// Minimum share of a node's requests that an instance must receive to count as used.
+/// Minimum fraction of a node's requests that an instance must receive to count as used by that
+/// node.
 const USED: f64 = 0.05;
 
-/// Maximum distance from the final share of good requests at which a run counts as settled.
+/// Tolerance for convergence: how far the fraction of requests answered in time may be below its
+/// final value.
 const NEAR: f64 = 0.01;
 
-/// Returns the settling time in seconds and the fluctuation of the rolling share of good requests.
+/// Returns the settling time in seconds and the fluctuation of the rolling success rate (the
+/// fraction of requests answered in time).
 ///
-/// The share has settled once it is within [`NEAR`] of its mean over the last fifth of the run. The
-/// fluctuation is its standard deviation over the last half.
+/// The rate has settled once it is at most [`NEAR`] below its mean over the last fifth of the run.
+/// The fluctuation is its standard deviation over the last half.
 pub(super) fn convergence(seconds: &[Count], window: usize) -> (f64, f64) {
     let window = window.clamp(1, seconds.len().max(1));
     let rolling: Vec<Option<f64>> = seconds.windows(window).map(good_share).collect();
@@ -34,14 +38,14 @@ pub(super) fn convergence(seconds: &[Count], window: usize) -> (f64, f64) {
     (settled, (squares / late.len() as f64).sqrt())
 }
 
-/// Returns the share of good requests, or `None` if there are no requests.
+/// Returns the fraction of requests answered in time, or `None` if there are no requests.
 fn good_share(counts: &[Count]) -> Option<f64> {
     let all: u32 = counts.iter().map(|count| count.0).sum();
     let good: u32 = counts.iter().map(|count| count.1).sum();
     (all > 0).then(|| f64::from(good) / f64::from(all))
 }
 
-/// Returns the requests per second of the busiest and the idlest instance.
+/// Returns the request rates, per second, of the most and the least loaded instance.
 pub(super) fn extremes(routed: &[u64], seconds: f64) -> (f64, f64) {
     (
         rate(seconds, routed.iter().max()),
@@ -49,7 +53,7 @@ pub(super) fn extremes(routed: &[u64], seconds: f64) -> (f64, f64) {
     )
 }
 
-/// Returns `count` per second, or NaN without a count.
+/// Returns `count` divided by `seconds`, or NaN if `count` is `None`.
 fn rate(seconds: f64, count: Option<&u64>) -> f64 {
     count.map_or(f64::NAN, |count| *count as f64 / seconds)
 }
@@ -84,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn used_ignores_instances_below_five_percent() {
+    fn instances_below_five_percent_count_as_unused() {
         let used = used(&[vec![95, 5, 0], vec![99, 1], Vec::new()]);
         assert!((used - 1.5).abs() < 1e-9);
         assert_eq!(extremes(&[300, 60, 0], 30.0), (10.0, 0.0));

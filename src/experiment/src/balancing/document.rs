@@ -1,4 +1,5 @@
-//! Serde types for the `balancing:` section and its events. The built types document the fields.
+//! Serde types for the `balancing:` section and its events. The fields are documented on the
+//! validated types that are built from these.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -107,7 +108,7 @@ pub(super) struct ClientsDocument {
     pub(super) arrivals: Option<At<String>>,
     #[serde(default)]
     pub(super) stages: Vec<At<StageDocument>>,
-    /// A trace file that replaces `each` and `rate`.
+    /// A file of requests to replay, as an alternative to `each` and `rate`.
     pub(super) trace: Option<At<PathBuf>>,
 }
 

@@ -1,5 +1,5 @@
-//! Figures for request balancing at the plan's base point, ordered like QEdgeProxy's figures 5 to
-//! 9.
+//! Report figures for request balancing with the plan's base parameters, ordered like figures 5 to
+//! 9 of the QEdgeProxy paper.
 
 use std::collections::BTreeMap;
 
@@ -52,9 +52,10 @@ fn qos_bound(facts: &BalancingFacts) -> Bound {
     Bound::Level(facts.at_least, format!("to be kept: {percent} %"))
 }
 
-/// Returns the share of good requests in the rolling window that ends at each second.
+/// Returns, for each second, the fraction of requests answered in time in the rolling window that
+/// ends there.
 ///
-/// The share is NaN before the first complete window and for windows without requests.
+/// The value is NaN before the first complete window and for windows without requests.
 fn windows(counts: &[SecondRow], length: usize, skipped: usize) -> Vec<f64> {
     (0..counts.len())
         .map(|second| {
@@ -70,7 +71,8 @@ fn windows(counts: &[SecondRow], length: usize, skipped: usize) -> Vec<f64> {
         .collect()
 }
 
-/// Plots the share of good requests over time (figures 6, 10 and 11).
+/// Plots the rolling fraction of requests answered in time (QEdgeProxy paper, figures 6, 10 and
+/// 11).
 fn rolling(facts: &BalancingFacts, given: &Given) -> Block {
     let length = whole_seconds(facts.window).max(1);
     let skipped = whole_seconds(facts.warm_up);
@@ -140,8 +142,8 @@ fn latency(facts: &BalancingFacts, given: &Given) -> Block {
     figure("latency", caption.to_owned(), picture)
 }
 
-/// Returns the share of requests answered within `ms`, interpolated linearly between percentiles.
-/// Returns NaN if nothing was answered.
+/// Returns the fraction of requests answered within `ms`, interpolated linearly between
+/// percentiles. Returns NaN if nothing was answered.
 fn share_within(curve: &[LatencyShare], ms: f64) -> f64 {
     let above = curve.partition_point(|point| point.latency_ms <= ms);
     let below = above.checked_sub(1).map(|below| curve[below]);
@@ -156,7 +158,7 @@ fn share_within(curve: &[LatencyShare], ms: f64) -> f64 {
     }
 }
 
-/// Plots each client's share of good requests (figure 5).
+/// Plots each client's fraction of requests answered in time (QEdgeProxy paper, figure 5).
 fn clients(facts: &BalancingFacts, given: &Given) -> Block {
     let spread = |(category, name): (usize, &str)| {
         let values: Vec<f64> = given
@@ -250,7 +252,7 @@ fn instance_bars(
     }
 }
 
-/// Plots the request rate per instance (figure 7).
+/// Plots the request rate per instance (QEdgeProxy paper, figure 7).
 fn rates(facts: &BalancingFacts, given: &Given) -> Block {
     let seconds = (facts.duration.as_millis_f64() - facts.warm_up.as_millis_f64()) / 1_000.0;
     let title = "Requests of each instance";
@@ -261,7 +263,7 @@ fn rates(facts: &BalancingFacts, given: &Given) -> Block {
     figure("instance-rates", caption.to_owned(), picture)
 }
 
-/// Plots the 90th percentile of processing latency per instance (figure 8).
+/// Plots the 90th percentile of processing latency per instance (QEdgeProxy paper, figure 8).
 fn processing(given: &Given) -> Block {
     let title = "Processing latency of each instance";
     let what = "90th percentile of processing latency (ms)";
@@ -270,7 +272,8 @@ fn processing(given: &Given) -> Block {
     figure("instance-processing", caption.to_owned(), picture)
 }
 
-/// Plots the routing of two nodes, one with a local instance and one without (figure 9).
+/// Plots where two nodes send their requests, one node with a local instance and one without
+/// (QEdgeProxy paper, figure 9).
 fn routing(given: &Given) -> Option<Block> {
     let first = given
         .trials
@@ -375,8 +378,8 @@ fn node_index(names: &[NodeName], name: &str) -> Option<usize> {
 mod tests {
     use super::*;
 
-    /// The input has ten requests per second. From second 3 on, half of them are good, and second 6
-    /// has no requests.
+    /// The input has ten requests per second. From second 3 on, half of them are answered in time,
+    /// and second 6 has no requests.
     #[test]
     fn windows_cover_preceding_seconds() {
         let counts: Vec<SecondRow> = [10, 10, 10, 5, 5, 5, 0, 5]
@@ -395,7 +398,7 @@ mod tests {
     }
 
     #[test]
-    fn share_interpolates_between_percentiles() {
+    fn latency_cdf_interpolates_between_percentiles() {
         let curve = [(10.0, 0.01), (20.0, 0.5), (40.0, 1.0)]
             .map(|(latency_ms, share)| LatencyShare { share, latency_ms });
         let shares = [5.0, 10.0, 15.0, 30.0, 99.0].map(|ms| share_within(&curve, ms));

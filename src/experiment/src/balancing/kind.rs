@@ -19,7 +19,7 @@ use longhaul_external::Partner;
 use longhaul_matrix::DelayMatrix;
 use longhaul_policies::balance;
 
-/// Name of this kind's section in a plan.
+/// Name of the plan section that configures a balancing experiment.
 const NAME: &str = "balancing";
 
 /// The experiment kind that balances requests among the instances of a service.
@@ -69,7 +69,7 @@ impl Kind for BalancingKind {
 }
 
 impl Balancing {
-    /// Returns the scenario and policy of `trial`, or `None` if it is of another kind.
+    /// Returns the scenario and policy of `trial`, or `None` if it is not a balancing trial.
     pub fn from_trial<'a>(trial: &Trial<'a>) -> Option<(&'a Self, &'static balance::Policy)> {
         let scenario: &dyn Any = &*trial.point.scenario;
         let policy = balance::find(trial.strategy.policy.name)?;
@@ -145,11 +145,12 @@ impl Scenario for Balancing {
 pub(super) struct BalancingFacts {
     pub(super) duration: Span,
     pub(super) warm_up: Span,
-    /// Maximum latency of a good request.
+    /// Latency bound within which a request counts as answered in time.
     pub(super) within: Span,
-    /// Minimum share of good requests.
+    /// Required fraction of requests answered in time.
     pub(super) at_least: f64,
-    /// Window over which the share is computed.
+    /// Length of the sliding window over which the fraction of requests answered in time is
+    /// computed.
     pub(super) window: Span,
     pub(super) events: Vec<(Moment, String)>,
 }

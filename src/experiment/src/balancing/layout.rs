@@ -9,7 +9,7 @@ use longhaul_sim::{Streams, unit_interval};
 
 use super::{Balancing, Instances, Nodes};
 
-/// Returns the nodes of the initial instances. All names have already been validated.
+/// Returns the nodes that host the initial instances. Node names must already have been validated.
 pub(super) fn instances(
     plan: &Balancing,
     matrix: &DelayMatrix,
@@ -33,8 +33,8 @@ pub(super) fn find(matrix: &DelayMatrix, name: &NodeName) -> Option<NodeIndex> {
     matrix.names().iter().position(|other| other == name)
 }
 
-/// Returns the nodes of a client group in matrix order. The index of the `event` selects the random
-/// stream.
+/// Returns the nodes on which a group of clients joins or leaves, in matrix order. `event` is the
+/// timeline event's index and selects the random stream.
 pub(super) fn crowd(
     nodes: &Nodes,
     matrix: &DelayMatrix,
@@ -102,9 +102,9 @@ mod tests {
     use super::*;
     use longhaul_formats::{ReadOptions, parse};
 
-    /// GOLDEN: the centers given in the specification, starting at Frankfurt.
+    /// Checks against the reference centers in the specification, starting at Frankfurt.
     #[test]
-    fn k_center_matches_golden_centers() {
+    fn k_center_matches_reference_values() {
         let text = include_bytes!("../../../../matrices/europe-30.csv");
         let matrix = parse("europe-30.csv", text, ReadOptions::default()).expect("a matrix");
         let frankfurt = "Frankfurt".parse().expect("a name");

@@ -1,7 +1,8 @@
 //! Request balancing as in QEdgeProxy.
 //!
 //! Clients send to their node's balancer, which forwards each request to an instance of the
-//! service. The goal is that every client gets its required share of requests answered in time.
+//! service. The goal is that every client gets a required fraction of its requests answered in
+//! time.
 
 mod build;
 mod detail;
@@ -32,11 +33,11 @@ use longhaul_policies::balance::Qos;
 pub struct Balancing {
     /// Length of the period in which clients send requests.
     pub duration: Span,
-    /// Warm-up, excluded from the figures.
+    /// Initial period whose requests are excluded from the results.
     pub warm_up: Span,
     pub service: Service,
     pub instances: Instances,
-    /// The initial clients. A node gets those of every entry that applies to it.
+    /// The initial client groups. A node hosts the clients of every group that applies to it.
     pub clients: Vec<Clients>,
     /// Quality of service that every client needs.
     pub qos: Qos,
@@ -59,7 +60,7 @@ pub struct Service {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Connections {
-    /// A connection is always available.
+    /// Requests never wait for a connection to be opened.
     Ready,
     /// A request that finds no idle connection opens one, which costs a round trip. The connection
     /// is reused after the response.
@@ -90,7 +91,7 @@ pub enum Instances {
 pub struct Clients {
     /// Nodes that host these clients; `None` means all nodes.
     pub on: Option<Vec<NodeName>>,
-    /// Initial number of clients on each of these nodes.
+    /// Initial number of clients on each node that hosts this group.
     pub each: u32,
     pub source: Source,
 }
@@ -109,7 +110,7 @@ pub enum Source {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TracedRequest {
     pub at: Moment,
-    /// Service time on one core, if the file has it.
+    /// Service time on one core, if the trace file specifies it.
     pub work: Option<Span>,
 }
 
@@ -121,7 +122,8 @@ impl Clients {
 }
 
 impl Balancing {
-    /// Returns the service with the core count of the given instance (zero-based).
+    /// Returns the service parameters, with the core count of the instance at this zero-based
+    /// index.
     fn service_of(&self, instance: usize) -> Service {
         let own = match &self.instances {
             Instances::On(placed) => placed.get(instance).map(|(_, cores)| *cores),
@@ -137,14 +139,14 @@ impl Balancing {
 #[derive(Debug, Clone, PartialEq)]
 pub enum Change {
     Join(Crowd),
-    /// Clients leave, the most recent of each node first.
+    /// Clients leave; on each node, those that joined last leave first.
     Leave(Crowd),
     Add(NodeName),
     /// The instance with this zero-based index is removed; it finishes its pending requests.
     Remove(usize),
     /// An instance fails and loses its pending requests.
     Fail(usize),
-    /// A node is cut off without notice.
+    /// A node is disconnected from the network without the balancers being told.
     Cut(NodeName),
     Rejoin(NodeName),
     Matrix(NewDelays),

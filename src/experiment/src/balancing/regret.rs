@@ -14,14 +14,16 @@ use longhaul_sim::Network;
 use super::layout;
 use super::{Balancing, Discipline, Source};
 
-/// Utilization limits that the oracle tries, each applied to all instances. The best one wins.
+/// Candidate limits on instance utilization. The oracle applies each to all instances and keeps the
+/// best result.
 const LOADS: [f64; 10] = [0.5, 0.55, 0.6, 0.65, 0.7, 0.75, 0.8, 0.85, 0.9, 0.95];
 
 /// Maximum number of weights in the linear program. Solving a larger one would take longer than the
 /// trial.
 const MAX_WEIGHTS: usize = 10_000;
 
-/// Returns the share of requests (0 to 1) that the oracle expects to be answered in time.
+/// Returns the fraction of requests that the oracle (optimal fixed weights) expects to be answered
+/// in time.
 ///
 /// Returns `None` if the model does not apply: with events, jitter, loss, shared or multiple cores,
 /// no clients, or more than [`MAX_WEIGHTS`] weights.
@@ -86,7 +88,7 @@ fn rates(plan: &Balancing, matrix: &DelayMatrix) -> Option<Vec<(NodeIndex, f64)>
     (!rates.is_empty()).then_some(rates)
 }
 
-/// Adds the regret to an outcome, if there is an oracle for it.
+/// Adds the regret metric to `outcome`, if the oracle's model applies to the trial.
 pub(super) fn with_regret(mut outcome: Outcome, plan: &Balancing, trial: &Trial) -> Outcome {
     let kept = outcome.metrics.get("requestsOk").copied();
     if let Some((best, kept)) = oracle_share(plan, trial).zip(kept) {
@@ -95,7 +97,8 @@ pub(super) fn with_regret(mut outcome: Outcome, plan: &Balancing, trial: &Trial)
     outcome
 }
 
-/// Returns the share of requests answered in time. Unassigned requests count as late.
+/// Returns the expected fraction of requests answered in time with the weights in `best`. Requests
+/// assigned to no instance count as late.
 fn kept(demands: &[Demand], best: &Best) -> f64 {
     let good = demands.iter().zip(&best.shares).map(|(demand, shares)| {
         let pairs = shares.iter().zip(&demand.chances);
@@ -145,8 +148,8 @@ mod tests {
         }
     }
 
-    /// Returns the best share over all loads and all splits in steps of 5 %. Both nodes send `rate`
-    /// per second.
+    /// Returns the highest fraction of requests answered in time, over all utilization limits and
+    /// all traffic splits in steps of 5 %. Both nodes send `rate` requests per second.
     fn brute_force(rtts: [[f64; 2]; 2], rate: f64, within: f64) -> f64 {
         let splits: Vec<[f64; 2]> = (0..=20)
             .flat_map(|first| {

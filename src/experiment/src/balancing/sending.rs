@@ -11,9 +11,9 @@ use super::{Balancing, Source, TracedRequest};
 /// Identifies a client within the plan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Member {
-    /// Index into `clients`.
+    /// Index of the client's group in the plan's `clients` list.
     entry: usize,
-    /// Index among the entry's clients on the same node.
+    /// Index among the clients of the same group on the same node.
     number: usize,
 }
 
@@ -30,8 +30,8 @@ impl Balancing {
         members
     }
 
-    /// Returns the template for clients that join later: the first entry with a rate. Validation
-    /// ensures that there is one.
+    /// Returns the template for clients that join later: the first `clients` entry with a rate.
+    /// Validation ensures that there is one.
     pub(super) fn newcomer(&self) -> Member {
         let entry = self
             .clients

@@ -1,4 +1,4 @@
-//! Request balancing in virtual time.
+//! Discrete-event simulation of request balancing.
 
 mod connections;
 mod instance;
@@ -37,9 +37,10 @@ enum Next {
     Arrive(u32),
     /// A request ends with this outcome, unless it has already ended.
     End(u32, Ending),
-    /// Checks a processor-sharing instance for finished requests, unless its version has changed.
+    /// Checks a processor-sharing instance for finished requests. Ignored if the instance has
+    /// changed since the check was scheduled.
     Check(u32, u32),
-    /// Periodic maintenance of a node's balancer.
+    /// Runs the periodic update of a node's balancer.
     Maintain(u32),
     /// A node's balancer measures its round trips to the instances.
     Probe(u32),
@@ -47,11 +48,11 @@ enum Next {
     Ask(u32),
     /// The external program's decision for a node takes effect.
     Decided(u32),
-    /// Pauses the event loop for a step of the plan.
+    /// Pauses the event loop so that a timeline step can be applied.
     Pause,
 }
 
-/// Runs a trial; `policy` is that of its strategy.
+/// Simulates a trial with `policy` as every node's balancer.
 pub fn simulate(balancing: &Balancing, policy: &Policy, trial: &Trial) -> Simulated {
     let world = Ready::new(balancing, policy, trial).play();
     simulated(world, balancing, trial)
@@ -133,7 +134,7 @@ fn balancers(plan: &Balancing, policy: &Policy, trial: &Trial) -> Vec<Box<dyn Ba
         .collect()
 }
 
-/// A trial in virtual time.
+/// The state of a simulated trial.
 struct VirtualWorld<'a> {
     plan: &'a Balancing,
     trial: &'a Trial<'a>,
@@ -153,7 +154,7 @@ struct VirtualWorld<'a> {
 }
 
 impl<'a> VirtualWorld<'a> {
-    /// Creates a world without balancers.
+    /// Creates the simulation state, without any balancers yet.
     fn new(plan: &'a Balancing, trial: &'a Trial<'a>) -> Self {
         let matrix = &trial.topology.matrix;
         let mut network = Network::new(matrix, plan.local_rtt);
@@ -258,7 +259,7 @@ impl<'a> VirtualWorld<'a> {
         }
     }
 
-    /// Returns the client's and the instance's node of a request.
+    /// Returns the nodes of a request's client and of its instance.
     fn endpoints(&self, slot: u32) -> (NodeIndex, NodeIndex) {
         let request = &self.requests[slot];
         (request.node(), self.instances[request.instance()].node)
@@ -305,7 +306,7 @@ impl<'a> VirtualWorld<'a> {
         }
     }
 
-    /// Ends an unanswered request at the balancer's timeout.
+    /// Marks a request as lost and schedules its timeout.
     fn lose(&mut self, slot: u32) {
         self.requests[slot].served = true;
         let deadline = self.requests[slot].sent + self.plan.timeout;

@@ -1,4 +1,5 @@
-//! The ordered steps of a trial, shared by every [`World`].
+//! Converts a plan's timeline into ordered steps, which simulation and lab both execute through
+//! [`World`].
 
 use super::layout::find;
 use super::{Balancing, Change};
@@ -7,7 +8,8 @@ use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Moment, Span};
 use longhaul_matrix::DelayMatrix;
 
-/// A world with clients and service instances. Instances are indexed from 0.
+/// A simulated or real environment with clients and service instances. Instances are indexed from
+/// 0.
 pub(super) trait Instances: World {
     /// Starts an instance without routing to it yet. Does nothing in simulation.
     fn deploy(&mut self, _instance: usize) -> Result<(), Self::Error> {
@@ -23,7 +25,8 @@ pub(super) trait Instances: World {
     /// Kills an instance, losing its pending requests.
     fn fail(&mut self, instance: usize) -> Result<(), Self::Error>;
 
-    /// Adds or removes clients for the given plan event. In a lab, the traces already include this.
+    /// Adds or removes clients for the given timeline event. Does nothing in a lab, where the
+    /// pregenerated request traces already reflect the change.
     fn change_load(&mut self, _event: usize) -> Result<(), Self::Error> {
         Ok(())
     }
@@ -33,7 +36,8 @@ pub(super) trait Instances: World {
 pub(super) struct Step {
     pub(super) at: Moment,
     pub(super) action: Action,
-    /// Index of the plan's event; `None` for preparatory steps.
+    /// Index of the timeline event that this step carries out; `None` for a step that only prepares
+    /// one.
     pub(super) event: Option<usize>,
 }
 
@@ -46,18 +50,18 @@ pub(super) enum Action {
     /// Stop routing to this instance.
     Withdraw(usize),
     Fail(usize),
-    /// Apply the delay matrix of this event.
+    /// Apply the delay matrix of the timeline event with this index.
     Delays(usize),
-    /// Apply the link change of this event.
+    /// Apply the link change of the timeline event with this index.
     Link(usize),
     /// Cut a node off from the network, or reconnect it.
     Cut(NodeIndex, bool),
-    /// Add or remove the clients of this event.
+    /// Add or remove the clients of the timeline event with this index.
     Load(usize),
 }
 
-/// Returns the steps of a trial with `instances` initial instances. Later ones are deployed `lead`
-/// ahead of their announcement.
+/// Returns the steps of a trial with `instances` initial instances. Instances added later are
+/// started `lead` before requests are routed to them.
 pub(super) fn steps(
     plan: &Balancing,
     matrix: &DelayMatrix,

@@ -1,4 +1,4 @@
-//! Row types of a trial's tables.
+//! Row types of a balancing trial's result tables.
 
 use serde::{Deserialize, Serialize};
 

@@ -73,7 +73,8 @@ pub(super) struct Tally {
     instances: Vec<NodeIndex>,
     /// Processing times per instance, in microseconds.
     processing: Vec<Vec<u32>>,
-    /// Requests per node and instance. Dense rows avoid a lookup in a huge map for every request.
+    /// Request counts, indexed by node and instance. Nested vectors avoid a lookup in a huge map
+    /// for every request.
     routed: Vec<Vec<u64>>,
     /// Latencies of all answered requests, in microseconds.
     latencies: Vec<u32>,
@@ -256,7 +257,8 @@ impl Tally {
         ]
     }
 
-    /// Returns the instance table and its highest 90th percentile of processing time.
+    /// Returns the per-instance result table and the highest 90th-percentile processing time of any
+    /// instance.
     fn instance_table(&mut self, names: &[NodeName], routed: &[u64]) -> (Table, f64) {
         let mut rows = Vec::new();
         let times = std::mem::take(&mut self.processing);
@@ -285,8 +287,8 @@ impl Tally {
             .max(1)
     }
 
-    /// Returns the share of client windows that meet the target, sampled every second (equation 6
-    /// of the QEdgeProxy paper).
+    /// Returns the fraction of all clients' sliding windows that meet the quality-of-service
+    /// target, with one window per second (equation 6 of the QEdgeProxy paper).
     fn windows(&self) -> f64 {
         let length = self.window();
         let mut seen = 0u64;
@@ -358,8 +360,8 @@ fn ascending_ms(mut micros: Vec<u32>) -> Vec<f64> {
 mod tests {
     use super::*;
 
-    /// GOLDEN: four instances with different rates, and one instance at 40 requests/s with nine at
-    /// 128.9.
+    /// Checks against reference values for two cases: four instances with different rates, and one
+    /// instance at 40 requests/s with nine at 128.9.
     #[test]
     fn jain_index_matches_golden_values() {
         assert!((jain(&[10, 20, 30, 40]) - 0.833_33).abs() < 1e-5);

@@ -12,7 +12,8 @@ use crate::kind::Simulated;
 use crate::plan::Plan;
 use longhaul_core::units::Span;
 
-/// Returns a plan with two nodes 10 ms apart, extended by `balancing` and `rest`.
+/// Returns a plan with two nodes 10 ms apart. `balancing` and `rest` are YAML fragments for the
+/// `balancing:` section and the top level.
 pub(super) fn plan(balancing: &str, rest: &str) -> Plan {
     plan_on("matrix: m.csv", balancing, rest)
 }
@@ -64,7 +65,8 @@ const BURSTS: &str = "apiVersion: longhaul/v1\nmatrix: m.csv\npaths:\n\
 const STEADY: &str = "  service: {time: {fixed: 5ms}}\n  instances: {on: [n1, n2]}\n\
                       \x20 clients: {each: 1, rate: 10/s, arrivals: fixed}\n";
 
-/// The order must match that of overrides and sweeps, which sort the fields of a value.
+/// Instances given as a map are sorted by node name. This must match overrides and parameter
+/// sweeps, which sort map keys.
 #[test]
 fn instance_map_is_sorted_by_name() {
     let unequal = STEADY.replace("[n1, n2]", "{n2: {cores: 4}, n1: {cores: 1}}");
@@ -109,7 +111,7 @@ fn bad_requests_with_link(on_n2: &str, link: &str) -> Vec<u32> {
 }
 
 #[test]
-fn temporary_changes_restore_previous_state() {
+fn previous_state_is_restored_after_temporary_change() {
     let on_n2 = STEADY.replace("[n1, n2]", "[n2]");
     // Half a second of loss at 5, 10 and 15 s affects five or six requests each time.
     let repeated = "{every: 5s, until: 19s, for: 500ms, do: {link: {between: random, loss: 100%}}}";
@@ -133,7 +135,7 @@ fn bad_requests_of_first_client(on_n2: &str, events: &str) -> u32 {
 }
 
 #[test]
-fn later_path_event_wins() {
+fn later_event_overrides_earlier_one_on_same_path() {
     let on_n2 = STEADY.replace("[n1, n2]", "[n2]");
     let link = "{at: 0s, do: {link: {between: [n1, n2], delay: +20ms}}}";
     let matrix = "{at: 0s, do: {matrix: m.csv}}";
@@ -151,7 +153,7 @@ fn assert_p99(on_n2: &str, events: &str, ms: f64) {
 }
 
 #[test]
-fn idle_latency_is_rtt_plus_service() {
+fn unloaded_latency_is_rtt_plus_service_time() {
     let simulated = run(&plan(STEADY, ""));
     let metrics = &simulated.outcome.metrics;
     assert!((metrics["requestsOk"] - 1.0).abs() < 1e-12);
@@ -268,7 +270,7 @@ fn processor_sharing_answers_all_requests() {
 }
 
 #[test]
-fn timeline_events_affect_metrics() {
+fn node_and_client_events_change_failure_and_request_counts() {
     // Requests in flight to a removed instance are still answered.
     assert!(failures("  - {at: 10s, do: {remove: i2}}\n") <= 0.0);
     // When a node is cut off, each client can reach only its local instance, which gets half of its
@@ -293,7 +295,7 @@ fn failures(rest: &str) -> f64 {
 }
 
 #[test]
-fn requests_depend_only_on_repetition() {
+fn strategies_of_one_repetition_get_identical_requests() {
     let text = STEADY.replace("arrivals: fixed", "arrivals: poisson");
     let mut plan = plan(&text, "");
     plan.repetitions = 2;
@@ -312,12 +314,12 @@ fn requests_depend_only_on_repetition() {
     }
 }
 
-/// A single instance on n2, so every request of n1 crosses the network.
+/// Plan fragment with a single instance on n2, so every request from n1 crosses the network.
 const REMOTE_INSTANCE: &str = "  service: {time: {fixed: 5ms}}\n  instances: {on: [n2]}\n  timeout: 10s\n\
                     \x20 clients: {each: 1, rate: 10/s, arrivals: poisson}\n";
 
-/// Asserts the share of good requests. Half come from n2 and are never lost; `share` of the rest
-/// succeed at the first attempt.
+/// Asserts the fraction of requests answered in time. Half come from n2 and are never lost; the
+/// fraction `share` of the rest succeed at the first attempt.
 fn assert_good(metrics: &BTreeMap<String, f64>, share: f64) {
     let good = metrics["requestsOk"] - (0.5 + 0.5 * share);
     assert!(good.abs() < 0.01, "{metrics:?}");
@@ -325,7 +327,7 @@ fn assert_good(metrics: &BTreeMap<String, f64>, share: f64) {
 }
 
 #[test]
-fn loss_retransmits_after_rtt_plus_200ms() {
+fn lost_packet_is_retransmitted_after_rtt_plus_200ms() {
     for (discipline, max) in [("", 255.0), (", discipline: sharing", 260.0)] {
         let text = REMOTE_INSTANCE.replace("{fixed: 5ms}", &format!("{{fixed: 5ms}}{discipline}"));
         let plan = plan_on("matrix: m.csv, loss: 20%", &text, "");
@@ -339,14 +341,14 @@ fn loss_retransmits_after_rtt_plus_200ms() {
 }
 
 #[test]
-fn burst_loss_matches_stationary_share() {
+fn burst_loss_rate_matches_stationary_probability() {
     // A burst starts with probability 10 % and ends with 50 %, so 1 / 6 of the responses are lost.
     let plan = plan_on("impairments: bursts.yaml", REMOTE_INSTANCE, "");
     assert_good(&run_for(plan, 2_000).outcome.metrics, 5.0 / 6.0);
 }
 
 #[test]
-fn total_loss_times_out() {
+fn requests_time_out_when_all_packets_are_lost() {
     let plan = plan_on("matrix: m.csv, loss: 100%", REMOTE_INSTANCE, "");
     let metrics = run(&plan).outcome.metrics;
     assert!((metrics["failures"] - 0.5).abs() < 0.05, "{metrics:?}");

@@ -1,4 +1,4 @@
-//! Combines the `run.json` of the commands and machines that contributed to a run.
+//! Combines the `run.json` records of all commands and machines that contributed to a run.
 
 use serde_json::{Value, json};
 
@@ -27,8 +27,8 @@ pub fn add(
     directory.write(FILE, &format!("{record:#}\n"))
 }
 
-/// Returns the last record that has trials, with summed totals and every record listed under
-/// `parts`.
+/// Combines `run.json` records into one. It is based on the last record with trials, sums the
+/// totals, and lists the individual records under `parts`.
 fn combine(records: impl Iterator<Item = Value>) -> Option<Value> {
     let mut parts: Vec<Value> = Vec::new();
     for record in records {
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn combine_counts_each_part_once() {
+    fn duplicate_records_are_counted_once() {
         let first = combine([part("a", 3, 0.2), part("b", 4, 0.0)].into_iter()).expect("a record");
         let whole =
             combine([first, part("b", 4, 0.0), part("c", 0, 0.9)].into_iter()).expect("a record");

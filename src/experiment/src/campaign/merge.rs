@@ -52,8 +52,8 @@ impl Run {
         self.directory.path().to_path_buf()
     }
 
-    /// Maps this run's points to their indices in `whole`, or returns `None` if `whole` lacks any
-    /// of its trials.
+    /// Maps each of this run's parameter combinations (points) to its indices in `whole`. Returns
+    /// `None` if `whole` lacks any of this run's trials.
     fn points_in(&self, whole: &Self) -> Option<Vec<Vec<usize>>> {
         let [own, other] = [self, whole].map(|run| run.directory.outline());
         if own.digests.is_empty() || other.digests.is_empty() {
@@ -137,7 +137,8 @@ pub fn merge(sources: &[PathBuf], output: &Path) -> Result<Merged, MergeError> {
     Ok(Merged { missing, notes })
 }
 
-/// Checks the digests and programs of all trials. Returns a note if duplicate trials differ.
+/// Checks the digests and programs recorded for all trials. Returns a note for the user if copies
+/// of the same trial differ.
 fn check_trials(runs: &[Run], points: &[Vec<Vec<usize>>]) -> Result<Vec<String>, MergeError> {
     let mut all: BTreeMap<TrialId, TrialRecord> = BTreeMap::new();
     let mut differing = 0;

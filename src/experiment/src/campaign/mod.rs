@@ -1,4 +1,5 @@
-//! Splits runs over machines, merges them, and repeats them until their claims are decided.
+//! Splits runs over machines, merges them, and adds repetitions until each of the plan's claims is
+//! confirmed or refuted.
 
 pub mod engine;
 pub mod history;
@@ -56,8 +57,8 @@ pub fn list(trials: &[TrialId]) -> String {
     }
 }
 
-/// Marks a run as sequential: its verdicts decide whether it continues. This widens its confidence
-/// intervals.
+/// Marks a run as a sequential test, in which interim results decide whether more repetitions
+/// follow. This widens its confidence intervals.
 pub fn start_looking(directory: &mut RunDirectory) -> Result<(), DirectoryError> {
     let outline = directory.outline().clone();
     directory.write_outline(Outline {
@@ -66,7 +67,7 @@ pub fn start_looking(directory: &mut RunDirectory) -> Result<(), DirectoryError>
     })
 }
 
-/// Returns the number of claims whose verdict is unclear.
+/// Returns the number of the plan's claims that the results neither confirm nor refute yet.
 pub fn undecided(
     directory: &RunDirectory,
     description: &Description,
@@ -77,8 +78,8 @@ pub fn undecided(
         .count())
 }
 
-/// Returns the number of repetitions for the next interim analysis. Doubling keeps the analyses few
-/// and thus the intervals narrow.
+/// Returns the repetition count at which the results are next evaluated. Doubling it keeps the
+/// interim analyses few, and thus the confidence intervals narrow.
 pub fn next_repetitions(current: u32, limit: u32) -> Option<u32> {
     Some((2 * current).max(4).min(limit).min(MAX_REPETITIONS)).filter(|next| *next > current)
 }

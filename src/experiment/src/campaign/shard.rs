@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 use crate::plan::{Outline, Plan, Trial};
 
-/// One of `count` parts of a plan.
+/// One of `count` disjoint subsets of a plan's trials, to be run on its own machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Shard {
     /// The shard's number, from 1 to `count`.
@@ -19,8 +19,8 @@ pub struct Shard {
 pub struct InvalidShard;
 
 impl Shard {
-    /// Returns the trials of this shard. All strategies of one point, topology and repetition are
-    /// in the same shard, as they are compared in pairs.
+    /// Returns the trials of this shard. Trials that differ only in strategy are in the same shard,
+    /// as they are compared in pairs.
     pub fn trials(self, plan: &Plan) -> Vec<Trial<'_>> {
         groups(plan)
             .filter(|(group, _)| group % self.count == self.number - 1)
@@ -34,7 +34,7 @@ impl Shard {
     }
 }
 
-/// Returns each trial with the index of its group of paired trials.
+/// Returns each trial with a group index, which is shared by trials that differ only in strategy.
 fn groups(plan: &Plan) -> impl Iterator<Item = (usize, Trial<'_>)> {
     let outline = Outline::new(plan, &BTreeMap::new());
     let mut groups = BTreeMap::new();

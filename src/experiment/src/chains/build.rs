@@ -31,7 +31,8 @@ pub const MAX_HOSTS: usize = 1_000_000;
 #[deprecated(since = "0.3.0", note = "renamed to `MAX_HOSTS`")]
 pub const MOST_HOSTS: usize = MAX_HOSTS;
 
-/// Builds the scenario of a plan, if all topologies support it.
+/// Builds the service-chain scenario from a plan. Fails if it is invalid for any of the plan's
+/// topologies.
 pub(super) fn scenario(part: &Part) -> Result<Chains, Failure> {
     let own: Sections = part.parse()?;
     let mut chains = without_events(&own.chains.value, part.topologies)?;
@@ -42,7 +43,7 @@ pub(super) fn scenario(part: &Part) -> Result<Chains, Failure> {
     Ok(chains)
 }
 
-/// Builds the scenario without its events.
+/// Builds the scenario, leaving out its timeline events.
 fn without_events(document: &ChainsDocument, topologies: &[Topology]) -> Result<Chains, Failure> {
     let end = times(document).map_or(MAX_DURATION, |(duration, _)| duration);
     check_all([
@@ -79,7 +80,7 @@ fn load(document: &ChainsDocument, duration: Span) -> Result<Profile, LocatedPro
     profile(load.rate.0, load.arrivals.as_ref(), &load.stages, duration)
 }
 
-/// Returns the number of services and of replicas per service.
+/// Returns the number of services and the number of replicas per service.
 fn hosts(document: &ChainsDocument) -> Result<(usize, usize), Failure> {
     let services = counted(&document.services, "services", 1_000, "from 1 to 1000");
     let replicas = counted(&document.replicas, "replicas", 100_000, "from 1 to 100000");
@@ -92,7 +93,7 @@ fn hosts(document: &ChainsDocument) -> Result<(usize, usize), Failure> {
     Ok((services, replicas))
 }
 
-/// Returns a host's cores and its maximum number of concurrent requests.
+/// Returns a host's core count and its maximum number of concurrent requests.
 fn cores(document: &ChainsDocument) -> Result<(usize, usize), LocatedProblem> {
     let cores = counted(&document.cores, "cores", 1_024, "from 1 to 1024")?;
     let actors = match &document.actors {

@@ -42,11 +42,11 @@ pub(super) struct ChainsDocument {
     pub(super) latency_factor: Option<At<f64>>,
     /// Fraction of the bandwidth that is available to messages.
     pub(super) bandwidth_factor: Option<Text<Probability>>,
-    /// Maximum total latency of a path.
+    /// Maximum total latency of a request's route through the services.
     pub(super) within: Option<Text<Span>>,
     pub(super) load: LoadDocument,
     pub(super) duration: At<Text<Span>>,
-    /// Warm-up, excluded from the figures.
+    /// Initial period that is excluded from the results.
     pub(super) warm_up: Option<At<Text<Span>>>,
     /// Carbon intensity per region, in g/kWh.
     pub(super) carbon: Option<At<Vec<f64>>>,

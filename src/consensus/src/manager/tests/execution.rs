@@ -11,7 +11,7 @@ struct World {
     trio: Trio,
     instances: BTreeSet<(String, String)>,
     jobs: [Option<(Step, Moment)>; 3],
-    /// Stages at which jobs for the service `ms10` fail.
+    /// Migration stages that are made to fail for the service `ms10`.
     failing: Vec<Stage>,
     started: Vec<Step>,
 }
@@ -48,7 +48,8 @@ impl World {
         domains.services.iter().cloned().zip(homes).collect()
     }
 
-    /// Runs for 10 ms. A job takes effect at once, even if it fails or its manager crashes.
+    /// Advances the simulation by 10 ms. A migration step takes effect at once, even if it then
+    /// fails or its manager crashes.
     fn advance(&mut self) {
         self.trio.run(Span::from_millis(10));
         let now = self.trio.now;

@@ -179,7 +179,7 @@ fn reports_unknown_words() {
 }
 
 #[test]
-fn rejects_other_quantities() {
+fn rejects_headers_naming_another_quantity() {
     for (text, wanted, is_ok) in [
         ("Loss (%)", Field::Delay, false),
         ("Jitter (ms)", Field::Delay, false),

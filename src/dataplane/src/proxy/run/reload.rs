@@ -6,7 +6,8 @@ use tokio::task::{JoinHandle, spawn_blocking};
 
 use super::{Config, Housekeeper, InstanceList, Routes, instances, load, report_failures, routes};
 
-/// A reloaded configuration with its services, whose external programs are ready or have failed.
+/// A reloaded configuration and the services built from it. Any external balancing programs have
+/// already started or failed.
 pub(super) struct Loaded {
     config: Config,
     list: InstanceList,
@@ -26,8 +27,8 @@ pub(super) async fn loaded(loading: &mut Option<JoinHandle<Loaded>>) -> Loaded {
 }
 
 impl Housekeeper {
-    /// Starts a reload; invalid files change nothing. The services are built on a blocking thread,
-    /// as external programs take time to start.
+    /// Starts reloading the configuration; an invalid file leaves the current one in effect. The
+    /// services are built on a blocking thread, as external balancing programs take time to start.
     pub(super) fn load(&self) -> Option<JoinHandle<Loaded>> {
         let (mut config, list) = match load(&self.path) {
             Ok(loaded) => loaded,

@@ -11,8 +11,8 @@ fn ms(span: Span) -> String {
     format!("{:.4}", span.as_millis_f64())
 }
 
-/// Writes one CSV row for each request. The last column, `request`, is present only if the load has
-/// request kinds.
+/// Writes one CSV row for each request. The last column, `request`, names the request kind and is
+/// present only if the load mixes an application's request kinds.
 pub fn write_csv(file: &mut dyn Write, records: &[Record], qos: &Qos) -> io::Result<()> {
     let mut csv = csv::Writer::from_writer(file);
     let has_kinds = records.iter().any(|record| record.request.is_some());

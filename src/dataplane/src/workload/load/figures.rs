@@ -59,7 +59,7 @@ pub struct ClientFigures {
     pub requests: usize,
     #[serde(flatten)]
     pub quality: Quality,
-    /// Latency of the answered requests.
+    /// Latency quantiles of this client's answered requests.
     pub latency: Option<Quantiles>,
 }
 
@@ -68,7 +68,7 @@ pub struct InstanceFigures {
     pub instance: String,
     /// Number of requests that the instance answered.
     pub requests: usize,
-    /// The instance's share of all answered requests.
+    /// Fraction of all answered requests that this instance answered.
     pub share: f64,
     pub processing: Option<Quantiles>,
 }
@@ -77,9 +77,9 @@ pub struct InstanceFigures {
 pub struct KindFigures {
     pub request: String,
     pub requests: usize,
-    /// Share of these requests that succeeded within the latency bound.
+    /// Fraction of this kind's requests that succeeded within the latency bound.
     pub good: f64,
-    /// Latency of the answered requests.
+    /// Latency of this kind's answered requests.
     pub latency: Option<KindLatency>,
 }
 
@@ -96,10 +96,10 @@ pub struct KindLatency {
 pub struct Summary {
     /// Number of scheduled requests.
     pub requests: usize,
-    /// Number of requests by result.
+    /// Number of requests by outcome.
     pub endings: BTreeMap<&'static str, usize>,
     pub statuses: BTreeMap<u16, usize>,
-    /// Share of all requests that succeeded within the latency bound.
+    /// Fraction of all requests that succeeded within the latency bound.
     pub good: f64,
     /// Time from a request's scheduled send time to the end of its response.
     pub latency: Option<Quantiles>,
@@ -110,7 +110,7 @@ pub struct Summary {
     pub network: Option<Quantiles>,
     pub clients: Vec<ClientFigures>,
     pub instances: Vec<InstanceFigures>,
-    /// Statistics by request kind, if the load has kinds.
+    /// Statistics by request kind; empty unless the load mixes an application's request kinds.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub kinds: Vec<KindFigures>,
     /// Number of failures by cause.

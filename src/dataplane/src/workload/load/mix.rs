@@ -23,16 +23,17 @@ pub struct Weights(BTreeMap<String, u32>);
 /// A weighted set of request kinds, from which each request's kind is drawn at random.
 #[derive(Debug, Clone)]
 pub struct Mix {
-    /// All kinds of the application.
+    /// All request kinds that the application defines.
     kinds: Arc<[Kind]>,
     seed: u64,
 }
 
-/// A kind of request as clients send it.
+/// One of an application's request kinds, as its clients send it.
 #[derive(Debug)]
 struct Kind {
     name: Arc<str>,
-    /// Relative frequency; 0 for a kind that only a trace can request.
+    /// Relative frequency; 0 if the kind is never drawn at random and is sent only when a trace
+    /// names it.
     weight: u32,
     label: HeaderValue,
     service: HeaderValue,
@@ -135,7 +136,7 @@ impl Mix {
         self.kinds.iter().map(|kind| kind.name.clone()).collect()
     }
 
-    /// Returns the weights of the kinds that can be drawn.
+    /// Returns the weights of the request kinds that can be drawn at random, by name.
     pub fn weights(&self) -> BTreeMap<&str, u32> {
         self.kinds
             .iter()
@@ -144,7 +145,7 @@ impl Mix {
             .collect()
     }
 
-    /// Returns a generator of random kinds, as indices into the application's kinds.
+    /// Returns a closure that draws a random request kind and returns its index in the application.
     pub(super) fn draws(&self) -> impl FnMut() -> u32 + use<> {
         let kinds = Arc::clone(&self.kinds);
         let mut stream = Streams::new(self.seed).stream("request", 0);
@@ -259,7 +260,7 @@ requests: {read: {to: a}, post: {to: b, requestBytes: 7, then: [{to: a}]}, rest:
     }
 
     #[test]
-    fn kind_sets_method_headers_and_body() {
+    fn request_kind_determines_method_headers_and_body() {
         let mix = mix("").unwrap();
         let post = request_of_kind(&mix, 1, "/x");
         assert_eq!((post.method(), post.uri().path()), (&Method::POST, "/x"));
@@ -278,7 +279,7 @@ requests: {read: {to: a}, post: {to: b, requestBytes: 7, then: [{to: a}]}, rest:
     }
 
     #[test]
-    fn invalid_mix_errors_suggest_fix() {
+    fn errors_for_invalid_mix_suggest_a_fix() {
         assert_eq!(
             error_for("other=1"),
             "g.yaml has no request `other`; it has read, post, rest"

@@ -1,9 +1,9 @@
 //! Open-loop load generation.
 //!
 //! Requests are sent at predetermined times, whether or not earlier ones have been answered, and
-//! latency counts from the scheduled time. A server that pauses is thus charged for all requests
-//! that were due meanwhile, which avoids coordinated omission. The schedule and the statistics are
-//! pure; [`run`] does the I/O.
+//! latency counts from the scheduled time. A server pause therefore shows in the latency of all
+//! requests that were due during it, which avoids coordinated omission. The schedule and the
+//! statistics are pure; [`run`] does the I/O.
 
 mod csv;
 mod figures;

@@ -18,7 +18,7 @@ pub enum Ending {
 }
 
 impl Ending {
-    /// Returns a short label for tables.
+    /// Returns a short name of the outcome, for use in tables.
     pub const fn name(&self) -> &'static str {
         match self {
             Self::Answered(200..=299) => "ok",
@@ -42,7 +42,7 @@ pub struct Record {
     pub instance: Option<Arc<str>>,
     /// Processing time as reported by the service.
     pub processing: Option<Span>,
-    /// Name of the request kind, if the load has kinds.
+    /// Name of the request kind, if the load mixes an application's request kinds.
     pub request: Option<Arc<str>>,
 }
 

@@ -66,7 +66,7 @@ pub fn run(options: &LoadOptions) -> Result<Vec<Record>, LoadError> {
     run_from(options, clock, clock.now() + LEAD)
 }
 
-/// Like [`run`], starting at the time `start` of `clock`.
+/// Like [`run`], but the schedule begins when `clock` reaches `start`.
 pub fn run_from(
     options: &LoadOptions,
     clock: Clock,
@@ -75,7 +75,7 @@ pub fn run_from(
     run_until(options, clock, start, &AtomicBool::new(false)).map(|load| load.records)
 }
 
-/// Records of a load that may have been ended early.
+/// The request records of a load run, and whether it was stopped early.
 #[derive(Debug)]
 pub struct Load {
     pub records: Vec<Record>,
@@ -88,7 +88,7 @@ pub struct Load {
 pub struct CutShort {
     /// Time from the start of the load to the stop.
     pub after: Span,
-    /// Number of requests still in flight at the end. They have no record.
+    /// Number of requests still in flight when the run ended. These requests are not recorded.
     pub under_way: usize,
 }
 

@@ -15,7 +15,7 @@ pub struct Slot {
     pub at: Moment,
     /// Index of the sending client.
     pub client: u32,
-    /// Requested service time, if it is predetermined.
+    /// Service time that the request asks the server to spend, if fixed in advance.
     pub work: Option<Span>,
     /// Index of the request kind in the application, if it is predetermined.
     pub request: Option<u32>,
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn fixed_arrivals_are_even_and_staggered() {
+    fn fixed_arrivals_are_evenly_spaced_and_offset_per_client() {
         let slots: Vec<Slot> = schedule(Arrivals::Fixed).slots().collect();
         let own: Vec<Moment> = slots
             .iter()

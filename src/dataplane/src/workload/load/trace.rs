@@ -1,4 +1,5 @@
-//! [`Trace`], an explicit list of requests, and [`Source`], a trace or a schedule. Performs no I/O.
+//! [`Trace`] is an explicit list of requests; [`Source`] is either a trace or a generated schedule.
+//! Performs no I/O.
 
 use std::sync::Arc;
 
@@ -8,13 +9,13 @@ use longhaul_core::wording::excerpt;
 
 use super::{Schedule, Slot};
 
-/// Column names of a written trace.
+/// Column names used when writing a trace as CSV.
 const COLUMNS: [&str; 3] = ["at_ms", "client", "work_ms"];
 
 /// Name of the optional column with each request's kind.
 const REQUEST: &str = "request";
 
-/// Maximum number of clients, the same as for a schedule.
+/// Maximum number of clients in a trace, the same as for generated load.
 const MAX_CLIENTS: u32 = 100_000;
 
 /// An explicit list of requests in chronological order.
@@ -75,8 +76,8 @@ impl Trace {
 
     /// Parses a table with the columns `at_ms,client,work_ms` and one request per row.
     ///
-    /// Rows and columns may be in any order, and the work may be empty. If an application's `kinds`
-    /// are given, a `request` column may name each request's kind.
+    /// Rows and columns may be in any order, and `work_ms` may be empty. If an application's
+    /// `kinds` are given, a `request` column may name each request's kind.
     pub fn parse(text: &str, kinds: &[Arc<str>]) -> Result<Self, TraceError> {
         let sheet =
             Sheet::from_text("", text).map_err(|error| error_in(error.line, &error.problem))?;
@@ -177,7 +178,8 @@ impl<'s> Table<'s> {
         })
     }
 
-    /// Finds the columns. Returns `None` if the time or client column is missing.
+    /// Locates a trace's columns in the header. Returns `None` if the time or client column is
+    /// missing.
     fn new(sheet: &'s Sheet<'s>, line: u64, columns: &Columns) -> Result<Option<Self>, TraceError> {
         if let Some(table) = Self::from_records(sheet, columns) {
             return Ok(Some(table));

@@ -1,4 +1,4 @@
-//! [`quality`]: the share of good requests, which succeeded within the latency bound, over sliding
+//! [`quality`]: the fraction of requests that succeeded within the latency bound, over sliding
 //! windows. Performs no I/O.
 
 use serde::Serialize;
@@ -8,15 +8,16 @@ use longhaul_policies::balance::Qos;
 
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 pub struct Quality {
-    /// Share of good requests over the whole run.
+    /// Fraction of requests that succeeded within the latency bound, over the whole run.
     pub share: f64,
-    /// Lowest share of good requests in any window.
+    /// Lowest fraction of requests that succeeded within the latency bound in any sliding window.
     pub worst_window: f64,
-    /// Share of windows that met the required share.
+    /// Fraction of sliding windows that met the quality-of-service target.
     pub windows_kept: f64,
 }
 
-/// Evaluates a client's requests, given as `(scheduled time, is good)` in chronological order.
+/// Computes a client's quality of service from its requests, given in chronological order as
+/// `(scheduled time, succeeded within the latency bound)`.
 ///
 /// A window ends at each request that is at least one window length after the first. If there is no
 /// such request, the whole run is one window. Returns `None` if there are no requests.

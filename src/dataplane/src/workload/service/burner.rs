@@ -42,7 +42,7 @@ impl Burner {
     }
 }
 
-/// Runs jobs until the service shuts down. Jobs whose waiter is gone are skipped.
+/// Runs jobs until the service shuts down. Jobs whose result is no longer awaited are skipped.
 fn work(jobs: &Mutex<Receiver<Job>>) {
     loop {
         let next = jobs.lock().recv();

@@ -43,7 +43,8 @@ pub(super) struct CallError {
     cause: CallFailure,
 }
 
-/// A request header that names no call of the application. The message is the response body.
+/// Error for a request whose header names no call of the application. The message is sent as the
+/// response body.
 #[derive(Debug, thiserror::Error)]
 #[error("the application has no request `{0}`\n")]
 pub(super) struct UnknownRequest(String);
@@ -64,7 +65,7 @@ enum CallFailure {
 pub(super) struct Calls {
     application: Application,
     connections: Connections,
-    /// Filler for bodies, as long as the largest request or response.
+    /// Padding from which bodies are sliced. Its length is that of the largest request or response.
     bytes: Bytes,
 }
 
@@ -85,7 +86,8 @@ impl Calls {
         }
     }
 
-    /// Returns the call that a request's header names, or `None` without that header.
+    /// Returns the position in the call tree that the request's header names, or `None` if the
+    /// header is absent.
     pub(super) fn identify<B>(
         &self,
         request: &Request<B>,
@@ -108,12 +110,13 @@ impl Calls {
         self.bytes.slice(..call.response_bytes as usize)
     }
 
-    /// Returns the number of downstream calls that a call makes directly.
+    /// Returns the number of direct downstream calls made while handling the call `id`.
     pub(super) fn downstream_calls(&self, id: CallId) -> usize {
         self.lookup(id).1.steps.iter().map(Vec::len).sum()
     }
 
-    /// Makes the downstream calls: steps in sequence, and the calls of a step concurrently.
+    /// Makes the downstream calls for the call `id`. They are grouped into steps, which run in
+    /// sequence; the calls within a step run concurrently.
     pub(super) async fn call_downstream(&self, id: CallId) -> Result<(), CallError> {
         let (kind, call) = self.lookup(id);
         for step in &call.steps {

@@ -1,6 +1,6 @@
-//! A synthetic service. It responds after a service time drawn from a known distribution, spent on
-//! cores with a FIFO queue, and after any downstream calls. `Station` is pure; [`serve`] does the
-//! I/O.
+//! A synthetic service. Each request waits in a FIFO queue for a core and occupies it for a service
+//! time drawn from a known distribution. The service responds once that time has passed and any
+//! downstream calls have completed. `Station` is pure; [`serve`] does the I/O.
 
 mod burner;
 mod calls;

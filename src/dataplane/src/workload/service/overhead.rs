@@ -11,10 +11,10 @@ const TICK: u64 = 1_000_000;
 /// Estimator of the CPU time per exchange. An exchange is an incoming request or a downstream call.
 #[derive(Debug, Default)]
 pub(super) struct Overhead {
-    /// Ring buffer of recent CPU times per exchange.
+    /// Ring buffer of recent samples of the CPU time per incoming request or downstream call.
     samples: [Span; WINDOW],
     sample_count: usize,
-    /// True once the first requests have been answered.
+    /// True once the first sample, which includes start-up costs, has been discarded.
     is_warm: bool,
     /// Lower median of the samples.
     median: Span,

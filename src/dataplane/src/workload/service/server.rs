@@ -1,4 +1,4 @@
-//! The HTTP server in front of a [`Station`].
+//! The synthetic service's HTTP server, which passes requests to the queueing model ([`Station`]).
 
 use std::io;
 use std::net::SocketAddr;
@@ -241,7 +241,7 @@ impl Service {
         Some(response)
     }
 
-    /// Returns the service time that a request asks for, if that is enabled.
+    /// Returns the service time given in a request's header, if requests are allowed to set it.
     fn asked_work(&self, request: &Request<Incoming>) -> Option<Span> {
         let work = request
             .headers()

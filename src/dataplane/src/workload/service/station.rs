@@ -23,7 +23,7 @@ pub struct Station {
 }
 
 impl Station {
-    /// Creates an empty station in which `queue` requests may wait for `cores` cores.
+    /// Creates an idle set of `cores` cores with room for `queue` waiting requests.
     pub fn new(cores: usize, queue: usize, time: ServiceTime, stream: ChaCha8Rng) -> Self {
         Self {
             fifo: Fifo::new(cores),

@@ -18,19 +18,20 @@ use longhaul_policies::parameters::ParameterError;
 
 const SERVICE: &str = "service";
 
-/// Placeholder service that no proxy routes to. Instances are listed under it before the start, so
-/// that proxies already measure their round trips.
+/// Name of a placeholder service that receives no requests. Instances are listed under it before
+/// the load starts, so that proxies measure their RTTs in advance.
 const REHEARSAL: &str = "rehearsal";
 
 /// Port on which each node's proxy answers probes.
 const PROBE_PORT: u16 = 9_091;
 
-/// Probes per `probeEvery` interval. A proxy uses the median of its last five replies, so it sees a
-/// network change as soon as a simulated balancer, which sends five probes at once.
+/// Number of probes that a proxy sends per `probeEvery` interval. A proxy uses the median of its
+/// last five replies, so it detects a network change as quickly as a simulated balancer, which
+/// sends five probes at once.
 const PROBES: u64 = 5;
 
-/// Returns the instance list for the proxies. While `is_open` is false, the proxies only probe the
-/// instances.
+/// Returns the contents of the proxies' instance file. If `is_open` is false, the proxies probe the
+/// instances but route no requests to them.
 pub(super) fn instances(
     script: &Script,
     present: &[usize],
@@ -98,7 +99,7 @@ pub(super) fn proxy(
     Ok(config)
 }
 
-/// Returns the time of a balancer's first maintenance, drawn as in simulation.
+/// Returns the random offset of a balancer's first periodic update, drawn as in simulation.
 fn trial_phase(plan: &Balancing, trial: &Trial, node: NodeIndex) -> Option<Span> {
     let setting = Setting {
         qos: plan.qos,
@@ -110,8 +111,8 @@ fn trial_phase(plan: &Balancing, trial: &Trial, node: NodeIndex) -> Option<Span>
     Some(phases(plan, trial, node, Some(interval)).1)
 }
 
-/// Returns the arguments of an instance. Requests carry their service time, which defaults to the
-/// mean.
+/// Returns the command-line arguments of a service instance. Each request specifies its own service
+/// time; the mean is used for those that do not.
 pub(super) fn service(
     plan: &Balancing,
     script: &Script,

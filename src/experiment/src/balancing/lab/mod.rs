@@ -42,7 +42,7 @@ const TICK: Duration = Duration::from_millis(50);
 /// Interval between health checks of the lab.
 const HEALTH_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Time that proxies need to fill their window of round trips to new instances.
+/// Time that proxies need to collect a full set of RTT samples for new instances.
 const FIRST_PROBES: Duration = Duration::from_secs(1);
 
 /// Allowed range of `probeEvery`: a measurement takes several probes, and a proxy sends at most one
@@ -116,13 +116,14 @@ struct LabWorld<'a> {
     script: &'a Script,
     lab: LabTrial<'a>,
     programs: Programs,
-    /// Instances that are announced to the balancers.
+    /// Indices of the instances that the balancers currently know about.
     present: Vec<usize>,
-    /// True if balancers may route to the instances.
+    /// True once the balancers may route requests to the instances; until then they only probe
+    /// them.
     is_open: bool,
     /// Removed instances that have not been stopped yet.
     leaving: Vec<Pending<usize>>,
-    /// Start of the current step.
+    /// Time at which the current timeline step began.
     begun: Moment,
 }
 
@@ -207,7 +208,7 @@ impl LabWorld<'_> {
             })
     }
 
-    /// Fails if a program that should run has exited.
+    /// Fails if one of the trial's processes has exited unexpectedly.
     fn check_programs(&mut self) -> anyhow::Result<()> {
         for (number, service) in &mut self.programs.services {
             if self.present.contains(number) && service.ended()?.is_some() {
@@ -236,8 +237,8 @@ fn stop_unused(leaving: &mut Vec<Pending<usize>>, lab: &LabTrial, programs: &mut
 impl World for LabWorld<'_> {
     type Error = anyhow::Error;
 
-    /// Opens the service once round trips are known, and sends the start time to all load
-    /// generators.
+    /// Starts all processes, enables routing once the proxies have measured their RTTs, and sends
+    /// the start time to all load generators.
     fn start_load(&mut self) -> anyhow::Result<()> {
         self.assemble()?;
         self.lab.reset_counters()?;

@@ -1,5 +1,5 @@
-//! Converts the records of the load generators into counts, metrics and tables of a trial, in plan
-//! time.
+//! Converts the load generators' request records into a trial's counts, metrics and tables, undoing
+//! the plan's time scaling.
 
 use anyhow::Context;
 

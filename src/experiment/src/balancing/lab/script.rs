@@ -1,7 +1,7 @@
 //! [`Script`]: the schedule of a trial on a testbed.
 //!
-//! Clients, instances and random draws are the same as in simulation. Times are in testbed time
-//! unless noted.
+//! Clients, instances and random draws are the same as in simulation. Unless noted, times are in
+//! testbed time, that is, with the plan's time scale applied.
 
 use crate::balancing::layout::{self, crowd};
 use crate::balancing::sending::{Member, Sending};
@@ -13,20 +13,22 @@ use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Moment, Span};
 use longhaul_dataplane::workload::load::{Slot, Trace};
 
-/// How long before its announcement an instance is started, so that it is listening by then.
+/// How long an instance is started before the balancers learn of it, so that it is listening by
+/// then.
 const START_LEAD: Span = Span::from_secs(1);
 
-/// The layout, requests and events of a trial on a testbed.
+/// The client and instance placement, requests and events of a trial on a testbed.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Script {
     pub(super) clients: Vec<NodeIndex>,
-    /// Client indices per node, in the order of that node's load generator.
+    /// For each node, the trial-wide indices of its clients, in the order in which its load
+    /// generator numbers them.
     pub(super) members: Vec<Vec<usize>>,
     /// The requests to send, per node.
     pub(super) traces: Vec<Trace>,
     /// All instances of the trial, including those added later.
     pub(super) instances: Vec<Instance>,
-    /// Events in order, in plan time.
+    /// Timeline steps in chronological order. Their times are the plan's, without time scaling.
     pub(super) steps: Vec<Step>,
 }
 
@@ -41,7 +43,7 @@ pub(super) struct Instance {
     pub(super) announced: bool,
 }
 
-/// The interval in which a client is active, in plan time.
+/// The interval in which a client is active, without time scaling.
 struct Presence {
     node: NodeIndex,
     member: Member,
@@ -119,7 +121,7 @@ fn presence(end: Moment, node: NodeIndex, member: Member, from: Moment) -> Prese
     }
 }
 
-/// Returns a client's send times and service times in plan time, drawn as in simulation.
+/// Returns a client's send times and service times without time scaling, drawn as in simulation.
 fn sent<'a>(
     plan: &'a Balancing,
     trial: &Trial,
@@ -133,7 +135,7 @@ fn sent<'a>(
     })
 }
 
-/// Returns all instances and the steps of the trial.
+/// Returns all service instances and the timeline steps of the trial.
 fn instances(plan: &Balancing, trial: &Trial, scale: TimeScale) -> (Vec<Instance>, Vec<Step>) {
     let matrix = &trial.topology.matrix;
     let from_start = layout::instances(plan, matrix, trial.layout);

@@ -1,4 +1,5 @@
-//! Tests that lab scripts match the simulation, and tests of the generated files.
+//! Tests that a trial's lab schedule matches its simulation, and that the generated files are
+//! valid.
 
 use std::path::Path;
 
@@ -31,10 +32,11 @@ const EVENTS: &str = "  - {at: 4s, do: {join: {nodes: 2, each: 3}}}\n  - {at: 6s
                       \x20 - {at: 9s, do: {leave: {on: [n1, n2], each: 2}}}\n  - {at: 8s, do: {add: n3}}\n\
                       \x20 - {at: 10s, do: {cut: n2}}\n  - {at: 12s, do: {rejoin: n2}}\n  - {at: 13s, do: {remove: i1}}\n";
 
-/// Identical clients and instances.
+/// Plan fragment in which all clients and all instances are identical.
 const ALIKE: &str = "  instances: {kCenter: {count: 2, first: random}}\n  clients: {each: 2, rate: 10/s, arrivals: poisson}\n";
 
-/// Two clients per node, plus one with a changing rate and two that replay a trace.
+/// Plan fragment with two clients per node, plus one with a changing rate and two that replay a
+/// trace.
 const UNEQUAL: &str = "  instances: {on: {n1: {cores: 4}, n3: {}}}\n  clients:\n    - {each: 2, rate: 10/s}\n\
                        \x20   - {on: [n3], each: 1, rate: 5/s, stages: [{for: 10s, to: 20/s}]}\n    - {on: [n2], trace: trace.csv}\n";
 
@@ -64,7 +66,7 @@ fn plan_of(layout: &str) -> Plan {
     .expect("a plan")
 }
 
-/// Returns the trial of the last policy, `qedgeproxy`.
+/// Returns the scenario, trial and lab schedule for the plan's last policy, `qedgeproxy`.
 fn trial(plan: &Plan) -> (&Balancing, Trial<'_>, Script) {
     let trial = plan.trials().last().expect("some");
     let (balancing, _) = Balancing::from_trial(&trial).expect("requests are balanced");
@@ -83,7 +85,8 @@ fn nodes() -> Vec<Node> {
         .collect()
 }
 
-/// Returns every request of a script as answered by the first instance after 10 ms.
+/// Returns a record for every scheduled request, as if the first instance had answered it after 10
+/// ms.
 fn answered(script: &Script, scale: TimeScale, lateness: Span) -> Vec<Request> {
     let mut requests = Vec::new();
     for (trace, members) in script.traces.iter().zip(&script.members) {
@@ -106,13 +109,14 @@ fn answered(script: &Script, scale: TimeScale, lateness: Span) -> Vec<Request> {
 }
 
 #[test]
-fn script_matches_simulated_requests() {
+fn lab_schedule_matches_simulated_requests() {
     for (layout, clients) in [(ALIKE, 4 * 2), (UNEQUAL, 4 * 2 + 1 + 2)] {
         compare_with_simulation(&plan_of(layout), clients);
     }
 }
 
-/// Compares a script with the simulation of the same trial, which starts with `clients` clients.
+/// Asserts that a trial's lab schedule matches its simulation. The trial starts with `clients`
+/// clients.
 fn compare_with_simulation(plan: &Plan, clients: usize) {
     let (balancing, trial, script) = trial(plan);
     let (_, policy) = Balancing::from_trial(&trial).expect("requests are balanced");
@@ -167,7 +171,7 @@ fn instances_use_configured_core_counts() {
 }
 
 #[test]
-fn instances_deploy_before_announcement() {
+fn instances_start_before_balancers_learn_of_them() {
     let plan = plan();
     let (_, _, script) = trial(&plan);
     let steps: Vec<_> = script
@@ -198,7 +202,7 @@ fn instances_deploy_before_announcement() {
 }
 
 #[test]
-fn delays_are_scaled_and_cuts_isolate_nodes() {
+fn delays_follow_time_scale_and_cut_off_nodes_lose_all_packets() {
     let plan = plan();
     let (_, trial, _) = trial(&plan);
     let mut situation = Situation::new(trial.topology, plan.time_scale).expect("delays");
@@ -228,7 +232,7 @@ fn delays_are_scaled_and_cuts_isolate_nodes() {
 }
 
 #[test]
-fn configs_use_testbed_time() {
+fn generated_configs_apply_time_scale() {
     let plan = plan();
     let (balancing, trial, script) = trial(&plan);
     let scale = plan.time_scale;
@@ -296,7 +300,7 @@ fn proxy_accepts_generated_files() {
 }
 
 #[test]
-fn records_are_validated_and_rescaled() {
+fn request_records_are_validated_and_time_scale_is_undone() {
     let plan = plan();
     let (_, _, script) = trial(&plan);
     let head =

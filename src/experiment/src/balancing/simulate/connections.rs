@@ -1,4 +1,5 @@
-//! [`Opened`]: the balancers' pools of idle connections, each for one request at a time.
+//! [`Opened`]: the balancers' pools of idle connections. A connection carries one request at a
+//! time.
 
 use std::collections::HashMap;
 

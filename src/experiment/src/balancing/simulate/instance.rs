@@ -1,4 +1,4 @@
-//! An instance of the service in virtual time.
+//! A simulated service instance.
 
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Moment, Span};
@@ -12,7 +12,8 @@ pub(super) struct Instance {
     server: Server,
     open: bool,
     failed: Option<Moment>,
-    /// Incremented whenever a job arrives or leaves, which invalidates scheduled checks.
+    /// Incremented whenever a request arrives or leaves, which invalidates the completion checks
+    /// already scheduled.
     version: u32,
 }
 
@@ -53,7 +54,8 @@ impl Instance {
         self.failed.is_some_and(|failed| failed < done)
     }
 
-    /// Accepts a request and returns its completion time, if that is already known.
+    /// Accepts a request and returns its completion time. Returns `None` under processor sharing,
+    /// where that time depends on later arrivals.
     pub(super) fn take(&mut self, now: Moment, slot: u32, work: Span) -> Option<Moment> {
         match &mut self.server {
             Server::Fifo(server) => Some(server.take(now, work)),
@@ -65,7 +67,8 @@ impl Instance {
         }
     }
 
-    /// Returns the time and version of the next check for completed requests.
+    /// Returns when to check next for completed requests, and the instance version for which that
+    /// check is valid.
     pub(super) fn next_check(&self) -> Option<(Moment, u32)> {
         match &self.server {
             Server::Sharing(server) if self.failed.is_none() => {

@@ -45,13 +45,14 @@ struct Node {
     shares: Shares,
     /// Requests completed since the last query, per instance.
     done: Vec<Done>,
-    /// True if a decision is pending.
+    /// True while the program's last decision for this node has not taken effect yet.
     is_busy: bool,
-    /// Weights of the pending decision.
+    /// Instances and weights that the program has returned but that have not taken effect yet.
     decided: Option<(Vec<InstanceId>, Vec<f64>)>,
     /// True if a query was postponed because a decision was pending.
     is_due: bool,
-    /// Requests without an instance. `picked` is the pending choice for the first of them.
+    /// Requests waiting to be assigned an instance. `picked` is the pending choice for the first of
+    /// them.
     waiting: VecDeque<Waiting>,
     picked: Option<InstanceId>,
 }
@@ -70,8 +71,8 @@ impl Node {
     }
 }
 
-/// Returns a program's seed for a node, in simulation and lab alike. It has 53 bits because some
-/// JSON parsers read numbers as floats.
+/// Returns the external program's random seed for a node, which is the same in simulation and in a
+/// lab. It has 53 bits because some JSON parsers read numbers as floats.
 pub(in crate::balancing) fn seed(trial: &Trial, node: NodeIndex) -> u64 {
     trial.streams.below("proxy", node as u64).seed() >> 11
 }
@@ -181,7 +182,8 @@ impl<'a> Program<'a> {
         self.partner.tell(&line);
     }
 
-    /// Queries a node's weights, or postpones the query while a decision is pending.
+    /// Asks the program for a node's weights, or postpones the query until its previous decision
+    /// has taken effect.
     fn ask_weights(&mut self, now: Moment, node: NodeIndex, queue: &mut Queue<Next>) {
         let state = &mut self.nodes[node];
         state.is_due = state.is_busy;
@@ -210,8 +212,8 @@ impl<'a> Program<'a> {
         }
     }
 
-    /// Queries the instance for `request`, and returns it with the time when the choice takes
-    /// effect.
+    /// Asks the program to pick an instance for `request`. Returns the time at which the choice
+    /// takes effect, and the instance.
     fn ask_pick(&mut self, now: Moment, request: &Waiting) -> Option<(Moment, InstanceId)> {
         let present = self.nodes[request.node].shares.instances();
         let names = present.iter().map(|id| &*self.instances[id.0 as usize]);
@@ -337,8 +339,8 @@ impl VirtualWorld<'_> {
         self.serve_waiting(now, node);
     }
 
-    /// Dispatches waiting requests, stopping at the first decision that has a non-zero decision
-    /// time.
+    /// Dispatches a node's waiting requests, stopping at the first for which the program reports a
+    /// non-zero computation time.
     fn serve_waiting(&mut self, now: Moment, node: NodeIndex) {
         while let Some(program) = self
             .program

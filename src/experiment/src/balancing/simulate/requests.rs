@@ -76,7 +76,7 @@ impl Request {
     }
 }
 
-/// A slab of the requests in flight.
+/// A slab allocator for the requests in flight.
 #[derive(Debug, Default)]
 pub(super) struct Requests {
     slots: Vec<Request>,

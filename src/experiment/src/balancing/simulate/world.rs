@@ -83,8 +83,8 @@ impl World for VirtualWorld<'_> {
         Ok(())
     }
 
-    /// Runs until the next step of the plan. After the last step it drains the queue, so that slow
-    /// requests in flight are counted correctly.
+    /// Runs the simulation until the next timeline step. After the last step it drains the event
+    /// queue, so that slow requests in flight are counted correctly.
     fn advance(&mut self, until: Moment) -> Result<(), Infallible> {
         self.now = until;
         let last = Moment::from_nanos(u64::MAX);
@@ -161,7 +161,7 @@ impl Instances for VirtualWorld<'_> {
 }
 
 /// Returns the random offsets of a balancer's first probe and, given an `interval`, its first
-/// maintenance. Real balancers do not start in sync.
+/// periodic update. The offsets model that real balancers do not start in sync.
 pub(in crate::balancing) fn phases(
     plan: &Balancing,
     trial: &Trial,

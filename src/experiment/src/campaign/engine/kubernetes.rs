@@ -1,5 +1,5 @@
-//! Runs shards as an Indexed Job. The plan is passed in a `ConfigMap`, so no shared volume is
-//! needed.
+//! Runs the shards (parts) of a plan as a Kubernetes Indexed Job. The plan is passed in a
+//! `ConfigMap`, so no shared volume is needed.
 
 use std::fs;
 use std::path::Path;
@@ -267,7 +267,7 @@ fn follow(
     Ok(())
 }
 
-/// Atomically unpacks the results that a pod printed into `shard`.
+/// Atomically unpacks the result archive that a pod printed, into the directory `shard`.
 fn unpack(printed: &str, shard: &Path) -> Result<(), EngineError> {
     let results: String = printed
         .lines()

@@ -1,10 +1,10 @@
 //! Runs the shards of a plan as a job of a cluster's own scheduler, which also retries them.
 //!
 //! ```text
-//! job/job.json     the engine and its name for the job, for as long as the job is not merged
-//! job/plan/        a copy of the plan's files, and the list of the trials that the run has
+//! job/job.json     the scheduler and its ID for the job; kept until the results are merged
+//! job/plan/        a copy of the plan's files, and the list of trials that are already finished
 //! job/shards/N/    the run directory of shard N
-//! shard-logs/       the output of each shard
+//! shard-logs/      the output of each shard
 //! ```
 
 mod archive;
@@ -24,7 +24,7 @@ use longhaul_core::formats::{self, Named};
 use longhaul_core::wording::shown_path;
 use longhaul_kubernetes::kubectl::{Kubectl, KubectlError};
 
-/// All engines.
+/// All supported cluster schedulers.
 pub static ENGINES: [&dyn Engine; 2] = [&slurm::Slurm, &kubernetes::Kubernetes];
 
 const RECORD: &str = "job/job.json";
@@ -33,7 +33,7 @@ const SHARDS: &str = "job/shards";
 const LOGS: &str = "shard-logs";
 const EARLIER_LOGS: &str = "shard-logs.1";
 
-/// File in the plan's folder that lists the trials that shards skip.
+/// Name of the file in the job's plan directory that lists the finished trials, which shards skip.
 const DONE: &str = "done.txt";
 
 /// Maximum number of restarts of a killed shard.
@@ -68,13 +68,13 @@ pub enum EngineError {
 }
 
 pub trait Engine: Sync {
-    /// Returns the value of `--on` that selects this engine.
+    /// Returns the value of `--on` that selects this scheduler.
     fn name(&self) -> &'static str;
 
-    /// Checks a request before anything is written.
+    /// Validates a job request before any files are written.
     fn check(&self, request: &Request) -> Result<(), EngineError>;
 
-    /// Submits the shards of the run in `run`.
+    /// Submits a job that runs all shards. `run` is the run directory.
     fn submit(&self, run: &Path, request: &Request) -> Result<Handle, EngineError>;
 
     /// Polls the job's status and fetches the shards that have finished.
@@ -95,13 +95,13 @@ pub struct Request {
     pub is_real_time: bool,
     /// Extra arguments for each shard's `longhaul run`.
     pub arguments: Vec<String>,
-    /// Extra arguments for the engine's submit command.
+    /// Extra arguments for the scheduler's submit command.
     pub engine_options: Vec<String>,
     pub image: Option<String>,
     pub kubectl: Kubectl,
 }
 
-/// The identifier by which the engine knows a job.
+/// The identifier by which the cluster scheduler knows a job.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Handle {
     pub id: String,
@@ -184,12 +184,13 @@ impl Job {
         Ok(job)
     }
 
-    /// Returns the engine of a run's job, if it has one.
+    /// Returns the scheduler to which the run directory's job was submitted, if there is such a
+    /// job.
     pub fn engine_of(run: &Path) -> Option<&'static dyn Engine> {
         Some(Self::attach(run, &Kubectl::default()).ok()??.engine)
     }
 
-    /// Returns the job of a run, if it has one.
+    /// Loads the submitted job that is recorded in the run directory, if there is one.
     pub fn attach(run: &Path, kubectl: &Kubectl) -> Result<Option<Self>, DirectoryError> {
         let file = run.join(RECORD);
         if !file.exists() {

@@ -18,12 +18,12 @@ use super::{DONE, archive, count_trials};
 /// The hidden subcommand that runs [`main`].
 pub const COMMAND: &str = "pod-shard";
 
-/// The pod's volumes, and the key of the plan in its `ConfigMap`.
+/// Mount path of the volume that holds the plan.
 pub(super) const PLAN_VOLUME: &str = "/plan";
 pub(super) const WORK_VOLUME: &str = "/tmp";
 pub(super) const PLAN_KEY: &str = "plan";
 
-/// Prefixes of the lines that a pod prints for the command that monitors the job.
+/// Prefix of the progress lines that a pod prints for the longhaul process that monitors the job.
 pub(super) const PROGRESS: &str = "longhaul-trials: ";
 pub(super) const RESULTS: &str = "longhaul-results: ";
 pub(super) const WAITING: &str = "longhaul-waiting";
@@ -32,7 +32,8 @@ pub(super) const END: &str = "longhaul-end";
 const MAX_LOGGED: usize = 6 << 20;
 const POLL: Duration = Duration::from_millis(200);
 
-/// Runs `work SHARDS ARGUMENT...`, `results` or `release`.
+/// Runs a pod subcommand: `work SHARDS ARGUMENT...` runs the shard, `results` prints its results,
+/// and `release` lets a pod exit that is waiting for them to be fetched.
 pub fn main(arguments: &[String], out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let work = Path::new(WORK_VOLUME);
     let shard = work.join("shard");

@@ -1,4 +1,5 @@
-//! Runs shards as a Slurm job array. All nodes must see the run directory and this program.
+//! Runs the shards (parts) of a plan as a Slurm job array. The run directory and the longhaul
+//! executable must be accessible on all nodes.
 
 use std::env;
 use std::fmt::Write;
@@ -128,7 +129,7 @@ fn script(program: &Path, request: &Request) -> String {
     text
 }
 
-/// Parses the state and reason of each unfinished task.
+/// Parses Slurm's listing of unfinished array tasks, each with its state and the reason for it.
 fn status(printed: &str) -> Status {
     let tasks: Vec<_> = printed
         .lines()
