@@ -25,7 +25,7 @@ pub(crate) struct Bottleneck<T> {
 }
 
 impl<T: Item> Bottleneck<T> {
-    /// Returns an empty bottleneck at `now`. Without a `queue`, any number of packets can wait.
+    /// Creates an empty bottleneck at `now`. If `queue` is `None`, the queue length is unlimited.
     pub(crate) fn new(
         now: Moment,
         rate: Rate,
@@ -112,7 +112,7 @@ impl<T: Item> Bottleneck<T> {
             .map(|(transmission, item)| (transmission.end, item))
     }
 
-    /// Removes the next packet, if it has left by `until`.
+    /// Removes and returns the next packet if its departure time is at or before `until`.
     pub(crate) fn depart(&mut self, until: Moment, dropped: &mut Vec<T>) -> Option<(Moment, T)> {
         let (transmission, item) = self
             .current

@@ -1,4 +1,5 @@
-//! Packet memory: receive slots that fit the largest segment, and compact storage for held packets.
+//! Packet memory: receive buffers (slots) that fit the largest offloaded segment, and compact
+//! storage for delayed packets.
 #![allow(unsafe_code)] // Slots are anonymous mappings, so that unused pages cost nothing and used ones can be returned.
 
 use std::io;
@@ -77,7 +78,7 @@ impl Drop for Slot {
 pub(crate) enum Packet {
     /// A packet in an allocation of its exact size.
     Copied(Box<[u8]>),
-    /// A packet in a slot, with its start and end offsets.
+    /// A packet kept in its receive buffer, with its start and end offsets.
     Slotted(Slot, [usize; 2]),
 }
 
@@ -111,11 +112,11 @@ impl Packet {
     }
 }
 
-/// A stack of free slots.
+/// A stack of unused receive buffers (slots).
 #[derive(Debug, Default)]
 pub(crate) struct Pool {
     free: Vec<Slot>,
-    /// The minimum number of free slots since the last trim. That many were not needed.
+    /// Lowest number of free slots since the last trim, and thus the number that can be unmapped.
     spare: usize,
 }
 
@@ -175,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn only_large_packets_keep_their_slot() {
+    fn only_large_packets_keep_their_receive_buffer() {
         let mut pool = Pool::default();
         let mut slot = pool.slot().unwrap();
         let address = slot.address();
@@ -191,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn slots_are_reused() {
+    fn receive_buffers_are_reused() {
         let mut pool = Pool::default();
         let mut slot = pool.slot().unwrap();
         let address = slot.address();
@@ -201,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn trim_keeps_recently_needed_slots() {
+    fn trim_keeps_recently_used_buffers() {
         let mut pool = Pool::default();
         let busy: Vec<Slot> = (0..10).map(|_| pool.slot().unwrap()).collect();
         for slot in busy {

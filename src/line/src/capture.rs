@@ -27,10 +27,11 @@ pub(crate) const BATCH: usize = 32;
 /// The buffer size to request if the process may exceed the system limit. The kernel doubles it for
 /// its own overhead.
 const LARGE_BUFFER: c_int = 32 << 20;
-/// The target for the total buffer size of a group. Sockets roll over when three quarters full.
+/// Target for the combined buffer size of all capture sockets. Packets roll over to the next socket
+/// when one is three quarters full.
 const TOTAL_BUFFER: usize = 80 << 20;
 const MAX_SOCKETS: usize = 64;
-/// Number of sockets that each thread closes on drop.
+/// Number of sockets that each thread closes when the capture sockets are closed in parallel.
 const SOCKETS_PER_THREAD: usize = 4;
 
 /// The capture sockets. They are closed in parallel, as the kernel takes about ten milliseconds for
@@ -207,7 +208,7 @@ impl Capture {
         Ok(batch)
     }
 
-    /// Frees the memory that a burst has used.
+    /// Frees the memory that was allocated during a traffic burst.
     pub(crate) fn shrink(&mut self, pool: &mut Pool) {
         pool.clear();
         for slot in &mut self.slots {
@@ -313,8 +314,8 @@ fn prepare(fd: BorrowedFd) -> io::Result<()> {
     socket::set(fd, libc::SOL_SOCKET, libc::SO_TIMESTAMPNS, 1 as c_int)
 }
 
-/// Opens an additional socket for a rollover group. The socket drops all packets until it has
-/// joined the group, because it would otherwise receive duplicates.
+/// Opens an additional socket for a `PACKET_FANOUT` group in rollover mode. The socket drops all
+/// packets until it has joined the group, because it would otherwise receive duplicates.
 fn member(index: c_int, group: u16, limit: Option<usize>) -> io::Result<OwnedFd> {
     let fd = socket::open()?;
     size(fd.as_fd(), limit)?;

@@ -8,13 +8,14 @@ use nix::time::{ClockId, clock_gettime};
 use super::moment::Moment;
 use longhaul_core::units::Span;
 
-/// Maximum plausible age of a captured packet. Older timestamps are from another clock: before
-/// Linux 5.18, TCP's monotonic departure time leaks through.
+/// Maximum plausible age of a captured packet. Older timestamps come from another clock: before
+/// Linux 5.18, a packet can carry TCP's monotonic departure time instead.
 const MAX_STAMP_AGE: Span = Span::from_millis(1_000);
-/// A reading of both clocks that takes longer than this was interrupted, and is retried.
+/// Time limit for reading the real-time and monotonic clocks. A slower reading was interrupted and
+/// is retried.
 const MAX_READING_TIME: Span = Span::from_nanos(1_000);
 const TRIES: u32 = 8;
-/// Offset changes below this are measurement noise.
+/// Changes in the clock offset below this many nanoseconds are ignored as measurement noise.
 const NOISE_NS: u64 = 1_000;
 
 /// A real-time timestamp in nanoseconds since the Unix epoch; zero if the kernel gave none.
@@ -52,7 +53,8 @@ pub(crate) struct Converter {
     offset: i128,
     /// The latest time returned so far.
     latest: Moment,
-    /// Lower bound on results, raised when the offset changes.
+    /// Lower bound on converted times. It is raised when the clock offset changes, so that packets
+    /// stay in order.
     floor: Moment,
 }
 

@@ -42,11 +42,13 @@ pub(crate) struct Emit {
     /// The socket that sends through the interface's egress, where the kernel splits large
     /// segments. Opened on first use.
     egress: Option<OwnedFd>,
-    /// True if `egress` may be used.
+    /// True if large segments may be sent through the interface's egress path for the kernel to
+    /// split.
     pub(crate) kernel_segments: bool,
     queue: VecDeque<Outgoing>,
     medium: Medium,
-    /// Socket addresses that give the protocol of packets without a link header: IPv4 and IPv6.
+    /// Socket addresses for IPv4 and IPv6, which specify the protocol of packets that have no
+    /// link-layer header.
     protocols: [libc::sockaddr_ll; 2],
     refused_since: Option<Moment>,
     /// For each kind of large segment, the time until which it is split without trying the driver.
@@ -193,7 +195,8 @@ impl Emit {
         }
     }
 
-    /// Replaces the first packet by its frames. Returns `false` if it is not a large segment.
+    /// Splits the first queued packet into frames. Returns `false` if it is not a large (GSO)
+    /// segment.
     fn split_first(&mut self, pool: &mut Pool) -> bool {
         let Some(first) = self.queue.front() else {
             return false;

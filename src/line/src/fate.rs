@@ -9,7 +9,7 @@ use std::sync::Arc;
 use longhaul_core::units::Delay;
 use longhaul_shaping::{Damage, Impairment, Netem, PathDice};
 
-/// The random state of the paths that share one impairment.
+/// State of the random impairment decisions, shared by all paths with the same impairment.
 #[derive(Debug)]
 pub(crate) struct Fates {
     impairment: Impairment,
@@ -24,7 +24,8 @@ pub(crate) struct Fates {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Fate {
     Leaves {
-        /// `None` for a reordered packet, which bypasses the delay and the rate.
+        /// The packet's delay, or `None` for a reordered packet, which bypasses the delay and the
+        /// rate limit.
         delay: Option<Delay>,
         damage: Option<Damage>,
         permit: Arc<()>,
@@ -56,7 +57,7 @@ impl Fates {
         &self.impairment
     }
 
-    /// Decides the fate of the next packet, and of its duplicate if it gets one.
+    /// Decides what happens to the next packet, and to its duplicate if it is duplicated.
     pub(crate) fn decide(&mut self) -> (Fate, Option<Fate>) {
         let duplicated = self.rng.doubles(&self.netem);
         let lost = self.rng.loses(&self.netem);

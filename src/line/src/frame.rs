@@ -10,12 +10,12 @@ const ETHERTYPE_IPV4: u16 = 0x0800;
 const ETHERTYPE_IPV6: u16 = 0x86dd;
 const ETHERTYPE_VLAN: u16 = 0x8100;
 const ETHERTYPE_SERVICE_VLAN: u16 = 0x88a8;
-/// The ethertype follows two six-byte addresses.
+/// Offset of the ethertype, which follows the two six-byte MAC addresses.
 const ETHERTYPE_OFFSET: usize = 12;
 const VLAN_TAG: usize = 4;
 const FRAGMENT_OFFSET: u16 = 0x1fff;
 const WORDS_WITHOUT_OPTIONS: u8 = 5;
-/// TCP, UDP, DCCP, SCTP and UDP-Lite.
+/// IP protocol numbers of TCP, UDP, DCCP, SCTP and UDP-Lite.
 const PROTOCOLS_WITH_PORTS: [u8; 5] = [6, 17, 33, 132, 136];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -89,7 +89,7 @@ pub(crate) fn mark_congestion(frame: &mut [u8], medium: Medium) -> bool {
     true
 }
 
-/// Returns the flow of the IP packet in a frame, or `None` for other or truncated frames.
+/// Returns the flow of the IP packet in a frame, or `None` for non-IP or truncated frames.
 pub(crate) fn flow(frame: &[u8], medium: Medium) -> Option<Flow> {
     let packet = frame.get(network(frame, medium)?..)?;
     let first = packet.first()?;
@@ -153,7 +153,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    /// A frame with the given tags and ethertype in front of `packet`.
+    /// Builds a frame with the given VLAN tags and ethertype in front of `packet`.
     fn frame(tags: &[u16], ethertype: u16, packet: &[u8]) -> Vec<u8> {
         let mut bytes = vec![0x02; 12];
         for tag in tags {

@@ -1,6 +1,7 @@
-//! Prepares captured packets for the schedule.
+//! Prepares captured packets for the delay schedule.
 //!
-//! It makes one copy per receiver, and splits large segments on paths whose queues count packets.
+//! Multicast and broadcast packets are copied once per receiver. Large (GSO) segments are split on
+//! paths whose queues count individual packets.
 
 use super::buffer::{OFFLOAD_HEADER, Packet, Pool};
 use super::frame::{Flow, Medium};
@@ -8,7 +9,7 @@ use super::neighbours::{Neighbours, Receivers};
 use super::schedule::{Arrival, Offered, Payload, Schedule};
 use super::segments;
 
-/// Counters of what happened to the packets captured in one round.
+/// Outcome counters for the packets captured in one iteration of the event loop.
 #[derive(Debug, Default)]
 pub(crate) struct IntakeCounts {
     pub(crate) held: u64,

@@ -13,8 +13,9 @@ const ADDRESS_LEN: usize = 6;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Neighbour {
     pub hardware: [u8; ADDRESS_LEN],
-    /// The addresses that paths use for this neighbour.
+    /// The neighbour's IPv4 address, as used in the path table.
     pub ipv4: Ipv4Addr,
+    /// The neighbour's IPv6 address, as used in the path table.
     pub ipv6: Ipv6Addr,
 }
 
@@ -98,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn broadcast_is_kept_without_neighbours() {
+    fn broadcast_is_unchanged_without_neighbours() {
         assert_eq!(
             Neighbours::default().receivers(&[0xff; 6]),
             Receivers::Unknown

@@ -34,12 +34,12 @@ impl SegmentKind {
 /// The work that is offloaded to the network card. Offsets are relative to the start of the frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Offload {
-    /// True if the checksum is pending. It covers everything from `start` on, is stored `offset`
-    /// bytes after that, and so far holds only the pseudo-header sum.
+    /// True if the checksum is still to be computed. It covers all bytes from `start` on and is
+    /// stored at `start + offset`, which so far holds only the pseudo-header sum.
     pub(crate) needs_checksum: bool,
-    /// The kind of a large segment; `None` for a single frame.
+    /// The segmentation offload (GSO) type, or `None` for a single frame.
     pub(crate) large: Option<SegmentKind>,
-    /// True if the TCP CWR flag belongs to the first frame only.
+    /// True if only the first frame after segmentation may carry the TCP CWR flag.
     pub(crate) ecn: bool,
     /// Payload size of each frame of a large segment; 0 for a single frame.
     pub(crate) segment: usize,

@@ -7,7 +7,8 @@ use std::io;
 use std::mem;
 use std::os::fd::{AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
 
-/// Reads and resets the socket's [`Statistics`]. These constants are from `linux/if_packet.h`.
+/// Socket option that reads and resets the [`Statistics`]. The option numbers in this module are
+/// from `linux/if_packet.h`.
 pub(crate) const PACKET_STATISTICS: c_int = 6;
 /// Prefixes frames with a virtio header that describes pending segmentation and checksums.
 pub(crate) const PACKET_VNET_HDR: c_int = 15;
@@ -20,12 +21,14 @@ pub(crate) const PACKET_IGNORE_OUTGOING: c_int = 23;
 
 /// Fanout mode in which packets go to the next socket when one is full.
 const FANOUT_ROLLOVER: c_int = 3;
-/// Makes the group ignore outgoing frames. A group does not inherit this option from its members.
+/// Fanout flag that makes the group ignore outgoing frames. A group does not inherit this option
+/// from its sockets.
 const FANOUT_FLAG_IGNORE_OUTGOING: c_int = 0x4000;
-/// The kernel chooses an identifier that is unused in the network namespace.
+/// Fanout flag that makes the kernel choose a group ID that is unused in the network namespace.
 const FANOUT_FLAG_UNIQUEID: c_int = 0x2000;
 
-/// Packets received and dropped by a capture socket since the last call.
+/// Numbers of packets that a capture socket received and dropped since its statistics were last
+/// read.
 #[repr(C)]
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Statistics {
@@ -126,8 +129,8 @@ pub(crate) fn get<T: Copy + Default>(
     check(result).map(|()| value)
 }
 
-/// Adds a bound socket to a rollover group, or to a new one if `group` is `None`. Returns the
-/// group's ID.
+/// Adds a bound socket to a fanout group in rollover mode, or to a new one if `group` is `None`.
+/// Returns the group's ID.
 pub(crate) fn join_rollover(socket: BorrowedFd, group: Option<u16>) -> io::Result<u16> {
     let flags = FANOUT_FLAG_IGNORE_OUTGOING
         | if group.is_some() {
@@ -158,7 +161,7 @@ pub(crate) fn refuse_all(socket: BorrowedFd) -> io::Result<()> {
     set(socket, libc::SOL_SOCKET, libc::SO_ATTACH_FILTER, program)
 }
 
-/// Removes the filter of [`refuse_all`].
+/// Removes the filter that [`refuse_all`] attached.
 pub(crate) fn accept_all(socket: BorrowedFd) -> io::Result<()> {
     set(socket, libc::SOL_SOCKET, libc::SO_DETACH_FILTER, 0 as c_int)
 }

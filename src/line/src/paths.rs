@@ -19,9 +19,9 @@ pub(crate) struct Paths {
     impaired: Vec<Path>,
     ipv4: Vec<Level<u32>>,
     ipv6: Vec<Level<u128>>,
-    /// The shortest delay, cached because the thread needs it in every round.
+    /// The shortest delay of any path, cached because the event loop needs it in every iteration.
     shortest: Option<Delay>,
-    /// True if any path has a queue of explicit size or an uplink.
+    /// True if any path has an explicit queue size or uses the shared uplink.
     has_queues: bool,
 }
 
@@ -29,11 +29,12 @@ pub(crate) struct Paths {
 struct Path {
     selector: Selector,
     impairment: Impairment,
-    /// True if the impairment is empty, so that matching packets are exempt.
+    /// True if the impairment is empty, so that matching packets pass unimpaired.
     is_exempt: bool,
 }
 
-/// All prefixes of one length, by network address. Levels are sorted longest first.
+/// All IP prefixes of one length, keyed by network address. The table holds one level per prefix
+/// length, longest first.
 #[derive(Debug)]
 struct Level<A> {
     length: u8,
@@ -80,8 +81,8 @@ impl Group {
         ports.or_else(|| self.protocol(flow.protocol)).or(self.all)
     }
 
-    /// Returns the first single port, or the first port range, that matches the destination port or
-    /// else the source port.
+    /// Returns the first path whose port (if `single`) or port range (otherwise) matches the
+    /// destination port, or else the source port.
     fn find_port(&self, number: u8, ports: Ports, single: bool) -> Option<PathIndex> {
         [
             (Side::Destination, ports.destination),
@@ -108,8 +109,8 @@ impl Group {
             .map(|(_, path)| *path)
     }
 
-    /// Returns the most specific selector that covers all packets of `service` to `prefix`. With
-    /// `strictly`, the service's own selector does not count.
+    /// Returns the path with the most specific selector that covers all packets of `service` to
+    /// `prefix`. If `strictly` is set, the selector for exactly that traffic is excluded.
     fn covering(&self, service: Service, prefix: &IpNet, strictly: bool) -> Option<PathIndex> {
         let all = self.all.filter(|_| !(strictly && service == Service::All));
         match service {
@@ -137,8 +138,9 @@ impl Group {
 }
 
 impl Paths {
-    /// Builds the table. Host bits of a prefix are ignored, and of two selectors that differ only
-    /// in those, the last wins. A selector with an empty impairment exempts its packets.
+    /// Builds the table. Host bits of a prefix are ignored; if two selectors differ only in host
+    /// bits, the last one wins. Packets that match a selector with an empty impairment pass
+    /// unimpaired.
     pub(crate) fn new(paths: &BTreeMap<Selector, Impairment>) -> Self {
         let paths: BTreeMap<Selector, Impairment> = paths
             .iter()
@@ -201,7 +203,7 @@ impl Paths {
         self.impaired.get(path)?.impairment.uplink
     }
 
-    /// Returns the link that all paths with an uplink share.
+    /// Returns the uplink shared by the paths that use one.
     pub(crate) fn shared_uplink(&self) -> Option<Link> {
         self.impaired.iter().find_map(|path| path.impairment.uplink)
     }
@@ -268,8 +270,8 @@ impl Paths {
     }
 }
 
-/// Returns the first result of `find` among the groups that contain `address`, from prefixes of
-/// `length` bits down to the shortest.
+/// Calls `find` for each prefix of at most `length` bits that contains `address`, longest first,
+/// and returns the first path found.
 fn first<A: Copy + Eq + Hash + std::ops::BitAnd<Output = A>>(
     levels: &[Level<A>],
     address: A,
@@ -360,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn most_specific_service_wins() {
+    fn most_specific_port_or_protocol_wins() {
         let paths = table(&[
             ("10.0.0.0/8 tcp:443", 9),
             ("10.0.0.0/24", 1),
@@ -395,7 +397,7 @@ mod tests {
         assert_eq!(paths.shortest(), Some(Delay::from_millis(1)));
     }
 
-    /// Returns the inherited pairs of selectors: previous and current.
+    /// Returns the pairs of old and new selectors that may match the same packets.
     fn inherited(previous: &[&str], current: &[&str]) -> BTreeSet<[String; 2]> {
         let [previous, current] = [previous, current]
             .map(|texts| table(&texts.iter().map(|text| (*text, 1)).collect::<Vec<_>>()));
@@ -411,7 +413,7 @@ mod tests {
     type Case<'a> = (&'a [&'a str], &'a [&'a str], &'a [[&'a str; 2]]);
 
     #[test]
-    fn paths_inherit_from_previous_table() {
+    fn overlapping_old_and_new_paths_are_paired() {
         let stays = ["10.0.0.0/8", "10.0.0.1/32"];
         let ssh = [
             "10.0.0.0/24 tcp:22",

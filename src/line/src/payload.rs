@@ -8,7 +8,7 @@ use super::offload::{self, Offload};
 use super::schedule::Payload;
 use longhaul_shaping::Damage;
 
-/// Offset of the TCP checksum, which distinguishes TCP from UDP in the offload header.
+/// Offset of the checksum in a TCP header. It distinguishes TCP from UDP in the offload header.
 const TCP_CHECKSUM: usize = 16;
 const TCP_LENGTH: usize = 12;
 const UDP_HEADER: usize = 8;
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn length_counts_headers_per_segment() {
+    fn wire_length_includes_headers_of_each_segment() {
         let mut frame = vec![0; 54 + 3_000];
         frame[34 + 12] = 0x50;
         let found = length(&packet([1, 1], 1_400, 34, 16, &frame));
@@ -180,7 +180,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn corruption_flips_one_bit_after_checksum(
+        fn corruption_completes_checksum_then_flips_one_bit(
             frame in prop::collection::vec(any::<u8>(), 60..200), byte in any::<u32>(), bit in 0u8..8,
         ) {
             let whole = packet([1, 0], 0, 34, 6, &frame);

@@ -8,8 +8,9 @@
 //! order of their capture stamps, whatever the order in which they were offered, unless there is
 //! jitter without a rate, reordering, or flow queuing. That also holds when the table is replaced.
 //!
-//! Packets stay in the capture for a fraction of their delay. Bottlenecks are therefore advanced
-//! only when an arrival or a due packet requires it, and see all arrivals at their true times.
+//! Packets wait in the capture socket for a fraction of their delay. Bottlenecks are therefore
+//! advanced only when an arrival or a due packet requires it, so that they see all arrivals at
+//! their true times.
 
 mod held;
 mod lane;
@@ -55,7 +56,7 @@ pub(crate) struct Arrival<T> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Offered {
     Held,
-    /// No path applies, or the packet is exempt. It leaves immediately.
+    /// No path matches the packet, or its path has no impairment. The packet leaves immediately.
     Unmatched,
     /// Dropped, because the memory limit or the path's packet limit is reached.
     Dropped,
@@ -75,18 +76,20 @@ pub(crate) struct DeferredCounts {
     pub(crate) duplicated: u64,
 }
 
-/// The held packets, and the table that determines their delays.
+/// The packets being delayed, and the path table that determines their delays.
 #[derive(Debug)]
 pub(crate) struct Schedule<T> {
     paths: Paths,
     medium: Medium,
-    /// One lane per distinct impairment that needs random numbers or a bottleneck.
+    /// Shared state (a lane) for each distinct impairment that needs random numbers or a rate
+    /// limiter.
     lanes: Vec<Lane<T>>,
-    /// The lane of each path.
+    /// For each path, the index of its entry in `lanes`, if it has one.
     lane_of: Vec<Option<usize>>,
-    /// The lanes that are currently sending a packet, ordered by that packet's due time.
+    /// Due time and index in `lanes` of each rate limiter that is currently sending a packet,
+    /// earliest first.
     busy_lanes: BTreeSet<(Moment, usize)>,
-    /// The link that the paths share.
+    /// The rate-limited uplink that the paths share, if any.
     uplink: Option<Bottleneck<Waiting<T>>>,
     next_seed: u64,
     /// For each path, the earliest due time for new packets.
@@ -95,10 +98,11 @@ pub(crate) struct Schedule<T> {
     latest: Vec<Moment>,
     heap: BinaryHeap<Held<T>>,
     sequence: u64,
-    /// The number of packets in bottlenecks.
+    /// Number of packets waiting in rate limiters.
     waiting: usize,
-    /// The memory used by all packets, and its limit.
+    /// Memory used by all held packets, in bytes.
     bytes: usize,
+    /// Upper limit for `bytes`.
     memory: usize,
     /// Packets that a queue has dropped and that have not been counted yet.
     dropped: Vec<Waiting<T>>,
@@ -159,7 +163,7 @@ impl<T: Payload> Schedule<T> {
         self.paths.lookup(arrival.flow.as_ref()?)
     }
 
-    /// Accounts for a packet that was offered to a bottleneck.
+    /// Updates the packet and memory counters after a bottleneck has accepted or rejected a packet.
     fn count_offer(&mut self, is_accepted: bool, size: usize) -> Offered {
         if is_accepted {
             self.waiting += 1;
@@ -277,8 +281,8 @@ impl<T: Payload> Schedule<T> {
         }
     }
 
-    /// Offers a packet to the bottleneck of a lane. If the lane has a sized queue, the delay is
-    /// applied after the bottleneck. Otherwise it is applied before, as in netem.
+    /// Offers a packet to the bottleneck of `lanes[lane]`. If it has an explicit queue size, the
+    /// delay is applied after the bottleneck. Otherwise it is applied before, as in netem.
     fn enqueue(&mut self, now: Moment, lane: usize, mut packet: Waiting<T>) -> Offered {
         self.advance_lane(lane, now);
         let mut since = now;
@@ -297,7 +301,7 @@ impl<T: Payload> Schedule<T> {
         self.count_offer(matches!(result, Some(Ok(()))), size)
     }
 
-    /// Changes the bottleneck of a lane, and keeps the set of busy lanes up to date.
+    /// Modifies the bottleneck of `lanes[lane]` and updates `busy_lanes` to match.
     fn with_bottleneck<R>(
         &mut self,
         index: usize,
@@ -320,7 +324,8 @@ impl<T: Payload> Schedule<T> {
         while self.depart(lane, until) {}
     }
 
-    /// Moves the next packet of a lane into the heap. Returns `false` if none has left by `until`.
+    /// Moves the next packet from the bottleneck of `lanes[lane]` to the heap of delayed packets.
+    /// Returns `false` if no packet departs by `until`.
     fn depart(&mut self, lane: usize, until: Moment) -> bool {
         let left = self.with_bottleneck(lane, |bottleneck, dropped| {
             bottleneck.depart(until, dropped)
@@ -344,8 +349,8 @@ impl<T: Payload> Schedule<T> {
         self.hold(packet.arrival, due, packet.permit);
     }
 
-    /// Postpones `due` if necessary, so that the packet does not overtake those held under an
-    /// earlier table.
+    /// Postpones `due` if necessary, so that the packet does not overtake packets that were delayed
+    /// under an earlier path table.
     fn in_order(&mut self, path: PathIndex, due: Moment) -> Moment {
         let due = due.max(self.floors[path]);
         self.latest[path] = self.latest[path].max(due);
@@ -375,8 +380,8 @@ impl<T: Payload> Schedule<T> {
         self.paths.lookup(flow).is_some()
     }
 
-    /// Returns `true` if a flow passes through a queue. Queues count wire packets rather than large
-    /// segments.
+    /// Returns `true` if a flow passes through a queue. Its large (GSO) segments must then be
+    /// split, because queues count individual packets.
     pub(crate) fn counts_segments(&self, flow: Option<&Flow>) -> bool {
         let path = flow
             .filter(|_| self.paths.has_queues())
@@ -391,7 +396,8 @@ impl<T: Payload> Schedule<T> {
             .map_or(Moment::START, Bottleneck::busy_until)
     }
 
-    /// Returns the next departure from the uplink, and the earliest time at which it can be due.
+    /// Returns the time at which the next packet leaves the uplink, and the earliest time at which
+    /// that packet can be due.
     fn next_from_uplink(&self) -> Option<(Moment, Moment)> {
         let (departure, _) = self.uplink.as_ref()?.peek()?;
         Some((
@@ -426,8 +432,8 @@ impl<T: Payload> Schedule<T> {
         }
     }
 
-    /// Removes the next packet that is due. Packets captured after `complete` must wait, because
-    /// older ones may not have been offered yet.
+    /// Removes the next packet that is due. Packets captured after the time `complete` must wait,
+    /// because older ones may not have been added to the schedule yet.
     pub(crate) fn pop_due(&mut self, now: Moment, complete: Moment) -> Option<Held<T>> {
         if self.waiting > 0 {
             self.settle(now);
@@ -441,7 +447,7 @@ impl<T: Payload> Schedule<T> {
         Some(held)
     }
 
-    /// Returns the counts since the last call.
+    /// Returns and resets the counts of outcomes that were decided after a packet was accepted.
     pub(crate) fn take_deferred(&mut self) -> DeferredCounts {
         std::mem::take(&mut self.deferred)
     }

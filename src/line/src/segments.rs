@@ -18,9 +18,9 @@ const TCP_HEADER: usize = 20;
 const TCP_SEQUENCE: usize = 4;
 const TCP_LENGTH: usize = 12;
 const TCP_FLAGS: usize = 13;
-/// FIN and PSH, which belong to the last frame only.
+/// The TCP flags FIN and PSH, which are kept only in the last frame of a split segment.
 const LAST_FRAME_FLAGS: u8 = 0x01 | 0x08;
-/// CWR, which belongs to the first frame only.
+/// The TCP flag CWR, which is kept only in the first frame of a split segment.
 const FIRST_FRAME_FLAGS: u8 = 0x80;
 const UDP_HEADER: usize = 8;
 const UDP_LENGTH: usize = 4;
@@ -168,7 +168,8 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    /// Builds a large segment with checksums as the kernel leaves them, and a counting payload.
+    /// Builds a large (GSO) segment with checksums as the kernel leaves them, and a payload of
+    /// incrementing bytes.
     fn large(kind: SegmentKind, six: bool, tag: usize, segment: u16, payload: usize) -> Vec<u8> {
         let (number, protocol, offset, header): (u8, u8, u16, usize) = match kind {
             SegmentKind::Tcp4 => (1 | 0x80, 6, 16, 32),

@@ -9,7 +9,7 @@ use super::moment::Moment;
 
 const NS_PER_SECOND: u128 = 1_000_000_000;
 
-/// Mahimahi counts the four bytes of a TUN header with each packet, and delivers 1,504 at a time.
+/// Size of the TUN header that Mahimahi counts with each packet. It delivers 1,504 bytes at a time.
 const TUN_HEADER: usize = 4;
 const DELIVERY: usize = 1_500 + TUN_HEADER;
 
@@ -24,13 +24,13 @@ pub(crate) struct Transmission {
 
 #[derive(Debug)]
 pub(crate) struct Server {
-    /// The rate; with a trace, its mean rate.
+    /// The link rate, or the mean rate if the link follows a trace.
     rate: Rate,
     trace: Option<Cursor>,
     medium: Medium,
 }
 
-/// The position of the first delivery opportunity of a trace that is not used up.
+/// Position of the next delivery opportunity in a trace that is not yet used up.
 #[derive(Debug)]
 struct Cursor {
     times: DeliveryTimes,
@@ -69,8 +69,8 @@ impl Server {
         self.time_for(bytes as u128 * NS_PER_SECOND)
     }
 
-    /// Returns the time needed for `work`. The rate is rounded to whole bytes per second, as in the
-    /// kernel.
+    /// Returns the time needed to send `work` billionths of a byte. The rate is rounded to whole
+    /// bytes per second, as in the kernel.
     fn time_for(&self, work: u128) -> Span {
         let nanos = work / u128::from(self.rate.bytes_per_second().max(1));
         Span::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))

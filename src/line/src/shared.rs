@@ -84,13 +84,14 @@ pub(crate) fn add(counter: &AtomicU64, count: u64) {
     }
 }
 
-/// The commands that the thread has yet to execute, and its progress.
+/// Pending commands for the delay line's thread, and how many it has executed.
 #[derive(Debug, Default)]
 struct Commands {
     table: Option<Paths>,
     stop: bool,
-    /// Numbers of tables requested and installed so far.
+    /// Number of path table replacements requested so far.
     requested: u64,
+    /// Number of path table replacements completed so far.
     done: u64,
     /// The reason why the thread has exited.
     ended: Option<String>,
@@ -98,7 +99,7 @@ struct Commands {
 
 #[derive(Debug)]
 pub(crate) enum Command {
-    /// Install another table, then call [`Shared::done`].
+    /// Install this path table, then call [`Shared::done`].
     Replace(Paths),
     Stop,
 }
@@ -138,7 +139,7 @@ impl Shared {
         &self.wake
     }
 
-    /// Makes the thread install another table, and waits until it has.
+    /// Asks the delay line's thread to install a new path table, and waits until it has.
     pub(crate) fn replace(&self, paths: &BTreeMap<Selector, Impairment>) -> Result<(), LineError> {
         let table = Paths::new(paths);
         let mut current = lock(&self.paths);

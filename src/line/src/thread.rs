@@ -1,4 +1,5 @@
-//! The line's thread: capture, hold, emit, wait.
+//! The delay line's event loop, which captures packets, holds them and sends them when they are
+//! due.
 
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::os::fd::AsFd;
@@ -22,17 +23,20 @@ use super::shared::{Command, Shared, add};
 use super::wakeup::{self, Emission, Lead, Round, Wait};
 use longhaul_core::units::Span;
 
-/// Number of packets per poll from which periodic polling pays off.
+/// Minimum number of packets per poll at which periodic polling is cheaper than waking up for each
+/// packet.
 const MIN_FLOW: u64 = 2;
 /// Maximum number of packets received from a single socket before due packets are sent.
 const RECEIVE_BUDGET: u64 = 256;
-/// Maximum number of packets and bytes sent before the capture is polled again.
+/// Maximum number of packets sent before the capture sockets are polled again.
 const BATCH_PACKETS: usize = 64;
+/// Maximum number of bytes sent before the capture sockets are polled again.
 const BATCH_BYTES: usize = 1 << 20;
 /// Packets that leave more than this long after their due time are counted as late.
 const LATE: Span = Span::from_millis(1);
-/// After a packet of this size, or this many held packets, the thread frees memory once it is idle.
+/// Packet size in bytes from which the thread frees memory the next time it is idle.
 const LARGE_PACKET: usize = 4096;
+/// Number of held packets from which the thread frees memory the next time it is idle.
 const MANY_PACKETS: usize = 4096;
 const TRIM_INTERVAL: Span = Span::from_millis(1_000);
 const LINK_CHECK_INTERVAL: Span = Span::from_millis(100);
@@ -54,7 +58,7 @@ pub(crate) struct Worker {
     ready: Vec<usize>,
     /// Packets that were captured but not yet offered to the schedule.
     arrivals: Vec<Arrival<Packet>>,
-    /// Time at which the capture was last emptied.
+    /// Time at which the capture sockets were last drained.
     emptied: Moment,
     /// All packets captured up to this time are in the schedule, so they can leave in order.
     complete: Moment,
@@ -251,10 +255,11 @@ impl Worker {
         Ok(counts.more)
     }
 
-    /// Receives the packets that wait in one socket.
+    /// Receives the pending packets of one capture socket.
     ///
-    /// A single socket delivers packets in order, so the budget applies. With several, everything
-    /// captured before this round must be read, because the other sockets may hold older packets.
+    /// If there is only one socket, packets arrive in order and reading can stop at
+    /// [`RECEIVE_BUDGET`]. With several, everything captured before this loop iteration must be
+    /// read, because the other sockets may hold older packets.
     fn receive_from(
         &mut self,
         position: usize,
@@ -330,7 +335,7 @@ impl Worker {
         }
     }
 
-    /// Emits the packets that are due at `now`, up to one batch so that the capture is not starved.
+    /// Sends the packets that are due at `now`, at most one batch so that receiving is not starved.
     fn emit_due(&mut self, now: Moment) -> Result<Sent, LineError> {
         self.emit.kernel_segments = self.shared.kernel_segments.load(Ordering::Relaxed);
         let mut late = 0;
@@ -373,7 +378,7 @@ impl Worker {
         })
     }
 
-    /// Publishes the state of the schedule, and the outcomes of packets that had been held.
+    /// Updates the shared counters with the schedule's state and the outcomes of delayed packets.
     fn count_held(&mut self) {
         let numbers = &self.shared.numbers;
         let deferred = self.schedule.take_deferred();

@@ -10,9 +10,11 @@ use longhaul_core::units::{Delay, Span};
 /// Maximum time that packets stay in the capture queue, which must hold all arrivals of that
 /// period.
 const MAX_QUANTUM: Span = Span::from_millis(2);
-/// Below this, periodic polling costs more than it saves, and timers are too inaccurate.
+/// Minimum polling interval. Shorter intervals cost more than they save, and timers are too
+/// inaccurate for them.
 const MIN_QUANTUM: Span = Span::from_micros(100);
-/// Packets that are due within this of each other leave together when the line is busy.
+/// When the delay line is busy, packets whose due times are at most this far apart are sent
+/// together.
 const GRAIN: Span = Span::from_micros(30);
 
 /// Returns how long packets may wait in the capture queue: a quarter of the `shortest` delay, and
@@ -30,14 +32,14 @@ const OVERLOADED: Span = Span::from_millis(100);
 pub(crate) enum Emission {
     Idle,
     Finished,
-    /// More packets are due than one batch holds.
+    /// More packets are due than fit in one batch.
     Unfinished,
     /// Due packets must wait until the capture queue has been emptied.
     Blocked,
 }
 
 impl Emission {
-    /// Returns the state after all due packets have been sent, given their number.
+    /// Returns the state to enter after sending all due packets, of which there were `packets`.
     pub(crate) fn after_sending(packets: usize) -> Self {
         if packets == 0 {
             Self::Idle
@@ -80,7 +82,8 @@ impl Wait {
     }
 }
 
-/// Returns the wake-up conditions after `round`, if packets may stay in the queue for `quantum`.
+/// Returns when to wake up after the loop iteration `round`, given that packets may wait in the
+/// capture queue for up to `quantum`.
 pub(crate) fn wait(round: Round, quantum: Option<Span>) -> Wait {
     let at_once = Some(round.now);
     let next_poll = quantum
@@ -123,14 +126,16 @@ pub(crate) fn wait(round: Round, quantum: Option<Span>) -> Wait {
 pub(crate) struct Lead(Span);
 
 impl Lead {
-    /// Virtual machines take up to a fifth of a millisecond to wake an idle CPU.
+    /// Maximum time by which the timer is set early. Virtual machines take up to 200 µs to wake an
+    /// idle CPU.
     const MAX: Span = Span::from_micros(250);
     /// The thread spins for at most `1 / SHARE` of each wait.
     const SHARE: u64 = 16;
-    /// The lead grows by this step when it was too short, and shrinks by a third of the step
-    /// otherwise. It thus settles at the third quartile of the wake-up latency.
+    /// Step by which the wake-up latency estimate grows when it was too low. Otherwise it shrinks
+    /// by a third of a step, so it settles at the third quartile of the latency.
     const STEP_NS: u64 = 1_500;
-    /// Shorter waits get no lead. They occur on a busy line, which batches packets instead.
+    /// Minimum wait for which the timer is set early. Shorter waits occur on a busy delay line,
+    /// which batches packets instead.
     const MIN_SLEEP: Span = Span::from_micros(300);
 
     /// Returns the initial estimate.
@@ -138,7 +143,8 @@ impl Lead {
         Self(Span::from_micros(30))
     }
 
-    /// Returns the time to set the timer to at `now`, in order to be awake at `due`.
+    /// Returns the timer deadline that makes the thread be awake at `due`, given the current time
+    /// `now`.
     pub(crate) fn before(&self, due: Moment, now: Moment) -> Moment {
         let wait = due.since(now);
         if wait < Self::MIN_SLEEP {
@@ -148,8 +154,9 @@ impl Lead {
         Moment::from_nanos(due.as_nanos() - self.0.as_nanos().min(max_lead))
     }
 
-    /// Updates the estimate with the `lateness` of a wake-up. If no lead would have been enough,
-    /// the machine is busy and the lead shrinks, as spinning would only take time from others.
+    /// Updates the estimate with the `lateness` of a wake-up. If even the maximum estimate would
+    /// have been too low, the machine is busy and the estimate shrinks, as spinning would only take
+    /// CPU time from other threads.
     pub(crate) fn learn(&mut self, lateness: Span) {
         let lead = self.0.as_nanos();
         let is_too_short = lateness > self.0 && lateness <= Self::MAX;
@@ -167,7 +174,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quantum_is_quarter_of_shortest_delay() {
+    fn polling_interval_is_quarter_of_shortest_delay() {
         for (shortest, expected) in [
             (None, None),
             (Some(Delay::ZERO), None),
@@ -185,8 +192,8 @@ mod tests {
         Moment::from_nanos(us * 1_000)
     }
 
-    /// Returns a round at 1,000 µs, 100 µs after the queue was emptied. A packet is due at
-    /// `next_due` unless that is 0.
+    /// Returns a loop iteration at 1,000 µs, 100 µs after the capture queue was drained. A packet
+    /// is due at `next_due` unless that is 0.
     fn idle(emission: Emission, next_due: u64) -> Round {
         Round {
             now: at(1_000),
@@ -251,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn lead_tracks_wakeup_latency_quartile() {
+    fn latency_estimate_converges_to_third_quartile() {
         let mut lead = Lead::new();
         // Wake-up latencies are spread evenly over 0..40 µs, in a repeating order.
         for at in 0..20_000u64 {

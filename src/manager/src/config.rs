@@ -41,7 +41,7 @@ pub struct Config {
     pub sync: bool,
     /// File for events, instead of standard output.
     pub log: Option<PathBuf>,
-    /// File for the manager's current view, rewritten on each change.
+    /// File to which the manager writes its current view of the system on each change.
     pub view: Option<PathBuf>,
     /// Seed for the election timeouts.
     pub seed: u64,
@@ -216,8 +216,8 @@ impl Config {
         })
     }
 
-    /// Parses a configuration. `file` is used in errors, and `read` loads the application and the
-    /// key.
+    /// Parses a configuration. `file` is the name shown in errors, and `read` loads the application
+    /// and key files that it refers to.
     fn parse(
         file: &str,
         bytes: &[u8],
@@ -322,7 +322,7 @@ state: y.state
     }
 
     #[test]
-    fn parse_validates_and_locates_errors() {
+    fn invalid_config_is_rejected_with_error_position() {
         let config = parse(TEXT).unwrap();
         let settings = config.settings;
         assert_eq!((settings.own, settings.told.len()), (1, 2));

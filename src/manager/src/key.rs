@@ -18,8 +18,9 @@ impl fmt::Debug for Key {
 }
 
 impl Key {
-    /// Creates a key from the content of the key file. `executes` is included in every tag, because
-    /// a leader that does not execute migrations would commit ones that never happen.
+    /// Creates a key from the content of the key file. `executes` (whether this manager executes
+    /// migrations) is included in every authentication tag, because a leader that does not execute
+    /// them would commit migrations that never happen.
     pub(crate) fn new(secret: &[u8], executes: bool) -> anyhow::Result<Self> {
         let secret = secret.trim_ascii();
         anyhow::ensure!(
@@ -31,8 +32,8 @@ impl Key {
         ))
     }
 
-    /// Computes the MAC of a packet. It also covers both domains, so a packet cannot be passed off
-    /// as another manager's.
+    /// Computes the MAC of a packet. It also covers the sender's and receiver's domains, so a
+    /// packet cannot be passed off as another manager's.
     fn mac(&self, from: &str, to: &str, packet: &[u8]) -> Hmac<Sha256> {
         let mut mac = self.0.clone();
         for name in [from, to] {
@@ -61,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tag_covers_key_mode_domains_and_packet() {
+    fn mac_depends_on_key_execution_mode_domains_and_packet() {
         let key = Key::new(&[b'k'; 32], true).unwrap();
         let tag = key.tag("a", "bc", b"packet");
         assert!(key.verifies("a", "bc", b"packet", &tag));

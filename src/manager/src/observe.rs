@@ -20,7 +20,7 @@ use longhaul_rescheduler::moves::zones;
 use longhaul_rescheduler::traffic::prometheus::{Endpoint, Prometheus};
 use longhaul_rescheduler::traffic::{Names, Queries, Traffic, sockets};
 
-/// The affinity of two services that call each other at the rate `full` or more.
+/// Maximum affinity, given to two services whose call rate is at least the `full` setting.
 const FULL_AFFINITY: f64 = 100.0;
 
 /// The `observe` section of the configuration.
@@ -128,7 +128,8 @@ impl Observe {
     }
 }
 
-/// Converts the calls between the application's services, in both directions, to affinities.
+/// Converts the call rates between the application's services, counting both directions, to
+/// affinities.
 fn links(
     traffic: &Traffic,
     domains: &Domains,

@@ -46,7 +46,7 @@ struct Daemon<'a> {
     write_error_logged: bool,
     worker: Option<Worker>,
     observations: Option<Receiver<anyhow::Result<Observation>>>,
-    /// The causes of logged warnings that still apply.
+    /// Causes that were already logged as warnings and still apply.
     warnings: BTreeSet<String>,
     /// Number of packets with a wrong authentication tag. `suspects` holds the domains they claimed
     /// to come from.
@@ -59,7 +59,7 @@ fn now() -> io::Result<Moment> {
     Ok(Moment::from_nanos(monotonic_ns()?))
 }
 
-/// Fails if writing the view would overwrite an unrelated file.
+/// Fails if writing the view file would overwrite an unrelated file.
 fn check_view(view: Option<&Path>) -> anyhow::Result<()> {
     let Some(path) = view else { return Ok(()) };
     anyhow::ensure!(
@@ -232,7 +232,8 @@ impl Daemon<'_> {
         }
     }
 
-    /// Logs committed steps, and passes jobs and their outcomes between manager and worker.
+    /// Logs committed migration steps, passes jobs from the manager to the worker thread, and
+    /// passes their outcomes back.
     fn execute(&mut self) -> anyhow::Result<()> {
         for step in self.manager.take_steps() {
             let mut event = json!(step);
@@ -419,7 +420,7 @@ mod tests {
     }
 
     #[test]
-    fn view_never_overwrites_unrelated_file() {
+    fn view_file_never_overwrites_unrelated_file() {
         let file = tempfile::NamedTempFile::new().unwrap();
         assert_eq!(check_view_text(file.path(), ""), Ok(()));
         let view = r#"{"cut": 1, "leader": null, "manager": "a", "services": {}}"#;

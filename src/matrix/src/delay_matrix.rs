@@ -143,7 +143,7 @@ impl DelayMatrix {
         self.delay(from, to).round_trip(self.delay(to, from))
     }
 
-    /// Treats each cell as a round-trip time and halves it.
+    /// Treats each entry as a round-trip time and halves it to get the one-way delay.
     #[must_use]
     pub fn halved(mut self) -> Self {
         let n = self.len();
@@ -173,8 +173,8 @@ impl DelayMatrix {
     }
 }
 
-/// Halves a round-trip time. An odd nanosecond is assigned to the path above the diagonal, so that
-/// both directions of a symmetric table add up to the round trip.
+/// Halves a round-trip time. If it is odd, the extra nanosecond goes to the path above the
+/// diagonal, so that both directions of a symmetric table add up to the round trip.
 pub fn half(rtt: Rtt, above_diagonal: bool) -> Delay {
     let (larger, smaller) = rtt.split_evenly();
     if above_diagonal { larger } else { smaller }

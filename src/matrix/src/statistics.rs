@@ -36,9 +36,9 @@ pub struct Asymmetry {
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct TriangleViolations {
     pub paths: usize,
-    /// The fraction of all paths, from 0 to 1.
+    /// Fraction of all paths that have a shorter detour, from 0 to 1.
     pub share: f64,
-    /// The path with the largest gain. Ties go to the first in row order.
+    /// The detour that saves the most delay. Ties go to the first path in row order.
     pub worst: Option<Detour>,
 }
 
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn line_has_no_asymmetry_or_detours() {
+    fn line_topology_has_no_asymmetry_or_detours() {
         let delays = (0..25u64).map(|index| (index / 5).abs_diff(index % 5));
         let statistics = Statistics::from_matrix(&matrix(5, &delays.collect::<Vec<_>>()));
         assert_eq!(statistics.asymmetry, None);

@@ -1,9 +1,9 @@
 //! Checks measured loss, duplication, reordering and jitter against the intended values. Performs
 //! no I/O.
 //!
-//! A share of probes is shown with its 95 % Wilson interval. Because a verification covers hundreds
-//! of paths, a value fails only if it would occur by chance less than once in 16,000 times. A value
-//! with too few probes is not judged, and never counts as passed.
+//! Each measured fraction of probes is shown with its 95 % Wilson interval. Because a verification
+//! covers hundreds of paths, a value fails only if it would occur by chance less than once in
+//! 16,000 times. A value with too few probes is not judged, and never counts as passed.
 
 use std::collections::BTreeMap;
 
@@ -21,11 +21,12 @@ const SHOWN_Z: f64 = 1.96;
 /// The z-score that is exceeded by chance once in [`FALSE_ALARM_ODDS`] times.
 const JUDGED_Z: f64 = 4.0;
 const FALSE_ALARM_ODDS: f64 = 16_000.0;
-/// Maximum half-width of the judged interval, relative to the intended value.
+/// Maximum half-width of the confidence interval used for a verdict, relative to the intended
+/// value.
 const SHARPNESS: f64 = 0.5;
-/// Tolerance for rounding errors in interval arithmetic.
+/// Tolerance for rounding errors when comparing confidence bounds.
 const ROUNDING: f64 = 1e-9;
-/// Minimum number of probes for a judgement, however extreme the share.
+/// Minimum number of probes for a verdict, however extreme the measured fraction.
 const MIN_PROBES: u64 = 30;
 
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
@@ -33,9 +34,10 @@ pub struct ShareFound {
     /// Number of probes that were lost, duplicated or reordered.
     pub count: u64,
     pub of: u64,
-    /// Lower bound of the intended share.
+    /// Lower bound of the intended fraction of probes.
     pub intended: f64,
-    /// Upper bound of the intended share, which allows for corrupted packets counting as lost.
+    /// Upper bound of the intended fraction of probes, which allows for corrupted packets counting
+    /// as lost.
     pub intended_most: f64,
     pub low: f64,
     pub high: f64,
@@ -55,19 +57,21 @@ pub struct JitterFound {
     pub low: Span,
     #[serde(rename = "high_ns")]
     pub high: Span,
-    /// Too little jitter fails. Excess jitter may come from the machine, so it is only shown.
+    /// Verdict on the jitter. Too little jitter fails. Excess jitter may come from the machine, so
+    /// it is only reported.
     pub judgement: Judgement,
 }
 
 impl ShareFound {
-    /// Returns `true` if the share passes although its 95 % interval misses the intended value.
+    /// Returns `true` if the measured fraction passes although its 95 % confidence interval
+    /// excludes the intended value.
     pub fn is_inside_by_chance(&self) -> bool {
         self.judgement == Judgement::Inside
             && (self.high + ROUNDING < self.intended || self.low > self.intended_most + ROUNDING)
     }
 
-    /// Returns the range of intended shares for which this measurement would pass, given the
-    /// variance `inflation`.
+    /// Returns the range of intended fractions for which this measurement would pass, given the
+    /// variance inflation factor `inflation`.
     pub fn judged_bounds(&self, inflation: f64) -> (f64, f64) {
         let probes = self.of as f64 / inflation.max(1.0);
         let share = self.count as f64 / self.of as f64;
@@ -133,7 +137,7 @@ impl Beyond {
         }
     }
 
-    /// Returns `true` if any saturated link carries more or less than intended.
+    /// Returns `true` if the measured throughput of any saturated link is outside the tolerance.
     pub fn misses_rates(&self) -> bool {
         self.rates.iter().any(RatePath::is_wrong)
     }
@@ -143,7 +147,7 @@ impl Beyond {
         self.large.iter().any(|path| !path.dropped.is_empty())
     }
 
-    /// Returns each property that could not be judged on some path.
+    /// Returns the impairments that had too few probes to be judged on at least one path.
     pub fn not_judged(&self) -> Vec<NotJudged> {
         // The total may have enough probes even if single paths do not.
         let together = [self.lost, self.doubled, self.ahead].map(|all| needed(all?.judgement));
@@ -183,7 +187,7 @@ impl Beyond {
     }
 }
 
-/// An intended property that had too few probes to be judged.
+/// A configured impairment that had too few probes to be judged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct NotJudged {
     /// Name of the property: `loss`, `duplicates`, `reordering` or `jitter`. The first three get
@@ -279,8 +283,8 @@ struct Sum {
 }
 
 impl Sum {
-    /// Adds a path to the total and judges it. Returns `None` if it has no probes or no intended
-    /// share.
+    /// Adds a path's counts to the total and judges the path. Returns `None` if it has no probes or
+    /// the impairment is not configured on it.
     fn add(&mut self, count: u64, total: u64, intended: SeenShare) -> Option<ShareFound> {
         if intended.most <= 0.0 || total == 0 {
             return None;
@@ -337,7 +341,8 @@ fn is_beyond_chance(count: u64, total: u64, intended: SeenShare) -> bool {
     probes * divergence(share, expected) > FALSE_ALARM_ODDS.ln()
 }
 
-/// Returns the Wilson interval of a share, widened by the variance `inflation`.
+/// Returns the Wilson interval of the proportion `count / total`, widened by the variance inflation
+/// factor `inflation`.
 fn wilson(count: u64, total: u64, inflation: f64, deviations: f64) -> (f64, f64) {
     let probes = total as f64 / inflation.max(1.0);
     let share = count as f64 / total as f64;
@@ -349,7 +354,7 @@ fn wilson(count: u64, total: u64, inflation: f64, deviations: f64) -> (f64, f64)
     ((middle - reach).max(0.0), (middle + reach).min(1.0))
 }
 
-/// Returns the number of probes needed to distinguish the intended share from half of it.
+/// Returns the number of probes needed to distinguish the intended fraction from one half as large.
 #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // above zero, and a float saturates
 fn probes_needed(intended: SeenShare) -> u64 {
     let share = f64::midpoint(intended.least, intended.most);
@@ -402,10 +407,11 @@ fn jitter(samples: &[&Sample], expected: &Expected) -> Option<JitterFound> {
     })
 }
 
-/// Returns `true` if the deviation is too small to be explained by chance.
+/// Returns `true` if the measured standard deviation is further below the intended one than chance
+/// explains.
 ///
 /// Uses the cube root of the variance (Wilson–Hilferty), which unlike its logarithm is nearly
-/// normal even for few delays. A handful of delays thus never fails.
+/// normal even for few samples. A handful of samples thus never fails.
 fn is_too_narrow(measured: f64, expected: &Expected, count: f64) -> bool {
     // Variance of the sample variance, relative to its square.
     let relative = (expected.kurtosis - (count - 3.0) / (count - 1.0)).max(0.1) / count;
@@ -444,7 +450,7 @@ mod tests {
     }
 
     /// Sums the probabilities of all counts that would fail a correct path, and checks that half
-    /// the intended share is detected as wrong.
+    /// the intended fraction is detected as wrong.
     #[test]
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // Few probes.
     fn false_alarms_are_rare() {
@@ -538,7 +544,7 @@ mod tests {
     }
 
     #[test]
-    fn judged_bounds_match_judgement() {
+    fn passing_range_agrees_with_verdict() {
         let found = share(179, 360, independent(0.6));
         assert_eq!(found.judgement, Judgement::Inside);
         assert!(found.high < 0.6 && found.is_inside_by_chance(), "{found:?}");
@@ -607,7 +613,7 @@ mod tests {
 
     /// Correct jitter is rarely reported as too small, even with few probes.
     #[test]
-    fn few_probes_rarely_fail_jitter() {
+    fn correct_jitter_rarely_fails_with_few_probes() {
         let mut rng = ChaCha8Rng::seed_from_u64(9);
         let delay = Impairment::delay(Delay::from_millis(50));
         for distribution in [Distribution::Uniform, Distribution::Normal] {
@@ -637,7 +643,8 @@ mod tests {
         }
     }
 
-    /// Bursty loss varies more than random loss; the wider interval must keep its coverage.
+    /// Bursty loss varies more than random loss. The widened confidence interval must still contain
+    /// the true loss rate as often as it claims.
     #[test]
     fn interval_covers_bursty_loss() {
         let [to_bad, to_good, bad_loss, good_loss] =

@@ -57,7 +57,8 @@ impl Comparison {
         self
     }
 
-    /// Returns, for each node, the number of late packets that would explain all high medians.
+    /// Returns, for each node, how many late packets it takes to explain all its paths whose median
+    /// delay is too high.
     pub fn late_packets_needed(&self, nodes: usize) -> Vec<u64> {
         let mut needed = vec![0; nodes];
         for path in self.paths.iter().filter(|path| is_too_high(path)) {
@@ -83,7 +84,8 @@ impl Comparison {
         self
     }
 
-    /// Marks passing paths as not measured if they are in `unread`, since their loss is unknown.
+    /// Marks passing paths as not measured if they are in `unread`, the paths whose loss is unknown
+    /// because of socket overflows.
     #[must_use]
     pub fn with_unread(mut self, unread: &BTreeSet<(NodeIndex, NodeIndex)>) -> Self {
         for path in &mut self.paths {
@@ -164,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn incomplete_data_is_not_measured() {
+    fn incomplete_data_gives_not_measured_verdict() {
         let matrix = matrix(2, |_, _| 0);
         let samples = [(0, 1), (1, 0)].map(|path| sample(path, 0, Some(0), None));
         let part = compare(&matrix, &samples[..1], TOLERANCE).cut_short();

@@ -1,8 +1,8 @@
-//! Chernoff bounds on shares of probes, valid for any sample size. Performs no I/O.
+//! Chernoff bounds on observed fractions of probes, valid for any sample size. Performs no I/O.
 
-/// Returns the Kullback–Leibler divergence of the share `seen` from `expected`.
+/// Returns the Kullback–Leibler divergence of the observed fraction `seen` from `expected`.
 ///
-/// The probability of a share at least this extreme is at most exp(−probes × divergence).
+/// The probability of a fraction at least this extreme is at most exp(−probes × divergence).
 pub(crate) fn divergence(seen: f64, expected: f64) -> f64 {
     divergence_term(seen, expected) + divergence_term(1.0 - seen, 1.0 - expected)
 }
@@ -15,14 +15,14 @@ fn divergence_term(seen: f64, expected: f64) -> f64 {
     }
 }
 
-/// Returns the number of probes for which seeing less than half of `share` has a probability of at
-/// most `chance`.
+/// Returns the number of probes needed so that the observed fraction is below half of the true
+/// fraction `share` with probability at most `chance`.
 pub(crate) fn probes_for_half(share: f64, chance: f64) -> f64 {
     -chance.ln() / divergence(share / 2.0, share)
 }
 
-/// Returns a lower confidence bound for a probability, given the share `seen` among `probes`. The
-/// bound is wrong with a probability of at most `chance`.
+/// Returns a lower confidence bound for a probability, given the fraction `seen` observed in
+/// `probes` probes. The bound is wrong with a probability of at most `chance`.
 pub(crate) fn least_probability(seen: f64, probes: f64, chance: f64) -> f64 {
     let max_divergence = -chance.ln() / probes.max(f64::MIN_POSITIVE);
     let mut low = 0.0;
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn probes_for_half_meets_bound() {
+    fn suggested_probe_count_meets_error_bound() {
         for share in [0.05, 0.4, 0.75, 0.99] {
             let probes = probes_for_half(share, 1e-4).ceil();
             assert!(

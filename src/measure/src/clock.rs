@@ -9,8 +9,8 @@ use serde::Serialize;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Span;
 
-/// Maximum relative drift; anything faster is a jump. Each of the two kernels slews by at most 500
-/// ppm.
+/// Maximum drift rate between two clocks; a faster change counts as a clock jump. Each of the two
+/// kernels slews by at most 500 ppm.
 const MAX_DRIFT: f64 = 1e-3;
 
 /// One reading of a remote clock, in nanoseconds since 1970. `theirs_ns` is remote time; the other
@@ -81,7 +81,8 @@ impl Clock {
         shifted(local_ns, self.ahead_at(local_ns))
     }
 
-    /// Returns the nanoseconds to add to remote times around `theirs_ns` to get local time.
+    /// Returns the offset in nanoseconds that converts remote timestamps near `theirs_ns` to local
+    /// time.
     fn correction(&self, theirs_ns: u64) -> i64 {
         // Fixed-point iteration. Each round shrinks the error a thousandfold, so three suffice for
         // a minute's drift.
@@ -143,7 +144,8 @@ pub struct HostClock {
 }
 
 impl HostClock {
-    /// Returns `true` if the host was reached. Unreached hosts do not affect the [`Basis`].
+    /// Returns `true` if the host was reached. Unreached hosts do not affect the choice between
+    /// one-way and round-trip delays ([`Basis`]).
     pub fn is_known(&self) -> bool {
         !self.boot.is_empty() || self.clock.is_some()
     }
@@ -152,10 +154,10 @@ impl HostClock {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Basis {
-    /// One-way delays, since all nodes share a clock.
+    /// One-way delays are judged, which requires all nodes to share a clock.
     #[default]
     OneWay,
-    /// Round-trip times, which need only the sender's clock.
+    /// Round-trip times are judged, which requires only the sender's clock.
     RoundTrip,
 }
 
@@ -228,7 +230,7 @@ impl Clocks {
             .map_or(local_ns, |clock| clock.theirs(local_ns))
     }
 
-    /// Returns the nanoseconds to add to `node`'s times around `theirs_ns` to make them comparable
+    /// Returns the offset in nanoseconds that makes `node`'s timestamps near `theirs_ns` comparable
     /// across nodes.
     pub fn correction(&self, node: NodeIndex, theirs_ns: u64) -> i64 {
         match self.basis() {
@@ -304,7 +306,8 @@ mod tests {
 
     const START: u64 = 1_800_000_000_000_000_000;
 
-    /// Returns the time of a clock that is `ahead` at `START` and gains `ppb` parts per billion.
+    /// Returns what a remote clock shows at time `local`, if it is `ahead` nanoseconds ahead at
+    /// `START` and gains `ppb` parts per billion.
     fn theirs(local: u64, ahead: i64, ppb: i64) -> u64 {
         let gained = i128::from(difference(local, START)) * i128::from(ppb) / 1_000_000_000;
         shifted(local, ahead + i64::try_from(gained).unwrap())
@@ -381,7 +384,7 @@ mod tests {
     }
 
     #[test]
-    fn clock_jump_widens_bound() {
+    fn clock_jump_widens_error_bound() {
         let read =
             |at, ahead| Clock::from_readings(&readings(at, &[(500, 500)], ahead, 0)).unwrap();
         let before = read(START, 0);
@@ -393,7 +396,7 @@ mod tests {
     }
 
     #[test]
-    fn same_boot_shares_clock() {
+    fn hosts_with_same_boot_id_share_clock() {
         let [near, far] = [200, 90_000]
             .map(|way| Clock::from_readings(&readings(START, &[(way, way)], 5_000_000, 0)));
         let same = Some(Span::ZERO);

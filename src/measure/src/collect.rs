@@ -14,17 +14,17 @@ use super::sample::Sample;
 pub struct Collected {
     /// One sample per probe with a known outcome, ordered by sender, receiver and sequence number.
     pub samples: Vec<Sample>,
-    /// Number of repeated arrivals; only a probe's first arrival counts.
+    /// Number of duplicate arrivals. Only a probe's first arrival is used.
     pub duplicates: u64,
     pub copies: BTreeMap<(NodeIndex, NodeIndex), u64>,
-    /// Number of arrivals before their send time, which means that clocks disagree. Such values are
-    /// omitted from their samples.
+    /// Number of probes that seem to arrive before they were sent, which means that clocks
+    /// disagree. These delays are omitted from the samples.
     pub backwards: u64,
-    /// Number of records of probes that were not planned, or that their sender did not report.
+    /// Number of recorded probes that were not planned, or that their sender did not report.
     pub unexpected: u64,
-    /// Number of probes that were not sent, or sent after the receiver stopped listening. They
-    /// yield no samples. If a run ended early this includes late probes that did arrive, which
-    /// would otherwise hide losses.
+    /// Number of probes that were not sent, or were sent after the receiver stopped listening. They
+    /// yield no samples. If a run ended early, late probes that did arrive are also counted here,
+    /// because keeping only those would understate the loss.
     pub unheard: u64,
     /// Paths whose loss is unknown, because socket overflows at both ends may explain their missing
     /// probes.
@@ -128,7 +128,8 @@ fn arrivals_by_sender(
 
 #[derive(Clone, Copy, Default)]
 struct Listener {
-    /// The latest send time for which the node was still listening, if reported.
+    /// Send time of the last probes that this node could still receive before it stopped listening,
+    /// if reported.
     until: Option<u64>,
     was_full: bool,
 }
@@ -142,7 +143,7 @@ impl Listener {
     }
 }
 
-/// Record of one probe: instants in nanoseconds of the real-time clock.
+/// Timestamps of one probe, in nanoseconds of the real-time clock.
 #[derive(Clone, Copy, Default)]
 struct Entry {
     sent: Option<u64>,
@@ -321,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn first_duplicate_counts() {
+    fn earliest_of_duplicate_arrivals_is_used() {
         let reports = [
             report(&[(1, 0, 100, None)], &[]),
             report(&[], &[(0, 0, 140), (0, 0, 120), (0, 0, 160)]),
@@ -370,7 +371,7 @@ mod tests {
     }
 
     #[test]
-    fn early_stop_uses_common_cutoff() {
+    fn early_stop_discards_all_probes_after_cutoff() {
         let reports = [
             with_cutoff(report(
                 &[(1, 0, 100, None), (1, 1, 200, None), (1, 2, 300, None)],

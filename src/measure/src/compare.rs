@@ -13,8 +13,8 @@ use super::sample::{
     overall_verdict,
 };
 
-/// Accepted probability that a measurement fails a correct path, or cannot judge it with the
-/// suggested number of probes.
+/// Acceptable probability that a correct path fails, or still cannot be judged with the suggested
+/// number of probes.
 const CHANCE: f64 = 1e-3;
 /// Number of statistical tests per path: median too low, median too high, and packets not delayed.
 const TESTS_PER_PATH: f64 = 3.0;
@@ -24,8 +24,8 @@ pub fn compare(intended: &DelayMatrix, samples: &[Sample], tolerance: Tolerance)
     compare_by(&Clocks::One, intended, samples, tolerance)
 }
 
-/// Like [`compare`], for nodes with the given clocks. If those differ, round-trip medians are
-/// judged against the sum of both intended delays.
+/// Like [`compare`], but takes the nodes' clocks into account. If they differ, round-trip medians
+/// are judged against the sum of the intended delays in both directions.
 pub fn compare_by(
     clocks: &Clocks,
     intended: &DelayMatrix,
@@ -100,7 +100,7 @@ pub fn compare_expected(
     }
 }
 
-/// Returns the expectation and the delays to judge a path by: one-way or round-trip.
+/// Returns a path's expected and measured delays, either one-way or round-trip.
 fn judged_by(
     basis: Basis,
     there: &PathExpectation,
@@ -237,8 +237,8 @@ pub struct BaseMatrix {
 }
 
 impl BaseMatrix {
-    /// Computes the baseline of `nodes` nodes from unimpaired samples. Paths without samples have
-    /// none.
+    /// Computes the baseline for `nodes` nodes from unimpaired samples. Paths without samples get
+    /// no baseline.
     pub fn from_samples(nodes: usize, samples: &[Sample]) -> Self {
         let mut by_path: Vec<(Vec<Delay>, Vec<Rtt>)> =
             vec![(Vec::new(), Vec::new()); nodes * nodes];
@@ -334,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn single_probe_has_no_interval() {
+    fn single_probe_has_no_confidence_interval() {
         let result = compare(
             &matrix(2, |_, _| 20_000_000),
             &both_ways(&[20_300_000]),
@@ -381,7 +381,7 @@ mod tests {
     }
 
     #[test]
-    fn path_fails_if_under_half_arrive() {
+    fn path_fails_if_under_half_of_probes_arrive() {
         assert_eq!(
             (verdict_with_arrivals(5), verdict_with_arrivals(4)),
             (Verdict::Pass, Verdict::Fail)
@@ -439,7 +439,7 @@ mod tests {
     }
 
     #[test]
-    fn tolerance_takes_larger_bound() {
+    fn tolerance_is_larger_of_relative_and_absolute() {
         assert!(allows(0, 1_000) && !allows(0, 1_001));
         assert!(allows(100, 5_000) && !allows(100, 5_001));
     }

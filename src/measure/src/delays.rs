@@ -29,12 +29,14 @@ pub const fn probe_length(ipv6: bool) -> usize {
 #[derive(Debug, Clone, PartialEq)]
 pub struct PathExpectation {
     pub delays: Delays,
-    /// Share of packets that skip the delay.
+    /// Fraction of packets that skip the delay because of reordering.
     pub ahead: SeenShare,
     pub arriving: f64,
-    /// Inflation of the variance of losses relative to independent ones.
+    /// Factor by which bursts increase the variance of the loss count, compared with independent
+    /// losses.
     pub bursts: f64,
-    /// Delays up to this are insignificant, for example after subtracting a baseline.
+    /// Noise floor: delays up to this value count as no delay, for example after subtracting a
+    /// baseline.
     pub noise: Span,
 }
 
@@ -47,11 +49,11 @@ pub(crate) struct Allowance {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Judged {
-    /// Expected median of the judged arrivals.
+    /// Expected median delay of the probes that are evaluated.
     pub(crate) expected: Delay,
     /// Deviation of the measured median from `expected`, or `None` if nothing arrived.
     pub(crate) error: Option<Deviation>,
-    /// Maximum sampling error below and above.
+    /// Maximum sampling error below and above the expected median.
     pub(crate) chance: (Span, Span),
     pub(crate) finding: Finding,
 }
@@ -138,7 +140,8 @@ impl PathExpectation {
         self.arriving <= 0.0
     }
 
-    /// Judges the ascending delays of the probes that `arrived`, out of `sent`.
+    /// Judges a path by `arrived`, the sorted delays of the probes that arrived out of `sent`
+    /// probes.
     pub(crate) fn judge(&self, arrived: &[Delay], sent: usize, allowance: Allowance) -> Judged {
         let held_from = self.delays.held_from();
         let goes_ahead = self.ahead.most > 0.0;
@@ -177,8 +180,8 @@ impl PathExpectation {
         }
     }
 
-    /// Checks that enough probes were delayed, and returns `None` if so. `short` is the number of
-    /// `arrived` probes that were not.
+    /// Returns `None` if enough probes were delayed, and otherwise the finding to report. `short`
+    /// is the number of `arrived` probes that were not delayed.
     fn presence(&self, arrived: usize, short: usize, sent: usize, chance: f64) -> Option<Finding> {
         if self.arriving <= 0.0 {
             return None;
@@ -240,8 +243,8 @@ struct Median {
 }
 
 impl Median {
-    /// Computes the expected median of `arrivals` probes, counting only delays from `held_from` if
-    /// it is given.
+    /// Computes the expected median delay of `arrivals` probes. If `held_from` is given, shorter
+    /// delays are excluded.
     fn new(delays: &Delays, held_from: Option<Delay>, arrivals: usize, chance: f64) -> Self {
         let quantile = |rank| {
             held_from.map_or_else(

@@ -7,7 +7,8 @@ use super::schedule::Sequence;
 
 /// Size of an echo header: type, code, checksum, identifier, sequence number.
 const HEADER: usize = 8;
-/// Size of a probe's payload: magic, version, kind, two zeros, run, from, to, seq, four zeros.
+/// Size of a probe's payload: magic number, version, kind, two zero bytes, run ID, sender,
+/// receiver, sequence number and four zero bytes.
 const PAYLOAD: usize = 32;
 pub(super) const MESSAGE: usize = HEADER + PAYLOAD;
 
@@ -88,7 +89,7 @@ pub(super) fn request(family: Family, probe: &Probe) -> [u8; MESSAGE] {
 }
 
 /// Parses a packet from a raw socket, which includes the IP header for IPv4 but not for IPv6.
-/// Returns `None` for foreign or corrupted packets.
+/// Returns `None` if it is corrupted or not a probe.
 pub(super) fn parse(family: Family, packet: &[u8]) -> Option<(Direction, Probe)> {
     let message = match family {
         Family::V4 => packet.get(usize::from(packet.first()? & 0x0f) * 4..)?,
@@ -176,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn foreign_echoes_are_not_probes() {
+    fn unrelated_pings_are_not_parsed_as_probes() {
         // A packet of `ping`: 8 bytes of timestamp and a running pattern.
         let ping: Vec<u8> = [8, 0, 0, 0, 0, 1, 0, 1].into_iter().chain(0..56).collect();
         assert_eq!(parse(Family::V4, &received(Family::V4, &ping)), None);
@@ -201,7 +202,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn probes_round_trip(probe in any_probe(), v6 in any::<bool>(), link_header in 0usize..64) {
+        fn encoded_probes_parse_back_unchanged(probe in any_probe(), v6 in any::<bool>(), link_header in 0usize..64) {
             let family = if v6 { Family::V6 } else { Family::V4 };
             let message = request(family, &probe);
             prop_assert_eq!(parse(family, &received(family, &message)), Some((Direction::Request, probe)));

@@ -14,7 +14,7 @@ use super::schedule::{Sequence, Slot};
 #[derive(Debug, Clone)]
 pub struct FakeProber {
     pub delays: DelayMatrix,
-    /// Probes that do not arrive: sender, receiver, number.
+    /// Probes that are lost, as (sender, receiver, sequence number).
     pub lost: BTreeSet<(NodeIndex, NodeIndex, u32)>,
 }
 

@@ -31,7 +31,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum time that received packets stay unread while probes are sent. They already have kernel
 /// timestamps, and waking up for each would waste CPU time with many nodes.
 const MAX_READ_LAG: Duration = Duration::from_millis(20);
-/// With more nodes than this, the nodes probably share one machine. A prober that then lags by
+/// Node count above which the nodes probably share one machine. A prober that then lags by
 /// [`MAX_SEND_LAG`] lowers its priority, so that it does not hold up the delay lines.
 const MANY_NODES: usize = 50;
 const MAX_SEND_LAG: Duration = Duration::from_millis(100);
@@ -96,7 +96,8 @@ fn one_way(grace: Span) -> Span {
     Span::from_nanos(grace.as_nanos() / 2)
 }
 
-/// Converts the common start time to the monotonic clock, which cannot jump during the run.
+/// Converts the start time shared by all nodes to the monotonic clock, which cannot jump during the
+/// run.
 fn common_start(order: &ProbeOrder) -> Result<Instant, ProbeError> {
     let now = Instant::now();
     let now_realtime_ns = realtime_ns();
@@ -108,8 +109,8 @@ fn common_start(order: &ProbeOrder) -> Result<Instant, ProbeError> {
     }
 }
 
-/// Validates the order and returns its duration, from the common start to the end of the grace
-/// period.
+/// Validates `order` and returns the measurement's duration, from the shared start time to the end
+/// of the grace period.
 fn checked_duration(order: &ProbeOrder) -> Result<Duration, ProbeError> {
     let me = order.me;
     let nodes = order.addresses.len();
@@ -389,7 +390,7 @@ impl<'a> Run<'a> {
     }
 
     /// Reads all pending packets, which can be many after a stall. The time limit guards against a
-    /// flood of foreign echoes.
+    /// flood of unrelated pings.
     fn drain_all(&mut self) {
         let until = Instant::now() + DRAIN_TIMEOUT;
         while self.drain() && Instant::now() < until {}
@@ -422,7 +423,8 @@ pub(super) fn record(ledger: &mut Ledger, run: u64, me: u32, event: Event) {
     }
 }
 
-/// Converts a node index to its wire form. Real indices are far below the limit.
+/// Converts a node index to the integer type used in probes. Real indices are far below that type's
+/// maximum.
 fn wire_index(node: usize) -> u32 {
     u32::try_from(node).unwrap_or(u32::MAX)
 }
@@ -484,7 +486,7 @@ mod tests {
         /// nodes, or to unplanned probes. Nothing is counted twice, except that a second arrival is
         /// recorded.
         #[test]
-        fn ignores_foreign_and_unplanned_events(
+        fn ignores_events_of_other_runs_and_unplanned_probes(
             plan in [0u8..3, 0u8..3, 0u8..4], events in prop::collection::vec([0u8..4, 6u8..8, 0u8..5, 0u8..5, 0u8..4, 0u8..3], 0..60),
         ) {
             prop_assert_eq!(crate::outside::books(&[&plan[..], &events.concat()].concat()), Ok(()));

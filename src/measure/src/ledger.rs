@@ -1,4 +1,5 @@
-//! Records the probes of a running prober, and detects when it is complete. Performs no I/O.
+//! Records a prober's sent and received probes, and detects when the run is complete. Performs no
+//! I/O.
 
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Span;
@@ -20,13 +21,13 @@ pub(super) struct Ledger {
     me: NodeIndex,
     nodes: usize,
     probes: u32,
-    /// Sent probes by receiver and sequence number. Grown on demand, because initialising it could
-    /// make the run miss its start.
+    /// Sent probes by receiver and sequence number. Grown on demand, because allocating it up front
+    /// could make the run miss its start time.
     own: Vec<Vec<Option<Outgoing>>>,
     /// Arrival counts by sender and sequence number.
     seen: Vec<u32>,
     received: Vec<ReceivedProbe>,
-    /// Number of first arrivals.
+    /// Number of distinct probes received, not counting duplicates.
     arrived: usize,
     answered: usize,
     duplicates: u32,
@@ -47,7 +48,7 @@ struct Peer {
 }
 
 impl Ledger {
-    /// Creates an empty ledger for `probes` counted probes to and from each other node.
+    /// Creates an empty ledger for `probes` probes (excluding warm-up) to and from each other node.
     pub(super) fn new(me: NodeIndex, nodes: usize, probes: u32) -> Self {
         Self {
             me,
@@ -121,7 +122,7 @@ impl Ledger {
         }
     }
 
-    /// Records the reply to a sent probe; the first one counts.
+    /// Records the reply to a sent probe. Only the first reply is used.
     pub(super) fn answered(&mut self, to: NodeIndex, seq: u32, at_ns: u64) {
         let Some(own) = self.own(to, seq) else { return };
         if own.answer_ns.is_some() {
@@ -133,8 +134,8 @@ impl Ledger {
         }
     }
 
-    /// Records a peer's probe. A second arrival is also kept, to identify duplicating paths;
-    /// further ones are only counted.
+    /// Records the arrival of a peer's probe. The first duplicate is also recorded, to identify
+    /// paths that duplicate packets; further duplicates are only counted.
     pub(super) fn arrived(&mut self, from: NodeIndex, seq: u32, at_ns: u64) {
         if !self.is_planned(from, seq) {
             return;
@@ -197,8 +198,8 @@ impl Ledger {
             .collect()
     }
 
-    /// Returns `true` if an unfinished peer may still send probes. Peers that have sent nothing
-    /// count only if `silent` is set.
+    /// Returns `true` if an unfinished peer may still send probes. Peers that have sent nothing are
+    /// considered only if `silent` is set.
     pub(super) fn awaits(&self, silent: bool) -> bool {
         if self.answers_only {
             return false;
@@ -405,7 +406,7 @@ mod tests {
     }
 
     #[test]
-    fn awaits_unfinished_peers() {
+    fn waits_for_unfinished_peers() {
         // Two probes from each of three peers; the fourth node never sends.
         let mut ledger = Ledger::new(0, 4, 2);
         ledger.arrived(1, 0, 5);

@@ -17,8 +17,8 @@ pub struct MissingNode {
 }
 
 impl Missing {
-    /// Creates the set from nodes whose intended delays are known, each with the reason why it is
-    /// missing.
+    /// Creates the set of missing nodes, each with the reason why it is missing. Their intended
+    /// delays must be known.
     pub fn new(nodes: impl IntoIterator<Item = (NodeIndex, String)>) -> Self {
         Self::default().and(nodes, true)
     }
@@ -29,7 +29,7 @@ impl Missing {
         Self::new(nodes)
     }
 
-    /// Adds nodes whose intended delays are unknown.
+    /// Adds missing nodes whose intended delays are unknown.
     #[must_use]
     pub fn and_unknown(self, nodes: impl IntoIterator<Item = (NodeIndex, String)>) -> Self {
         self.and(nodes, false)

@@ -1,4 +1,4 @@
-//! Entry points for fuzzing the probe parser and the ledger.
+//! Entry points for fuzzing the probe parser and the probe bookkeeping (`Ledger`).
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,8 @@ use super::schedule::Sequence;
 
 const RUN: u64 = 7;
 
-/// Checks that any packet which parses as a probe survives a round trip.
+/// Checks that any packet that parses as a probe gives the same probe when encoded and parsed
+/// again.
 pub fn packet(bytes: &[u8]) -> Result<(), String> {
     for family in [Family::V4, Family::V6] {
         if let Some((direction, probe)) = parse(family, bytes) {
@@ -77,7 +78,7 @@ pub fn books(bytes: &[u8]) -> Result<(), String> {
 /// User-space send time, kernel send timestamp, and reply time.
 type Instants = (u64, Option<u64>, Option<u64>);
 
-/// A naive model of the ledger.
+/// A naive reference implementation of `Ledger`.
 #[derive(Default)]
 struct Model {
     sent: BTreeMap<(usize, u32), Instants>,

@@ -19,7 +19,8 @@ impl Comparison {
         self
     }
 
-    /// Removes paths whose ends share no network. If none is left, the verdict is not measured.
+    /// Removes the paths in `apart`, whose nodes share no network. If no path is left, the verdict
+    /// is `NotMeasured`.
     #[must_use]
     pub fn without_paths(mut self, apart: &BTreeSet<(NodeIndex, NodeIndex)>) -> Self {
         if !apart.is_empty() {

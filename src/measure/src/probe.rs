@@ -11,8 +11,8 @@ use super::schedule::{Pattern, Plan};
 
 pub const MAX_RUN: Span = Span::from_millis(24 * 3_600_000);
 
-/// Maximum extension of a measurement for a node that sends late. It is shorter than the clients'
-/// reply timeout.
+/// Maximum time by which a measurement is extended for a node that sends late. It is shorter than
+/// the clients' reply timeout.
 pub(super) const MAX_LATE: Span = Span::from_millis(30_000);
 
 /// Maximum number of probes per node and measurement, including warm-up, to fit in a small agent's
@@ -27,9 +27,9 @@ pub struct ProbeOrder {
     pub me: NodeIndex,
     /// Address of each node; unspecified (`0.0.0.0`, `::`) if it shares no network with this node.
     pub addresses: Vec<IpAddr>,
-    /// Counted probes per path.
+    /// Number of measured probes per path, excluding warm-up.
     pub probes: u32,
-    /// Uncounted probes per path, sent first.
+    /// Number of warm-up probes per path, which are sent first and not measured.
     pub warm_up: u32,
     /// Time between two probes of a path.
     pub interval: Span,
@@ -66,7 +66,7 @@ impl ProbeOrder {
     }
 }
 
-/// A counted probe that the node sent, serialized as `[to, seq, tx_ns, rx_ns]`.
+/// A measured (not warm-up) probe that the node sent, serialized as `[to, seq, tx_ns, rx_ns]`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(
     from = "(NodeIndex, u32, u64, Option<u64>)",
@@ -81,7 +81,7 @@ pub struct SentProbe {
     pub rx_ns: Option<u64>,
 }
 
-/// A counted probe that arrived from a peer, serialized as `[from, seq, rx_ns]`.
+/// A measured (not warm-up) probe that arrived from a peer, serialized as `[from, seq, rx_ns]`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "(NodeIndex, u32, u64)", into = "(NodeIndex, u32, u64)")]
 pub struct ReceivedProbe {
@@ -126,8 +126,8 @@ pub enum Stamps {
     /// The kernel stamped every probe before the qdisc (`TX_SCHED`).
     #[default]
     Kernel,
-    /// The prober's own timestamps from just before sending were used: for the
-    /// [`ProbeReport::user_stamped`] probes, or for all if the kernel stamped none.
+    /// User-space timestamps, taken just before sending, were used for
+    /// [`ProbeReport::user_stamped`] probes, or for all probes if the kernel stamped none.
     User,
 }
 
@@ -150,13 +150,13 @@ pub struct ProbeReport {
     pub stamps: Stamps,
     /// Number of probes that were answered but got no kernel timestamp.
     pub user_stamped: u32,
-    /// Number of repeated probes and replies that are not listed.
+    /// Number of duplicate probes and replies that are not listed in this report.
     pub duplicates: u32,
     pub refused: u32,
     pub first_refusal: Option<String>,
     pub lateness: Option<Lateness>,
-    /// Cutoff by this node's real-time clock: probes sent earlier and not received are lost; the
-    /// fate of later ones is unknown. `None` if the agent does not report it.
+    /// Cutoff time on this node's real-time clock. Probes sent before it and not received are lost;
+    /// the outcome of later ones is unknown. `None` if the agent does not report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub heard_until_ns: Option<u64>,
     /// Number of packets dropped because the node's sockets were full.

@@ -1,4 +1,4 @@
-//! An ICMP socket with kernel timestamps, shared by all destinations of a family.
+//! An ICMP socket with kernel timestamps, shared by all destinations of one address family.
 // The socket options for the ICMP filter and the drop count have no safe wrapper.
 #![allow(unsafe_code)]
 
@@ -23,29 +23,30 @@ use super::probe::ProbeError;
 const TX_SCHED: u32 = 1 << 8;
 /// `SOF_TIMESTAMPING_OPT_CMSG`: allows timestamps together with other control messages.
 const OPT_CMSG: u32 = 1 << 10;
-/// Socket option numbers of the two filters; they happen to be equal.
+/// Socket option number of the ICMP type filter, which happens to be the same for IPv4 and IPv6.
 const ICMP_FILTER: libc::c_int = 1;
 const ICMP6_FILTER: libc::c_int = 1;
 /// Requested buffer size. Delayed packets count against the send buffer until they leave.
 const BUFFER: usize = 8 << 20;
-/// Number of `SO_MEMINFO` values (`SK_MEMINFO_VARS`), followed by the index of the drop count
-/// (`SK_MEMINFO_DROPS`).
+/// Number of values that `SO_MEMINFO` returns (`SK_MEMINFO_VARS`).
 const MEMORY_VALUES: usize = 9;
+/// Index of the drop count among the `SO_MEMINFO` values (`SK_MEMINFO_DROPS`).
 const MEMORY_DROPS: usize = 8;
-/// Maximum number of packets read at once, so that a flood of foreign echoes cannot stall sending.
+/// Maximum number of packets read at once, so that a flood of unrelated pings cannot stall sending.
 const BURST: usize = 256;
 /// Size of the read buffer; any probe fits, with all its headers.
 const MAX_PACKET: usize = 256;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Access {
-    /// Raw: receives peers' requests too. Needs `CAP_NET_RAW`.
+    /// A raw socket, which receives peers' echo requests as well as replies. Needs `CAP_NET_RAW`.
     Raw,
-    /// Ping: receives only replies. Needs a group in `net.ipv4.ping_group_range`.
+    /// A ping socket, which receives only replies. The user's group must be in
+    /// `net.ipv4.ping_group_range`.
     Ping,
 }
 
-/// A socket that receives timestamped echo messages of one family.
+/// A socket that receives timestamped echo messages of one address family.
 pub(super) struct RawSocket {
     fd: OwnedFd,
     pub(super) family: Family,
@@ -169,7 +170,8 @@ impl RawSocket {
     }
 
     /// Reads the next packet. Returns `None` if it is not a probe, and an error if none is pending.
-    /// Reading also clears a network error, which ends this drain but not the run.
+    /// A pending network error is also returned and cleared; it ends the current batch of reads but
+    /// not the measurement.
     fn receive(&mut self, queue: MsgFlags) -> nix::Result<Option<Event>> {
         let mut packet = [0; MAX_PACKET];
         let (length, stamp) = {
@@ -226,8 +228,8 @@ fn request_stamps(fd: &OwnedFd) -> nix::Result<()> {
         .or_else(|_| setsockopt(fd, sockopt::Timestamping, &known))
 }
 
-/// Enlarges the buffers as far as permitted. Smaller ones only lose probes if very many are in
-/// flight.
+/// Enlarges the socket buffers as far as permitted. Failure is tolerated, because small buffers
+/// lose probes only if very many are in flight.
 fn enlarge_buffers(fd: &OwnedFd) {
     let _ = setsockopt(fd, sockopt::RcvBufForce, &BUFFER)
         .or_else(|_| setsockopt(fd, sockopt::RcvBuf, &BUFFER));
@@ -268,7 +270,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn counts_overflowed_packets() {
+    fn counts_packets_dropped_by_full_socket() {
         namespaces::run(namespaces::UNPRIVILEGED, overflow_socket);
     }
 

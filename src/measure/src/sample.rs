@@ -34,10 +34,10 @@ pub struct Summary<T> {
 pub type DelaySummary = Summary<Delay>;
 pub type RttSummary = Summary<Rtt>;
 
-/// Maximum deviation of a path's median: the larger of a share of the delay and a fixed span.
+/// Permitted error of a path's median delay: the larger of a relative and an absolute tolerance.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Tolerance {
-    /// Share of the intended delay, 0.05 for 5 %.
+    /// Tolerance as a fraction of the intended delay, such as 0.05 for 5 %.
     pub relative: f64,
     pub absolute: Span,
 }
@@ -99,13 +99,13 @@ pub struct PathResult {
     /// Expected median, which with jitter can differ from the intended delay.
     pub intended_median: Delay,
     pub intended_rtt: Rtt,
-    /// The sum of the two intended medians.
+    /// Sum of the expected median delays in both directions.
     pub intended_rtt_median: Rtt,
     /// One-way delay; `None` when no probe arrived.
     pub one_way: Option<DelaySummary>,
-    /// 95 % confidence interval of the median one-way delay; `None` below 6 probes that arrived.
+    /// 95 % confidence interval of the median one-way delay; `None` if fewer than 6 probes arrived.
     pub one_way_ci: Option<(Delay, Delay)>,
-    /// Maximum error of the one-way figures due to different clocks; `None` if unknown.
+    /// Maximum error of the one-way delays due to clock offsets between hosts; `None` if unknown.
     pub clock_bound: Option<Span>,
     /// Round trip; `None` when no answer arrived.
     pub rtt: Option<RttSummary>,
@@ -114,7 +114,8 @@ pub struct PathResult {
     pub lost: u32,
     /// Maximum sampling error of the median, below and above the intended one.
     pub chance: (Span, Span),
-    /// Measured minus intended median, one-way or round-trip according to the comparison's basis.
+    /// Measured minus intended median, for the one-way delay or the round-trip time, whichever is
+    /// being judged.
     pub error: Option<Deviation>,
     pub verdict: Verdict,
     /// Reason why the path does not pass. Also `None` if a node is missing, or if all probes are
@@ -146,7 +147,7 @@ pub struct Comparison {
     pub tolerance: Tolerance,
     pub missing: Missing,
     pub latest: Span,
-    /// Planned time for one more probe on every path, if known.
+    /// Time that each additional probe per path would add to the measurement, if known.
     pub each_probe: Span,
     /// True if the measurement was interrupted, leaving paths with fewer probes than planned.
     pub interrupted: bool,
@@ -177,8 +178,8 @@ impl Comparison {
             .max()
     }
 
-    /// Returns a path's intended and median delay in milliseconds, one-way or round-trip according
-    /// to the basis.
+    /// Returns a path's intended delay and measured median in milliseconds, either one-way or
+    /// round-trip, whichever is being judged.
     pub fn judged_ms(&self, path: &PathResult) -> (f64, Option<f64>) {
         match self.basis {
             Basis::OneWay => (

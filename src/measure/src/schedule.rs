@@ -1,45 +1,46 @@
 //! The probe schedule: a round-robin tournament with precomputed send times. Performs no I/O.
 //!
 //! In each round a node exchanges probes with at most one peer (circle method; with an odd number
-//! of nodes one rests). The two partners send half an interval apart, and a round's matches are
-//! spread over that half, so that nodes on one machine do not wake simultaneously.
+//! of nodes, one is idle). The two nodes of a pair send half an interval apart, and the pairs of a
+//! round are staggered over that half interval, so that nodes on one machine do not wake
+//! simultaneously.
 
 use serde::{Deserialize, Serialize};
 
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Span;
 
-/// Interval between warm-up probes, unless the plan's own is shorter.
+/// Interval between warm-up probes, unless the configured probe interval is shorter.
 const WARM_UP_INTERVAL: Span = Span::from_millis(3);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Pattern {
-    /// Probe one pair at a time per node, so that each path is measured undisturbed.
+    /// Each node probes one peer at a time, so that each path is measured undisturbed.
     #[default]
     Rounds,
     /// Probe every pair once per interval, so that changes are seen on every path.
     Steady,
 }
 
-/// Parameters of a schedule: every ordered pair of `nodes`, `probes` times.
+/// Parameters of a schedule in which each ordered pair of nodes is probed `probes` times.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Plan {
     pub nodes: usize,
-    /// Counted probes per path.
+    /// Number of measured probes per path, excluding warm-up.
     pub probes: u32,
-    /// Uncounted probes per path, sent first to resolve neighbours and routes.
+    /// Number of warm-up probes per path, sent first to resolve neighbours and routes.
     pub warm_up: u32,
     /// Time between two probes of a path.
     pub interval: Span,
-    /// Order of the counted probes; warm-up probes always go in rounds.
+    /// Order in which the measured probes are sent. Warm-up probes always use [`Pattern::Rounds`].
     pub pattern: Pattern,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Sequence {
     WarmUp(u32),
-    /// A counted probe, with its zero-based sequence number.
+    /// A measured (not warm-up) probe, with its zero-based sequence number.
     Probe(u32),
     /// A notice that the sender has sent all probes to this peer, and that they have had time to
     /// arrive.
@@ -70,7 +71,7 @@ impl Plan {
         Span::from_nanos(warm_up.saturating_add(counted))
     }
 
-    /// Returns the warm-up and the counted tournament.
+    /// Returns the round-robin schedules of the warm-up phase and the measurement phase.
     fn parts(&self) -> [Tournament; 2] {
         let counted = Tournament {
             nodes: self.nodes,
@@ -88,7 +89,7 @@ impl Plan {
     }
 }
 
-/// One round-robin tournament in which each match is played `repeats` times.
+/// A round-robin schedule in which each pair of nodes exchanges `repeats` probes.
 #[derive(Clone, Copy)]
 struct Tournament {
     nodes: usize,
@@ -98,8 +99,8 @@ struct Tournament {
 }
 
 impl Tournament {
-    /// Returns the number of rounds, which is the odd size of the circle. Seats `0..circle` rotate;
-    /// seat `circle` is fixed.
+    /// Returns the number of rounds, which is always odd. In the circle method, this many positions
+    /// rotate and one more is fixed.
     fn rounds(self) -> usize {
         if self.nodes < 2 {
             0
@@ -120,7 +121,8 @@ impl Tournament {
         }
     }
 
-    /// Returns the peer of `node` in `round` and the index of their match, or `None` if it rests.
+    /// Returns the peer of `node` in `round` and the index of their pair, or `None` if the node is
+    /// idle.
     fn opponent(self, round: usize, node: NodeIndex) -> Option<(NodeIndex, usize)> {
         let circle = self.rounds();
         if node == circle {
@@ -147,7 +149,7 @@ impl Tournament {
         })
     }
 
-    /// Iterates over the sends of `node` as offset in nanoseconds, peer and repetition.
+    /// Iterates over the sends of `node` as (time offset in nanoseconds, peer, repetition).
     fn slots(self, node: NodeIndex) -> impl Iterator<Item = (u64, NodeIndex, u32)> + use<> {
         let rounds = if node < self.nodes {
             self.rounds() as u64
@@ -174,8 +176,8 @@ impl Tournament {
         })
     }
 
-    /// Returns a sender's time offset within a turn. Each sender of a round gets a different
-    /// offset, provided that the turn is long enough.
+    /// Returns a sender's time offset within a probe interval of `turn_ns`. Each sender in a round
+    /// gets a different offset, provided that the interval is long enough.
     fn phase_ns(self, turn_ns: u64, number: usize, second: bool) -> u64 {
         let half = turn_ns / 2;
         let matches = self.rounds().div_ceil(2) as u64;

@@ -15,9 +15,9 @@ use super::raw_socket::RawSocket;
 /// Ends a running measurement from another thread. Clones stop the same run.
 #[derive(Debug, Clone)]
 pub struct StopSignal {
-    /// Ends the run without a report.
+    /// Signalled to end the run without a report.
     stop: Arc<EventFd>,
-    /// Stops sending, but still produces a report.
+    /// Signalled to stop sending but still produce a report.
     finish: Arc<EventFd>,
 }
 
@@ -56,8 +56,8 @@ impl StopSignal {
         poll(&mut finish, PollTimeout::ZERO).is_ok_and(|ready| ready > 0)
     }
 
-    /// Waits up to `timeout` for data on a socket, or for a signal that ends this `phase`. Returns
-    /// `true` if there is data.
+    /// Waits up to `timeout` for data on a socket, or for a stop or finish request that applies in
+    /// `phase`. Returns `true` if there is data.
     pub(super) fn poll(
         &self,
         phase: Phase,

@@ -238,7 +238,7 @@ fn jitter_follows_its_distribution() {
 }
 
 #[test]
-fn full_queue_overflows_until_packet_leaves() {
+fn packet_limit_drops_until_a_packet_leaves() {
     let rate = Some("10mbit".parse().unwrap());
     let mut fates = fates(Impairment { rate, ..base() });
     let mut held: Vec<Fate> = (0..1_000).map(|_| fates.decide().0).collect();
@@ -249,7 +249,7 @@ fn full_queue_overflows_until_packet_leaves() {
 }
 
 #[test]
-fn reorders_one_packet_per_gap() {
+fn reordering_follows_configured_gap() {
     let reorder = Some(Reorder {
         share: Share::new(Probability::ONE),
         gap: 5,

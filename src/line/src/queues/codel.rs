@@ -7,7 +7,8 @@ use longhaul_shaping::QueueSettings;
 use super::{Backlog, Discipline, Entry, FULL_FRAME, Fifo, Item};
 use crate::moment::Moment;
 
-/// If congestion recurs within this many intervals, dropping resumes at the previous rate.
+/// If congestion recurs within this many CoDel intervals, dropping resumes at the previous drop
+/// rate.
 const MEMORY_INTERVALS: u64 = 16;
 
 #[derive(Debug)]
@@ -107,7 +108,7 @@ impl<T: Item> Codel<T> {
         self.next_drop = now.plus(self.gap());
     }
 
-    /// Returns the time between drops: the interval divided by the square root of their number.
+    /// Returns the time between drops: the interval divided by the square root of the drop count.
     fn gap(&self) -> Span {
         let root = (u64::from(self.count) << 20).isqrt();
         Span::from_nanos((self.interval.as_nanos() << 10) / root)

@@ -46,7 +46,8 @@ impl<T: Item> FqCodel<T> {
         }
     }
 
-    /// Drops up to half of the longest flow's bytes, from its head.
+    /// Drops up to half of the bytes of the flow with the largest backlog, starting at the head of
+    /// its queue.
     fn shorten_longest_flow(&mut self, dropped: &mut Vec<T>) {
         let fifos = self.flows.values_mut().map(|flow| &mut flow.codel.fifo);
         let Some(fifo) = fifos.max_by_key(|fifo| fifo.bytes) else {

@@ -20,7 +20,7 @@ const FULL_FRAME: usize = 1_514;
 
 /// A packet that can wait in a queue.
 pub(crate) trait Item: Debug + Send + 'static {
-    /// Returns a hash of the fields that identify its flow.
+    /// Returns a hash of the header fields that identify the packet's flow.
     fn flow_hash(&self) -> u64;
 
     /// Sets the ECN mark. Returns `false` if the sender does not support ECN.
@@ -44,8 +44,8 @@ pub(crate) struct Backlog {
 /// A queue discipline. Its methods append to `dropped` any packets that they drop after having
 /// accepted them.
 pub(crate) trait Discipline<T>: Debug + Send {
-    /// Adds a packet, or returns it if it is rejected. `is_full` means that it exceeds the queue's
-    /// limit.
+    /// Adds a packet, or returns it if it is rejected. `is_full` is `true` if the packet exceeds
+    /// the queue's limit.
     fn enqueue(
         &mut self,
         now: Moment,
@@ -73,7 +73,7 @@ pub(crate) fn build<T: Item>(settings: &QueueSettings, seed: u64) -> Box<dyn Dis
     }
 }
 
-/// Packets in the order of their arrival.
+/// A first-in, first-out packet queue.
 #[derive(Debug)]
 struct Fifo<T> {
     entries: VecDeque<Entry<T>>,

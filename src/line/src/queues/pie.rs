@@ -14,8 +14,8 @@ const ALPHA: f64 = 0.125;
 const BETA: f64 = 1.25;
 /// The time for which an uncongested queue accepts every burst.
 const BURST_ALLOWANCE: Span = Span::from_millis(150);
-/// Above this probability, packets are dropped despite ECN, and the probability rises in bounded
-/// steps.
+/// Drop probability above which even ECN-capable packets are dropped, and the probability rises
+/// only in bounded steps.
 const HIGH: f64 = 0.1;
 const MAX_STEP: f64 = 0.02;
 /// A queueing delay above this raises the probability by an extra step.
@@ -29,7 +29,7 @@ pub(super) struct Pie<T> {
     ecn: bool,
     rng: ChaCha8Rng,
     probability: f64,
-    /// The sum of the probabilities since the last drop, which spaces drops evenly.
+    /// Sum of the drop probabilities since the last drop, used to space drops evenly.
     accumulated: f64,
     /// The queueing delay of the last packet, and its value at the previous update.
     wait: Span,

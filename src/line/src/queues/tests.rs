@@ -37,7 +37,8 @@ fn at(us: u64) -> Moment {
     Moment::from_nanos(us * 1_000)
 }
 
-/// Returns packets of 1,250 bytes, which take 1 ms at 10 Mbit/s.
+/// Returns `count` packets of one flow, `gap_us` apart. Each has 1,250 bytes and takes 1 ms at 10
+/// Mbit/s.
 fn stream(flow: u64, gap_us: u64, count: u64) -> Vec<Packet> {
     (0..count)
         .map(|index| Packet {
@@ -110,7 +111,7 @@ fn flood_is_limited_by_queue_size() {
 }
 
 #[test]
-fn rate_change_affects_current_packet() {
+fn rate_change_affects_packet_in_transmission() {
     let mut bottleneck = Bottleneck::new(at(0), "1mbit".parse().unwrap(), None, Medium::Bare, 1);
     for item in stream(0, 0, 2) {
         bottleneck
@@ -216,8 +217,8 @@ fn fq_codel_is_fair_to_flows() {
     );
 }
 
-/// Returns the departures in milliseconds, by simulating each delivery opportunity as Mahimahi's
-/// documentation describes it.
+/// Returns the expected departure times in milliseconds, by simulating each delivery opportunity of
+/// a trace as Mahimahi's documentation describes.
 fn by_deliveries(millis: &[u64], packets: &[Packet]) -> Vec<u64> {
     let mut waiting: VecDeque<(u64, usize)> = packets
         .iter()

@@ -1,4 +1,4 @@
-//! A packet that waits for its due time, ordered for the heap.
+//! A delayed packet, ordered by due time for use in a heap.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ pub(crate) struct Held<T> {
     pub(crate) due: Moment,
     pub(super) stamp: Moment,
     pub(super) sequence: u64,
-    /// Counts the packet towards the limit of its lane.
+    /// Guard that counts the packet towards its impairment's packet limit until it is dropped.
     pub(super) _permit: Option<Arc<()>>,
     pub(crate) size: usize,
     pub(crate) packet: T,

@@ -1,4 +1,4 @@
-//! The state of the paths that share one impairment: their random numbers and their bottleneck.
+//! A lane: the random number generator and bottleneck shared by all paths with the same impairment.
 
 use std::sync::Arc;
 
@@ -17,9 +17,9 @@ use crate::queues::Item;
 pub(super) struct Waiting<T> {
     pub(super) arrival: Arrival<T>,
     pub(super) medium: Medium,
-    /// The delay that applies after the bottleneck of the lane.
+    /// The delay to apply after the packet leaves the bottleneck.
     pub(super) delay: Delay,
-    /// Counts the packet towards the limit of its lane.
+    /// Guard that counts the packet towards its impairment's packet limit.
     pub(super) permit: Option<Arc<()>>,
 }
 
@@ -61,8 +61,8 @@ impl<T: Payload> Lane<T> {
         }
     }
 
-    /// Takes over the waiting packets of the `previous` lane of the same paths. This lane must have
-    /// a rate.
+    /// Takes over the queued packets of `previous`, which served the same paths in the old table.
+    /// `self` must have a rate limit.
     pub(super) fn take_over(&mut self, now: Moment, previous: Self) {
         let impairment = *self.fates.impairment();
         self.fates.take_over(previous.fates);
@@ -74,7 +74,7 @@ impl<T: Payload> Lane<T> {
         }
     }
 
-    /// Returns the time at which the packet that is being sent is due, after its delay.
+    /// Returns the due time, including the delay, of the packet that is being sent.
     pub(super) fn next_due(&self) -> Option<Moment> {
         let (departure, waiting) = self.bottleneck.as_ref()?.peek()?;
         Some(departure.after(waiting.delay))

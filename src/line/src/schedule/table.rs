@@ -10,10 +10,10 @@ use crate::bottleneck::Bottleneck;
 use crate::moment::Moment;
 use crate::paths::{PathIndex, Paths};
 
-/// A lane of the new table.
+/// A planned lane (the state shared by paths with the same impairment) for the new path table.
 struct Planned {
     impairment: Impairment,
-    /// The previous lane whose packets this one takes over.
+    /// Index of the old lane whose queued packets this one takes over.
     previous: Option<usize>,
 }
 
@@ -41,9 +41,9 @@ impl<T: Payload> Schedule<T> {
         self.set_uplink(now);
     }
 
-    /// Returns the lanes of a new table, and the lane of each path. A lane whose impairment is
-    /// unchanged is kept. Every other lane takes over the previous lane of its path, unless that
-    /// one is already taken.
+    /// Returns the lanes (per-impairment state) for a new table, and each path's lane index. A lane
+    /// whose impairment is unchanged is kept. Any other lane takes over its path's old lane, unless
+    /// that is already taken.
     fn plan_lanes(
         &self,
         paths: &Paths,
@@ -82,7 +82,8 @@ impl<T: Payload> Schedule<T> {
         (planned, lane_of)
     }
 
-    /// Empties the bottlenecks that no lane with a rate takes over.
+    /// Releases the packets queued in old bottlenecks that have no rate-limited successor in the
+    /// new table.
     fn release_bottlenecks(&mut self, planned: &[Planned], now: Moment) {
         let mut is_kept = vec![false; self.lanes.len()];
         for previous in planned

@@ -92,7 +92,7 @@ fn unmatched_packets_leave_immediately() {
 }
 
 #[test]
-fn packets_wait_until_capture_is_drained() {
+fn packets_wait_until_older_captures_are_read() {
     let mut schedule = schedule(&[("10.0.0.1/32", 10)]);
     schedule.offer(arrival(105, "10.0.0.1", 2));
     assert!(schedule.pop_due(at(200), at(104)).is_none());
@@ -192,7 +192,7 @@ fn send(schedule: &mut Schedule<u32>, number: u32) -> u64 {
 }
 
 #[test]
-fn unchanged_lane_keeps_random_state() {
+fn unchanged_impairment_keeps_rng_state() {
     let jitter = Jitter {
         span: Span::from_micros(400),
         ..Jitter::default()
@@ -234,9 +234,9 @@ const PREFIXES: [&str; 5] = [
 enum Step {
     /// Advances time by this many µs and removes the packets that are due.
     Pass(u64),
-    /// A packet arrives that the kernel captured `age` µs ago.
+    /// A packet arrives with a capture timestamp that is `age` µs old.
     Arrive { destination: usize, age: u64 },
-    /// The table is replaced by these prefixes and delays in µs.
+    /// The path table is replaced by one with these prefixes and delays in µs.
     Replace(Vec<(usize, u64)>),
 }
 
@@ -269,7 +269,7 @@ fn delay_of(table: &BTreeMap<usize, u64>, destination: usize) -> Option<u64> {
         .map(|(_, us)| us)
 }
 
-/// A table whose paths share an uplink of 1 Mbit/s, on which a packet takes 800 µs.
+/// Returns a table whose paths share an uplink of 1 Mbit/s, on which a packet takes 800 µs.
 fn behind_uplink(queue: &str) -> Paths {
     let uplink = Link {
         rate: "1mbit".parse().unwrap(),
@@ -440,7 +440,7 @@ const QUEUES: [&str; 7] = [
 proptest! {
     /// One flow keeps sending while the table switches between different rates, queues and uplinks.
     #[test]
-    fn bottlenecks_keep_order_and_counts(
+    fn table_changes_preserve_packet_order_and_counts(
         steps in prop::collection::vec((0u64..900, prop::option::weighted(0.1, (0u64..4, 0..QUEUES.len(), any::<bool>()))), 1..300),
     ) {
         let mut schedule = schedule(&[("10.0.0.1/32", 500)]);
@@ -471,8 +471,8 @@ proptest! {
     }
 }
 
-/// Runs the steps. Returns the model's view of each packet, and the (time, packet) of each
-/// departure.
+/// Runs the steps. Returns the reference model's expectation for each packet, and each departure as
+/// (time, packet).
 fn run(steps: &[Step]) -> (Vec<Known>, Vec<(u64, u32)>) {
     let mut schedule = Schedule::new(usize::MAX, 0, Medium::Ethernet);
     let mut table = BTreeMap::new();
@@ -528,7 +528,7 @@ fn run(steps: &[Step]) -> (Vec<Known>, Vec<(u64, u32)>) {
 
 proptest! {
     #[test]
-    fn packets_leave_once_and_never_early(steps in proptest::collection::vec(step(), 0..80)) {
+    fn each_packet_leaves_exactly_once_and_never_early(steps in proptest::collection::vec(step(), 0..80)) {
         let (known, left) = run(&steps);
         let mut packets: Vec<u32> = left.iter().map(|(_, packet)| *packet).collect();
         for (time, packet) in &left {

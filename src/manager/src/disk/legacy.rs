@@ -16,8 +16,8 @@ struct View {
     services: BTreeMap<String, String>,
 }
 
-/// Converts a version 1 record to names and returns its migrations. The application must be the one
-/// that the state was written with.
+/// Converts the indices in a version 1 record to names and returns the record's migrations. The
+/// application must be the one that the state was written with.
 pub(super) fn upgrade(
     path: &Path,
     group: Group<'_>,

@@ -14,7 +14,7 @@ const CHECKSUM_DELIMITERS: (&str, &str) = (",\"sum\":\"", "\"}");
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Head {
     format: String,
-    /// Domains of all managers. Votes refer to positions in this list.
+    /// The domain name of each manager. Stored votes are indices into this list.
     #[serde(default)]
     pub(super) managers: Vec<String>,
 }
@@ -113,7 +113,7 @@ impl Reader {
     }
 }
 
-/// Returns the format that a header line names, unless it is the current one.
+/// Returns the format version in a header line, or `None` if it is the current one.
 pub(super) fn other_format(line: &str) -> Option<String> {
     let head: Head = serde_json::from_str(line).ok()?;
     Some(head.format).filter(|format| format != formats::MANAGER_STATE)

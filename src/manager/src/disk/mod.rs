@@ -1,4 +1,5 @@
-//! [`Disk`]: a manager's persistent state, an append-only file that each snapshot replaces.
+//! [`Disk`]: a manager's persistent state, kept in an append-only file that is rewritten at each
+//! snapshot.
 
 mod group;
 mod legacy;
@@ -21,7 +22,7 @@ use self::lines::{Checksum, Head, Reader};
 const RECOVERY_ADVICE: &str = "this state is damaged. Stop all managers, replace it with the state whose last line has the highest term \
                     and index, and start them; or remove the states of all managers, which loses all migrations";
 
-/// The configured group of a manager.
+/// The configured consensus group that a manager belongs to.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Group<'a> {
     pub(crate) domains: &'a Domains,
@@ -51,15 +52,15 @@ pub(crate) struct Opened {
     pub(crate) disk: Disk,
     /// All stored records merged into one. Empty for a new state file.
     pub(crate) records: Vec<Record>,
-    /// Number of records in the file, which differs at each start.
+    /// Number of records read from the file. It differs each time the manager starts.
     pub(crate) read: u64,
-    /// The migrations of a version 1 state that was upgraded.
+    /// The migrations found while upgrading a version 1 state file.
     pub(crate) renamed: Vec<Moved>,
 }
 
 impl Disk {
-    /// Opens or creates the state file. A torn last line is truncated, which is safe because no
-    /// message depended on it.
+    /// Opens or creates the state file. A partly written last line is truncated, which is safe
+    /// because messages are sent only after the records they depend on are stored.
     pub(crate) fn open(path: &Path, sync: bool, group: Group<'_>) -> anyhow::Result<Opened> {
         let file = open_locked(path)?;
         let mut kept = Kept::default();

@@ -21,8 +21,7 @@ use self::zone::Zone;
 
 const DEFAULT_TIMEOUT: Span = Span::from_secs(600);
 
-/// Runs the steps of a migration. A step may be ordered again after a crash, so it must be
-/// idempotent.
+/// Runs the steps of a migration. A step may be repeated after a crash, so it must be idempotent.
 trait Executor: Send {
     fn run(&mut self, step: &Step) -> anyhow::Result<()>;
 }
@@ -45,7 +44,7 @@ impl Execute {
         self.timeout.map_or(DEFAULT_TIMEOUT, |timeout| timeout.0)
     }
 
-    /// Returns the zone of this manager's domain, if domains are zones.
+    /// Returns the Kubernetes zone that this manager's domain corresponds to, if any.
     pub(crate) fn zone(&self) -> Option<&str> {
         self.zone.as_deref()
     }
@@ -94,7 +93,7 @@ impl Execute {
     }
 }
 
-/// Runs one step at a time on a dedicated thread, so that the manager stays responsive.
+/// Runs one migration step at a time on a dedicated thread, so that the manager stays responsive.
 pub(crate) struct Worker {
     pub(crate) steps: Sender<Step>,
     pub(crate) outcomes: Receiver<(Step, anyhow::Result<()>)>,

@@ -17,7 +17,7 @@ use super::Executor;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Shell wrapper that delays the script until its process has been recorded.
+/// Shell wrapper that holds back the script until the manager has recorded its process ID.
 const GATE: &str = r#"read -r _ && exec "$@" < /dev/null"#;
 
 /// Returns the absolute path of an executable file.
@@ -33,8 +33,8 @@ pub(super) fn find(script: &Path) -> anyhow::Result<PathBuf> {
 
 pub(super) struct Script {
     program: PathBuf,
-    /// The file that records the process of the running script. A killed manager leaves its script
-    /// running, and a late `stop` must not take effect after the `start` of a rollback.
+    /// File that identifies the running script's process. The script survives if the manager is
+    /// killed, and its `stop` must not take effect after the `start` of a later rollback.
     record: PathBuf,
     timeout: Duration,
 }
@@ -61,7 +61,7 @@ impl Script {
         }
     }
 
-    /// Waits until a process has ended. Returns `false` if its group had to be killed.
+    /// Waits until a process has exited. Returns `false` if its process group had to be killed.
     fn wait_for(&self, pid: i32, recorded: &str) -> bool {
         let start = Instant::now();
         let mut is_in_time = true;

@@ -57,7 +57,7 @@ fn judge(path: &Impairment, arrived: &[f64]) -> Finding {
 /// Latency of an undelayed packet, in milliseconds.
 const MISSING: f64 = 0.01;
 
-/// Returns `missing` undelayed probes and `held` probes with 40 ms.
+/// Returns the delays of `missing` undelayed probes and of `held` probes delayed by 40 ms.
 fn mixed(missing: usize, held: usize) -> Vec<f64> {
     [vec![MISSING; missing], vec![40.1; held]].concat()
 }
@@ -121,7 +121,7 @@ fn judges_delay_with_jitter() {
     ]);
 }
 
-/// Name, path, delays of the arrived probes, and expected finding.
+/// A test case: name, path, delays of the probes that arrived, and expected finding.
 type Case<'a> = (&'a str, &'a Impairment, Vec<f64>, Finding);
 
 fn assert_judged(cases: &[Case<'_>]) {

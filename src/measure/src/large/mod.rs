@@ -1,7 +1,7 @@
 //! Checks that full-size TCP segments and UDP datagrams, including offloaded ones, get through.
 //!
-//! An interface, tunnel or firewall may pass the small echoes and drop large packets. Each node
-//! therefore sends some to another node's [`Sink`], and both count them.
+//! An interface, tunnel or firewall may pass small ICMP probes but drop large packets. Each node
+//! therefore sends large packets to another node's [`Sink`], and both ends count them.
 
 mod protocol;
 mod send;
@@ -22,7 +22,8 @@ use longhaul_core::units::Span;
 /// Size of the TCP stream in bytes: more than the initial window, so that the kernel builds large
 /// segments.
 const STREAM_BYTES: usize = 32 * 1024;
-/// Minimum share of lost packets that counts as dropping; less may be ordinary loss.
+/// Minimum loss fraction at which a path is considered to drop large packets; less may be ordinary
+/// loss.
 const MIN_DROP_SHARE: f64 = 0.25;
 /// TCP's initial window in segments. They may leave as one packet and be lost together.
 const FIRST_WINDOW: u32 = 10;
@@ -39,9 +40,9 @@ pub struct SinkPorts {
 pub struct LargeOrder {
     pub to: IpAddr,
     pub ports: SinkPorts,
-    /// Timeout for each of the two protocols.
+    /// Timeout for the TCP test, and again for the UDP test.
     pub patience: Span,
-    /// If set, saturate a link and measure its throughput instead.
+    /// If set, saturate a link and measure its throughput instead of testing large packets.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stream: Option<StreamOrder>,
 }
@@ -69,7 +70,7 @@ impl Sent {
     }
 }
 
-/// Result of sending large packets. A kind that could not be tried is `None`.
+/// Result of sending large packets. A field is `None` if that kind of packet could not be tested.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LargeReport {
     pub tcp: Option<Sent>,
@@ -159,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn unlimited_stream_exceeds_rate() {
+    fn stream_without_rate_limit_exceeds_intended_rate() {
         let local = IpAddr::V4(Ipv4Addr::LOCALHOST);
         let patience = Span::from_millis(20_000);
         let sink = Sink::open(local, patience).unwrap();

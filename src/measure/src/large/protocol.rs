@@ -8,17 +8,17 @@ pub(super) const SINGLE: u8 = 1;
 pub(super) const SEGMENTED: u8 = 2;
 /// A query for the counts of single and segmented datagrams.
 pub(super) const QUERY: u8 = 3;
-/// A stream datagram that only fills the link's queue.
+/// A throughput-test datagram that only fills the link's queue and is not measured.
 pub(super) const FILLING: u8 = 4;
-/// A stream datagram that counts towards the rate.
+/// A throughput-test datagram that counts towards the measured rate.
 pub(super) const COUNTED: u8 = 5;
-/// A query for a stream's [`Counted`].
+/// A query for the statistics of a throughput test ([`Counted`]).
 pub(super) const STREAM_QUERY: u8 = 6;
 
 /// Interval at which queries are repeated.
 pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The sink's statistics of a stream.
+/// The receiver's statistics for a throughput test.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct Counted {
     pub(super) datagrams: u32,

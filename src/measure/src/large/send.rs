@@ -17,11 +17,11 @@ use super::{LargeOrder, LargeReport, STREAM_BYTES, Sent};
 
 /// Number of datagrams sent one by one.
 const SINGLES: u32 = 8;
-/// Number of offloaded datagrams; each is cut into [`SEGMENTS`].
+/// Number of datagrams sent with segmentation offload; each is split into [`SEGMENTS`] segments.
 const LARGE: u32 = 2;
 pub(super) const SEGMENTS: u32 = 4;
-/// Number of identical replies after which missing datagrams count as lost, because the queries
-/// that were sent after them have arrived.
+/// Number of count replies without change after which missing datagrams are considered lost, since
+/// queries sent after them have arrived.
 const MAX_UNCHANGED: u32 = 5;
 /// Maximum datagram size; larger ones would overflow the receiver's buffer.
 const MAX_DATAGRAM: usize = 9_000;

@@ -15,7 +15,7 @@ use super::protocol::{COUNTED, Counted, QUERY, SEGMENTED, SINGLE, STREAM_QUERY};
 use super::{STREAM_BYTES, SinkPorts};
 use longhaul_core::units::Span;
 
-/// Poll timeout, which bounds how long the thread outlives the sink.
+/// Poll timeout, which bounds how long the receiver thread keeps running after the sink is dropped.
 const POLL_TIMEOUT_MS: u16 = 100;
 const MAX_SENDERS: usize = 64;
 const BUFFER: usize = 1 << 20;
@@ -90,7 +90,8 @@ struct Stream {
 struct Server {
     tcp: TcpListener,
     udp: UdpSocket,
-    /// Counts of single and segmented datagrams per sender.
+    /// Per sender, the numbers of datagrams received that were sent without and with segmentation
+    /// offload.
     counts: BTreeMap<SocketAddr, [u32; 2]>,
     filled: BTreeMap<SocketAddr, Stream>,
     /// TCP connections, each with its number of received bytes.

@@ -14,14 +14,15 @@ use longhaul_core::units::{Rate, Span};
 
 /// Sending rate relative to the link's rate, so that its queue fills.
 const SURPLUS: f64 = 1.5;
-/// Time to fill the queue, in multiples of its length.
+/// Time spent filling the link's queue, as a multiple of its maximum queueing delay.
 const FILLS_IN: u32 = 2;
 const MIN_FILL_TIME: Duration = Duration::from_millis(100);
-/// Measuring time, in multiples of the queue's length.
+/// Measurement duration, as a multiple of the link's maximum queueing delay.
 const QUEUES: u32 = 10;
 const MIN_COUNT_TIME: Duration = Duration::from_secs(1);
 const MAX_COUNT_TIME: Duration = Duration::from_secs(5);
-/// Datagram size in bytes. Links below [`SLOW`] use [`SMALL`] ones, so that enough arrive in time.
+/// Datagram size in bytes. Links slower than [`SLOW`] use [`SMALL`] datagrams instead, so that
+/// enough arrive in time.
 const FULL: usize = 1_400;
 const SMALL: usize = 200;
 const SLOW: Rate = Rate::from_bits_per_second(1_000_000);
@@ -29,7 +30,8 @@ const SLOW: Rate = Rate::from_bits_per_second(1_000_000);
 const PAUSE: Duration = Duration::from_millis(1);
 /// Permitted relative deviation of the rate.
 const TOLERANCE: f64 = 0.1;
-/// Maximum share of datagrams that the receiver itself may drop for a valid result.
+/// Maximum fraction of datagrams that the receiver's socket may drop without invalidating the
+/// result.
 const MAX_MISSED: f64 = 0.01;
 
 /// Parameters of a stream that saturates a link.
@@ -66,7 +68,7 @@ pub struct StreamReport {
     pub counted: u32,
 }
 
-/// The reason why a stream does not yield the link's rate.
+/// The reason why a throughput test could not determine the link's rate.
 #[derive(Debug, thiserror::Error)]
 enum Inconclusive {
     #[error("too few packets arrived")]
@@ -291,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn stream_counts_round_trip() {
+    fn stream_statistics_survive_encoding() {
         let counted = Counted {
             datagrams: 5,
             micros: 1_000_000,

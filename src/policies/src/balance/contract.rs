@@ -13,7 +13,7 @@ use super::{
     find,
 };
 
-/// The quality-of-service target used in QEdgeProxy's evaluation.
+/// The quality-of-service target used in the QEdgeProxy paper's evaluation.
 pub(super) const QOS: Qos = Qos {
     within: Span::from_millis(80),
     at_least: 0.9,
@@ -87,7 +87,7 @@ impl<B: Balancer + ?Sized> Driven<B> {
         Some(picked.0)
     }
 
-    /// Picks `count` instances without completing any request.
+    /// Picks an instance for each of `count` requests, without completing any of them.
     pub(super) fn picks(&mut self, count: usize) -> Vec<u32> {
         (0..count)
             .map(|_| self.pick().expect("an instance"))
@@ -168,10 +168,11 @@ pub(super) enum Event {
     Remove(u32),
     Measured(u32, f64),
     Pick,
-    /// Completes a request: its relative position among those in flight, its latency and its
-    /// outcome.
+    /// Completes a request, given its relative position in the list of in-flight requests, its
+    /// latency and its outcome.
     End(f64, f64, Outcome),
-    /// Completes a request that was never picked, at an instance that may not exist.
+    /// Reports the completion of a request that the balancer never saw, on an instance that may not
+    /// exist.
     Foreign(u32, f64),
     Maintain,
     Pass(f64),
@@ -275,8 +276,8 @@ fn replay(policy: &Policy, given: &[(&str, &str)], events: &[Event]) -> Vec<Reac
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
 
-    /// For every policy and extreme parameter value: picks return a present instance whenever there
-    /// is one, weights cover exactly the present instances, and runs are deterministic.
+    /// For every policy and extreme parameter value: a pick returns an existing instance whenever
+    /// there is one, weights cover exactly the existing instances, and runs are deterministic.
     #[test]
     fn policies_keep_invariants(events in events(120)) {
         for policy in POLICIES {
@@ -301,7 +302,7 @@ const PREREQUISITES: [(&str, &str, (&str, &str)); 2] = [
 /// Parameters that only matter for values that random events never hit. They have their own tests.
 const TESTED_SEPARATELY: [(&str, &str); 1] = [("qedgeproxy", "exceeding")];
 
-/// Each declared parameter has an effect: its extremes differ for some sequence of events.
+/// For each parameter, its extreme values lead to different behaviour on some sequence of events.
 #[test]
 fn every_parameter_has_an_effect() {
     let mut runner = proptest::test_runner::TestRunner::deterministic();
@@ -346,7 +347,7 @@ fn every_parameter_has_an_effect() {
     }
 }
 
-/// Returns the picks of 30 balancers with identical knowledge, indexed as `[turn][balancer]`.
+/// Returns the picks of 30 balancers that have seen the same events, indexed as `[turn][balancer]`.
 fn turns_of_thirty(
     policy: &Policy,
     given: &[(&str, &str)],
@@ -375,7 +376,7 @@ fn serve(driven: &mut Driven, count: usize) {
     (0..count).for_each(|_| _ = driven.served_in(|_| 20.0));
 }
 
-/// Balancers with identical knowledge must not pick the same instance in the same turn.
+/// Balancers that have seen the same events must not all pick the same instance at the same time.
 #[test]
 fn balancers_do_not_synchronise() {
     let situations: [Situation; 5] = [

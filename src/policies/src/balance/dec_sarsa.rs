@@ -115,13 +115,13 @@ struct InstanceState {
     /// Moving average of the processing time in nanoseconds; 0 before the first completion.
     processing: f64,
     has_samples: bool,
-    /// Table index for the bins of `processing` and `rtt`.
+    /// Index into the action-value table for the discretised `processing` and `rtt`.
     cell: usize,
     /// Per-instance action values; empty if the table is shared.
     values: Vec<f64>,
 }
 
-/// The decision for a completed request and its reward, waiting to be learned from.
+/// The action taken for a completed request and its reward, kept until the next SARSA update.
 #[derive(Debug, Clone, Copy)]
 struct PendingUpdate {
     ticket: Ticket,
@@ -129,7 +129,7 @@ struct PendingUpdate {
     reward: f64,
 }
 
-/// Discretisation of observations into cells.
+/// Maps an instance's processing time and RTT to an index in the action-value table.
 #[derive(Debug, Clone, Copy)]
 struct Bins {
     processing: (Span, usize),
@@ -144,7 +144,7 @@ impl Bins {
         }
     }
 
-    /// Reads the width and the number of bins of one dimension.
+    /// Reads the bin width and bin count for one state dimension from the parameters.
     #[allow(clippy::cast_possible_truncation)]
     fn axis(parameters: &Parameters, width: &Definition, count: &Definition) -> (Span, usize) {
         (
@@ -178,7 +178,8 @@ struct DecSarsa {
     values: Vec<f64>,
     shared: bool,
     average: f64,
-    /// Instance and cell of each in-flight request. The cell may change before the request ends.
+    /// Instance and action-value index of each in-flight request. The instance's index may change
+    /// before the request ends.
     flights: Flights<(Ticket, usize)>,
     /// Updates from completed requests, applied at the next decision.
     pending: Vec<PendingUpdate>,
@@ -449,7 +450,8 @@ mod tests {
         if instance == 1 { 120.0 } else { 20.0 }
     }
 
-    /// One of two instances is always late. With either table, only exploration still picks it.
+    /// One of two instances always answers late. With shared or per-instance action values, it ends
+    /// up being picked only for exploration.
     #[test]
     fn learns_to_avoid_late_instance() {
         for table in ["shared", "own"] {

@@ -17,7 +17,7 @@ impl<T> Default for Flights<T> {
 }
 
 impl<T> Flights<T> {
-    /// Records a request that was just sent, along with its state `note`.
+    /// Records a request that was just sent, storing `note` as its state.
     pub fn leave(&mut self, request: RequestId, note: T) {
         self.0.insert(request, note);
     }

@@ -7,10 +7,11 @@
 use longhaul_core::statistics::interpolated;
 use longhaul_core::units::Span;
 
-/// Estimates the share of latencies `within` a bound, or returns `None` if there are no samples.
+/// Estimates the fraction of latencies that are at most `within`, or returns `None` if there are no
+/// samples.
 ///
-/// `ascending` holds the sorted samples in milliseconds. `min_bandwidth` is also the bandwidth used
-/// if all samples are equal.
+/// `ascending` holds the sorted samples in milliseconds. `min_bandwidth` is also the kernel
+/// bandwidth used if all samples are equal.
 pub(super) fn success(ascending: &[f64], within: Span, min_bandwidth: Span) -> Option<f64> {
     if ascending.is_empty() {
         return None;
@@ -23,7 +24,7 @@ pub(super) fn success(ascending: &[f64], within: Span, min_bandwidth: Span) -> O
     Some(below.sum::<f64>() / ascending.len() as f64)
 }
 
-/// Returns the bandwidth in milliseconds.
+/// Returns the kernel bandwidth (smoothing width) in milliseconds, by Silverman's rule.
 fn bandwidth(ascending: &[f64], min_bandwidth: f64) -> f64 {
     let n = ascending.len() as f64;
     let mean = ascending.iter().sum::<f64>() / n;

@@ -41,7 +41,7 @@ struct LeastOutstanding {
 enum Ties {
     Random(ChaCha8Rng),
     Lowest,
-    /// The search starts at index `from`, just after the previous pick.
+    /// Tied instances take turns: the search starts at index `from`, just after the previous pick.
     InTurn {
         from: usize,
         start: Start,

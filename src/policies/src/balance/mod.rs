@@ -39,13 +39,13 @@ pub struct InstanceId(pub u32);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub u64);
 
-/// A quality-of-service target: in any sliding `window`, at least the share `at_least` of each
-/// client's requests is answered in the time `within` (W, ρ and τ in QEdgeProxy).
+/// A quality-of-service target: in any sliding `window`, a fraction `at_least` of each client's
+/// requests must be answered within the latency `within` (W, ρ and τ in QEdgeProxy).
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Qos {
-    /// Maximum latency for a request to count as good, from sending it to the response (τ).
+    /// Latency limit (τ), measured from sending a request to receiving its response.
     pub within: Span,
-    /// Minimum share of good requests, from 0 to 1 (ρ).
+    /// Minimum fraction of requests that must meet the latency limit, from 0 to 1 (ρ).
     pub at_least: f64,
     /// Length of the sliding window (W).
     pub window: Span,
@@ -106,8 +106,8 @@ pub struct Questions {
 /// The caller reports added and removed instances, their RTTs and completed requests. Time never
 /// goes backwards.
 pub trait Balancer: Send {
-    /// Announces the name of an instance before it is added, for policies that report it
-    /// externally.
+    /// Tells the balancer an instance's name before it is added, for policies that pass names to an
+    /// external program.
     fn name(&mut self, _instance: InstanceId, _name: &str) {}
 
     /// Adds an instance. `rtt` is the round-trip time to its node, if known.

@@ -1,8 +1,9 @@
-//! Optimal shares, computed with complete information, and regret relative to them.
+//! Optimal traffic shares, computed with complete information, and regret relative to them.
 //!
-//! The QEdgeProxy paper rates learners by their loss relative to the optimal shares, equations (8)
-//! and (9), and assumes that some shares meet every balancer's target. [`best_shares`] finds these,
-//! or the shares that miss the target least, with a linear program over all balancers.
+//! The QEdgeProxy paper rates learning policies by their loss relative to the optimal shares,
+//! equations (8) and (9), and assumes that shares exist that meet every balancer's target.
+//! [`best_shares`] finds these, or the shares that miss the target least, with a linear program
+//! over all balancers.
 //!
 //! Congestion is modelled as a rate limit: below it, an instance is as slow as at the limit, and
 //! above it every request is late. The result is therefore achievable, but slightly conservative.
@@ -19,8 +20,8 @@ use super::Qos;
 #[derive(Debug, Clone, Copy, PartialEq, PartialOrd)]
 pub struct PerSecond(pub f64);
 
-/// Cost of a late request that exceeds the permitted share of late requests, relative to an
-/// ordinary late request.
+/// Weight in the objective of a late request beyond the fraction that the target permits, relative
+/// to an ordinary late request.
 const PRIORITY: f64 = 1000.0;
 
 /// An error for invalid input to the oracle.
@@ -58,11 +59,12 @@ impl ServiceTime {
         PerSecond(load / self.mean.as_secs_f64())
     }
 
-    /// Returns the share of requests that finish `within` the given time, including queueing, for
-    /// Poisson arrivals at a utilisation `load` below 1.
+    /// Returns the fraction of requests that finish `within` the given time, including queueing,
+    /// for Poisson arrivals at a utilisation `load` below 1.
     ///
-    /// A share `load` of requests waits, with an exponential distribution and the
-    /// Pollaczek–Khinchine mean: exact for exponential service times, an approximation for others.
+    /// A fraction `load` of the requests has to wait. The waiting time is modelled as exponential
+    /// with the Pollaczek–Khinchine mean, which is exact for exponential service times and an
+    /// approximation otherwise.
     pub fn done(&self, within: Span, load: f64) -> f64 {
         const CELLS: u32 = 512;
         let mean = self.mean.as_millis_f64();
@@ -105,8 +107,8 @@ impl ServiceTime {
     }
 }
 
-/// Returns the probability that each instance answers in time at utilisation `load` (μ, equation
-/// (5)).
+/// Returns the probability that each instance answers in time at utilisation `load` (μ in equation
+/// (5) of the QEdgeProxy paper).
 pub fn chances(qos: &Qos, rtts: &[Rtt], service: ServiceTime, load: f64) -> Vec<f64> {
     rtts.iter()
         .map(|rtt| match qos.within.saturating_sub((*rtt).into()) {
@@ -125,7 +127,7 @@ pub struct Demand {
     pub chances: Vec<f64>,
 }
 
-/// The optimal solution.
+/// The optimal distribution of requests over instances.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Best {
     /// Share of requests, indexed by balancer and instance. A row sums to less than 1 if the limits
@@ -235,8 +237,8 @@ pub fn best_alone(chances: &[f64]) -> Vec<f64> {
     shares
 }
 
-/// Returns the regret of one balancer in one step: one term of equation (8). Summing over steps and
-/// balancers gives equations (8) and (9).
+/// Returns the regret of one balancer in one time step: one term of equation (8) in the QEdgeProxy
+/// paper. Summing over steps and balancers gives equations (8) and (9).
 pub fn regret(best: &[f64], chosen: &[f64], chances: &[f64]) -> f64 {
     best.iter()
         .zip(chosen)
@@ -245,8 +247,8 @@ pub fn regret(best: &[f64], chosen: &[f64], chances: &[f64]) -> f64 {
         .sum()
 }
 
-/// Returns the largest change of a balancer's probabilities between two steps: one term of the
-/// variation budget, equation (10).
+/// Returns the largest change in a balancer's success probabilities between two time steps: one
+/// term of the variation budget, equation (10) in the QEdgeProxy paper.
 pub fn variation(before: &[f64], after: &[f64]) -> f64 {
     before
         .iter()

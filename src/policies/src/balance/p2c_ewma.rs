@@ -59,7 +59,8 @@ impl Load {
         }
     }
 
-    /// Returns the weight that the average still has at `now`.
+    /// Returns the factor by which the latency average has decayed between its last update and
+    /// `now`.
     fn decay_factor(&self, now: Moment, decay: Span) -> f64 {
         libm::exp(-(now.since(self.at).as_nanos() as f64) / decay.as_nanos() as f64)
     }
@@ -169,8 +170,8 @@ impl Balancer for P2cEwma {
         load.observe(now, latency, self.decay);
     }
 
-    /// Returns each instance's probability of being picked next. An instance wins its pairs with
-    /// costlier instances and half of those with equal ones.
+    /// Returns each instance's probability of being picked next. Of two drawn instances the cheaper
+    /// one wins, and each wins half the time if their costs are equal.
     fn weights(&self) -> Vec<(InstanceId, f64)> {
         let costs: Vec<f64> = self
             .instances
@@ -205,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn peak_applies_immediately_then_decays() {
+    fn latency_spike_raises_average_at_once_then_decays() {
         let decay = Span::from_secs(10);
         let ms = Moment::from_millis;
         let mut load = Load::new(ms(0), Span::from_millis(5));

@@ -1,8 +1,9 @@
-//! Proximity: random instances with a preference for near ones; the baseline *proxy-mity* of
+//! Proximity: picks instances at random, preferring near ones. This is the *proxy-mity* baseline by
 //! QEdgeProxy's authors.
 //!
-//! wᵢ = (1 − α)/N + α · e^(−lᵢ/s) / Σⱼ e^(−lⱼ/s), with round trips lᵢ of at least `floor` and the
-//! scale s. With `nearest`, all of α goes to the nearest instance instead, split equally on ties.
+//! wᵢ = (1 − α)/N + α · e^(−lᵢ/s) / Σⱼ e^(−lⱼ/s), with round-trip times lᵢ of at least `floor` and
+//! the scale s. With `nearest`, all of α goes to the nearest instance instead, split equally on
+//! ties.
 
 use rand_chacha::ChaCha8Rng;
 
@@ -66,7 +67,7 @@ pub(super) const POLICY: Policy = Policy {
 struct Proximity {
     /// The RTT in use for each instance, if known.
     instances: Roster<Option<Rtt>>,
-    /// Cumulative shares, by index.
+    /// Cumulative request shares by instance index, for weighted sampling.
     cumulative: Vec<f64>,
     rule: Rule,
     /// Update interval; `None` if the shares are fixed.
@@ -84,8 +85,8 @@ struct Rule {
 }
 
 impl Rule {
-    /// Returns the share of each instance. An instance with unknown RTT gets only the uniform part.
-    /// If no RTT is known, all shares are equal.
+    /// Returns each instance's share of the requests. An instance with unknown RTT gets only the
+    /// uniform term (1 − α)/N. If no RTT is known, all shares are equal.
     fn shares(self, rtts: &[Option<Rtt>]) -> Vec<f64> {
         let even = 1.0 / rtts.len() as f64;
         let Some(min_rtt) = rtts.iter().flatten().min().copied() else {
@@ -232,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn nearest_splits_ties_equally() {
+    fn equally_near_instances_get_equal_shares() {
         let mut driven = driven(
             &[("alpha", "1"), ("nearest", "true")],
             &[None, Some(9.0), Some(4.0), Some(4.0)],

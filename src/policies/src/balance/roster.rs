@@ -2,10 +2,10 @@
 
 use super::InstanceId;
 
-/// Instances with a state of type `T` each, sorted by ID.
+/// A list of instances, sorted by ID, that stores a value of type `T` for each instance.
 ///
-/// The lists are flat so that a decision scans memory sequentially. An index is valid until the
-/// next insertion or removal.
+/// IDs and values are kept in contiguous vectors, so that picking an instance scans memory
+/// sequentially. An index is valid until the next insertion or removal.
 ///
 /// ```
 /// use longhaul_policies::balance::{InstanceId, Roster};
@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn roster_stays_sorted_and_invalidates_tickets() {
+    fn stays_sorted_and_invalidates_handles_on_removal() {
         let mut roster = Roster::default();
         assert_eq!(
             [7, 3, 5].map(|id| roster.insert(InstanceId(id), id * 10)),

@@ -8,8 +8,9 @@ use longhaul_core::units::{Moment, Rtt};
 
 use super::{Balancer, InstanceId, Policy, RequestId, Setting};
 
-/// The first instance to pick. Balancers that start at the same instance and get requests at the
-/// same steady rate stay synchronised, so each instance gets the requests of all balancers at once.
+/// Parameter that selects the first instance to pick. Balancers that start at the same instance and
+/// get requests at the same steady rate stay synchronised, so each instance gets the requests of
+/// all balancers at once.
 pub(super) const START: Definition = Definition {
     name: "start",
     what: "first instance: the lowest number, or a random one",
@@ -17,8 +18,8 @@ pub(super) const START: Definition = Definition {
     default: Value::Choice("drawn"),
 };
 
-/// Draws a random starting index. The index is redrawn after an instance is added, because all
-/// balancers that knew only one instance are at the same index.
+/// Source of the random starting index. The index is redrawn after an instance is added, because
+/// balancers that knew only one instance would otherwise all be at the same index.
 #[derive(Debug, Default)]
 pub(super) struct Start {
     /// Generator for the starting index, or `None` to start at the lowest ID.

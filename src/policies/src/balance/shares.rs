@@ -1,4 +1,4 @@
-//! [`Shares`]: distributes requests in proportions that are decided elsewhere.
+//! [`Shares`]: distributes requests among instances in proportions that the caller sets.
 
 use rand_chacha::ChaCha8Rng;
 

@@ -38,10 +38,10 @@ impl Swrr {
 
     /// Sets one share per entry. A positive share gets a weight of at least 1.
     ///
-    /// An entry with a positive weight before and after keeps its current value, so picks stay
-    /// smooth across updates. An entry that gains a weight starts at a random phase. The current
-    /// values of the kept entries are re-centred on 0, which preserves their order and keeps new
-    /// entries from waiting longer than their weight demands.
+    /// An entry whose weight stays positive keeps its running counter, so picks stay evenly spaced
+    /// across updates. An entry whose weight was 0 gets a random counter. The kept counters are
+    /// re-centred on 0, which preserves their order and keeps new entries from waiting longer than
+    /// their weight demands.
     pub(super) fn set(&mut self, shares: impl Iterator<Item = f64> + Clone, rng: &mut ChaCha8Rng) {
         let new_weights = shares.map(to_weight);
         let mut kept = 0;
@@ -81,8 +81,8 @@ impl Swrr {
             .map(move |weight| *weight as f64 / total)
     }
 
-    /// Picks the next index, or returns `None` if no entry has a weight. Ties go to the lowest
-    /// index; random phases keep them rare.
+    /// Picks the next index, or returns `None` if all weights are 0. Ties go to the lowest index;
+    /// random initial counters keep them rare.
     pub(super) fn next(&mut self) -> Option<usize> {
         let mut max = i64::MIN;
         let mut turn = usize::MAX;
@@ -98,8 +98,8 @@ impl Swrr {
     }
 }
 
-/// Draws a random initial value for an entry. Between two picks of an entry, its value rises by
-/// `total`, in a range centred on 0.
+/// Draws a random initial value for an entry's running counter. Between two picks of an entry, its
+/// counter rises by `total`, in a range centred on 0.
 #[allow(clippy::cast_possible_truncation)]
 fn phase(total: i64, rng: &mut ChaCha8Rng) -> i64 {
     ((0.5 - unit_interval(rng)) * total as f64) as i64
@@ -180,8 +180,8 @@ mod tests {
     }
 
     proptest! {
-        /// Each entry gets its share of any run of picks, with a bounded error. Entries that are
-        /// toggled hundreds of times accumulate no debt.
+        /// Each entry gets its share of any sequence of picks, with a bounded error. The error does
+        /// not grow when entries are disabled and enabled hundreds of times.
         #[test]
         fn picks_are_proportional_to_weights(weights in prop::collection::vec(1u32..1000, 1..8), flicker in 0usize..300) {
             let shares: Vec<f64> = weights.iter().map(|weight| f64::from(*weight)).collect();

@@ -1,5 +1,6 @@
-//! Finds the path with the lowest emission within a latency bound, using a label-setting algorithm.
-//! It is exact, because only the last replica and the accumulated latency matter.
+//! Finds the path with the lowest carbon emission within a latency bound, using a label-setting
+//! algorithm. It is exact, because later hops depend only on the last replica and the accumulated
+//! latency.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +13,7 @@ struct Label {
     emission: f64,
     /// Index of the previous label in the list of all labels.
     parent: usize,
-    /// Index of the replica within its hop.
+    /// Index of the replica among the candidates for its hop.
     index: usize,
 }
 
@@ -81,7 +82,8 @@ fn keep_undominated<T>(paths: &mut Vec<T>, label: impl Fn(&T) -> Label) {
     });
 }
 
-/// Keeps the undominated labels of each region, since its replicas are equivalent for later hops.
+/// Keeps only the Pareto-optimal partial paths that end in each region, since a region's replicas
+/// are equivalent for later hops.
 fn merge_by_region(all: &[Label], ends: Vec<(usize, usize)>) -> Vec<(usize, usize)> {
     let mut regions: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
     for (end, region) in ends {

@@ -22,7 +22,7 @@ pub struct Policy {
     pub name: &'static str,
     /// Description in one sentence.
     pub what: &'static str,
-    /// Parameters of both the selection rule and the scheduler or sidecars.
+    /// Parameters of the policy, including those of the central scheduler or sidecars that run it.
     pub parameters: &'static [Definition],
     /// Returns the component that makes the decisions, as configured by the parameters.
     pub place: fn(&Parameters) -> Place,
@@ -68,7 +68,7 @@ pub trait Chooser {
 pub struct Seen {
     /// Estimated fraction of the replica's capacity that is in use.
     pub load: f64,
-    /// Latency relative to the highest latency.
+    /// Latency to the replica, as a fraction of the highest latency.
     pub latency: f64,
     /// Carbon intensity relative to the highest intensity.
     pub carbon: f64,

@@ -1,4 +1,5 @@
-//! [`Place`]: where replicas are chosen, and how long a decision takes.
+//! [`Place`]: whether a central scheduler or sidecars choose replicas, and how long a decision
+//! takes.
 
 use crate::parameters::{Definition, Kind, Parameters, Value};
 use longhaul_core::units::Span;
@@ -30,9 +31,9 @@ pub struct Central {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Solver {
     Assumed,
-    /// Measured with [`labels`](super::labels).
+    /// The measured running time of the [`labels`](super::labels) solver.
     Labels,
-    /// Measured with [`milp`](super::milp).
+    /// The measured running time of the [`milp`](super::milp) solver.
     Milp,
 }
 
@@ -42,9 +43,11 @@ pub struct Sidecars {
     pub takes: Span,
     /// True if the duration is measured by running the policy.
     pub is_measured: bool,
-    /// Interval between refreshes of all loads; zero if loads are always current.
+    /// Interval at which a sidecar refreshes its view of the replicas' loads; zero if the view is
+    /// always current.
     pub refresh: Span,
-    /// True if a sidecar adds its own requests since the last refresh to the loads.
+    /// True if a sidecar adds the requests that it has sent since the last refresh to its load
+    /// estimates.
     pub counts_own: bool,
 }
 

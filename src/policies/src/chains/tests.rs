@@ -1,4 +1,4 @@
-//! Tests of the choosers, and of the solvers against exhaustive search.
+//! Tests of the replica selection policies, and of the solvers against exhaustive search.
 
 use proptest::prelude::*;
 

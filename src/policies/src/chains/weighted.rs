@@ -69,8 +69,8 @@ const TOLERANCE: f64 = 1e-12;
 const FULL: f64 = 1.0 - 1e-9;
 
 impl Chooser for Weighted {
-    /// Ignores full replicas unless all are full. Ties are broken randomly, so that choosers with
-    /// the same view do not herd.
+    /// Ignores full replicas unless all are full. Ties are broken randomly, so that sidecars with
+    /// the same load data do not all pick the same replica.
     fn choose(&mut self, replicas: &[Seen], draw: Draw) -> usize {
         let has_capacity = replicas.iter().any(|replica| replica.load < FULL);
         let mut best = 0;

@@ -10,13 +10,13 @@ use super::{ParameterError, Value};
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Kind {
     Flag,
-    /// A whole number between two bounds.
+    /// An integer between two inclusive bounds.
     Count(u64, u64),
     /// A number between two bounds.
     Number(f64, f64),
     /// A duration between two bounds.
     Time(Span, Span),
-    /// One of these words.
+    /// One of a fixed list of keywords.
     Choice(&'static [&'static str]),
 }
 

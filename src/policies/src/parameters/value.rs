@@ -11,7 +11,7 @@ pub enum Value {
     Flag(bool),
     /// A whole number.
     Count(u64),
-    /// A number without a unit: a share, an exponent, a weight.
+    /// A dimensionless number, such as a fraction, an exponent or a weight.
     Number(f64),
     Time(Span),
     /// One of the parameter's predefined choices.

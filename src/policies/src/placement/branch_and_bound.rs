@@ -15,9 +15,10 @@ use super::{
 /// Maximum number of services, because the recursion is one level deep per service.
 const MAX_SERVICES: usize = 500;
 
-/// The search is abandoned unless the explored fraction of the tree grows by the factor
-/// `MIN_PROGRESS` between two checkpoints, at 1/64 and 1/16 of the step budget. In searches that
-/// finish, the fraction grows by half in that time, while it stalls for larger problems.
+/// Divisor of the step budget that gives the first progress check. The search is abandoned unless
+/// the explored fraction of the tree grows by the factor `MIN_PROGRESS` between 1/64 and 1/16 of
+/// the budget. In searches that finish, the fraction grows by half in that time, while it stalls
+/// for larger problems.
 const FIRST_CHECKPOINT: u64 = 64;
 const SECOND_CHECKPOINT: u64 = 16;
 const MIN_PROGRESS: f64 = 1.001;
@@ -47,8 +48,8 @@ pub(super) fn prove_within_reach(
     explore(problem, placement, steps, Some(checkpoints), time_up)
 }
 
-/// Explores the search tree. Stops early if it stalls between the two `checkpoints`, which are
-/// given as remaining steps.
+/// Explores the search tree. Stops early if it makes too little progress between the two
+/// `checkpoints`, which are given as numbers of remaining steps.
 fn explore(
     problem: &Problem,
     placement: Placement,
@@ -144,7 +145,8 @@ struct Tree<'a> {
     bounds: Vec<Cheapest>,
     /// Previous lower bounds, restored when backtracking.
     replaced: Vec<(ServiceIndex, Cheapest)>,
-    /// Stack of the branches at all depths up to the current one, as added traffic cost and node.
+    /// Stack of the branches at all depths up to the current one, each as (added traffic cost,
+    /// node).
     branches: Vec<(f64, NodeIndex)>,
     /// Nodes of placed services; arbitrary for the others.
     nodes: Vec<NodeIndex>,
@@ -158,7 +160,7 @@ struct Tree<'a> {
     checkpoints: Option<[u64; 2]>,
     /// Fraction of the tree that is explored or pruned, weighting sibling branches equally.
     done: f64,
-    /// Value of `done` at the first checkpoint.
+    /// Fraction of the tree that was explored at the first progress check.
     done_before: f64,
     time_up: TimeUp<'a>,
 }
@@ -221,10 +223,11 @@ impl Tree<'_> {
         true
     }
 
-    /// Pushes the branches of a service, the cheapest first.
+    /// Pushes a branch for each candidate node of a service, cheapest first.
     ///
     /// Most nodes are pruned by traffic cost alone, before sorting and updating loads. This
-    /// requires a feasible incumbent, since an infeasible one can lose to a costlier placement.
+    /// requires the best placement so far to be feasible, since an infeasible one can lose to a
+    /// costlier placement.
     fn branch(&mut self, service: ServiceIndex, traffic: f64, rest: f64) {
         let first = self.branches.len();
         let limit = if self.best_rank.is_allowed() {
@@ -264,8 +267,8 @@ impl Tree<'_> {
         self.problem.objective().rank(&valuation)
     }
 
-    /// Returns a lower bound for the cost of an unplaced service. With a feasible incumbent, only
-    /// nodes with enough capacity count, since loads only grow.
+    /// Returns a lower bound for the cost of an unplaced service. If the best placement so far is
+    /// feasible, only nodes with enough capacity are considered, since loads only grow.
     fn cheapest(&self, service: ServiceIndex) -> Cheapest {
         let mut cheapest = (f64::INFINITY, None);
         for (node, cost) in self.rows[service].iter().enumerate() {
@@ -303,8 +306,8 @@ impl Tree<'_> {
         self.bounds[service] = self.cheapest(service);
     }
 
-    /// Adds the cost of traffic with `service` on `node` to the rows of its peers, or subtracts it
-    /// if `sign` is -1.
+    /// Adds the cost of traffic with `service` on `node` to its peers' per-node costs (`rows`), or
+    /// subtracts it if `sign` is -1.
     fn update_rows(&mut self, service: ServiceIndex, node: NodeIndex, sign: f64) {
         let to = self.problem.delays_to(node);
         let from = self.problem.delays_from(node);

@@ -2,7 +2,7 @@
 
 use super::draft::{Draft, MAX_SERVICES};
 
-/// An error in a problem draft.
+/// An error found while validating a placement problem.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProblemError {
     #[error("there is no node to place services on")]

@@ -153,7 +153,7 @@ pub(super) fn random_placement(problem: &Problem, rng: &mut ChaCha8Rng) -> Place
     Placement::new(nodes.collect())
 }
 
-/// Evaluates equations (1) and (2) directly from the draft.
+/// Evaluates equations (1) and (2) of the TraDE paper directly from the problem's input.
 pub(super) fn brute_force(problem: &Problem, placement: &Placement) -> Valuation {
     let draft = problem.draft();
     let nodes = draft.hosts.len();
@@ -194,7 +194,7 @@ fn is_close(a: f64, b: f64) -> bool {
     (a - b).abs() <= 1e-9 * (1.0 + a.abs())
 }
 
-/// Compares two valuations, up to rounding.
+/// Returns `true` if two valuations are equal up to rounding errors.
 pub(super) fn same(a: &Valuation, b: &Valuation) -> bool {
     is_close(a.traffic.as_kb_ms(), b.traffic.as_kb_ms())
         && is_close(a.excess, b.excess)

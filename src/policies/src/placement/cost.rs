@@ -9,8 +9,8 @@ use serde::Serialize;
 /// use a relative tolerance of 10⁻¹² instead.
 const TOLERANCE: f64 = 1e-9;
 
-/// Traffic multiplied by one-way delay. The unit is kilobytes (1,000 bytes) per traffic window,
-/// times milliseconds.
+/// Traffic multiplied by one-way delay, in KB·ms. Traffic is the number of kilobytes (1,000 bytes)
+/// per observation window.
 #[derive(Debug, Clone, Copy, PartialEq, PartialOrd, Default, Serialize)]
 #[serde(transparent)]
 pub struct Cost(f64);
@@ -77,8 +77,8 @@ pub enum Overload {
     /// Overload is a violation: less overload always ranks better, whatever the cost. This is the
     /// default.
     Forbidden,
-    /// Each missing unit of a resource adds this cost (F in TraDE: 10,000 per core). Savings in
-    /// traffic can then outweigh an overload, as in the paper's own example.
+    /// Each unit of demand beyond a node's capacity adds this cost (F in the TraDE paper: 10,000
+    /// per core). Savings in traffic can then outweigh an overload, as in the paper's own example.
     Priced(Cost),
 }
 
@@ -93,7 +93,7 @@ pub struct Objective {
 }
 
 impl Default for Objective {
-    /// Enforces capacities and makes moves free.
+    /// Returns an objective in which capacities are hard limits and moves cost nothing.
     fn default() -> Self {
         Self {
             overload: Overload::Forbidden,
@@ -108,19 +108,20 @@ impl Default for Objective {
 pub struct Valuation {
     /// Traffic times delay: equation (1) of the TraDE paper, applied to each direction separately.
     pub traffic: Cost,
-    /// Demand beyond capacity, summed over all nodes and resources, in resource units (equation
-    /// (2)).
+    /// Demand beyond capacity, summed over all nodes and resources, in resource units (equation (2)
+    /// of the TraDE paper).
     pub excess: f64,
     /// Number of services that leave their current node.
     pub moves: usize,
 }
 
-/// Rank of a placement: smaller is better, and violations count before cost.
+/// Sort key of a placement, where smaller is better. Constraint violations are compared first, then
+/// cost.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Rank {
     /// Constraint violation: overload in resource units plus moves beyond the limit. 0 if feasible.
     pub violation: f64,
-    /// Cost of traffic, moves and priced overload.
+    /// Total cost of traffic, moves and any overload penalty.
     pub cost: Cost,
 }
 
@@ -142,8 +143,8 @@ impl Rank {
                 && self.cost.0 < other.cost.0 - margin)
     }
 
-    /// Returns `true` if capacities and the move limit are respected. Priced overload is not a
-    /// violation.
+    /// Returns `true` if capacities and the move limit are respected. With [`Overload::Priced`],
+    /// overload is not a violation.
     pub fn is_allowed(self) -> bool {
         self.violation <= TOLERANCE
     }
@@ -180,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn violations_outrank_cost() {
+    fn violations_are_compared_before_cost() {
         let hard = Objective::default();
         let few = Objective {
             max_moves: Some(2),
@@ -199,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn traffic_savings_can_outweigh_priced_overload() {
+    fn traffic_savings_can_outweigh_overload_penalty() {
         let priced = Objective {
             overload: Overload::Priced(Cost::from_kb_ms(10_000.0)),
             ..Objective::default()

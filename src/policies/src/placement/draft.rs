@@ -15,8 +15,8 @@ pub const MAX_SERVICES: usize = 100_000;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Resource {
     pub name: String,
-    /// Unit in which shortages of different resources are summed, such as 1000 for CPU in
-    /// millicores.
+    /// Amount that counts as one unit when shortages of different resources are summed, such as
+    /// 1000 for CPU in millicores.
     pub unit: u64,
 }
 
@@ -29,8 +29,8 @@ pub struct Service {
     pub allowed: Option<Vec<NodeIndex>>,
     /// Current node; `None` for a new service.
     pub current: Option<NodeIndex>,
-    /// Group of services that belong together, for policies that score by group (G(p) of the
-    /// network-aware scheduler plug-ins).
+    /// ID of the service's group, for policies that keep a group's services close together (G(p) in
+    /// the network-aware scheduler plug-ins).
     pub group: u32,
 }
 
@@ -45,7 +45,8 @@ pub struct Host {
     pub used: Vec<u64>,
 }
 
-/// Traffic between two services within the window: requests one way, responses the other.
+/// Traffic between two services during the observation window: requests one way, responses the
+/// other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Edge {
     /// Upstream service, which sends requests.
@@ -58,7 +59,7 @@ pub struct Edge {
     pub response: u64,
 }
 
-/// Weights of the two directions of an edge (`wf` and `wb`).
+/// Weights of request and response traffic in the cost (`wf` and `wb`).
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Weights {
     pub request: f64,
@@ -66,8 +67,8 @@ pub struct Weights {
 }
 
 impl Default for Weights {
-    /// Returns a weight of ½ for both directions. With symmetric delays, this gives equation (1) of
-    /// the TraDE paper applied to the stress of equation (3).
+    /// Returns a weight of ½ for both directions. With symmetric delays, this gives the cost in
+    /// equation (1) of the TraDE paper, with traffic ("stress") as in its equation (3).
     fn default() -> Self {
         Self {
             request: 0.5,

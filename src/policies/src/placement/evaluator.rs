@@ -1,11 +1,12 @@
-//! [`Evaluator`]: incremental evaluation of a placement. A move takes O(links of the service).
+//! [`Evaluator`]: incremental evaluation of a placement. A move takes time linear in the service's
+//! number of peers.
 
 use longhaul_core::topology::NodeIndex;
 
 use super::problem::{Problem, ServiceIndex};
 use super::{Cost, Loads, Placement, Rank, Valuation};
 
-/// A mutable placement with an incrementally updated valuation.
+/// A mutable placement whose traffic cost, overload and move count are updated incrementally.
 #[derive(Debug, Clone)]
 pub struct Evaluator<'a> {
     problem: &'a Problem,
@@ -64,7 +65,7 @@ impl<'a> Evaluator<'a> {
         self.placement.node(service)
     }
 
-    /// Returns the valuation of the current placement.
+    /// Returns the traffic cost, overload and move count of the current placement.
     pub fn valuation(&self) -> Valuation {
         Valuation {
             traffic: Cost::from_kb_ms(self.traffic),
@@ -155,7 +156,7 @@ impl<'a> Evaluator<'a> {
         }
     }
 
-    /// Returns the valuation that moving `service` to `to` would give.
+    /// Returns the traffic cost, overload and move count that moving `service` to `to` would give.
     pub fn valuation_after(&self, service: ServiceIndex, to: NodeIndex) -> Valuation {
         let from = self.node(service);
         if from == to {

@@ -1,12 +1,13 @@
 //! Explains a placement: the gain of each move, why each service is on its node, and which
-//! resources are short.
+//! resources are insufficient.
 
 use longhaul_core::topology::NodeIndex;
 
 use super::problem::{Problem, ServiceIndex};
 use super::{Cost, Evaluator, Loads, Overload, Placement};
 
-/// One move towards a placement. [`moves`] orders them greedily by gain.
+/// One of the moves that lead from the current placement to a new one. [`moves`] orders them
+/// greedily by cost reduction.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Move {
     pub service: ServiceIndex,
@@ -117,8 +118,8 @@ pub fn reason(evaluator: &Evaluator<'_>, service: ServiceIndex) -> Reason {
     }
 }
 
-/// Returns the resource that `node` is shortest of for running `service`, compared in resource
-/// units, and the missing amount.
+/// Returns the resource that `node` lacks most for running `service`, and the missing amount.
+/// Resources are compared in their own units.
 fn largest_shortage(
     loads: &Loads<'_>,
     problem: &Problem,
@@ -148,8 +149,8 @@ pub enum Shortage {
     Node(NodeIndex, usize, u64),
 }
 
-/// Returns the shortages that no placement can avoid, judging by sums alone. Empty if a feasible
-/// placement may exist.
+/// Returns the shortages that no placement can avoid, found by comparing demands with capacities
+/// without searching. Empty if a feasible placement may exist.
 pub fn shortages(problem: &Problem) -> Vec<Shortage> {
     let services = 0..problem.services().len();
     let mut found = Vec::new();
@@ -193,7 +194,7 @@ pub fn overloads(problem: &Problem, placement: &Placement) -> Vec<Shortage> {
     found
 }
 
-/// Returns `true` if a placement is feasible. Commands exit with 0 if it is.
+/// Returns `true` if a placement is feasible. This decides whether commands exit with status 0.
 pub fn is_allowed(problem: &Problem, placement: &Placement) -> bool {
     let evaluator = Evaluator::new(problem, placement.clone());
     let forbidden = problem.objective().overload == Overload::Forbidden;
@@ -248,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn reason_explains_each_service() {
+    fn each_service_gets_a_reason_for_its_node() {
         let problem = Problem::new(draft()).expect("a problem");
         let evaluator = Evaluator::new(&problem, problem.current().expect("all run"));
         // Two services demand 600 each of a capacity of 1000, so 200 are missing.

@@ -8,7 +8,7 @@ use longhaul_core::units::Delay;
 use super::problem::{Draft, Edge, Host, Resource, Service, ServiceIndex};
 use longhaul_core::random::{below, unit_interval};
 
-/// Shape of a random problem.
+/// Size and density parameters of a random placement problem.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Shape {
     pub services: usize,
@@ -17,7 +17,7 @@ pub struct Shape {
     pub application: usize,
     /// Approximate number of edges per service.
     pub edges: f64,
-    /// Share of the total capacity that is requested, 0 to 1.
+    /// Fraction of the total capacity that the services request, from 0 to 1.
     pub fill: f64,
 }
 

@@ -101,7 +101,8 @@ pub(super) fn service(name: &str, cpu: u64, current: Option<usize>) -> Service {
     }
 }
 
-/// Weights for equation (1) as published: stress from u to v times the delay from u to v.
+/// Weights for equation (1) of the TraDE paper as published: traffic from u to v times the delay
+/// from u to v.
 pub(super) const ONE_WAY: Weights = Weights {
     request: 1.0,
     response: 0.0,
@@ -114,8 +115,8 @@ fn service_index(name: &str) -> usize {
         .expect("a service")
 }
 
-/// Returns the social network example: P₀(i) = i mod 9, requests of 150m (compose-post 300m), and
-/// `free` millicores on each node.
+/// Returns the social network example. Service i starts on node i mod 9 and requests 150 millicores
+/// (compose-post 300), and each node has `free` millicores.
 pub(super) fn social(round_trips: bool, free: u64, objective: Objective) -> Problem {
     let mut services = Vec::new();
     for (i, name) in SERVICES.iter().enumerate() {

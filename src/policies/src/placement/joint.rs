@@ -5,8 +5,7 @@ use longhaul_core::topology::NodeIndex;
 use super::problem::{Problem, ServiceIndex};
 use super::{Cost, Evaluator, Rank, Valuation};
 
-/// Valuations of a placement for every pair of nodes of two services, with all other services
-/// fixed.
+/// Precomputed costs of placing two services on any pair of nodes, with all other services fixed.
 #[derive(Debug)]
 pub(super) struct Joint<'a> {
     problem: &'a Problem,
@@ -14,15 +13,15 @@ pub(super) struct Joint<'a> {
     second: Side,
     /// Weighted kilobytes from the first service to the second, and back.
     traffic: (f64, f64),
-    /// Added excess in resource units if both services are on the same node, by node.
+    /// For each node, the overload that is added if both services run on it, in resource units.
     excess: Vec<f64>,
-    /// Valuation of the placement without the two services.
+    /// Traffic cost, overload and move count of the placement without the two services.
     rest: Valuation,
     /// Lowest traffic cost of the second service over all nodes.
     min_second_traffic: f64,
 }
 
-/// Traffic cost and added excess of one of the two services, by node.
+/// Traffic cost and added overload of one of the two services, for each node.
 #[derive(Debug)]
 struct Side {
     service: ServiceIndex,
@@ -124,7 +123,7 @@ impl<'a> Joint<'a> {
     }
 
     /// Returns `true` if a lower bound shows that no placement with the first service on node
-    /// `first` beats `now`. May return `false` even if none does.
+    /// `first` beats the rank `now`. A result of `false` proves nothing.
     pub(super) fn is_hopeless(&self, first: NodeIndex, now: Rank) -> bool {
         let bound = Valuation {
             traffic: self.rest.traffic

@@ -44,7 +44,8 @@ pub(super) fn ties(setting: Setting) -> Ties {
     }
 }
 
-/// Kubernetes' default scorer: the mean of both plug-ins, from 0 to 100.
+/// Kubernetes' default scorer: the mean of the `LeastAllocated` and `BalancedAllocation` scores,
+/// from 0 to 100.
 #[derive(Debug)]
 pub struct Kubernetes;
 
@@ -94,8 +95,8 @@ fn scoring_demand(problem: &Problem, service: ServiceIndex) -> impl Iterator<Ite
         })
 }
 
-/// Returns the mean free share of the resources in whole percent, given `(requested, capacity)`
-/// pairs.
+/// Returns the mean free fraction of the resources as a whole percentage, given `(requested,
+/// capacity)` pairs.
 fn least_allocated(shares: &[(u64, u64)]) -> u64 {
     let total: u64 = shares
         .iter()
@@ -107,7 +108,7 @@ fn least_allocated(shares: &[(u64, u64)]) -> u64 {
     total / (shares.len() as u64).max(1)
 }
 
-/// Returns 100 minus the standard deviation of the used shares, in percent.
+/// Returns 100 minus the standard deviation of the resources' utilisation percentages.
 fn balanced(shares: &[(u64, u64)]) -> f64 {
     let used: Vec<f64> = shares
         .iter()

@@ -85,8 +85,8 @@ impl<'a> Loads<'a> {
         }
     }
 
-    /// Returns the total shortage over all nodes in resource units: the sum in the penalty of
-    /// equation (2).
+    /// Returns the total overload of all nodes in resource units: the sum in the penalty term of
+    /// equation (2) of the TraDE paper.
     pub fn excess(&self) -> f64 {
         self.in_units(|index| self.missing[index])
     }
@@ -104,7 +104,8 @@ impl<'a> Loads<'a> {
         })
     }
 
-    /// Returns how much the excess would grow if `demand` were added to a node, in resource units.
+    /// Returns how much the total overload would grow if `demand` were added to a node, in resource
+    /// units.
     pub(super) fn excess_added(&self, node: NodeIndex, demand: &[u64]) -> f64 {
         let asked = self.asked(node);
         self.in_units(|index| {

@@ -79,7 +79,7 @@ impl Scorer for TrafficScorer {
     }
 }
 
-/// The original variant, which schedules all services in turn.
+/// The original `NetMARKS` algorithm, which schedules all services in turn.
 #[derive(Debug)]
 struct NetMarks {
     rounds: u64,
@@ -133,7 +133,8 @@ fn reschedule(cluster: &mut Cluster<'_>, service: ServiceIndex) {
     }
 }
 
-/// The baseline variant, which moves only the service with the most outgoing traffic.
+/// The `NetMARKS` baseline from the TraDE paper, which moves only the service with the most
+/// outgoing traffic.
 #[derive(Debug)]
 struct OneService;
 

@@ -23,7 +23,7 @@ const WORKERS: Definition = Definition {
     default: Value::Count(DEFAULT_WORKERS as u64),
 };
 
-/// Default number of slices.
+/// Default number of workers, each of which optimises one slice of the service pairs.
 const DEFAULT_WORKERS: usize = 4;
 
 pub(super) const POLICY: Policy = Policy {
@@ -40,7 +40,7 @@ pub(super) const POLICY: Policy = Policy {
 /// The parallel greedy algorithm.
 #[derive(Debug, Clone, Copy)]
 pub struct Pga {
-    /// Number of slices that the pairs are cut into.
+    /// Number of workers, each of which optimises one slice of the service pairs.
     pub workers: usize,
 }
 
@@ -68,8 +68,8 @@ impl Placer for Pga {
 }
 
 impl Pga {
-    /// Runs the algorithm from `start` (P0). The result counts the rounds, including the last one,
-    /// which finds no improvement.
+    /// Runs the algorithm from the placement `start` (P0 in the paper). The result includes the
+    /// number of rounds, counting the last one, which finds no improvement.
     pub fn improve(self, problem: &Problem, start: Placement, time_up: TimeUp<'_>) -> Placed {
         self.improve_with_progress(problem, start, time_up, IGNORE_PROGRESS)
     }
@@ -112,8 +112,8 @@ impl Pga {
 /// An upstream and a downstream service.
 type Pair = (ServiceIndex, ServiceIndex);
 
-/// Returns the communicating pairs by descending traffic, then by index (algorithm 2). Each
-/// direction is a separate pair.
+/// Returns the communicating service pairs by descending traffic, then by index (algorithm 2 of the
+/// TraDE paper). Each direction is a separate pair.
 pub(super) fn sorted_pairs(problem: &Problem) -> Vec<Pair> {
     let mut stress = std::collections::BTreeMap::<Pair, u64>::new();
     for edge in problem.edges() {
@@ -127,7 +127,8 @@ pub(super) fn sorted_pairs(problem: &Problem) -> Vec<Pair> {
     pairs.into_iter().map(|(pair, _)| pair).collect()
 }
 
-/// Improves the pairs of one slice repeatedly until none can be improved.
+/// Repeatedly moves the service pairs of one worker's slice to better nodes, until none can be
+/// improved.
 fn run_worker<'a>(
     slice: &[Pair],
     mut evaluator: Evaluator<'a>,
@@ -183,8 +184,8 @@ mod tests {
     use crate::placement::problem::Edge;
     use crate::placement::{Cost, NO_DEADLINE, Objective, Overload};
 
-    /// Runs one row of the golden table and returns the cost, rounds and overload. `free` is in
-    /// millicores and `price` is the penalty F per core.
+    /// Runs one case of the reference results and returns the cost, rounds and overload. `free` is
+    /// in millicores and `price` is the overload penalty F per core.
     fn run(round_trips: bool, free: u64, price: f64, workers: usize) -> (f64, u64, f64) {
         let objective = Objective {
             overload: Overload::Priced(Cost::from_kb_ms(price)),
@@ -232,8 +233,8 @@ mod tests {
         }
     }
 
-    /// With the paper's penalty F, the result overloads a node. Only the excess reveals the
-    /// overload.
+    /// With the paper's overload penalty F, the result overloads a node. Only the `excess` field
+    /// reveals this.
     #[test]
     fn paper_penalty_allows_overload() {
         let (cost, _, excess) = run(true, 1000, 1e4, 1);
@@ -250,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn result_depends_on_workers_not_threads() {
+    fn result_depends_on_worker_count_not_thread_count() {
         let problem = social(true, 1000, Objective::default());
         for workers in [1, 4, 8, 32] {
             assert_eq!(

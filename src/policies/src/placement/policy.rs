@@ -53,15 +53,15 @@ pub const IGNORE_PROGRESS: OnProgress<'static> = &|_| ();
 /// Result of a policy.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Placed {
-    /// The placement. It respects allowed nodes but may exceed capacities; its valuation shows
-    /// whether it does.
+    /// The placement. It uses only allowed nodes but may exceed capacities; evaluate it to find
+    /// out.
     pub placement: Placement,
     /// True if the placement is proven optimal.
     pub proven: bool,
     /// Number of rounds, perturbations, ants or search-tree nodes used, depending on the policy.
     pub tried: u64,
-    /// Number of services placed by a fallback rule, because the problem was too large or the time
-    /// was up.
+    /// Number of services placed by a fallback rule, because the problem was too large or the
+    /// deadline had passed.
     pub makeshift: usize,
 }
 

@@ -21,9 +21,10 @@ pub struct Link {
 /// A validated placement problem. Services and nodes are identified by index.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Problem {
-    /// The input draft. A derived problem shares the draft of the problem it was derived from.
+    /// The input that the problem was built from. A subproblem created by the search shares the
+    /// input of its parent.
     draft: Arc<Draft>,
-    /// Services and edges of a derived problem, which replace those of the input.
+    /// Services and edges of a subproblem created by the search, which replace those of the input.
     derived: Option<Derived>,
     nodes: usize,
     resource_count: usize,
@@ -44,7 +45,7 @@ pub struct Problem {
     pulls: Vec<f64>,
 }
 
-/// Services and edges derived from another problem.
+/// The services and edges of a subproblem created by the search.
 #[derive(Debug, Clone, PartialEq)]
 struct Derived {
     services: Vec<Service>,
@@ -54,8 +55,8 @@ struct Derived {
 /// One-way delays in milliseconds.
 #[derive(Debug, PartialEq)]
 struct Delays {
-    /// The delay matrix in row-major order. `back` is its transpose, so that both kinds of scan are
-    /// sequential.
+    /// The delay matrix in row-major order. `back` is its transpose, so that both rows and columns
+    /// can be scanned sequentially.
     there: Vec<f64>,
     back: Vec<f64>,
     longest: f64,
@@ -112,8 +113,8 @@ impl Problem {
     /// Derives a problem with other services and traffic on the same nodes, without validating it.
     ///
     /// `demands` is indexed by service and resource and overrides the services' own demands.
-    /// `pulls` is as in [`with_nodes`](Self::with_nodes). Everything else is shared, because the
-    /// search derives many problems.
+    /// `pulls` is the cost of external traffic, as in [`with_nodes`](Self::with_nodes). All other
+    /// data is shared rather than copied, because the search derives many problems.
     pub(super) fn with_services(
         &self,
         services: Vec<Service>,
@@ -132,7 +133,8 @@ impl Problem {
     }
 
     /// Like [`with_services`](Self::with_services), but on a subset of the nodes. `pulls` holds the
-    /// cost of traffic with the outside, by service and node, in kilobytes times milliseconds.
+    /// cost of traffic with services outside the subproblem, by service and node, in kilobytes
+    /// times milliseconds.
     pub(super) fn with_nodes(
         &self,
         nodes: &[NodeIndex],
@@ -224,7 +226,7 @@ impl Problem {
         }
     }
 
-    /// Returns the edges as given.
+    /// Returns the edges as given in the input, without merging or weighting.
     pub fn edges(&self) -> &[Edge] {
         match &self.derived {
             Some(derived) => &derived.edges,
@@ -236,7 +238,7 @@ impl Problem {
         &self.draft.objective
     }
 
-    /// Returns the links of a service, sorted by peer.
+    /// Returns a service's weighted traffic with each of its peers, sorted by peer.
     pub fn links(&self, service: ServiceIndex) -> &[Link] {
         &self.links[self.starts[service]..self.starts[service + 1]]
     }

@@ -17,7 +17,7 @@ pub struct Cluster<'a> {
     problem: &'a Problem,
     nodes: Vec<Option<NodeIndex>>,
     loads: Loads<'a>,
-    /// Delays to the placed members of each group.
+    /// For each service group, the summed delays from every node to its placed members.
     group_delays: BTreeMap<u32, GroupDelays>,
 }
 

@@ -1,4 +1,5 @@
-//! The QEdgeProxy balancer: maintenance, requests and membership changes (algorithms 1 to 4).
+//! The QEdgeProxy balancer: periodic maintenance, request routing, and adding and removing
+//! instances (algorithms 1 to 4 of the paper).
 
 use std::collections::VecDeque;
 
@@ -21,7 +22,7 @@ pub(super) struct QEdge {
     rule: Rule,
     /// The share of requests used for exploration (ε).
     pub(super) epsilon: f64,
-    /// Results of all requests of this node in the window.
+    /// Time and success of each request of this node within the sliding window.
     results: VecDeque<(Moment, bool)>,
     /// Time at which to look for a better instance while the only candidate is in cooldown.
     recheck: Option<Moment>,
@@ -43,13 +44,14 @@ impl QEdge {
         }
     }
 
-    /// Returns `true` if an instance belongs to the feasible set F.
+    /// Returns `true` if an instance may receive requests (the paper's feasible set F).
     pub(super) fn is_usable(&self, index: usize, now: Moment) -> bool {
         let record = &self.records.kept()[index];
         record.admitted && record.is_within_reach(&self.rule) && !record.is_cooling(now)
     }
 
-    /// Assigns shares from the current estimates (algorithm 1, lines 20 to 24).
+    /// Assigns request shares from the current success estimates (algorithm 1 of the paper, lines
+    /// 20 to 24).
     fn assign(&mut self, now: Moment) {
         let mut usable: Vec<usize> = (0..self.records.len()).collect();
         usable.retain(|index| self.is_usable(*index, now));
@@ -78,7 +80,8 @@ impl QEdge {
         self.publish();
     }
 
-    /// Returns the instance that gets all requests when the feasible set F is empty.
+    /// Returns the instance that gets all requests when none is usable (the paper's feasible set F
+    /// is empty).
     ///
     /// Prefers instances whose RTT leaves time for a response, then those not in cooldown, then the
     /// nearest. Ties follow a random order that is fixed per balancer.
@@ -165,7 +168,8 @@ impl QEdge {
         rtt.as_millis_f64() + best.unwrap_or(0.0) <= rule.within.as_millis_f64()
     }
 
-    /// Counts the usable instances in `part` that have a positive share.
+    /// Counts the usable instances with a positive share that are exploited or explored, as `part`
+    /// specifies.
     fn count_active(&self, part: Part, now: Moment) -> usize {
         self.records
             .kept()
@@ -176,8 +180,8 @@ impl QEdge {
             .count()
     }
 
-    /// Returns the initial weight of a new instance (w₀), or `None` if no instance is being
-    /// exploited.
+    /// Returns the initial weight of a new instance (w₀), or `None` if no instance currently meets
+    /// the target.
     fn newcomer_share(&self, now: Moment) -> Option<f64> {
         let share = if self.rule.newcomer > 0.0 {
             self.rule.newcomer
@@ -332,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn reachable_instances_start_with_equal_shares() {
+    fn instances_within_latency_limit_start_with_equal_shares() {
         let driven = driven(&[], &[5.0, 30.0, 80.0, 200.0]);
         assert_close(&driven, &[0.5, 0.5, 0.0, 0.0]);
     }
@@ -413,7 +417,7 @@ mod tests {
     }
 
     #[test]
-    fn admission_uses_known_processing_times() {
+    fn new_instance_is_judged_by_known_processing_times() {
         let mut driven = driven(&[], &[5.0]);
         // The RTT is 5 ms, so processing takes 45 ms.
         (0..5).for_each(|_| _ = second(&mut driven, |_| 50.0));
@@ -464,7 +468,7 @@ mod tests {
 
     proptest! {
         /// An instance in cooldown is picked only if all eligible instances are in cooldown. After
-        /// maintenance, only the pool has shares.
+        /// maintenance, only usable instances have a share.
         #[test]
         fn instances_in_cooldown_are_avoided(events in events(300), few in 0u64..3) {
             let few = few.to_string();

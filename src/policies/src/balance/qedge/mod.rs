@@ -212,7 +212,7 @@ mod tests {
     use super::*;
     use crate::balance::contract::setting;
 
-    /// Returns the rule of the paper's evaluation, overridden by `given`.
+    /// Returns the target and parameters of the paper's evaluation, overridden by `given`.
     pub(super) fn rule(given: &[(&str, &str)]) -> Rule {
         let setting = setting(&POLICY, given, 1);
         Rule::new(&setting.qos, &setting.parameters)

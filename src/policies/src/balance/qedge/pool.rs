@@ -1,12 +1,12 @@
-//! The pool of algorithm 1: which instances are exploited and which explored, and what share of
-//! requests each gets.
+//! Splits the usable instances into exploited and explored ones, and computes each one's share of
+//! the requests (algorithm 1 of the QEdgeProxy paper).
 
 use super::Rule;
 
 /// Estimated success probability of a usable instance (μ), or `None` if it has no samples.
 pub(super) type Estimate = Option<f64>;
 
-/// The part of the pool that an instance belongs to.
+/// Whether a usable instance is exploited or explored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Part {
     /// The instance meets the target (set E in the paper).
@@ -16,7 +16,7 @@ pub(super) enum Part {
 }
 
 impl Rule {
-    /// Classifies a usable instance.
+    /// Classifies a usable instance as exploited or explored by its success estimate.
     pub(super) fn part(&self, estimate: Estimate) -> Part {
         match estimate {
             Some(mu) if mu > self.target || (self.inclusive && mu >= self.target) => {
@@ -26,10 +26,11 @@ impl Rule {
         }
     }
 
-    /// Returns the weight of a usable instance before normalisation (line 22).
+    /// Returns the weight of a usable instance before normalisation (algorithm 1, line 22).
     ///
-    /// Exploited instances score by their excess over the target, explored ones by their closeness
-    /// to it. Instances without samples score highest among the explored.
+    /// Instances that meet the target (exploited) score by how far they exceed it, and the others
+    /// (explored) by how close they come. Instances without samples score highest among the
+    /// explored.
     fn score(&self, estimate: Estimate) -> f64 {
         match (self.part(estimate), estimate) {
             (Part::Exploited, Some(mu)) => mu - self.target + self.smoothing,
@@ -48,10 +49,10 @@ impl Rule {
             })
     }
 
-    /// Returns the shares of the usable instances (lines 21 to 24).
+    /// Returns the request shares of the usable instances (algorithm 1, lines 21 to 24).
     ///
-    /// The explored instances get `epsilon` and the exploited ones the rest. If one part is empty,
-    /// the other gets everything. If all scores in a part are 0, which can happen without
+    /// The explored instances together get `epsilon` and the exploited ones the rest. If one set is
+    /// empty, the other gets everything. If all scores in a set are 0, which can happen without
     /// smoothing, its instances get equal shares.
     pub(super) fn shares(&self, usable: &[Estimate], epsilon: f64) -> Vec<f64> {
         let exploited = self.total(usable, Part::Exploited);
@@ -94,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn shares_sum_to_one_with_empty_part() {
+    fn shares_sum_to_one_if_explored_or_exploited_set_is_empty() {
         let rule = rule(&[]);
         for estimates in [&[Some(0.95)][..], &[Some(0.5), None], &[None, None, None]] {
             assert!(
@@ -106,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn exceeding_parameter_classifies_exact_target() {
+    fn parameter_decides_whether_equalling_target_meets_it() {
         assert_eq!(rule(&[]).part(Some(0.9)), Part::Exploited);
         let above = rule(&[("exceeding", "above")]);
         assert_eq!(above.part(Some(0.9)), Part::Explored);

@@ -1,4 +1,4 @@
-//! State of an instance: latencies in the window, violations, cooldown, distance.
+//! Per-instance state: recent latencies, latency limit violations, cooldown and RTT.
 
 use std::collections::VecDeque;
 
@@ -24,17 +24,18 @@ pub(super) struct Record {
     pub(super) rtt: Option<Rtt>,
     /// Random tie-breaker among equally good instances.
     pub(super) rank: u64,
-    /// True if the instance has passed the admission test of algorithm 3. This is never reset.
+    /// True if the instance was predicted to answer in time (the admission test in algorithm 3 of
+    /// the paper). This is never reset.
     pub(super) admitted: bool,
     /// End of the cooldown.
     pub(super) cooldown: Moment,
-    /// Success estimate as of the last maintenance.
+    /// Estimated probability of answering in time, as of the last periodic update.
     pub(super) estimate: Estimate,
     /// Current share of the requests.
     pub(super) share: f64,
     samples: VecDeque<Sample>,
-    /// Times of the recent violations, either consecutive or within the window. Only as many are
-    /// kept as a cooldown decision needs.
+    /// Times of recent latency limit violations, either consecutive ones or all within the window.
+    /// Only as many are kept as are needed to trigger a cooldown.
     violations: VecDeque<Moment>,
 }
 
@@ -46,7 +47,7 @@ impl Record {
         }
     }
 
-    /// Returns `true` if the RTT leaves time for an answer. An unknown RTT counts as within reach.
+    /// Returns `true` if the RTT is unknown or leaves time for an answer within the latency limit.
     pub(super) fn is_within_reach(&self, rule: &Rule) -> bool {
         self.rtt.is_none_or(|rtt| Span::from(rtt) < rule.within)
     }
@@ -193,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn estimate_respects_window_and_cap() {
+    fn estimate_respects_time_window_and_sample_limit() {
         let rule = rule(&[("sample-cap", "3")]);
         let mut sorted = Vec::new();
         let mut record = Record::new(Some(Rtt::from_millis(10)));
@@ -212,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_rtt_counts_as_reachable() {
+    fn unknown_rtt_counts_as_within_latency_limit() {
         let rule = rule(&[]);
         let mut record = Record::new(None);
         assert!(record.is_within_reach(&rule));

@@ -51,13 +51,13 @@ impl Source<'_> {
     }
 }
 
-/// The files of a problem.
+/// The input files that describe a placement problem.
 #[derive(Debug, Clone, Copy)]
 pub struct Files<'a> {
     pub traffic: Source<'a>,
     pub nodes: Source<'a>,
     pub services: Source<'a>,
-    /// Current nodes of the services.
+    /// File that lists the node on which each service currently runs.
     pub current: Option<Source<'a>>,
 }
 

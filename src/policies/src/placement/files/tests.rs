@@ -31,7 +31,7 @@ fn draft(traffic: &str, nodes: &str, services: &str, current: &str) -> Result<Dr
 }
 
 #[test]
-fn draft_resolves_names() {
+fn names_are_resolved_to_indices() {
     let draft = draft(TRAFFIC, NODES, SERVICES, CURRENT).expect("a draft");
     let names = draft.resources.iter().map(|resource| &*resource.name);
     assert_eq!(names.collect::<Vec<_>>(), ["cpu", "memory"]);
@@ -81,7 +81,7 @@ fn reads_all_traffic_formats() {
 }
 
 #[test]
-fn stress_applies_to_both_directions() {
+fn stress_column_applies_to_both_directions() {
     let draft = draft("from,to,stress\nweb,db,7\n", NODES, SERVICES, CURRENT).expect("a draft");
     assert_eq!((draft.edges[0].request, draft.edges[0].response), (7, 7));
 }

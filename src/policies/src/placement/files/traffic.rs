@@ -92,7 +92,7 @@ fn unit_bytes(unit: Unit) -> Option<u64> {
     }
 }
 
-/// Converts a sheet error to a position and a message.
+/// Converts a table parsing error to a position and a message.
 fn locate(error: &SheetError) -> LocatedError {
     let spot = match error.line {
         0 => Spot::FILE,
@@ -118,7 +118,7 @@ type CellError = (Option<usize>, String);
 /// Lookup table from service names to indices.
 struct Names<'a> {
     exact: BTreeMap<&'a str, usize>,
-    /// Indices by canonical spelling.
+    /// Service indices by normalised name.
     canonical: BTreeMap<NodeName, usize>,
 }
 
@@ -158,8 +158,8 @@ impl<'a> Names<'a> {
     }
 }
 
-/// Returns the columns that cannot affect an amount: times, remarks, call counts, text that is not
-/// a unit, and a proxy's other fields.
+/// Returns the columns that are safe to ignore because they cannot affect a byte count: times,
+/// remarks, call counts, text that is not a unit, and a proxy's other fields.
 fn ignorable_columns(sheet: &Sheet<'_>, columns: &Columns, is_from_proxy: bool) -> Vec<usize> {
     let mut ignorable = Vec::new();
     let mut unknown = Vec::new();

@@ -1,5 +1,5 @@
 //! Ant colony optimisation: ants choose nodes by pheromone and a heuristic, and the best ant of
-//! each iteration deposits pheromone. Pheromone is kept per group.
+//! each iteration deposits pheromone. Each service group has its own pheromone levels.
 
 use std::collections::BTreeMap;
 
@@ -158,8 +158,8 @@ impl Colony {
         }
     }
 
-    /// Takes the pheromone trail of a group, or starts a new one if the number of nodes has
-    /// changed.
+    /// Removes and returns a group's pheromone levels, or returns initial levels if the number of
+    /// nodes has changed.
     fn trail(&mut self, group: u32, nodes: usize) -> Vec<f64> {
         match self.trails.remove(&group) {
             Some(trail) if trail.len() == nodes => trail,
@@ -382,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn wheel_mixes_sampling_and_exploitation() {
+    fn node_choice_mixes_sampling_and_exploitation() {
         let wheel = Wheel::new(&[1.0, 0.0, 2.0, 1.0]);
         let mut rng = ChaCha8Rng::seed_from_u64(5);
         let mut drawn = [[0; 4]; 3];

@@ -126,7 +126,8 @@ impl Annealing {
         worse <= 0.0 || unit_interval(&mut self.rng) < libm::exp(-worse / temperature)
     }
 
-    /// Anneals over the nodes of one service and returns the index of the resulting node.
+    /// Runs simulated annealing over the candidate nodes for one service, and returns the index of
+    /// the resulting node.
     fn walk(&mut self, values: &[f64]) -> usize {
         let mut here = below(&mut self.rng, values.len());
         let mut best = here;
@@ -228,7 +229,8 @@ impl GroupScheduler for Annealing {
 mod tests {
     use super::*;
 
-    /// Golden value: k = 135 is the first with 100 · 0.95^k < 0.1.
+    /// The paper's schedule has 135 steps, because k = 135 is the smallest k with 100 · 0.95^k <
+    /// 0.1.
     #[test]
     fn paper_schedule_has_135_steps() {
         let schedule = Schedule {

@@ -1,6 +1,6 @@
-//! Finds the best node for a service exactly, in O(nodes), since the score S depends on one node
-//! only. This is the reference for the search plug-ins, which can only beat it by placing a whole
-//! group at once.
+//! Finds the best node for a service exactly by scoring every node, since a node's score does not
+//! depend on the others. This is the baseline for the search plug-ins, which can only beat it by
+//! placing a whole group at once.
 
 use crate::placement::problem::ServiceIndex;
 use crate::placement::scheduling::{Cluster, Scorer};
@@ -25,7 +25,7 @@ pub(in crate::placement) const PLUGIN: Plugin = Plugin {
     group: |setting| Box::new(Argmax::new(&setting)),
 };
 
-/// A scorer that evaluates S on every node.
+/// A scorer that computes the weighted usage and latency score of every node.
 #[derive(Debug)]
 struct Argmax(Objectives);
 

@@ -11,10 +11,11 @@ use super::objectives::{Objectives, Weighing, highest};
 
 /// A tentative placement of a group of services, with all other services fixed.
 ///
-/// Its score (the worth) is the mean, over the services being placed, of their node's weighted
-/// final usage and of the mean benefit of their delays to the rest of the group. With the linear
-/// benefit, this equals the mean of the node score S once the whole group is placed. With the
-/// exponential benefit, it is the mean of the benefits rather than the benefit of the mean.
+/// Its score (`worth`) is the mean, over the services being placed, of their node's weighted final
+/// usage and of their mean latency benefit (a score that falls with delay) towards the rest of the
+/// group. With a linear benefit function, this equals the mean node score once the whole group is
+/// placed. With an exponential one, it uses the mean of the benefits rather than the benefit of the
+/// mean delay.
 #[derive(Debug, Clone)]
 pub(super) struct Joint<'a> {
     objectives: Objectives,
@@ -27,9 +28,9 @@ pub(super) struct Joint<'a> {
     counts: Vec<usize>,
     /// Number of other pods in each pod's group.
     others: usize,
-    /// For each node, the summed benefit of the delays from it to all group members.
+    /// For each node, the sum of the latency scores from that node to all group members.
     outgoing: Vec<f64>,
-    /// For each node, the summed benefit of the delays from the pods to it.
+    /// For each node, the sum of the latency scores from the pods being placed to that node.
     incoming: Vec<f64>,
 }
 
@@ -218,8 +219,7 @@ impl<'a> Joint<'a> {
     }
 }
 
-/// Places each pod in turn on the node with the highest score S. A pod that fits nowhere gets
-/// `None`.
+/// Places each pod in turn on its highest-scoring node. A pod that fits nowhere gets `None`.
 pub(super) fn greedy(
     objectives: &Objectives,
     cluster: &Cluster<'_>,

@@ -99,8 +99,8 @@ pub trait GroupScheduler: Send {
     ) -> GroupPlan;
 }
 
-/// Rates a group's placement from 0 to 100: the mean over `pods` of their nodes' final usage and
-/// the benefit of their delays to the rest of the group. Unplaced services are ignored.
+/// Scores a group's placement from 0 to 100: the mean over `pods` of their nodes' final resource
+/// usage and their closeness to the rest of the group. Unplaced services are ignored.
 pub fn worth(
     objectives: &Objectives,
     cluster: &Cluster<'_>,

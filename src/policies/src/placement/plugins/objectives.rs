@@ -16,8 +16,8 @@ use super::parameters::{
 pub struct Objectives {
     /// True if heavily used nodes are preferred over empty ones, as in the paper.
     pub packing: bool,
-    /// Delay in milliseconds at which the latency benefit has fallen to 1/e; `None` for the linear
-    /// benefit.
+    /// Delay in milliseconds at which the exponential latency score has fallen to 1/e, or `None` if
+    /// the score falls linearly.
     pub lambda_ms: Option<f64>,
     /// Weights of CPU, memory and latency. They need not sum to 1.
     pub weights: [f64; 3],
@@ -32,7 +32,7 @@ pub struct Parts {
     pub cpu: f64,
     /// The memory usage term `f_mem`, or its complement when preferring empty nodes.
     pub memory: f64,
-    /// The latency benefit `g_lat`.
+    /// The latency term `g_lat`, which falls as the delay to the service's group grows.
     pub latency: f64,
 }
 
@@ -57,8 +57,8 @@ impl Objectives {
         }
     }
 
-    /// Returns the benefit of a delay (`g_lat`), from 0 to 1. `longest_ms` is the longest delay in
-    /// the problem.
+    /// Converts a delay to a latency score from 0 to 1 (`g_lat`), where higher is better.
+    /// `longest_ms` is the longest delay in the problem.
     pub fn benefit(&self, delay_ms: f64, longest_ms: f64) -> f64 {
         match self.lambda_ms {
             Some(lambda) => libm::exp(-delay_ms / lambda),
@@ -67,7 +67,7 @@ impl Objectives {
         }
     }
 
-    /// Returns the weighted mean of the parts, from 0 to 1.
+    /// Returns the weighted mean of the CPU, memory and latency terms, from 0 to 1.
     pub fn value(&self, problem: &Problem, parts: &Parts) -> f64 {
         self.weighing(problem).mean(parts)
     }
@@ -169,7 +169,7 @@ impl Weighing {
         [self.cpu.0, self.memory.0].map(|index| index.map_or(0.0, |index| values[index]))
     }
 
-    /// Returns the weighted mean of all three terms.
+    /// Returns the weighted mean of the CPU, memory and latency terms.
     pub(super) fn mean(&self, parts: &Parts) -> f64 {
         self.resources([parts.cpu, parts.memory]) + self.latency * parts.latency
     }
@@ -201,12 +201,12 @@ impl Scoring<'_> {
         }
     }
 
-    /// Returns the score S(p, n), from 0 to 1.
+    /// Returns the score of `node` for the service, from 0 to 1 (S(p, n) in the study).
     pub(super) fn value(&self, node: NodeIndex) -> f64 {
         self.weighing.mean(&self.parts(node))
     }
 
-    /// Returns the score S(p, n) of each of `nodes`.
+    /// Returns the score of each of `nodes` for the service, from 0 to 1.
     pub(super) fn values(&self, nodes: &[NodeIndex]) -> Vec<f64> {
         nodes.iter().map(|node| self.value(*node)).collect()
     }

@@ -25,8 +25,8 @@ pub(super) const BENEFIT: Definition = Definition {
     default: Value::Choice("linear"),
 };
 
-/// Like [`BENEFIT`], but defaults to the exponential benefit, which the paper uses for the integer
-/// program.
+/// Like [`BENEFIT`], but defaults to the exponential latency score, which the paper uses for the
+/// integer program.
 pub(super) const BENEFIT_EXP: Definition = Definition {
     default: Value::Choice("exp"),
     ..BENEFIT
@@ -63,7 +63,8 @@ pub(super) const ROUND: Definition = Definition {
     default: Value::Flag(true),
 };
 
-/// Returns the shared parameters, using `benefit` for the latency benefit, followed by `own`.
+/// Returns the parameters common to all plug-ins, followed by `own`. `benefit` defines the
+/// parameter that selects the latency score function.
 pub(super) const fn with_shared<const ALL: usize>(
     benefit: Definition,
     own: &[Definition],

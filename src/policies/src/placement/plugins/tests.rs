@@ -1,4 +1,5 @@
-//! Tests of the study's test vector, of the group score, and of the invariants of all plug-ins.
+//! Tests of the scheduler study's reference values, the group score, and the invariants of all
+//! plug-ins.
 
 use proptest::prelude::*;
 use rand::SeedableRng;
@@ -105,8 +106,8 @@ fn near(a: f64, b: f64) -> bool {
     (a - b).abs() < 1e-6
 }
 
-/// Golden values: 3000 of 16000 and 3072 of 16384 are used, the group is 0.7, 3 and 3 ms away, and
-/// the longest delay is 7 ms.
+/// Reference case: 3000 of 16000 millicores and 3072 of 16384 MiB are used, the group members are
+/// 0.7, 3 and 3 ms away, and the longest delay is 7 ms.
 #[test]
 fn score_matches_test_vector() {
     let mut draft = regions(4, 5, 7).draft().clone();
@@ -134,7 +135,7 @@ fn score_matches_test_vector() {
 }
 
 #[test]
-fn first_pod_gets_full_latency_benefit() {
+fn first_pod_of_group_gets_full_latency_score() {
     let problem = regions(3, 2, 2);
     let mut cluster = Cluster::empty(&problem);
     assert!((linear().parts(&cluster, 0, 3).latency - 1.0).abs() < 1e-12);
@@ -150,7 +151,7 @@ fn first_pod_gets_full_latency_benefit() {
     assert!(cluster.mean_delay_ms(1, 0).abs() < 1e-12);
 }
 
-/// Computes the group score from its definition, using only the draft.
+/// Computes the group score from its definition, using only the problem's input.
 fn reference_worth(
     objectives: &Objectives,
     cluster: &Cluster<'_>,
@@ -330,7 +331,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(40))]
 
     #[test]
-    fn scorers_respect_range_and_capacity(problem in problems(6, 4)) {
+    fn scores_are_in_range_and_capacities_are_respected(problem in problems(6, 4)) {
         for plugin in PLUGINS {
             let mut scorer = (plugin.scorer)(setting(plugin, &[], 1));
             let mut cluster = Cluster::running(&problem);

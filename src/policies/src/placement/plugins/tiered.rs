@@ -1,5 +1,6 @@
-//! Tiered scoring: a fast answer now, or a better one if it arrives in time. [`Question`] is the
-//! clock-free decision logic, and [`Tiered`] runs two plug-ins against a [`Clock`].
+//! Tiered scoring: uses the result of a slow plug-in if it arrives in time, and that of a fast one
+//! otherwise. [`Question`] holds the decision logic and reads no clock. [`Tiered`] runs the two
+//! plug-ins against a [`Clock`].
 
 use crate::parameters::{Definition, Given, Kind, Parameters, Value};
 use crate::placement::problem::ServiceIndex;
@@ -15,7 +16,7 @@ use super::parameters::{BENEFIT, with_shared};
 use super::placer::placer;
 use super::{GroupPlan, GroupScheduler, Plugin, aco, annealing, ilp, nsga2, worth};
 
-/// The tier that produced an answer.
+/// Identifies whether the fast or the slow plug-in produced a result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Tier {
     Fast,
@@ -34,11 +35,11 @@ pub enum Step<A> {
     Done,
 }
 
-/// A state machine that chooses between the answers of two tiers.
+/// A state machine that chooses between the answers of a fast and a slow plug-in.
 ///
-/// The better answer wins if it arrives by the deadline. Otherwise the fast one is used at the
-/// deadline, or as soon as the slow tier gives up. If neither has arrived by then, the first to
-/// arrive is used.
+/// The slow plug-in's answer wins if it arrives by the deadline. Otherwise the fast answer is used
+/// at the deadline, or as soon as the slow plug-in gives up. If neither has arrived by then, the
+/// first to arrive is used.
 #[derive(Debug, Clone)]
 pub struct Question<A> {
     deadline: Moment,
@@ -56,7 +57,7 @@ enum Better<A> {
 }
 
 impl<A> Question<A> {
-    /// Creates a question asked at `now` that is due within `timeout`.
+    /// Starts waiting for answers at `now`, with a deadline `timeout` later.
     pub fn new(now: Moment, timeout: Span) -> Self {
         Self {
             deadline: now + timeout,
@@ -71,12 +72,12 @@ impl<A> Question<A> {
         self.deadline
     }
 
-    /// Records the fast answer.
+    /// Records the fast plug-in's answer.
     pub fn fast(&mut self, answer: A) {
         self.fast = Some(answer);
     }
 
-    /// Records the better answer, which arrived at `now`.
+    /// Records the slow plug-in's answer, which arrived at `now`.
     pub fn better(&mut self, now: Moment, answer: A) {
         self.better = if now <= self.deadline {
             Better::InTime(answer)
@@ -85,7 +86,7 @@ impl<A> Question<A> {
         };
     }
 
-    /// Records that no better answer will arrive.
+    /// Records that the slow plug-in will not answer.
     pub fn gave_up(&mut self) {
         self.better = Better::GaveUp;
     }
@@ -201,8 +202,8 @@ pub struct Tiered<C> {
 }
 
 impl<C: Clock> Tiered<C> {
-    /// Returns a plan for a group and the tier that produced it. A slow plan that is worse than the
-    /// fast one is discarded.
+    /// Returns a plan for a group, and whether the fast or the slow scheduler produced it. The slow
+    /// scheduler's plan is discarded if it is worse.
     pub fn answer(
         &mut self,
         cluster: &Cluster<'_>,
@@ -237,8 +238,8 @@ impl<C: Clock> Tiered<C> {
 }
 
 impl<C: Clock> Scorer for Tiered<C> {
-    /// Scores nodes by S. If the slow tier plans the service together with the next unplaced ones
-    /// of its group, the planned node ranks first.
+    /// Scores nodes by resource usage and latency. If the slow scheduler plans the service together
+    /// with the next unplaced ones of its group, the planned node ranks first.
     fn scores(
         &mut self,
         cluster: &Cluster<'_>,
@@ -298,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn better_answer_wins_until_deadline() {
+    fn slow_answer_wins_if_it_meets_deadline() {
         let mut question = asked();
         assert_eq!(question.poll(at(10)), Step::Wait(Some(at(15))));
         question.fast("fast");
@@ -314,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn late_answer_is_used_as_fallback() {
+    fn late_slow_answer_is_used_without_fast_answer() {
         let mut question = asked();
         question.better(at(16), "better");
         let step = question.clone().poll(at(16));

@@ -1,6 +1,6 @@
 //! Simulated annealing: random moves, where worse ones are accepted with falling probability. Most
-//! trials move a service to or near the node of a peer. If that node is full, the service swaps
-//! with one there.
+//! candidate moves put a service on or near the node of a peer. If that node is full, the service
+//! swaps with one there.
 
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
@@ -11,7 +11,7 @@ use crate::placement::problem::{Problem, ServiceIndex};
 use crate::placement::{Evaluator, Overload, Placement, Rank, TimeUp};
 use longhaul_core::topology::NodeIndex;
 
-/// Number of trials per temperature step and deadline check.
+/// Number of candidate moves tried between two temperature updates and deadline checks.
 const BATCH: u64 = 512;
 
 /// A geometric cooling schedule. Temperatures are in kilobytes times milliseconds.
@@ -29,16 +29,17 @@ pub(super) struct Anneal<'a> {
     delay_table: &'a DelayTable,
     evaluator: Evaluator<'a>,
     members: Vec<Vec<ServiceIndex>>,
-    /// Index of each service in its node's member list.
+    /// For each service, its index in the list of services on its node.
     positions: Vec<usize>,
     /// Free capacity of each node by resource, negative if overloaded. `demand` holds the demand of
     /// each service.
     remaining: Vec<i64>,
     demand: Vec<i64>,
     resource_count: usize,
-    /// True if moves have neither a price nor a limit.
+    /// True if there is no per-move cost and no limit on the number of moves.
     moves_freely: bool,
-    /// Services with internal or external traffic. Moving the others gains nothing.
+    /// The services that have any traffic, including with services outside the problem. Moving the
+    /// others gains nothing.
     active: Vec<ServiceIndex>,
     best: (Rank, Placement),
 }
@@ -141,7 +142,8 @@ impl<'a> Anneal<'a> {
         sum / worse.max(1.0)
     }
 
-    /// Runs one cooling schedule, or until time is up. Returns the number of trials.
+    /// Runs one cooling schedule, stopping early at the deadline. Returns the number of moves
+    /// tried.
     pub(super) fn run(
         &mut self,
         schedule: Schedule,
@@ -171,7 +173,7 @@ impl<'a> Anneal<'a> {
         done.min(schedule.trials)
     }
 
-    /// Draws a trial. Returns `None` if the drawn move is not allowed.
+    /// Draws a random move or swap. Returns `None` if it is not allowed.
     fn trial(&self, fast_rng: &mut FastRng) -> Option<Trial> {
         let service = *self.active.get(fast_rng.below(self.active.len()))?;
         let home = self.evaluator.node(service);

@@ -56,13 +56,14 @@ impl<'a> Best<'a> {
         ));
     }
 
-    /// Returns `true` if the placement is feasible and has zero cost, so nothing can beat it.
+    /// Returns `true` if the placement is feasible and has zero cost, and is therefore optimal.
     pub(super) fn is_ideal(&self) -> bool {
         self.rank.violation <= 0.0 && self.rank.cost.as_kb_ms() <= 0.0
     }
 }
 
-/// Moves services back to their current nodes wherever that does not worsen the rank.
+/// Moves services back to the nodes they currently run on, wherever that does not make the
+/// placement worse.
 pub(super) fn revert_useless_moves(problem: &Problem, placement: Placement) -> Placement {
     let mut evaluator = Evaluator::new(problem, placement);
     let mut changed = true;
@@ -83,7 +84,7 @@ pub(super) fn revert_useless_moves(problem: &Problem, placement: Placement) -> P
     evaluator.into_placement()
 }
 
-/// Descends to a local optimum with respect to single moves, joint moves and swaps.
+/// Improves `start` until no move of one service, move of two services or swap makes it better.
 pub(super) fn descend(problem: &Problem, start: Placement, time_up: TimeUp<'_>) -> Placement {
     let mut descent = Descent::new(Evaluator::new(problem, start));
     descent.wake_all();

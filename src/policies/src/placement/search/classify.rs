@@ -11,8 +11,8 @@ pub(super) fn is_small(problem: &Problem) -> bool {
     ((problem.services().len() * problem.hosts().len()) as u64) < SMALL
 }
 
-/// Returns `true` if services may be merged. This requires free and unlimited moves, because a
-/// merged service has no current node.
+/// Returns `true` if the search may merge several services into one. Moves must have no cost and no
+/// limit, because a merged service has no current node.
 pub(super) fn may_regroup(problem: &Problem) -> bool {
     let objective = problem.objective();
     objective.max_moves.is_none() && objective.move_price.as_kb_ms() <= 0.0

@@ -16,12 +16,12 @@ pub(super) struct Assignment {
     pods: Vec<ServiceIndex>,
     /// For each service, the nodes that it fits on by itself.
     pub(super) nodes: Vec<Vec<NodeIndex>>,
-    /// Score S from 0 to 1, indexed like `nodes`.
+    /// Score of each candidate node from 0 to 1, indexed like `nodes`.
     pub(super) values: Vec<Vec<f64>>,
     /// Mean delay in milliseconds, indexed like `nodes`.
     delays: Vec<Vec<f64>>,
     longest_ms: f64,
-    /// Capacity constraints that can bind. See [`capacity_constraints`].
+    /// The capacity constraints that an assignment could violate. See [`capacity_constraints`].
     capacities: Vec<Vec<(usize, usize, f64)>>,
 }
 
@@ -86,13 +86,13 @@ impl Assignment {
         self.nodes.iter().map(Vec::len).sum()
     }
 
-    /// Returns the value of each candidate node of a service.
+    /// Returns the objective coefficient of each candidate node for a service.
     pub(super) fn coefficients(&self, index: usize) -> &[f64] {
         &self.values[index]
     }
 
-    /// Solves for the share of each service on each of its nodes, or returns `None` if the solver
-    /// fails.
+    /// Solves for the fraction of each service assigned to each candidate node, or returns `None`
+    /// if the solver fails.
     ///
     /// Tries three variants in turn: all services placed within the delay bound, all services
     /// placed, and as many as possible placed.
@@ -173,7 +173,8 @@ impl Assignment {
         )
     }
 
-    /// Returns constraints that make each service's delay benefit at least that of `bound`.
+    /// Returns constraints that keep each service's latency score at least as high as that of the
+    /// delay `bound`.
     fn delay_constraints<'s>(
         &'s self,
         shares: &'s [Vec<Variable>],
@@ -193,8 +194,9 @@ impl Assignment {
             })
     }
 
-    /// Rounds shares to nodes, least fractional services first. Each service goes to the node with
-    /// its largest share or, if that is full, to its best remaining node.
+    /// Rounds a fractional assignment to one node per service, starting with the most nearly
+    /// integral services. Each service goes to the node with its largest fraction or, if that is
+    /// full, to its best remaining node.
     pub(super) fn rounded(
         &self,
         cluster: &Cluster<'_>,

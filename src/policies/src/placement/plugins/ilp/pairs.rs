@@ -1,7 +1,7 @@
-//! [`Pairs`]: an exact integer program for small groups.
+//! [`Pairs`]: an exact integer program for small service groups.
 //!
-//! It also counts delays and shared nodes within the group, and is linearised with one variable per
-//! pair of services and pair of nodes.
+//! It accounts for delays and shared nodes among the services being placed, and is linearised with
+//! one variable per pair of services and pair of nodes.
 
 use good_lp::{Expression, ProblemVariables, Variable, variable};
 
@@ -102,7 +102,8 @@ impl<'a> Pairs<'a> {
     }
 
     /// Adds the Adams–Johnson linearisation for a pair of services. The pair's variables sum to
-    /// each service's shares, so for binary shares each variable equals the product of two shares.
+    /// each service's assignment variables, so in an integer solution each equals the product of
+    /// two assignment variables.
     fn add_pair(
         &self,
         (first, second): (usize, usize),
@@ -157,7 +158,7 @@ impl<'a> Pairs<'a> {
         }
     }
 
-    /// Returns the value of a service on a node, ignoring the other unplaced services.
+    /// Returns the score contribution of a service on a node, ignoring the other unplaced services.
     fn single_value(&self, index: usize, node: NodeIndex) -> f64 {
         let pod = self.pods[index];
         let loads = self.cluster.loads();
@@ -180,7 +181,7 @@ impl<'a> Pairs<'a> {
         self.weighing.resources(usages) + self.weighing.latency * near
     }
 
-    /// Returns the value that two services on the given nodes add to each other.
+    /// Returns the score contribution that arises between two services on the given nodes.
     fn pair_value(
         &self,
         (first, node): (usize, NodeIndex),
@@ -196,7 +197,7 @@ impl<'a> Pairs<'a> {
         self.weighing.latency * near + shared
     }
 
-    /// Returns how sharing `node` changes the usage terms of two services.
+    /// Returns how the resource usage scores of two services change if both run on `node`.
     fn shared(&self, first: usize, second: usize, node: NodeIndex) -> f64 {
         let capacity = &self.problem.hosts()[node].capacity;
         let first = self.problem.demand(self.pods[first]);

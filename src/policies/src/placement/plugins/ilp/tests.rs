@@ -43,8 +43,8 @@ proptest! {
         }
     }
 
-    /// The integer program matches the best sum of S over all assignments, and its relaxation is no
-    /// worse.
+    /// The integer program reaches the highest total node score of all assignments, and its LP
+    /// relaxation is no worse.
     #[test]
     fn assignment_program_is_optimal(problem in problems(4, 3), objectives in objectives()) {
         let cluster = Cluster::running(&problem);
@@ -94,7 +94,7 @@ fn ilp_scores(cluster: &Cluster<'_>, given: &[(&str, &str)]) -> Vec<f64> {
 }
 
 #[test]
-fn only_chosen_node_scores_by_default() {
+fn by_default_only_chosen_node_gets_a_score() {
     let problem = regions(3, 2, 3);
     let mut cluster = Cluster::empty(&problem);
     cluster.put(0, 2);
@@ -107,7 +107,8 @@ fn pods_on(plan: &GroupPlan, node: NodeIndex) -> usize {
     plan.nodes.iter().filter(|at| **at == Some(node)).count()
 }
 
-/// With pods of equal size, Simplex gives integral shares and no node gets more than 16.
+/// With pods of equal size, the simplex method gives an integral assignment and no node gets more
+/// than 16 pods.
 #[test]
 fn simplex_is_integral_for_equal_pods() {
     let problem = regions(3, 5, 40);

@@ -139,7 +139,8 @@ impl Genetic {
         }
     }
 
-    /// Converts benefits into values to minimise.
+    /// Converts the CPU, memory and latency scores, where higher is better, into objectives to
+    /// minimise.
     fn minimised(&self, [cpu, memory, latency]: [f64; 3]) -> [f64; 3] {
         if self.two_objectives {
             [1.0 - f64::midpoint(cpu, memory), 1.0 - latency, 0.0]
@@ -148,7 +149,8 @@ impl Genetic {
         }
     }
 
-    /// Selects one genome from the first front, as configured by `answer`. Ties go to the first.
+    /// Selects one solution from the Pareto front, using the rule in the `answer` parameter. Ties
+    /// go to the first.
     fn chosen<'i>(
         &self,
         last: &'i [Individual],

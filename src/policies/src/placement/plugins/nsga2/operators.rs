@@ -1,7 +1,7 @@
 //! Simulated binary crossover and polynomial mutation. A gene is an index into a list of nodes.
 
-/// Returns the distance between two children relative to that of their parents, for a `draw` from
-/// [0, 1).
+/// Returns the spread factor: the distance between two children divided by that between their
+/// parents. `draw` is a random number in [0, 1).
 fn spread(draw: f64, eta: f64) -> f64 {
     let ratio = if draw <= 0.5 {
         2.0 * draw
@@ -17,7 +17,7 @@ pub(super) fn crossover((a, b): (f64, f64), draw: f64, eta: f64) -> (f64, f64) {
     (blend(spread, a, b), blend(spread, b, a))
 }
 
-/// Returns the child of two genes that lies on the side of `near`.
+/// Returns the child gene that lies closer to the parent `near` than to the parent `far`.
 fn blend(spread: f64, near: f64, far: f64) -> f64 {
     0.5 * ((1.0 + spread) * near + (1.0 - spread) * far)
 }

@@ -2,7 +2,8 @@
 
 use std::cmp::Ordering;
 
-/// Objectives to minimise, and the violation of capacities.
+/// A solution's objective values, which are minimised, and the amount by which it exceeds
+/// capacities.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) struct Fitness {
     pub(super) objectives: [f64; 3],
