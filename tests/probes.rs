@@ -145,7 +145,7 @@ fn loss_is_reported_per_direction() {
 }
 
 #[test]
-fn unroutable_probes_count_as_refused() {
+fn unroutable_probes_count_as_send_failures() {
     in_own_namespaces(|| {
         let lab = Bridged::build(1);
         let nowhere = |node| {
@@ -202,7 +202,7 @@ fn round_trips_agree_with_ping() {
 }
 
 #[test]
-fn measures_wait_in_egress_queue() {
+fn delay_includes_wait_in_egress_queue() {
     in_own_namespaces(|| {
         let lab = Bridged::build(2);
         lab.nodes[0].run(&format!("tc qdisc add dev eth0 root {SLOW_QUEUE}"));
@@ -211,7 +211,7 @@ fn measures_wait_in_egress_queue() {
 }
 
 #[test]
-fn measures_wait_in_redirected_queue() {
+fn delay_includes_wait_in_queue_after_redirect() {
     in_own_namespaces(|| {
         let lab = Bridged::build(2);
         // The timestamp must be taken before the redirect. The redirected copy has no socket, so
@@ -228,10 +228,11 @@ fn measures_wait_in_redirected_queue() {
     });
 }
 
-/// A probe has 74 bytes with its Ethernet header: at 64 kbit/s it takes 9 ms.
+/// A slow qdisc. A probe has 74 bytes with its Ethernet header, so it takes 9 ms at 64 kbit/s.
 const SLOW_QUEUE: &str = "tbf rate 64kbit burst 200 limit 100000";
 
-/// Measures between node 0, whose packets wait in the slow queue of `device`, and node 1.
+/// Asserts that a measurement from node 0 to node 1 includes the time that packets wait in the slow
+/// queue of `device`.
 fn assert_queued(lab: &Bridged, device: &str) {
     // A probe every 2 ms plus the replies to node 1 grow the queue to ten packets or more.
     let samples =
@@ -458,14 +459,14 @@ fn garbage_changes_nothing(address: fn(usize) -> IpAddr) {
 }
 
 #[test]
-fn ipv4_garbage_does_not_affect_results() {
+fn malformed_ipv4_packets_do_not_affect_results() {
     in_own_namespaces(|| {
         garbage_changes_nothing(v4);
     });
 }
 
 #[test]
-fn ipv6_garbage_does_not_affect_results() {
+fn malformed_ipv6_packets_do_not_affect_results() {
     in_own_namespaces(|| {
         garbage_changes_nothing(v6);
     });

@@ -7,16 +7,16 @@ use crate::mistakes::run;
 /// message.
 #[derive(Debug, Clone, Copy)]
 enum Advice {
-    /// Appends the snippet to the command.
+    /// Appends the suggested text to the command line.
     Option(&'static str),
-    /// Runs the snippet as the command.
+    /// Runs the suggested text as the command.
     Command(&'static str),
-    /// Inserts the snippet as the first line of the file.
+    /// Inserts the suggested text as the first line of the input file.
     FirstLine(&'static str),
-    /// Replaces the first occurrence of the first string in the file with the snippet.
+    /// Replaces the first occurrence of the first string in the input file with the suggested text.
     Replace(&'static str, &'static str),
-    /// For advice in prose: a phrase of the message, the text to replace in the file, and its
-    /// replacement.
+    /// A fix that is suggested in prose. The fields are a phrase from the message, the text to
+    /// replace in the input file, and its replacement.
     Edit(&'static str, &'static str, &'static str),
 }
 
@@ -33,8 +33,8 @@ fn quoted<'m>(message: &'m str, start: &str) -> &'m str {
     found.unwrap_or_else(|| panic!("no `{start}…` in: {message}"))
 }
 
-/// Runs `command` on `file`, applies all `advice` from the resulting message, and asserts that the
-/// output then has the `expected` row.
+/// Runs `command` on `file`, applies the fixes (`advice`) that its error message suggests, and
+/// asserts that the output then contains the `expected` row.
 fn assert_advice_works(command: &str, file: &str, advice: &[Advice], expected: &str) {
     let ((_, message), _) = run(&format!("{command} t"), &[("t", file)]);
     let mut command = command.to_owned();

@@ -9,16 +9,17 @@ use Step::{Append, Edit, Instead, List, Run};
 /// A fix that an error message suggests. The first string is the start of the backticked
 /// suggestion.
 enum Step {
-    /// Adds the advised line to the address list, with the second string replacing its placeholder.
+    /// Adds the suggested line to the address list, with the second string replacing its
+    /// placeholder.
     List(&'static str, &'static str),
-    /// Appends the advised arguments to the command, with this file in place of `FILE`.
+    /// Appends the suggested arguments to the command, with the second string in place of `FILE`.
     Append(&'static str, &'static str),
-    /// Runs the advised command, with these arguments in place of its placeholders.
+    /// Runs the suggested command, with the second string in place of its placeholders.
     Run(&'static str, &'static str),
-    /// Replaces the second string in the file `in` with the advised text.
+    /// Replaces the second string in the input file with the suggested text.
     Edit(&'static str, &'static str),
-    /// For advice in prose: a phrase of the message, the text to replace in `in`, and its
-    /// replacement.
+    /// A fix that is suggested in prose. The fields are a phrase from the message, the text to
+    /// replace in the input file, and its replacement.
     Instead(&'static str, &'static str, &'static str),
 }
 
@@ -29,7 +30,8 @@ fn quoted<'a>(message: &'a str, start: &str) -> &'a str {
     found.unwrap_or_else(|| panic!("no `{start}…` in {message}"))
 }
 
-/// Asserts that `command` fails before each step, and prints the row `expected` after the last.
+/// Applies each suggested fix in `steps`. Asserts that `command` fails before each fix, and prints
+/// the row `expected` after the last one.
 fn follow(command: &str, input: &str, steps: &[Step], expected: &str) {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("more"), "c : 8\n").unwrap();

@@ -307,7 +307,7 @@ fn reports_permission_denied() {
     );
 }
 
-/// A reader that yields an endless row of columns, and counts the bytes read.
+/// A reader that yields a table row that never ends, and counts the bytes read.
 struct EndlessRow(u64);
 
 impl Read for EndlessRow {
@@ -323,7 +323,7 @@ impl Read for EndlessRow {
 }
 
 #[test]
-fn rejects_too_many_nodes_early() {
+fn rejects_too_many_nodes_without_reading_whole_input() {
     let error = read_from("wide.csv", EndlessRow(0), ReadOptions::default()).unwrap_err();
     let message = "has more than 8192 nodes, the limit for a delay matrix";
     assert_eq!(error.to_string(), format!("wide.csv: {message}"));

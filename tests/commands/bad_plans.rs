@@ -419,7 +419,7 @@ fn rejects_bad_claims() {
 
 #[test]
 #[rustfmt::skip]
-fn rejects_bad_claim_points() {
+fn rejects_claims_with_bad_sweep_points() {
     let plan = PLAN.replace("[0, 1]", "[0, 1], at: {balancing.clients.each: 3}");
     assert_refused(check, &plan, &[
         ("each: 3}", "each: 4}",

@@ -37,7 +37,7 @@ fn parameter_tables_match_policies() {
     }
 }
 
-/// No section may remain for a policy that was removed.
+/// The documentation must not keep a section for a policy that was removed.
 #[test]
 fn sections_match_policies() {
     let headings: Vec<&str> = PAGE

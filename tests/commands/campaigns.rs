@@ -31,7 +31,7 @@ fn longhaul(folder: &Path, line: &str, code: i32) -> String {
     printed
 }
 
-/// Runs all trials without the report, whose pictures take most of the time.
+/// Runs all trials but skips the report, as rendering its figures takes most of the time.
 #[track_caller]
 fn trials(folder: &Path, line: &str) -> String {
     longhaul(folder, &format!("run --shard 1/1 {line}"), 0)
@@ -55,7 +55,7 @@ fn assert_same_trials(folder: &Path, left: &str, right: &str) {
 }
 
 #[test]
-fn merged_shards_equal_one_run() {
+fn merged_shards_equal_unsharded_run() {
     let directory = with_plan(PLAN);
     let folder = directory.path();
     assert_has(
@@ -123,7 +123,7 @@ fn rejects_trials_of_another_plan() {
 }
 
 #[test]
-fn resume_adds_repetitions_and_points() {
+fn resume_adds_repetitions_and_sweep_points() {
     let directory = with_plan(PLAN);
     let folder = directory.path();
     trials(folder, "plan.yaml --output grown");
@@ -162,7 +162,7 @@ fn resume_adds_repetitions_and_points() {
 }
 
 #[test]
-fn resume_completes_interrupted_extension() {
+fn resume_completes_interrupted_run_of_extended_plan() {
     let directory = with_plan(PLAN);
     let folder = directory.path();
     trials(folder, "plan.yaml --output grown");
@@ -207,7 +207,7 @@ fn saved_plan_keeps_command_line_overrides() {
 }
 
 #[test]
-fn until_decided_stops_when_claims_are_decided() {
+fn until_decided_option_stops_once_all_claims_have_verdicts() {
     let claim = "claims: [{says: slower, metric: p50, of: turns, above: near}]\n";
     let directory = with_plan(
         &(PLAN
@@ -287,7 +287,7 @@ fn compare_finds_regression() {
 }
 
 #[test]
-fn compare_fails_on_smaller_plan() {
+fn compare_fails_if_new_run_lacks_sweep_points() {
     let directory = with_plan(PLAN);
     let folder = directory.path();
     trials(folder, "plan.yaml --output before");
@@ -388,7 +388,7 @@ claims:
 }
 
 #[test]
-fn impairments_can_be_swept() {
+fn sweep_can_vary_impairments() {
     let topologies = "topologies: [{name: file, impairments: net.yaml}, {uniform: {nodes: 2, delay: 5ms}, rate: 50mbit, queue: {kind: codel}}]";
     let drawn = PLAN
         .lines()

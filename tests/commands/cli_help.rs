@@ -41,8 +41,8 @@ fn printed(args: &[&str], columns: usize) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// Returns every visible command with its path. The first is the program itself, with an empty
-/// path.
+/// Returns every visible command with its subcommand path. The first is `longhaul` itself, with an
+/// empty path.
 fn commands() -> Vec<(Vec<String>, clap::Command)> {
     let mut found = vec![(vec![], Cli::command())];
     let mut index = 0;
@@ -107,7 +107,7 @@ fn examples(help: &str) -> Vec<&str> {
 }
 
 #[test]
-fn help_examples_parse_and_fit() {
+fn help_examples_parse_and_fit_line_width() {
     let commands = commands();
     assert!(commands.len() > 20, "{}", commands.len());
     for (args, _) in &commands {
@@ -305,7 +305,7 @@ fn pipe_through(program: &str, arguments: &[&str], text: &str) -> Option<String>
     Some(String::from_utf8(output.stdout).unwrap())
 }
 
-/// Returns the completions of the last word of a command line, as a shell gets them.
+/// Returns the shell completions for the last word of a command line.
 fn candidates(folder: &Path, line: &str) -> Vec<String> {
     let args: Vec<&str> = line.split(' ').collect();
     let mut command = Command::new(env!("CARGO_BIN_EXE_longhaul"));
@@ -495,7 +495,7 @@ fn outputs_do_not_overwrite_unrelated_files() {
 /// A function that generates and parses an input with the given number of items.
 type Reader<'a> = &'a dyn Fn(usize) -> Result<(), String>;
 
-/// Returns the text of `docs/limits.md` on one line and without commas.
+/// Returns the text of `docs/limits.md`, joined into one line and with commas removed.
 fn page_of_limits() -> String {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/limits.md");
     let page = std::fs::read_to_string(path).unwrap().replace(',', "");

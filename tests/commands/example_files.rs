@@ -14,7 +14,7 @@ fn longhaul(folder: &Path, arguments: &[&str]) -> Output {
 }
 
 #[test]
-fn example_is_idempotent_and_keeps_edits() {
+fn example_command_is_idempotent_and_keeps_user_edits() {
     let folder = tempfile::tempdir().unwrap();
     for _ in 0..2 {
         let output = longhaul(folder.path(), &["example", "first"]);

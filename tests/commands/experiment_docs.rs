@@ -70,7 +70,7 @@ fn shipped_plans_are_valid() {
     assert!(count >= 4, "{count}");
 }
 
-/// Loads the first YAML block of a page as if it were a plan in `experiments/shown/`.
+/// Loads the first YAML block of a documentation page as if it were a plan in `experiments/shown/`.
 fn shown_plan(page: &Path) -> Plan {
     let text = std::fs::read_to_string(page).unwrap();
     let (_, rest) = text.split_once("```yaml\n").unwrap();
@@ -95,8 +95,8 @@ fn documented_plan_is_valid() {
     );
 }
 
-/// The second example on the page shows only the `programs:` section, without the fields common to
-/// all plans.
+/// The second example in the documentation shows only the `programs:` section, without the fields
+/// common to all plans.
 #[test]
 fn documented_program_fields_are_valid() {
     let page = std::fs::read_to_string(root().join("docs/experiments/programs.md")).unwrap();
@@ -118,9 +118,10 @@ fn documented_program_fields_are_valid() {
     assert_eq!(plan.points.len(), 1);
 }
 
-/// The output of `longhaul plan new` is the first example on each kind's page, and runs unchanged.
+/// For each experiment kind, `longhaul plan new` prints the first example in that kind's
+/// documentation, and the plan runs unchanged.
 #[test]
-fn every_kind_has_starter_plan() {
+fn every_experiment_kind_has_starter_plan() {
     for kind in KINDS {
         let name = kind.name();
         let page = std::fs::read_to_string(root().join(format!("docs/experiments/{name}.md")));

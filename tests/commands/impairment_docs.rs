@@ -5,7 +5,7 @@ use std::process::Command;
 
 const PAGE: &str = include_str!("../../docs/impairments.md");
 
-/// Returns the contents of the page's code blocks in `language`, in order.
+/// Returns the contents of the `language` code blocks in `docs/impairments.md`, in order.
 fn blocks(language: &str) -> Vec<&'static str> {
     let fence = format!("```{language}\n");
     PAGE.split(&fence)
@@ -67,7 +67,8 @@ fn examples_give_documented_results() {
     assert!(check(folder.path(), "two.yaml").contains("jitter 2ms pareto loss 5%"));
 }
 
-/// The page mentions every field that a rule accepts, except the correlations.
+/// `docs/impairments.md` mentions every field that an impairment rule accepts, except the
+/// correlations.
 #[test]
 fn every_rule_field_is_documented() {
     let folder = tempfile::tempdir().unwrap();

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use longhaul::shaping::{Distribution, Impairment, Jitter, OwnTable, Row, RowPath};
 use longhaul::units::{Delay, Span};
 
-/// More tables than a process keeps at once.
+/// A number of jitter tables that exceeds the registry's capacity.
 const MANY: i16 = 5_000;
 
 fn table(number: i16) -> OwnTable {

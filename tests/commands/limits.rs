@@ -10,7 +10,7 @@ const PAGE: &str = include_str!("../../docs/limits.md");
 const SECOND: u64 = 1_000_000_000;
 const DAY: u64 = 24 * 3_600 * SECOND;
 
-/// Returns each limit with its description on the page.
+/// Returns each limit's description in `docs/limits.md`, with its value in the code.
 fn limits() -> Vec<(&'static str, String)> {
     let nodes_of_lab = testbed::lab::addressing::MAX_LAB_NODES;
     let replay = timeline::LATEST.as_nanos() / DAY;

@@ -1,4 +1,4 @@
-//! Tests of the log on standard error.
+//! Tests of longhaul's logging to standard error.
 
 use std::process::Command;
 

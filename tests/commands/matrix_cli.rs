@@ -85,7 +85,7 @@ fn example_option_needs_no_file() {
 }
 
 #[test]
-fn check_summarises_file() {
+fn check_command_summarises_matrix_file() {
     assert_eq!(
         printed("check matrices/trade.csv"),
         "ok: 9 nodes, 72 paths, 3–40 ms one-way, asymmetric\n"
@@ -99,7 +99,7 @@ fn check_summarises_file() {
 }
 
 #[test]
-fn stats_describe_a_matrix() {
+fn stats_command_describes_matrix() {
     assert_eq!(
         printed("stats matrices/trade.csv"),
         "\
@@ -134,7 +134,7 @@ triangles  2 paths (33.3 %) are longer than a way over a third node, at most by 
 }
 
 #[test]
-fn round_trips_require_split_option() {
+fn rtt_input_requires_split_rtt_option() {
     let folder = tempfile::tempdir().unwrap();
     let path = file(&folder, "rtt.csv", "# kind: rtt\n0,10\n10,0\n");
     let message = matrix(&format!("check {path}")).unwrap_err();
@@ -213,7 +213,7 @@ fn output_extension_selects_format() {
 }
 
 #[test]
-fn gml_round_trips() {
+fn gml_conversion_is_lossless() {
     let folder = tempfile::tempdir().unwrap();
     let gml = folder.path().join("net.gml").to_str().unwrap().to_owned();
     printed(&format!("convert matrices/trade.csv --output {gml}"));
@@ -244,7 +244,7 @@ fn gml_round_trips() {
 }
 
 #[test]
-fn tcconfig_rows_round_trip() {
+fn tcconfig_conversion_is_lossless() {
     let folder = tempfile::tempdir().unwrap();
     let rows: Vec<String> = (1..=9)
         .map(|number| {
@@ -316,7 +316,7 @@ fn converts_ping_logs_and_pair_lists() {
 }
 
 #[test]
-fn unit_options_take_effect_or_fail() {
+fn unit_options_are_never_silently_ignored() {
     let folder = tempfile::tempdir().unwrap();
     let path = file(&folder, "a.csv", ",a,b\na,0,240\nb,240,0\n");
     let halves = printed(&format!("convert {path} --split-rtt halves"));

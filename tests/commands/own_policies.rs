@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::{Command, Output};
 
-/// Runs the example in the repository's root.
+/// Runs the `own_policies` example from the repository root.
 fn example(args: &[&str]) -> Output {
     let mut command = Command::new(env!("CARGO"));
     // Use the test profile, whose dependencies are already built.

@@ -1,15 +1,15 @@
-//! Runs the programs and conversations of `docs/own-policies.md` exactly as printed.
+//! Runs the policy programs and protocol transcripts in `docs/own-policies.md` exactly as printed.
 
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Output};
 
-/// File names for the page's programs, in order.
+/// File names for the programs in `docs/own-policies.md`, in order of appearance.
 const PROGRAMS: [&str; 3] = ["mine.py", "place.py", "chain.py"];
 
 const PAGE: &str = include_str!("../../docs/own-policies.md");
 
-/// Returns the contents of the page's code blocks in `language`, in order.
+/// Returns the contents of the `language` code blocks in `docs/own-policies.md`, in order.
 fn blocks(language: &str) -> Vec<&'static str> {
     let fence = format!("```{language}\n");
     PAGE.split(&fence)
@@ -29,7 +29,7 @@ fn text(output: &Output) -> String {
     String::from_utf8_lossy(out).into_owned() + &String::from_utf8_lossy(errors)
 }
 
-/// Creates a temporary folder with all of the page's programs.
+/// Creates a temporary directory with all programs from `docs/own-policies.md`.
 fn folder() -> tempfile::TempDir {
     let folder = tempfile::tempdir().expect("a folder");
     for (name, program) in PROGRAMS.iter().zip(blocks("python")) {
@@ -51,7 +51,7 @@ fn example_files_match_docs() {
 }
 
 #[test]
-fn programs_answer_documented_conversations() {
+fn programs_reproduce_documented_transcripts() {
     let folder = folder();
     let conversations = blocks("text");
     assert_eq!(conversations.len(), PROGRAMS.len());
@@ -69,7 +69,7 @@ fn programs_answer_documented_conversations() {
 }
 
 #[test]
-fn programs_answer_built_in_conversations() {
+fn programs_pass_policy_try_without_warnings() {
     let folder = folder();
     let kinds = ["balancing", "placement", "chains"];
     for (kind, program) in kinds.iter().zip(PROGRAMS) {
@@ -193,7 +193,7 @@ fn first_question(folder: &Path) -> serde_json::Value {
 }
 
 #[test]
-fn place_uses_plan_units() {
+fn place_command_uses_same_units_as_plans() {
     let folder = folder();
     fs::write(folder.path().join("listen.sh"), LISTENER).expect("written");
     longhaul(

@@ -20,7 +20,7 @@ fn wait_until(what: &str, condition: impl Fn() -> bool) {
 }
 
 #[test]
-fn signal_stops_program_descendants() {
+fn signal_stops_descendants_of_policy_program() {
     let place = [
         "place",
         "--delays=matrices/trade.csv",

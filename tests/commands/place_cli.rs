@@ -111,7 +111,7 @@ fn honours_seed_and_move_limit() {
 }
 
 #[test]
-fn reports_shortages_with_exit_code_1() {
+fn insufficient_capacity_exits_with_code_1() {
     let folder = tempfile::tempdir().unwrap();
     let services = folder.path().join("services.yaml");
     let wanted = std::fs::read_to_string(example("services.yaml"))
@@ -166,7 +166,7 @@ fn refused(overrides: &[(&str, &Path)], args: &[&str]) -> String {
 }
 
 #[test]
-fn errors_report_location() {
+fn errors_include_file_position() {
     let folder = tempfile::tempdir().unwrap();
     let edges = folder.path().join("edges.csv");
     std::fs::write(&edges, "from,to,stress\nnginx-thrift,nobody,1\n").unwrap();

@@ -57,7 +57,7 @@ fn report_is_reproducible() {
 }
 
 #[test]
-fn report_rejects_other_folders() {
+fn report_rejects_directory_without_run() {
     let folder = tempfile::tempdir().unwrap();
     let output = longhaul(folder.path(), &["report", "nowhere"]);
     assert_eq!(output.status.code(), Some(2));
@@ -77,7 +77,8 @@ fn report_rejects_other_folders() {
     );
 }
 
-/// A plan that refers to files in its own and in a sibling folder, as is common in a repository.
+/// A plan that refers to files in its own directory and in a sibling directory, as is common in a
+/// repository.
 const WITH_FILES: &str = "apiVersion: longhaul/v1\nname: files\nquestion: Is it so?\ntestbed: simulation\n\
                     topologies: [{name: net, matrix: ../shared/net.csv}]\n\
                     strategies: [{policy: round-robin}, {name: mine, program: [python3, mine.py]}]\nbalancing:\n  duration: 20s\n\
@@ -121,7 +122,7 @@ fn run_directory_is_self_contained() {
 }
 
 #[test]
-fn only_option_marks_run_as_finished() {
+fn run_restricted_by_only_option_counts_as_finished() {
     let folder = tempfile::tempdir().unwrap();
     let two = PLAN.replace(
         "[{policy: round-robin}]",

@@ -1,4 +1,4 @@
-//! Tests that rule fields have the same meaning in impairment files, traces and lists of pairs.
+//! Tests that impairment rule fields mean the same in impairment files, traces and node pair lists.
 
 use std::fs;
 use std::process::Command;
@@ -47,7 +47,7 @@ fn with_rules(rules: &str) -> Result<String, String> {
 }
 
 #[test]
-fn options_combine_with_later_rules() {
+fn default_modifiers_apply_to_later_path_rules() {
     for (rules, expected) in [
         (
             "defaults: {loss: 20%, burstLength: 4}",

@@ -108,7 +108,7 @@ fn readme_commands_reproduce_files() {
 }
 
 #[test]
-fn source_lines_reproduce_files() {
+fn generator_commands_in_metadata_reproduce_files() {
     let mut generated = 0;
     for (name, path) in shipped() {
         let source = load(&name).metadata.source.unwrap();
@@ -126,7 +126,7 @@ fn source_lines_reproduce_files() {
 }
 
 #[test]
-fn copied_delays_match_sources() {
+fn transcribed_delays_match_published_values() {
     let ms = Delay::from_millis;
     let trade = load("trade.csv");
     let corners = [
@@ -171,7 +171,7 @@ fn copied_delays_match_sources() {
 }
 
 #[test]
-fn missing_aws_pairs_are_derived() {
+fn missing_aws_region_pairs_get_derived_delays() {
     let world = load("aws-world.csv");
     let micros = |ms: f64| Delay::from_millis_f64(ms).unwrap();
     assert_eq!(delay(&world, "Frankfurt", "Virginia"), micros(91.26 / 2.0));

@@ -1,5 +1,5 @@
-//! Tests that table options either take effect or are rejected, and that every kind of table may be
-//! a workbook.
+//! Tests that options for reading tables either take effect or are rejected, and that every kind of
+//! table can be read from a spreadsheet.
 
 use crate::mistakes::run;
 use crate::workbooks::{sheet, workbook};
@@ -7,7 +7,8 @@ use crate::workbooks::{sheet, workbook};
 const MATRIX: &str = "# kind: one-way\n,a,b\na,0,40\nb,30,0\n";
 const PLACE: &str = "place -n nodes.yaml -s services.yaml";
 
-/// Runs a command in a folder with files of all kinds, and returns its exit code and output.
+/// Runs a command in a directory with a sample of every input format, and returns its exit code and
+/// output.
 fn longhaul(command: &str) -> (Option<i32>, String) {
     let traffic = "caller,service,requestBytes,responseBytes,owner\nweb,db,1000,3000,Ann";
     let sheets = [
@@ -86,7 +87,7 @@ fn options_without_effect_are_refused() {
 
 #[test]
 #[rustfmt::skip]
-fn notes_are_printed() {
+fn ignored_input_and_filled_paths_print_notes() {
     let filled = "note: paths without a value take that of the way back: `b` → `a`\n";
     for (command, expected) in [
         ("place --example --policy random --split-rtt halves", "note: no effect with --example: --split-rtt halves\n"),

@@ -1,7 +1,8 @@
-//! Checks that the current version opens the files that commit 607e6be wrote or read.
+//! Checks that the current version opens the files that the first release (commit 607e6be) wrote or
+//! read.
 //!
-//! `fixtures/` holds that version's files without the pictures. The last of the four trials of its
-//! experiment is missing.
+//! `fixtures/` holds that version's files, without images. Its stored experiment lacks the last of
+//! four trials.
 
 #![allow(clippy::unwrap_used)]
 
@@ -91,7 +92,7 @@ fn first_release_files_are_read() {
 }
 
 #[test]
-fn first_release_run_resumes() {
+fn run_from_first_release_can_be_resumed() {
     let folders = [
         ("verify", Maker::Verify),
         ("replay", Maker::Replay),
@@ -124,7 +125,8 @@ fn first_release_run_resumes() {
     assert_eq!(trial(folder.path()), trial(&fixtures()), "it ran again");
 }
 
-/// `fixtures/e2ccf95` holds the files written by commit e2ccf95, without pictures and HTML pages.
+/// `fixtures/e2ccf95` holds the files written by the second release (commit e2ccf95), without
+/// images and HTML pages.
 #[test]
 fn generates_reports_for_second_release_runs() {
     let folder = tempfile::tempdir().unwrap();

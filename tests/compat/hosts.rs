@@ -1,9 +1,9 @@
-//! Runs the current commands against recorded agents of the first release.
+//! Runs the current commands against mock agents that replay recorded first-release responses.
 
 use std::path::Path;
 use std::process::Command;
 
-/// Runs longhaul on the two recorded hosts. Returns its exit code and output.
+/// Runs longhaul against the two mock hosts. Returns its exit code and output.
 fn run(folder: &Path, args: &str) -> (i32, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_longhaul"));
     command
@@ -19,7 +19,7 @@ fn run(folder: &Path, args: &str) -> (i32, String) {
 }
 
 #[test]
-fn controls_first_release_agents() {
+fn current_commands_work_with_agents_from_first_release() {
     let folder = tempfile::tempdir().unwrap();
     let ssh = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compat/recorded/host");
     let host = |host| {

@@ -49,7 +49,7 @@ fn answer(known: &Session, ask: &Value) -> Value {
     found.map_or(unknown, |(_, answer)| answer["tell"].clone())
 }
 
-/// Acts as the holder of a first-release lab until it receives `stop`.
+/// Mocks the control socket of a first-release lab until it receives `stop`.
 fn hold(listener: &UnixListener, lock: Flock<File>) {
     let known: Session = sessions(LAB).concat();
     for client in listener.incoming().map(Result::unwrap) {
@@ -65,7 +65,7 @@ fn hold(listener: &UnixListener, lock: Flock<File>) {
 }
 
 #[test]
-fn controls_first_release_lab() {
+fn current_commands_work_with_lab_from_first_release() {
     let folder = tempfile::tempdir().unwrap();
     let lab = folder.path().join("run/left");
     std::fs::create_dir_all(&lab).unwrap();
@@ -119,7 +119,7 @@ fn repeat(control: &Path, session: &Session) {
 }
 
 #[test]
-fn serves_first_release_commands() {
+fn current_lab_accepts_requests_from_first_release() {
     longhaul_harness::namespaces::require();
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("near.csv"), "0,10\n10,0\n").unwrap();

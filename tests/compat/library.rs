@@ -1,4 +1,4 @@
-//! The paths that the first release's tests and benches imported, which must keep resolving.
+//! Checks that the Rust paths imported by the first release's tests and benchmarks still resolve.
 #![allow(unused_imports)]
 
 use longhaul::agent::protocol::{

@@ -1,4 +1,4 @@
-//! Tests that managers can start from the state that earlier releases stored.
+//! Tests that domain managers can start from the state that earlier releases stored.
 
 use std::fs;
 use std::path::Path;
@@ -24,16 +24,17 @@ fn view(folder: &Path, manager: usize) -> Option<Value> {
 }
 
 #[test]
-fn resumes_from_e2ccf95_state() {
+fn resumes_from_state_saved_by_commit_e2ccf95() {
     assert_resumes("e2ccf95", 7400, 570);
 }
 
 #[test]
-fn resumes_from_b4d275b7_state() {
+fn resumes_from_state_saved_by_commit_b4d275b7() {
     assert_resumes("b4d275b7", 7401, 395);
 }
 
-/// Asserts that three managers elect a leader and keep the placement that they had agreed on.
+/// Asserts that three domain managers, started from the state saved by `release`, elect a leader
+/// and keep the saved placement.
 fn assert_resumes(release: &str, port: u16, cut: u64) {
     let folder = tempfile::tempdir().unwrap();
     copy(&fixtures().join(release).join("manager"), folder.path());

@@ -1,5 +1,5 @@
-//! Files that release 0.2.0 (commit b4d275b7) wrote or read. `fixtures/b4d275b7` holds them
-//! unchanged, without pictures and HTML pages.
+//! Tests with files that release 0.2.0 (commit b4d275b7) wrote or read. `fixtures/b4d275b7` holds
+//! them unchanged, without images and HTML pages.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -20,7 +20,7 @@ fn stored(name: &str) -> PathBuf {
     fixtures().join("b4d275b7").join(name)
 }
 
-/// Returns a temporary folder with copies of these stored folders.
+/// Returns a temporary directory with copies of the fixture directories `names`.
 fn copies(names: &[&str]) -> TempDir {
     let folder = tempfile::tempdir().unwrap();
     for name in names {
@@ -74,7 +74,8 @@ fn columns(table: &str) -> Vec<&str> {
     header.unwrap().split(',').collect()
 }
 
-/// Asserts that a new report has every figure of the run, and returns the copy of the run.
+/// Regenerates the report of the stored run `name` in a temporary copy, asserts that it has every
+/// figure, and returns the copy.
 fn assert_reported(name: &str) -> TempDir {
     let folder = copies(&[name]);
     run(folder.path(), &format!("report {name} --output paper"));
@@ -102,27 +103,27 @@ fn assert_reported_and_resumed(name: &str) {
 }
 
 #[test]
-fn balancing_run_resumes() {
+fn saved_balancing_run_can_be_resumed() {
     assert_reported_and_resumed("balancing");
 }
 
 #[test]
-fn placement_run_resumes() {
+fn saved_placement_run_can_be_resumed() {
     assert_reported_and_resumed("placement");
 }
 
 #[test]
-fn rescheduling_run_resumes() {
+fn saved_rescheduling_run_can_be_resumed() {
     assert_reported_and_resumed("rescheduling");
 }
 
 #[test]
-fn domains_run_resumes() {
+fn saved_domains_run_can_be_resumed() {
     assert_reported_and_resumed("domains");
 }
 
 #[test]
-fn chains_run_resumes() {
+fn saved_chains_run_can_be_resumed() {
     assert_reported_and_resumed("chains");
 }
 
@@ -207,7 +208,7 @@ fn measurements_keep_released_fields() {
 }
 
 #[test]
-fn input_files_are_read() {
+fn input_files_from_release_are_still_accepted() {
     for (line, expected) in [
         (
             "matrix check files/net.yaml",

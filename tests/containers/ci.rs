@@ -20,7 +20,8 @@ const REGIONS: &str = "region,eu,us\neu,4,60\nus,60,1\n";
 pub(super) const WEB: [(&str, &str); 3] = [(PROJECT, "shop"), (SERVICE, "web"), (REGION, "eu")];
 pub(super) const DB: [(&str, &str); 3] = [(PROJECT, "shop"), (SERVICE, "db"), (REGION, "us")];
 
-/// Runs longhaul on the project and returns all that it prints. It must exit with `code`.
+/// Runs longhaul on the compose project, asserts that it exits with `code`, and returns all its
+/// output.
 pub(super) fn run(engine: &Engine, args: &str, code: i32) -> String {
     let mut args: Vec<&str> = args.split(' ').collect();
     args.splice(1..1, ["--compose", "compose.yaml"]);
@@ -44,7 +45,7 @@ pub(super) fn shop() -> Engine {
 }
 
 #[test]
-fn services_get_their_regions_delays() {
+fn services_are_delayed_according_to_their_region() {
     in_own_namespaces(|| {
         let engine = shop();
         let halves = [
@@ -146,7 +147,7 @@ fn ci_requires_regions_and_ignores_earlier_failures() {
 }
 
 #[test]
-fn ci_exit_kills_test_processes() {
+fn test_processes_are_killed_when_ci_exits() {
     in_own_namespaces(|| {
         let engine = shop();
         let options = "ci --compose compose.yaml --matrix regions.csv --split-rtt halves -- sh -c";

@@ -168,7 +168,7 @@ impl Engine {
         serde_json::from_slice(&fs::read(self.path("containers").join(name)).unwrap()).unwrap()
     }
 
-    /// Disconnects a container and reconnects it through a new interface name, as Docker does.
+    /// Disconnects a container and reconnects it under a new interface name, as Docker does.
     pub(super) fn reconnect(&mut self, name: &str, address: &str) {
         self.leave(name, "eth0", address);
         self.join(name, "eth1", address);
@@ -247,7 +247,7 @@ impl Engine {
         });
     }
 
-    /// Kills the process that maintains this test's detached delays.
+    /// Kills the background process that maintains this test's detached delays.
     pub(super) fn kill_follower(&self) {
         kill(self.follower().unwrap(), Signal::SIGKILL).unwrap();
         wait_until("the follower is gone", || self.follower().is_none());

@@ -1,4 +1,5 @@
-//! Checks that lost delays are restored or reported, and that detached ones can always be cleared.
+//! Checks that lost container delays are restored or reported, and that detached delays can always
+//! be cleared.
 
 use super::ci::{DB, WEB, run, shop};
 use super::{in_own_namespaces, wait_until};
@@ -52,7 +53,7 @@ fn undelayed_containers_are_reported() {
 }
 
 #[test]
-fn follower_process_is_replaced_and_exits() {
+fn clearing_stopped_project_leaves_no_background_process() {
     in_own_namespaces(|| {
         let mut engine = shop();
         for command in ["clear", "panic"] {

@@ -35,8 +35,8 @@ fn run(engine: &Engine, args: &str, code: i32) -> String {
     out + &errors
 }
 
-/// Waits until the round trip is about `ms` milliseconds, which needs the delays of both
-/// directions.
+/// Waits until the round-trip time from `from` to `address` is about `ms` milliseconds, which
+/// requires the delays of both directions to be applied.
 fn expect(engine: &Engine, from: &str, address: &str, ms: f64) {
     wait_until(&format!("{ms} ms from {from} to {address}"), || {
         (ms..ms + 9.0).contains(&engine.ping_address_ms(from, address))
@@ -75,7 +75,7 @@ fn each_network_is_delayed_and_verified() {
 }
 
 #[test]
-fn disjoint_networks_are_not_measured() {
+fn containers_without_shared_network_are_not_measured() {
     in_own_namespaces(|| {
         let mut engine = Engine::new();
         let project = [("com.docker.compose.project", "shop")];
@@ -95,7 +95,7 @@ fn disjoint_networks_are_not_measured() {
 }
 
 #[test]
-fn timeline_switches_all_networks() {
+fn timeline_changes_delays_on_all_networks() {
     in_own_namespaces(|| {
         let engine = shop();
         engine.write(
@@ -161,7 +161,7 @@ fn second_network_joined_later_is_reported() {
 }
 
 #[test]
-fn panic_cleans_every_network() {
+fn panic_command_clears_every_network() {
     in_own_namespaces(|| {
         let engine = shop();
         run(&engine, "apply net.csv --for 10m", 0);

@@ -15,7 +15,8 @@ struct Engine {
     /// The required programs; the first is the engine's client.
     needs: &'static [&'static str],
     setup: &'static str,
-    /// The arguments of `run` that name the image, with `@` for the test's folder.
+    /// The `docker run` or `podman run` arguments that select the image. `@` stands for the test's
+    /// directory.
     image: &'static str,
 }
 

@@ -80,7 +80,7 @@ fn delays_follow_restarted_containers() {
 }
 
 #[test]
-fn follower_process_runs_until_delays_end() {
+fn background_process_runs_until_delays_end() {
     in_own_namespaces(|| {
         let mut engine = three();
         let apply = ["apply", "--hosts", "shop.yaml", "net.csv", "--for", "10m"];
@@ -129,7 +129,7 @@ fn rejects_invalid_containers() {
 }
 
 #[test]
-fn address_without_agent_gets_whole_round_trip() {
+fn peers_apply_full_round_trip_to_agentless_node() {
     in_own_namespaces(|| {
         let engine = three();
         engine.write(

@@ -9,11 +9,12 @@ use tempfile::TempDir;
 
 use crate::programs::{HttpResponse, Program, send_request};
 
-/// A folder with the files of a proxy.
+/// A temporary directory with a proxy's configuration and instance list.
 pub(crate) struct Files(pub(crate) TempDir);
 
 impl Files {
-    /// Writes a configuration with one round-robin service `s`. `more` holds additional lines.
+    /// Writes a proxy configuration with one round-robin service `s`, plus the extra configuration
+    /// lines in `more`.
     pub(crate) fn new(more: &str, instances: &[(&str, SocketAddr)]) -> Self {
         let files = Self(tempfile::tempdir().unwrap());
         files.configure(more);
@@ -116,8 +117,8 @@ impl Origin {
         self.heads.lock().unwrap().clone()
     }
 
-    /// Serves one connection. Splits requests naively, by `Content-Length` or chunks alone, so that
-    /// a smuggled request would be recorded.
+    /// Serves one connection. Splits requests naively, by `Content-Length` or chunked encoding
+    /// alone, so that a smuggled request would be recorded.
     fn serve(&self, mut stream: TcpStream) {
         let mut bytes = Vec::new();
         loop {

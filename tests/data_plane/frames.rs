@@ -27,7 +27,8 @@ pub(crate) enum Action {
     End,
 }
 
-/// The scripted server. Its threads run until the test process exits.
+/// An HTTP/2 server that responds according to a script. Its threads run until the test process
+/// exits.
 pub(crate) struct Scripted {
     pub(crate) address: SocketAddr,
     seen: Arc<(Mutex<Seen>, Condvar)>,

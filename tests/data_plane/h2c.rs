@@ -347,7 +347,8 @@ fn honours_max_concurrent_streams() {
     );
 }
 
-/// Requests that arrive during the handshake wait for that connection instead of opening more.
+/// Requests that arrive during an HTTP/2 handshake wait for that connection instead of opening
+/// more.
 #[test]
 fn concurrent_requests_share_one_connection() {
     let origin = BarrierServer::start(100, 40);
@@ -377,7 +378,7 @@ fn concurrent_requests_share_one_connection() {
 /// Instances of `longhaul service` are swapped under load, and requests in flight at shutdown are
 /// answered.
 #[test]
-fn swaps_and_shutdown_lose_no_request() {
+fn instance_swaps_and_shutdown_lose_no_request() {
     let (first, second) = (
         Program::start(&["service", "--time", "1ms"]),
         Program::start(&["service", "--time", "1ms"]),

@@ -101,7 +101,7 @@ fn rejects_ambiguous_request_heads() {
 
 /// A valid request that is pipelined before an invalid one is still served.
 #[test]
-fn serves_requests_before_invalid_one() {
+fn valid_request_pipelined_before_invalid_one_is_served() {
     let (origin, proxy) = set_up("");
     let good = "GET /good HTTP/1.1\r\nHost: h\r\n\r\n";
     let bad = "POST /bad HTTP/1.1\r\nHost: h\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\nxx";
@@ -113,7 +113,7 @@ fn serves_requests_before_invalid_one() {
 }
 
 #[test]
-fn ambiguous_chunks_close_connection() {
+fn ambiguous_chunked_encoding_closes_connection() {
     let (origin, proxy) = set_up("");
     for body in [
         "5\nhello\r\n0\r\n\r\n",

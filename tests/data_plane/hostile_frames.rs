@@ -58,8 +58,8 @@ fn read_frame(stream: &mut TcpStream) -> Option<(u8, Vec<u8>)> {
         .map(|()| (head[3], bytes))
 }
 
-/// A client that keeps resetting its requests at once is disconnected, and few of them reach the
-/// instance.
+/// A client that resets each request right after sending it is disconnected, and few of its
+/// requests reach the instance.
 #[test]
 fn rapid_resets_close_connection() {
     let (origin, proxy) = set_up("");
@@ -181,7 +181,7 @@ fn rejects_hpack_bombs() {
 
 /// The client floods the proxy with PING and SETTINGS frames, and never reads the acknowledgements.
 #[test]
-fn ping_and_settings_floods_are_bounded() {
+fn ping_and_settings_floods_use_bounded_memory() {
     let (_origin, proxy) = set_up("timeouts: {body: 300ms}");
     let before = proxy.resident();
     for question in [frame(6, 0, 0, &[7; 8]), frame(4, 0, 0, &[0, 3, 0, 0, 0, 9])] {
@@ -200,10 +200,10 @@ fn ping_and_settings_floods_are_bounded() {
     assert_eq!(get(proxy.address()).status, 200);
 }
 
-/// Clients that keep pinging but never read a response or send a body do not hold in-flight slots
-/// forever.
+/// Clients that keep pinging but never read a response or send a body do not count against the
+/// in-flight request limit forever.
 #[test]
-fn stalled_clients_release_slots() {
+fn stalled_clients_do_not_exhaust_in_flight_limit() {
     let (_origin, proxy) = set_up("limits: {inFlight: 4}\ntimeouts: {body: 300ms, request: 600ms}");
     // First a zero flow-control window, then requests whose body never arrives.
     for (settings, flags) in [(&[0, 4, 0, 0, 0, 0][..], 5), (&[], 4)] {

@@ -1,4 +1,5 @@
-//! Tests of the proxy's fast path for plain requests, and of every fallback from it.
+//! Tests of the proxy's fast path for simple HTTP/1.1 requests, and of every fallback to the
+//! general path.
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -423,7 +424,7 @@ fn closed_idle_upstream_causes_no_error() {
 }
 
 #[test]
-fn retries_unsent_plain_request() {
+fn fast_path_retries_request_that_was_never_sent() {
     let closed_port = TcpListener::bind("127.0.0.1:0")
         .unwrap()
         .local_addr()
@@ -452,7 +453,7 @@ fn retries_unsent_plain_request() {
 }
 
 #[test]
-fn last_response_has_connection_close() {
+fn response_during_shutdown_has_connection_close_header() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let proxy = Files::new("", &[("i1", listener.local_addr().unwrap())]).run();
     let mut stream = connect(proxy.address());
@@ -493,10 +494,10 @@ fn closes_idle_clients() {
     assert!((100..5_000).contains(&waited), "{waited} ms");
 }
 
-/// The client gets a response that precedes the end of its request, and the upstream connection is
-/// then closed.
+/// A response that is sent before the request has been fully uploaded reaches the client, and the
+/// upstream connection is then closed.
 #[test]
-fn forwards_early_response() {
+fn forwards_response_sent_before_request_ends() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let proxy = Files::new("", &[("i1", listener.local_addr().unwrap())]).run();
     let mut stream = connect(proxy.address());

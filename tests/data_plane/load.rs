@@ -183,7 +183,7 @@ fn ctrl_c_reports_partial_results() {
 }
 
 #[test]
-fn reports_missed_schedule() {
+fn reports_falling_behind_send_schedule() {
     let service = Program::start(&["service", "--time", "20ms"]);
     let output = load(
         service.address(),
@@ -323,7 +323,7 @@ fn distinguishes_kinds_of_failure() {
 /// Sends the load through a proxy to an application. The proxy's byte counts confirm the mix of
 /// request kinds.
 #[test]
-fn reports_each_request_kind() {
+fn reports_results_per_request_kind() {
     let app = Application::start();
     let folder = tempfile::tempdir().unwrap();
     let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();

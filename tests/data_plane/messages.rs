@@ -63,7 +63,7 @@ fn normalises_unusual_requests() {
 
 /// The instance answers one request per connection, and closes it when the next arrives.
 #[test]
-fn retries_get_once_after_close() {
+fn get_is_retried_once_if_reused_connection_closes() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     let received = thread::spawn(move || {

@@ -24,7 +24,7 @@ fn files(program: &str) -> (Files, Origin) {
     (files, origin)
 }
 
-/// Sets the balancer of the service in the configuration.
+/// Sets the service's load-balancing policy in the proxy configuration.
 fn choose(files: &Files, balancer: &str) {
     let text = std::fs::read_to_string(files.path("proxy.yaml")).unwrap();
     let (before, _) = text.split_once("{name: s,").unwrap();

@@ -280,7 +280,7 @@ fn lame_duck_mode_responds_then_closes_connection() {
 }
 
 #[test]
-fn retries_unsent_request() {
+fn retries_request_that_was_never_sent() {
     let origin = Origin::start();
     let proxy = Files::new("", &[("i1", closed_port()), ("i2", origin.address)]).run();
     for _ in 0..4 {
@@ -304,7 +304,8 @@ fn retries_unsent_request() {
     assert_eq!(get(proxy.address()).status, 502);
 }
 
-/// The policy would pick the first instance every time, as neither has a request in flight.
+/// Without special handling of retries, the policy would pick the first instance every time, as
+/// neither has a request in flight.
 #[test]
 fn retry_avoids_failed_instance() {
     let origin = Origin::start();
@@ -325,7 +326,8 @@ fn retry_avoids_failed_instance() {
     }
 }
 
-/// An origin that closes after receiving a request may have processed it, so it is not retried.
+/// A request is not retried if the origin closes the connection after receiving it, as it may have
+/// been processed.
 #[test]
 fn sent_request_is_not_retried() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -459,7 +461,7 @@ fn requests_are_logged_as_json() {
 }
 
 #[test]
-fn check_validates_files() {
+fn check_option_validates_configuration_files() {
     let files = Files::new("", &[("i1", closed_port())]);
     let check = || {
         let mut command = Command::new(env!("CARGO_BIN_EXE_longhaul"));

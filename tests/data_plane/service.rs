@@ -153,7 +153,7 @@ fn shutdown_drains_requests() {
 }
 
 #[test]
-fn cpu_work_uses_cpu_time() {
+fn cpu_workload_consumes_real_cpu_time() {
     let service = Program::start(&["service", "--time", "50ms", "--work", "cpu"]);
     assert_eq!(send_request(service.address(), GET).unwrap().status, 200);
     let stat = std::fs::read_to_string(format!("/proc/{}/stat", service.child.id())).unwrap();

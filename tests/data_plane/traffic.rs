@@ -10,7 +10,8 @@ use serde_json::Value;
 use crate::fixture::{Files, admin, wait_for};
 use crate::programs::{Program, connect, read_response, send_request};
 
-/// Calls of `read` take the proxy's fast path; the largest call of `post` goes through hyper.
+/// The test application. Its `read` calls take the proxy's fast path; the largest `post` call goes
+/// through hyper.
 const APPLICATION: &str = "\
 apiVersion: longhaul/v1
 services: [{name: a, cpu: 1, memory: 1}, {name: b, cpu: 1, memory: 1}, {name: c, cpu: 1, memory: 1}]
@@ -24,7 +25,7 @@ requests:
     then: [{together: [{to: b, requestBytes: 100003, responseBytes: 70001}, {to: c, requestBytes: 11}]}, {to: c}]
 ";
 
-/// Bytes of requests and of responses, by caller and service.
+/// Request and response byte counts, keyed by caller and service.
 type Bytes = BTreeMap<(String, String), (u64, u64)>;
 
 /// A proxy and the three services of the application, each with one instance.
@@ -139,7 +140,8 @@ impl Application {
         bytes
     }
 
-    /// Returns the numbers of good and failed requests for each `caller>service`.
+    /// Returns the numbers of successful and failed requests for each caller and service, labelled
+    /// `caller>service`.
     fn outcomes(&self) -> Vec<(String, u64, u64)> {
         self.rows()
             .iter()

@@ -1,4 +1,5 @@
-//! Assertions on errors: one printable line of bounded length, and a position inside the file.
+//! Assertions on parser errors: each is one printable line of bounded length, with a position
+//! inside the file.
 
 use longhaul::matrix::{Place, ReadError};
 

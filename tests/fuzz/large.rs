@@ -38,8 +38,8 @@ fn check(inputs: &[(&str, &str, Make)]) {
     check_growth(inputs, (8_000, 64_000), 24);
 }
 
-/// Asserts that each `long` input takes less than 100 ms, or less than `max_ratio` times as long as
-/// the `short` one.
+/// Asserts that parsing each input of size `long` takes less than 100 ms, or less than `max_ratio`
+/// times as long as at size `short`.
 fn check_growth(inputs: &[(&str, &str, Make)], (short, long): (usize, usize), max_ratio: u32) {
     for (target, what, make) in inputs {
         let [short, long] = [short, long].map(|size| {

@@ -15,7 +15,7 @@ mod mutation;
 mod play;
 mod targets;
 
-/// A parser with its invariants.
+/// A fuzz target: a parser and the invariants that it must uphold.
 pub(crate) struct Target {
     /// Name of the target, and of its folder in the corpus.
     name: &'static str,
@@ -89,7 +89,7 @@ targets! {
 }
 
 #[test]
-fn corpus_matches_targets_and_stays_small() {
+fn corpus_is_small_and_has_only_known_targets() {
     let folders = play::folders();
     assert!(
         folders

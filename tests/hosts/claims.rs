@@ -21,7 +21,7 @@ fn pings(fixture: &Fixture) -> [f64; 3] {
 }
 
 /// An ssh wrapper that delays `apply` requests to one host. Without locking, two commands that are
-/// slow on different hosts would mix their rows.
+/// slow on different hosts would leave a mixture of their delays.
 const SLOW: &str = "\
 slow=$1 config=$2
 shift 2

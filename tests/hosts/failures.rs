@@ -13,7 +13,7 @@ fn addresses(host: usize) -> String {
 }
 
 #[test]
-fn ssh_errors_change_nothing() {
+fn ssh_errors_leave_hosts_unchanged() {
     in_own_namespaces(|| {
         let mut fixture = Fixture::new(3);
         fixture.inventory("edge.yaml", by_v4, addresses);
@@ -146,7 +146,7 @@ fn push_installs_missing_agent() {
 }
 
 #[test]
-fn panic_cleans_reachable_hosts() {
+fn panic_command_clears_reachable_hosts() {
     in_own_namespaces(|| {
         let mut fixture = Fixture::new(4);
         fixture.inventory("edge.yaml", by_v4, addresses);

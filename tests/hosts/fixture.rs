@@ -109,8 +109,8 @@ impl Fixture {
         )
     }
 
-    /// Writes an inventory. For each host index, `ssh` gives the ssh target and `host` the
-    /// remaining fields.
+    /// Writes an inventory. For each host index, `ssh` returns the ssh destination and `host`
+    /// returns the entry's remaining fields.
     pub(crate) fn inventory(
         &self,
         name: &str,
@@ -132,7 +132,7 @@ impl Fixture {
         self.write(name, &(head + &hosts.collect::<Vec<String>>().concat()));
     }
 
-    /// Writes an inventory with the hosts of another one in the opposite order.
+    /// Writes the inventory `name` with the hosts of the inventory `source` in reverse order.
     pub(crate) fn reversed(&self, source: &str, name: &str) {
         let text = fs::read_to_string(self.path(source)).unwrap();
         let (hosts, head): (Vec<&str>, Vec<&str>) =
@@ -214,7 +214,7 @@ impl Fixture {
         let _ = server.wait();
     }
 
-    /// Starts longhaul on the extra node, with its standard output in the file `stdout`.
+    /// Starts longhaul on the controller node, with its standard output in the file `stdout`.
     pub(crate) fn start(&self, arguments: &[&str], stdout: &Path) -> Running {
         let stderr = fs::File::create(stderr_path(stdout)).unwrap();
         Running(self.spawn(arguments, fs::File::create(stdout).unwrap(), stderr))
@@ -237,7 +237,7 @@ impl Fixture {
         })()
     }
 
-    /// Runs longhaul to completion on the extra node, which has no delays.
+    /// Runs longhaul to completion on the controller node, which has no delays.
     pub(crate) fn run(&self, arguments: &[&str]) -> Output {
         self.run_from(self.hosts, arguments)
     }
@@ -329,7 +329,7 @@ impl Fixture {
         links + &disciplines + &self.on(host, "tc filter show dev eth0 egress")
     }
 
-    /// Returns the longhaul processes in a host's network namespace: its keeper, worker and
+    /// Returns the agent's processes in a host's network namespace: its daemon (keeper), worker and
     /// guardian.
     pub(crate) fn processes(&self, host: usize) -> Vec<Pid> {
         let own = self.on(host, "readlink /proc/thread-self/ns/net");

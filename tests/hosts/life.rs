@@ -10,11 +10,12 @@ use super::fixture::{Fixture, by_v4, by_v6, in_own_namespaces, stderr_path};
 
 const MATRIX: &str = "0,60,120\n40,0,80\n20,100,0\n";
 
-/// A wide tolerance for verdicts, which are based on medians. `Fixture::assert_round_trip` checks
-/// the accuracy.
+/// Options for a wide tolerance, as verdicts use medians, which depend on the machine's load.
+/// `Fixture::assert_round_trip` checks the accuracy.
 const WIDE: [&str; 2] = ["--tolerance", "0%,45ms"];
 
-/// The length of a lease, plus a margin for a busy machine.
+/// Time after which a host must have cleared the delays of a dead client: the lease, plus a margin
+/// for a busy machine.
 const LEASE_TIMEOUT: Duration = Duration::from_secs(30);
 
 fn addresses(host: usize) -> String {
@@ -89,7 +90,7 @@ fn delays_are_held_until_ctrl_c() {
 }
 
 #[test]
-fn detached_delays_are_controllable_and_expire() {
+fn detached_delays_can_be_managed_until_they_expire() {
     in_own_namespaces(|| {
         let fixture = Fixture::new(3);
         // Connect over IPv6, and use the addresses of the interface.

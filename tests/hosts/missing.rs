@@ -9,8 +9,8 @@ use super::bridged_nodes::{v4, v6};
 use super::fixture::{Fixture, by_v4, in_own_namespaces, stderr_path};
 
 const MATRIX: &str = "0,30,30,30\n30,0,30,30\n30,30,0,30\n30,30,30,0\n";
-/// A wide tolerance for verdicts, which are based on medians. `Fixture::assert_round_trip` checks
-/// the accuracy.
+/// Options for a wide tolerance, as verdicts use medians, which depend on the machine's load.
+/// `Fixture::assert_round_trip` checks the accuracy.
 const WIDE: [&str; 2] = ["--tolerance", "0%,45ms"];
 
 /// Creates four hosts on which a dead connection is noticed within two seconds.
@@ -109,7 +109,8 @@ fn unreachable_host_fails_only_its_paths() {
     });
 }
 
-/// Checks `measure` without `n4`, which ssh cannot reach for `reason`.
+/// Asserts that `longhaul measure` measures the other hosts when ssh cannot reach `n4` for
+/// `reason`.
 fn measures_the_others(fixture: &Fixture, reason: &str) {
     let (its, others) = (
         ["n1n4", "n2n4", "n3n4", "n4n1", "n4n2", "n4n3"],

@@ -13,7 +13,7 @@ use super::fixture::{Fixture, by_v4, in_own_namespaces};
 const HEAD: &str = "apiVersion: longhaul/v1\nname: own\nquestion: Does it run on hosts?\ntestbed: hosts\n\
                     topologies: [{name: two, matrix: net.csv}]\n";
 
-/// These names match no host, so the plan's nodes are mapped to the first hosts.
+/// A matrix whose node names match no host, so its nodes are mapped to the first hosts.
 const MATRIX: &str = ",paris,oslo\nparis,0,20\noslo,20,0\n";
 
 const PLAN: &str = r#"strategies: [{name: one, parameters: {word: "two words"}}]
@@ -50,7 +50,7 @@ fn set_up(plan: &str) -> Fixture {
     fixture
 }
 
-/// Fails if a host has files of a trial.
+/// Asserts that no trial files are left on any host.
 fn assert_no_files(fixture: &Fixture) {
     for host in 0..3 {
         let trial = fixture.path(&format!("h{host}/cache/longhaul/trial"));

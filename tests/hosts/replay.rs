@@ -9,17 +9,18 @@ use serde_json::Value;
 use super::bridged_nodes::{v4, v6};
 use super::fixture::{Fixture, Running, by_v4, in_own_namespaces, stderr_path};
 
-/// The delay from each host to the next is 20 ms in one matrix and 200 ms in the other, and always
-/// 20 ms back. A ping to the next host thus shows only its sender's switches.
+/// Two matrices in which the delay from each host to the next is 20 ms and 200 ms respectively, and
+/// always 20 ms back. A ping to the next host thus shows only when its sender changes delays.
 const NEAR: &str = "0,20,20\n20,0,20\n20,20,0\n";
 const FAR: &str = "0,200,20\n20,0,200\n200,20,0\n";
 
-/// Ranges of the round trip to the next host in milliseconds, wide enough for a busy machine.
+/// Expected round-trip times to the next host under each matrix, in milliseconds. The ranges are
+/// wide enough for a busy machine.
 const IS_NEAR: std::ops::Range<f64> = 39.0..130.0;
 const IS_FAR: std::ops::Range<f64> = 219.0..400.0;
 
-/// A wide tolerance for verdicts, which are based on medians. `Fixture::assert_round_trip` checks
-/// the accuracy.
+/// Options for a wide tolerance, as verdicts use medians, which depend on the machine's load.
+/// `Fixture::assert_round_trip` checks the accuracy.
 const WIDE: [&str; 2] = ["--tolerance", "0%,45ms"];
 
 fn hosts(fixture: &Fixture) {
@@ -70,7 +71,7 @@ fn pings(printed: &str) -> Vec<(f64, f64)> {
         .collect()
 }
 
-/// Returns the send times of the last ping before the switch and of the first ping after it.
+/// Returns the send times of the last ping before the delay change and of the first ping after it.
 fn switched(pings: &[(f64, f64)]) -> (f64, f64) {
     let near = pings.iter().rfind(|(_, rtt)| IS_NEAR.contains(rtt));
     let far = pings.iter().find(|(_, rtt)| IS_FAR.contains(rtt));
@@ -341,7 +342,7 @@ fn replay_continues_without_lost_hosts() {
 }
 
 #[test]
-fn measured_replay_uses_round_trips() {
+fn measurement_during_replay_uses_round_trip_times() {
     in_own_namespaces(|| {
         let fixture = Fixture::with_separate_kernels(3);
         hosts(&fixture);
@@ -380,7 +381,7 @@ fn measured_replay_uses_round_trips() {
 }
 
 #[test]
-fn measured_replay_survives_lost_host() {
+fn measurement_during_replay_survives_lost_host() {
     in_own_namespaces(|| {
         let fixture = Fixture::new(3);
         hosts(&fixture);

@@ -1,4 +1,4 @@
-//! Plans whose trials run on hosts.
+//! Tests of `longhaul run` with trials on ssh hosts.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;

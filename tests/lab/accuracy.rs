@@ -1,4 +1,4 @@
-//! Packets are delayed as the matrix specifies, with each back-end.
+//! Tests that each back-end delays packets as the matrix specifies.
 
 use std::fs;
 

@@ -1,4 +1,4 @@
-//! Delays of multicast, broadcast and addresses that nodes add at run time.
+//! Tests that delays apply to multicast, broadcast, and addresses that nodes add at run time.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
@@ -29,7 +29,7 @@ fn up(user: &User, backend: &str) {
     user.succeed(&["lab", "up", "net.csv", "--detach", "--backend", backend]);
 }
 
-/// Sends from node `a`, and returns what `b`, `c` and `d` receive.
+/// Sends datagrams from node `a` to `addresses`, and returns what `b`, `c` and `d` receive.
 fn exchange(user: &User, addresses: &[&str]) -> [Received; 3] {
     let sinks = ["b", "c", "d"].map(|node| {
         let mut command =
@@ -65,7 +65,7 @@ fn exchange(user: &User, addresses: &[&str]) -> [Received; 3] {
     })
 }
 
-/// Asserts that each datagram arrived once, with at least `delay_ms` and not much more.
+/// Asserts that each datagram arrived exactly once, delayed by `delay_ms` or slightly more.
 #[track_caller]
 fn assert_delayed(received: &Received, addresses: &[&str], delay_ms: f64) {
     assert_eq!(received.len(), addresses.len(), "{received:?}");
@@ -103,7 +103,7 @@ fn multicast_is_delayed_per_receiver() {
     }
 }
 
-/// Adds or deletes the same three addresses on a node.
+/// Adds or deletes, depending on `verb`, three fixed test addresses on `node`.
 fn change_addresses(user: &User, node: &str, verb: &str) {
     let commands = ["10.77.9.9/16", "192.168.7.2/24", "fd00:7::2/64"]
         .map(|address| format!("ip address {verb} {address} dev eth0"));

@@ -1,4 +1,4 @@
-//! The services of an application call each other in a lab, through the proxies of their nodes.
+//! Tests of an application whose services call each other through their nodes' proxies in a lab.
 
 use std::fmt::Write;
 use std::io::{BufRead, BufReader};
@@ -16,7 +16,8 @@ const WORK: Span = Span::from_millis(2);
 /// their own CPU time, so responses can be early, but by less than one service time.
 const MAX_EARLY_MS: f64 = 1.5;
 
-/// Returns the node of a service. Services are placed round-robin, as in TraDE's example.
+/// Returns the node that runs a service. Services are placed round-robin, as in the example of the
+/// `TraDE` paper.
 fn node(service: usize) -> usize {
     service % NODES
 }
@@ -55,7 +56,7 @@ fn start(user: &User, node: usize, args: &[&str]) -> Child {
 }
 
 #[test]
-fn latency_sums_delays_and_service_times() {
+fn latency_is_sum_of_delays_and_service_times() {
     let user = User::all().pop().unwrap();
     let matrix = read_shipped("matrices", "trade.csv");
     // Keep each response in one packet: TCP pacing (BBR) would add latency to longer ones.

@@ -1,4 +1,4 @@
-//! CPUs are kept awake only while that is needed, and at idle priority.
+//! Tests that CPUs are kept out of idle states only while needed, and by idle-priority threads.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -91,7 +91,8 @@ fn statistic(row: &Value, side: &str, name: &str) -> f64 {
         .unwrap_or_else(|| panic!("{side} {name}: {row}"))
 }
 
-/// Returns the rows whose description starts with `what`, of which there must be at least one.
+/// Returns the benchmark result rows whose description starts with `what`. Panics if there are
+/// none.
 fn find_rows<'a>(result: &'a Value, what: &str) -> Vec<&'a Value> {
     let found: Vec<&Value> = result["rows"]
         .as_array()
@@ -104,7 +105,7 @@ fn find_rows<'a>(result: &'a Value, what: &str) -> Vec<&'a Value> {
 }
 
 #[test]
-fn reports_bad_path_and_missing_iperf3() {
+fn reports_bad_output_path_and_missing_iperf3() {
     let user = User::all().pop().unwrap();
     let text = user.fail(
         &[

@@ -1,4 +1,4 @@
-//! Killing any process at any time leaves nothing behind.
+//! Tests that killing any longhaul process at any time leaves nothing behind.
 
 use std::io::Read;
 use std::process::{Child, Stdio};
@@ -16,8 +16,9 @@ fn send_signal(pid: i32, signal: Signal) {
     kill(Pid::from_raw(pid), signal).unwrap();
 }
 
-/// Returns times that cover the set-up, measurement and tear-down of a verification of about two
-/// seconds. Set-up and tear-down take no virtual time, so the test also runs in real time.
+/// Returns the times at which to kill a process. They cover the set-up, measurement and tear-down
+/// of a verification of about two seconds. Set-up and tear-down take no virtual time, so the test
+/// also runs in real time.
 fn instants() -> impl Iterator<Item = Duration> {
     [0, 5, 20, 50, 120, 300, 700, 1_300]
         .into_iter()
@@ -56,7 +57,7 @@ fn killing_cli_leaves_nothing() {
 }
 
 #[test]
-fn killing_holder_ends_lab() {
+fn killing_lab_supervisor_ends_lab() {
     for user in User::all() {
         user.write("net.csv", MATRIX);
         let before = Host::look();
@@ -78,7 +79,7 @@ fn killing_holder_ends_lab() {
     }
 }
 
-/// Returns the PIDs of the outermost holder processes of this user's labs.
+/// Returns the PID of the outermost supervising (holder) process of each of this user's labs.
 fn holders(user: &User) -> Vec<i32> {
     let listed = user.succeed(&["lab", "list"]);
     listed

@@ -229,7 +229,7 @@ fn fault(example: &str, output: &Output) -> Option<String> {
 /// Number of pages to run in parallel. Most examples spend their time waiting.
 const AT_ONCE: usize = 4;
 
-/// Runs the examples of all `pages`, with the command `before` ahead of each, and asserts that none
+/// Runs the examples of all `pages`, each preceded by the command `before`, and asserts that none
 /// fails.
 fn check(pages: &[Page], before: &str) {
     let next = AtomicUsize::new(0);

@@ -1,6 +1,7 @@
-//! Traffic after an agent is killed and before a supervisor reacts.
+//! Tests what happens to traffic after an agent is killed and before its supervisor reacts.
 //!
-//! With capture by a BPF program, packets pass undelayed. With capture by filters, they are lost.
+//! If a BPF program redirects packets to the delay line, they pass undelayed. If tc filters do,
+//! they are lost.
 
 use std::path::PathBuf;
 use std::process::Output;
@@ -86,7 +87,7 @@ fn shares_namespace(kind: &str, pid: i32) -> bool {
     namespace("self", kind) == namespace(&pid.to_string(), kind)
 }
 
-/// Returns the identity of a namespace of a process.
+/// Returns the identifier of the `kind` namespace of `process`.
 fn namespace(process: &str, kind: &str) -> Option<PathBuf> {
     std::fs::read_link(format!("/proc/{process}/ns/{kind}")).ok()
 }

@@ -1,4 +1,5 @@
-//! `lab forward` connects a local port to a program on a node. Also checks host names of nodes.
+//! Tests of `lab forward`, which connects a local port to a program on a node, and of node host
+//! names.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -9,7 +10,7 @@ use super::user::User;
 /// A child process that is killed on drop.
 struct Running {
     child: Child,
-    /// Kept open, because the program would exit on a broken pipe.
+    /// The child's standard output. It is kept open, as the child would exit on a broken pipe.
     _output: BufReader<ChildStdout>,
 }
 

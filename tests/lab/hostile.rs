@@ -1,4 +1,4 @@
-//! Commands escape control characters and invisible characters in names.
+//! Tests that commands escape control characters and invisible characters in names.
 
 use super::user::{User, describe};
 
@@ -13,7 +13,7 @@ const RAW: [char; 7] = [
     '\u{e0041}',
 ];
 
-/// Uses only the invisible characters that are not stripped from node names on input.
+/// A matrix whose node names contain the invisible characters that the parser does not strip.
 const MATRIX: &str = "from\\to,\u{61c}soiraP,\u{206a},Os\u{e0041}lo\n\
                       \u{61c}soiraP,0,1,2\n\u{206a},1,0,2\nOs\u{e0041}lo,2,1,0\n";
 
@@ -25,7 +25,7 @@ const PLAN: &str = "apiVersion: longhaul/v1\nname: it\nquestion: \"\\e[31mred\\u
                     claims: [{says: \"\\u009B31m none\", metric: failures, of: \"\\u202Eone\\u200F\", between: [0, 1]}]\n";
 
 #[test]
-fn commands_escape_hostile_names() {
+fn commands_escape_invisible_characters_in_names() {
     let user = User::all().remove(0);
     user.write("net.csv", MATRIX);
     user.write("other.csv", &MATRIX.replace("0,1,2", "0,3,2"));

@@ -7,7 +7,7 @@ use super::user::User;
 
 const MATRIX: &str = ",a,b\na,0,40\nb,40,0\n";
 
-/// Loss and skewed jitter in one direction, duplication in the other.
+/// An impairment file with loss and skewed jitter in one direction, and duplication in the other.
 const FILE: &str = "\
 apiVersion: longhaul/v1
 matrix: net.csv
@@ -82,7 +82,7 @@ fn verify_checks_loss_duplicates_and_jitter() {
 }
 
 #[test]
-fn measure_uses_applied_impairments() {
+fn measure_compares_against_applied_impairments() {
     let user = User::all().pop().unwrap();
     user.write("net.csv", MATRIX);
     user.write("net.yaml", FILE);
@@ -192,9 +192,10 @@ fn unobservable_impairments_get_no_verdict() {
     }
 }
 
-/// A path whose filters were removed fails: the statistical allowance never covers the whole delay.
+/// A path whose tc filters were removed must fail verification, as the allowance for sampling error
+/// never covers the whole delay.
 #[test]
-fn missing_delay_never_passes() {
+fn path_without_its_delay_fails_verification() {
     // Use the unprivileged user, whose lab captures with filters that the test can delete. Root may
     // use a BPF program instead.
     let user = User::all().pop().unwrap();

@@ -1,4 +1,4 @@
-//! Programs that a lab file starts on its nodes.
+//! Tests of the programs that a lab file starts on its nodes.
 
 use serde_json::Value;
 
@@ -8,7 +8,8 @@ use super::user::User;
 
 const MATRIX: &str = ",a,b\na,0,20\nb,20,0\n";
 
-/// A server, and a client that prints its host name and its connection time.
+/// A lab file with a server, and a client that prints its host name and how long it took to
+/// connect.
 const LAB: &str = r#"apiVersion: longhaul/v1
 matrix: net.csv
 programs:

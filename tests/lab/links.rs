@@ -106,7 +106,7 @@ fn flood_drains_within_queue_limit() {
 }
 
 #[test]
-fn full_link_adds_queueing_delay() {
+fn saturated_link_adds_queueing_delay() {
     for user in User::all() {
         up(&user, "nodes: {a: {up: 1mbit, queue: 200ms}}\n");
         // Only 40 % more than the link carries, so that some pings fit in the queue.
@@ -246,7 +246,7 @@ fn verify_checks_rates_by_measuring_throughput() {
 }
 
 #[test]
-fn trace_keeps_downlink_from_base_file() {
+fn replayed_trace_keeps_downlink_from_base_impairments() {
     let user = User::all().pop().unwrap();
     up(&user, "nodes: {b: {down: 1mbit, queue: 200ms}}\n");
     user.succeed(&["clear"]);
@@ -267,7 +267,7 @@ fn trace_keeps_downlink_from_base_file() {
 }
 
 #[test]
-fn set_reports_links_and_rates() {
+fn set_command_prints_link_and_rate_changes() {
     let user = User::all().pop().unwrap();
     up(&user, "");
     let set = user.succeed(&["set", "a", "--down", "4mbit"]);

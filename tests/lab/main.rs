@@ -1,7 +1,8 @@
 //! System tests of labs: the real binary in real namespaces, checked with independent tools.
 //!
-//! Most tests run once for each user that this process can become, and compare the host before and
-//! after. These belong to the default tier; `system.rs` lists those that take longer or need more.
+//! Most tests run once for each user that this process can become, and compare the host's state
+//! before and after. These tests run by default; `system.rs` has those that take longer or need
+//! more programs.
 #![allow(clippy::unwrap_used)]
 
 mod accuracy;

@@ -1,4 +1,4 @@
-//! Managers execute migrations with the example script, against a fake `kubectl`.
+//! Tests that domain managers execute migrations with the example script, against a fake `kubectl`.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -175,7 +175,7 @@ fn migrations_survive_kills_at_every_step() {
 }
 
 #[test]
-fn failed_check_rolls_back_migration() {
+fn failed_readiness_check_rolls_back_migration() {
     let mut group = Group::new(7411, ['k'; 3], "");
     group.write("unready", "");
     group.restart();
@@ -222,7 +222,7 @@ fn mismatched_keys_prevent_migrations() {
 }
 
 #[test]
-fn observed_traffic_replaces_the_affinities() {
+fn observed_traffic_overrides_configured_affinities() {
     let mut group = Group::new(7413, ['k'; 3], "observe: {file: edges.csv, every: 100ms}\n");
     group.restart();
     group.wait_for(|group| {

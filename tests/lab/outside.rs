@@ -1,4 +1,4 @@
-//! `lab up --outside` lets nodes reach the surrounding network, here a namespace of the test.
+//! Tests that `lab up --outside` lets nodes reach an external network, simulated by a namespace.
 
 use std::process::Command;
 
@@ -38,7 +38,8 @@ fn run_script(user: &User, end: &str) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// The outer network sees a single address. Nothing is left in it, even if the lab is killed.
+/// The external network sees a single address for the whole lab. Nothing is left in that network,
+/// even if the lab is killed.
 #[test]
 fn nodes_reach_outer_network() {
     for user in User::all() {

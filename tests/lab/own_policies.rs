@@ -32,7 +32,7 @@ balancing:
 ";
 
 #[test]
-fn external_policy_receives_unscaled_times() {
+fn external_policy_sees_plan_time_despite_time_scaling() {
     for user in User::all() {
         let host = Host::look();
         user.write("net.csv", ",a,b\na,0,40\nb,40,0\n");

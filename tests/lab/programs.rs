@@ -10,7 +10,7 @@ use crate::host::{Host, eventually, pause};
 use crate::results::{lines, number, unchanged};
 use crate::user::{User, describe};
 
-/// The start of a plan for the nodes `a` and `b`, 10 ms apart.
+/// The first lines of a plan with the nodes `a` and `b`, 10 ms apart.
 const HEAD: &str = "apiVersion: longhaul/v1\nname: tiny\nquestion: Does it run?\ntestbed: lab\n\
                     topologies: [{name: two, matrix: net.csv}]\n";
 
@@ -221,8 +221,8 @@ fn misbehaving_programs_are_cleaned_up() {
     }
 }
 
-/// In a pod, programs have no PID namespace whose exit would kill them. The holder process and init
-/// each clean up if the other dies.
+/// In a pod, programs have no PID namespace whose exit would kill them. Instead, a program's
+/// supervisor and its init process each clean up if the other dies.
 #[test]
 fn cleanup_works_without_namespaces() {
     let mark = format!("5432109{}", std::process::id());

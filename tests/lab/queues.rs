@@ -59,7 +59,8 @@ fn quantile_ms(datagrams: &[Datagram], percent: usize) -> f64 {
     delays[(delays.len() - 1) * percent / 100]
 }
 
-/// Returns the longest delay of a stream of 1 Mbit/s during a replay that repeats every 4 s.
+/// Returns the longest delay in a 1 Mbit/s stream, in milliseconds, during a replay that repeats
+/// every 4 s.
 fn longest_delay_ms(user: &User, arguments: &[&str]) -> f64 {
     lab(user, "");
     let datagrams = receive(user, "9000", "3", || {
@@ -152,7 +153,7 @@ fn fq_codel_marks_flood_and_isolates_flows() {
 }
 
 #[test]
-fn short_downlink_queue_splits_segments() {
+fn short_downlink_queue_splits_gso_packets() {
     let user = User::all().pop().unwrap();
     lab(&user, "");
     for rate in ["10mbit", "1gbit"] {
@@ -224,7 +225,7 @@ fn keep_order_prevents_jitter_reordering() {
 }
 
 #[test]
-fn per_packet_loss_splits_segments() {
+fn per_packet_loss_splits_gso_packets() {
     let user = User::all().pop().unwrap();
     lab(&user, "seed: 1\npaths: [{from: a, loss: 30%}]\n");
     for is_per_packet in [false, true] {

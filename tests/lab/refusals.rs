@@ -26,8 +26,8 @@ const UP_AND_DOWN: &str = "./longhaul lab up net.csv --detach && ./longhaul lab 
 /// ordinary user does.
 const UNPRIVILEGED: &str = "setpriv --bounding-set -sys_admin";
 
-/// Shell functions that replace the tools used in the advice, as the tests have no privileges on
-/// the machine.
+/// Shell functions that stub the tools that error messages suggest, as the tests have no privileges
+/// on the machine.
 const TOOLS: &str = r#"sudo() { "$@"; }
 sysctl() {
     case $2 in
@@ -85,7 +85,8 @@ fn first_command(message: &str) -> &str {
     lines.find_map(|line| line.strip_prefix("    ")).unwrap()
 }
 
-/// Builds `apparmor.c`, and returns the lines of a script that load it.
+/// Builds `apparmor.c`, which mimics Ubuntu's namespace restriction, and returns the shell lines
+/// that load it.
 fn restrict_like_ubuntu(user: &User) -> &'static str {
     let source = user.write("apparmor.c", include_str!("apparmor.c"));
     let mut compiler = Command::new("cc");
@@ -148,7 +149,7 @@ fn apparmor_is_suggested_when_sysctl_is_missing() {
 }
 
 #[test]
-fn reports_limits_and_how_to_raise_them() {
+fn reports_namespace_limits_and_how_to_raise_them() {
     let user = ordinary_user();
     for (kind, limit) in [("user", 0), ("mnt", 0), ("pid", 0), ("net", 0), ("net", 3)] {
         let close = format!("sysctl -w user.max_{kind}_namespaces={limit}");

@@ -9,7 +9,8 @@ use super::host::pause;
 use super::ping::assert_round_trip;
 use super::user::{User, describe};
 
-/// One-way delays of three nodes; the round trip n1 ⇄ n2 takes 60, 200 and 100 ms.
+/// Three one-way delay matrices for three nodes, in which the round trip n1 ⇄ n2 takes 60, 200 and
+/// 100 ms respectively.
 const MATRICES: [(&str, &str); 3] = [
     ("low.csv", "0,25,40\n35,0,40\n40,40,0\n"),
     ("high.csv", "0,90,40\n110,0,40\n40,40,0\n"),
@@ -25,7 +26,8 @@ fn lab(user: &User) {
     user.succeed(&["lab", "up", "net.csv", "--detach"]);
 }
 
-/// Parses the output lines for switches into the switch's number and the text after the `+`.
+/// Parses each output line that reports a delay change into the change's number and the text after
+/// the `+`.
 fn switches(printed: &str) -> Vec<(u64, String)> {
     printed
         .lines()
@@ -143,7 +145,7 @@ fn delays_change_at_reported_times() {
 }
 
 #[test]
-fn invalid_step_is_rejected_up_front() {
+fn invalid_step_is_rejected_before_replay_starts() {
     let user = User::all().pop().unwrap();
     lab(&user);
     let before = user.succeed(&["status", "--json"]);
@@ -200,7 +202,7 @@ fn current_delay(user: &User) -> f64 {
 }
 
 #[test]
-fn interrupted_replay_keeps_last_step() {
+fn interrupted_replay_keeps_delays_of_last_step() {
     let user = User::all().pop().unwrap();
     lab(&user);
     let mut command = user.command(&[
@@ -266,7 +268,7 @@ fn samples(text: &str) -> Vec<std::collections::BTreeMap<String, String>> {
 }
 
 #[test]
-fn samples_record_their_step() {
+fn samples_are_tagged_with_replay_step() {
     let user = User::all().pop().unwrap();
     for (name, text) in MATRICES {
         user.write(name, text);
@@ -411,8 +413,8 @@ fn selectors(user: &User) -> Vec<(String, f64)> {
         .collect()
 }
 
-/// Returns when a node completed a switch, in milliseconds, and asserts that it did not start
-/// early.
+/// Returns when `node` completed the delay change `number`, in milliseconds, and asserts that it
+/// did not start early.
 fn switch_done_ms(record: &serde_json::Value, number: usize, node: usize) -> f64 {
     let stamp = &record["stamps"][node][number];
     assert!(
@@ -637,7 +639,7 @@ fn interruption_keeps_recently_lost_probes() {
 }
 
 #[test]
-fn dry_run_predicts_writes() {
+fn dry_run_predicts_number_of_kernel_writes() {
     let user = User::all().pop().unwrap();
     lab(&user);
     let dry = user.succeed(&["apply", "high.csv", "--dry-run", "--json"]);
@@ -703,7 +705,7 @@ fn dry_run_predicts_writes() {
 }
 
 #[test]
-fn plain_replay_needs_no_writable_folder() {
+fn replay_without_measurement_needs_no_writable_directory() {
     let user = User::all().pop().unwrap();
     lab(&user);
     let matrix = user.folder().join("mid.csv");

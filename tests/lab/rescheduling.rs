@@ -1,4 +1,4 @@
-//! Services of an application are moved in a lab while clients send requests.
+//! Tests that migrate an application's services in a lab while clients send requests.
 
 use crate::host::Host;
 use crate::results::{lines, number, unchanged};
@@ -25,7 +25,7 @@ timeline:
 ";
 
 #[test]
-fn moves_lose_and_duplicate_no_requests() {
+fn no_request_is_lost_or_duplicated_during_migration() {
     let (user, host) = (User::all().pop().unwrap(), Host::look());
     user.write("light.csv", include_str!("../../matrices/trade-light.csv"));
     user.write("heavy.csv", include_str!("../../matrices/trade-heavy.csv"));

@@ -37,7 +37,7 @@ fn duration_ms(request: &Line) -> f64 {
     number(request, "latency_ms") - number(request, "lateness_ms")
 }
 
-/// Counts the command lines that run this subcommand.
+/// Counts the entries in `cmdlines` that run the longhaul `subcommand`.
 fn count_running(cmdlines: &[Vec<u8>], subcommand: &str) -> usize {
     cmdlines
         .iter()
@@ -46,7 +46,7 @@ fn count_running(cmdlines: &[Vec<u8>], subcommand: &str) -> usize {
 }
 
 #[test]
-fn results_reflect_the_network() {
+fn request_latencies_reflect_path_delays() {
     for user in User::all() {
         let host = Host::look();
         user.write("net.csv", MATRIX);

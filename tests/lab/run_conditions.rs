@@ -1,6 +1,7 @@
-//! `longhaul run` in a lab with jitter, loss and changing delays.
+//! Tests of `longhaul run` in a lab with jitter, loss and changing delays.
 //!
-//! Each request is compared with what its path allows, and the trial with its simulation.
+//! Each request's latency is checked against its path's impairments, and each trial against its
+//! simulation.
 
 use std::path::Path;
 
@@ -8,11 +9,11 @@ use crate::host::Host;
 use crate::results::{Line, lines, number, unchanged};
 use crate::user::User;
 
-/// One-way delays; instances are on a and d.
+/// A matrix of one-way delays. The service instances run on nodes `a` and `d`.
 const DELAYS: &str = ",a,b,c,d\na,0,200,20,30\nb,200,0,200,200\nc,20,200,0,12\nd,30,200,12,0\n";
 
-/// The delays before the change: `b` is near `a` and far from `d`. `AFTER` reverses that. The far
-/// delay is long enough to be distinguishable from the near one on a busy machine.
+/// The delay matrix before the mid-run change: `b` is near `a` and far from `d`. `AFTER` reverses
+/// that. The far delay is long enough to be distinguishable from the near one on a busy machine.
 const BEFORE: &str = ",a,b,c,d\na,0,10,20,30\nb,10,0,15,600\nc,20,15,0,12\nd,30,600,12,0\n";
 const AFTER: &str = ",a,b,c,d\na,0,600,20,30\nb,600,0,15,5\nc,20,15,0,12\nd,30,5,12,0\n";
 
@@ -185,7 +186,7 @@ fn packets_dropped(trial: &std::path::Path) -> String {
 /// Requests are checked against the actual time of the change, which may be a second late on a busy
 /// machine.
 #[test]
-fn delay_change_reaches_packets_and_proxies() {
+fn delay_change_affects_packets_and_is_noticed_by_proxies() {
     const STRATEGIES: &str = "{policy: round-robin}, {name: nearest, policy: proximity, parameters: {alpha: 1, nearest: true, \
                               weights: followed, interval: 50ms}}";
     for user in User::all() {

@@ -1,4 +1,4 @@
-//! `longhaul set` changes single paths, reports them, and restores them.
+//! Tests that `longhaul set` changes individual paths, reports them, and restores them.
 
 use std::process::Stdio;
 
@@ -80,7 +80,7 @@ fn set_changes_and_restores_paths() {
 }
 
 #[test]
-fn invalid_set_changes_nothing() {
+fn invalid_set_command_changes_nothing() {
     let user = User::all().pop().unwrap();
     user.write("net.csv", MATRIX);
     user.succeed(&["lab", "up", "net.csv", "--name", "net", "--detach"]);

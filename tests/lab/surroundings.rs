@@ -70,7 +70,7 @@ fn detached_lab_closes_inherited_files() {
 
 /// The runtime directory is cleared at logout. A lab that has become unreachable must exit.
 #[test]
-fn lab_exits_without_runtime_folder() {
+fn lab_exits_when_runtime_directory_is_removed() {
     for user in User::all() {
         user.write("net.csv", MATRIX);
         user.succeed(&["lab", "up", "net.csv", "--detach"]);
@@ -80,7 +80,7 @@ fn lab_exits_without_runtime_folder() {
 }
 
 #[test]
-fn killing_exec_kills_its_program() {
+fn killing_lab_exec_kills_the_program_it_runs() {
     for user in User::all() {
         user.write("net.csv", MATRIX);
         user.succeed(&["lab", "up", "net.csv", "--detach"]);
@@ -140,7 +140,8 @@ fn verify_writes_files_despite_broken_pipe() {
     }
 }
 
-/// Inside a lab an ordinary user appears as root, and PIDs repeat those of other labs.
+/// Nesting must work although an ordinary user appears as root inside a lab, and PIDs are not
+/// unique across labs.
 #[test]
 fn labs_can_be_nested() {
     for user in User::all() {

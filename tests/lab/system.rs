@@ -1,4 +1,4 @@
-//! Tests of labs that take long or need more programs than those in `main.rs`.
+//! Lab tests that are slow, or that need more external programs than the tests in `main.rs`.
 #![allow(clippy::unwrap_used)]
 
 mod application;

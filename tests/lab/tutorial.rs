@@ -8,7 +8,7 @@ use super::user::{User, describe};
 
 const PAGE: &str = include_str!("../../docs/tutorial.md");
 
-/// Time that etcd, its disk and a busy machine may add to a write.
+/// Latency that etcd, its disk and a busy machine may add to a write, in milliseconds.
 const OVERHEAD_MS: f64 = 60.0;
 
 /// Simulates a reader's shell in an empty folder. Holds the tutorial's commands that have not run
@@ -59,7 +59,8 @@ impl Reader {
         assert!(printed.contains(expected), "{words}: {printed}");
     }
 
-    /// Returns the time of the next write on `node`. Repeats a slow write, as a disk may stall.
+    /// Returns the latency of the tutorial's next etcd write on `node`, in milliseconds. Repeats a
+    /// slow write, as a disk may stall.
     fn write_ms(&mut self, node: &str, expected_ms: f64) -> f64 {
         let commands = self.commands.clone();
         let mut fastest = f64::INFINITY;
@@ -83,7 +84,7 @@ fn assert_fits(what: &str, measured_ms: f64, expected_ms: f64) {
     );
 }
 
-/// Returns the lowest time of a write among the trials of a strategy in `metrics.csv`.
+/// Returns the lowest write latency among a strategy's trials in `metrics.csv`, in milliseconds.
 fn fastest_trial_ms(metrics: &str, strategy: &str) -> f64 {
     let columns = format!(",{strategy},write,");
     let values: Vec<f64> = metrics

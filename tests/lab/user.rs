@@ -15,7 +15,7 @@ use tempfile::{TempDir, TempPath};
 pub(crate) struct User {
     ordinary: bool,
     folder: TempDir,
-    /// Deleted when the last `User` is dropped.
+    /// The shared copy of the binary, deleted when the last `User` is dropped.
     _program: Arc<TempPath>,
 }
 
@@ -87,7 +87,7 @@ impl User {
         self.folder.path()
     }
 
-    /// Writes a file into the folder.
+    /// Writes a file into the user's working directory, and returns its path.
     pub(crate) fn write(&self, name: &str, text: &str) -> PathBuf {
         let path = self.folder().join(name);
         std::fs::write(&path, text).unwrap();

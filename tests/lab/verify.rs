@@ -117,7 +117,7 @@ fn verifies_ipv6_with_baseline_subtracted() {
 }
 
 /// Asserts that `samples.csv` keeps the raw delays: their median exceeds the reported one, from
-/// which the base delay was subtracted.
+/// which the unimpaired baseline was subtracted.
 fn assert_raw(out: &std::path::Path) {
     let [result, samples] =
         ["result.json", "samples.csv"].map(|name| std::fs::read_to_string(out.join(name)).unwrap());
@@ -147,7 +147,7 @@ fn assert_raw(out: &std::path::Path) {
 }
 
 #[test]
-fn impossible_tolerance_fails() {
+fn unattainable_tolerance_fails_verification() {
     let user = User::all().pop().unwrap();
     user.write("net.csv", MATRIX);
     let output = user.run(&[

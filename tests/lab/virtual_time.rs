@@ -16,8 +16,8 @@ use user::{User, describe};
 
 const MATRIX: &str = "a,b\n0,10\n30,0\n";
 
-/// Returns users with a copy of the kernel in their folder, as they may not have access to the
-/// cache.
+/// Returns the test users, each with a copy of the kernel in their directory, as they may not have
+/// access to the kernel cache.
 fn users() -> Vec<User> {
     let kernel = std::env::var_os("LONGHAUL_KERNEL")
         .expect("set LONGHAUL_KERNEL to what tests/uml/kernel prints");
@@ -120,7 +120,7 @@ fn seed_determines_all_randomness() {
 }
 
 #[test]
-fn lab_run_saves_results_in_either_time_mode() {
+fn lab_run_saves_results_in_real_and_virtual_time() {
     for user in users() {
         let longhaul = user.command(&[]).get_program().to_str().unwrap().to_owned();
         // Another lab must not confuse the script's commands.
@@ -144,7 +144,7 @@ fn lab_run_saves_results_in_either_time_mode() {
 }
 
 #[test]
-fn sleeps_are_skipped_until_timeout() {
+fn virtual_time_fast_forwards_sleeps_and_enforces_timeout() {
     let user = users().pop().unwrap();
     let [printed, errors] = script(
         &user,
@@ -190,7 +190,7 @@ fn busy_waits_finish_and_warn_if_nondeterministic() {
 }
 
 #[test]
-fn memory_is_bounded() {
+fn guest_memory_is_limited() {
     let user = users().pop().unwrap();
     let [_, errors] = script(
         &user,
@@ -202,7 +202,7 @@ fn memory_is_bounded() {
 }
 
 #[test]
-fn killed_command_leaves_no_kernel() {
+fn killed_command_leaves_no_guest_kernel_running() {
     let user = users().pop().unwrap();
     let kernel = user.folder().join("linux");
     let mut command = command(
@@ -240,7 +240,8 @@ fn is_running(executable: &std::path::Path) -> bool {
     })
 }
 
-/// A load that fails if one of its ten pings is lost, which happens in about one trial of three.
+/// A plan whose workload fails if one of its ten pings is lost, which happens in about one trial in
+/// three.
 const PLAN: &str = r#"
 apiVersion: longhaul/v1
 name: pings

@@ -1,4 +1,5 @@
-//! `longhaul watch`: its text and JSON output, its exit codes, and a lab that stops meanwhile.
+//! Tests of `longhaul watch`: its text and JSON output, its exit codes, and a lab that stops while
+//! it is watched.
 
 use std::io::{BufRead, BufReader, Read};
 use std::process::Stdio;
@@ -11,7 +12,7 @@ use super::user::User;
 const MATRIX: &str = "0,100,200\n50,0,150\n250,0,0\n";
 
 #[test]
-fn prints_one_line_per_round() {
+fn prints_one_line_per_measurement_round() {
     for user in User::all() {
         user.write("net.csv", MATRIX);
         user.succeed(&["lab", "up", "net.csv", "--detach"]);

@@ -135,13 +135,13 @@ pub(crate) fn frame_limit_follows_mtu() {
     assert_eq!(settled(&line).dropped(), 1);
 }
 
-/// Sets the MTU of the near side, and of the far side to at least 1500.
+/// Sets the MTU of the sending interface to `mtu`, and that of its peer to at least 1500.
 fn set_mtu(lab: &Lab, mtu: u32) {
     run(&format!("ip link set eth0 mtu {mtu}"));
     lab.run_far(&format!("ip link set eth0 mtu {}", mtu.max(1500)));
 }
 
-/// Returns a row with one path.
+/// Returns a node's impairments with a single path: a delay of `ms` milliseconds to `to`.
 fn row(to: &str, ms: u64) -> Row {
     Row::from_iter([RowPath::to(
         &[to.parse().unwrap()],
@@ -185,8 +185,8 @@ pub(crate) fn tunnelled_traffic_is_delayed() {
     assert_eq!(tc.traffic().unwrap().dropped, 0);
 }
 
-/// With BPF capture, large segments are passed on for the kernel to split. With capture by filters,
-/// the delay line splits them.
+/// If a BPF program redirects packets, large segments are passed on for the kernel to split. If tc
+/// filters do, the delay line splits them.
 pub(crate) fn large_segments_are_delayed_once() {
     if programs::find_or_skip("ethtool").is_none() {
         return;
@@ -234,7 +234,8 @@ fn tun() -> File {
     file
 }
 
-/// Tests capture by the BPF program and by filters, whose packets start with different headers.
+/// Tests redirection both by the BPF program and by tc filters, which deliver packets that start
+/// with different headers.
 pub(crate) fn packets_without_link_headers_are_delayed() {
     const DELAY: Duration = Duration::from_millis(30);
     let mut device = tun();
@@ -271,7 +272,8 @@ pub(crate) fn packets_without_link_headers_are_delayed() {
     }
 }
 
-/// A tunnel that needs each packet's route is rejected, and the attempt leaves nothing behind.
+/// A tunnel device in external mode, which needs routing metadata on each packet, is rejected, and
+/// the attempt leaves nothing behind.
 pub(crate) fn external_tunnel_is_rejected() {
     run("ip link add vx0 type vxlan external dstport 4789");
     run("ip link set vx0 up");

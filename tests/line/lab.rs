@@ -46,7 +46,8 @@ pub(crate) struct Lab {
 }
 
 impl Lab {
-    /// Sets up the near and the far side.
+    /// Creates the peer namespace (the far side) and connects it to the current one (the near
+    /// side).
     pub(crate) fn new() -> Self {
         let lab = Self {
             far: Holder::network(),
@@ -102,18 +103,18 @@ impl Lab {
         self.run_far("ip neighbour add fd77::1 lladdr 02:00:00:00:00:01 dev eth0");
     }
 
-    /// Returns the command line that runs `command` on the far side.
+    /// Returns the command line that runs `command` in the peer namespace.
     pub(crate) fn far_args(&self, command: &str) -> Vec<String> {
         let args = format!("nsenter --net={} {command}", self.far.path());
         args.split_whitespace().map(str::to_owned).collect()
     }
 
-    /// Runs a command on the far side.
+    /// Runs a command in the peer namespace.
     pub(crate) fn run_far(&self, command: &str) -> String {
         run(&self.far_args(command).join(" "))
     }
 
-    /// Calls `open` with `address` in the far namespace.
+    /// Calls `open` with `address` in the peer namespace.
     pub(crate) fn far<T: Send + 'static>(&self, address: &str, open: fn(&str) -> T) -> T {
         let namespace = self.far.path();
         let address = address.to_owned();
@@ -125,14 +126,14 @@ impl Lab {
         .unwrap()
     }
 
-    /// Binds a UDP socket on the far side.
+    /// Binds a UDP socket in the peer namespace.
     pub(crate) fn far_socket(&self, address: &str) -> UdpSocket {
         let socket = self.far(address, |address| UdpSocket::bind(address).unwrap());
         socket.set_read_timeout(Some(TIMEOUT)).unwrap();
         socket
     }
 
-    /// Returns a socket on the near side that is connected to `to`.
+    /// Returns a socket in the current namespace that is connected to `to`.
     pub(crate) fn sender(to: &UdpSocket) -> UdpSocket {
         let to = to.local_addr().unwrap();
         let socket = UdpSocket::bind(if to.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" }).unwrap();

@@ -27,7 +27,7 @@ fn settled(line: &Line) -> LineCounters {
     line.counters()
 }
 
-/// Generates two tests for each function, one per kind of user.
+/// Generates two tests for each function: one as root and one as an ordinary user.
 macro_rules! for_both_users {
     ($($body:ident),* $(,)?) => {
         mod root {
@@ -302,7 +302,7 @@ fn exchange_on_stop(near: &std::net::UdpSocket, far: &std::net::UdpSocket, line:
     }
 }
 
-/// Returns the CPU ticks and voluntary context switches of the line's thread.
+/// Returns the CPU ticks and voluntary context switches of the delay line's thread.
 fn activity() -> (u64, u64) {
     let task = std::fs::read_dir("/proc/self/task")
         .unwrap()

@@ -15,7 +15,8 @@ const PLAN: &str = "apiVersion: longhaul/v1\nname: small\nquestion: Is it so?\nt
                     claims: [{says: none is lost, metric: failures, of: round-robin, between: [0, 0.01]},\n\
                     \x20 {says: all are, metric: failures, of: round-robin, between: [0.9, 1]}]\n";
 
-/// A script for a copy of the page. It expands all sections and reports the resulting layout.
+/// A script injected into a copy of the report. It expands all sections and reports the resulting
+/// layout.
 const PROBE: &str = "<script>addEventListener('load', () => {\n\
     document.querySelectorAll('details').forEach(one => one.open = true);\n\
     const root = document.documentElement, body = getComputedStyle(document.body);\n\

@@ -5,7 +5,7 @@ use std::process::Command;
 use longhaul_harness::programs;
 
 #[test]
-fn pdf_has_text() {
+fn pdf_plot_has_extractable_text() {
     let Some(pdftotext) = programs::find_or_skip("pdftotext") else {
         return;
     };

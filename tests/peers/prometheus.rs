@@ -1,4 +1,5 @@
-//! `longhaul traffic` against a real Prometheus that holds synthetic series. No mesh is run.
+//! Tests of `longhaul traffic` against a real Prometheus with synthetic series. No service mesh is
+//! run.
 
 use std::fmt::Write;
 use std::fs;
@@ -191,7 +192,7 @@ fn traffic(folder: &Path, url: &str, options: &str) -> Output {
 }
 
 #[test]
-fn each_source_yields_edges() {
+fn each_metrics_source_yields_call_graph_edges() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
     let Some(server) = Prometheus::start(folder) else {

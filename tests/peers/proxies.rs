@@ -1,4 +1,5 @@
-//! A short `longhaul bench proxy`. The tests check that results are reported, not their values.
+//! Short runs of `longhaul bench proxy`. The tests check that results are reported, not their
+//! values.
 
 use std::collections::BTreeMap;
 use std::process::Command;

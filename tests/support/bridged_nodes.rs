@@ -214,8 +214,8 @@ pub fn probe(order: &ProbeOrder) -> Result<ProbeReport, ProbeError> {
     IcmpProber::new(StopSignal::new().unwrap()).run(order)
 }
 
-/// Returns a probe order for node 0 that starts once `nodes` nodes have had time to open their
-/// sockets.
+/// Returns probe settings for node 0, with a start time that lets `nodes` nodes open their sockets
+/// first.
 pub fn order(
     nodes: usize,
     address: fn(usize) -> IpAddr,

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-/// A plan with 16 trials at 4 points, of which the first two are identical.
+/// A plan with 16 trials at 4 sweep points. The first two points are identical.
 pub(crate) const PLAN: &str = "apiVersion: longhaul/v1
 name: small
 question: Which one is faster?

@@ -106,8 +106,8 @@ fn v6_packet(
     packet
 }
 
-/// Returns messages that the two-node measurement `run` must ignore. The flag is `true` for those
-/// that get a valid checksum.
+/// Returns packets that the two-node measurement with ID `run` must ignore, each with a flag that
+/// is `true` if it should get a valid checksum.
 fn messages(run: u64, [request, reply]: [u8; 2]) -> Vec<(Vec<u8>, bool)> {
     let good = |kind| probe(kind, run, 1, 0, 0);
     let mut all = vec![

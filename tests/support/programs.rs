@@ -7,7 +7,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
-/// Timeout that only a broken program should reach.
+/// A generous timeout that expires only if the program under test is broken.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A server process that has printed its listening address as a line of JSON. It is killed on drop.

@@ -14,7 +14,7 @@ type Rule = fn(&Source) -> Vec<Finding>;
 const PRODUCT: [&str; 2] = ["src", "agents"];
 const TESTS: [&str; 2] = ["benches", "tests"];
 
-/// The rules for all sources. `PRODUCT_RULES` do not apply to tests and benchmarks.
+/// The rules that apply to all sources, unlike `PRODUCT_RULES`, which exclude tests and benchmarks.
 const RULES: [Rule; 4] = [
     rules::module_docs,
     rules::names,
@@ -67,7 +67,7 @@ fn limits_file_length() {
 }
 
 #[test]
-fn skips_use_the_harness() {
+fn skipped_tests_must_call_harness_skip() {
     assert_findings(
         rules::skips,
         "tests/a.rs",
@@ -131,7 +131,7 @@ fn pure_modules_have_no_side_effects() {
 }
 
 #[test]
-fn rejects_unfinished_work() {
+fn rejects_unfinished_work_markers_and_ignored_tests() {
     let later = concat!(
         "// TO",
         "DO: more\nfn f() {}\n#[ignore = \"slow\"]\nfn g() {}"

@@ -94,7 +94,8 @@ pub(crate) const PURE: &[&str] = &[
     "src/experiment/src/domains/",
 ];
 
-/// Files in pure experiment folders that are exempt, because they run programs in a lab.
+/// Files that are exempt from the side-effect rule despite their directory, because they run
+/// programs in a lab.
 const LABS: [&str; 3] = ["lab/mod.rs", "lab/running.rs", "cluster/running.rs"];
 
 /// The only file in a pure module that may read files.

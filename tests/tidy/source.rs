@@ -10,7 +10,7 @@ pub(crate) struct Source {
     /// The path relative to the repository root, with `/` as separator.
     pub(crate) path: String,
     pub(crate) text: String,
-    /// Tokens that are compiled without tests; empty for a file that only tests use.
+    /// The tokens outside test-only items; empty for a file that only tests use.
     pub(crate) tokens: Vec<TokenTree>,
     /// The inclusive line ranges of test-only items.
     test_lines: Vec<(usize, usize)>,
@@ -284,8 +284,8 @@ fn starts_path(words: &[Word], index: usize) -> bool {
     is_name(&words[index]) && text_at(words, index + 1) == "::"
 }
 
-/// Adds the paths that start at `index` to `mentions`, each after `prefix`. Returns the index of
-/// the next token.
+/// Parses the Rust paths that start at token `index`, and adds each to `mentions` with `prefix`
+/// prepended. Returns the index of the next token.
 fn expand_paths(
     words: &[Word],
     mut index: usize,

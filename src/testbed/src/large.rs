@@ -63,7 +63,7 @@ impl dyn Testbed + '_ {
             .collect())
     }
 
-    /// Opens a sink on each receiver, and returns its ports.
+    /// Opens a sink for the large packets on each receiving node, and returns the sinks' ports.
     fn open_sinks(
         &mut self,
         addresses: &[IpAddr],

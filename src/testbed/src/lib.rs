@@ -69,7 +69,7 @@ pub trait Testbed: Send {
         now_ns()
     }
 
-    /// Returns `true` if a node is lost for the rest of this connection.
+    /// Returns `true` if a node has become unreachable and stays so until this connection ends.
     fn is_lost(&self, _node: NodeIndex) -> bool {
         false
     }
@@ -90,7 +90,7 @@ pub trait Testbed: Send {
         Vec::new()
     }
 
-    /// Restores the delays of restarted containers, and returns what has happened to them. Call
+    /// Restores the delays of restarted containers, and returns the containers' state changes. Call
     /// this periodically.
     fn follow(&mut self) -> Result<Vec<(NodeIndex, Followed)>, TestbedError> {
         Ok(Vec::new())
@@ -102,15 +102,15 @@ pub trait Testbed: Send {
         Ok(())
     }
 
-    /// Marks the nodes as held until this connection ends. Fails with [`ErrorKind::Held`] if
-    /// another command holds one of them.
+    /// Claims the nodes for this command until the connection ends. Fails with [`ErrorKind::Held`]
+    /// if another command has claimed one of them.
     #[doc(hidden)]
     fn hold(&mut self, _holder: &Holder) -> Result<(), TestbedError> {
         Ok(())
     }
 
-    /// Returns `true` if a node is a container that has exited, so that nothing is left of its
-    /// network.
+    /// Returns `true` if a node is a container that has exited, so its network namespace no longer
+    /// exists.
     #[doc(hidden)]
     fn has_exited(&self, _node: NodeIndex) -> bool {
         false
@@ -129,8 +129,8 @@ pub trait Testbed: Send {
         Ok(())
     }
 
-    /// Returns a function that waits for the end of the testbed, if it can end as a whole. Other
-    /// testbeds report lost nodes individually.
+    /// Returns a function that blocks until the testbed shuts down, or `None` for testbeds that
+    /// only lose nodes individually.
     fn end_waiter(&self) -> Result<Option<EndWaiter>, TestbedError> {
         Ok(None)
     }

@@ -15,7 +15,8 @@ use longhaul_measure::{
     Clocks, Collected, Lateness, Pattern, Plan, ProbeOrder, ProbeReport, Sample, collect_by,
 };
 
-/// Maximum number of attempts when nodes miss the start, as happens on a loaded machine.
+/// Maximum number of attempts to start a measurement. Nodes may miss the start time on a loaded
+/// machine.
 const ATTEMPTS: u64 = 3;
 
 /// Minimum number of nodes for a measurement.
@@ -73,8 +74,8 @@ pub struct Measured {
     pub clocks: Clocks,
     /// The nodes that did not complete the measurement, each with the reason.
     pub missing: BTreeMap<NodeIndex, String>,
-    /// Nodes without an agent. They only answer pings, so their outgoing paths are measured by the
-    /// replies.
+    /// Nodes without an agent. They only answer pings, so their outgoing paths are measured with
+    /// their echo replies.
     pub addresses: BTreeSet<NodeIndex>,
     /// The (sender, receiver) pairs without a path: containers that share no network.
     pub apart: BTreeSet<(NodeIndex, NodeIndex)>,
@@ -82,7 +83,7 @@ pub struct Measured {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Started {
-    /// Planned duration, until the last probe is sent.
+    /// Planned time from the start of the measurement until the last probe is sent.
     pub takes: Duration,
     /// The ID of the measurement, for
     /// [`Testbed::finish_measuring`](super::Testbed::finish_measuring).
@@ -103,7 +104,7 @@ impl Measured {
         }
     }
 
-    /// Returns the maximum of a lateness `figure` over all nodes.
+    /// Returns the maximum over all nodes of the lateness statistic that `figure` selects.
     pub(crate) fn latest(&self, figure: fn(&Lateness) -> Span) -> Span {
         let nodes = self
             .reports
@@ -294,7 +295,7 @@ struct Reports {
     by_node: Vec<Option<ProbeReport>>,
     /// The nodes without a report, each with the reason.
     missing: BTreeMap<NodeIndex, String>,
-    /// The nodes that took part from the start.
+    /// The nodes that were reachable when probing started.
     indices: Vec<NodeIndex>,
     /// The participating nodes that have no agent.
     addresses: BTreeSet<NodeIndex>,
@@ -379,7 +380,7 @@ fn in_whole_testbed(mut report: ProbeReport, indices: &[NodeIndex]) -> ProbeRepo
     report
 }
 
-/// Returns the ID of a measurement. Several commands may measure the same hosts at once, and must
+/// Returns a unique ID for a measurement, so that commands that measure the same hosts at once do
 /// not confuse their probes.
 fn unique_run_id(run: u64, clocks: &Clocks, now_ns: u64) -> u64 {
     if *clocks == Clocks::One {

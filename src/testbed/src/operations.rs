@@ -1,4 +1,4 @@
-//! Operations on all nodes of a testbed: clear, status, errors.
+//! Operations on all nodes of a testbed, such as clearing and querying status, and their errors.
 
 use std::fmt::Write;
 use std::time::{Duration, Instant};
@@ -59,13 +59,13 @@ pub enum OperationError {
     )]
     NoAddress {
         node: NodeName,
-        /// `IPv4` or `IPv6`.
+        /// The missing address family: `IPv4` or `IPv6`.
         family: &'static str,
     },
 }
 
 impl OperationError {
-    /// Returns `true` if all failures are missed starts.
+    /// Returns `true` if every failed node failed by missing the common start time.
     pub(super) fn missed_start(&self) -> bool {
         matches!(self, Self::Nodes(failures) if failures.iter().all(|failure| failure.code == FailureCode::StartMissed))
     }
@@ -105,7 +105,7 @@ fn describe(failures: &[NodeFailure]) -> String {
     text
 }
 
-/// Results are in node order unless stated otherwise.
+/// Operations on all nodes. Results are in node order unless stated otherwise.
 impl dyn Testbed + '_ {
     /// Returns the capabilities of the first node's kernel, which in a lab all nodes share.
     pub fn abilities(&mut self) -> Result<Abilities, OperationError> {
@@ -165,7 +165,7 @@ impl dyn Testbed + '_ {
         })
     }
 
-    /// Computes the changes of [`apply`](Self::apply) without making them.
+    /// Computes the changes that [`apply`](Self::apply) would make, without making them.
     pub fn compare(
         &mut self,
         rows: Vec<Row>,
@@ -197,8 +197,9 @@ impl dyn Testbed + '_ {
         Ok(())
     }
 
-    /// Returns a lead time for a common start that every agent can meet. It is several times the
-    /// round trip of a request to all nodes, to allow for opening sockets and for load.
+    /// Returns how far ahead a common start time must be for every agent to meet it. This is
+    /// several times the round-trip time of a request to all nodes, to allow for opening sockets
+    /// and for load.
     pub(super) fn lead(&mut self) -> Result<Duration, OperationError> {
         // The first round waits for any work left over from an interrupted command.
         self.wait_until_ready()?;
@@ -231,7 +232,7 @@ impl dyn Testbed + '_ {
         self.ask_some(nodes.map(|node| (node, request.clone())).collect(), expect)
     }
 
-    /// Like [`ask_all`](Self::ask_all), with individual requests for some nodes.
+    /// Like [`ask_all`](Self::ask_all), but sends each of the given nodes its own request.
     pub(super) fn ask_some<T>(
         &mut self,
         requests: Vec<(NodeIndex, Request)>,

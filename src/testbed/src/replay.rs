@@ -10,14 +10,14 @@ use longhaul_measure::Clocks;
 use longhaul_shaping::timeline::Timeline;
 use longhaul_shaping::{Backend, BackendChoice};
 
-/// Maximum number of attempts when nodes miss the start of a replay.
+/// Maximum number of attempts to start a replay, in case nodes miss the start time.
 const ATTEMPTS: u32 = 3;
 
-/// Time between the preparation of the first switch and the switch itself. The scheduler penalises
-/// a process that has just run, and other nodes are still busy until then.
+/// Time between preparing a replay's first delay change and making it. The scheduler penalises a
+/// process that has just run, and other nodes are still busy until then.
 const SETTLE_TIME: Duration = Duration::from_millis(250);
 
-/// Safety margin for a start that cannot be postponed.
+/// Safety margin added to a start time that cannot be postponed.
 const START_MARGIN: Duration = Duration::from_millis(500);
 
 /// A node's response to a timeline that it has accepted.
@@ -25,16 +25,16 @@ const START_MARGIN: Duration = Duration::from_millis(500);
 pub struct Rehearsed {
     pub backend: Backend,
     pub reason: String,
-    /// Kernel writes per step of the first pass.
+    /// Number of kernel writes for each step, in the first pass through the timeline.
     pub operations: Vec<usize>,
 }
 
 /// The start time of a running replay, in nanoseconds since the Unix epoch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Begun {
-    /// The start on the controller's clock.
+    /// The start time on the controller's clock.
     pub start_ns: u64,
-    /// The start on each node's clock.
+    /// The start time on each node's clock.
     pub theirs_ns: Vec<u64>,
 }
 
@@ -157,8 +157,8 @@ impl dyn Testbed + '_ {
         outcome
     }
 
-    /// Returns the replay progress of these nodes, with the timestamps of the switches numbered
-    /// `from` or higher.
+    /// Returns the replay progress of these nodes, with the timestamps of the delay changes
+    /// numbered `from` or higher.
     pub fn switches(
         &mut self,
         nodes: &[NodeIndex],
@@ -200,10 +200,11 @@ mod tests {
 
     const HOUR: u64 = 3_600_000_000_000;
 
-    /// Start and stop requests by node.
+    /// The recorded requests, each as a node and its start time, or `None` for a stop request.
     type Asked = Vec<(NodeIndex, Option<u64>)>;
 
-    /// Starts a replay on two hosts. The second is an hour ahead and responds with `second`.
+    /// Starts a replay on two hosts. The second host's clock is an hour ahead, and it responds with
+    /// `second`.
     fn begin(
         start: Option<u64>,
         mut second: impl FnMut() -> Result<Response, String> + Send,
@@ -251,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn missed_start_is_postponed_for_all() {
+    fn missed_start_postpones_replay_on_all_nodes() {
         let missed = || Ok(Response::Failed(Failure::start_missed("5s")));
         let mut is_late = true;
         let (begun, asked) = begin(None, || {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use longhaul_agent::protocol::Request;
 
-/// Time allowed for a response, in addition to the duration of its task.
+/// Time allowed for an agent's response, in addition to the expected duration of the request.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns the timeout for these requests: the duration of the longest, plus a large reserve for

@@ -31,9 +31,10 @@ const START_TIME: Duration = Duration::from_secs(1_767_225_600);
 /// `ping` interpret an uptime of 0 s as "never".
 pub(crate) const BOOT_TIME: Duration = START_TIME.saturating_sub(Duration::from_secs(100));
 
-/// The folder that the host shares.
+/// The guest's mount point for the directory shared with the host.
 const HOST: &str = "/run/longhaul/host";
-/// The upper layer of the root overlay, with everything written over the host's files.
+/// The upper layer of the root overlay file system, which receives all of the guest's changes to
+/// the host's files.
 const CHANGES: &str = "/run/longhaul/changes";
 /// A folder in `PATH` that contains this program.
 const BIN: &str = "/run/longhaul/bin";

@@ -11,7 +11,7 @@ use longhaul_core::units::Span;
 /// The guest's folder with the job's inputs. Its path is the same in every run.
 pub const WORK: &str = "/run/job";
 
-/// The guest's folder whose content is returned.
+/// The guest directory whose contents are copied back to the host.
 pub const OUT: &str = "/run/job/out";
 
 /// Environment variable that is set for every process in the guest.
@@ -32,7 +32,7 @@ pub fn is_inside() -> bool {
     std::env::var_os(INSIDE_VARIABLE).is_some()
 }
 
-/// The properties of a kernel that results depend on, besides the seed.
+/// The guest kernel settings that affect a job's results, apart from the seed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Settings {
@@ -46,7 +46,8 @@ pub struct Settings {
     pub environment: BTreeMap<String, String>,
 }
 
-/// Returns the environment variables that a guest inherits. All others could differ between runs.
+/// Returns the environment variables that a guest inherits. Others are dropped, as they could
+/// differ between runs.
 pub fn base_environment() -> BTreeMap<String, String> {
     ["PATH", "HOME", "LANG", "LC_ALL"]
         .into_iter()
@@ -54,7 +55,7 @@ pub fn base_environment() -> BTreeMap<String, String> {
         .collect()
 }
 
-/// One run of this program in a new kernel.
+/// One invocation of longhaul in a freshly booted guest kernel.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Job {
     pub arguments: Vec<OsString>,
@@ -63,7 +64,8 @@ pub struct Job {
     /// Files and folders of the host, each with the path of its copy below [`WORK`].
     #[serde(skip)]
     pub inputs: Vec<(PathBuf, PathBuf)>,
-    /// True if the files written below the working directory are returned too.
+    /// True if files that the job writes below the working directory are also copied back to the
+    /// host.
     pub returns_changes: bool,
     pub seed: u64,
     /// The virtual time after which the job is killed.

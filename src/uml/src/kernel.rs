@@ -1,4 +1,4 @@
-//! Finds the kernel, and builds it from the recipe in `dist/kernel`.
+//! Finds the User-Mode Linux kernel, or builds it from the recipe in `dist/kernel`.
 
 use std::fs;
 use std::io;
@@ -28,7 +28,7 @@ const RECIPE: [(&str, &str); 6] = recipe!(
     "virtual_time.h"
 );
 
-/// A kernel that was built from the recipe.
+/// A User-Mode Linux kernel built from the recipe in `dist/kernel`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Kernel {
     path: PathBuf,
@@ -134,7 +134,7 @@ fn absolute_path_from_env(name: &str) -> Option<PathBuf> {
         .filter(|path| path.is_absolute())
 }
 
-/// Returns the kernel's path in the user's cache. It includes a hash of the recipe.
+/// Returns the kernel's path in the user's cache. The path includes a hash of the build recipe.
 fn cached_path() -> Option<PathBuf> {
     let cache = absolute_path_from_env("XDG_CACHE_HOME")
         .or_else(|| Some(absolute_path_from_env("HOME")?.join(".cache")))?;

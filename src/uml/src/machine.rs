@@ -1,4 +1,4 @@
-//! Boots kernels on the host, one for each job.
+//! Boots one User-Mode Linux kernel on the host for each job.
 #![allow(unsafe_code)] // `Command::pre_exec` runs between fork and exec.
 
 use std::ffi::OsString;
@@ -31,7 +31,7 @@ const MAX_OUTPUT_MIB: u64 = 1_024;
 const KERNEL_LOG: &str = "kernel.log";
 const LOG_LINES: usize = 8;
 
-/// Prefix of the kernel's log line that names a program that had to be interrupted.
+/// Prefix of the kernel log line that names a busy-waiting program that was interrupted.
 const SPIN_MARK: &str = "vt.spin: ";
 
 /// The destinations of a job's standard output and error.
@@ -59,13 +59,14 @@ pub struct Finished {
 }
 
 impl Finished {
-    /// Returns the copy of the guest's [`OUT`](crate::OUT), which lasts as long as this value.
+    /// Returns the host's copy of the guest's [`OUT`](crate::OUT) directory. It is deleted when
+    /// `self` is dropped.
     pub fn out(&self) -> PathBuf {
         self.folder.path().join(shared::OUT)
     }
 
-    /// Returns the copy of the files written below the working directory. It exists only if there
-    /// were any.
+    /// Returns the directory with copies of the files that the job wrote below its working
+    /// directory. It exists only if there were any.
     pub fn changed(&self) -> PathBuf {
         self.folder.path().join(shared::CHANGED)
     }
@@ -210,8 +211,8 @@ impl Machine {
         Ok(command)
     }
 
-    /// Reserves the least used CPU. Execution alternates between a kernel and its programs, which
-    /// is about four times slower across CPUs.
+    /// Reserves the least used CPU for a kernel and its programs. Execution alternates between
+    /// them, which is about four times slower across CPUs.
     fn take_cpu(&self) -> Slot<'_> {
         let mut cpus = self.cpus.lock().unwrap_or_else(PoisonError::into_inner);
         let least_used = cpus.iter_mut().min_by_key(|(_, kernels)| *kernels);
@@ -309,7 +310,8 @@ fn read_log(shared: &Path) -> String {
     String::from_utf8_lossy(&fs::read(shared.join(KERNEL_LOG)).unwrap_or_default()).into_owned()
 }
 
-/// Returns the programs that the watchdog has interrupted, each once.
+/// Returns the names of the busy-waiting programs that the watchdog interrupted, without
+/// duplicates.
 fn spinners(shared: &Path) -> Vec<String> {
     let mut names = Vec::new();
     for name in read_log(shared)
@@ -366,7 +368,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths_are_quoted_or_refused() {
+    fn kernel_argument_paths_are_quoted_or_rejected() {
         assert_eq!(
             quoted("init=", Path::new("/a b/c")).ok(),
             Some(r#"init="/a b/c""#.into())

@@ -17,7 +17,8 @@ use longhaul_core::processes::{self, Stat};
 
 /// CPU time that a program may use between two system calls, in ticks of 10 ms.
 const MAX_COMPUTING_TICKS: u64 = 1_000;
-/// The same limit for a program that has already been interrupted.
+/// CPU time that an already interrupted program may use between two system calls, in ticks of 10
+/// ms.
 const MAX_TICKS_AGAIN: u64 = 2;
 const MAX_INTERRUPTIONS: u32 = 1_000;
 
@@ -30,7 +31,7 @@ const SUSPICIOUS: Duration = Duration::from_secs(1);
 
 pub(crate) struct Watchdog {
     kernel: Pid,
-    /// The kernel's counts of context switches, and the time at which they last changed.
+    /// The kernel process's context switch counts, and the time at which they last changed.
     switches: (String, Instant),
     /// The process that has been running since the last context switch, with its CPU time when it
     /// was first seen.

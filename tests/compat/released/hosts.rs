@@ -46,7 +46,7 @@ fn assert_round_trip(fixture: &Fixture, ms: f64) {
 }
 
 #[test]
-fn old_and_new_versions_share_hosts() {
+fn old_and_new_versions_manage_each_others_delays() {
     in_own_namespaces(|| {
         let fixture = Fixture::new(2);
         fixture.inventory("edge.yaml", by_v4, |host| {
@@ -78,7 +78,7 @@ fn old_and_new_versions_share_hosts() {
 }
 
 #[test]
-fn push_keeps_existing_delays() {
+fn pushing_new_agent_keeps_existing_delays() {
     in_own_namespaces(|| {
         let fixture = Fixture::new(2);
         fixture.inventory("edge.yaml", by_v4, |host| {
@@ -104,7 +104,7 @@ fn push_keeps_existing_delays() {
 }
 
 #[test]
-fn keeper_upgrade_does_not_disturb_traffic() {
+fn agent_daemon_upgrade_does_not_disturb_traffic() {
     in_own_namespaces(|| {
         let fixture = Fixture::new(2);
         fixture.inventory("edge.yaml", by_v4, |host| {

@@ -9,7 +9,7 @@ use crate::program;
 const CURRENT: &str = env!("CARGO_BIN_EXE_longhaul");
 
 #[test]
-fn old_and_new_versions_share_labs() {
+fn old_and_new_versions_manage_each_others_labs() {
     let released = program::released();
     for (first, second) in [
         (released.as_path(), Path::new(CURRENT)),

@@ -1,4 +1,4 @@
-//! The program of the first release, built from the repository's history.
+//! Builds the first release's binary from the repository's history.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};

@@ -163,7 +163,7 @@ pub(crate) const SUMMARIES: &[&str] = &[
     "\n",
 ];
 
-/// Parses the input in each format whose files name both ends of a path.
+/// Parses the input in every file format that names both the source and destination of a path.
 pub(crate) fn summaries(bytes: &[u8]) {
     let addresses = addresses_of_three();
     for format in NAMED_FORMATS {

@@ -1,4 +1,4 @@
-//! Fuzz targets for the packets of domain managers, and for their file of services.
+//! Fuzz targets for the packets that domain managers exchange, and for their services file.
 
 use std::net::SocketAddr;
 
@@ -134,7 +134,8 @@ impl Trio {
     }
 }
 
-/// Injects a packet with a manager as its sender, and checks that all managers keep running.
+/// Injects the input as a packet from one domain manager, and checks that all managers keep
+/// running.
 pub(crate) fn packet(bytes: &[u8]) {
     let Some((first, packet)) = bytes.split_first() else {
         return;

@@ -172,7 +172,7 @@ pub(crate) fn topology(bytes: &[u8]) {
     }
 }
 
-/// Picks a unit by the length of the input, so that all units get tried.
+/// Derives a delay unit from the input's length, so that the fuzzer exercises all units.
 fn unit(bytes: &[u8]) -> Option<DelayUnit> {
     [
         None,

@@ -236,8 +236,9 @@ pub(crate) const HTTP: &[&str] = &[
     "ffffffffffffffff\r\n",
 ];
 
-/// Checks that HTTP framing does not depend on how the input is split, that the messages before a
-/// rejected one are complete, and that more input does not change a rejection.
+/// Checks three properties of the HTTP framing parser: the result does not depend on how the input
+/// is split, the messages before a rejected one are complete, and more input does not change a
+/// rejection.
 pub(crate) fn http(bytes: &[u8]) {
     let whole = Framing::default().feed(bytes);
     for size in [1, 2, 3, 7, 64] {

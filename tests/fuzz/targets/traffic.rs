@@ -1,4 +1,4 @@
-//! Fuzz targets for the traffic input files: edges, names and queries.
+//! Fuzz targets for the input files of `longhaul traffic`: call-graph edges, names and queries.
 
 use std::time::Duration;
 

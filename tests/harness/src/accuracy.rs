@@ -10,7 +10,7 @@ const MAX_REAL_ERROR_MS: f64 = 0.5;
 /// Largest one-way error of netem in virtual time, in milliseconds.
 pub const MAX_VIRTUAL_NETEM_ERROR_MS: f64 = 0.005;
 
-/// Largest one-way error of the user-space line in virtual time, in milliseconds.
+/// Largest one-way error of the user-space delay line in virtual time, in milliseconds.
 pub const MAX_VIRTUAL_LINE_ERROR_MS: f64 = 0.05;
 
 /// Allowance for rounding, since results are printed with three decimals.
@@ -19,7 +19,7 @@ const ROUNDING_MS: f64 = 0.001;
 /// Arguments of `ping` for one batch of probes, before the destination.
 pub const PING_BATCH: [&str; 8] = ["-q", "-n", "-c", "20", "-i", "0.01", "-W", "5"];
 
-/// Number of batches after which a minimum that is still too high is a failure.
+/// Maximum number of ping batches to send before a round-trip time that is too high fails the test.
 const MAX_BATCHES: usize = 15;
 
 /// Returns `true` if the test runs in virtual time.
@@ -81,7 +81,7 @@ pub fn assert_round_trip(path: &str, intended_ms: f64, mut ping: impl FnMut() ->
     assert_within(path, intended_ms, minimum, max_error);
 }
 
-/// Returns the minimum in the summary of `ping`, in milliseconds.
+/// Parses the minimum round-trip time from the summary that `ping` prints, in milliseconds.
 #[track_caller]
 pub fn minimum_round_trip(output: &str) -> f64 {
     output
@@ -99,20 +99,20 @@ mod tests {
     }
 
     #[test]
-    fn round_trip_check_retries_slow_batches() {
+    fn round_trip_check_retries_after_slow_ping_batch() {
         let mut minima = [47.0, 42.5, 40.08].into_iter();
         assert_round_trip("a, b", 40.0, || summary(minima.next().expect("a batch")));
     }
 
     #[test]
     #[should_panic(expected = "42.08 ms instead of 40 ms")]
-    fn late_round_trip_fails() {
+    fn round_trip_check_rejects_too_long_time() {
         assert_round_trip("a, b", 40.0, || summary(42.08));
     }
 
     #[test]
     #[should_panic(expected = "39.9 ms instead of 40 ms")]
-    fn early_round_trip_fails() {
+    fn round_trip_check_rejects_too_short_time() {
         assert_round_trip("a, b", 40.0, || summary(39.9));
     }
 }

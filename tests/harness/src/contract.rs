@@ -12,18 +12,19 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-/// The round trip between any two entries of the matrix.
+/// The round-trip time between any two nodes or regions of the test matrix, in milliseconds.
 pub const ROUND_TRIP_MS: f64 = 120.0;
 
-/// A wide tolerance, since accuracy has its own tests.
+/// The `--tolerance` option for verifications. It is wide, since accuracy has its own tests.
 const TOLERANCE: &str = "--tolerance=0%,45ms";
 
 const TIMEOUT: Duration = Duration::from_secs(90);
 
-/// Time within which a reconciler would have restored removed delays.
+/// How long to check that cleared delays stay cleared. Any background process would have restored
+/// them by then.
 const RESTORE_WINDOW: Duration = Duration::from_secs(3);
 
-/// A running testbed.
+/// A running testbed whose compliance with the contract is tested.
 pub trait Subject {
     /// Returns a folder that longhaul can read and write.
     fn folder(&self) -> PathBuf;
@@ -43,14 +44,15 @@ pub trait Subject {
     /// Returns the names of the nodes or regions to use in a matrix.
     fn entries(&self) -> &'static [&'static str];
 
-    /// Runs `ping` with `options` from a node of the first entry to one of the second, and returns
-    /// its output.
+    /// Runs `ping` with `options` from the first node or region in [`entries`](Self::entries) to
+    /// the second, and returns its output.
     fn ping(&self, options: &str) -> String;
 
     /// Makes one more node match the selection. Returns false if the nodes are fixed.
     fn add_member(&mut self) -> bool;
 
-    /// Like [`ping`](Self::ping), from the added node, if the testbed delays such nodes.
+    /// Like [`ping`](Self::ping), but from the node that [`add_member`](Self::add_member) added.
+    /// Returns `None` if the testbed does not delay nodes that join later.
     fn ping_from_member(&self, _options: &str) -> Option<String> {
         None
     }
@@ -133,8 +135,8 @@ impl Running {
         self.finish()
     }
 
-    /// Waits until the command that holds the delays reports lost ones. Then interrupts the
-    /// command, unless it exits by itself, as it does when all delays are lost.
+    /// Waits until the running command reports that delays were lost. Then interrupts it, unless it
+    /// exits by itself, as it does when all delays are lost.
     fn interrupt_unless_it_notices(mut self) -> (i32, String) {
         wait_until("the holder notices", || {
             self.output().contains("another command")
@@ -163,7 +165,8 @@ struct Suite<'a> {
     commands: usize,
 }
 
-/// Checks rules 1 to 5. The testbed must have no delays, and has one more node afterwards.
+/// Checks rules 1 to 5 of the testbed contract. The testbed must start without delays, and has one
+/// more node afterwards.
 pub fn check(subject: &mut dyn Subject) {
     let folder = subject.folder();
     write_files(&folder, subject.entries());

@@ -5,7 +5,8 @@ use std::process::{Child, Command, Stdio};
 
 use crate::programs;
 
-/// Owns a new network namespace. The process exits when this is dropped, or when the test dies.
+/// A child process that owns a new network namespace. It exits when this is dropped, or when the
+/// test dies.
 #[derive(Debug)]
 pub struct Holder(Child);
 
@@ -15,8 +16,8 @@ impl Holder {
         Self::spawn(&mut programs::command("unshare"))
     }
 
-    /// Creates a network namespace with `unshare`, a command line that ends with that program and
-    /// any further options for it. Returns once the namespace exists.
+    /// Creates a network namespace by running `unshare`, whose command line must end with the
+    /// `unshare` program and any options for it. Returns once the namespace exists.
     pub fn spawn(unshare: &mut Command) -> Self {
         let child = unshare
             .args(["--net", "sh", "-c", "echo; exec cat"])

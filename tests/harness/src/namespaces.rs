@@ -49,7 +49,7 @@ pub fn require() {
     }
 }
 
-/// Returns the error of an attempt to configure a new network namespace, if it fails.
+/// Tries to create and configure a network namespace, and returns the error message if that fails.
 fn probe() -> Option<String> {
     let mut command = programs::command("unshare");
     command.args(UNPRIVILEGED).arg(programs::require("ip"));

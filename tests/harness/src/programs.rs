@@ -5,7 +5,8 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::process::Command;
 
-/// Lines of `TIER PACKAGE FILE...`. `tests/run` installs from the same list.
+/// The packages that tests need, as lines of `TIER PACKAGE FILE...`. `tests/run` installs from the
+/// same list.
 const PACKAGES: &str = include_str!("../../packages.txt");
 
 /// Returns `PATH` with the `sbin` folders, which Debian leaves out for ordinary users.
@@ -62,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn missing_program_names_its_package() {
+    fn missing_program_error_names_package_to_install() {
         assert_eq!(
             missing("tc"),
             "`tc` is missing; run `sudo apt-get install iproute2`"

@@ -1,4 +1,5 @@
-//! Compares service chains with `SimGrid`, which the mesh scheduling study used.
+//! Compares longhaul's service chain simulation with `SimGrid`, the simulator used in the original
+//! mesh scheduling study.
 //!
 //! Both simulate the same hosts, links and requests.
 

@@ -29,21 +29,21 @@ use longhaul_core::topology::{Node, NodeIndex, NodeName};
 use longhaul_core::units::Span;
 use longhaul_core::wording::excerpt;
 
-/// How long the holder may be silent before it is pinged. After a second such period it counts as
-/// hung. The holder supervises the agents itself, so every request eventually gets a response or an
-/// error.
+/// How long the lab's holder (its supervising process) may be silent before it is pinged. After a
+/// second such period it counts as hung. The holder supervises the agents itself, so every request
+/// eventually gets a response or an error.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long a lab's agent may be silent before it is killed and its node cleared.
 /// [`LEASE_VARIABLE`] overrides it.
 const LEASE: Span = Span::from_millis(10_000);
 
-/// Environment variable that sets the lease of new labs, such as `2s`.
+/// Environment variable that sets how long the agents of a new lab may be silent, such as `2s`.
 const LEASE_VARIABLE: &str = "LONGHAUL_LAB_LEASE";
 
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Advice for a lab that was started by an earlier version.
+/// Advice added to errors from a lab that an earlier longhaul version started.
 const UPGRADE_ADVICE: &str = "take the lab down, and up again with this longhaul";
 
 /// A connection to a running lab. Dropping the connection that started the lab stops the lab,
@@ -68,7 +68,7 @@ impl Lab {
         Self::start_with(name, names, source, environment, None)
     }
 
-    /// Like [`start`](Self::start), but connects the lab to the surrounding network if `outside` is
+    /// Like [`start`](Self::start), but connects the lab to the host's network if `outside` is
     /// given.
     pub fn start_with(
         name: &str,
@@ -203,7 +203,8 @@ impl Lab {
         }
     }
 
-    /// Returns the namespaces of the gateway, in a lab that is connected to the outside.
+    /// Returns the namespaces of the lab's NAT gateway, which exists only if the lab has outside
+    /// access.
     pub(super) fn gateway(&mut self) -> Result<NodeNamespaces, TestbedError> {
         self.namespaces(self.info.nodes.len())
     }
@@ -238,7 +239,8 @@ impl Lab {
         let _ = io::copy(&mut self.reader, &mut io::sink());
     }
 
-    /// Parses an agent's response, translating the failures of older versions.
+    /// Parses an agent's response. Adds upgrade advice to failures caused by an older longhaul
+    /// version.
     fn read(&self, response: serde_json::Value) -> Result<Response, String> {
         match serde_json::from_value(response).map_err(|error| error.to_string())? {
             Response::Failed(why) => Ok(Response::Failed(
@@ -265,7 +267,8 @@ impl Lab {
         Ok(id)
     }
 
-    /// Waits for the next line, without a time limit as long as the holder responds to pings.
+    /// Waits for the next message from the lab's holder process, without a time limit as long as it
+    /// responds to pings.
     fn receive(&mut self) -> Result<HolderLine, TestbedError> {
         self.reader
             .get_ref()
@@ -301,8 +304,8 @@ impl Lab {
 }
 
 impl Outside {
-    /// Returns the settings of this machine's network. Fails if this user cannot connect a lab to
-    /// it.
+    /// Returns the host's network settings for a lab with outside access. Fails if this user cannot
+    /// set up that access.
     pub fn here() -> Result<Self, TestbedError> {
         uplink::check()?;
         Ok(Self {
@@ -311,7 +314,7 @@ impl Outside {
     }
 }
 
-/// Returns the lease of a new lab, in milliseconds.
+/// Returns how long the agents of a new lab may be silent, in milliseconds.
 fn lease() -> Result<u64, TestbedError> {
     let lease = match std::env::var(LEASE_VARIABLE) {
         Ok(text) => text
@@ -401,7 +404,8 @@ impl Drop for Lab {
 /// Environment variable that selects the lab for commands without `--name`.
 pub const LAB_VARIABLE: &str = "LONGHAUL_LAB";
 
-/// Connects to the lab `name`, or else the one in `LONGHAUL_LAB`, or else the only running one.
+/// Connects to the lab `name`. Defaults to the lab named by `LONGHAUL_LAB`, and then to the only
+/// running lab.
 pub fn find_running(name: Option<&str>) -> Result<Lab, TestbedError> {
     let default = std::env::var(LAB_VARIABLE)
         .ok()
@@ -456,7 +460,7 @@ fn spawn_holder(config: &LabConfig) -> io::Result<(UnixStream, Child)> {
     Ok((local, child))
 }
 
-/// Waits for the exit of a lab whose processes are not children of this one.
+/// Waits until a lab has exited, even though its processes are not children of this process.
 fn wait_until_gone(liveness: &registry::Liveness, info: &LabInfo) -> Result<(), TestbedError> {
     let deadline = Instant::now() + Duration::from_secs(10);
     while !liveness.has_ended() {

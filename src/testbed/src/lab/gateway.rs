@@ -27,10 +27,10 @@ use longhaul_agent::command::NODE_INTERFACE;
 use longhaul_tc::netlink::link::{self, Link, VethEnd};
 use longhaul_tc::netlink::{Connection, Request};
 
-/// Address of the gateway in the lab. All nodes have lower addresses.
+/// The gateway's address on the lab's bridge. All nodes have lower addresses.
 pub(super) const ADDRESS: Ipv4Addr = Ipv4Addr::new(LAB_NETWORK[0], LAB_NETWORK[1], 255, 254);
 
-/// The gateway's interface that leads outside.
+/// Name of the gateway's interface to the host's network.
 pub(super) const OUTSIDE: &str = "outside";
 
 /// Name of the gateway's port on the bridge.

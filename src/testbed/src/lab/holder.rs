@@ -1,7 +1,7 @@
-//! The holder of a lab, which consists of two processes.
+//! The holder: a pair of processes that keeps a lab alive.
 //!
-//! The outer one keeps the lock and cleans up. The inner one is PID 1 of the lab's PID namespace,
-//! owns all namespaces and runs the relay.
+//! The outer process holds the lab's lock file and cleans up. The inner process is PID 1 of the
+//! lab's PID namespace, owns all namespaces and relays requests to the agents.
 #![allow(unsafe_code)] // inherited descriptors are closed by number; `Command::pre_exec` runs between fork and exec.
 
 use std::fs::{self, File, Permissions};
@@ -40,10 +40,10 @@ use longhaul_tc::namespaces::Facts;
 /// Maximum length of a Unix socket path. `sun_path` holds 108 bytes, including the terminating NUL.
 const MAX_SOCKET_PATH: usize = 107;
 
-/// The hidden subcommand that a lab's holder runs as.
+/// The hidden subcommand that runs a lab's holder process.
 pub const HOLDER_COMMAND: &str = "lab-holder";
 
-/// The hidden subcommand that a node's agent runs as.
+/// The hidden subcommand that runs a node's agent.
 pub const AGENT_COMMAND: &str = "agent-session";
 
 /// Removes a node's delays after its agent died; called on a thread in the node's network
@@ -140,8 +140,8 @@ fn hold(client: &UnixStream, rescue: &Rescue, facts: &Facts) -> Result<i32, Test
     Ok(supervise(inner, &signals, &watch))
 }
 
-/// Waits for the inner process and returns its exit code. Kills it on a termination signal, or if
-/// the lab's folder is removed (as when a logout clears the runtime directory).
+/// Waits for the lab's init process `inner` and returns its exit code. Kills it on a termination
+/// signal, or if the lab's directory is removed (as when a logout clears the runtime directory).
 fn supervise(inner: Pid, signals: &SignalFd, folder: &Watch) -> i32 {
     loop {
         // The tag is `true` for the signal descriptor.

@@ -54,8 +54,8 @@ pub(super) enum Lifetime {
     WithSocket,
 }
 
-/// Masquerades packets whose IPv4 source begins with these bytes, in the network namespace of the
-/// calling thread.
+/// Masquerades packets whose IPv4 source address starts with the bytes `source`, in the calling
+/// thread's network namespace.
 pub(super) fn masquerade(name: &str, source: &[u8], lifetime: Lifetime) -> io::Result<OwnedFd> {
     let socket = open()?;
     let requests = [
@@ -97,7 +97,7 @@ fn open() -> io::Result<OwnedFd> {
     Ok(socket)
 }
 
-/// Counts the acknowledgements in a response, or returns the first error in it.
+/// Counts the acknowledgements in a netlink response, or returns the first error in it.
 fn acknowledged(mut answers: &[u8]) -> io::Result<usize> {
     let mut count = 0;
     while let Some((header, rest)) = answers.split_at_checked(HEADER) {

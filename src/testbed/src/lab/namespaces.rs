@@ -25,7 +25,7 @@ use longhaul_tc::namespaces::{Facts, Failure, Namespace, Step, diagnose, enter_u
 pub struct NodeNamespaces {
     /// The lab's user namespace; `None` if the lab runs as root and has no separate one.
     pub user: Option<OwnedFd>,
-    /// The lab's mount namespace, where the hosts file names the nodes.
+    /// The lab's mount namespace, in which `/etc/hosts` lists the nodes.
     pub mount: OwnedFd,
     /// The lab's PID namespace. Processes in it are killed when the lab ends.
     pub pid: OwnedFd,
@@ -92,7 +92,7 @@ pub(super) fn allow_namespaces() -> Result<(), TestbedError> {
     enter_user_namespace(0, 0).map_err(|failure| diagnose(failure, &facts).one_line().into())
 }
 
-/// Wraps a failure that [`explain`] diagnoses later.
+/// Converts a failed namespace operation into an error that [`explain`] can diagnose later.
 pub(super) fn refused(failure: Failure) -> TestbedError {
     TestbedError(Box::new(failure))
 }
@@ -118,8 +118,8 @@ pub(super) fn fork_child(child: impl FnOnce() -> i32) -> Result<Pid, TestbedErro
     }
 }
 
-/// Mounts a new `/proc` for the PID namespace, and binds `hosts` and `resolver` over the machine's
-/// files.
+/// Mounts a new `/proc` for the PID namespace, and bind-mounts `hosts` and `resolver` over
+/// `/etc/hosts` and `/etc/resolv.conf`.
 ///
 /// Errors are ignored: containers with a masked `/proc` refuse the mount, a minimal image may lack
 /// `/etc/hosts`, and the lab works without either.
@@ -235,8 +235,8 @@ pub fn name_host(name: &str) {
     }
 }
 
-/// Moves the calling, single-threaded process into the user namespace of a lab, whose networks it
-/// may then enter.
+/// Moves the calling, single-threaded process into a lab's user namespace, which permits it to
+/// enter the lab's network namespaces.
 pub fn enter_user(user: &OwnedFd) -> Result<(), TestbedError> {
     setns(user.as_fd(), CloneFlags::CLONE_NEWUSER)
         .map_err(|errno| system("enter the user namespace")(errno.into()))
@@ -300,8 +300,8 @@ fn start_inside(
     }
 }
 
-/// Returns the signals to block when `command` starts. Otherwise a control signal would kill a
-/// program's holder that is not yet ready to handle it.
+/// Returns the signals to block when `command` starts. Without this, a control signal could kill a
+/// program's supervisor process before it is ready to handle it.
 fn blocked_at_start(command: &Command) -> SigSet {
     if command.get_args().next() == Some(OsStr::new(HOLD_COMMAND)) {
         SigSet::from_iter([PAUSE, RESUME])
@@ -339,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn only_program_holders_block_signals() {
+    fn only_program_supervisors_start_with_blocked_signals() {
         assert_eq!(blocked(HOLD_COMMAND), [true, true, false]);
         assert_eq!(blocked("service"), [false; 3]);
     }

@@ -25,7 +25,7 @@ use longhaul_tc::namespaces::{Failure, Step};
 use longhaul_tc::netlink::link::{self, Link, VethEnd};
 use longhaul_tc::netlink::{Connection, NetlinkError, Request};
 
-/// Name of the bridge, whose namespace contains only it and its ports.
+/// Name of the lab's bridge. Its namespace contains only the bridge and its ports.
 const BRIDGE: &str = "lab";
 
 impl From<NetlinkError> for TestbedError {

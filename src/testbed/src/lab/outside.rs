@@ -1,8 +1,9 @@
-//! Entry points for fuzz targets: lines of the lab's control protocol.
+//! Fuzzing entry points for the lab's control protocol.
 
 use super::protocol::{ClientLine, HolderLine};
 
-/// Checks that a client or holder line survives a serialisation round trip, if it parses at all.
+/// Checks that a control request or response survives a serialisation round trip, if it parses at
+/// all.
 pub fn line(bytes: &[u8]) -> Result<(), String> {
     round_trip::<ClientLine>(bytes)?;
     round_trip::<HolderLine>(bytes)

@@ -61,8 +61,8 @@ pub(super) fn require_proc() -> Result<(), TestbedError> {
     }
 }
 
-/// Performs the same steps as a lab's holder. It forks again, as only a child is in the new PID
-/// namespace and can mount its `/proc`.
+/// Sets up namespaces and a bridge as a real lab would. Forks again, as only a child is in the new
+/// PID namespace and can mount its `/proc`.
 fn build_in_child(writer: &PipeWriter, facts: &Facts) -> Result<(), TestbedError> {
     isolate().map_err(refused)?;
     let init = fork_child(|| {
@@ -77,7 +77,7 @@ fn build_in_child(writer: &PipeWriter, facts: &Facts) -> Result<(), TestbedError
     Ok(())
 }
 
-/// Sends the result to the first process, and returns an exit code.
+/// Sends the check's result to the process that started the check, and returns an exit code.
 fn report(mut writer: &PipeWriter, result: Result<(), TestbedError>, facts: &Facts) -> i32 {
     let text = match result {
         Ok(()) => PASSED.to_owned(),

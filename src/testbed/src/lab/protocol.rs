@@ -1,4 +1,4 @@
-//! The control protocol of a lab's holder: JSON lines over a private Unix socket.
+//! The control protocol between clients and a running lab: JSON Lines over a private Unix socket.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -14,7 +14,7 @@ pub(super) struct ClientLine {
     pub ask: HolderRequest,
 }
 
-/// Just the ID of a request, for requests that cannot be parsed.
+/// Only the ID of a request, used to respond to a request that cannot be fully parsed.
 #[derive(Debug, Deserialize)]
 pub(super) struct Numbered {
     pub id: u64,
@@ -36,7 +36,7 @@ pub(super) enum HolderRequest {
     /// Lock the lab against changes by other clients until [`HolderRequest::Release`], a
     /// disconnect, or lease expiry. The response is sent once the lock is granted.
     Reserve,
-    /// Release the lock.
+    /// Release the lock taken with [`HolderRequest::Reserve`].
     Release,
     /// Keep the lab running after the client that started it disconnects.
     Detach,
@@ -56,7 +56,7 @@ pub(super) enum HolderResponse {
     Relayed {
         response: Value,
     },
-    /// The namespaces are attached to this message as descriptors.
+    /// The requested namespaces, attached to this message as file descriptors.
     Namespaces,
     Done,
     Failed {
@@ -69,16 +69,16 @@ pub struct LabInfo {
     pub name: String,
     pub nodes: Vec<Node>,
     pub source: String,
-    /// PID of the holder, in the host's PID namespace.
+    /// PID of the lab's holder (supervising) process, in the host's PID namespace.
     pub holder: i32,
-    /// Start time, RFC 3339.
+    /// The lab's start time, in RFC 3339 format.
     pub since: String,
     /// The version of longhaul that runs the lab.
     #[serde(default)]
     pub program: Program,
 }
 
-/// The holder's first message, which reports whether the lab has started.
+/// The first message from a new lab process, which reports whether the lab has started.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum StartResult {
@@ -92,14 +92,15 @@ pub(super) enum StartResult {
     },
 }
 
-/// Parameters of a new holder, sent as one line on its standard input.
+/// Configuration of a new lab, sent to its holder process as one line on standard input.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct LabConfig {
-    /// Description of the lab, without the holder's PID.
+    /// Description of the lab. Its `holder` PID is not filled in yet.
     pub info: LabInfo,
-    /// Environment variables for the agents, with facts that each would otherwise have to detect.
+    /// Environment variables for the agents. They pass on system properties, so that each agent
+    /// need not detect them.
     pub environment: Vec<(String, String)>,
-    /// Lease of an agent, or of a client that holds the lock, in milliseconds.
+    /// How long an agent, or a client that holds the lab's lock, may be silent, in milliseconds.
     pub lease_ms: u64,
     #[serde(flatten)]
     pub options: LabOptions,
@@ -109,7 +110,7 @@ pub(super) struct LabConfig {
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct LabOptions {
-    /// Set if the nodes can reach the surrounding network.
+    /// Settings for access to the host's network; `None` for an isolated lab.
     pub outside: Option<Outside>,
     /// MTU of the nodes' interfaces; `None` for the Ethernet default.
     pub mtu: Option<Mtu>,
@@ -117,7 +118,7 @@ pub struct LabOptions {
     pub keep_awake: bool,
 }
 
-/// The network surrounding a lab, as its nodes see it.
+/// Settings for a lab's access to the host's network.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Outside {
     /// Text for `/etc/resolv.conf`, if a name server can be reached.

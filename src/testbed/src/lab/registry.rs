@@ -18,8 +18,8 @@ use super::system;
 use crate::TestbedError;
 use longhaul_agent::version::Program;
 
-/// Format of a lab's folder. Folders without `lab.json` have this format too: `control`, `hosts`,
-/// `lock` and `log`.
+/// Format version of a lab's directory. It also applies to directories without `lab.json`, which
+/// contain only `control`, `hosts`, `lock` and `log`.
 const FORMAT: &str = "longhaul/lab/v1";
 
 /// Name of the symlink in a lab's folder to its programs' [`MountPoint`], which is removed with the
@@ -28,8 +28,8 @@ pub const MOUNT_POINT: &str = "at";
 
 const ROOT_VARIABLE: &str = "LONGHAUL_RUNTIME_DIR";
 
-/// Mode of a root folder that longhaul created. The sticky bit distinguishes it from one that the
-/// user created, which must not be removed.
+/// File mode of a registry directory that longhaul created. The sticky bit distinguishes it from
+/// one that the user created, which must not be removed.
 const OWN_ROOT: u32 = 0o1700;
 
 /// How long to retry locking a lab's name. Processes that list labs may hold the lock briefly.
@@ -38,7 +38,8 @@ const LOCK_TIMEOUT: Duration = Duration::from_millis(500);
 /// A lab's registry entry: its folder, and the lock that marks it as running.
 pub(super) struct Entry {
     folder: PathBuf,
-    /// Never released explicitly, so a free lock means that the lab's last process has exited.
+    /// The lab's lock file. It is never unlocked explicitly, so a free lock means that the lab's
+    /// last process has exited.
     _lock: ManuallyDrop<Flock<File>>,
 }
 
@@ -100,7 +101,7 @@ pub(super) fn socket_path(name: &str) -> Result<PathBuf, TestbedError> {
     }
 }
 
-/// Returns the folder of the lab `name`, where its programs are listed.
+/// Returns the registry directory of the lab `name`, which also lists its programs.
 pub fn folder(name: &str) -> Result<PathBuf, TestbedError> {
     let mut folder = socket_path(name)?;
     folder.pop();
@@ -108,7 +109,7 @@ pub fn folder(name: &str) -> Result<PathBuf, TestbedError> {
 }
 
 impl Entry {
-    /// Registers `name`, replacing the leftovers of a dead lab of that name.
+    /// Registers the lab `name`, replacing any files left by a dead lab of that name.
     pub(super) fn create(name: &str) -> Result<Self, TestbedError> {
         check_name(name)?;
         make_root()?;
@@ -121,8 +122,8 @@ impl Entry {
         })
     }
 
-    /// Locks `folder`, retrying for a while unless a lab responds there. Processes that list labs
-    /// hold each lock briefly, and may remove its folder.
+    /// Locks `folder`, retrying briefly unless a running lab owns it. Retries are needed because
+    /// processes that list labs hold each lock for a moment, and may remove the directory.
     fn acquire(folder: &Path) -> io::Result<Option<Self>> {
         let deadline = Instant::now() + LOCK_TIMEOUT;
         loop {
@@ -198,7 +199,7 @@ impl Watch {
         self.notify.as_fd()
     }
 
-    /// Reads the events, and returns `true` if the lab is unreachable.
+    /// Drains the pending file events, and returns `true` if the lab's control socket is gone.
     pub(super) fn is_lost(&self) -> bool {
         while self.notify.read_events().is_ok() {}
         !self.socket.exists()
@@ -286,7 +287,7 @@ fn remove(folder: &Path) {
     }
 }
 
-/// Removes the folder of labs if it is empty, unless the user has created it.
+/// Removes the registry directory if it is empty and longhaul created it.
 pub(crate) fn remove_root(path: &Path) {
     if std::env::var_os(ROOT_VARIABLE).is_none() || is_own(path) {
         let _ = fs::remove_dir(path);
@@ -332,7 +333,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn user_created_root_folder_is_recognised() {
+    fn distinguishes_user_created_registry_directory() {
         let given = tempfile::tempdir().unwrap();
         let created = given.path().join("run");
         create_root(given.path()).unwrap();
@@ -340,7 +341,8 @@ mod tests {
         assert!(!is_own(given.path()) && is_own(&created));
     }
 
-    /// Processes that list labs hold each lock briefly, and may remove the folder.
+    /// Retries are needed because processes that list labs hold each lock briefly, and may remove
+    /// the lab's directory.
     #[test]
     fn acquire_retries_briefly_held_lock() {
         let root = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! The holder's event loop: relays requests to agents and responses to clients until the lab ends.
+//! A lab's event loop: relays requests to agents and responses to clients until the lab ends.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -24,7 +24,7 @@ use longhaul_core::topology::NodeIndex;
 
 const FIRST_CLIENT: u64 = 0;
 
-/// The operations that the relay needs beyond its sockets.
+/// The operations on a lab's nodes that the relay cannot perform through its sockets.
 pub(super) trait LabHost {
     /// Returns the namespaces of a node. The index after the last node refers to the gateway, if
     /// any.
@@ -48,10 +48,10 @@ pub(super) struct Relay<'a> {
     pending: BTreeMap<u64, Pending>,
     next_request: u64,
     turns: LockQueue,
-    /// Lease of an agent, and of a client that holds the lock.
+    /// How long an agent, or a client that holds the lab's lock, may be silent.
     lease: Duration,
     clock: Instant,
-    /// Time of the next check of the agents and the lock.
+    /// Time of the next check for silent agents and an expired lab lock.
     next_check: Moment,
     is_out_of_files: bool,
     detached: bool,
@@ -409,12 +409,13 @@ impl Drop for Relay<'_> {
     }
 }
 
-/// Returns the one-based number of a node, for messages. A client's index may be out of range.
+/// Returns the one-based number of a node, for messages. Accepts any index, as clients may send one
+/// that is out of range.
 fn number(node: NodeIndex) -> NodeIndex {
     node.saturating_add(1)
 }
 
-/// Reaps exited children; the holder is PID 1 of its namespace.
+/// Reaps exited children, as this process is PID 1 of the lab's PID namespace.
 fn reap(signals: &SignalFd) {
     while let Ok(Some(_)) = signals.read_signal() {}
     while let Ok(status) = waitpid(None, Some(WaitPidFlag::WNOHANG)) {

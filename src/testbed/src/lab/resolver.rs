@@ -6,8 +6,8 @@ use std::net::Ipv4Addr;
 /// resolver.
 const FILES: [&str; 2] = ["/etc/resolv.conf", "/run/systemd/resolve/resolv.conf"];
 
-/// Returns the machine's settings without the servers that a node cannot reach, or `None` if no
-/// server is left. `read` returns the text of a file.
+/// Returns the machine's `resolv.conf` without the name servers that nodes cannot reach, or `None`
+/// if no server is left. `read` returns the contents of a file.
 pub(super) fn settings(read: impl Fn(&str) -> Option<String>) -> Option<String> {
     FILES.into_iter().find_map(|file| {
         let text = read(file)?;
@@ -38,7 +38,7 @@ fn is_reachable(server: &str) -> bool {
 mod tests {
     use super::*;
 
-    /// Returns the settings for a machine whose two files have these contents.
+    /// Returns the nodes' `resolv.conf` for a machine whose two resolver files have these contents.
     fn with(first: &str, second: Option<&str>) -> Option<String> {
         settings(|file| {
             let text = if file == FILES[0] {

@@ -74,7 +74,7 @@ impl LockQueue {
         }
     }
 
-    /// Returns the client and request ID of a new owner of the lock, once per grant.
+    /// Returns the client and request ID of the lock's new owner. Each grant is returned only once.
     pub(super) fn take_grant(&mut self) -> Option<(u64, u64)> {
         let first = self.queue.front().filter(|_| !self.is_announced)?;
         self.is_announced = true;
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn grants_lock_in_order_once() {
+    fn lock_is_granted_in_request_order_and_announced_once() {
         let mut turns = LockQueue::default();
         assert!(turns.permits(1) && turns.take_grant().is_none());
         turns.reserve(1, 10, at(0));

@@ -29,10 +29,11 @@ use longhaul_core::wording::excerpt;
 use longhaul_tc::netlink::Connection;
 use longhaul_tc::netlink::link::{self, VethEnd};
 
-/// The hidden subcommand of an uplink; the lab's name is its argument.
+/// The hidden subcommand that runs a lab's uplink process. Its argument is the lab's name.
 pub const UPLINK_COMMAND: &str = "lab-uplink";
 
-/// The output of a working uplink. Any other output is an error message.
+/// The line that the uplink process prints once it is connected. Any other output is an error
+/// message.
 pub(super) const READY: &str = "ready";
 
 const PASTA: &str = "pasta";
@@ -42,7 +43,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Prefix length of the network between the machine and a gateway.
+/// Prefix length of the point-to-point subnet between the host and a lab's gateway.
 const LINK_PREFIX: u8 = 30;
 
 /// Fails if this user cannot create an uplink.
@@ -87,7 +88,7 @@ pub fn firewall_warning() -> Option<String> {
     })
 }
 
-/// Starts the uplink of a lab, and returns once it works.
+/// Starts the process that connects a lab to the host's network, and waits until it is connected.
 pub(super) fn start(lab: &str) -> Result<(), TestbedError> {
     let mut command = super::own_program();
     command
@@ -112,7 +113,8 @@ pub(super) fn start(lab: &str) -> Result<(), TestbedError> {
 
 /// A guard that keeps the gateway connected.
 pub(super) enum Uplink {
-    /// Closing the socket removes the table. The veth pair is removed with the gateway.
+    /// A veth pair with NAT. Closing the socket removes the nftables table, and the veth pair is
+    /// removed with the gateway.
     Veth {
         _table: OwnedFd,
     },
@@ -234,8 +236,9 @@ fn is_readable(pipe: &io::PipeReader) -> bool {
     poll(&mut files, PollTimeout::ZERO).is_ok_and(|ready| ready > 0)
 }
 
-/// Runs the anchor process. It writes one byte after entering the gateway and another once the
-/// gateway has an outside address, then sleeps until the uplink exits.
+/// Runs the helper process whose PID identifies the gateway's namespaces to `pasta`. It writes one
+/// byte after entering them and another once the gateway has an outside address, then sleeps until
+/// the uplink process exits.
 fn anchor(
     uplink: &Process,
     user: &OwnedFd,

@@ -1,4 +1,4 @@
-//! Matches the entries of a table with the nodes of a testbed. Performs no I/O.
+//! Matches the names in a delay table to the nodes of a testbed. Performs no I/O.
 
 use std::fmt::Display;
 
@@ -15,7 +15,7 @@ pub fn mismatch(error: impl Display) -> TestbedError {
     TestbedError::new(ErrorKind::Mismatch, error.to_string())
 }
 
-/// Returns `true` if the entries are `n1` to `nN`, as in a matrix without names.
+/// Returns `true` if the names are the defaults `n1` to `nN` of a matrix without node names.
 pub fn is_positional(names: &[NodeName]) -> bool {
     (1..)
         .zip(names)
@@ -57,8 +57,9 @@ pub fn in_order(
     intended.in_order(&order).map_err(mismatch)
 }
 
-/// Expands a table between regions or services into one between members. A table that already
-/// covers exactly these members, by name or position, is returned unchanged.
+/// Expands a delay table between regions or services into one between the testbed's nodes
+/// (`members`). A table that already covers exactly these nodes, by name or position, is returned
+/// unchanged.
 pub fn fit_members(
     members: &[Member],
     table: Intended,
@@ -88,7 +89,8 @@ pub fn fit_members(
     table.for_nodes(&nodes).map_err(mismatch)
 }
 
-/// Refuses networks and access links in a table of regions, as those belong to single nodes.
+/// Rejects networks and access links in a table of regions, as they can be set only for individual
+/// nodes.
 pub fn refuse_node_settings(table: &Intended, source: &str) -> Result<(), TestbedError> {
     let network = table.network();
     if !network.networks.is_empty() {
@@ -104,7 +106,7 @@ pub fn refuse_node_settings(table: &Intended, source: &str) -> Result<(), Testbe
     Ok(())
 }
 
-/// Explains why a table has no entry for a member.
+/// Returns an error message that explains why `table` has no entry for the node `member`.
 pub(crate) fn missing_entry(member: &Member, table: &Intended, source: &str) -> String {
     let name = &member.name;
     let known: Vec<&str> = table
@@ -126,8 +128,8 @@ pub(crate) fn missing_entry(member: &Member, table: &Intended, source: &str) -> 
     }
 }
 
-/// Returns the regions of the members, for commands that name them. A region with the name of a
-/// node is omitted, so that the name refers to the node.
+/// Groups the nodes by region, so that commands can accept region names. A region with the same
+/// name as a node is omitted, so that the name refers to the node.
 pub fn regions_of(members: &[Member]) -> Regions {
     let mut names: Vec<&str> = members
         .iter()

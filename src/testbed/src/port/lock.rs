@@ -1,7 +1,7 @@
-//! The lock file by which a command holds a lab or a compose project of this machine.
+//! The lock file that gives one command exclusive use of a local lab or compose project.
 //!
-//! Keepers refuse a second holder too, but a project that is starting has no keepers yet. The file
-//! is in the runtime folder, and becomes stale when its process exits.
+//! The agents' daemons also refuse a second command, but they are not yet running while a project
+//! starts. The file is in the runtime directory, and becomes stale when its process exits.
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
@@ -18,15 +18,17 @@ use crate::{ErrorKind, Testbed, TestbedError};
 use longhaul_agent::replay::now_ns;
 use longhaul_core::wording::OneLine;
 
-/// Environment variable through which `ci` shares its hold with the commands of its test.
+/// Environment variable through which `longhaul ci` shares its lock with the commands that its test
+/// runs.
 pub const HOLDER_VARIABLE: &str = "LONGHAUL_HOLDER";
 
-/// How long to wait for another holder. This is enough for a command that detaches its delays.
+/// How long to wait for another command to release the testbed. This is enough for a command that
+/// applies detached delays and exits.
 const TIMEOUT: Duration = Duration::from_secs(8);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Returns the holder description that identifies this command.
+/// Returns the description that identifies this command as a lock owner.
 pub fn this_command(verb: &str) -> Holder {
     let token = std::env::var(HOLDER_VARIABLE)
         .ok()
@@ -37,7 +39,7 @@ pub fn this_command(verb: &str) -> Holder {
     }
 }
 
-/// Takes a hold on a testbed's nodes, waiting briefly if another command has one.
+/// Claims a testbed's nodes for `holder`, waiting briefly if another command has claimed them.
 pub fn wait_for_hold(testbed: &mut dyn Testbed, holder: &Holder) -> Result<(), TestbedError> {
     let deadline = Instant::now() + TIMEOUT;
     loop {
@@ -90,8 +92,8 @@ fn read(path: &Path) -> Option<Contents> {
 }
 
 impl Lock {
-    /// Takes the lock of a testbed. Returns `None` if a command with the same token already holds
-    /// it.
+    /// Acquires the lock file of a testbed. Returns `None` if the lock is already held under the
+    /// same owner token.
     pub fn acquire(
         kind: &str,
         name: &str,
@@ -161,8 +163,8 @@ impl Lock {
         })
     }
 
-    /// Removes the lock file, which tells the holder that its delays are being cleared. Returns
-    /// `true` if there is a holder.
+    /// Removes the lock file, which tells the owning command that its delays are being cleared.
+    /// Returns `true` if the lock had an owner.
     pub(crate) fn revoke(kind: &str, name: &str) -> bool {
         let path = path_of(kind, name);
         let is_held = read(&path).is_some();
@@ -181,7 +183,7 @@ impl Lock {
     }
 }
 
-/// Settings of a holder that other commands need.
+/// The settings of the lock's owner that other commands need.
 pub(crate) struct HeldAs {
     pub(crate) host_region: Option<String>,
 }

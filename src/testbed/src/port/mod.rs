@@ -46,12 +46,13 @@ pub trait Selection {
     /// Looks up the nodes that match now, and connects to them.
     fn connect(&self, purpose: Purpose) -> Result<Target, TestbedError>;
 
-    /// Returns `true` if delays persist without a command that holds them.
+    /// Returns `true` if delays persist after the command that applied them exits.
     fn keeps_delays(&self) -> bool {
         false
     }
 
-    /// Returns the nodes and services that a file may name, if it may be a table of regions.
+    /// Returns the nodes and their services, for matching against a delay table of regions or
+    /// services. Returns `None` if this kind of testbed does not accept such tables.
     fn members(&self) -> Result<Option<Vec<Member>>, TestbedError> {
         Ok(None)
     }
@@ -62,7 +63,7 @@ pub trait Selection {
         Ok(None)
     }
 
-    /// Returns the cluster objects that would keep these delays.
+    /// Returns the Kubernetes objects that would maintain these delays.
     fn objects(&self, _delays: &Delays, _lifetime: Lifetime) -> Result<Value, TestbedError> {
         Err(TestbedError::new(
             ErrorKind::Unsupported,
@@ -70,7 +71,7 @@ pub trait Selection {
         ))
     }
 
-    /// Describes the delays that are still kept when none of the selected nodes is running.
+    /// Describes any delays that remain configured while none of the selected nodes is running.
     fn kept_without_nodes(&self) -> Result<Option<Report>, TestbedError> {
         Ok(None)
     }
@@ -87,14 +88,15 @@ pub trait Selection {
     }
 }
 
-/// The behaviour of one kind of testbed after connecting.
+/// The operations on a connected testbed that differ between kinds of testbeds.
 pub trait Adapter: Send {
     /// Converts a delay table between regions or services into a table between the nodes.
     fn fit(&self, table: Intended, _source: &str) -> Result<Intended, TestbedError> {
         Ok(table)
     }
 
-    /// Returns the names by which a file with the nodes `in_file` refers to the testbed's `nodes`.
+    /// Returns the names under which the testbed's `nodes` appear in a file, given the file's node
+    /// names `in_file`.
     fn aliases(&self, _in_file: &[NodeName], nodes: Vec<NodeName>) -> Vec<NodeName> {
         nodes
     }
@@ -109,12 +111,12 @@ pub trait Adapter: Send {
         Vec::new()
     }
 
-    /// Returns the regions that `set` may name.
+    /// Returns the regions that `longhaul set` accepts in place of node names.
     fn regions(&self) -> Regions {
         Regions::default()
     }
 
-    /// Makes this command the only holder of the nodes.
+    /// Claims the nodes for exclusive use by this command.
     fn claim(&mut self, testbed: &mut dyn Testbed, holder: &Holder) -> Result<(), TestbedError> {
         wait_for_hold(testbed, holder)
     }
@@ -128,7 +130,7 @@ pub trait Adapter: Send {
         self.claim(testbed, holder)
     }
 
-    /// Looks up the state of the selection that the agents of the connected nodes cannot report.
+    /// Looks up the testbed state that the connected agents cannot report, such as stopped nodes.
     fn survey(&self) -> Result<Survey, TestbedError> {
         Ok(Survey::default())
     }
@@ -144,7 +146,8 @@ pub trait Adapter: Send {
         false
     }
 
-    /// Returns notes on packets that these rows do not affect.
+    /// Returns notes for the user about traffic that the per-node impairments in `rows` do not
+    /// affect.
     fn notes(&self, _rows: &[Row]) -> Vec<String> {
         Vec::new()
     }
@@ -181,8 +184,8 @@ pub trait Adapter: Send {
         Ok(())
     }
 
-    /// Keeps a holding command's delays up to date as nodes come and go. It is called several times
-    /// per second, and may replace the connection.
+    /// Keeps this command's delays up to date as nodes come and go. It is called several times per
+    /// second, and may replace the connection.
     fn maintain(&mut self, testbed: &mut Box<dyn Testbed>) -> Result<Vec<Event>, TestbedError> {
         follow_restarts(&mut **testbed)
     }
@@ -192,8 +195,8 @@ pub trait Adapter: Send {
         self.maintain(testbed)
     }
 
-    /// Reports nodes that newly match the selection but get no delays, once each. The lookup may be
-    /// skipped unless `is_final`.
+    /// Reports, once each, nodes that have started to match the selection but get no delays. The
+    /// lookup may be skipped unless `is_final` is set.
     fn find_newcomers(&mut self, _is_final: bool) -> Result<Vec<Event>, TestbedError> {
         Ok(Vec::new())
     }
@@ -234,7 +237,7 @@ impl fmt::Display for Identity {
 #[derive(Debug, Clone)]
 pub struct Delays {
     pub table: Intended,
-    /// The file's name, for error messages.
+    /// The name of the file that the delays were read from, for error messages.
     pub place: String,
     pub backends: Backends,
 }
@@ -248,7 +251,7 @@ pub struct Backends {
 }
 
 impl Backends {
-    /// Returns the choice for each of these nodes.
+    /// Returns the back-end choice for each of `nodes`.
     pub fn choices(&self, nodes: &[Node]) -> Result<Vec<BackendChoice>, TestbedError> {
         let mut choices = vec![self.default; nodes.len()];
         for (name, choice) in &self.by_node {
@@ -262,7 +265,7 @@ impl Backends {
     }
 }
 
-/// When the delays of a cluster object expire.
+/// The expiry of delays that are stored in a Kubernetes object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Lifetime {
     Until(SystemTime),
@@ -286,7 +289,7 @@ impl Report {
     }
 }
 
-/// The parts of a selection's state that its agents cannot report.
+/// Testbed state that agents cannot report, such as stopped nodes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Survey {
     /// True if a record or lock indicates that the nodes should have delays, even if none has any.
@@ -295,7 +298,7 @@ pub struct Survey {
     pub absent: Vec<(NodeName, String)>,
     /// Nodes that should be running and are not, each with the reason.
     pub stopped: Vec<(NodeName, String)>,
-    /// Remarks on nodes that are left out on purpose.
+    /// Notes for the user about nodes that are deliberately excluded.
     pub notes: Vec<String>,
     /// Descriptions of the processes or objects that maintain the delays.
     pub kept: Vec<String>,
@@ -307,7 +310,7 @@ pub struct Survey {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Sweep {
     pub nodes: Vec<(String, Cleanup)>,
-    /// Descriptions of what was removed besides the nodes' state.
+    /// Descriptions of the removed items, other than state on the nodes themselves.
     pub removed: Vec<String>,
     /// Descriptions of anything that still delays packets.
     pub remaining: Vec<String>,

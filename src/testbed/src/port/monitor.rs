@@ -1,7 +1,7 @@
-//! Detects periods in which nodes lack the delays that a command holds.
+//! Detects periods in which nodes lack the delays that a running command has applied.
 //!
 //! Polling is enough, as every loss leaves a trace: a cleared node stays clear, since no other
-//! command may apply delays to it, and keepers record their restarts.
+//! command may apply delays to it, and the agents' daemons record their restarts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -39,11 +39,11 @@ impl fmt::Display for Gap {
     }
 }
 
-/// An event that occurred while delays were held.
+/// An event that occurred while a command was maintaining delays.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
     Gap(Gap),
-    /// A sentence that describes a change during which all packets were still delayed.
+    /// A message about a change that did not interrupt the delays.
     Note(String),
 }
 
@@ -56,13 +56,13 @@ pub(super) struct Monitor {
 #[derive(Debug)]
 struct State {
     last_restart: Option<String>,
-    /// True if the current problem has been reported.
+    /// True if the node currently lacks its delays and that has been reported.
     is_failing: bool,
 }
 
 impl Monitor {
-    /// Records the status of a node. Returns the cause of a gap that has begun since the previous
-    /// call.
+    /// Records the status of a node. If the node has lost its delays since the previous call,
+    /// returns the cause.
     pub(super) fn observe(
         &mut self,
         node: &NodeName,
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn each_gap_is_reported_once() {
+    fn each_loss_of_delays_is_reported_once() {
         let node = NodeName::numbered(1);
         let mut monitor = Monitor::default();
         let cleared = NodeStatus::default();

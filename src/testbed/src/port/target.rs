@@ -16,11 +16,11 @@ use longhaul_core::wording::OneLine;
 use longhaul_shaping::intended::{FileProblem, Intended, PathRule, Regions, SetPath, SetRows};
 use longhaul_shaping::{Row, Selector};
 
-/// Minimum interval between checks of held delays.
+/// Minimum interval between checks that the applied delays are still in place.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Minimum ratio of the check interval to the duration of a check. It slows checks on large
-/// testbeds.
+/// Minimum ratio of the interval between checks to the duration of one check. This makes checks
+/// less frequent on large testbeds.
 const CHECK_SHARE: u32 = 20;
 
 /// The message for a node without delays in a testbed that should have some.
@@ -48,11 +48,11 @@ pub struct Listing {
     pub survey: Survey,
 }
 
-/// The result of changing some paths.
+/// The result of [`Target::change`].
 #[derive(Debug, Default)]
 pub struct Changed {
     pub paths: Vec<SetPath>,
-    /// The row of each node before and after.
+    /// Each node's impairments before and after the change.
     pub rows: Vec<(Row, Row)>,
     pub operations: usize,
 }
@@ -97,7 +97,7 @@ impl Target {
         self.testbed.end_waiter()
     }
 
-    /// Returns the nodes that are addresses without an agent.
+    /// Returns the nodes that have no agent and are only destination addresses.
     pub fn without_agents(&self) -> Vec<NodeIndex> {
         (0..self.nodes().len())
             .filter(|node| !self.testbed.has_agent(*node))
@@ -110,7 +110,8 @@ impl Target {
         self.adapter.fit(table, source)
     }
 
-    /// Returns the names by which a file with the nodes `in_file` refers to the testbed's nodes.
+    /// Returns the names under which the testbed's nodes appear in a file, given the file's node
+    /// names `in_file`.
     pub fn aliases(&self, in_file: &[NodeName]) -> Vec<NodeName> {
         self.adapter.aliases(in_file, self.names())
     }
@@ -130,7 +131,8 @@ impl Target {
         (!self.adapter.delays_all_addresses()).then_some(note)
     }
 
-    /// Keeps the CPUs awake during a measurement, if the nodes are on this machine and it helps.
+    /// Keeps the CPUs out of idle states during a measurement, if the nodes are on this machine and
+    /// that improves accuracy.
     pub fn keep_awake(&self) -> Result<Option<Awake>, TestbedError> {
         if self.adapter.is_local() {
             crate::lab::keep_awake()
@@ -139,12 +141,14 @@ impl Target {
         }
     }
 
-    /// Returns notes on packets that these rows do not affect.
+    /// Returns notes for the user about traffic that the per-node impairments in `rows` do not
+    /// affect.
     pub fn notes(&self, rows: &[Row]) -> Vec<String> {
         self.adapter.notes(rows)
     }
 
-    /// Converts the delays of a file into those between the nodes, in node order.
+    /// Converts a delay table read from a file into a table between the testbed's nodes, in node
+    /// order.
     pub fn fit(&self, table: Intended, source: &str) -> Result<Intended, TestbedError> {
         let spread = self.spread(table, source)?;
         let names = self.aliases(spread.matrix().names());
@@ -163,7 +167,7 @@ impl Target {
         Ok(ordered.protecting(self.protected()))
     }
 
-    /// Makes this command the only holder of the nodes, until the target is dropped.
+    /// Claims the nodes for exclusive use by this command, until the target is dropped.
     pub fn claim(&mut self, holder: &Holder) -> Result<(), TestbedError> {
         self.adapter.claim(&mut *self.testbed, holder)
     }
@@ -189,7 +193,7 @@ impl Target {
             .detach(&mut *self.testbed, &self.identity, delays, stay)
     }
 
-    /// Looks up the state of the selection that the agents cannot report.
+    /// Looks up the testbed state that the agents cannot report, such as stopped nodes.
     pub fn survey(&self) -> Result<Survey, TestbedError> {
         self.adapter.survey()
     }
@@ -216,7 +220,8 @@ impl Target {
             .collect()
     }
 
-    /// Lists all nodes that match the selection. Missing delays count as differences.
+    /// Lists all nodes that match the selection. A node that lacks its delays is listed as
+    /// differing from its intended state.
     pub fn list(&mut self) -> Result<Listing, TestbedError> {
         let mut statuses = self.testbed.statuses()?;
         let survey = self.survey()?;
@@ -244,8 +249,8 @@ impl Target {
         })
     }
 
-    /// Changes some paths. Refuses nodes that lack their delays, as changing an empty row would
-    /// hide that.
+    /// Changes the paths that `rule` selects. Fails if a node has lost its delays, as the change
+    /// would hide that loss.
     pub fn change(&mut self, rule: &PathRule, regions: &Regions) -> Result<Changed, TestbedError> {
         let statuses = self.testbed.statuses()?;
         let answers = statuses.iter().map(|status| status.as_ref().ok());
@@ -288,8 +293,9 @@ impl Target {
         Ok(self.record(events))
     }
 
-    /// Reports nodes that newly match the selection, for a holder that cannot
-    /// [follow](Self::follow) them. The lookup may be skipped unless `is_final`.
+    /// Reports nodes that have started to match the selection, for a command that cannot apply
+    /// delays to them with [`follow`](Self::follow). The lookup may be skipped unless `is_final` is
+    /// set.
     pub fn find_newcomers(&mut self, is_final: bool) -> Result<Vec<Event>, TestbedError> {
         let events = self.adapter.find_newcomers(is_final)?;
         Ok(self.record(events))
@@ -324,7 +330,7 @@ impl Target {
         events
     }
 
-    /// Returns the gaps since the last call.
+    /// Returns the periods without delays that were detected since the last call.
     pub fn take_gaps(&mut self) -> Vec<Gap> {
         std::mem::take(&mut self.gaps)
     }
@@ -340,7 +346,8 @@ impl Target {
         Ok(Report::success(self.cleared_line(operations)))
     }
 
-    /// Releases the hold: removes the delays of the nodes that respond, and reports the others.
+    /// Ends this command's use of the nodes: removes the delays of those that respond, and reports
+    /// the others.
     pub fn release(&mut self) -> Result<Report, TestbedError> {
         self.adapter.release();
         self.testbed.reserve()?;
@@ -392,7 +399,8 @@ pub fn writes(count: usize) -> String {
     format!("{count} {}", if count == 1 { "write" } else { "writes" })
 }
 
-/// Replaces the current rows by the result of `change`, while the nodes are locked.
+/// Replaces each node's current impairments with the result of `change`, while the nodes are
+/// locked.
 pub fn change_rows(
     testbed: &mut dyn Testbed,
     identity: &Identity,

@@ -17,8 +17,8 @@ pub struct InForce {
     pub expectation: Expectation,
     pub comparison: Comparison,
     pub beyond: Beyond,
-    /// True if some paths cannot be measured: those of addresses without an agent, and those
-    /// between containers without a common network.
+    /// True if some paths cannot be measured: those of nodes without an agent, and those between
+    /// containers without a common network.
     pub is_partial: bool,
     pub notes: Vec<String>,
 }
@@ -86,7 +86,7 @@ pub fn measure_in_force(
     })
 }
 
-/// Builds the delay matrix from the rows that the nodes report.
+/// Builds the delay matrix from the impairments that the nodes report.
 pub fn applied_matrix(
     nodes: &[Node],
     statuses: &[NodeStatus],
@@ -96,7 +96,8 @@ pub fn applied_matrix(
         .map_err(|error| format!("put the nodes' rows together: {error}").into())
 }
 
-/// Returns the expected results of a measurement, according to the rows that the nodes report.
+/// Returns the expected results of a measurement, according to the impairments that the nodes
+/// report.
 pub fn expectation(
     applied: &DelayMatrix,
     nodes: &[Node],

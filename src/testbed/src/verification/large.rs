@@ -7,15 +7,15 @@ use longhaul_measure::LargePath;
 use longhaul_shaping::Link;
 use longhaul_shaping::intended::Intended;
 
-/// Paths with more loss than this are skipped.
+/// Maximum loss fraction of a path for the large-packet check. Lossier paths are skipped.
 const MAX_LOSS: f64 = 0.5;
-/// Paths with a lower rate are skipped, as the packets would take too long.
+/// Minimum rate of a path for the large-packet check. On slower paths it would take too long.
 const MIN_RATE: Rate = Rate::from_bits_per_second(500_000);
-/// Paths with a smaller queue, in bytes, are skipped, as the queue would legitimately drop some
-/// packets.
+/// Minimum queue size of a path for the large-packet check, in bytes. A smaller queue would
+/// legitimately drop some packets.
 const MIN_QUEUE_BYTES: u64 = 64 * 1024;
 
-/// Sends large packets from each reachable node to another one, and judges what arrives.
+/// Sends large packets from each reachable node to another one, and checks that they arrive.
 pub fn check_large(
     testbed: &mut dyn Testbed,
     intended: &Intended,

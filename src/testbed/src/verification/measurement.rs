@@ -20,18 +20,19 @@ use longhaul_shaping::intended::Intended;
 
 /// Maximum number of measurements per verification.
 const ATTEMPTS: u32 = 3;
-/// Factor by which the interval grows for a repeated measurement.
+/// Factor by which the probe interval grows when a measurement is repeated.
 const SLOWER: f64 = 3.0;
 /// Maximum durations of the first measurement and of the repeated ones, unless the user asks for
 /// more.
 const MAX_DURATION: [Span; 2] = [Span::from_millis(75_000), Span::from_millis(600_000)];
 /// Maximum lateness of a node's probes at which the node still counts as keeping up.
 const MAX_LATENESS: Span = Span::from_millis(20);
-/// Safety factors on the interval, as impaired packets cost more CPU time than unimpaired ones. An
-/// adaptive pace starts with the smaller factor.
+/// Safety factors on the probe interval, as impaired packets cost more CPU time than unimpaired
+/// ones. The smaller factor is used if the interval adapts during the measurement.
 const HEADROOM: f64 = 3.0;
 const ADAPTIVE_HEADROOM: f64 = 1.5;
-/// Above this number of nodes, the machine's speed limits a measurement, and the pace is adaptive.
+/// Above this number of nodes, the machine's speed limits a measurement, so the probe interval is
+/// adapted while it runs.
 const MANY_NODES: usize = 50;
 
 pub struct Verification<'a> {
@@ -43,18 +44,18 @@ pub struct Verification<'a> {
     pub subtract_base: bool,
     /// True if the user has set the probe interval, which then is not adapted.
     pub is_interval_fixed: bool,
-    /// The probe interval on a machine that keeps up.
+    /// The shortest probe interval, used if the machine is fast enough.
     pub fastest: Span,
     /// Receives progress, and can interrupt the measurement.
     pub listener: Listener<'a>,
 }
 
-/// A measurement with its judgement.
+/// A measurement and its comparison with the intended behaviour.
 pub struct Outcome {
     /// Interval between two probes of a path.
     pub interval: Span,
     pub measurement: Measurement,
-    /// The samples, with the base subtracted if requested.
+    /// The samples, minus the unimpaired baseline delay if that was requested.
     pub samples: Vec<Sample>,
     pub expectation: Expectation,
     pub comparison: Comparison,
@@ -62,17 +63,17 @@ pub struct Outcome {
     pub beyond: Beyond,
 }
 
-/// The probe results, and the counters of the delay elements for the same period.
+/// The probe results, and the delay back-ends' counters for the same period.
 pub struct Measurement {
     pub measured: Measured,
-    /// Duration of all measurements.
+    /// Total duration, including repeated measurements.
     pub took: Duration,
-    /// The status of the nodes afterwards.
+    /// The status of the nodes after the measurement.
     pub known: Known,
     /// Number of packets that each node's delay line sent late; the minimum over repeated
     /// measurements.
     late: Vec<u64>,
-    /// Faults of the delay elements during the measurement.
+    /// Faults that the delay back-ends reported during the measurement.
     pub faults: Faults,
 }
 
@@ -264,7 +265,8 @@ fn part_of(measurement: &Measurement, options: MeasureOptions, nodes: usize) -> 
 }
 
 impl Measurement {
-    /// Appends a `later` part. `probes` is the number of probes per path so far.
+    /// Appends the `later` part of a measurement. `probes` is the number of probes per path in
+    /// `self`.
     fn and(self, later: Self, probes: u32) -> Self {
         let late = self.late.iter().zip(&later.late);
         Self {
@@ -348,7 +350,7 @@ fn relaxed(options: MeasureOptions, fastest: Span, some: usize, all: usize) -> S
         .max(fastest)
 }
 
-/// Returns the interval at which all probes take the time `schedule`.
+/// Returns the probe interval at which sending all probes takes `schedule`.
 fn interval_for(schedule: Span, options: MeasureOptions, nodes: usize) -> Span {
     let each = MeasureOptions {
         interval: Span::from_millis(1),
@@ -363,7 +365,7 @@ fn interval_for(schedule: Span, options: MeasureOptions, nodes: usize) -> Span {
 /// unimpaired paths.
 ///
 /// If half of a node's probes were sent late in that measurement, the machine was the bottleneck,
-/// and the time taken gives its probe rate.
+/// and the measurement's duration gives its maximum probe rate.
 pub fn pace(options: MeasureOptions, first: MeasureOptions, nodes: usize, base: &Measured) -> Span {
     let late = base.latest(|lateness| lateness.p50);
     let rounds = nodes.saturating_sub(1) as f64 * f64::from(first.probes + first.warm_up);
@@ -489,7 +491,7 @@ mod tests {
     }
 
     #[test]
-    fn socket_overflows_match_retained_samples() {
+    fn repeat_replaces_overflow_flags_only_for_remeasured_paths() {
         let kept = (0, 1);
         let again = (1, 0);
         let found = |earlier: &[(usize, usize)], later: &[(usize, usize)]| {
@@ -503,7 +505,7 @@ mod tests {
     }
 
     #[test]
-    fn repeat_uses_longer_bounded_interval() {
+    fn repeated_measurement_uses_longer_but_bounded_interval() {
         let relaxed = |options, some, all| relaxed(options, Span::from_millis(8), some, all);
         assert_eq!(relaxed(options(10, 8), 60, 60), Span::from_millis(24));
         assert_eq!(relaxed(options(10, 30), 200, 200), Span::from_millis(90));

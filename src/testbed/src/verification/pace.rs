@@ -6,19 +6,19 @@ use std::time::Duration;
 use crate::MeasureOptions;
 use longhaul_core::units::Span;
 
-/// Probes per path in one part. Small parts adapt quickly, are cheap to repeat, and spread a path's
-/// probes over time.
+/// Number of probes per path in each part of a measurement. Small parts let the interval adapt
+/// quickly, are cheap to repeat, and spread a path's probes over time.
 const PROBES: u32 = 1;
-/// Maximum number of repeated parts per measurement.
+/// Maximum number of times that parts of one measurement are repeated because of overload.
 const MAX_REPEATS: u32 = 5;
-/// Thresholds on the share of packets that left the delay lines late: above the first, the next
-/// part is slower; above the second, the part is repeated. Late packets in a few parts do not
-/// change a median.
+/// Thresholds on the fraction of packets that the delay lines sent late. Above the first, the probe
+/// interval grows; above the second, that part of the measurement is repeated. Late packets in a
+/// few parts do not change a median.
 const LATE_PACKETS: [f64; 2] = [0.04, 0.5];
-/// Maximum share of probes that are sent too late to be measured.
+/// Maximum fraction of probes that may be sent too late to be measured.
 const MAX_UNHEARD: f64 = 0.02;
-/// Factors by which the interval shrinks and grows. Probes that are merely sent late still give
-/// valid samples, so it is fine to saturate the machine.
+/// Factors by which the probe interval shrinks and grows. Probes that are merely sent late still
+/// give valid samples, so it is fine to saturate the machine.
 const FASTER: f64 = 0.7;
 const SLOWER: f64 = 1.5;
 
@@ -43,15 +43,15 @@ pub(super) struct Part {
     pub(super) planned: Span,
     /// The maximum lateness of any probe.
     pub(super) late: Span,
-    /// The share of packets that left the delay lines late.
+    /// The fraction of packets that the delay lines sent late.
     pub(super) late_packets: f64,
-    /// The share of probes that were sent too late to be measured.
+    /// The fraction of probes that were sent too late to be measured.
     pub(super) unheard: f64,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Pace {
-    /// Interval of the next part.
+    /// Probe interval for the next part of the measurement.
     interval: Span,
     bounds: RangeInclusive<Span>,
     /// Number of probes per path that remain to be sent.
@@ -60,7 +60,7 @@ pub(super) struct Pace {
 }
 
 impl Pace {
-    /// Creates a pace that starts at `interval`. Later intervals stay within `bounds`.
+    /// Creates a controller whose probe interval starts at `interval` and stays within `bounds`.
     pub(super) fn new(probes: u32, interval: Span, bounds: RangeInclusive<Span>) -> Self {
         Self {
             interval,
@@ -112,7 +112,8 @@ mod tests {
     const ROUNDS: u64 = 199;
     const BOUNDS: RangeInclusive<Span> = Span::from_millis(8)..=Span::from_millis(300);
 
-    /// Simulates a part on a machine that `needs` this long to probe every path once.
+    /// Simulates one part of a measurement on a machine that takes `needs` to probe every path
+    /// once.
     fn part(interval: Span, probes: u32, needs: Span) -> Part {
         let planned = Span::from_nanos(interval.as_nanos() * ROUNDS * u64::from(probes));
         let taken = needs.as_nanos() * u64::from(probes);
@@ -173,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn pace_recovers_after_load() {
+    fn probe_rate_recovers_after_load_ends() {
         let busy = |now: f64| Span::from_millis(if now < 20.0 { 10_000 } else { 1_000 });
         let (took, counted) = run(Span::from_millis(8), busy);
         assert!(
@@ -183,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn overloaded_parts_have_limited_repeats() {
+    fn repeats_under_overload_are_limited() {
         let mut pace = Pace::new(3, Span::from_millis(8), BOUNDS);
         let bad = Part {
             unheard: 0.5,

@@ -11,7 +11,7 @@ use longhaul_measure::{RatePath, StreamOrder};
 use longhaul_shaping::intended::Intended;
 use longhaul_shaping::{Link, Loss, Queue, Share};
 
-/// The highest rate that a machine can generate and count alongside other work.
+/// The highest traffic rate that a machine can generate and measure alongside other work.
 const MAX_RATE: Rate = Rate::from_gigabits(1);
 
 type Path = (NodeIndex, NodeIndex);
@@ -23,7 +23,8 @@ enum End {
     Receiver,
 }
 
-/// Saturates the bottleneck of enough paths to cover each node's links, and judges the throughput.
+/// Saturates enough paths to test each node's rate-limited links, and compares the throughput with
+/// the configured rates.
 pub fn check_rates(
     testbed: &mut dyn Testbed,
     intended: &Intended,
@@ -168,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn overload_withholds_only_low_rate_verdicts() {
+    fn overload_suppresses_verdict_only_if_throughput_is_low() {
         assert!(is_wrong("477mbit", 0));
         assert!(!is_wrong("477mbit", 900));
         assert!(is_wrong("2gbit", 900));
@@ -188,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn rounds_cover_links_without_overlap() {
+    fn rounds_cover_all_links_with_one_stream_per_node() {
         assert_eq!(paths(|_, _| None), Vec::<Vec<Path>>::new());
         assert_eq!(
             paths(|from, _| (from == 1).then_some(End::Sender)),

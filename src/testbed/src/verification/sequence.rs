@@ -1,4 +1,4 @@
-//! The sequence of `verify`: measure the unimpaired paths, apply the delays, and measure again.
+//! The steps of `verify`: measure the unimpaired paths, apply the delays, and measure again.
 
 use super::{
     Listener, Outcome, Verification, check_large, check_rates, in_turns, pace, rates_take,
@@ -14,8 +14,8 @@ use longhaul_measure::{Comparison, Tolerance, Verdict, compare_by};
 use longhaul_shaping::intended::Intended;
 use longhaul_shaping::{Abilities, BackendChoice, Row};
 
-/// Number of probes per unimpaired path. Their medians only show the latency that the machine
-/// itself adds.
+/// Number of probes per path in the unimpaired baseline measurement. Few are needed, as it only
+/// shows the latency that the machine itself adds.
 const BASE_PROBES: u32 = 3;
 
 /// Above this number of nodes, measuring all paths is heavy work for one machine.
@@ -31,13 +31,13 @@ pub struct Settings<'a> {
     pub subtract_base: bool,
     pub backends: Vec<BackendChoice>,
     pub listener: Listener<'a>,
-    /// Called for each step whose duration is unknown.
+    /// Progress callback for steps whose duration is unknown.
     pub progress: &'a dyn Fn(&str),
 }
 
 /// The result of [`verify`].
 pub struct Verified {
-    /// The nodes that got their delays, in order.
+    /// The nodes on which delays were applied, in node order, each with its result.
     pub applied: Vec<(NodeIndex, Applied)>,
     /// Capabilities of the first reachable node's kernel.
     pub abilities: Abilities,
@@ -64,8 +64,8 @@ pub fn require_untouched(target: &mut Target) -> Result<(), TestbedError> {
     Err(TestbedError::new(ErrorKind::Held, message))
 }
 
-/// Applies delays that are [fitted](Target::fit) to the target, and measures every path. The delays
-/// stay in place afterwards. `before_measuring` runs once they are applied.
+/// Applies delays that were matched to the target with [`Target::fit`], and measures every path.
+/// The delays stay in place afterwards. `before_measuring` runs once they are applied.
 ///
 /// Returns `None` if it was interrupted before the delays were applied.
 pub fn verify<E: From<TestbedError>>(
@@ -198,8 +198,8 @@ pub fn verify_applied(
     Ok(outcome)
 }
 
-/// Applies the rows of the nodes that respond, atomically. Paths to nodes with unknown addresses
-/// are left out.
+/// Atomically applies the impairments of the nodes that respond. Paths to nodes with unknown
+/// addresses are left out.
 fn apply_where_present(
     testbed: &mut dyn Testbed,
     intended: &Intended,

@@ -1,4 +1,4 @@
-//! Splits a long measurement into turns that each probe every path.
+//! Splits a long measurement into turns: short measurements that each probe every path.
 //!
 //! An interrupted measurement therefore has samples of all paths.
 
@@ -9,7 +9,8 @@ use crate::{MeasureOptions, Measured, OperationError, Testbed};
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Span;
 
-/// Maximum duration of a turn, unless that allows fewer than [`MIN_PROBES`] probes per path.
+/// Maximum duration of one turn (slice) of a long measurement, unless that allows fewer than
+/// [`MIN_PROBES`] probes per path.
 const MAX_TURN: Span = Span::from_millis(4_000);
 const MIN_PROBES: u32 = 2;
 
@@ -24,7 +25,8 @@ pub struct Listener<'a> {
     pub is_interrupted: &'a dyn Fn() -> bool,
 }
 
-/// Measures every path of `testbed` in turns. If interrupted, returns the samples taken so far.
+/// Measures every path of `testbed` in a series of short measurements. If interrupted, returns the
+/// samples taken so far.
 pub fn in_turns(
     testbed: &mut dyn Testbed,
     options: MeasureOptions,
@@ -105,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn turns_have_similar_length() {
+    fn measurement_is_split_into_similar_lengths() {
         assert_eq!(split(10, 8, 9), [10]);
         // Probing each path once takes 9 × 8 ms, so 55 probes fit into four seconds.
         assert_eq!(split(130, 8, 9), [44, 43, 43]);

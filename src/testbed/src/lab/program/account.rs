@@ -14,14 +14,14 @@ use nix::unistd::{Gid, Uid, User, initgroups, setgid, setgroups, setuid};
 use super::getent;
 use longhaul_tc::namespaces::{Facts, diagnose, enter_user_namespace};
 
-/// A user of this machine.
+/// A user account on this machine.
 #[derive(Debug, Clone)]
 pub struct Account {
     name: CString,
     uid: Uid,
     gid: Gid,
     home: Option<PathBuf>,
-    /// Supplementary groups, if the C library cannot look them up.
+    /// The user's supplementary groups; set only if the C library cannot look them up itself.
     groups: Option<Vec<Gid>>,
     /// True if this process can switch to the user without a new user namespace.
     is_mapped: bool,
@@ -135,14 +135,14 @@ mod tests {
     }
 
     #[test]
-    fn pod_root_cannot_switch_user() {
+    fn root_without_capabilities_cannot_switch_user() {
         assert!(can_switch_user(&status("000001ffffffffff")));
         // CAP_KILL, CAP_NET_ADMIN, CAP_NET_RAW and CAP_BPF.
         assert!(!can_switch_user(&status("0000008000003020")));
     }
 
     #[test]
-    fn uid_map_covers_its_ranges() {
+    fn uid_is_mapped_only_within_listed_ranges() {
         let all = "         0          0 4294967295\n";
         let one = "         0       1000          1\n";
         assert!(maps_uid(all, 112) && maps_uid(one, 0));

@@ -33,8 +33,8 @@ impl Tree for Kernel {
     }
 }
 
-/// An error in creating a control group. Each message is one line, short enough for the excerpt
-/// that a run shows of a program's errors.
+/// An error from creating a cgroup. Each message is one short line, so that it fits the error
+/// excerpt that `longhaul run` shows for a program.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum CgroupError {
     #[error(
@@ -89,9 +89,9 @@ impl CgroupError {
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Placement {
-    /// The group below which the new one is created.
+    /// The parent of the new cgroup.
     pub(super) parent: PathBuf,
-    /// Controllers to enable first, with their groups, from the top down.
+    /// The (cgroup, controller) pairs to enable before creating the new cgroup, from the root down.
     pub(super) enable: Vec<(PathBuf, &'static str)>,
 }
 
@@ -149,8 +149,8 @@ fn lists(tree: &impl Tree, group: &Path, file: &str, controller: &str) -> bool {
     text.split_whitespace().any(|word| word == controller)
 }
 
-/// Returns `true` if a group other than the machine's root has processes. Only that root lacks
-/// `cgroup.type`; a container's root is an ordinary group.
+/// Returns `true` if `group` has processes and is not the machine's root cgroup. Only that root
+/// lacks `cgroup.type`; a container's root is an ordinary cgroup.
 fn is_occupied(tree: &impl Tree, group: &Path) -> bool {
     let processes = tree.read(&group.join("cgroup.procs")).unwrap_or_default();
     !processes.trim().is_empty() && tree.read(&group.join("cgroup.type")).is_some()
@@ -199,13 +199,13 @@ mod tests {
     const APPS: &str = "/cg/user.slice/user-1000.slice/user@1000.service/app.slice";
     const SCOPE: &str = "/cg/user.slice/user-1000.slice/user@1000.service/app.slice/run-1.scope";
 
-    /// A tree in which every group enables `memory`.
+    /// A fake cgroup tree in which every group enables the `memory` controller.
     struct Fake<'a> {
-        /// The groups that also enable `cpu`.
+        /// The cgroups that enable the `cpu` controller in addition to `memory`.
         with_cpu: &'a [&'a str],
         /// The group of this process.
         own: &'a str,
-        /// The subtree that the user may write to.
+        /// The subtree that the user may write to, or the error that every write gets.
         writable: Result<&'a str, Errno>,
         in_container: bool,
     }
@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn service_needs_root_or_delegation() {
+    fn systemd_service_needs_root_or_delegation() {
         let service = "/cg/system.slice/ci.service";
         let with_cpu = [ROOT, "/cg/system.slice"];
         Fake::new(service, MANAGER, &with_cpu).assert_refused("cpu", "as root");

@@ -14,23 +14,23 @@ use super::Bind;
 /// Folders that are writable by any user.
 const WORLD_WRITABLE: [&str; 3] = ["scratch", "files", "tmp"];
 
-/// Folder with copies of the files next to the plan.
+/// Name of the directory with copies of the files in the plan's directory.
 pub const INPUTS: &str = "inputs";
 
-/// Folder of the files that programs write for longhaul.
+/// Name of the directory in which programs write their result files.
 pub const RESULTS: &str = "results";
 
-/// Folder of all programs' output.
+/// Name of the directory with the programs' log files.
 pub const LOGS: &str = "logs";
 
-/// File with the names of all nodes.
+/// Name of the hosts file that lists all nodes.
 const HOSTS: &str = "hosts";
 
 #[derive(Debug, Clone, Default)]
 pub struct Folders {
     pub own: PathBuf,
-    /// The path at which programs see [`own`](Self::own). It is the same path if they cannot have
-    /// their own mounts.
+    /// The path at which programs see the node's directory, [`own`](Self::own). The two are equal
+    /// if programs have no mount namespace.
     pub at: PathBuf,
     pub results: PathBuf,
     pub inputs: PathBuf,
@@ -40,7 +40,8 @@ pub struct Folders {
 }
 
 impl Folders {
-    /// Returns the folders of a node that keeps everything below `folder`.
+    /// Returns the directory layout of a node whose files are in `folder`, which programs see at
+    /// `at`.
     pub fn of_node(folder: &Path, at: &Path) -> Self {
         Self {
             own: folder.to_path_buf(),

@@ -52,7 +52,8 @@ fn parse_user(line: &str) -> Option<User> {
     })
 }
 
-/// Parses the user's name, which may contain spaces, followed by the numbers of the groups.
+/// Parses the group IDs in a line of `getent` output. They follow the user's `name`, which may
+/// contain spaces.
 fn parse_groups<'a>(line: &'a str, name: &str) -> impl Iterator<Item = Gid> + use<'a> {
     line.strip_prefix(name)
         .unwrap_or_default()
@@ -81,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn parses_directory_users() {
+    fn parses_users_from_directory_services() {
         let line = "lab 7@corp:*:70001:513:Lab, Room 7:/home/lab7:/bin/sh";
         let user = parse_user(line).expect("a valid line");
         assert_eq!((user.uid.as_raw(), user.gid.as_raw()), (70_001, 513));

@@ -94,7 +94,7 @@ fn mount_private_shm() {
     let _ = mount(kind, "/dev/shm", kind, flags, Some("mode=1777"));
 }
 
-/// Starts the program, at its start time if it has one.
+/// Starts the program, after waiting for its scheduled start time if it has one.
 fn start(config: &ProgramConfig, output: OwnedFd) -> io::Result<Child> {
     let (name, args) = config.words.split_first().ok_or(Errno::EINVAL)?;
     let account = config.user.as_deref().map(Account::find).transpose()?;

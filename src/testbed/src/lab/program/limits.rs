@@ -11,11 +11,11 @@ use longhaul_core::host::monotonic_ns;
 /// The standard mount point of control groups.
 const ROOT: &str = "/sys/fs/cgroup";
 
-/// Prefix of a group's name, followed by the creation time and a PID. The PID alone is not unique,
-/// as the programs of a lab file start in the lab's PID namespace.
+/// Prefix of a cgroup's name, followed by the creation time and a PID. The PID alone is not unique,
+/// as programs declared in a lab file start in the lab's own PID namespace.
 const PREFIX: &str = "longhaul-";
 
-/// Age from which an empty group counts as abandoned, in nanoseconds.
+/// Age after which an empty cgroup counts as abandoned, in nanoseconds.
 const ABANDONED_NS: u64 = 60_000_000_000;
 
 /// Name of the subgroup that holds the processes under cgroup v2.
@@ -27,11 +27,11 @@ const PERIOD: u64 = 100_000;
 /// The control groups of a program. They are removed on drop.
 #[derive(Default)]
 pub(super) struct Group {
-    /// The groups' folders, in order of creation.
+    /// The cgroup directories, in order of creation.
     folders: Vec<PathBuf>,
 }
 
-/// A folder to create, and the files to write in it.
+/// One step in setting up a cgroup: a directory to create, and the control files to write in it.
 #[derive(Debug, PartialEq, Eq)]
 struct Step {
     folder: PathBuf,
@@ -39,7 +39,7 @@ struct Step {
 }
 
 impl Group {
-    /// Creates a group with these limits, or returns `None` if there are none.
+    /// Creates a cgroup that enforces `limits`, or returns `None` if no limit is set.
     pub(super) fn with(limits: Limits) -> Result<Option<Self>, CgroupError> {
         if limits == Limits::default() {
             return Ok(None);
@@ -73,7 +73,7 @@ impl Group {
             .try_for_each(|(file, text)| write(&step.folder.join(file), text))
     }
 
-    /// Moves the calling process into the groups that have no subgroup.
+    /// Moves the calling process into the program's leaf cgroups.
     pub(super) fn join(&self) -> io::Result<()> {
         self.folders
             .iter()
@@ -95,8 +95,8 @@ fn write(path: &Path, text: &str) -> Result<(), CgroupError> {
     fs::write(path, text).map_err(|error| CgroupError::from_io(path, error))
 }
 
-/// Removes the groups that killed processes left in a folder. The kernel keeps those that still
-/// have processes.
+/// Removes the cgroups that killed processes left behind in `folder`. The kernel refuses to remove
+/// those still in use.
 fn remove_abandoned(folder: &Path, now_ns: u64) {
     for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
         let created_ns = entry.file_name().to_str().and_then(creation_time);
@@ -148,7 +148,7 @@ fn unified(
     Ok(vec![Step { folder, files }, leaf])
 }
 
-/// Returns the steps for cgroup v1: one group per controller, below this process's own.
+/// Returns the setup steps for cgroup v1: one cgroup per controller, below this process's cgroup.
 fn legacy(own: &str, name: &str, limits: Limits) -> Vec<Step> {
     let mut steps = Vec::new();
     if let Some(cores) = limits.cores {
@@ -191,7 +191,7 @@ fn below(root: &str, path: &Path) -> PathBuf {
     Path::new(root).join(path.strip_prefix("/").unwrap_or(path))
 }
 
-/// Returns the CPU time per period, in microseconds.
+/// Converts a limit in cores to a CPU quota, in microseconds per accounting period.
 #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // plans have 0.01 to 1024 cores
 fn quota(cores: f64) -> u64 {
     (cores * PERIOD as f64).round() as u64

@@ -9,7 +9,8 @@ use std::path::{Path, PathBuf};
 
 use tempfile::TempDir;
 
-/// Parent of the mount points. Socket paths are limited to 107 bytes, and other users need access.
+/// Parent directory of the mount points. It must be short, as socket paths are limited to 107
+/// bytes, and accessible to other users.
 const BASE: &str = "/tmp";
 
 const PREFIX: &str = "lhrun";
@@ -49,7 +50,8 @@ impl MountPoint {
         self.folder.path()
     }
 
-    /// Removes the mount point of programs that have exited. Does nothing for other folders.
+    /// Removes a mount point after its programs have exited. Does nothing if `path` is any other
+    /// directory.
     pub(in crate::lab) fn remove(path: &Path) {
         let name = path.file_name().unwrap_or_default();
         if name.to_string_lossy().starts_with(PREFIX) {

@@ -10,7 +10,7 @@ const MAX_LOG: usize = 16 << 20;
 /// Maximum number of bytes buffered per line.
 const MAX_LINE: usize = 4_096;
 
-/// Prefix of the lines that are logged even beyond the size limit.
+/// Prefix of metric lines, which are logged even after the log has reached its size limit.
 const METRIC: &[u8] = b"{\"metric\"";
 
 /// Maximum total size of the metric lines that are logged beyond the size limit, in bytes.
@@ -37,8 +37,8 @@ impl Output {
         Ok(Self::new(log, MAX_LOG.saturating_sub(size)))
     }
 
-    /// Repeats the last line on standard error if the program failed, and notes what is missing in
-    /// the log.
+    /// Finishes the log, noting any discarded output. If the program failed, also prints its last
+    /// line to standard error.
     pub(super) fn finish(&mut self, code: i32) {
         let last = self.end();
         // Skip an empty line, as it would hide the preceding message on why the program did not

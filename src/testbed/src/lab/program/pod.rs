@@ -60,7 +60,7 @@ fn entries(folder: &Path) -> BTreeSet<OsString> {
         .collect()
 }
 
-/// Removes a trial's entries from a hosts file, including those left by a killed steward.
+/// Removes trial entries from a hosts file, including those left behind by a killed process.
 fn strip_trial_names(text: &str) -> String {
     let [begin, end] = MARKS;
     let parts = text.split_once(begin).and_then(|(before, rest)| {

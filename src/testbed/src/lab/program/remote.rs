@@ -1,4 +1,5 @@
-//! The JSON lines protocol between a run and the [`steward`](super::steward) of a node.
+//! The JSON Lines protocol between `longhaul run` and the [`steward`](super::steward), which runs
+//! programs on a remote node.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -7,14 +8,14 @@ use serde::{Deserialize, Serialize};
 
 use super::{ProgramConfig, Tool};
 
-/// The hidden subcommand of a steward.
+/// The hidden subcommand that runs the steward (the program launcher on a remote node).
 pub const STEWARD_COMMAND: &str = "programs";
 
-/// A request from the controlling run to the steward.
+/// A request from `longhaul run` to the program launcher on a remote node.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Asked {
-    /// A heartbeat. A steward exits if it stops receiving messages from the run.
+    /// A heartbeat. The remote side exits if it stops receiving messages.
     Alive(bool),
     /// Create the trial's folders, and make these host names (in `/etc/hosts` format) known to
     /// programs.
@@ -36,11 +37,11 @@ pub enum Asked {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Said {
-    /// The steward's first message.
+    /// The node's first message, which reports where the trial's files are.
     Here(Place),
     Prepared,
     Found(BTreeMap<String, Tool>),
-    /// The program's port accepts connections.
+    /// The program with this ID accepts connections on its port.
     Ready(u64),
     /// All processes of the program have exited.
     Ended(End),
@@ -48,7 +49,7 @@ pub enum Said {
     Failed(String),
 }
 
-/// The folders of a trial on a node.
+/// The location of a trial's files on a node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Place {
     pub folder: PathBuf,

@@ -33,18 +33,18 @@ use crate::lab::system;
 use longhaul_agent::process::{Process, ready};
 use longhaul_core::storage::remove_all;
 
-/// Time without input after which the run is assumed to have died. Equal to the lease of a host's
-/// delays.
+/// Time without input after which `longhaul run` is assumed to have died. Equal to the time after
+/// which a host clears the delays of a silent client.
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Timeout for all processes of a program to exit.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Maximum number of bytes read from a holder's standard error.
+/// Maximum number of bytes read from the standard error of a program's supervisor process.
 const MAX_STDERR: u64 = 8_192;
 
-/// Serves a trial whose files are in the existing `folder`, and returns an exit code. In a `pod`,
-/// programs run without their own namespaces.
+/// Runs the programs of a trial whose files are in the existing `folder`, and returns an exit code.
+/// If `pod` is set, programs run without their own namespaces.
 pub fn serve(folder: &Path, pod: bool) -> i32 {
     let served = Steward::start(folder, pod).and_then(|mut steward| steward.run());
     match served {
@@ -77,11 +77,11 @@ struct Steward {
     programs: BTreeMap<u64, Held>,
 }
 
-/// The holder of a program.
+/// The supervisor process (holder) of a running program.
 struct Held {
     child: Child,
     process: Process,
-    /// The holder's standard output, on which it reports that the program is ready.
+    /// The supervisor's standard output, on which it reports that the program is ready.
     output: Option<ChildStdout>,
 }
 

@@ -1,4 +1,4 @@
-//! The holder of a program: starts its init, logs its output, and forwards signals.
+//! A program's supervisor (holder): starts its init process, logs its output, and forwards signals.
 
 use std::ffi::OsStr;
 use std::io::{self, Read, Write};
@@ -31,7 +31,7 @@ use longhaul_tc::namespaces::{Facts, Failure, Namespace, diagnose};
 /// Interval between readiness probes of a port.
 const PROBE_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Timeout of a readiness probe; the port is on the same node.
+/// Timeout of a readiness probe. It is short because the port is on the same node.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// Runs the program described by a JSON [`ProgramConfig`], and returns its exit code.
@@ -90,8 +90,8 @@ fn hold(config: &ProgramConfig) -> Result<i32, TestbedError> {
     held.wait().map_err(system("wait for the program"))
 }
 
-/// Blocks the signals that the holder handles, and returns a descriptor to read them. Init inherits
-/// the mask.
+/// Blocks the signals that the supervisor handles, and returns a descriptor to read them. The
+/// program's init process inherits the signal mask.
 fn take_signals() -> io::Result<SignalFd> {
     use Signal::{SIGCHLD, SIGHUP, SIGINT, SIGTERM};
     let signals = SigSet::from_iter([SIGCHLD, SIGTERM, SIGINT, SIGHUP, PAUSE, RESUME]);
@@ -142,7 +142,7 @@ fn bind(bind: &Bind) -> io::Result<()> {
 /// A running program.
 struct Held {
     init: Pid,
-    /// The signal that makes init exit along with all other processes.
+    /// The signal that terminates the init process and all of the program's processes.
     end: Signal,
     /// True if the program runs without a PID namespace.
     plain: bool,
@@ -150,7 +150,7 @@ struct Held {
     /// The program's output; `None` once all writers have closed it.
     pipe: Option<std::fs::File>,
     output: Output,
-    /// The port to probe, until it accepts a connection.
+    /// The port to probe for readiness; `None` once it has accepted a connection.
     port: Option<(Ipv4Addr, u16)>,
 }
 

@@ -19,7 +19,8 @@ pub struct Tool {
     pub version: Option<String>,
 }
 
-/// Looks up executables by name, omitting missing ones. Digests are empty without `sha256sum`.
+/// Looks up executables by name, omitting missing ones. Digests are empty if `sha256sum` is not
+/// installed.
 pub(super) fn tools(names: &[String]) -> BTreeMap<String, Tool> {
     let found: BTreeMap<String, PathBuf> = names
         .iter()
@@ -43,7 +44,7 @@ pub(super) fn tools(names: &[String]) -> BTreeMap<String, Tool> {
         .collect()
 }
 
-/// Resolves a command name to an executable, by `PATH` unless the name is an absolute path.
+/// Resolves a command name to an executable. Searches `PATH` unless the name is an absolute path.
 pub fn find(name: &str) -> Option<PathBuf> {
     if name.contains('/') {
         return Some(PathBuf::from(name)).filter(|path| path.is_absolute() && path.is_file());
