@@ -1,4 +1,5 @@
-//! `longhaul claims`: summarises the claims of many runs, with their verdicts, on one page.
+//! `longhaul claims`: summarises on one page whether many runs support the claims (expected
+//! results) stated in their plans.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -70,7 +71,7 @@ pub(super) fn run(args: &ClaimsArgs, out: &mut dyn Write) -> anyhow::Result<Exit
     Ok(ExitCode::SUCCESS)
 }
 
-/// Fails if `file` exists and is neither empty nor a page of claims.
+/// Fails if `file` exists and is neither empty nor an earlier output of `longhaul claims`.
 fn check_replaceable(file: &Path) -> anyhow::Result<()> {
     let content = match fs::read(file) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),

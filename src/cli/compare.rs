@@ -1,4 +1,4 @@
-//! `longhaul compare`: the paired differences between two runs.
+//! `longhaul compare`: reports the paired differences between the results of two runs.
 
 use std::io::Write;
 use std::path::PathBuf;

@@ -107,8 +107,8 @@ fn features(abilities: &Abilities, columns: usize) -> String {
     text + &conclusion
 }
 
-/// Describes how packets are captured for the user-space line, and what happens to traffic if an
-/// agent is killed.
+/// Describes how packets are captured for the user-space delay line, and what happens to traffic if
+/// an agent is killed.
 fn capture(abilities: &Abilities) -> String {
     match &abilities.tcx {
         Ability::Present => {

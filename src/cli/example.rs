@@ -118,7 +118,7 @@ const FILES: [ExampleFile; 34] = [
     ),
 ];
 
-/// Experiment kind whose template is written as `plan.yaml`.
+/// The kind of experiment whose starter plan is written to `plan.yaml`.
 const PLAN_KIND: &str = "balancing";
 
 pub(super) fn run(args: &ExampleArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {

@@ -70,7 +70,7 @@ struct Tunnel {
     listener: TcpListener,
     network: OwnedFd,
     /// Addresses to try in order, since a server may listen on a loopback address or only on the
-    /// node's own.
+    /// node's lab address.
     targets: [SocketAddr; 3],
 }
 

@@ -225,7 +225,7 @@ fn has_option(command: &Command, id: &str) -> bool {
     command.get_arguments().any(|arg| arg.get_id() == id)
 }
 
-/// Returns the laid-out help if `error` is clap's response to a request for help.
+/// Returns the formatted help if `error` is clap's response to a request for help.
 pub(super) fn requested_help(error: &clap::Error, arguments: &[OsString]) -> Option<clap::Error> {
     let is_help = matches!(
         error.kind(),
@@ -381,7 +381,7 @@ mod tests {
     }
 
     #[test]
-    fn headings_name_existing_options() {
+    fn help_headings_refer_only_to_existing_options() {
         let mut ids = std::collections::BTreeSet::new();
         let mut commands = vec![Cli::command()];
         while let Some(command) = commands.pop() {

@@ -12,10 +12,10 @@ use crate::program::time;
 use crate::testbed::port::{Event, Report, Target};
 use crate::units::Span;
 
-/// Maximum number of gaps listed in the final report.
+/// Maximum number of periods without delays that the final report lists.
 const SHOWN_GAPS: usize = 10;
 
-/// Interval of checking for signals.
+/// Interval between checks for signals.
 const TICK: Duration = Duration::from_millis(50);
 
 /// Lifetime of the applied delays.
@@ -40,7 +40,8 @@ impl StayArgs {
         self.stay
     }
 
-    /// Rejects `--detach` for a testbed that keeps its delays anyway.
+    /// Rejects `--detach` if the testbed keeps its delays after this process exits even without
+    /// that option.
     pub(super) fn check(&self, keeps_delays: bool) -> anyhow::Result<()> {
         anyhow::ensure!(
             !self.detach || !keeps_delays,
@@ -50,7 +51,7 @@ impl StayArgs {
     }
 }
 
-/// Outcome of holding the delays.
+/// The outcome of keeping the delays in place until the command ended.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Held {
     /// True if every node had its delays for the whole time.
@@ -87,8 +88,8 @@ pub(super) fn print_events(events: impl IntoIterator<Item = Event>) {
     }
 }
 
-/// Keeps the delays in place until a signal arrives or all of them are lost, and then clears the
-/// nodes.
+/// Keeps the delays in place until a signal arrives or every node has lost its delays, and then
+/// clears the nodes.
 pub(super) fn hold(
     target: &mut Target,
     signals: &Signals,

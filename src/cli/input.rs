@@ -64,8 +64,8 @@ impl MatrixInput {
         }
     }
 
-    /// Reads the matrix for a testbed. If `members` is given, the file may specify delays between
-    /// the members' regions.
+    /// Reads the matrix for a testbed. If the testbed's `members` are given, the file may specify
+    /// delays between their regions instead of between nodes.
     pub(super) fn table_for(&self, members: Option<&[Member]>) -> anyhow::Result<Intended> {
         match members {
             Some(members) => self.source.for_members(&self.side_files(), members),
@@ -83,7 +83,8 @@ impl MatrixInput {
         }
     }
 
-    /// Fails if the matrix comes from a pipe, since `option` reads it again in another process.
+    /// Fails if the matrix comes from a pipe. The command-line option `option` needs a file, since
+    /// another process reads the matrix again.
     pub(super) fn require_file(&self, option: &str) -> anyhow::Result<()> {
         let name = self.source_name();
         let is_stream = name == "-"
@@ -123,7 +124,7 @@ pub(super) struct NodeBackendArgs {
     node_backend: Vec<NodeBackend>,
 }
 
-/// A back-end for one node, written as `n2=userspace`.
+/// A back-end choice for one node, written as `n2=userspace`.
 #[derive(Debug, Clone)]
 struct NodeBackend {
     node: String,

@@ -1,4 +1,5 @@
-//! Ctrl-C during a measurement: the first stops it and keeps partial results, the second exits.
+//! Handles Ctrl-C during a measurement: the first press stops it and keeps the partial results, and
+//! the second exits the process.
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -11,8 +12,8 @@ use super::signals::{FirstSignal, Signals};
 use super::terminal;
 use crate::testbed::port::Connector;
 
-/// Interval between requests to stop a measurement, which may not have started at the first
-/// request.
+/// Interval between requests to stop a measurement. The request is repeated because the measurement
+/// may not have started yet.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Signal handler that stops the current measurement instead of the process.
@@ -58,7 +59,8 @@ impl Interrupt {
     }
 }
 
-/// Keeps stopping the current measurement until the testbed or this process exits.
+/// Repeatedly asks the testbed to stop the current measurement, until the testbed or this process
+/// exits.
 fn finish_measurements(current: &AtomicU64, connect: &Connector) {
     let Ok(mut testbed) = connect() else { return };
     loop {

@@ -42,7 +42,7 @@ struct Request {
     lab: String,
     file: PathBuf,
     text: String,
-    /// Folder of the logs.
+    /// Directory for the programs' logs.
     run: PathBuf,
 }
 

@@ -1,4 +1,4 @@
-//! `longhaul lab run`: a lab for the duration of one command, in real or in virtual time.
+//! `longhaul lab run`: starts a lab for the duration of one command, in real or in virtual time.
 
 use std::ffi::OsString;
 use std::io::Write;
@@ -24,14 +24,14 @@ use crate::testbed::port::Target;
 use crate::units::Span;
 use longhaul_uml::{OUT, copy_tree, is_inside};
 
-/// The environment variable with the folder for the command's results.
+/// Environment variable that tells the command where to write its results.
 const RESULTS_VARIABLE: &str = "LONGHAUL_RESULTS";
 
-/// Subfolder of the results that receives the files which a command in virtual time wrote outside
-/// the results folder.
+/// Subdirectory of the results directory. It receives any files that a command in virtual time
+/// wrote elsewhere.
 const CHANGED: &str = "changed";
 
-/// Exit code at the time limit, the same as that of `timeout(1)`.
+/// Exit code when the time limit is exceeded, the same as that of `timeout(1)`.
 const TIMED_OUT: u8 = 124;
 
 #[derive(Debug, Args)]

@@ -37,8 +37,8 @@ pub(super) struct LabSetupArgs {
     backend: NodeBackendArgs,
 }
 
-/// Starts a lab with its delays, outside route and programs. Returns the lab, a description of its
-/// back-ends, and notes for the user.
+/// Starts a lab, including its delays, its route to external networks and its programs. Returns the
+/// lab, a description of its back-ends, and notes for the user.
 pub(super) fn bring_up(
     args: &LabSetupArgs,
     intended: &Intended,

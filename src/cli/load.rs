@@ -33,7 +33,7 @@ use crate::workload::load::{
 };
 use crate::workload::{Arrivals, Pace};
 
-/// Maximum number of requests in a load, since every record is kept in memory.
+/// Maximum number of requests in one run, since a record of each is kept in memory.
 const MAX_REQUESTS: f64 = 2e7;
 
 /// Send HTTP requests on a schedule and record every response
@@ -158,7 +158,7 @@ enum ParseError {
     HeaderValue(String),
 }
 
-/// Parses a share written as `90%`, as in plans, or as `0.9`.
+/// Parses a fraction written as `90%`, as in plans, or as `0.9`.
 fn parse_share(text: &str) -> Result<f64, ParseError> {
     let share = match text.strip_suffix('%') {
         Some(percent) => percent

@@ -78,7 +78,8 @@ fn write_pages(command: Command, folder: &Path) -> io::Result<()> {
     std::fs::write(folder.join(man.get_filename()), page)
 }
 
-/// Converts the text after the options into the sections EXAMPLES, NOTES and EXIT STATUS.
+/// Converts the help text that follows a command's options into the man page sections EXAMPLES,
+/// NOTES and EXIT STATUS.
 fn notes_sections(notes: &str) -> Roff {
     let notes = help::unwrapped(notes);
     let mut roff = Roff::new();

@@ -204,7 +204,8 @@ fn medians(
     Ok(to_csv(&matrix, CsvOptions::default()))
 }
 
-/// Returns a suffix such as `; without n2 (…)`, or an empty string if no node is missing.
+/// Returns a message suffix that lists the unmeasured nodes, such as `; without n2 (…)`, or an
+/// empty string if there are none.
 pub(super) fn missing_suffix(missing: &BTreeMap<String, String>) -> String {
     let all: Vec<String> = missing
         .iter()

@@ -69,7 +69,7 @@ pub(super) fn report(merged: &Merged, run: &Path, out: &mut dyn Write) -> anyhow
     Ok(())
 }
 
-/// Returns the command that continues a run from its own copy of the plan.
+/// Returns the command line that resumes a run, using the plan copy in its run directory.
 pub(super) fn resume_command(run: &Path) -> String {
     let [plan, run] = [&run.join("plan.yaml"), run].map(|path| quoted(&path.to_string_lossy()));
     format!("longhaul run {plan} --output {run} --resume")

@@ -1,4 +1,5 @@
-//! The command line: one module per subcommand. Only this layer constructs adapters.
+//! The command line: one module per subcommand. Only this layer constructs the concrete I/O
+//! implementations.
 
 mod ci;
 mod claims;

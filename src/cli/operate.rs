@@ -134,8 +134,8 @@ pub(super) fn run_apply(args: &ApplyArgs, out: &mut dyn Write) -> anyhow::Result
     Ok(yes_or_no(is_kept && absent.is_empty()))
 }
 
-/// Locks the nodes for this command. Returns a note for the user if the command will replace
-/// detached delays.
+/// Locks the nodes for this command. Returns a note for the user if the command will replace delays
+/// that an earlier `--detach` left in place.
 pub(super) fn claim(
     target: &mut Target,
     verb: &str,

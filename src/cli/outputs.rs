@@ -152,7 +152,8 @@ fn check_pages(folder: &Path, force: bool) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns `true` if a file is new, empty, or has the header that `longhaul traffic` writes.
+/// Returns `true` if a traffic table may be written to `file`: it is new, empty, or has the header
+/// that `longhaul traffic` writes.
 fn may_hold_edges(file: &Path) -> bool {
     if !file.is_file() || storage::is_output(file) {
         return true;
@@ -246,8 +247,8 @@ mod tests {
         "traffic",
     ];
 
-    /// Outputs that are protected elsewhere: folders, which [`crate::storage::folder`] checks, and
-    /// the page that `claims` checks itself.
+    /// Output options with their own overwrite protection: directories, which
+    /// [`crate::storage::folder`] checks, and the page that `longhaul claims` checks itself.
     const FOLDERS: [(&str, &str); 11] = [
         ("merge", "output"),
         ("place", "save"),
@@ -276,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn path_options_are_classified() {
+    fn every_path_option_is_listed_as_input_or_output() {
         let mut outputs = 0;
         for (path, command) in commands("", &Cli::command()) {
             for option in command

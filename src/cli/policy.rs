@@ -96,7 +96,7 @@ fn rehearsal(args: &TryArgs) -> anyhow::Result<Rehearsal> {
     built_in(kind, &parameters(&set)).with_context(|| format!("there are no questions of {kind}"))
 }
 
-/// A failure of the program, with the line number of the query that it failed on, if any.
+/// A policy program's failure, with the line number of the query that caused it, if any.
 type Failed = (Option<usize>, Box<Failure>);
 
 fn play(rehearsal: &Rehearsal, command: &[String]) -> Result<RehearsalSummary, Failed> {

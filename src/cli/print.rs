@@ -62,8 +62,8 @@ pub(super) fn policy(
     Ok(())
 }
 
-/// Derives a valid lab or run name from a file's stem, or returns `default` if nothing is left of
-/// it.
+/// Derives a valid lab or run name from a file's stem, or returns `default` if the stem has no
+/// usable characters.
 pub(super) fn stem(file: &Path, default: &str) -> String {
     let stem = file.file_stem().unwrap_or_default().to_string_lossy();
     let name: String = stem

@@ -1,4 +1,5 @@
-//! `longhaul set`: changes the impairments of single paths, or the access links of nodes.
+//! `longhaul set`: changes the impairments of individual paths, or the uplinks and downlinks of
+//! nodes.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -71,7 +72,7 @@ pub(super) struct SetArgs {
     json: JsonText,
 }
 
-/// The rule fields given as options, with their unparsed values.
+/// The impairment settings given as command-line options, with their unparsed values.
 #[derive(Debug)]
 struct FieldArgs(Vec<(RuleField, String)>);
 
@@ -215,7 +216,8 @@ pub(super) struct SetDownlink {
 }
 
 impl SetDownlink {
-    /// Returns the change of the downlink between two rows of a node, or `None` if it is the same.
+    /// Returns how a node's downlink differs between the impairments `before` and `now`, or `None`
+    /// if it is the same.
     pub(super) fn between(node: &Node, before: &Row, now: &Row) -> Option<Self> {
         let [before, now] = [before, now].map(|row| match &row.downlink {
             Some(downlink) => downlink.link.to_string(),

@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn debounces_close_signals() {
+    fn signals_in_quick_succession_count_as_one() {
         let first = Instant::now();
         assert!(is_new(None, first));
         assert_eq!(

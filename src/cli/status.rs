@@ -25,7 +25,7 @@ use crate::wording::OneLine;
 /// Maximum number of differences per node in the table. The output of `--json` lists all of them.
 const SHOWN_DIFFERENCES: usize = 2;
 
-/// Number of nodes named per category.
+/// Maximum number of node names listed in one status message.
 const SHOWN_NODES: usize = 5;
 
 /// Show the delays of every node, and what differs from the matrix.
@@ -186,8 +186,8 @@ fn replay_document(replay: &ReplayProgress) -> Value {
     })
 }
 
-/// Describes the replays. Nodes with the same progress share a line, which uses the first node's
-/// clock.
+/// Describes the replay progress of all nodes. Nodes with the same progress share a line, which
+/// uses the first node's clock.
 fn replay_lines(nodes: &[Node], statuses: &[Result<NodeStatus, String>]) -> Vec<String> {
     let mut groups: Vec<(&ReplayProgress, Vec<&str>)> = vec![];
     let mut gaps = Vec::new();
@@ -332,7 +332,7 @@ fn cells(status: &NodeStatus) -> [String; 7] {
     ]
 }
 
-/// Appends the number of restarts and the last reason to `differences`.
+/// Appends the number of agent restarts and the reason for the last one to `differences`.
 fn with_restarts(differences: String, restarts: &[String]) -> String {
     match restarts {
         [] => differences,

@@ -24,7 +24,8 @@ use crate::topology::NodeName;
 /// Environment variable through which `ci` passes its project name to the test command.
 pub(super) const CI_PROJECT_VARIABLE: &str = "LONGHAUL_PROJECT";
 
-/// The testbed that the options select, or `None` if they select none of this kind.
+/// The result of checking the options for one kind of testbed: the selected testbed, or `None` if
+/// they select none of that kind.
 type Selected = anyhow::Result<Option<Box<dyn Selection>>>;
 
 /// Selectors for every kind of testbed except labs, which are the default.
@@ -113,8 +114,8 @@ impl TargetArgs {
     }
 }
 
-/// Returns the project of the enclosing `longhaul ci`, or else a running project of the working
-/// directory.
+/// Returns the Compose project of the enclosing `longhaul ci`, or else the one running from the
+/// working directory.
 fn current_project() -> anyhow::Result<Option<String>> {
     if let Some(name) = std::env::var(CI_PROJECT_VARIABLE)
         .ok()
@@ -206,7 +207,8 @@ impl HostsArgs {
         &self.kube
     }
 
-    /// Returns the `kubectl` of a plan for this testbed, if that is a cluster.
+    /// Returns the `kubectl` wrapper that a plan uses, or `None` if `testbed` is not a Kubernetes
+    /// cluster.
     pub(super) fn kubectl_for(&self, testbed: PlanTestbed) -> anyhow::Result<Option<Kubectl>> {
         (testbed == PlanTestbed::KUBERNETES)
             .then(|| self.kube.kubectl())

@@ -26,10 +26,11 @@ pub(super) const COMMAND: &str = "run-tree";
 
 const TICK: Duration = Duration::from_millis(20);
 
-/// Time that processes have to exit after a signal.
+/// Grace period for processes to exit after a termination signal.
 const GRACE: Duration = Duration::from_secs(20);
 
-/// Timeout for processes that cannot be killed, such as those of another user.
+/// Time after which to stop waiting for processes that cannot be killed, such as those of another
+/// user.
 const TIMEOUT: Duration = Duration::from_secs(25);
 
 /// Returns a command that runs `args` under the intermediate process. It forwards signals to all

@@ -1,4 +1,4 @@
-//! Adds a list of the properties that a measurement could not verify to its JSON result.
+//! Extends a measurement's JSON result with the properties that it could not verify.
 
 use serde_json::{Value, json};
 

@@ -103,8 +103,8 @@ impl KernelArgs {
             .collect()
     }
 
-    /// Runs the current command line again inside a new kernel. If a signal interrupts it, the
-    /// inner `Result` is an `Err` with the exit code.
+    /// Runs the current command line again in a separate kernel that uses virtual time. If a signal
+    /// interrupts it, the inner `Result` is an `Err` with the exit code.
     pub(super) fn run_inside(
         &self,
         seed: u64,

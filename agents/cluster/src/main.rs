@@ -2,7 +2,8 @@
 //!
 //! Invoked as `longhaul-agent`, `longhaul-proxy`, `longhaul-service`, `longhaul-manager` or
 //! `longhaul-load`, it runs that program. Otherwise it runs `longhaul-cluster`, whose `agent`
-//! measures from a node and whose `refresh` maintains the objects and publishes the matrix.
+//! subcommand measures latencies from a node, and whose `refresh` subcommand maintains longhaul's
+//! Kubernetes objects and publishes the measured matrix.
 
 use std::path::Path;
 use std::process::ExitCode;

@@ -1,4 +1,5 @@
-//! The `longhaul-manager` command: manages one domain.
+//! The `longhaul-manager` command: manages the services of one domain, and agrees on migrations
+//! with the managers of other domains.
 
 use std::process::ExitCode;
 

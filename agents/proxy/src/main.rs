@@ -1,4 +1,4 @@
-//! The `longhaul-proxy` command: balances the requests of one node.
+//! The `longhaul-proxy` command: a load-balancing proxy for the requests of one node.
 
 use std::process::ExitCode;
 

@@ -191,8 +191,9 @@ fn choose_interface(args: &SessionArgs, pod_interface: Option<String>) -> io::Re
     found.map(|link| link.name).map_err(io::Error::other)
 }
 
-/// Returns the interface name of the keeper to join. A keeper for all interfaces cannot coexist
-/// with another keeper, so an existing keeper takes precedence.
+/// Returns the interface name of the keeper (the agent's daemon) that a session should connect to.
+/// A keeper for all interfaces cannot coexist with another keeper, so an existing keeper takes
+/// precedence.
 fn join_keeper(interface: String) -> String {
     // Errors are ignored, as the socket list is readable on any system that runs containers.
     interface_lock::all()
@@ -203,8 +204,8 @@ fn join_keeper(interface: String) -> String {
         .unwrap_or(interface)
 }
 
-/// Serves one session of a lab node. The lab's holder passes the arguments `--interface eth0 --node
-/// 0 --nodes 3`, plus `--gateway` if the lab has a gateway.
+/// Serves one session of a lab node. The process that holds the lab open passes the arguments
+/// `--interface eth0 --node 0 --nodes 3`, plus `--gateway` if the lab has a gateway.
 pub fn serve_lab_node() -> ExitCode {
     let interface = option_value("--interface").unwrap_or_else(|| NODE_INTERFACE.to_owned());
     let has_gateway = std::env::args().any(|arg| arg == "--gateway");
@@ -259,8 +260,8 @@ pub fn rescue() {
     let _ = tc::sweep(NODE_INTERFACE);
 }
 
-/// Environment variable that passes the kernel's capabilities to a lab's agents. The capabilities
-/// are the same for all agents, and probing them would dominate each agent's start-up time.
+/// Environment variable that passes the detected kernel features to a lab's agents. They are the
+/// same for all agents, and probing them would dominate each agent's start-up time.
 const ABILITIES: &str = "LONGHAUL_ABILITIES";
 
 /// Maximum size of a lab whose nodes capture packets with BPF programs. The kernel attaches and
@@ -275,7 +276,7 @@ pub fn lab_environment(nodes: usize) -> Vec<(String, String)> {
     Vec::from_iter(abilities.ok().map(|text| (ABILITIES.to_owned(), text)))
 }
 
-/// Restricts a kernel's capabilities to those that the agents of a lab of this size use.
+/// Restricts the detected kernel features to those that agents use in a lab with `nodes` nodes.
 fn in_lab(mut abilities: Abilities, nodes: usize) -> Abilities {
     if abilities.tcx.is_present() && nodes > MAX_NODES_WITH_PROGRAMS {
         let why = format!(
@@ -286,8 +287,7 @@ fn in_lab(mut abilities: Abilities, nodes: usize) -> Abilities {
     abilities
 }
 
-/// Reads the kernel capabilities that the lab's holder passed in the environment. Only lab agents
-/// may trust this variable.
+/// Reads the detected kernel features from [`ABILITIES`]. Only lab agents may trust this variable.
 fn given_abilities() -> Option<Abilities> {
     serde_json::from_str(&std::env::var(ABILITIES).ok()?).ok()
 }

@@ -1,4 +1,5 @@
-//! Stops a keeper from outside: by request first, then by killing the processes that hold its lock.
+//! Stops a keeper (the agent's daemon) from another process: first by asking it to exit, then by
+//! killing the processes that hold its interface lock.
 
 use std::fs;
 use std::io::Read;
@@ -14,7 +15,7 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// A keeper that could not be stopped.
+/// An error from stopping a keeper (the agent's daemon).
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum EvictError {
     #[error("the keeper of {0}: its processes belong to another user; run this as root")]
@@ -23,7 +24,8 @@ pub(crate) enum EvictError {
     StillRunning(String),
 }
 
-/// Asks a keeper for its description; `None` if it does not answer.
+/// Asks the daemon that holds an interface lock to describe itself. Returns `None` if it does not
+/// answer.
 fn holder(held: &Held) -> Option<Holder> {
     let stream = interface_lock::connect(&held.interface).ok()??;
     match ask(&stream, &Greeting::Who, TIMEOUT).ok()? {
@@ -32,8 +34,8 @@ fn holder(held: &Held) -> Option<Holder> {
     }
 }
 
-/// Stops the keeper that holds a lock and waits until the lock is free. With `dry_run`, only
-/// queries it. Returns a description of what was or would be done.
+/// Stops the daemon that holds an interface lock and waits until the lock is free. With `dry_run`,
+/// only queries the daemon. Returns a description of what was or would be done.
 pub(crate) fn evict(held: &Held, dry_run: bool) -> Result<String, EvictError> {
     let interface = &held.interface;
     if !held.listening {
@@ -99,7 +101,7 @@ fn end(held: &Held) -> bool {
     wait_until_free(held)
 }
 
-/// Waits for the lock to become free. Returns `false` on timeout.
+/// Waits for the interface lock to be released. Returns `false` on timeout.
 fn wait_until_free(held: &Held) -> bool {
     let deadline = Instant::now() + TIMEOUT;
     loop {
@@ -112,7 +114,8 @@ fn wait_until_free(held: &Held) -> bool {
     }
 }
 
-/// Returns the processes that have the socket with this inode open: keeper, guardian and worker.
+/// Returns the processes that have the lock socket with this inode open: the agent's daemon and its
+/// guardian and worker processes.
 fn holders_of(inode: u64) -> Vec<Process> {
     let wanted = format!("socket:[{inode}]");
     let found = longhaul_core::processes::all()

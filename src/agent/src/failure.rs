@@ -22,7 +22,8 @@ pub struct Failure {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FailureCode {
-    /// The node was not ready by the common start time. A later start may succeed.
+    /// The node was not ready by the replay's start time, which all nodes share. Retrying with a
+    /// later start time may succeed.
     StartMissed,
     /// The agent does not support the request, although another version might.
     UnknownRequest,
@@ -48,7 +49,7 @@ impl Failure {
         }
     }
 
-    /// Creates the failure for a start that was missed by `late`.
+    /// Creates the error for a replay whose start time was missed by `late`.
     pub fn start_missed(late: impl fmt::Display) -> Self {
         Self {
             message: format!("{START_MISSED} by {late}"),
@@ -92,11 +93,12 @@ impl fmt::Display for Failure {
     }
 }
 
-/// Version 0.1.0 sends no failure codes, so the codes are derived from these message prefixes.
+/// Message prefix of a missed replay start. Version 0.1.0 sends no failure codes, so they are
+/// derived from such prefixes.
 const START_MISSED: &str = "the common start was missed";
 const UNKNOWN_REQUEST: &str = "the request cannot be read";
 
-/// A failure in the wire format of any version.
+/// The serialized form of a failure, as sent by any agent version.
 #[derive(Deserialize)]
 struct WrittenFailure {
     message: String,

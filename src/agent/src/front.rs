@@ -1,7 +1,7 @@
-//! The front of a session: the process that a command or `ssh` starts.
+//! The front of a session: the client process that a command or `ssh` starts.
 //!
-//! It joins the keeper of its interface, starting one if necessary, and relays lines in both
-//! directions until either side closes.
+//! It connects to the keeper (the agent's daemon) of its interface, starting one if necessary, and
+//! relays lines in both directions until either side closes.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -31,9 +31,10 @@ const POD_ENDED: &str = "the pod has ended";
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Options {
-    /// True if an existing keeper should be replaced first.
+    /// True if a running keeper (the agent's daemon) should be replaced before the session starts.
     pub(crate) renew: bool,
-    /// True if the CPUs should be kept awake while packets are delayed, until the keeper exits.
+    /// True if the CPUs should be kept awake while packets are delayed, until the agent's daemon
+    /// exits.
     pub(crate) keep_awake: bool,
 }
 
@@ -70,7 +71,7 @@ pub(crate) fn run(
 #[derive(Debug, Default)]
 struct Unanswered {
     ids: BTreeSet<u64>,
-    /// The incomplete last line.
+    /// Bytes received after the last newline.
     rest: Vec<u8>,
 }
 
@@ -84,7 +85,7 @@ struct Numbered {
 }
 
 impl Unanswered {
-    /// Records the requests in `bytes`, and returns the complete lines.
+    /// Records the requests in `bytes` as unanswered, and returns the complete lines.
     fn record(&mut self, bytes: &[u8]) -> Vec<Vec<u8>> {
         let known = self.rest.len();
         self.rest.extend_from_slice(bytes);
@@ -122,7 +123,7 @@ enum Side {
     Keeper,
 }
 
-/// Relays lines until the keeper closes the connection.
+/// Relays lines between the client and the agent's daemon until the daemon closes the connection.
 fn relay(
     config: &KeeperConfig,
     pod: Option<IpAddr>,
@@ -200,7 +201,7 @@ fn fail_all(
     Ok(())
 }
 
-/// Records the requests that are waiting in `input`, so that they are answered too.
+/// Reads the requests still waiting in `input` into `unanswered`, so that they also get a response.
 fn record_remaining(input: &File, unanswered: &mut Unanswered) -> io::Result<()> {
     let mut fds = [PollFd::new(input.as_fd(), PollFlags::POLLIN)];
     while poll(&mut fds, PollTimeout::ZERO)? > 0 {

@@ -21,8 +21,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Interval between progress messages.
 const MESSAGE_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Opens the gate of the pod with this address until the listener is dropped. The calling thread
-/// stays in its network namespace.
+/// Lets the pod with this address start, by listening on the socket that it waits for until the
+/// listener is dropped. The calling thread's network namespace is unchanged.
 pub fn open(address: IpAddr) -> anyhow::Result<UnixListener> {
     let opened = std::thread::spawn(move || {
         pods::enter(address)?;
@@ -32,7 +32,8 @@ pub fn open(address: IpAddr) -> anyhow::Result<UnixListener> {
     opened.join().map_err(|_| anyhow!("the thread panicked"))?
 }
 
-/// Waits until the gate of this network namespace is open, passing progress messages to `report`.
+/// Waits until the agent signals that this network namespace has its delays, passing progress
+/// messages to `report`.
 pub fn wait(report: impl Fn(&str)) -> io::Result<()> {
     let name = SocketAddr::from_abstract_name(NAME)?;
     let mut last = Instant::now();

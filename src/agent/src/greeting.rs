@@ -1,4 +1,5 @@
-//! The handshake between a session's front and the keeper: one line in each direction.
+//! The handshake between a session's client process and the keeper (the agent's daemon): one line
+//! in each direction.
 
 use std::time::Duration;
 
@@ -7,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use super::protocol::read_if;
 use super::version::Protocols;
 
-/// The handshake version that keepers of every release accept. A future front that needs another
-/// version first sends [`Greeting::Who`] to query the supported range.
+/// The handshake version that the agent's daemon accepts in every release. A client that needs
+/// another version must first send [`Greeting::Who`] to query the supported range.
 pub(crate) const PROTOCOL: u32 = 1;
 
 pub(crate) const SUPPORTED: Protocols = Protocols {
@@ -16,7 +17,7 @@ pub(crate) const SUPPORTED: Protocols = Protocols {
     newest: PROTOCOL,
 };
 
-/// First line of a client that connects to a keeper.
+/// The first line that a client sends to the keeper (the agent's daemon).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Greeting {
@@ -26,7 +27,7 @@ pub(crate) enum Greeting {
         lease_ms: u64,
     },
     Who,
-    /// Clear the node and exit, even if sessions still need their delays.
+    /// Asks the daemon to clear the node and exit, even if sessions still need their delays.
     End,
 }
 
@@ -48,8 +49,8 @@ pub(crate) enum Welcome {
 #[error("the keeper sent an unexpected response: {0:?}")]
 pub(crate) struct UnexpectedWelcome(pub(crate) Box<Welcome>);
 
-/// The keeper's last line of a session, with the reason for closing it. The reason is empty if the
-/// session asked to close.
+/// The last line that the daemon sends to a session, with the reason for closing it. The reason is
+/// empty if the session asked to close.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CloseLine {
     pub farewell: String,
@@ -71,10 +72,10 @@ pub(crate) struct Holder {
     pub since: String,
     pub keeper: i32,
     pub worker: Option<i32>,
-    /// PID of the process that cleans up if the keeper cannot.
+    /// PID of the watchdog process that clears the node if the daemon dies or hangs.
     pub guardian: Option<i32>,
     pub sessions: usize,
-    /// Remaining lifetime of detached delays, in seconds.
+    /// Remaining lifetime of delays that outlive their session, in seconds.
     pub detached_seconds: Option<u64>,
     /// The handshake versions that the keeper supports.
     #[serde(default)]
@@ -82,8 +83,8 @@ pub(crate) struct Holder {
 }
 
 impl Holder {
-    /// Returns the error message for a session of another testbed, including how to resolve the
-    /// conflict.
+    /// Returns the error message for a session that is rejected because another testbed uses the
+    /// interface, including how to resolve the conflict.
     pub(crate) fn refusal(&self) -> String {
         let sessions = match self.sessions {
             0 => "no session".to_owned(),
@@ -111,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn refusal_message_includes_holder_and_fix() {
+    fn refusal_names_current_owner_and_remedy() {
         let holder = Holder {
             interface: "eth0".to_owned(),
             testbed: "alpha".to_owned(),

@@ -20,10 +20,12 @@ use longhaul_tc::netlink::{Connection, NetlinkError, Request, link};
 const DESTINATIONS: [(Ipv4Addr, u8); 2] =
     [(Ipv4Addr::new(224, 0, 0, 0), 4), (Ipv4Addr::BROADCAST, 32)];
 
-/// A low priority, so that a route added by the user neither conflicts nor is shadowed.
+/// Metric of the routes. It gives them a low priority, so that a route added by the user neither
+/// conflicts with them nor is shadowed.
 const METRIC: u32 = 1_024;
 
-/// Adds the routes, and starts a thread that adds them again whenever the interface changes.
+/// Adds the multicast and broadcast routes, and starts a thread that adds them again whenever the
+/// interface changes.
 pub(crate) fn keep(interface: &str) -> anyhow::Result<()> {
     let mut monitor = LinkMonitor::open()?;
     add(interface)?;

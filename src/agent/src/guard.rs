@@ -12,13 +12,15 @@ use super::{interface_lock, pods};
 use longhaul_tc::netlink::{Connection, link};
 use longhaul_tc::{DEVICE, remove_all};
 
-/// Interval between checks. Delays count as orphaned if two consecutive checks find no keeper, as a
-/// keeper takes its lock before it changes anything.
+/// Interval between checks for orphaned delays. Delays are orphaned if two consecutive checks find
+/// no keeper (the agent's daemon), as a keeper takes its lock before it changes anything.
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
-/// A shorter first interval, as a restarted guard may have died together with a keeper.
+/// Interval after the first check. It is shorter because a restarted guard may have been killed
+/// together with the agent's daemon, leaving delays orphaned.
 const FIRST_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Watches the current network namespace, or those of all pods, until the process is killed.
+/// Removes orphaned delays from the current network namespace, or from those of all pods, until the
+/// process is killed.
 pub(super) fn run(watch_pods: bool) -> anyhow::Result<Infallible> {
     let mut orphans = BTreeSet::new();
     let mut pause = FIRST_INTERVAL;

@@ -16,10 +16,10 @@ pub struct Heartbeat {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Finding {
-    /// Nothing needs to be done until this time.
+    /// The process is healthy, and need not be checked again until this time.
     Fine(Moment),
     Ask,
-    /// The process has been silent for longer than the limit.
+    /// The process has been silent for too long and is considered hung.
     Hangs,
 }
 
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn silent_process_hangs_at_limit() {
+    fn silent_process_counts_as_hung_after_timeout() {
         let mut heartbeat = Heartbeat::new(at(900), at(0));
         assert_eq!(heartbeat.check(at(300)), Finding::Ask);
         heartbeat.asked(at(300));
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn new_limit_applies_immediately() {
+    fn new_timeout_applies_immediately() {
         let mut heartbeat = Heartbeat::new(at(9_000), at(0));
         heartbeat.set_limit(at(300));
         assert_eq!(heartbeat.check(at(100)), Finding::Ask);

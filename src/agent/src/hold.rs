@@ -1,12 +1,12 @@
 //! The `hold` request of session protocol 6, which marks a node as in use by one command.
 //!
 //! A hold lasts until its session ends. It only makes other `hold` requests fail, so commands that
-//! are meant to act on held delays (`set`, `clear`, `panic`) keep working. The keeper answers with
-//! `reserved` or `taken`.
+//! are meant to act on held delays (`set`, `clear`, `panic`) keep working. The agent's daemon
+//! answers with `reserved` or `taken`.
 
 use serde::{Deserialize, Serialize};
 
-/// The first session protocol with this request.
+/// The first protocol version that supports the `hold` request.
 pub const PROTOCOL: u32 = 6;
 
 /// A command or cluster object that keeps delays in place.
@@ -14,7 +14,7 @@ pub const PROTOCOL: u32 = 6;
 pub struct Holder {
     /// A description of the holder, for the error message of other commands.
     pub by: String,
-    /// Sessions with the same token share a hold.
+    /// Identifies the holder. Sessions with the same token can hold a node at the same time.
     pub token: String,
 }
 

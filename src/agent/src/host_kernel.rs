@@ -1,4 +1,4 @@
-//! Kernel operations of an agent's keeper.
+//! The kernel operations that the keeper (the agent's daemon) performs.
 
 use std::io::BufReader;
 use std::os::fd::BorrowedFd;
@@ -18,12 +18,13 @@ use longhaul_tc::netlink::link::Link;
 use longhaul_tc::netlink::monitor::LinkMonitor;
 use longhaul_tc::{self as tc, Interim, KernelTc, TcError};
 
-/// Longhaul's own devices. Changes to them can break the delays, like changes to the interface.
+/// The network devices that longhaul creates. Like changes to the impaired interface, changes to
+/// them can break the delays.
 const OWN_DEVICES: [&str; 2] = ["lh0", "lh1"];
 
 pub(super) struct LinuxHostKernel {
     interface: String,
-    /// The kernel's capabilities, if they were probed in advance.
+    /// The kernel's features, if they were probed in advance.
     probed: Option<Abilities>,
     abilities: Option<Abilities>,
     monitor: Option<LinkMonitor>,

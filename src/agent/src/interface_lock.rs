@@ -50,7 +50,7 @@ pub fn hold(interface: &str) -> io::Result<Option<OwnedFd>> {
     }
 }
 
-/// Connects to the keeper of `interface`. Returns `None` if nothing is listening.
+/// Connects to the daemon that has locked `interface`. Returns `None` if nothing is listening.
 pub fn connect(interface: &str) -> io::Result<Option<UnixStream>> {
     match UnixStream::connect_addr(&address(interface)?) {
         Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => Ok(None),
@@ -58,7 +58,7 @@ pub fn connect(interface: &str) -> io::Result<Option<UnixStream>> {
     }
 }
 
-/// Peer of a connection, as the kernel reports it.
+/// The peer credentials of a Unix socket connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Peer {
     /// PID of the process that connected or started listening.
@@ -101,12 +101,12 @@ pub fn user_name(uid: Uid) -> String {
         .map_or_else(|| format!("{uid}"), |user| user.name)
 }
 
-/// A held lock of this network namespace.
+/// An interface lock that is currently held in this network namespace.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Held {
     pub interface: String,
     pub listening: bool,
-    /// The socket's inode. The processes that have it open hold the lock.
+    /// The inode of the lock's socket. Every process that has the socket open holds the lock.
     pub inode: u64,
 }
 
@@ -122,8 +122,8 @@ fn parse(list: &str) -> Vec<Held> {
     found
 }
 
-/// Parses one line of the socket list. Connections to a keeper are listed under the same name as
-/// its lock, so only unconnected sockets count as locks.
+/// Parses one line of the kernel's Unix socket list. Accepted connections are listed under the same
+/// name as the lock, so only unconnected sockets count as locks.
 fn parse_line(line: &str) -> Option<Held> {
     const ACCEPTS: u32 = 0x1_0000;
     const UNCONNECTED: &str = "01";

@@ -1,4 +1,5 @@
-//! A process that delays the packets of an interface while its keeper is replaced.
+//! A temporary process that delays an interface's packets while the keeper (the agent's daemon) is
+//! replaced.
 
 use std::io::{self, BufRead, BufReader, PipeReader, PipeWriter, Read, Write};
 use std::os::fd::AsRawFd;
@@ -63,7 +64,8 @@ impl Interim {
         })
     }
 
-    /// Hands over to the new keeper, and waits until the held packets have been sent.
+    /// Stops the interim process once the new daemon has taken over, and waits until its queued
+    /// packets have been sent.
     pub(super) fn end(self, host: &mut dyn HostKernel) -> Result<(), InterimError> {
         drop(self.lifeline);
         self.process.end(self.longest + EXIT_TIMEOUT);

@@ -1,4 +1,4 @@
-//! Connects to the keeper of an interface, and starts one if there is none.
+//! Connects to an interface's keeper (the agent's daemon), and starts one if there is none.
 
 use std::io::{self, Read, Write};
 use std::os::fd::AsRawFd;
@@ -14,8 +14,8 @@ use super::lines::{read_only_line, write_json};
 use super::privilege;
 use super::process::{close_all_but, fork_off, leave_starter, set_name};
 
-/// Timeout for joining a keeper. It is added to the lease, which is the time after which a hung
-/// keeper is replaced.
+/// Timeout for connecting to the daemon, in addition to the lease duration (the time after which a
+/// hung daemon is replaced).
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Interval between attempts while a process holds the interface but accepts no connections.
@@ -59,7 +59,8 @@ pub(super) enum JoinError {
     Unexpected(#[from] UnexpectedWelcome),
 }
 
-/// The reason why a new keeper does not start. Its message is the status sent to the parent.
+/// The reason why the daemon failed to start. Its message is sent to the parent process as the
+/// start-up status.
 #[derive(Debug, thiserror::Error)]
 enum StartError {
     #[error("leave the process that started the keeper: {0}")]
@@ -100,7 +101,8 @@ pub(super) fn join(
     }
 }
 
-/// Asks a keeper to admit this session. Returns `false` if the keeper was just exiting.
+/// Performs the handshake that opens a session with the daemon. Returns `false` if the daemon is
+/// exiting.
 fn greet(stream: &UnixStream, config: &KeeperConfig, deadline: Instant) -> Result<bool, JoinError> {
     let peer = Peer::from_stream(stream).map_err(JoinError::Credentials)?;
     if !peer.is_trusted() {
@@ -135,7 +137,7 @@ fn greet(stream: &UnixStream, config: &KeeperConfig, deadline: Instant) -> Resul
     }
 }
 
-/// Sends a greeting to a keeper and returns its reply.
+/// Sends a handshake line to the daemon and returns its reply.
 pub(super) fn ask(
     mut stream: &UnixStream,
     greeting: &Greeting,
@@ -148,8 +150,8 @@ pub(super) fn ask(
     Ok(serde_json::from_slice(&answer)?)
 }
 
-/// Starts a keeper that outlives this process, and returns its status. It double-forks, so init
-/// adopts the keeper.
+/// Starts a daemon that outlives this process, and returns its start-up status. It double-forks, so
+/// init adopts the daemon.
 fn spawn_keeper(config: &KeeperConfig, host: &mut dyn HostKernel) -> io::Result<String> {
     let (mut read, write) = io::pipe()?;
     let intermediate =

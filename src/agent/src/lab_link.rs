@@ -1,5 +1,5 @@
-//! The link that a lab's nodes share: their fixed addresses, and its effect on rows. Performs no
-//! I/O.
+//! The network link that a lab's nodes share: their fixed addresses, and how impairments extend to
+//! other addresses on it. Performs no I/O.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -51,8 +51,8 @@ impl LabLink {
         }
     }
 
-    /// Extends a row from the nodes' fixed addresses to any address that they may have, and to
-    /// multicast and broadcast.
+    /// Extends the impairments in `row` from the nodes' fixed addresses to any address that the
+    /// nodes may have, and to multicast and broadcast.
     pub(crate) fn extend(&self, row: &Row) -> Row {
         let mut extended = Row {
             paths: row.paths.clone(),
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn captures_all_but_unimpaired_neighbours() {
+    fn extension_matches_all_addresses_except_unimpaired_nodes() {
         let extended = LabLink::new(0, 3, false).extend(&row(&["10.77.0.2/32", "fd4c:48::2/128"]));
         assert_eq!(
             prefixes(&extended.paths[1].selectors),

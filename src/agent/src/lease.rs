@@ -1,5 +1,5 @@
-//! Tracks the leases that keep delays in place: those of sessions, and detached ones. Performs no
-//! I/O.
+//! Tracks the leases that keep delays in place: one per open session, and detached leases, which
+//! outlive their session. Performs no I/O.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,13 +7,13 @@ use std::time::Duration;
 /// A point in time, as the duration since a fixed origin.
 pub type Moment = Duration;
 
-/// Maximum lifetime of detached delays: one year.
+/// Maximum time that delays may outlive their session: one year.
 const MAX_DETACH: Duration = Duration::from_secs(366 * 24 * 3600);
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Leases {
     sessions: BTreeMap<u64, Lease>,
-    /// Time until which the applied state stays without any session.
+    /// Time until which the applied delays are kept while no session is open.
     detached: Option<Moment>,
 }
 
@@ -62,7 +62,7 @@ impl Leases {
         self.detached = self.detached.max(Some(until));
     }
 
-    /// Ends all detached leases. Called when a request has cleared the node.
+    /// Ends all leases that outlive their session. Called when a request has cleared the node.
     pub fn cleared(&mut self) {
         self.detached = None;
         for lease in self.sessions.values_mut() {
@@ -83,7 +83,7 @@ impl Leases {
         !self.sessions.is_empty() || self.detached.is_some_and(|until| until > now)
     }
 
-    /// Returns the expiry time of detached delays.
+    /// Returns the time at which delays that outlive their session expire, if there are any.
     pub const fn detached_until(&self) -> Option<Moment> {
         self.detached
     }

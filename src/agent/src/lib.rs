@@ -1,7 +1,7 @@
 //! The agent of a node: the session [`protocol`], the [`session`] server, and timeline [`replay`].
 //!
-//! On shared hosts, a keeper admits sessions, tracks leases and clears the node, and a front
-//! connects each session to it.
+//! On shared hosts, a daemon (the keeper) admits sessions, tracks leases and clears the node. A
+//! client process (the front) connects each session to it.
 
 #[cfg(test)]
 extern crate self as longhaul;

@@ -7,13 +7,13 @@ use std::os::unix::net::UnixStream;
 use nix::poll::{PollFd, PollFlags};
 use serde::Serialize;
 
-/// Maximum line length in bytes. A row of 10,000 destinations or a timeline of 10,000 steps is far
-/// below it.
+/// Maximum line length in bytes. Requests with 10,000 destinations or 10,000 timeline steps are far
+/// shorter.
 pub const MAX_LINE: usize = 64 * 1024 * 1024;
 
 pub const TOO_LONG: &str = "a request is longer than 64 MiB, the size limit";
 
-/// Number of bytes kept of an oversized line, enough for the request ID.
+/// Number of leading bytes kept from an oversized line, enough to contain the request ID.
 const KEPT_PREFIX: usize = 64;
 
 pub fn write_json(output: &mut (impl Write + ?Sized), value: &impl Serialize) -> io::Result<()> {

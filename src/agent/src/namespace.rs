@@ -10,7 +10,7 @@ use std::path::Path;
 use nix::errno::Errno;
 use nix::sched::{CloneFlags, setns};
 
-/// `NS_GET_USERNS` of `linux/nsfs.h`.
+/// The `NS_GET_USERNS` ioctl from `linux/nsfs.h`, which returns the owning user namespace.
 const GET_OWNER: libc::Ioctl = 0xb701;
 
 const OWN: &str = "/proc/self/ns/net";

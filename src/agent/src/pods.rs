@@ -15,7 +15,7 @@ use nix::sched::{CloneFlags, setns};
 
 use longhaul_tc::netlink::{Connection, link};
 
-/// Folder where runtimes pin the network namespaces of pods.
+/// Directory in which container runtimes bind-mount the network namespaces of pods.
 const FOLDER: &str = "/run/netns";
 
 /// Network namespace of the calling thread.

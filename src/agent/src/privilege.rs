@@ -85,7 +85,8 @@ fn kept(permitted: u64) -> u64 {
     numbers.map(|number| 1u64 << number).sum::<u64>() & permitted
 }
 
-/// Lists needed capabilities that `permitted` lacks, as text; `None` if there are none.
+/// Describes the required capabilities that `permitted` lacks, or returns `None` if it has them
+/// all.
 fn missing(permitted: u64) -> Option<String> {
     let lacking = NEEDED
         .iter()

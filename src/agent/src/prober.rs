@@ -4,7 +4,7 @@ use crate::failure::Failure;
 use crate::session::{Interrupt, Measuring};
 use longhaul_measure::{IcmpProber, ProbeOrder, ProbeReport, Prober, StopSignal};
 
-/// Measures from this node.
+/// Probes the paths from this node to its peers.
 pub(super) struct NodeProber {
     pub(super) stop: StopSignal,
 }

@@ -37,7 +37,7 @@ pub(super) fn read_if<T: DeserializeOwned>(line: &[u8], prefix: &[u8]) -> Option
     is_meant.then(|| serde_json::from_slice(line).ok())?
 }
 
-/// A line that cancels an earlier request. The line itself gets no response.
+/// A protocol message that cancels an earlier request. The message itself gets no response.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct CancelLine {
     pub cancel: u64,
@@ -74,8 +74,9 @@ impl BeatLine {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Request {
-    /// Requests the agent's version, addresses and capabilities. Only clients of
-    /// [`FIRST_RELEASE`](super::version::FIRST_RELEASE) expect their own version in the response.
+    /// Requests the agent's version, addresses and capabilities. Sent only by clients of
+    /// [`FIRST_RELEASE`](super::version::FIRST_RELEASE), which expect their own version in the
+    /// response.
     Hello,
     /// Equivalent to [`Request::Hello`], but sent by later versions.
     Handshake {
@@ -84,7 +85,7 @@ pub enum Request {
     /// Requests the agent's time once earlier measurements are done. Clients use it to measure the
     /// round trip.
     Ready,
-    /// Replace the node's delays by this row.
+    /// Replace the node's current impairments with the given ones.
     Apply {
         row: Row,
         backend: BackendChoice,
@@ -92,11 +93,12 @@ pub enum Request {
     /// Remove all longhaul state from the node.
     Clear,
     Status,
-    /// Probe the other nodes according to this plan. Other requests are answered meanwhile.
+    /// Probe the other nodes with the given parameters. Other requests are answered meanwhile.
     Probe(ProbeOrder),
-    /// End this measurement early. Its response then has the results so far.
+    /// End a running measurement early. The response to its probe request then contains the results
+    /// so far.
     FinishProbe {
-        /// The measurement's [`ProbeOrder::run`].
+        /// The ID of the measurement to end, as given in [`ProbeOrder::run`].
         run: u64,
     },
     /// Listen for large packets from the other nodes, replacing any earlier listener.
@@ -108,7 +110,7 @@ pub enum Request {
     },
     /// Send large packets to another node that listens. Other requests are answered meanwhile.
     SendLarge(LargeOrder),
-    /// List the changes that this row would make, without making them.
+    /// List the changes that applying the given impairments would make, without making them.
     Compare {
         row: Row,
         backend: BackendChoice,
@@ -122,29 +124,30 @@ pub enum Request {
         start_realtime_ns: u64,
     },
     Switches {
-        /// The number of the first switch whose timestamps should be returned.
+        /// The number of the first switch (change to the next step) whose timestamps should be
+        /// returned.
         from: u64,
     },
-    /// Stop the replay. The current row stays in place.
+    /// Stop the replay. The current impairments stay in place.
     StopReplay,
-    /// Resume a replay that a previous agent of this node did not finish. Sent by the keeper.
+    /// Resume a replay that a previous worker process did not finish. Sent by the agent's daemon.
     TakeUp(Box<TakeUp>),
-    /// Keep the delays for this long after the session ends, or until [`Request::Clear`]. Answered
-    /// by the keeper.
+    /// Keep the delays for the given time after the session ends, or until [`Request::Clear`].
+    /// Answered by the agent's daemon.
     Detach {
         seconds: u64,
     },
     /// Lock the node against changes by other sessions until [`Request::Release`] or the end of the
-    /// session. The keeper answers immediately, with [`Response::Taken`] if another session has the
-    /// lock.
+    /// session. The agent's daemon answers immediately, with [`Response::Taken`] if another session
+    /// has the lock.
     Reserve {
         /// A description of the client, shown to others that wait for the lock.
         by: String,
     },
-    /// Release the lock. Answered by the keeper.
+    /// Release the lock taken by [`Request::Reserve`]. Answered by the agent's daemon.
     Release,
     /// Return the desired delays and exit, because the container has moved to another network
-    /// namespace. Answered by the keeper.
+    /// namespace. Answered by the agent's daemon.
     HandOver,
 }
 
@@ -205,7 +208,7 @@ pub enum Response {
     Replaying {
         backend: Backend,
         reason: String,
-        /// Kernel writes per step of the first pass.
+        /// Number of kernel writes for each step in the first pass through the timeline.
         operations: Vec<usize>,
     },
     ReplayBegun,
@@ -224,10 +227,10 @@ pub enum Response {
     },
     Released,
     HandedOver {
-        /// The [`Request::Apply`] for the desired row, or for the current step of a timeline;
-        /// `None` if the node was cleared.
+        /// The [`Request::Apply`] that restores the desired impairments, or the current step of a
+        /// timeline; `None` if the node was cleared.
         wanted: Option<Box<Request>>,
-        /// Remaining lifetime of the detached delays, in seconds.
+        /// Remaining lifetime of delays that outlive their session, in seconds.
         seconds: Option<u64>,
     },
     /// The response to any request that has failed.
@@ -254,36 +257,38 @@ pub struct Applied {
     pub operations: usize,
 }
 
-/// State of a node, desired and actual.
+/// The desired and actual state of a node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeStatus {
-    /// The delay element in use; `None` when nothing is applied.
+    /// The back-end that delays packets; `None` when nothing is applied.
     pub backend: Option<Backend>,
     pub row: Row,
-    /// Missing and surplus objects in the kernel, as text; empty if all is as desired.
+    /// Descriptions of missing and unexpected kernel objects; empty if the kernel has the desired
+    /// state.
     pub differences: Vec<String>,
-    /// The packet counters of the delay element; `None` when nothing is applied.
+    /// The back-end's packet counters; `None` when nothing is applied.
     pub traffic: Option<Traffic>,
-    /// The reasons for restarts, oldest first. The row was reapplied each time unless the reason
-    /// says otherwise.
+    /// The reason for each restart of the agent's worker process, oldest first. The impairments
+    /// were reapplied each time unless the reason says otherwise.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub restarts: Vec<String>,
-    /// The most recently started replay, unless a row has been applied since.
+    /// Progress of the most recent replay; `None` if there was none or other impairments were
+    /// applied since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replay: Option<ReplayProgress>,
 }
 
-/// Counters of a delay element since it was set up.
+/// Packet counters of the back-end (netem or the user-space delay line) since it was set up.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Traffic {
     pub packets: u64,
-    /// Packets that the delay element had to drop. These are emulation errors, not intended losses.
+    /// Packets that the back-end had to drop. These are emulation errors, not intended losses.
     pub dropped: u64,
     /// True if the number of drops is unknown, because netem also counts intended losses. `dropped`
     /// is then 0.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub drops_unknown: bool,
-    /// Packets dropped by the full queue of a link, as the row intends.
+    /// Packets dropped because an emulated link's queue was full. These losses are intended.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub queue_drops: u64,
     /// The time that a packet would wait for the uplink now, in nanoseconds; `None` without an
@@ -305,19 +310,19 @@ fn is_zero(count: &u64) -> bool {
     *count == 0
 }
 
-/// Preview of applying a row.
+/// The changes that applying a set of impairments would make.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Compared {
     pub backend: Backend,
     pub reason: String,
-    /// Descriptions of the operations that would change the current state to match the row, in
-    /// order.
+    /// Descriptions of the operations needed to apply the requested impairments, in order.
     pub operations: Vec<String>,
     /// Changes by destination: the rules and delay line paths that would be added, changed and
     /// deleted.
     pub destinations: Destinations,
     pub applied: Option<Row>,
-    /// Missing and surplus objects for that row, as text; empty if all is as desired.
+    /// Descriptions of the kernel objects that are missing or surplus for the requested
+    /// impairments; empty if they are already applied.
     pub differences: Vec<String>,
 }
 
@@ -327,7 +332,7 @@ pub struct Compared {
 pub struct ReplayOrder {
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub name: String,
-    /// The steps of one pass, in chronological order.
+    /// The steps of one pass through the timeline, in chronological order.
     pub steps: Vec<ReplayStep>,
     pub pace: Pace,
     pub backend: BackendChoice,
@@ -342,11 +347,11 @@ impl ReplayOrder {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ReplayStep {
-    /// The time of the step, relative to the start of the pass.
+    /// The time of the step, relative to the start of the current pass through the timeline.
     pub at: Span,
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub name: String,
-    /// The change relative to the previous row. The first step contains the whole row.
+    /// The change from the previous step's impairments. The first step contains all impairments.
     pub change: RowChange,
 }
 
@@ -359,7 +364,7 @@ pub enum ReplayPhase {
     /// The timeline is validated and waiting for its start.
     Armed,
     Running,
-    /// All switches are done.
+    /// All steps of the timeline have been applied.
     Finished,
     /// The replay was stopped early.
     Stopped,
@@ -368,9 +373,9 @@ pub enum ReplayPhase {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplayState {
     pub phase: ReplayPhase,
-    /// The timestamps of the requested switches so far.
+    /// Timestamps of the step changes made so far, starting at the requested one.
     pub stamps: Vec<SwitchStamp>,
-    /// Periods in which no switch was made because an agent was lost.
+    /// Periods in which the replay was interrupted because the agent had crashed or hung.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gaps: Vec<ReplayGap>,
 }
@@ -383,10 +388,10 @@ pub struct TakeUp {
     /// The start time, in nanoseconds since the Unix epoch on the node's clock. It may be in the
     /// future.
     pub start_realtime_ns: u64,
-    /// The request that applied the row in force before the replay started, if there was one.
+    /// The last apply request before the replay started, if any.
     #[serde(default)]
     pub before: Option<Request>,
-    /// Gaps so far; the last one ends with this request.
+    /// The replay's interruptions so far. The last one ends with this request.
     pub gaps: Vec<ReplayGap>,
 }
 
@@ -395,11 +400,11 @@ pub struct ReplayProgress {
     pub name: String,
     pub phase: ReplayPhase,
     pub steps: usize,
-    /// The last switch that took effect; `None` before the first.
+    /// The last step change that took effect, or `None` if there was none yet.
     pub last: Option<SwitchStamp>,
     pub step: String,
-    /// Time of the next switch, in nanoseconds since the Unix epoch on the node's clock; `None`
-    /// after the last.
+    /// Time of the next step change, in nanoseconds since the Unix epoch on the node's clock;
+    /// `None` if none remains.
     pub next_ns: Option<u64>,
     pub failed: usize,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -1,4 +1,5 @@
-//! Replaces the keeper of an interface by one of this version, without interrupting its delays.
+//! Replaces an interface's keeper (the agent's daemon) with one of this version, without
+//! interrupting the delays.
 
 use std::io::{self, BufRead, BufReader, Read};
 use std::os::unix::net::UnixStream;
@@ -47,8 +48,9 @@ pub(super) enum RenewError {
     Interim(#[from] InterimError),
 }
 
-/// Replaces the keeper of the interface by a new one with the same row and the same expiry. An
-/// interim process delays packets in between. Does nothing unless there are detached delays.
+/// Replaces the interface's daemon with a new one that has the same impairments and expiry time. A
+/// temporary process delays packets in between. Does nothing unless there are detached delays,
+/// which outlive their session.
 pub(super) fn renew(config: &KeeperConfig, host: &mut dyn HostKernel) -> Result<(), RenewError> {
     let interface = &config.interface;
     // If another testbed owns the interface, joining reports that later.

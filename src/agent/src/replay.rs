@@ -1,12 +1,13 @@
-//! Replays the steps of a timeline on a separate thread, by the node's real-time clock.
+//! Replays the steps of a timeline on a separate thread, by the node's real-time clock. The change
+//! from one step to the next is called a switch.
 //!
 //! The whole timeline is validated before it is accepted. Each step is prepared shortly before it
-//! is due, so that only the writes remain; a start that leaves no time for that counts as missed.
-//! Times are absolute, so a late switch does not delay the next. A failed switch leaves the
+//! is due, so that only the kernel writes remain; a start that leaves no time for that counts as
+//! missed. Times are absolute, so a late switch does not delay the next. A failed switch leaves the
 //! previous state and is recorded with its error, and the next step is prepared from that state. A
 //! switch is skipped, and recorded as such, if the next one is already due.
 //!
-//! An agent that replaces a lost one resumes the replay at the current time.
+//! An agent that replaces a failed one resumes the replay at the current time.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -26,15 +27,16 @@ const PREPARE_AHEAD: Duration = Duration::from_secs(1);
 /// Maximum time to sleep before rereading the clock, which may have been set.
 const MAX_SLEEP: Duration = Duration::from_secs(5);
 
-/// Maximum number of switch stamps to keep; older ones are dropped.
+/// Maximum number of step changes whose timestamps are kept; older ones are dropped.
 const MAX_STAMPS: usize = 100_000;
 
 pub trait Switching: Send + 'static {
-    /// Prepares the switch to `row` as far as possible. Returns the number of writes that remain.
+    /// Prepares to apply `row` as far as possible without it taking effect. Returns the number of
+    /// kernel writes that remain.
     fn prepare(&mut self, row: &Row) -> Result<usize, String>;
 
-    /// Executes the prepared switch. Returns the time, by [`now_ns`], at which the last write was
-    /// acknowledged.
+    /// Applies the prepared step. Returns the time, by [`now_ns`], at which the last kernel write
+    /// was acknowledged.
     fn switch(&mut self) -> Result<u64, String>;
 }
 
@@ -68,18 +70,18 @@ struct Schedule {
     start_ns: u64,
 }
 
-/// Progress of a replay at the start of its thread.
+/// The position in the timeline from which the replay thread starts.
 #[derive(Default)]
 struct Position {
-    /// The number of the last switch; 0 before the first.
+    /// The number of the last step change; 0 before the first.
     number: u64,
-    /// The row after that switch.
+    /// The node's impairments after the last step change.
     row: Row,
-    /// Result of preparing the next switch, if that was done.
+    /// Result of preparing the next step, or `None` if it has not been prepared.
     prepared: Option<Result<usize, String>>,
 }
 
-/// State that the thread and the session share.
+/// State shared between the replay thread and the session.
 #[derive(Default)]
 struct Shared {
     progress: Mutex<Progress>,
@@ -90,7 +92,7 @@ struct Shared {
 struct Progress {
     phase: ReplayPhase,
     stamps: VecDeque<SwitchStamp>,
-    /// The last switch that took effect.
+    /// The last step change that took effect.
     last: Option<SwitchStamp>,
     failed: usize,
     gaps: Vec<ReplayGap>,
@@ -113,8 +115,8 @@ impl ReplayOrder {
         elapsed.map_or(0, |elapsed| self.pace.latest(&self.instants(), elapsed))
     }
 
-    /// Returns the row after switch `number`, assuming that none has failed. It is empty before the
-    /// first switch.
+    /// Returns the impairments after step change `number`, assuming that none has failed. They are
+    /// empty before the first change.
     pub fn row(&self, number: u64) -> Row {
         let count = number
             .checked_sub(1)
@@ -152,7 +154,7 @@ impl Schedule {
         }
     }
 
-    /// Returns the stamp of a skipped switch.
+    /// Returns the record of a step change that was skipped for the reason `why`.
     fn skipped(&self, switch: Switch, why: &str) -> SwitchStamp {
         let now = now_ns();
         SwitchStamp {
@@ -207,8 +209,8 @@ impl Replay {
 
     /// Resumes a replay that another agent started.
     ///
-    /// The latest due switch is made immediately, and later ones on schedule. Earlier switches that
-    /// were due during the last gap are recorded as skipped.
+    /// The latest due step is applied immediately, and later ones on schedule. Earlier steps that
+    /// were due during the interruption are recorded as skipped.
     pub fn take_up<S: Switching>(
         &mut self,
         node: Arc<Mutex<S>>,
@@ -255,7 +257,7 @@ impl Replay {
         self.spawn_thread(schedule, position, node)
     }
 
-    /// Spawns the thread that makes the remaining switches.
+    /// Spawns the thread that applies the remaining steps.
     fn spawn_thread<S: Switching>(
         &mut self,
         schedule: Arc<Schedule>,
@@ -290,7 +292,7 @@ impl Replay {
         }
     }
 
-    /// Returns the rows and partial rows of all stored timelines.
+    /// Returns the impairments in all stored timelines, both complete sets and per-step changes.
     pub fn rows(&self) -> impl Iterator<Item = &Row> {
         let scheduled = self.schedule.iter().map(|schedule| &schedule.order);
         let steps = self
@@ -308,7 +310,8 @@ impl Replay {
         self.schedule = None;
     }
 
-    /// Returns the phase of the replay, with the stamps of the switches numbered `from` or higher.
+    /// Returns the phase of the replay, with the timestamps of the step changes numbered `from` or
+    /// higher.
     pub fn state(&self, from: u64) -> ReplayState {
         let progress = lock(&self.shared.progress);
         let stamps = progress.stamps.iter();
@@ -445,7 +448,7 @@ mod tests {
     use longhaul_shaping::timeline::{Pace, Repeat};
     use longhaul_shaping::{BackendChoice, Impairment, RowChange, RowPath};
 
-    /// A fake node that reports every row it switches to, and fails on a delay of 13 ms.
+    /// A fake node that reports every set of impairments it applies, and fails on a delay of 13 ms.
     struct Reporting {
         switched: Sender<(Delay, u64)>,
         prepared: Option<Delay>,
@@ -504,7 +507,7 @@ mod tests {
     }
 
     #[test]
-    fn switches_on_schedule_despite_failure() {
+    fn failed_step_does_not_delay_later_steps() {
         let pace = Pace {
             length: Some(Span::from_millis(90)),
             repeat: Repeat::Times(2),
@@ -549,7 +552,7 @@ mod tests {
     }
 
     #[test]
-    fn stop_prevents_further_switches() {
+    fn no_steps_are_applied_after_stop() {
         let pace = Pace {
             length: Some(Span::from_millis(20)),
             repeat: Repeat::Forever,
@@ -605,7 +608,7 @@ mod tests {
     }
 
     #[test]
-    fn begin_prepares_first_switch() {
+    fn starting_replay_prepares_first_step() {
         let mut replay = Replay::default();
         let start = now_ns() + 20_000_000;
         let node = Arc::new(Mutex::new(Slow(start, 0)));

@@ -21,17 +21,18 @@ use longhaul_shaping::{Abilities, BackendChoice, Row};
 pub trait NodeControl {
     fn abilities(&mut self) -> Abilities;
     fn place(&mut self) -> Result<Place, Failure>;
-    /// Replaces the node's delays by `row`.
+    /// Replaces the node's current impairments with `row`.
     fn apply(&mut self, row: &Row, backend: BackendChoice) -> Result<Applied, Failure>;
-    /// Removes all delays from the node, and returns the number of operations.
+    /// Removes all delays from the node, and returns the number of kernel operations performed.
     fn clear(&mut self) -> Result<usize, Failure>;
     fn status(&mut self) -> Result<NodeStatus, Failure>;
-    /// Previews [`apply`](Self::apply).
+    /// Returns the changes that [`apply`](Self::apply) would make, without making them.
     fn compare(&mut self, row: &Row, backend: BackendChoice) -> Result<Compared, Failure>;
     /// Validates and stores a timeline. Returns the response to [`Request::Replay`].
     fn replay(&mut self, order: ReplayOrder) -> Result<Response, Failure>;
     fn begin_replay(&mut self, start_realtime_ns: u64) -> Result<(), Failure>;
-    /// Returns the phase of the replay, with the stamps of the switches numbered `from` or higher.
+    /// Returns the phase of the replay, with the timestamps of the step changes numbered `from` or
+    /// higher.
     fn switches(&mut self, from: u64) -> ReplayState;
     fn stop_replay(&mut self);
     /// Resumes a replay that another agent started.
@@ -41,7 +42,7 @@ pub trait NodeControl {
 /// Runs the measurements of a node, concurrently with other requests.
 pub trait Measuring: Send + 'static {
     fn probe(&mut self, order: &ProbeOrder) -> Result<ProbeReport, Failure>;
-    /// Resets any interruption, so that it does not affect the next measurement.
+    /// Clears a pending interrupt, so that it does not stop the next measurement.
     fn resume(&mut self);
 }
 
@@ -195,7 +196,8 @@ impl<W: Write + Send + 'static, I: Fn(Interrupt) + Send + Sync + 'static> Sessio
         Ok(())
     }
 
-    /// Sends large packets on a detached thread, as that takes long if they are lost.
+    /// Sends large test packets on a detached thread, because the test takes a long time if they
+    /// are lost.
     fn send_large(self: &Arc<Self>, id: u64, order: LargeOrder) {
         let session = Arc::clone(self);
         // A write error is ignored, as the client then closes the input too.
@@ -248,7 +250,8 @@ impl<W: Write + Send + 'static, I: Fn(Interrupt) + Send + Sync + 'static> Sessio
     }
 }
 
-/// The running and cancelled measurements. Request IDs are increasing.
+/// Tracks which measurements are running or cancelled, by request ID. Request IDs increase over
+/// time.
 #[derive(Default)]
 struct Probing {
     /// The request ID and run ID of the running measurement.
@@ -295,7 +298,8 @@ fn id_from_prefix(line: &[u8]) -> u64 {
     digits.unwrap_or_default().parse().unwrap_or_default()
 }
 
-/// Returns the kernel's boot ID, or an empty string, which matches no other ID.
+/// Returns the kernel's boot ID, or an empty string if it is unavailable. An empty ID matches no
+/// other.
 fn boot() -> String {
     std::fs::read_to_string("/proc/sys/kernel/random/boot_id")
         .map(|id| id.trim().to_owned())
@@ -368,7 +372,7 @@ mod tests {
     use longhaul_core::units::Delay;
     use longhaul_shaping::{Impairment, RowPath};
 
-    /// Measurements that last until they are interrupted.
+    /// A fake prober whose measurements run until they are interrupted.
     struct Endless {
         began: Sender<()>,
         interrupted: Receiver<()>,
@@ -458,7 +462,7 @@ mod tests {
     }
 
     #[test]
-    fn accepts_long_rows_rejects_oversized_lines() {
+    fn accepts_large_requests_but_rejects_oversized_lines() {
         let paths = (0..10_000).map(|n: u32| RowPath {
             selectors: vec![
                 Ipv4Addr::from_bits(0x0a00_0000 + n)

@@ -17,8 +17,8 @@ pub struct Supervised {
 }
 
 impl Supervised {
-    /// Supervises the process at the other end of `stream`. It may be silent for `start` before its
-    /// first message.
+    /// Supervises the process at the other end of `stream`. `start` is the timeout for its first
+    /// message.
     pub fn new(
         process: Process,
         stream: UnixStream,

@@ -14,7 +14,7 @@ pub use super::protocol_range::Protocols;
 /// version, and they are the only clients that start with [`Request::Hello`].
 pub const FIRST_RELEASE: &str = "0.1.0 (607e6beabea3)";
 
-/// The version of a peer, as it reports it.
+/// The version information that a peer reports about itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Program {
     /// The version string, for messages.

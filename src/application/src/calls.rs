@@ -1,5 +1,5 @@
-//! Expands the request definitions of a file into call trees, resolving repetitions and shared
-//! parts.
+//! Expands the request definitions in a service graph file into call trees, resolving repetitions
+//! and parts (named, reusable steps).
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,24 +13,24 @@ use longhaul_core::yaml::{At, MAX_VALUES, Ordered, Spot};
 
 use super::requests::{Call, MAX_CALLS, RequestKind, check_name};
 
-/// Maximum number of calls in a file after parts are expanded. It equals the number of calls that a
-/// file could list explicitly.
+/// Maximum number of calls in a file after reusable steps (`parts`) are expanded. It equals the
+/// number of calls that a file could list explicitly.
 const MAX_TOTAL_CALLS: usize = MAX_VALUES;
 
-/// Maximum size of a request or response.
+/// Maximum size of a request or response, in bytes.
 const MAX_MESSAGE_BYTES: u32 = 1 << 24;
 
-/// Maximum nesting depth of parts.
+/// Maximum depth to which reusable steps (`parts`) may refer to each other.
 const MAX_NESTING: usize = 8;
 
-/// A step as written in a file: either a part's name or a map of fields.
+/// A request step as written in a file: either the name of a reusable step or a map of fields.
 #[derive(Debug)]
 pub(super) enum StepDocument {
     Part(String),
     Fields(Box<StepFields>),
 }
 
-/// The fields of a step: a single call, parallel calls, or a reference to a part.
+/// The fields of a request step: a single call, parallel calls, or a reference to a reusable step.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase", default)]
 pub(super) struct StepFields {
@@ -40,7 +40,8 @@ pub(super) struct StepFields {
     then: Vec<At<StepDocument>>,
     together: Vec<At<StepDocument>>,
     part: Option<String>,
-    /// Number of repetitions. They are sequential, or parallel within `together`.
+    /// Number of times the step is repeated. Repetitions are sequential, except inside a `together`
+    /// step, where they are parallel.
     times: Option<u32>,
 }
 
@@ -71,21 +72,21 @@ impl<'de> Visitor<'de> for StepVisitor {
 
 type LocatedError = (Spot, String);
 
-/// Builds the calls of requests.
+/// Builds the call tree of each request kind.
 pub(super) struct Builder<'a> {
     /// Service indices by name.
     services: &'a BTreeMap<&'a str, usize>,
     parts: BTreeMap<&'a str, &'a At<StepDocument>>,
-    /// Stack of the parts being expanded.
+    /// Names of the reusable steps that are currently being expanded, outermost first.
     open: Vec<&'a str>,
     /// Calls of the current request.
     calls: Vec<Call>,
-    /// Number of calls in all earlier requests and parts.
+    /// Number of calls built for all earlier requests and reusable steps.
     built: usize,
 }
 
 impl<'a> Builder<'a> {
-    /// Creates a builder and validates all parts, including unused ones.
+    /// Creates a builder and validates all reusable steps, including unused ones.
     pub(super) fn new(
         services: &'a BTreeMap<&'a str, usize>,
         parts: &'a Ordered<At<StepDocument>>,

@@ -45,7 +45,7 @@ struct GraphDocument {
     services: At<Vec<ServiceDocument>>,
     /// Traffic between services. Defaults to the traffic caused by one request of each kind.
     calls: Option<Vec<At<CallDocument>>>,
-    /// Steps that requests have in common.
+    /// Named steps that several requests can reuse.
     #[serde(default)]
     parts: Ordered<At<StepDocument>>,
     #[serde(default)]

@@ -4,14 +4,14 @@ use longhaul_policies::placement::problem::Edge;
 
 use super::requests::RequestKind;
 
-/// Bytes per kilobyte: 1,000, as in the papers.
+/// Bytes per kilobyte: 1,000, as in the papers that longhaul reproduces.
 pub const KILOBYTE: u64 = 1_000;
 
-/// Services and their traffic.
+/// An application's services and the traffic between them.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ServiceGraph {
     pub services: Vec<GraphService>,
-    /// Calls between services, by index.
+    /// Calls between services, which are identified by their index.
     pub edges: Vec<Edge>,
     /// Kinds of request, each with its call tree.
     pub requests: Vec<RequestKind>,

@@ -19,8 +19,8 @@ use super::requests::{Call, MAX_CALLS, RequestKind, check_name};
 
 type LocatedError = (Spot, String);
 
-/// Returns `true` if `bytes` looks like a work model, judging by a field that every service in one
-/// has.
+/// Returns `true` if `bytes` looks like a muBench work model, judging by a field that all muBench
+/// services have.
 pub(super) fn recognises(bytes: &[u8]) -> bool {
     const KEY: &[u8] = b"\"external_services\"";
     bytes.trim_ascii_start().starts_with(b"{") && bytes.windows(KEY.len()).any(|part| part == KEY)
@@ -120,11 +120,12 @@ fn response(name: &str, work: &At<Work>) -> Result<u32, LocatedError> {
     Ok(bytes as u32)
 }
 
-/// The Kubernetes notation of a resource: its suffixes, longest first, with their multipliers.
+/// The Kubernetes quantity notation for a resource: its suffixes, longest first, with their
+/// multipliers.
 struct Resource {
     what: &'static str,
     units: &'static [(&'static str, u64)],
-    /// Divisor that converts to the unit of a service graph.
+    /// Divisor that converts a parsed quantity to the unit used in service graphs.
     scale: u128,
 }
 
@@ -180,7 +181,8 @@ impl Reader<'_> {
             .ok_or_else(|| (spot, format!("there is no service `{}`", excerpt(name))))
     }
 
-    /// Returns the edges, with the average traffic of one request to each caller.
+    /// Returns the caller-to-callee edges, each with the average traffic caused by one request to
+    /// the caller.
     fn edges(&self) -> Result<Vec<Edge>, LocatedError> {
         let mut sums: BTreeMap<(usize, usize), f64> = BTreeMap::new();
         for (from, work) in self.works.iter().enumerate() {

@@ -110,14 +110,14 @@ pub(super) fn median(values: &[f64]) -> f64 {
     f64::midpoint(ascending[(count - 1) / 2], ascending[count / 2])
 }
 
-/// How longhaul's result is compared with the baseline, which is the plain kernel path or another
-/// program.
+/// How longhaul's result is compared with the baseline (the kernel without longhaul, or another
+/// program).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Relation {
-    /// The value of longhaul divided by the baseline.
+    /// longhaul's result divided by the baseline result.
     Ratio,
-    /// The baseline's time divided by that of longhaul.
+    /// The baseline's time divided by longhaul's time.
     Speedup,
     Difference,
 }
@@ -142,7 +142,7 @@ pub(super) enum Subject {
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 pub(super) struct Target {
     pub(super) bound: Bound,
-    /// The threshold, in the unit of the row or of its relation.
+    /// The threshold, in the row's unit, or as a ratio or difference to the baseline.
     pub(super) value: f64,
     pub(super) of: Subject,
 }
@@ -174,7 +174,7 @@ pub(super) struct Row {
     pub(super) what: String,
     pub(super) unit: Unit,
     pub(super) longhaul: Vec<f64>,
-    /// The baseline: the same measurement on the plain kernel path or with another program. May be
+    /// Baseline results: the same measurement without longhaul or with another program. May be
     /// empty.
     pub(super) plain: Vec<f64>,
     pub(super) relation: Relation,
@@ -239,7 +239,7 @@ impl Row {
         self.plain.push(plain);
     }
 
-    /// Returns the values of longhaul or of the baseline.
+    /// Returns longhaul's values if `is_longhaul` is set, and the baseline values otherwise.
     pub(super) fn side(&mut self, is_longhaul: bool) -> &mut Vec<f64> {
         if is_longhaul {
             &mut self.longhaul
@@ -263,12 +263,12 @@ impl Row {
         self.with_target(Bound::AtLeast, value, Subject::Value)
     }
 
-    /// Sets an upper bound for the relation to the baseline.
+    /// Sets the target: the ratio or difference to the baseline must be at most `value`.
     pub(super) fn relation_at_most(self, value: f64) -> Self {
         self.with_target(Bound::AtMost, value, Subject::Relation)
     }
 
-    /// Sets a lower bound for the relation to the baseline.
+    /// Sets the target: the ratio or difference to the baseline must be at least `value`.
     pub(super) fn relation_at_least(self, value: f64) -> Self {
         self.with_target(Bound::AtLeast, value, Subject::Relation)
     }
@@ -286,7 +286,7 @@ impl Row {
             .filter(|(low, high)| low.is_finite() && high.is_finite())
     }
 
-    /// Returns the ratio or difference of each repetition.
+    /// Returns the ratio or difference between longhaul and the baseline for each repetition.
     fn pairs(&self) -> Vec<f64> {
         if self.longhaul.len() != self.plain.len() {
             return vec![self.relate(median(&self.longhaul), median(&self.plain))];
@@ -344,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn pairing_cancels_drift() {
+    fn per_repetition_comparison_cancels_drift() {
         use Relation::{Difference, Ratio, Speedup};
         for (relation, longhaul, plain, expected) in [
             // The machine slows down between pairs, but each pair gives 90%.
@@ -396,7 +396,7 @@ mod tests {
     }
 
     #[test]
-    fn interval_matches_sign_test() {
+    fn confidence_interval_matches_sign_test() {
         assert_eq!(
             row(Relation::Ratio, &[3.0, 1.0, 2.0], &[1.0; 3]).interval(),
             None

@@ -45,13 +45,13 @@ pub(super) struct PlaceBenchArgs {
 #[derive(Debug, Clone, Copy)]
 struct Size {
     name: &'static str,
-    /// Time limit of the search. It is slightly below the target, because the clock is only polled
-    /// periodically.
+    /// Time limit of the search. It is slightly below the target time, because the search checks
+    /// the clock only periodically.
     limit: Duration,
     target_ms: f64,
-    /// Target for the cost above the best known one, in percent.
+    /// Maximum acceptable excess over the best known cost, in percent.
     max_excess_percent: Option<f64>,
-    /// True if the greedy algorithm is run as well.
+    /// True if TraDE's parallel greedy algorithm is also run, for comparison.
     with_pga: bool,
     /// The lowest known cost in KB·ms, for problems that do not depend on the seed.
     record: Option<f64>,
@@ -69,8 +69,8 @@ const SMALL: Size = Size {
     name: "27 x 9 by lot",
     ..EXAMPLE
 };
-/// The `record` costs of this and the next two cases are the best of several hundred runs of a
-/// second or more.
+/// The large benchmark case. The `record` cost of each fixed problem is the best of several hundred
+/// searches of a second or more.
 const LARGE: Size = Size {
     name: "1,000 x 100",
     limit: Duration::from_millis(950),
@@ -230,7 +230,8 @@ fn measure_size(
     Ok(vec![time, quality])
 }
 
-/// Measures the time of the greedy algorithm, which the TraDE paper reports.
+/// Measures the running time of TraDE's greedy algorithm, for comparison with the time that its
+/// paper reports.
 fn measure_mapper(example: &Problem, repeat: u64) -> anyhow::Result<Vec<Row>> {
     let mut time =
         Row::new(EXAMPLE.name, "time of TraDE's mapper", Unit::Millis).at_most(EXAMPLE.target_ms);
@@ -301,7 +302,7 @@ fn percent_above(cost: f64, best: f64) -> f64 {
     }
 }
 
-/// The result of running a policy.
+/// The result of running a placement policy.
 struct Found {
     /// Cost of the placement; infinite if it is infeasible.
     cost: f64,

@@ -16,7 +16,7 @@ pub(super) struct RunInfo {
     pub(super) kernel: String,
     pub(super) machine: Machine,
     pub(super) uid: u32,
-    /// The backend of the rows that do not name one.
+    /// The default backend, used by all result rows that do not name another.
     pub(super) backend: String,
     /// Start time in RFC 3339 format.
     pub(super) started: String,
@@ -27,7 +27,7 @@ pub(super) struct RunInfo {
     pub(super) host_noise: Option<HostNoise>,
 }
 
-/// Formats the lines above the table.
+/// Formats the description of the run that precedes the result table.
 pub(super) fn header(run: &RunInfo) -> String {
     let user = match run.uid {
         0 => "root".to_owned(),

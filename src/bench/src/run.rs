@@ -66,7 +66,8 @@ impl<'a> Run<'a> {
         })
     }
 
-    /// Adds the rows of a measurement. A failure becomes a row and does not stop the run.
+    /// Adds the result rows of a measurement. An error is recorded as a row and does not stop the
+    /// benchmark.
     pub(super) fn add(&mut self, measurement: &str, rows: anyhow::Result<Vec<Row>>) {
         match rows {
             Ok(rows) => self.rows.extend(rows),

@@ -39,10 +39,10 @@ pub(super) struct SimBenchArgs {
     options: BenchOptions,
 }
 
-/// Target for one core, in millions of events per second.
+/// Target simulation speed on one core, in millions of events per second.
 const TARGET: f64 = 2.0;
 
-/// Queue sizes for the queue benchmark.
+/// Numbers of pending events at which the event queue is benchmarked.
 const WAITING: [u64; 3] = [1_000, 10_000, 100_000];
 
 const PAPER: &str = include_str!("../data/qos-load-balancing.yaml");
@@ -107,7 +107,8 @@ fn hold(waiting: u64, events: u32, repetition: u32) -> f64 {
     })
 }
 
-/// Returns a row for each strategy of a plan, run on the plan's first topology.
+/// Measures the simulation speed of each strategy in a plan on the plan's first topology, and
+/// returns one result row per strategy.
 fn strategies(
     name: &str,
     text: &str,

@@ -28,7 +28,7 @@ pub(super) struct StopwatchArgs {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Timed {
     pub(super) calls: usize,
-    /// Total time of all calls.
+    /// Total time of all invocations of the program, in nanoseconds.
     pub(super) nanos: u64,
 }
 

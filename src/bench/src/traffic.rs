@@ -57,7 +57,7 @@ enum End {
     },
 }
 
-/// The first line that a receiver prints.
+/// The first line that a receiver prints, to signal that it is listening.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Ready {
     pub(super) port: u16,
@@ -73,7 +73,7 @@ pub(super) struct Sent {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Received {
     pub(super) packets: u32,
-    /// Packets that arrived after a packet with a higher number.
+    /// Number of packets that arrived after one with a higher sequence number.
     pub(super) reordered: u32,
     pub(super) duplicates: u32,
     pub(super) early: u32,
@@ -124,7 +124,8 @@ fn send(to: SocketAddrV4, rate: u32, count: u32) -> io::Result<Sent> {
     })
 }
 
-/// Returns the number of packets due after `elapsed`. The first is due immediately.
+/// Returns the number of packets that should have been sent after `elapsed`. The first is due
+/// immediately.
 fn due(elapsed: Duration, rate: u32) -> u32 {
     let due = elapsed.as_nanos() * u128::from(rate) / 1_000_000_000 + 1;
     u32::try_from(due).unwrap_or(u32::MAX)
@@ -279,7 +280,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn due_count_follows_rate() {
+    fn packets_become_due_at_configured_rate() {
         for (micros, rate, expected) in [
             (0, 10_000, 1),
             (99, 10_000, 1),
@@ -324,7 +325,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn ledger_matches_naive_count(numbers in prop::collection::vec(0u32..200, 0..300)) {
+        fn counts_match_naive_model(numbers in prop::collection::vec(0u32..200, 0..300)) {
             let mut ledger = Ledger { least_ns: 50, ..Ledger::default() };
             for number in &numbers {
                 ledger.record(*number, u64::from(*number));

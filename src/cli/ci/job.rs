@@ -50,7 +50,7 @@ pub(super) struct Job<'a> {
     pub(super) max_nodes: usize,
 }
 
-/// Reason for ending a job before its last step.
+/// The reason why a CI job ends early.
 enum Stop {
     Signal(u8),
     Error(anyhow::Error),
@@ -62,7 +62,7 @@ impl<E: Into<anyhow::Error>> From<E> for Stop {
     }
 }
 
-/// Prints a line on standard error, as standard output belongs to the test.
+/// Prints a status line to standard error, as standard output is reserved for the test command.
 fn print_status(line: &str) {
     // A closed standard error must not prevent the clean-up.
     let _ = writeln!(terminal::errors(), "{line}");
@@ -145,7 +145,7 @@ impl Job<'_> {
         self.results.gaps_before_test.extend(gaps);
     }
 
-    /// Waits one tick for a signal, then checks the containers for changes.
+    /// Waits briefly for a signal, then checks the containers for changes.
     fn tick(&mut self) -> Result<(), Stop> {
         if let Some(signal) = self.signals.wait(TICK) {
             return Err(Stop::Signal(signal));
@@ -155,7 +155,7 @@ impl Job<'_> {
         Ok(())
     }
 
-    /// Runs a command to completion while watching the containers, calling `on_tick` on every tick.
+    /// Runs a command to completion while watching the containers, calling `on_tick` periodically.
     /// Signals to this process are forwarded to the command.
     fn supervise(
         &mut self,
@@ -389,7 +389,7 @@ impl Job<'_> {
         Ok(code)
     }
 
-    /// Clears the delays, and removes what was started.
+    /// Clears the delays and, unless `--keep` is given, takes down what this job started.
     pub(super) fn clean_up(&mut self) -> anyhow::Result<()> {
         let released = self.target.release();
         for line in released.iter().flat_map(|report| &report.lines) {

@@ -1,4 +1,4 @@
-//! `longhaul ci`: a compose project with delays for one test command.
+//! `longhaul ci`: runs a test command against a Compose project with emulated delays.
 
 mod job;
 mod results;

@@ -1,4 +1,4 @@
-//! The result folder of `longhaul ci`.
+//! Writes the output directory of `longhaul ci`.
 
 use std::ffi::OsString;
 use std::fmt::Write;
@@ -27,7 +27,7 @@ pub(super) struct Results {
     pub(super) is_proved: bool,
     pub(super) gaps_before_test: Vec<Gap>,
     pub(super) gaps: Vec<Gap>,
-    /// `None` until the test starts.
+    /// The run of the test command, or `None` if it has not started.
     pub(super) test: Option<TestRun>,
     exit_code: u8,
     error: Option<String>,
@@ -35,7 +35,7 @@ pub(super) struct Results {
 
 #[derive(Debug, Default)]
 pub(super) struct TestRun {
-    /// `None` if the test was interrupted.
+    /// The test command's exit code, or `None` if it was interrupted.
     pub(super) exit_code: Option<u8>,
     pub(super) duration: Duration,
     pub(super) has_timed_out: bool,
@@ -240,7 +240,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn setup_error_fails_report() {
+    fn setup_error_is_reported_as_failure() {
         let mut results = Results::new(&["true".into()]);
         results.conclude(&Err(anyhow::anyhow!("<db> \"died\"\u{1b}")));
         let xml = results.junit();

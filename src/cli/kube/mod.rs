@@ -18,7 +18,7 @@ use crate::testbed::hosts::{Caller, Hosts};
 use crate::testbed::port::Selection;
 use crate::units::Delay;
 
-/// Folder of a trial's files in a pod.
+/// Directory inside a pod that holds a trial's files.
 const TRIAL_FOLDER: &str = "/tmp/longhaul-trial";
 
 /// Chooses a cluster, as `kubectl` does.
@@ -81,7 +81,8 @@ impl KubeArgs {
         )?)
     }
 
-    /// Returns the `kubectl` for submitting a job, which accepts a namespace but no selector.
+    /// Returns the `kubectl` wrapper for submitting a job. Jobs accept a namespace option but no
+    /// selector.
     pub(super) fn job_kubectl(&self) -> anyhow::Result<Kubectl> {
         anyhow::ensure!(
             self.selector.is_none(),

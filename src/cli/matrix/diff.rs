@@ -16,7 +16,7 @@ use crate::matrix::DelayMatrix;
 use crate::matrix::compare::{Difference, PathDifference};
 use crate::units::Span;
 
-/// Number of paths listed without `--all`.
+/// Maximum number of paths listed unless `--all` is given.
 const LISTED: usize = 10;
 
 /// Compare two matrices path by path

@@ -77,7 +77,7 @@ impl MatrixSource {
         Ok(noted(intended, Intended::matrix))
     }
 
-    /// Like [`Self::intended`], but for a file whose nodes are regions.
+    /// Like [`Self::intended`], but for a file that gives delays between regions instead of nodes.
     pub fn between_regions(&self, side_files: &SideFiles) -> anyhow::Result<Intended> {
         let Some(file) = &self.matrix else {
             return self.intended(side_files);
@@ -184,8 +184,8 @@ impl SplitRtt {
         ))
     }
 
-    /// Reads a matrix or an impairment file whose nodes are regions. The diagonal of a table may
-    /// give the delay within each region.
+    /// Reads a matrix or an impairment file that gives delays between regions. The diagonal of a
+    /// table may give the delay within each region.
     pub fn between_regions(&self, path: &Path, side_files: &SideFiles) -> anyhow::Result<Intended> {
         // Read only once, as the path may be standard input.
         let table = self.read_file(path)?;
@@ -242,8 +242,8 @@ impl SplitRtt {
         Ok(noted(intended, Intended::matrix))
     }
 
-    /// Returns an error message if table options are given for a file that has no tables, and
-    /// `None` if no such option is given.
+    /// Returns the error message for using table options with a file that has no tables, or `None`
+    /// if no table option is set.
     pub fn without_tables(&self) -> Option<&'static str> {
         if self.split_rtt.is_some() {
             return Some(

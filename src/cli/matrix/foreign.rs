@@ -97,7 +97,7 @@ pub(super) fn read(
     }
 }
 
-/// Formats the row of one node as a tcconfig file.
+/// Formats the delays from one node to all others as a tcconfig settings file.
 pub(super) fn row(
     matrix: &DelayMatrix,
     node: Option<&str>,

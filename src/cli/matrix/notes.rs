@@ -14,7 +14,7 @@ pub fn noted<T>(read: T, matrix: impl Fn(&T) -> &DelayMatrix) -> T {
     read
 }
 
-/// Prints a note on how a file was read to standard error.
+/// Prints a note to standard error about how an input file was interpreted.
 pub(in crate::cli) fn print_note(note: &str) {
     // Standard error may be closed.
     let _ = writeln!(std::io::stderr(), "note: {}", OneLine(note));

@@ -1,4 +1,4 @@
-//! Describes every path of an impairment file.
+//! Lists the effective impairments that an impairment file gives each path.
 
 use std::fmt::Write;
 

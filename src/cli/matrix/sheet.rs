@@ -1,4 +1,4 @@
-//! `--sheet`: the sheet to read from the workbooks of a command.
+//! The `--sheet` option, which selects the worksheet to read from Excel input files.
 
 use std::path::Path;
 use std::sync::Arc;

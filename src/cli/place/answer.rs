@@ -12,7 +12,7 @@ use crate::placement::files::shown;
 use crate::placement::{Evaluator, FALLBACK_NOTE, Loads, Placement, Problem, Valuation};
 use crate::wording::OneLine;
 
-/// A computed placement, with its problem and its starting point.
+/// A computed placement, with the problem that it solves and the initial placement.
 pub(super) struct Answer<'a> {
     pub(super) decided: Decided,
     pub(super) problem: &'a Problem,
@@ -133,7 +133,7 @@ impl Answer<'_> {
         longest.unwrap_or(7).clamp(7, 40)
     }
 
-    /// Formats an amount of the resource with this index.
+    /// Formats `amount` in the unit of the resource at `index`.
     fn amount(&self, index: usize, amount: u64) -> String {
         let resource = &self.problem.resources()[index];
         format!("{} {}", shown(resource, amount), resource.name)

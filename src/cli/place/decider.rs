@@ -89,7 +89,7 @@ fn by_program(
     })
 }
 
-/// Builds the policy of this name, with the parameters of `--set`.
+/// Builds the named placement policy with the parameters given by `--set`.
 pub(in crate::cli) fn placer(
     name: &str,
     set: &[String],

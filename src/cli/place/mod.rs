@@ -192,7 +192,7 @@ pub(super) fn run(args: &PlaceArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
 /// The name and content of a file.
 type NamedFile = (String, Vec<u8>);
 
-/// Files that describe a problem.
+/// The input files that describe a placement problem.
 struct Inputs {
     delays: DelayMatrix,
     traffic: NamedFile,

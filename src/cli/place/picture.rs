@@ -6,7 +6,7 @@ use super::answer::Answer;
 use crate::placement::{Loads, Problem};
 use crate::report::plot::{Topology, TopologyLink, TopologyNode, topology};
 
-/// Every link gets a label if there are at most this many links.
+/// Maximum number of links for which the picture labels every link.
 const MAX_LABELS: usize = 12;
 
 pub(super) fn svg(answer: &Answer<'_>) -> String {

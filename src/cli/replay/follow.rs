@@ -1,4 +1,5 @@
-//! Tracks the progress of a replay, and prints each switch once every node has made it.
+//! Tracks the progress of a replay, and prints each switch (change to the next step) once every
+//! node has made it.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -19,16 +20,17 @@ use crate::topology::NodeIndex;
 use crate::units::Span;
 use crate::wording::OneLine;
 
-/// Delay between a switch and the first poll about it, and between further polls.
+/// Time from a scheduled step change until the nodes are first polled about it, and between further
+/// polls.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// Time that a node may be unresponsive. A lost agent is replaced within its lease, and an
-/// interface may come back.
+/// Maximum time that a node may be unresponsive. This leaves time for a failed agent to be replaced
+/// within its lease, or for an interface to come back.
 const TIMEOUT: Duration = Duration::from_secs(20);
 /// Longest wait between checks whether another command has stopped the replay.
 const MAX_WAIT: Duration = Duration::from_secs(2);
 
 pub(super) enum Ending {
-    /// All switches were made and the last step has ended.
+    /// The replay ran to the end of its last step.
     Over,
     /// The signal with this number stopped the replay.
     Signal(u8),
@@ -36,7 +38,7 @@ pub(super) enum Ending {
     Stopped,
 }
 
-/// State of a replay so far.
+/// The observed progress of a replay on all nodes.
 pub(super) struct Follow<'a> {
     timeline: &'a Timeline,
     /// The start time of the replay, according to each node's clock.
@@ -81,7 +83,8 @@ impl<'a> Follow<'a> {
         Some(self.begun.start_ns.saturating_add(cut_short))
     }
 
-    /// Returns `true` if a switch failed, or a node was lost or inactive for a time.
+    /// Returns `true` if a step could not be applied, or a node was lost or temporarily stopped
+    /// replaying.
     pub(super) fn failed(&self) -> bool {
         let known = &self.known;
         !known.lost.is_empty()
@@ -92,8 +95,8 @@ impl<'a> Follow<'a> {
             || known.gaps.iter().any(|gaps| !gaps.is_empty())
     }
 
-    /// Prints each switch once all remaining nodes have made it. Returns after the last switch or,
-    /// if `to_the_end` is set, after the last step has ended.
+    /// Prints each step change once all remaining nodes have made it. Returns after the last change
+    /// or, if `to_the_end` is set, after the last step has ended.
     pub(super) fn run(
         &mut self,
         target: &mut Target,
@@ -163,8 +166,8 @@ impl<'a> Follow<'a> {
         Span::from_millis(testbed.now_ns().saturating_sub(self.begun.start_ns) / 1_000_000)
     }
 
-    /// Polls the remaining nodes, and records their switches from number `from` on. Returns `false`
-    /// if another command has stopped the replay.
+    /// Polls the remaining nodes, and records their step changes numbered `from` or higher. Returns
+    /// `false` if another command has stopped the replay.
     fn poll(
         &mut self,
         testbed: &mut dyn Testbed,
@@ -218,7 +221,7 @@ impl<'a> Follow<'a> {
         Ok(true)
     }
 
-    /// Replaces a node's recorded switches from number `from` on with those in `state`.
+    /// Replaces a node's recorded step changes numbered `from` or higher with those in `state`.
     fn update(&mut self, node: NodeIndex, state: ReplayState, from: u64) {
         let stamps = &mut self.known.stamps[node];
         stamps.retain(|stamp| stamp.number < from);

@@ -181,8 +181,8 @@ impl TimelineArgs {
         Ok((Source::Trace(trace, base), Pace::default()))
     }
 
-    /// Builds a trace from the delays in `base` and the `--rate-trace` files. One pass lasts as
-    /// long as the longest of them.
+    /// Builds a trace from the delays in `base` and the `--rate-trace` files. One pass through the
+    /// trace lasts as long as the longest file.
     fn rates(&self, base: &Path, members: Option<&[Member]>) -> anyhow::Result<(Source, Pace)> {
         let intended = self.base(base, members)?;
         let (trace, length) =
@@ -254,7 +254,8 @@ impl TimelineArgs {
     }
 }
 
-/// Converts the schedule of a topology file. Its last event ends the replay.
+/// Converts the schedule in a topology file into timeline steps. The schedule's last event ends the
+/// replay.
 fn from_topology_schedule(
     name: &str,
     schedule: TopologySchedule,
@@ -286,7 +287,7 @@ fn base_name(file: &str) -> String {
 }
 
 impl Loaded {
-    /// Fails if the timeline has too many switches to be sent to an agent in a single message.
+    /// Fails if the timeline has too many steps to be sent to an agent in a single message.
     pub(super) fn check_length(&self) -> anyhow::Result<()> {
         let switches = match &self.source {
             Source::Trace(trace, _) => trace.instants().len(),
@@ -299,7 +300,7 @@ impl Loaded {
         Ok(())
     }
 
-    /// Expands every matrix between regions to one between nodes, using `by_region`.
+    /// Converts every region-to-region matrix into a node-to-node matrix, using `by_region`.
     pub(super) fn expand_regions(
         mut self,
         by_region: impl Fn(Intended, &str) -> anyhow::Result<Intended>,

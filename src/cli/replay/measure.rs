@@ -34,9 +34,9 @@ use crate::units::{Delay, Span};
 
 /// Default time between two probes of a path, unless that would exceed [`MAX_PROBES`].
 const INTERVAL: Span = Span::from_millis(20);
-/// Maximum number of probes per node, limited by the size of its one-line report.
+/// Maximum number of probes per node. Each node's report must fit in a single protocol message.
 const MAX_PROBES: u64 = 400_000;
-/// Time between the first counted probe and the first switch.
+/// Time between the first counted probe and the first step of the replay.
 const LEAD_IN: Span = Span::from_millis(200);
 /// Extra time, beyond the longest round trip, to wait for packets that a busy machine delivers
 /// late.
@@ -45,9 +45,9 @@ const GRACE: Span = Span::from_millis(2_000);
 const LATE_THRESHOLD: Span = Span::from_millis(20);
 /// Maximum number of paths in the figure.
 const SHOWN_PATHS: usize = 4;
-/// Maximum number of switches in the table.
+/// Maximum number of step changes in the printed table.
 const SHOWN_SWITCHES: usize = 60;
-/// Pixels per SVG unit.
+/// PNG pixels per SVG unit.
 const PNG_SCALE: f32 = 2.0;
 
 /// Options for measuring during a replay.
@@ -76,8 +76,8 @@ pub(super) struct MeasureArgs {
     ipv6: bool,
 }
 
-/// Interval between requests to stop a measurement, which may not have started at the first
-/// request.
+/// Interval between requests to stop a measurement. The request is repeated because the measurement
+/// may not have started yet.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A measurement that runs in the background during a replay.
@@ -89,8 +89,8 @@ pub(super) struct Measurement {
 }
 
 impl MeasureArgs {
-    /// Starts probing over the connection `second`, and chooses a start time for the replay shortly
-    /// after the first probes.
+    /// Starts probing over `second`, a separate connection to the testbed, and chooses a start time
+    /// for the replay shortly after the first probes.
     pub(super) fn begin(
         &self,
         timeline: &Timeline,
@@ -183,7 +183,7 @@ impl Measurement {
     }
 }
 
-/// A measured replay, ready to be judged and written to a run folder.
+/// The measurements of a replay, ready to be evaluated and written to the output directory.
 pub(super) struct Evidence<'a> {
     pub(super) args: &'a MeasureArgs,
     pub(super) timeline: &'a Timeline,
@@ -192,7 +192,7 @@ pub(super) struct Evidence<'a> {
     pub(super) measured: &'a Measured,
     /// The delays before the replay, in row-major order.
     pub(super) before: &'a [Delay],
-    /// Faults of the delay elements during the replay.
+    /// Emulation errors that the back-ends reported during the replay.
     pub(super) faults: Faults,
     /// Number of packets that each node's delay line released late during the replay.
     pub(super) late: Vec<u64>,
@@ -203,7 +203,7 @@ pub(super) struct Evidence<'a> {
 }
 
 impl Evidence<'_> {
-    /// Prints the tables, writes the run folder, and returns the overall verdict.
+    /// Prints the result tables, writes the output directory, and returns the overall verdict.
     pub(super) fn conclude(
         &self,
         folder: &Path,
@@ -291,7 +291,8 @@ impl Evidence<'_> {
         self.measured.reports.iter().filter_map(field).max()
     }
 
-    /// Writes the run folder, with `all` samples and a plot of the `judged` ones.
+    /// Writes the output directory. It contains the samples in `all` and a plot of those in
+    /// `judged`.
     fn write(
         &self,
         folder: &Path,
@@ -341,7 +342,7 @@ impl Evidence<'_> {
         })
     }
 
-    /// Returns the start of the replay on the clock of the samples.
+    /// Returns the replay's start time in nanoseconds, on the clock that timestamps the samples.
     fn start_ns(&self) -> u64 {
         let theirs_ns = self
             .follow

@@ -310,8 +310,8 @@ impl Run<'_> {
         Ok(code)
     }
 
-    /// Clears or keeps the delays after the replay, and returns the exit code. On hosts, the delays
-    /// last only while this process keeps running, and they are cleared after a measurement.
+    /// Clears or keeps the delays after the replay, and returns the exit code. On remote hosts, the
+    /// delays last only while this process runs, and they are cleared if the replay was measured.
     fn end(
         &self,
         target: &mut Target,

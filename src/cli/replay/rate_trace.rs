@@ -1,4 +1,4 @@
-//! The option `--rate-trace`: paths that follow the packet-delivery traces of Mahimahi.
+//! The `--rate-trace` option, which makes a path's rate follow a Mahimahi packet-delivery trace.
 
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
@@ -16,7 +16,7 @@ use crate::timeline::{
 use crate::topology::{NameError, NodeName};
 use crate::units::Span;
 
-/// The time between the last switch of a pass and the first of the next.
+/// Time between the last rate change of a repeating trace and the start of its next repetition.
 const END_MARGIN: Span = Span::from_millis(100);
 
 /// A path and its trace file, written as `phone,server=up.trace`.

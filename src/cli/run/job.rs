@@ -25,11 +25,13 @@ use crate::kubernetes::parse_image;
 
 const DEFAULT_SHARDS: usize = 20;
 
-/// The shortest and the longest time between two polls. Schedulers are shared by many users.
+/// Minimum interval between polls of the job's status. It limits the load on the scheduler, which
+/// many users share.
 const MIN_POLL: Duration = Duration::from_millis(500);
 const MAX_POLL: Duration = Duration::from_secs(20);
 
-/// Maximum time that an engine may be unresponsive, for example while it restarts.
+/// Maximum time that the cluster's job scheduler may be unresponsive, for example while it
+/// restarts.
 const MAX_OUTAGE: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Args)]
@@ -149,7 +151,8 @@ fn request(args: &RunArgs, plan: &Plan) -> anyhow::Result<Request> {
     })
 }
 
-/// Checks, before anything is written, that the options match where the plan runs.
+/// Checks that the options suit the environment in which the plan runs. Called before anything is
+/// written.
 pub(super) fn check(args: &RunArgs, plan: &Plan) -> anyhow::Result<()> {
     let submitted = args
         .output
@@ -176,8 +179,8 @@ pub(super) fn check(args: &RunArgs, plan: &Plan) -> anyhow::Result<()> {
     Ok(engine.check(&request(args, plan)?)?)
 }
 
-/// Submits the pending trials or attaches to the run's job, and follows it. Returns `None` without
-/// `--on`.
+/// Submits the pending trials, or attaches to the run's existing job, and waits for it while
+/// showing progress. Returns `None` without `--on`.
 pub(super) fn run(
     args: &RunArgs,
     plan: &Plan,

@@ -146,7 +146,7 @@ impl RunArgs {
         Ok(trials)
     }
 
-    /// Returns the options that reproduce the same trials, each preceded by a space.
+    /// Returns the command-line options that reproduce the same trials, each preceded by a space.
     fn as_flags(&self, plan: &Plan) -> String {
         let settings = plan
             .settings

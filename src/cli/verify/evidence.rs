@@ -1,4 +1,4 @@
-//! The run folder of a verification: matrices, samples, plots and provenance.
+//! Writes the output directory of `longhaul verify`: matrices, samples, plots and provenance.
 
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;

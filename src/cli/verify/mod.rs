@@ -34,7 +34,7 @@ use trial::Trial;
 /// Maximum number of nodes for which every path is printed; larger labs print only the worst paths.
 const PRINT_ALL_NODES: usize = 12;
 
-/// Number of the worst paths that a larger lab prints.
+/// Number of worst paths printed for a lab with more than [`PRINT_ALL_NODES`] nodes.
 const WORST_PATHS: usize = 20;
 
 /// Apply a delay matrix, measure every path, and pass or fail it.

@@ -36,7 +36,8 @@ pub(super) struct Trial {
     pub(super) samples: Vec<Sample>,
     /// Time between two probes of a path in the final measurement.
     pub(super) interval: Span,
-    /// Duration of the measurement, if the interval had to be raised for a slow machine.
+    /// Duration of the measurement if the probe interval had to be increased for a slow machine,
+    /// and `None` otherwise.
     slowed: Option<Duration>,
     /// True if the baseline median is subtracted in `comparison`.
     subtracted: bool,
@@ -49,9 +50,9 @@ pub(super) struct Trial {
     pub(super) unproved: Vec<Unproved>,
     /// Baseline delays, measured without impairments.
     pub(super) base: Comparison,
-    /// Faults of the delay elements.
+    /// Emulation errors that the back-ends reported.
     faults: Faults,
-    /// Samples and quality of the measurement.
+    /// The raw samples, and statistics on how reliably they were taken.
     pub(super) measured: Measured,
     /// Load of the host during the measurement.
     pub(super) noise: Option<HostNoise>,
@@ -125,7 +126,7 @@ fn unique_name() -> String {
     format!("verify-{}-{:08x}", std::process::id(), now.subsec_nanos())
 }
 
-/// Without a progress bar, the expected duration is announced if it is at least this long.
+/// Minimum expected duration for which a notice is printed when there is no progress bar.
 const MIN_ANNOUNCED_DURATION: Duration = Duration::from_secs(5);
 
 /// Prints the expected duration of a long verification if standard error is not a terminal.
@@ -224,7 +225,8 @@ pub(super) fn run(
     Ok((Some(trial), interrupt))
 }
 
-/// Reads the programs of the input file. Fails on hosts, since only labs start them.
+/// Reads the `programs:` section of the input file. Fails if programs are to run on remote hosts,
+/// since only labs can start them.
 fn programs(
     args: &VerifyArgs,
     matrix: &DelayMatrix,

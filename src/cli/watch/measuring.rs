@@ -19,12 +19,13 @@ use crate::units::Span;
 
 /// Minimum and maximum time between two probes of a path.
 const PROBE_INTERVALS: (Span, Span) = (Span::from_millis(8), Span::from_millis(100));
-/// Maximum number of attempts at a round if the delays change during it.
+/// Maximum number of attempts at a measurement round. A round is repeated if the delays change
+/// during it.
 const ATTEMPTS: usize = 3;
 /// Time to wait after a failed measurement for a message that the lab has ended.
 const LAB_END_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Timing and size of the rounds.
+/// The interval, probe count and number of measurement rounds.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Pace {
     /// Time between the starts of two rounds.
@@ -50,7 +51,7 @@ impl Pace {
 pub(super) enum Event {
     Began,
     Round(Box<Round>),
-    /// All rounds are over.
+    /// The requested number of measurement rounds has completed.
     Finished,
 }
 
@@ -250,7 +251,7 @@ impl Rounds {
         Err(anyhow!("no attempt was made"))
     }
 
-    /// Waits until `due`, and then for as long as measuring is paused.
+    /// Sleeps until `due`, and then until measuring is no longer paused.
     fn wait_until(&self, due: Instant) -> anyhow::Result<()> {
         let mut paused = false;
         loop {

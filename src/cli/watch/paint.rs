@@ -17,11 +17,11 @@ use crate::units::Deviation;
 
 /// Minimum width of the list of the worst paths, in columns.
 const LIST_WIDTH: u16 = 38;
-/// Minimum width of a path name in that list.
+/// Minimum width of a path name in the list of worst paths, in columns.
 const NAME_WIDTH: u16 = 13;
-/// Width reserved for the matrix before path names get more room.
+/// Columns reserved for the matrix. Only space beyond this is used to widen the path names.
 const WIDE_MATRIX_WIDTH: u16 = 80;
-/// Minimum width of the matrix for the list to be shown beside it.
+/// Minimum columns left for the matrix if the list of worst paths is to be shown beside it.
 const MIN_MATRIX_WIDTH: u16 = 24;
 const KEYS: &str =
     "q quit  d delays  e errors  space pause  arrows/PgUp/PgDn scroll  z whole matrix";
@@ -346,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn small_lab_shows_numbers() {
+    fn small_matrix_shows_numeric_values() {
         insta::assert_snapshot!(drawn(&screen(4), (80, 14), Colour::None).0, @r#"
         lab trade · 4 nodes · round 3 of 2026-11-21T23:00:00Z, 4 s ago · waiting
         in all: 12 probes, 1 lost, 2 dropped by the back-ends, rounds outside: 1
@@ -451,7 +451,7 @@ mod tests {
     }
 
     #[test]
-    fn pause_and_quit_return_effects() {
+    fn pause_and_quit_keys_return_their_actions() {
         let mut screen = screen(2);
         assert_eq!(
             [Key::Pause, Key::Pause, Key::Quit].map(|key| screen.press(key, 5)),

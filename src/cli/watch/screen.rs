@@ -38,21 +38,22 @@ pub(super) struct Screen {
     pub(super) names: Vec<NodeName>,
     /// Quantity that the matrix shows.
     pub(super) quantity: Quantity,
-    /// The first row and column shown, when scrolling.
+    /// The matrix row and column at the top left of the view, or `None` if the whole matrix is
+    /// shown.
     pub(super) corner: Option<(usize, usize)>,
     pub(super) paused: bool,
-    /// True if a round is in progress.
+    /// True if a measurement round is in progress.
     pub(super) measuring: bool,
     pub(super) round: Option<Round>,
     pub(super) totals: Totals,
 }
 
-/// Sums over all rounds.
+/// Totals over all measurement rounds.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Totals {
     pub(super) sent: u64,
     pub(super) lost: u64,
-    /// Packets dropped by the delay elements.
+    /// Number of packets that the back-ends dropped.
     pub(super) dropped: u64,
     /// Number of rounds in which some path was outside the tolerance.
     pub(super) failed: u32,
@@ -105,7 +106,7 @@ impl Screen {
         Effect::None
     }
 
-    /// Moves the window, clamped to the matrix. The first call only zooms in on the upper left
+    /// Scrolls the viewport, clamped to the matrix. The first call only zooms in on the upper left
     /// corner.
     fn scroll(&mut self, down: isize, right: isize) {
         let last = self.names.len().saturating_sub(1);
@@ -118,8 +119,8 @@ impl Screen {
         self.corner = Some(corner);
     }
 
-    /// Records the corner at which the window was actually drawn, so that scrolling continues from
-    /// there.
+    /// Records the top-left cell at which the viewport was actually drawn, so that scrolling
+    /// continues from there.
     pub(super) fn settle(&mut self, corner: (usize, usize)) {
         self.corner = self.corner.map(|_| corner);
     }

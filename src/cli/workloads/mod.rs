@@ -117,7 +117,8 @@ impl NamespaceArgs {
         }))
     }
 
-    /// Reads the state of the cluster, and the traffic from `file` or from the chosen source.
+    /// Reads the cluster's state, and its traffic data from `file` or from the source that the
+    /// options select.
     fn observe(
         &self,
         kubectl: &Kubectl,

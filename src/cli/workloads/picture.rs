@@ -20,7 +20,8 @@ pub(super) fn format_bytes(amount: f64) -> String {
     }
 }
 
-/// Returns the rows of a peer, each with its share of the peer's traffic.
+/// Returns the diagram rows that represent a traffic endpoint, each with its fraction of the
+/// endpoint's traffic.
 fn rows_of(peer: &Peer, locations: &Locations) -> Vec<(ArcRow, f64)> {
     let mut nodes = locations.nodes(peer);
     if nodes.is_empty() {

@@ -29,11 +29,10 @@ use crate::units::Span;
 use crate::wording::shown_path;
 use crate::{formats, storage};
 
-/// The time limit of the policy without `--within`.
+/// Default time limit of the placement policy. `--within` overrides it.
 const SEARCH_TIME: Duration = Duration::from_secs(1);
 
-/// Without `--explain`, the reasons why workloads stay in place are shown only for up to this many
-/// workloads.
+/// Maximum number of unmoved workloads for which the reasons are shown without `--explain`.
 const SHOWN_STAYS: usize = 30;
 
 /// The goal of a recommendation.
@@ -63,7 +62,7 @@ pub(in crate::cli) struct Outputs<'a> {
     pub(in crate::cli) json: &'a JsonText,
 }
 
-/// A recommendation with its inputs.
+/// A placement recommendation, with the data that it is based on.
 pub(super) struct Advice {
     pub(super) snapshot: Snapshot,
     pub(super) traffic: Traffic,
@@ -201,7 +200,7 @@ impl Advice {
         )
     }
 
-    /// Prints the source, the costs and the moves.
+    /// Prints the source of the traffic data, the placement costs and the recommended moves.
     pub(super) fn print(&self, out: &mut dyn Write) -> std::io::Result<()> {
         let found = &self.recommendation;
         writeln!(

@@ -1,4 +1,5 @@
-//! The rules by which a domain proposes a migration and the others vote on it.
+//! The rules by which a domain's manager proposes a service migration and the other managers vote
+//! on it.
 
 use serde::{Deserialize, Serialize};
 
@@ -23,20 +24,19 @@ pub enum Voters {
 /// Parameters of the rules for proposing migrations and voting on them.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Rules {
-    /// Affinity gain over which the distance penalty of a proposal decays (γ for proposals).
+    /// Scale of affinity gain over which a proposal's distance penalty decays (γ for proposals).
     pub proposal_scale: f64,
-    /// Score that a proposal must exceed (θ for proposals).
+    /// Score that a migration must exceed to be proposed (θ for proposals).
     pub proposal_threshold: f64,
-    /// Normalised affinity over which a voter's burden grows (γ for votes). The burden is the cost
-    /// of a migration to that voter.
+    /// Scale of normalised affinity over which a migration's cost to a voter grows (γ for votes).
     pub vote_scale: f64,
-    /// Burden at which a voter rejects a migration (θ for votes).
+    /// Cost to a voter at which it rejects a migration (θ for votes).
     pub vote_threshold: f64,
     /// Reference affinity, used to normalise a voter's affinity with the migrating service.
     pub greatest_affinity: f64,
     /// Reference round-trip time, used to normalise the distances between domains.
     pub longest: Rtt,
-    /// Minimum number of services that a domain keeps.
+    /// Minimum number of services that must remain in a domain.
     pub least: usize,
     pub voters: Voters,
 }
@@ -78,7 +78,7 @@ pub struct Proposal {
     pub score: f64,
 }
 
-/// Returns the score of an affinity gain at a given distance.
+/// Returns a migration's score: its affinity gain minus a penalty for the distance moved.
 fn score(gain: f64, distance: Rtt, rules: &Rules) -> f64 {
     gain - distance.as_millis_f64() / (1.0 + (gain / rules.proposal_scale).exp())
 }
@@ -159,7 +159,7 @@ fn burden(interest: f64, farther: f64, rules: &Rules) -> f64 {
 mod tests {
     use super::*;
 
-    /// Golden values: the gains and distances of the published example.
+    /// Compares the scores with the published values for the same gains and distances.
     #[test]
     fn scores_match_published_example() {
         for (gain, ms, expected) in [
@@ -174,9 +174,10 @@ mod tests {
         }
     }
 
-    /// Golden values for votes. With the default rules, none of them is a rejection.
+    /// Compares the costs to voters with the published values. With the default rules, none is high
+    /// enough for a rejection.
     #[test]
-    fn burdens_match_published_example() {
+    fn voter_costs_match_published_example() {
         let rules = Rules::default();
         let keen = Rules {
             vote_scale: 0.1,

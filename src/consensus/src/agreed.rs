@@ -1,7 +1,7 @@
 //! [`Agreed`]: the result of all committed migrations, keyed by service name.
 //!
-//! It is independent of a manager's application, so managers agree on it even if their applications
-//! differ.
+//! It does not depend on a manager's application description, so managers agree on it even if their
+//! descriptions differ.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use crate::{DomainIndex, Domains, Moved, ServiceIndex};
 /// The original and the current domain of a migrated service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Placed {
-    /// The domain that the application declared before the first migration.
+    /// The service's declared domain before its first migration.
     first: String,
     now: String,
 }
@@ -27,12 +27,13 @@ pub(crate) struct Agreed(BTreeMap<String, Placed>);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Fit {
     At(ServiceIndex, DomainIndex),
-    /// The service is unknown or its domain has no manager. Holds the warning.
+    /// The service is unknown or its domain has no manager. Contains a warning message.
     Not(String),
 }
 
 impl Agreed {
-    /// Parses a snapshot. A snapshot without executed migrations has no ledger.
+    /// Parses a Raft snapshot into the service locations and the execution state of migrations. The
+    /// latter is empty if the snapshot omits it.
     pub(crate) fn read(data: &[u8]) -> Option<(Self, Ledger)> {
         let alone = serde_json::from_slice(data).map(|agreed| (agreed, Ledger::default()));
         alone.or_else(|_| serde_json::from_slice(data)).ok()

@@ -43,7 +43,7 @@ pub(crate) enum Packet {
     Pong(u64),
     Gossip(Vec<u8>),
     Part(Part),
-    /// The leader of a term orders a manager to run a step of the migration in progress.
+    /// An order from the Raft leader to run one step of the migration in progress.
     Order {
         id: u64,
         stage: Stage,
@@ -59,7 +59,7 @@ pub(crate) enum Packet {
 /// Part of a snapshot that is too long for one datagram.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Part {
-    /// The enclosing packet, with the snapshot's data removed.
+    /// The Raft packet that carries the snapshot, with the snapshot's data removed.
     packet: RaftPacket,
     number: u32,
     count: u32,
@@ -186,8 +186,8 @@ fn named(packet: Numbered, domains: &Domains) -> Packet {
     }
 }
 
-/// Applies `change` to the data of each entry. Empty entries, such as a leader's first, are
-/// skipped.
+/// Applies `change` to the data of each log entry in `packet`. Empty entries, such as the one a new
+/// leader appends, are skipped.
 fn with_data(mut packet: RaftPacket, change: impl Fn(&[u8]) -> Vec<u8>) -> RaftPacket {
     for entry in packet
         .entries
@@ -222,7 +222,7 @@ pub(crate) struct Parts {
 }
 
 impl Parts {
-    /// Adds a part and returns the packet once it is complete.
+    /// Adds a snapshot part, and returns the reassembled packet once all parts have arrived.
     pub(crate) fn add(&mut self, part: Part) -> Option<RaftPacket> {
         let mut packet = part.packet;
         let is_valid = packet.is_snapshot() && part.number < part.count && part.count <= MAX_PARTS;
@@ -325,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn snapshot_parts_survive_loss() {
+    fn snapshot_is_reassembled_despite_packet_loss() {
         let domains = domains();
         let data: Vec<u8> = (0..50_000_u32)
             .map(|number| number.to_le_bytes()[0])

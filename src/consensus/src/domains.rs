@@ -16,7 +16,7 @@ const VERSION: &str = "longhaul/v1";
 /// Maximum number of services in a file.
 const MAX_SERVICES: usize = 10_000;
 
-/// Maximum length of a name. A packet holds three names.
+/// Maximum length of a service or domain name in bytes. Three names must fit in one packet.
 const MAX_NAME_BYTES: usize = 1_000;
 
 /// Index of a domain.
@@ -43,7 +43,7 @@ pub struct Domains {
 pub struct Homes {
     /// The domain of each service.
     pub real: Vec<DomainIndex>,
-    /// For each service, the domains in which it believes its linked services to be.
+    /// For each service, the domain in which it believes each of its peers runs.
     pub believed: Vec<Vec<DomainIndex>>,
 }
 
@@ -83,7 +83,7 @@ struct ServiceDocument {
     fixed: bool,
 }
 
-/// Affinity of two services.
+/// An entry in a domains file that gives the affinity between two services.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct AffinityDocument {
@@ -282,7 +282,7 @@ beliefs: [{by: [a], of: c, domain: x}]
     }
 
     #[test]
-    fn migration_updates_all_beliefs() {
+    fn migration_tells_all_peers_the_new_domain() {
         let domains = parse(TEXT).unwrap();
         assert_eq!(domains.fixed, [false, true, false]);
         assert_eq!(domains.cut(&domains.homes), 5);

@@ -9,9 +9,9 @@ use crate::{Domains, Migration};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct EventRecord {
-    /// Nanoseconds of the machine's monotonic clock.
+    /// Time of the event, in nanoseconds on the machine's monotonic clock.
     pub at_ns: u64,
-    /// Domain of the manager.
+    /// Domain of the manager that logged the event.
     pub manager: String,
     #[serde(flatten)]
     pub happened: Happened,
@@ -29,7 +29,7 @@ pub enum Happened {
     Leader { leader: Option<String>, term: u64 },
     /// The manager proposed a migration and requested votes.
     Proposed(Moved),
-    /// A manager has voted.
+    /// The manager of domain `by` voted for or against the proposed migration.
     Voted { by: String, yes: bool },
     /// The migration was rejected, or too few managers voted in time.
     Rejected(Moved),
@@ -63,12 +63,12 @@ impl Moved {
         }
     }
 
-    /// Parses the data of a log entry.
+    /// Parses a migration from the data of a Raft log entry.
     pub(crate) fn read(data: &[u8]) -> Option<Self> {
         serde_json::from_slice(data).ok()
     }
 
-    /// Serializes the migration as the data of a log entry.
+    /// Serializes the migration as the data of a Raft log entry.
     pub(crate) fn write(&self) -> Vec<u8> {
         // Serializing three strings cannot fail.
         serde_json::to_vec(self).unwrap_or_default()

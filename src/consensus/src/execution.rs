@@ -66,8 +66,8 @@ impl Stage {
         matches!(self, Self::Start | Self::Stop | Self::Check).then_some(Self::Restart)
     }
 
-    /// Returns the stage that follows a timeout. Returns `None` for `Restart`: the target may have
-    /// the last instance, so the rollback must wait.
+    /// Returns the stage that follows a timeout. Returns `None` for `Restart`: the target domain
+    /// may run the service's only instance, so the rollback must wait.
     pub(crate) fn after_timeout(self) -> Option<Self> {
         self.after_failure()
             .or((self == Self::Withdraw).then_some(Self::Undone))
@@ -77,7 +77,7 @@ impl Stage {
 /// A migration at one of its stages.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Step {
-    /// The index of the log entry that opened the migration.
+    /// The migration's ID: the index of the Raft log entry that started it.
     pub id: u64,
     pub stage: Stage,
     #[serde(flatten)]
@@ -93,8 +93,8 @@ impl Step {
         }
     }
 
-    /// Returns the source and target domain of this step. A rollback swaps them, so `start` always
-    /// runs in the second and `stop` in the first.
+    /// Returns the source and target domain of this step. A rollback swaps them, so the service is
+    /// always stopped in the first and started in the second.
     pub fn direction(&self) -> (&str, &str) {
         match self.stage {
             Stage::Restart | Stage::Withdraw => (&self.moved.to, &self.moved.from),
@@ -113,7 +113,7 @@ impl Step {
     }
 }
 
-/// The content of a log entry.
+/// The content of a Raft log entry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum Entry {

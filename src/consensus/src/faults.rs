@@ -8,7 +8,7 @@ use crate::raft::{Consensus, LogEntry, Member, RaftPacket, Record, Said};
 use longhaul_core::units::{Moment, Span};
 use longhaul_sim::{Queue, Streams, unit_interval};
 
-/// Faults occur until `FAULTS_END`. All members must have converged by `END`.
+/// Virtual time at which fault injection stops. All members must have converged by `END`.
 const FAULTS_END: Moment = Moment::from_millis(20_000);
 const END: Moment = Moment::from_millis(35_000);
 
@@ -22,7 +22,7 @@ enum InjectedBug {
     ForgottenVote,
     /// A restarted member has lost the end of its log.
     ShortLog,
-    /// A snapshot also discards the entries after it.
+    /// Taking a snapshot wrongly discards the log entries that follow it.
     GreedySnapshot,
 }
 
@@ -36,14 +36,14 @@ enum Event {
     Propose,
     /// Starts or stops dropping all packets from one member to another.
     Cut(usize, usize, bool),
-    /// Starts or ends a period with a full disk.
+    /// Sets whether the given member's disk is full.
     Full(usize, bool),
 }
 
 #[derive(Default)]
 struct Peer {
     consensus: Option<Consensus>,
-    /// Number of crashes so far. Events of earlier incarnations are ignored.
+    /// Number of times the member has crashed. Events scheduled before its last crash are ignored.
     incarnation: u64,
     disk: Vec<Record>,
     is_full: bool,
@@ -63,9 +63,9 @@ struct World {
     faults_end: Moment,
     /// Number of committed entries between snapshots.
     snapshots: u64,
-    /// Number of snapshots that members installed from others.
+    /// Number of snapshots that members received from other members and installed.
     restored: usize,
-    /// Drops the next matching packet to this member.
+    /// If set, the next packet to this member that matches the filter is dropped.
     lost: Option<(Member, PacketFilter)>,
     queue: Queue<Event>,
     rng: ChaCha8Rng,
@@ -443,7 +443,7 @@ fn members_agree_under_faults() {
     assert!(restored > 0);
 }
 
-/// After a loss, the leader probes with empty appends, which followers must not drop.
+/// After a packet loss, the leader probes with empty appends, which followers must not drop.
 #[test]
 fn lost_packet_is_recovered_quickly() {
     let filters: [(&str, PacketFilter); 3] = [
@@ -495,6 +495,6 @@ fn injected_bugs_are_detected() {
 }
 
 #[test]
-fn schedules_are_deterministic() {
+fn fault_schedules_are_deterministic() {
     assert_eq!(run(7, 5, InjectedBug::None), run(7, 5, InjectedBug::None));
 }

@@ -33,7 +33,7 @@ pub(crate) fn program(name: &str) -> PathBuf {
 /// read-locked while a cluster starts, and write-locked while delays are measured.
 static QUIET: RwLock<()> = RwLock::new(());
 
-/// Maximum number of verification attempts on a busy machine.
+/// Maximum number of times to run `longhaul verify` if the machine is too busy for a verdict.
 const MAX_VERIFY_ATTEMPTS: usize = 5;
 
 /// A running cluster. Dropping it removes everything that belongs to it.
@@ -94,7 +94,8 @@ fn finish(command: &mut Command) -> Finished {
 /// The reason why a test cannot start its cluster and is skipped.
 struct SkipReason(String);
 
-/// Returns the folder with the Kubernetes binaries of `release`, or of the latest release.
+/// Returns the directory with the Kubernetes binaries of `release`, or of the latest release if it
+/// is `None`.
 fn programs(release: Option<&str>) -> Result<PathBuf, SkipReason> {
     let fetched = finish(Command::new(root().join("tests/kubernetes/programs")).args(release));
     if fetched.is_success() {
@@ -198,7 +199,7 @@ impl Cluster {
         self.try_kubectl(&command).stdout
     }
 
-    /// Returns a field of a condition of a node's `NodeDelays` object.
+    /// Returns `field` of the status condition `kind` in a node's `NodeDelays` object.
     pub(crate) fn condition(&self, node: &str, kind: &str, field: &str) -> String {
         let path = format!(".status.conditions[?(@.type==\"{kind}\")].{field}");
         self.field(&format!("nodedelays {node}"), &path)
@@ -221,7 +222,8 @@ impl Cluster {
         folder.strip_prefix("kubernetes-").unwrap().to_owned()
     }
 
-    /// Installs a set of manifests for this release and returns their text.
+    /// Installs the named manifest set for the cluster's Kubernetes release, and returns the
+    /// manifests.
     pub(crate) fn install(&self, set: &str) -> String {
         let release = self.release();
         let manifests = self
@@ -359,7 +361,7 @@ impl Cluster {
         succeed(Command::new(self.state.join("restart")).arg(number.to_string()));
     }
 
-    /// Waits for the pods of the testbed.
+    /// Waits for the testbed's agent pods on `nodes` nodes.
     pub(crate) fn wait_for_testbed(&self, nodes: usize) {
         self.eventually("every node has a pod of the testbed", || {
             let set = "daemonset longhaul-testbed --namespace=longhaul-testbed";

@@ -1,4 +1,4 @@
-//! Runs the shared testbed contract against the nodes and the pods of a cluster.
+//! Runs the contract tests that every testbed must pass against a cluster's nodes and pods.
 
 use std::fs::File;
 use std::path::PathBuf;
@@ -106,7 +106,7 @@ pub(crate) fn toolbox(name: &str, node: usize, region: &str) -> Value {
 }
 
 impl Cluster {
-    /// Runs an applet of busybox in a [`toolbox`], and returns its output.
+    /// Runs a busybox command in a [`toolbox`] pod, and returns its output.
     pub(crate) fn kubectl_in(&self, pod: &str, command: &str) -> String {
         let finished = self.try_kubectl(&format!("exec {pod} -- busybox {command}"));
         finished.stdout + &finished.stderr

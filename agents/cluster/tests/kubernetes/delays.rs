@@ -158,7 +158,7 @@ fn path(number: usize) -> Value {
     json!({"to": format!("x{number}"), "selectors": ["10.77.0.12"], "delay": format!("{number}ms")})
 }
 
-/// Returns a list containing a single path, whose `field` is set to `value`.
+/// Returns a JSON list with one delayed path, whose `field` is set to `value`.
 fn changed(field: &str, value: Value) -> Value {
     let mut path = path(1);
     path[field] = value;
@@ -212,7 +212,7 @@ fn invalid_objects_are_reported(cluster: &Cluster) {
     }
 }
 
-/// Checks that no device, qdisc or CRD of longhaul remains.
+/// Checks that none of longhaul's devices, qdiscs or CRDs remain.
 fn nothing_is_left(cluster: &Cluster) {
     for node in ["n1", "n2", "n3"] {
         cluster.within(40, "no device is left", || {

@@ -14,11 +14,11 @@ use serde_json::{Value, json};
 use crate::cluster::{Cluster, start};
 
 const AGENTS: usize = 1_000;
-/// Number of peers of an agent in one measurement.
+/// Number of peers that each agent probes in one measurement.
 const PEERS: usize = 64;
-/// Expected size of an object in bytes, within a factor of two.
+/// Expected size of a `NodeLatencies` object in bytes, within a factor of two.
 const OBJECT_BYTES: usize = 10_000;
-/// Metric label of requests about `NodeLatencies` objects.
+/// The label that selects `NodeLatencies` requests in the API server's metrics.
 const RESOURCE: &str = "resource=\"nodelatencies\"";
 
 #[test]
@@ -98,7 +98,7 @@ async fn client(state: &Path, user: Option<&str>) -> Client {
     Client::try_from(config).unwrap()
 }
 
-/// Creates nodes and addresses, and runs an agent for each.
+/// Creates simulated nodes with their addresses, and runs an agent for each node.
 async fn simulate(state: &Path, version: &str) {
     let names: Vec<String> = (0..AGENTS)
         .map(|number| format!("ip-10-1-{}-{}.example.internal", number / 250, number % 250))

@@ -52,7 +52,7 @@ fn every_path_is_measured(cluster: &Cluster) {
     watched.printed("3 nodes, 6 paths");
 }
 
-/// Returns the file `KEY.csv` of the published `ConfigMap`.
+/// Returns the entry `<key>.csv` of the `ConfigMap` in which the latencies are published.
 fn published(cluster: &Cluster, key: &str) -> String {
     let path = format!(".data.{key}\\.csv");
     cluster.field("configmap longhaul-matrix --namespace=longhaul", &path)

@@ -36,7 +36,7 @@ fn pods_are_delayed(cluster: &Cluster) {
 }
 
 #[test]
-fn delays_reach_overlay_pods() {
+fn delays_apply_to_pods_on_overlay_network() {
     let Some(cluster) = with_measuring_pods("vxlan") else {
         return;
     };

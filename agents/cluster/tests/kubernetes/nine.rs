@@ -18,7 +18,7 @@ const NODES: usize = 9;
 const ROUNDS: usize = 12;
 
 #[test]
-fn delays_verify_and_clear_when_agents_exit() {
+fn delays_pass_verification_and_are_cleared_on_agent_exit() {
     let Some(cluster) = start(NODES, "routes", &[]) else {
         return;
     };
@@ -130,7 +130,7 @@ fn next(node: usize) -> usize {
     node % NODES + 1
 }
 
-/// Creates objects that delay the packets from each node to the next, forming a ring.
+/// Creates `NodeDelays` objects that delay the packets from each node to the next, forming a ring.
 fn declare_ring(cluster: &Cluster) {
     cluster.apply(list((1..=NODES).map(|node| {
         let next = next(node);
@@ -170,7 +170,8 @@ fn matrix_follows_joining_and_leaving_nodes() {
     cluster.eventually("four nodes are measured", || is_measured(&cluster, 4));
 }
 
-/// Returns `true` if exactly the first `nodes` nodes are measured and have an object.
+/// Returns `true` if exactly the first `nodes` nodes are measured and have a `NodeLatencies`
+/// object.
 fn is_measured(cluster: &Cluster, nodes: usize) -> bool {
     let names: Vec<String> = (1..=nodes).map(|node| format!("n{node}")).collect();
     let (code, found) = cluster.latencies();

@@ -74,7 +74,7 @@ fn on_pods(cluster: &Cluster, command: &str, matrix: &Path) -> crate::cluster::F
     cluster.longhaul(&format!("{command} {matrix} {options}"))
 }
 
-/// Starts a `longhaul apply` that holds the delays until it is killed.
+/// Spawns `longhaul apply`, which keeps the delays in place until it is killed.
 fn spawn_apply(cluster: &Cluster, matrix: &Path) -> Child {
     let mut longhaul = Command::new(program("longhaul"));
     longhaul
@@ -87,7 +87,7 @@ fn spawn_apply(cluster: &Cluster, matrix: &Path) -> Child {
 }
 
 #[test]
-fn pod_delays_follow_regions() {
+fn pods_are_delayed_according_to_their_region() {
     let Some(cluster) = with_pods() else {
         return;
     };
@@ -146,7 +146,7 @@ fn held_delays_end_with_their_command(cluster: &Cluster, regions: &Path) {
     cluster.within(30, "its end ends the delays", || !is_delayed(cluster));
 }
 
-/// Builds a pod that waits for its delays and then immediately pings `to`.
+/// Builds a pod that waits until its delays are applied and then immediately pings `to`.
 fn pinging(name: &str, node: usize, region: &str, to: &str) -> Value {
     let mut pod = pod(name, node, Some(region));
     let image = format!("longhaul:{}", env!("CARGO_PKG_VERSION"));

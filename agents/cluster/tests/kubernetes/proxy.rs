@@ -119,7 +119,7 @@ fn requests(cluster: &Cluster, format: &str, url: &str, count: usize) -> String 
         .stdout
 }
 
-/// Sends `count` requests and counts the responses by pod.
+/// Sends `count` requests and returns how many of them each pod answered.
 fn answers(cluster: &Cluster, url: &str, count: usize) -> BTreeMap<String, usize> {
     let format = "%{http_code},%header{x-longhaul-instance}\\n";
     let output = requests(cluster, format, url, count);

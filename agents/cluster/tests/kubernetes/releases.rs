@@ -49,7 +49,7 @@ fn supported_releases_accept_manifests() {
 }
 
 #[test]
-fn kustomize_matches_manifests_command() {
+fn kustomize_output_equals_generated_manifests() {
     let Some(cluster) = start_release(Some("1.34"), 0, "routes", &[]) else {
         return;
     };

@@ -1,4 +1,5 @@
-//! Tests of socket-based traffic, recommendations and the controller, on real Deployments.
+//! Tests of traffic measurement from socket statistics, placement recommendations and the
+//! rescheduling controller, on real Deployments.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -205,7 +206,7 @@ fn placement_survives_a_rollout(cluster: &Cluster) {
 }
 
 #[test]
-fn controller_observes_moves_and_rolls_back() {
+fn controller_observes_then_moves_then_rolls_back() {
     let sets = [
         "traffic",
         "testbed",

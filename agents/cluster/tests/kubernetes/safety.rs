@@ -1,4 +1,5 @@
-//! Tests that delays end safely when the API server is down or cut off, or their CRD is deleted.
+//! Tests that delays are removed safely when the API server is down or unreachable, or when their
+//! CRD is deleted.
 
 use std::time::{Duration, SystemTime};
 
@@ -25,7 +26,8 @@ fn delays_are_removed_after_cluster_failures() {
     deleted_kinds_end_delays(&cluster);
 }
 
-/// Relaxes the schema, as in an earlier release, so that the API server accepts an invalid object.
+/// Checks that an invalid object causes the delays to be removed. The schema is relaxed, as in an
+/// earlier release, so that the API server accepts the object.
 fn invalid_objects_end_delays(cluster: &Cluster) {
     let path = "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/paths/items/properties/delay/pattern";
     let lenient = json!([{"op": "remove", "path": path}]);

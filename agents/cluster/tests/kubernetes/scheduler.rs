@@ -1,5 +1,5 @@
-//! Tests that a second kube-scheduler places pods near their group, with eighty simulated nodes in
-//! four regions.
+//! Tests that a second kube-scheduler places each pod near the other pods of its group, using
+//! eighty simulated nodes in four regions.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -41,7 +41,7 @@ fn delay(from: usize, to: usize) -> f64 {
 }
 
 #[test]
-fn pods_follow_argmax_policy() {
+fn pods_are_scheduled_near_their_group() {
     let Some(cluster) = start(
         1,
         "routes",
@@ -172,7 +172,7 @@ fn groups_fill_nearest_nodes(cluster: &Cluster) {
     );
 }
 
-/// Checks that scheduling continues while the extender is stopped, in which state it accepts
+/// Checks that scheduling continues while the scheduler extender is suspended, so that it accepts
 /// connections but does not answer.
 fn late_answers_are_ignored(cluster: &Cluster) {
     let extender = in_a_container(cluster, "--mode=decide");

@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 use crate::cluster::Cluster;
 use crate::contract::toolbox;
 
-/// Runs all checks. Requires the toolbox pods `eu-0` on n1, `us-0` on n2 and `eu-1` on n3, and the
-/// matrix of the testbed contract.
+/// Runs all checks in this module. Requires the busybox pods `eu-0` on n1, `us-0` on n2 and `eu-1`
+/// on n3, and the matrix that the contract tests use.
 pub(crate) fn check(cluster: &Cluster, matrix: &Path) {
     let apply = format!("apply {} --for 1h --pods app=geth", matrix.display());
     cluster.longhaul(&apply).succeeded();

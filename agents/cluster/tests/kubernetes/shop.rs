@@ -15,7 +15,8 @@ use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, Finished, list, start};
 
-/// The Deployments with their cluster IPs, as the cluster has no DNS.
+/// The name and fixed cluster IP of each service. The IPs are needed because the cluster has no
+/// DNS.
 pub(crate) const SERVICES: [(&str, &str); 3] = [
     ("front", "10.96.0.11"),
     ("cart", "10.96.0.12"),
@@ -28,7 +29,7 @@ pub(crate) const PORT: u16 = 8080;
 pub(crate) enum OnFirstNode {
     Normal,
     NeverReady,
-    /// Every response takes 200 ms longer.
+    /// Every response is delayed by 200 ms.
     Slow,
 }
 
@@ -67,7 +68,7 @@ fn configuration(next: Option<&str>, behaviour: OnFirstNode) -> String {
     )
 }
 
-/// Returns the nginx configuration of the service with this index, for each node.
+/// Builds the `ConfigMap` with the per-node nginx configuration of the service at `index`.
 pub(crate) fn config_map(index: usize, on_first_node: OnFirstNode) -> Value {
     let next = SERVICES.get(index + 1).map(|(_, address)| *address);
     let normal = configuration(next, OnFirstNode::Normal);

@@ -1,4 +1,4 @@
-//! Plans that compare placement policies on a user's manifests.
+//! Tests of plans that compare placement policies on a user's Kubernetes manifests.
 
 use std::fs;
 

@@ -1,4 +1,5 @@
-//! Domain managers move Deployments between the zones of one cluster.
+//! Tests that domain managers (`longhaul-manager`) move Deployments between the zones of one
+//! cluster.
 
 use std::fs;
 use std::path::Path;

@@ -1,6 +1,6 @@
-//! Kills the front, keeper, worker and guardian, alone and in pairs, a hundred times at random
-//! points of a sequence of applies. No longhaul state may outlive the lease, and delays that are
-//! still wanted must be restored.
+//! Kills the agent's four processes (front, keeper, worker and guardian), alone and in pairs, a
+//! hundred times at random points in a sequence of apply requests. No longhaul state may outlive
+//! the lease, and delays that are still wanted must be restored.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -15,10 +15,10 @@ use super::session::{Session, lease, row, send, slow};
 const ROUNDS: u64 = 100;
 const HOSTS: u64 = 4;
 
-/// Seed of the kill times. `LONGHAUL_CRASH_SEED` overrides it.
+/// Seed for the random times at which processes are killed. `LONGHAUL_CRASH_SEED` overrides it.
 const SEED: u64 = 20_261_122;
 
-/// Processes to kill: each alone, and every pair.
+/// The sets of agent processes to kill, by index: each process alone, and every pair.
 const VICTIMS: [&[usize]; 10] = [
     &[0],
     &[1],
@@ -64,8 +64,9 @@ fn random_kills_leave_consistent_state() {
     println!("the longest time until nothing was left: {longest:?}");
 }
 
-/// Runs a quarter of the rounds on a separate host. Hosts differ in whether they use a user
-/// namespace and whether the interface has foreign qdiscs. Returns the longest clean-up time.
+/// Runs a quarter of the kill rounds on a separate test host. Hosts differ in whether they use a
+/// user namespace and whether the interface has third-party qdiscs. Returns the longest clean-up
+/// time.
 fn run_host(host: u64, seed: u64) -> Duration {
     let unprivileged = host.is_multiple_of(2);
     let node = if host < HOSTS / 2 {
@@ -86,7 +87,7 @@ fn run_host(host: u64, seed: u64) -> Duration {
     longest
 }
 
-/// Runs one round and returns the time from the kill until no longhaul process is left.
+/// Kills `victims` once, and returns the time until no longhaul process is left.
 fn run_round(node: &Node, victims: &[usize], rng: &mut Rng, what: &str) -> Duration {
     let mut session = Session::start(node, lease(2000));
     let ready = session.ask(&json!("ready"));

@@ -87,8 +87,8 @@ fn shutdown_kills_hung_worker() {
     node.assert_clear();
 }
 
-/// Simulates a service manager that signals the whole group, or an administrator who signals by
-/// name.
+/// Simulates a service manager that signals the whole process group, or an administrator who
+/// signals processes by name.
 #[test]
 fn signalling_all_processes_cleans_up() {
     let node = Node::with_foreign_state(false);

@@ -75,7 +75,7 @@ fn recreated_interface_regains_delays() {
 }
 
 #[test]
-fn renamed_interface_is_cleaned() {
+fn delays_are_removed_from_renamed_interface() {
     let node = Node::new(true);
     let session = Session::delaying(&node, lease(10000), 2);
     node.run("ip link set eth0 down && ip link set eth0 name wan0 && ip link set wan0 up");
@@ -90,7 +90,7 @@ fn renamed_interface_is_cleaned() {
     assert_eq!(session.end().0, Some(0));
 }
 
-/// Manual clean-up by an administrator must not make packets vanish.
+/// If an administrator deletes longhaul's device by hand, packets must not be silently dropped.
 #[test]
 fn deleted_device_is_restored() {
     let node = Node::new(true);

@@ -1,4 +1,5 @@
-//! Tests of leases, detached delays, and sharing an interface between sessions.
+//! Tests of leases, detached delays (which outlive their session), and sharing an interface between
+//! sessions.
 
 use std::time::{Duration, Instant};
 

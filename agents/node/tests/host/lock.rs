@@ -1,4 +1,5 @@
-//! Tests of the node's lock, which one session at a time holds until it releases it or ends.
+//! Tests of the lock that gives one session the exclusive right to change a node, until the session
+//! releases it or ends.
 
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
@@ -53,7 +54,7 @@ fn lock_blocks_changes_until_released() {
 }
 
 #[test]
-fn lock_ends_with_its_session() {
+fn lock_is_released_when_session_ends() {
     let node = Node::new(true);
     let mut other = Session::start(&node, lease(10000));
     let mut ended = Session::start(&node, lease(10000));

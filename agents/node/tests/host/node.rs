@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use longhaul_harness::{Holder, namespaces, programs};
 
-/// The interface that faces the other node.
+/// The test host's interface to its peer.
 pub(crate) const INTERFACE: &str = "eth0";
 
 /// Names of the longhaul processes that a host may run.
@@ -47,8 +47,8 @@ impl Node {
         node
     }
 
-    /// Creates a host with foreign traffic control state: a root qdisc with a class and a filter,
-    /// and clsact filters.
+    /// Creates a host with traffic control state that longhaul does not own: a root qdisc with a
+    /// class and a filter, and clsact filters.
     pub(crate) fn with_foreign_state(unprivileged: bool) -> Self {
         let mut node = Self::new(unprivileged);
         node.run("tc qdisc add dev eth0 root handle 1: htb default 0");
@@ -155,7 +155,7 @@ impl Node {
     }
 }
 
-/// Builds a command that runs `args` in the namespaces of `holder`.
+/// Builds a command that runs `args` in the namespaces of the process `holder`.
 fn enter(holder: &Holder, unprivileged: bool, args: &[&str]) -> Command {
     let mut command = programs::command("nsenter");
     command.args(["--target", &holder.id().to_string(), "--net"]);
@@ -166,7 +166,7 @@ fn enter(holder: &Holder, unprivileged: bool, args: &[&str]) -> Command {
     command
 }
 
-/// Removes the one counter that tc prints among an HTB's options.
+/// Removes the counter that tc prints among the options of an HTB qdisc.
 fn without_counter(shown: &str) -> String {
     shown
         .split("\"direct_packets_stat\":")

@@ -1,4 +1,5 @@
-//! Tests that `panic` removes all longhaul state, whatever condition it is in.
+//! Tests that `longhaul-agent panic` removes all longhaul state, even if it is incomplete or its
+//! processes hang.
 
 use nix::sys::signal::Signal;
 use serde_json::json;

@@ -1,4 +1,5 @@
-//! Tests that a new worker resumes a replay at the current time after the previous one was lost.
+//! Tests that when the agent's worker process dies, its replacement resumes the replay at the
+//! current time.
 
 use std::time::{Duration, SystemTime};
 
@@ -8,7 +9,8 @@ use serde_json::{Value, json};
 use super::node::{Node, eventually};
 use super::session::{Session, lease, send};
 
-/// The two delays of the steps in milliseconds, far enough apart to be distinct on a busy machine.
+/// The shorter of the two delays that the replays switch between, in milliseconds. The two are far
+/// enough apart to be distinguishable on a busy machine.
 const NEAR: u64 = 40;
 const FAR: u64 = 500;
 
@@ -52,7 +54,7 @@ fn state(session: &mut Session) -> Value {
     session.ask(&json!({ "switches": { "from": 0 } }))["switched"].clone()
 }
 
-/// Waits until a ping shows `delay_ms` rather than the test's other delay.
+/// Waits until a ping measures `delay_ms` rather than the other of the two test delays.
 fn wait_for_delay(node: &Node, session: &mut Session, delay_ms: u64) {
     eventually(&format!("packets are delayed by {delay_ms} ms"), || {
         // This also renews the session's lease.

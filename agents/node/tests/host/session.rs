@@ -11,10 +11,10 @@ use serde_json::{Value, json};
 
 use super::node::Node;
 
-/// Timeout for an answer, far longer than any should take.
+/// Timeout for a response from the agent. It is far longer than any response should take.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A running front process and the lines that it has written.
+/// A running `longhaul-agent session` process and its output lines.
 pub(crate) struct Session {
     front: Child,
     input: Option<ChildStdin>,
@@ -70,7 +70,7 @@ impl Session {
     }
 
     /// Sends a request and returns its ID. Write errors are ignored, because missing responses
-    /// already reveal that the front process has died.
+    /// already reveal that the session process has died.
     pub(crate) fn send(&mut self, request: &Value) -> u64 {
         self.next_id += 1;
         let line = json!({ "id": self.next_id, "request": request });
@@ -82,7 +82,7 @@ impl Session {
         let _ = writeln!(self.input.as_mut().unwrap(), "{line}");
     }
 
-    /// Returns the next line from the front, or `None` once it has closed its output.
+    /// Returns the session's next output line, or `None` once its output is closed.
     pub(crate) fn next(&self) -> Option<Value> {
         match self.answers.recv_timeout(TIMEOUT) {
             Ok(line) => Some(serde_json::from_str(&line).unwrap()),
@@ -138,8 +138,8 @@ impl Session {
     }
 }
 
-/// Returns a lease of `milliseconds`, stretched under User-Mode Linux so that slow processes do not
-/// look dead.
+/// Returns a lease of `milliseconds`, lengthened under User-Mode Linux so that slow processes are
+/// not mistaken for dead ones.
 pub(crate) fn lease(milliseconds: u64) -> Duration {
     Duration::from_millis(milliseconds) * if slow() { 8 } else { 1 }
 }

@@ -1,4 +1,5 @@
-//! Tests of compatibility with the first release's commands, and of replacing a running keeper.
+//! Tests of compatibility with clients from the first release, and of replacing a running keeper
+//! (the agent's daemon).
 
 use std::time::Duration;
 

@@ -1,8 +1,8 @@
-//! Decides whether to keep this machine's CPUs awake.
+//! Decides whether to keep this machine's CPUs from idling.
 
 use std::path::Path;
 
-/// The environment variable that overrides the default: `yes` or `no`.
+/// The environment variable that overrides whether CPUs are kept awake: `yes` or `no`.
 pub const VARIABLE: &str = "LONGHAUL_KEEP_AWAKE";
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn detects_quota_of_any_ancestor() {
+    fn detects_cpu_quota_of_any_ancestor_cgroup() {
         for (groups, file, text, expected) in [
             (
                 "0::/a/b\n",

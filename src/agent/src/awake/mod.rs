@@ -40,7 +40,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum When {
     Always,
-    /// While packets pass through any interface of the network namespace.
+    /// Keep the CPUs awake only while packets pass through an interface of the network namespace.
     Busy,
 }
 
@@ -119,8 +119,8 @@ fn run_beside(lock: &UnixListener, keeper: &Process) -> io::Result<()> {
     })
 }
 
-/// Activates the spinners while packets pass through an interface, until `lifeline` becomes
-/// readable. Interface index 0 means all interfaces.
+/// Keeps the spinning threads active while packets pass through an interface. Returns when
+/// `lifeline` becomes readable. Interface index 0 means all interfaces.
 fn follow_packets(
     spinners: &Spinners,
     lifeline: BorrowedFd<'_>,

@@ -1,8 +1,8 @@
 //! Threads that keep CPUs from idling, and yield to any other work.
 //!
-//! `SCHED_IDLE` ranks a thread only within its scheduling group. Against other sessions and cgroups
-//! it would get a full share. So the process also lowers the weight of its session, and a thread
-//! sleeps when it finds that others need its CPU.
+//! `SCHED_IDLE` lowers a thread's priority only within its scheduling group. Against other sessions
+//! and cgroups, the thread would still get a full CPU share. So the process also lowers its
+//! autogroup's weight, and each thread sleeps when it finds that others need its CPU.
 #![allow(unsafe_code)] // `sched_setscheduler` has no safe wrapper.
 
 use std::io;
@@ -29,7 +29,8 @@ pub(super) struct Spinners {
 }
 
 impl Spinners {
-    /// Starts the threads in the inactive state. The process must run in a separate session.
+    /// Starts the threads, which do not spin until activated. The process must run in its own
+    /// session (see `setsid(2)`).
     pub(super) fn start() -> io::Result<Self> {
         lower_session_weight();
         let is_active = Arc::new(AtomicBool::new(false));

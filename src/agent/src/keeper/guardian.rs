@@ -1,4 +1,5 @@
-//! The guardian: a small process that clears the node if the keeper is killed or hangs.
+//! The guardian: a watchdog process that clears the node if the keeper (the agent's daemon) is
+//! killed or hangs.
 
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd, RawFd};
@@ -16,15 +17,15 @@ use crate::process::{
     Process, close_all_but, fork_off, outlast_signals, ready, receive_files, send_files, set_name,
 };
 
-/// A heartbeat of the keeper, followed by its silence limit in milliseconds. The guardian echoes
-/// the byte.
+/// Message type of a keeper's heartbeat. It is followed by the maximum time until the next
+/// heartbeat, in milliseconds. The guardian echoes the byte.
 const BEAT: u8 = b'b';
 /// Message that registers a worker. It is followed by the worker's PID and has its pidfd attached.
 const WORKER: u8 = b'w';
 /// Message that makes the guardian exit, sent when the keeper exits normally.
 const SHUT_DOWN: u8 = b'x';
 
-/// Timeout for a killed worker to exit; the node is cleared in any case.
+/// Time to wait for a killed worker process to exit. The node is cleared even if it does not exit.
 const WORKER_EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) struct Guardian {
@@ -74,7 +75,7 @@ impl Guardian {
         PollFd::new(self.socket.as_fd(), PollFlags::POLLIN)
     }
 
-    /// Sends a heartbeat, which promises the next one within `limit`.
+    /// Sends a heartbeat, and tells the guardian to expect the next one within `limit`.
     pub(super) fn beat(&self, limit: Duration) {
         let milliseconds = u32::try_from(limit.as_millis())
             .unwrap_or(u32::MAX)

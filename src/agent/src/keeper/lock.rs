@@ -1,7 +1,7 @@
-//! The lock on changes to the node.
+//! The lock that gives one session the exclusive right to change the node.
 //!
 //! A command that changes several hosts locks all of them first, so that two commands never leave a
-//! mix of their rows. The lock is released when its session ends for any reason.
+//! mix of their delays. The lock is released when its session ends for any reason.
 
 use std::time::SystemTime;
 

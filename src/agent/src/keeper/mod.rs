@@ -42,7 +42,7 @@ use longhaul_core::units::Delay;
 use longhaul_shaping::Row;
 use longhaul_tc::TcError;
 
-/// The reason why a node could not be cleared completely.
+/// An error from removing all longhaul state from a node.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SweepError {
     #[error(transparent)]
@@ -54,7 +54,7 @@ pub(crate) enum SweepError {
 
 /// The kernel operations that a keeper needs.
 pub(crate) trait HostKernel {
-    /// Runs the slow part of [`prepare`](Self::prepare) in advance.
+    /// Probes the kernel in advance, which is the slow part of [`prepare`](Self::prepare).
     fn probe_early(&mut self) {}
     /// Probes the kernel's capabilities, then drops the privileges that are no longer needed.
     fn prepare(&mut self) -> anyhow::Result<()>;
@@ -63,8 +63,8 @@ pub(crate) trait HostKernel {
     fn work(&mut self, stream: UnixStream) -> i32;
     /// Removes all longhaul state, even if it is inconsistent or the interface is gone.
     fn sweep(&mut self) -> Result<(), SweepError>;
-    /// Applies `row` for the duration of the callback `meanwhile`, which receives the row's longest
-    /// delay.
+    /// Applies the impairments in `row` while the callback `meanwhile` runs. The callback receives
+    /// the longest delay in `row`.
     fn stand_in(&mut self, row: &Row, meanwhile: &mut dyn FnMut(Delay)) -> Result<(), TcError>;
     /// Removes the leftovers of a process that was killed during [`stand_in`](Self::stand_in).
     fn tidy(&mut self) -> Result<(), TcError>;
@@ -80,10 +80,11 @@ pub(crate) trait HostKernel {
 pub(crate) struct KeeperConfig {
     pub interface: String,
     pub testbed: String,
-    /// Time within which failures are detected while there is no session.
+    /// Timeout for detecting a hung process while no session is open.
     pub lease: Duration,
-    /// True if detached delays end with the interface. A container never gets the same interface
-    /// back, and the keeper would keep its old namespace alive.
+    /// True if delays that outlive their session are dropped when the interface disappears. A
+    /// container never gets the same interface back, and the keeper would keep its old namespace
+    /// alive.
     pub ends_with_interface: bool,
 }
 
@@ -98,11 +99,11 @@ pub(crate) struct Keeper<'a> {
     sessions: BTreeMap<u64, Session>,
     next_session: u64,
     leases: Leases,
-    /// Session that holds the lock on changes of the node, if any.
+    /// The session that has the exclusive right to change the node, if any.
     lock: Option<ChangeLock>,
-    /// The sessions that hold the node, with the start time of each. All have the same token.
+    /// The sessions that have marked the node as in use, and since when. All have the same token.
     holds: BTreeMap<u64, (Holder, SystemTime)>,
-    /// Time within which failures are detected: the shortest lease of the sessions.
+    /// Timeout for detecting a hung process: the shortest lease of any open session.
     limit: Duration,
     worker: Option<Supervised>,
     guardian: Option<Guardian>,
@@ -110,7 +111,7 @@ pub(crate) struct Keeper<'a> {
     pending: BTreeMap<u64, Pending>,
     next_request: u64,
     upkeep: Upkeep,
-    /// The reason for a requested shutdown, which overrides the leases.
+    /// The reason for a requested shutdown, which happens even if leases are still active.
     shutdown_reason: Option<&'static str>,
 }
 
@@ -172,7 +173,7 @@ impl<'a> Keeper<'a> {
         Ok(keeper)
     }
 
-    /// Runs until no session or detached lease needs the delays, and the node has been cleared.
+    /// Runs the event loop until all leases have ended and the node has been cleared.
     pub(crate) fn run(&mut self) -> anyhow::Result<()> {
         loop {
             for source in self.wait().context("wait")? {
@@ -236,7 +237,7 @@ impl<'a> Keeper<'a> {
         ready(files, until.saturating_sub(now))
     }
 
-    /// Returns the time of the next check if no event occurs.
+    /// Returns the time at which the event loop must wake up if no event occurs earlier.
     fn next(&mut self, now: Moment) -> Moment {
         let watched = self
             .worker
@@ -275,8 +276,8 @@ impl<'a> Keeper<'a> {
     }
 }
 
-/// The guardian's timeout for slow steps, regardless of the lease. These steps are starting up, and
-/// clearing a node that has no worker.
+/// The guardian's heartbeat timeout while the keeper starts up or clears a node that has no worker.
+/// These steps are slow, so the timeout does not depend on the lease.
 const SLOW_STEP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Placeholder session ID whose lease keeps the keeper alive until the first session connects.

@@ -19,18 +19,18 @@ pub(super) enum Pending {
         /// The part of the request that the keeper needs to handle the response.
         kind: RequestKind,
     },
-    /// The keeper's own request to reapply the row.
+    /// The keeper's own request to reapply the node's impairments.
     Reapply,
     /// The keeper's own request to check that the delays are intact.
     Check,
-    /// The keeper's own request to clear, when no session and no detached delays are left.
+    /// The keeper's own request to clear the node, sent once all leases have ended.
     Clear,
 }
 
 /// The kind of a session's request, with the data that the keeper needs from it.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum RequestKind {
-    /// Applies a row. Contains the whole request.
+    /// Applies impairments to the node. Contains the whole request as JSON.
     Apply(Value),
     Clear,
     Replay(String),
@@ -81,7 +81,7 @@ impl Pending {
 }
 
 impl Keeper<'_> {
-    /// Handles a line from a session that has joined.
+    /// Handles a line from a session that has completed the handshake.
     pub(super) fn handle_line(&mut self, session: u64, line: &[u8]) {
         if is_alive(line) {
             return;
@@ -147,7 +147,7 @@ impl Keeper<'_> {
         self.send(Pending::Forwarded { session, id, kind }, line.request);
     }
 
-    /// Returns the desired state to the caller, and makes the keeper exit.
+    /// Returns a response with the node's desired impairments, and makes the keeper exit.
     fn hand_over(&mut self) -> Response {
         let left = self
             .leases

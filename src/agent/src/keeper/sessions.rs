@@ -11,7 +11,8 @@ use crate::interface_lock::Peer;
 use crate::lines::Lines;
 use crate::protocol::{Response, ResponseLine};
 
-/// Minimum lease. Below it, a busy machine would look like a lost session.
+/// Minimum lease duration. With a shorter lease, a session on a busy machine could be mistaken for
+/// a dead one.
 const MIN_LEASE: Duration = Duration::from_millis(100);
 
 pub(super) struct Session {
@@ -189,8 +190,8 @@ impl Keeper<'_> {
         self.close_if_answered(number);
     }
 
-    /// Releases a session's lease, lock and hold, and cancels its requests. The connection stays
-    /// open.
+    /// Releases a session's lease, change lock and in-use mark, and cancels its requests. The
+    /// connection stays open.
     fn withdraw(&mut self, number: u64) {
         let now = self.now();
         self.leases.leave(number, now);
@@ -268,7 +269,7 @@ impl Keeper<'_> {
         }
     }
 
-    /// Sets the failure detection time to the shortest lease.
+    /// Sets the timeout for detecting hung processes to the shortest session lease.
     fn set_limit(&mut self) {
         self.limit = self.leases.shortest().unwrap_or(self.limit);
         if let Some(guardian) = &mut self.guardian {

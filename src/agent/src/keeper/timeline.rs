@@ -12,14 +12,14 @@ pub(super) struct SavedReplay {
     /// The timeline as unparsed JSON. It may be long, and is parsed only when needed.
     order: String,
     start_ns: u64,
-    /// The request that applied the row in force before the replay started.
+    /// The last apply request before the replay started, if any.
     before: Option<Value>,
     gaps: Vec<ReplayGap>,
 }
 
 impl SavedReplay {
-    /// Creates the state of a replay that starts at `start_ns`, on top of the row that `before`
-    /// applied.
+    /// Creates the state of a replay that starts at `start_ns`. `before` is the last apply request
+    /// before the replay.
     pub(super) fn new(order: String, start_ns: u64, before: Option<Value>) -> Self {
         Self {
             order,
@@ -34,8 +34,8 @@ impl SavedReplay {
         self.start_ns = start_ns;
     }
 
-    /// Records that the worker was lost at `now_ns`. If the previous gap is still open, no new one
-    /// starts.
+    /// Records that the replay was interrupted at `now_ns` because the worker failed. Adds no new
+    /// interruption if the previous one has not ended.
     pub(super) fn lost(&mut self, why: &str, now_ns: u64) {
         if self.gaps.last().is_none_or(|gap| gap.until_ns.is_some()) {
             self.gaps.push(ReplayGap {
@@ -49,7 +49,8 @@ impl SavedReplay {
         }
     }
 
-    /// Updates the gaps from the response of a worker that has resumed the replay.
+    /// Updates the recorded interruptions from the response of a worker that has resumed the
+    /// replay.
     pub(super) fn resumed(&mut self, response: &Value) {
         if let Some(gaps) = response
             .pointer("/switched/gaps")
@@ -67,8 +68,8 @@ impl SavedReplay {
         } })
     }
 
-    /// Returns a plain apply request for the row that the replay has at `now_ns`, or `None` if
-    /// there is no row.
+    /// Returns an apply request for the impairments that the replay specifies at `now_ns`, or
+    /// `None` if there are none.
     pub(super) fn row(&self, now_ns: u64) -> Option<Value> {
         let order: ReplayOrder = serde_json::from_str(&self.order).ok()?;
         let number = order.latest(self.start_ns, now_ns);
@@ -83,7 +84,7 @@ impl SavedReplay {
     }
 }
 
-/// Returns the planned time of the last switch in a response about a stopped replay.
+/// Extracts the scheduled time of the last step change from the response to stopping a replay.
 pub(super) fn last_switch_ns(response: &Value) -> Option<u64> {
     response
         .pointer("/switched/stamps")?
@@ -109,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn row_follows_replay_time() {
+    fn applied_row_depends_on_replay_time() {
         let before = json!({ "apply": { "row": { "paths": [] }, "backend": "netem" } });
         let replay = SavedReplay::new(order(), 1_000, Some(before.clone()));
         assert_eq!(replay.row(999), Some(before));
@@ -125,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn gap_lasts_until_replay_resumes() {
+    fn interruption_lasts_until_replay_resumes() {
         let mut replay = SavedReplay::new(order(), 1_000, None);
         replay.lost("killed", 1_050);
         replay.lost("killed again", 1_060);

@@ -15,15 +15,15 @@ use crate::protocol::ALL_INTERFACES;
 use crate::replay::now_ns;
 use longhaul_shaping::OwnTable;
 
-/// Maximum number of attempts to apply a row that crashes its worker.
+/// Maximum number of attempts to apply impairments that crash the worker process.
 const ATTEMPTS: u32 = 3;
 
 const MAX_RESTARTS: usize = 8;
 
-/// The desired state and its status.
+/// The node's desired impairments, and the progress of applying or clearing them.
 #[derive(Debug, Default)]
 pub(super) struct Upkeep {
-    /// The desired state, if any.
+    /// The impairments that sessions have requested, if any.
     pub(super) wanted: Option<Wanted>,
     /// A timeline that was accepted and is ready to start.
     ordered: Option<String>,
@@ -31,19 +31,19 @@ pub(super) struct Upkeep {
     pub(super) index: Option<u32>,
     pub(super) needs_check: bool,
     pub(super) retry_at: Option<Moment>,
-    /// The reasons for restarts, oldest first.
+    /// The reason for each worker restart, oldest first.
     restarts: Vec<String>,
     /// Progress of clearing the node before the keeper exits.
     clearing: Clearing,
 }
 
-/// The desired state that sessions have requested: a row, or a timeline of rows.
+/// The desired state that sessions have requested: fixed impairments, or a timeline of them.
 #[derive(Debug)]
 pub(super) struct Wanted {
     state: State,
     /// Why the desired state is not in place; `None` if it is.
     missing: Option<String>,
-    /// Number of workers that were lost while applying this state.
+    /// Number of worker processes that crashed or hung while applying this state.
     attempts: u32,
 }
 
@@ -108,7 +108,8 @@ impl Upkeep {
         self.retry_at = None;
     }
 
-    /// Records the end of a replay, if there was one. Its last row becomes the desired state.
+    /// Records the end of a replay, if there was one. The impairments of its last applied step
+    /// become the desired state.
     pub(super) fn stopped(&mut self, response: &Value) {
         self.ordered = None;
         let Some(replay) = self.timeline() else {
@@ -196,7 +197,8 @@ impl Upkeep {
         }
     }
 
-    /// Records a gap in the replay, whose worker has been hanging for `since`.
+    /// Records that the replay was interrupted because the worker has been hung for the duration
+    /// `since`.
     pub(super) fn replay_stalled(&mut self, since: Duration) {
         if let Some(replay) = self.timeline() {
             let since = u64::try_from(since.as_nanos()).unwrap_or(u64::MAX);
@@ -212,8 +214,8 @@ impl Upkeep {
         self.wanted.as_ref()?.missing.as_deref()
     }
 
-    /// Adds the worker restarts to a status response, and reports if the desired row is not in
-    /// place.
+    /// Adds the worker restarts to a status response, and a note if the desired impairments are not
+    /// applied.
     pub(super) fn extend_status(&self, response: &mut Value) {
         let missing = self
             .missing()
@@ -307,8 +309,8 @@ impl Keeper<'_> {
         }
     }
 
-    /// Handles the worker's status after a possible change, replacing the worker if the delays are
-    /// damaged.
+    /// Handles the worker's response to an integrity check, and replaces the worker if the applied
+    /// delays are no longer intact.
     pub(super) fn handle_check(&mut self, response: &Value) {
         if self.upkeep.wanted.is_none() || self.upkeep.missing().is_some() {
             return;
@@ -325,7 +327,7 @@ impl Keeper<'_> {
         }
     }
 
-    /// Clears the node once no delays are wanted. Returns `true` when that is done.
+    /// Clears the node once no session needs its delays. Returns `true` when the node is clear.
     pub(super) fn settle(&mut self, now: Moment) -> bool {
         let is_gone = self.config.ends_with_interface && self.upkeep.index.is_none();
         // A session may still ask for the delays, to move them to the container's next network.

@@ -1,4 +1,4 @@
-//! The traffic control of one interface of a node.
+//! Manages the traffic control state of one network interface.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -26,7 +26,7 @@ pub(super) type Open = fn(&str) -> Result<KernelTc, TcError>;
 
 pub(super) struct Interface {
     pub(super) name: String,
-    /// The lab's link, if this is a lab node.
+    /// The network link shared by all lab nodes, or `None` outside a lab.
     pub(super) link: Option<LabLink>,
     open: Open,
     tc: Option<KernelTc>,
@@ -38,7 +38,8 @@ pub(super) struct Interface {
     prepared: Option<(Row, Prepared)>,
 }
 
-/// Counts the differences between the selectors of two rows.
+/// Counts the destinations whose impairments are added, changed or removed between `before` and
+/// `after`.
 fn destinations(before: &Row, after: &Row) -> Destinations {
     let before = by_selector(before);
     let after = by_selector(after);
@@ -66,8 +67,8 @@ fn by_selector(row: &Row) -> BTreeMap<Selector, Impairment> {
 }
 
 /// Chooses one back-end that supports every step of a timeline, and returns it with the reason for
-/// the choice. The reason comes from the first step whose choice differs from that for an empty
-/// row.
+/// the choice. The reason comes from the first step that needs a different choice than an
+/// unimpaired node would.
 fn choose_for_all(order: &ReplayOrder, abilities: &Abilities) -> Result<(Backend, String), String> {
     let mut row = Row::default();
     let plain = choose_for(order.backend, abilities, &row).map_err(text)?;
@@ -138,12 +139,12 @@ impl Interface {
         }
     }
 
-    /// Returns `true` if nothing is applied, and nothing prepared for a replay.
+    /// Returns `true` if no impairments are applied or prepared for a replay.
     pub(super) fn is_unused(&self) -> bool {
         self.applied.is_none() && self.device.is_empty()
     }
 
-    /// Returns the applied row and the one prepared for the next switch.
+    /// Returns the applied impairments and those prepared for the next replay step.
     pub(super) fn rows(&self) -> impl Iterator<Item = &Row> {
         let applied = self.applied.iter().map(|last| &last.row);
         applied.chain(self.prepared.iter().map(|(row, _)| row))
@@ -165,7 +166,8 @@ impl Interface {
         *backend == Backend::Netem && paths.any(|path| path.impairment.expected_loss() > 0.0)
     }
 
-    /// Returns the row to apply to the kernel. In a lab, `row` is extended to cover all addresses.
+    /// Returns the impairments to install in the kernel. In a lab, `row` is extended to cover all
+    /// addresses.
     fn extend<'a>(&self, row: &'a Row) -> Cow<'a, Row> {
         self.link
             .as_ref()
@@ -212,7 +214,8 @@ impl Interface {
         }
     }
 
-    /// Returns the desired kernel state for the last applied row, given the `current` one.
+    /// Returns the kernel state that the last applied impairments require, given the `current`
+    /// kernel state.
     fn wanted(&mut self, current: &State) -> Result<State, String> {
         let abilities = self.abilities();
         match &self.applied {
@@ -294,8 +297,9 @@ impl Interface {
         Ok(tc::clear(self.tc()?).map_err(text)?.operations)
     }
 
-    /// Validates a timeline and prepares its first step. Returns the back-end, the reason for it,
-    /// and the number of operations of each step in the first pass.
+    /// Validates a timeline and prepares its first step. Returns the chosen back-end, the reason
+    /// for choosing it, and the number of kernel writes per step in the first pass through the
+    /// timeline.
     pub(super) fn accept(
         &mut self,
         order: &ReplayOrder,
@@ -320,16 +324,16 @@ impl Interface {
         }
     }
 
-    /// Removes the device prepared for a first step that never ran. Any leftovers are reported in
-    /// the status.
+    /// Removes the network device that was created for a replay that never started. Any leftovers
+    /// are reported in the status.
     pub(super) fn end_replay(&mut self) {
         if self.applied.is_none() {
             let _ = self.clear();
         }
     }
 
-    /// Creates the device before the first step, so that all nodes can make that step almost
-    /// simultaneously.
+    /// Creates longhaul's network device before a replay starts, so that all nodes can apply the
+    /// first step almost simultaneously.
     fn prepare_device(&mut self, order: &ReplayOrder) -> Result<(), String> {
         let abilities = self.abilities();
         let backend = self.replayed_by;

@@ -1,6 +1,7 @@
 //! The interfaces of a node: usually one, or one per network of a container.
 //!
-//! Each interface gets the whole row, and delays the packets that leave through it.
+//! All of the node's impairments are applied to each interface, which delays the packets that leave
+//! through it.
 
 use super::interface::Interface;
 use super::text;
@@ -82,8 +83,8 @@ impl Interfaces {
         self.all.iter().flat_map(Interface::rows)
     }
 
-    /// Looks up a container's networks again, unless delays are applied. In that case the keeper
-    /// replaces this agent when the networks change.
+    /// Looks up a container's interfaces again, unless delays are applied. In that case the agent's
+    /// daemon replaces this process when the interfaces change.
     fn refresh(&mut self) -> Result<(), String> {
         if self.name != ALL_INTERFACES || !self.all.iter().all(Interface::is_unused) {
             return Ok(());
@@ -118,8 +119,8 @@ impl Interfaces {
             .try_fold(work(first)?, |sum, next| Ok(join(sum, work(next)?)))
     }
 
-    /// Rejects a row with an uplink or downlink if there are several interfaces, as each interface
-    /// would get a separate link instead of sharing one.
+    /// Rejects uplink and downlink limits if there are several interfaces, as the limit would apply
+    /// to each interface separately instead of being shared.
     fn check(&self, row: &Row) -> Result<(), String> {
         let has_uplink = row
             .paths

@@ -18,12 +18,13 @@ use longhaul_shaping::{Abilities, BackendChoice, OwnTable, Row};
 use longhaul_tc as tc;
 use longhaul_tc::netlink::{Connection, link};
 
-/// A node on the local kernel.
+/// A node whose impairments are applied through the local kernel.
 pub(crate) struct KernelNode {
     kernel: Arc<Mutex<Interfaces>>,
     replay: Replay,
-    /// True if an interface that is down is reported as a difference. This is false under a keeper,
-    /// which would try to repair it although only an administrator can.
+    /// True if the status reports an interface that is down as a deviation from the desired state.
+    /// False under the agent's daemon, which would try to repair it although only an administrator
+    /// can.
     expects_link: bool,
 }
 
@@ -57,8 +58,8 @@ impl KernelNode {
         lock(&self.kernel)
     }
 
-    /// Frees the jitter tables that neither the applied row nor a timeline uses, as they would
-    /// accumulate otherwise.
+    /// Frees the jitter distribution tables that neither the applied impairments nor a timeline
+    /// uses, as they would accumulate otherwise.
     fn forget_tables(&self) {
         let kernel = self.kernel();
         let rows = kernel.rows().chain(self.replay.rows());

@@ -3,7 +3,7 @@
 use super::usage::Usage;
 use crate::figures::{Row, Unit, median};
 
-/// CPU time below which differences are noise.
+/// CPU time in seconds below which differences are considered noise.
 const MIN_SECONDS: f64 = 0.005;
 
 /// The resource usage for one input size, with one entry per repetition.
@@ -26,17 +26,17 @@ impl Reading {
 /// The resource usage for one kind of input, in order of ascending size.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Growth {
-    /// Unit of the sizes.
+    /// The unit in which input sizes are measured.
     pub(super) size_unit: &'static str,
     pub(super) readings: Vec<Reading>,
-    /// Resource usage of a run that reads no file.
+    /// Baseline resource usage, from a longhaul command that reads no file.
     pub(super) idle: Usage,
-    /// The highest growth exponent that meets the target.
+    /// The highest acceptable exponent `k`, where CPU time grows as `size^k`.
     pub(super) max_exponent: f64,
 }
 
 impl Growth {
-    /// Returns the growth exponent of CPU time between the two largest sizes.
+    /// Returns the exponent `k` for which CPU time grows as `size^k` between the two largest sizes.
     pub(super) fn exponent(&self) -> Option<f64> {
         let [.., smaller, larger] = self.readings.as_slice() else {
             return None;
@@ -112,7 +112,7 @@ pub(super) fn table(lines: &[(String, Result<Growth, String>)]) -> String {
     table.trim_fmt() + "\n"
 }
 
-/// Formats one figure of every reading as a comma-separated list.
+/// Formats the measurement of each input size with `figure`, and joins the results with commas.
 fn join_readings(growth: &Growth, figure: fn(&Reading) -> String) -> String {
     let figures: Vec<String> = growth.readings.iter().map(figure).collect();
     figures.join(", ")

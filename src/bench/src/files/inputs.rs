@@ -38,9 +38,9 @@ pub(super) enum Input {
     Services,
 }
 
-/// Number of nodes in inputs whose size is not measured in nodes.
+/// Number of nodes in generated inputs that scale by something other than the node count.
 const NODES: usize = 30;
-/// Number of lines in the trace whose size is measured in nodes.
+/// Number of lines in the generated trace that scales by node count.
 const LINES: usize = 8_640;
 
 impl Input {
@@ -146,12 +146,12 @@ impl Folder {
 
 type Text = Result<String, std::fmt::Error>;
 
-/// Draws a delay of 1 to 90 milliseconds.
+/// Returns a random delay of 1 to 90 milliseconds.
 fn delay(rng: &mut ChaCha8Rng) -> usize {
     1 + below(rng, 90)
 }
 
-/// Draws two distinct nodes.
+/// Returns two distinct random node indices.
 fn ends(nodes: usize, rng: &mut ChaCha8Rng) -> (usize, usize) {
     let from = below(rng, nodes);
     (from, (from + 1 + below(rng, nodes - 1)) % nodes)
@@ -297,7 +297,7 @@ sweep:
     )
 }
 
-/// Returns a traffic table in which each service has two earlier callers.
+/// Returns a traffic table in which each service is called by two services with lower indices.
 fn traffic(services: usize, rng: &mut ChaCha8Rng) -> Text {
     let mut text = "from,to,request,response\n".to_owned();
     for service in 1..services {
@@ -320,8 +320,8 @@ fn services(count: usize, rng: &mut ChaCha8Rng) -> Text {
     Ok(text)
 }
 
-/// Returns a file of node capacities, sized so that services requesting 225m each fill two thirds
-/// of it.
+/// Returns a file of node capacities, sized so that services requesting 225 millicores each use two
+/// thirds of the total.
 fn capacities(services: usize) -> Text {
     let cpu = 1 + services * 338 / 1_000 / NODES;
     let mut text = "apiVersion: longhaul/v1\nnodes:\n".to_owned();

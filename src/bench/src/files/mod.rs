@@ -58,7 +58,7 @@ pub(super) fn run(args: &FilesBenchArgs, out: &mut dyn Write) -> anyhow::Result<
     run.finish_with(|_| table, "none; files are only read".to_owned(), out)
 }
 
-/// Measures reading an input at each of its sizes.
+/// Measures the CPU time and memory that longhaul needs to read an input, at each input size.
 fn measure(
     name: &str,
     input: Input,

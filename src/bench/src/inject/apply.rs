@@ -13,21 +13,21 @@ use longhaul_shaping::Backend;
 
 const NAME: &str = "apply";
 
-/// Pairs of the number of destinations and the number of distinct delays.
+/// Benchmark sizes as `(destinations, distinct delays)`.
 const SIZES: [(usize, usize); 5] = [(10, 10), (100, 50), (100, 100), (LARGE, 50), (LARGE, LARGE)];
-/// Number of destinations at which the targets apply.
+/// Number of destinations at which the performance targets are checked.
 const LARGE: usize = 1_000;
-/// Time after which no further `tcset` call starts for a row.
+/// Time limit for applying one destination list with `tcset`. No further call starts after it.
 const TIMEOUT: Duration = Duration::from_secs(180);
 
-/// The result rows for one size, in table order.
+/// The result rows for one benchmark size, in table order.
 struct Figures {
     count: usize,
     delays: usize,
     fresh: Row,
-    /// Comparison with tc creating the same objects.
+    /// Comparison with tc creating the same kernel objects as longhaul.
     same: Row,
-    /// Comparison with tc building a layout on the root qdisc.
+    /// Comparison with tc building an HTB tree on the interface's root qdisc.
     root: Row,
     /// Comparison with tcconfig. It is only measured if all delays differ, because tcconfig does
     /// not share objects between equal delays.
@@ -36,7 +36,7 @@ struct Figures {
     writes: Row,
 }
 
-/// Measures every size with every tool.
+/// Measures the time that longhaul, tc and tcconfig take to apply delays, at every benchmark size.
 pub(super) fn measure(setup: &Setup<'_>, tcset: Option<&Tcset>) -> anyhow::Result<Vec<Row>> {
     let is_quick = setup.effort.quick;
     let mut figures: Vec<Figures> = SIZES
@@ -148,7 +148,8 @@ impl Figures {
     }
 }
 
-/// Compares `row` by speedup. The target applies only if `count` is [`LARGE`].
+/// Makes `row` report the speedup over the baseline. The target `min_speedup` applies only if
+/// `count` is [`LARGE`].
 fn with_speedup_target(count: usize, row: Row, min_speedup: f64) -> Row {
     let row = row.beside(Relation::Speedup, []);
     if count == LARGE {
@@ -162,7 +163,8 @@ fn millis_row(what: &str) -> Row {
     Row::new(NAME, what, Unit::Millis)
 }
 
-/// Applies a row and returns the time in milliseconds and the number of writes.
+/// Applies delays with longhaul, and returns the time in milliseconds and the number of kernel
+/// writes.
 fn timed(
     lab: &mut BenchLab,
     row: longhaul_shaping::Row,
@@ -173,8 +175,8 @@ fn timed(
     Ok((clock.elapsed().as_secs_f64() * 1e3, writes))
 }
 
-/// Returns the time that tcconfig takes to apply a row, using single calls or a file import,
-/// whichever is faster.
+/// Returns the time that tcconfig takes to apply the delays, using one call per destination or a
+/// file import, whichever is faster.
 fn beside_tcconfig(
     setup: &Setup<'_>,
     tcset: &Tcset,

@@ -1,5 +1,5 @@
-//! Generates `tc -batch` input for longhaul's own layout and for a root-qdisc layout. Performs no
-//! I/O.
+//! Generates `tc -batch` input for two layouts of qdiscs and filters: longhaul's own, and an HTB
+//! tree on the root qdisc. Performs no I/O.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,8 @@ use longhaul_shaping::{Backend, limit_for};
 pub(super) const INTERFACE: &str = "eth0";
 /// The device that longhaul redirects delayed traffic to.
 pub(super) const DEVICE: &str = "lh0";
-/// HTB parameters of every class. Both layouts use the same, so that only their structure differs.
+/// HTB parameters of every class. longhaul's layout and the root-qdisc layout share them, so that
+/// only their structure differs.
 const CLASS: &str = "htb rate 100gbit ceil 100gbit burst 1250000b cburst 1250000b quantum 60000";
 /// Protocol and priority of longhaul's filters.
 const LIST: &str = "protocol ip prio 19528";
@@ -99,7 +100,7 @@ pub(super) fn root(destinations: &[Destination], has_netem: bool) -> String {
     text(&lines)
 }
 
-/// Returns the commands that change the delays of the root layout in place.
+/// Returns the commands that change the delays in the root-qdisc layout in place.
 pub(super) fn change(destinations: &[Destination]) -> String {
     let lines: Vec<String> = (1..)
         .zip(destinations)
@@ -108,7 +109,7 @@ pub(super) fn change(destinations: &[Destination]) -> String {
     text(&lines)
 }
 
-/// Returns the commands that change the delays by deleting and rebuilding the root layout.
+/// Returns the commands that change the delays by deleting and rebuilding the root-qdisc layout.
 pub(super) fn rebuild(destinations: &[Destination]) -> String {
     format!(
         "qdisc del dev {INTERFACE} root\n{}",
@@ -182,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn detour_shares_classes_and_hashes_filters() {
+    fn longhaul_layout_shares_classes_and_hashes_filters() {
         insta::assert_snapshot!(detour(&few(), Backend::Userspace), @r"
         qdisc add dev eth0 clsact
         filter add dev eth0 egress protocol ip prio 19528 handle 120: u32 divisor 256
@@ -298,10 +299,10 @@ mod tests {
     mod netem {
         use super::*;
 
-        /// The batch creates the same objects as longhaul. Without netem, only capturing is
-        /// compared.
+        /// The tc batch creates the same kernel objects as longhaul. Without netem, only the
+        /// objects that capture packets are compared.
         #[test]
-        fn detour_batch_matches_longhaul() {
+        fn tc_batch_creates_same_objects_as_longhaul() {
             inside(|| {
                 let mut abilities = abilities::probe();
                 let netem = abilities.netem.is_present();
@@ -337,7 +338,8 @@ mod tests {
             });
         }
 
-        /// Each filter of the root layout leads to a class whose netem has the right delay.
+        /// Each filter in the root-qdisc layout selects a class whose netem qdisc has the right
+        /// delay.
         #[test]
         fn root_layout_applies_delays() {
             inside(|| {

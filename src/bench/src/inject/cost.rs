@@ -1,5 +1,5 @@
-//! Measures the per-packet cost of delaying 1,000 destinations instead of one, compared to tc's
-//! root layout.
+//! Measures the per-packet cost of delaying 1,000 destinations instead of one, compared with an HTB
+//! tree that tc builds on the root qdisc.
 
 use std::time::Duration;
 
@@ -16,7 +16,8 @@ const NAME: &str = "cost";
 const COUNTS: [usize; 2] = [1, 1_000];
 /// Time for the TCP window to grow before measuring.
 const SETTLE: Duration = Duration::from_secs(1);
-/// Measurement pairs per repetition. A median needs at least six for a confidence interval.
+/// Number of paired measurements per repetition. A confidence interval for the median needs at
+/// least six.
 const PAIRS: u32 = 8;
 const INTERVAL: Span = Span::from_millis(5);
 
@@ -29,7 +30,8 @@ struct Figures<'a> {
     throughputs: [Row; 2],
 }
 
-/// Measures all layouts back to back, in rotating order.
+/// Measures the per-packet cost of each traffic control configuration back to back, in rotating
+/// order.
 pub(super) fn measure(setup: &Setup<'_>) -> anyhow::Result<Vec<Row>> {
     let mut lab = setup.lab(NAME, uniform(2, SHORTEST)?)?;
     let mut figures = Figures::new(setup, &lab);
@@ -126,7 +128,8 @@ impl<'a> Figures<'a> {
         }
     }
 
-    /// Applies one list with longhaul or tc, then measures the RTT and the TCP throughput.
+    /// Applies the delays of one destination list with longhaul or tc, then measures the RTT and
+    /// the TCP throughput.
     fn measure(
         &mut self,
         lab: &mut BenchLab,

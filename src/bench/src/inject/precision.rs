@@ -36,10 +36,10 @@ const DOUBLINGS: u32 = 14;
 struct Path {
     delay: Delay,
     has_load: bool,
-    /// Median and 99th percentile of the error on the idle path, with the loaded path as the
-    /// baseline.
+    /// Result rows for the median and 99th percentile of the delay error, each comparing the idle
+    /// path with the loaded path.
     rows: [Row; 2],
-    /// Throughput that the load achieved in each repetition.
+    /// Throughput of the background load in each repetition, in Gbit/s.
     gigabits: Vec<f64>,
 }
 
@@ -117,7 +117,7 @@ impl Path {
         Ok(errors(&samples, |_| self.delay))
     }
 
-    /// Measures the errors while a TCP stream runs on the same path.
+    /// Measures the delay errors while a TCP stream runs on the same path.
     fn errors_under_load(&mut self, lab: &mut BenchLab, probes: u32) -> anyhow::Result<Vec<f64>> {
         let settle = DOUBLINGS * self.delay.as_duration();
         let settle = Duration::from_secs(settle.as_secs() + 1);

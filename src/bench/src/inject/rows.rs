@@ -9,9 +9,9 @@ use longhaul_core::units::{Delay, Span};
 use longhaul_shaping::{Impairment, Row, RowPath};
 
 pub(super) const SHORTEST: Delay = Delay::from_millis(10);
-/// Difference between adjacent delays.
+/// Difference between consecutive generated delays.
 const STEP: Span = Span::from_micros(50);
-/// Hosts in each /24 of unused addresses.
+/// Number of unused destination addresses generated per /24 subnet.
 const HOSTS: usize = 250;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,8 +1,9 @@
-//! Measures one TCP stream while alternating between rows of 1 and 1,000 destinations in short
+//! Measures one TCP stream while alternating between 1 and 1,000 delayed destinations in short time
 //! slices.
 //!
-//! Machine noise affects both alike and the stream never restarts, so the slices of a pair differ
-//! only in the row. The order within pairs alternates, which also cancels drift.
+//! Machine noise affects both alike and the stream never restarts, so the two slices of a pair
+//! differ only in the number of destinations. The order within pairs alternates, which also cancels
+//! drift.
 
 use std::time::{Duration, Instant};
 
@@ -14,13 +15,14 @@ use crate::setup::processes::{agents_of, busy_nanos, descendants_running};
 use crate::setup::programs::Server;
 use crate::setup::{BenchLab, Ends, Setup};
 
-/// Length of a slice.
+/// Duration for which each destination list is measured before switching to the other.
 const SLICE_LENGTH: Duration = Duration::from_millis(400);
-/// Pause after each change, until the write is done and the packets that it held up have arrived.
+/// Pause after switching the destination list, until the kernel write is done and the packets that
+/// it held up have arrived.
 const PAUSE: Duration = Duration::from_millis(150);
 /// Time for the TCP window to grow before the first slice.
 const SETTLE: Duration = Duration::from_secs(2);
-/// Time allowed for changing the row on a slow machine.
+/// Time allowed for switching the destination list on a slow machine.
 const MAX_CHANGE_TIME: Duration = Duration::from_millis(250);
 
 /// A shell script that answers each input line with the interface's line from `/proc/net/dev`.
@@ -36,8 +38,8 @@ struct Reading {
     busy: Option<u64>,
 }
 
-/// Adds the throughput and CPU time per kilobyte of `pairs` pairs of slices. The first row is the
-/// baseline.
+/// Measures `pairs` pairs of time slices, and records their throughput and CPU time per kilobyte.
+/// The first destination list is the baseline.
 pub(super) fn measure(
     setup: &Setup<'_>,
     lab: &mut BenchLab,

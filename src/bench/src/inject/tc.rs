@@ -10,7 +10,7 @@ use crate::setup::{BenchLab, Ends, Setup};
 use crate::stopwatch::Timed;
 use longhaul_shaping::Backend;
 
-/// Time limit of a batch.
+/// Timeout for one `tc -batch` run.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Returns the reason why tc cannot be used, if any.
@@ -55,7 +55,8 @@ pub(super) fn make_device(lab: &BenchLab, backend: Backend) -> anyhow::Result<()
     Ok(())
 }
 
-/// Removes the objects created by [`make_device`] and by the batch for longhaul's layout.
+/// Removes the objects created by [`make_device`] and by the tc commands that imitate longhaul's
+/// setup.
 pub(super) fn remove_detour(lab: &BenchLab) -> anyhow::Result<()> {
     let commands = format!("tc qdisc del dev {INTERFACE} clsact; ip link del {DEVICE}");
     shell(lab, &commands).context("remove tc's detour")?;

@@ -1,4 +1,5 @@
-//! Finds tcconfig's `tcset` and measures how long it takes to apply a row.
+//! Finds tcconfig's `tcset` and measures how long it takes to apply delays to a list of
+//! destinations.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -26,11 +27,11 @@ pub(super) enum Mode {
     Print,
 }
 
-/// The measured or extrapolated time for a whole row.
+/// The measured or extrapolated time that `tcset` needs for all destinations.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Estimate {
     pub(super) whole: Duration,
-    /// Description of the method and of any extrapolation.
+    /// Description of how the time was measured or extrapolated.
     pub(super) how: String,
 }
 
@@ -54,7 +55,8 @@ impl Tcset {
         Ok(Some(Self { program }))
     }
 
-    /// Runs one call without effect, so that no measurement pays for a cold page cache.
+    /// Runs `tcset` once without changing anything, so that no measurement is slowed by a cold page
+    /// cache.
     pub(super) fn warm_up(&self, lab: &BenchLab) -> anyhow::Result<()> {
         let program = self.program.to_string_lossy();
         let args = ["--", &program, INTERFACE, "--tc-command", "--delay", "1ms"];
@@ -62,7 +64,7 @@ impl Tcset {
         Ok(())
     }
 
-    /// Times one call per destination. No call starts after `limit`.
+    /// Times one `tcset` call per destination. No call starts after `limit` has elapsed.
     pub(super) fn each(
         &self,
         lab: &BenchLab,
@@ -134,7 +136,7 @@ fn calls(row: &[Destination], mode: Mode) -> String {
     lines
 }
 
-/// Returns the row as a tcconfig settings file.
+/// Formats the destinations and their delays as a tcconfig settings file.
 fn settings(row: &[Destination]) -> String {
     let mut rules = Map::new();
     for destination in row {

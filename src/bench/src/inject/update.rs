@@ -14,20 +14,22 @@ const NAME: &str = "update";
 
 /// Number of destinations. All delays are distinct, and every update changes all of them.
 const DESTINATIONS: usize = 1_000;
-/// Offset between the two sets of delays, chosen so that the sets share no value.
+/// Offset between the two sets of delays that the updates alternate between, chosen so that the
+/// sets share no value.
 const LONGER: Span = Span::from_micros(5_025);
 /// Packets per second from the first node to the second.
 const RATE: u32 = 10_000;
 /// A packet that arrives faster than this counts as not delayed.
 const MIN_DELAY: Span = Span::from_nanos(SHORTEST.as_nanos() / 2);
 
-/// The result of one stream, and the duration of each update during it in milliseconds.
+/// The result of one packet stream, and the duration in milliseconds of each delay update made
+/// during it.
 struct Changes {
     stream: Stream,
     times: Vec<f64>,
 }
 
-/// Measures a stream while longhaul changes the delays, and while tc does.
+/// Measures a packet stream while the delays are repeatedly changed, by longhaul and by tc in turn.
 pub(super) fn measure(setup: &Setup<'_>) -> anyhow::Result<Vec<Row>> {
     let mut lab = setup.lab(NAME, uniform(2, Delay::ZERO)?)?;
     let sets = [Span::ZERO, LONGER]
@@ -94,7 +96,7 @@ fn timed_apply(setup: &Setup<'_>, lab: &mut BenchLab, all: &[Destination]) -> an
     Ok(clock.elapsed().as_secs_f64() * 1e3)
 }
 
-/// Returns longhaul's rows with another program's results as the baseline.
+/// Returns longhaul's result rows with the results of the program `peer` as the baseline.
 fn beside(own: &[Row], peer: &str, changes: &[Changes]) -> Vec<Row> {
     let lost = format!("lost beside {peer} ({} changes)", counts(changes));
     let whats = [&lost, "  not delayed", "  out of order", "  one change"];

@@ -1,4 +1,4 @@
-//! Errors of injected delays, over all probes of all paths of an idle lab.
+//! Measures the error of injected delays over all paths of an idle lab.
 
 use crate::figures::{Relation, Row, Unit, sorted};
 use crate::setup::lateness::LatenessMeter;
@@ -25,8 +25,9 @@ pub(super) fn trade() -> anyhow::Result<DelayMatrix> {
     Ok(matrix)
 }
 
-/// Measures every backend that works on this machine. If `verify` would keep the CPUs awake, each
-/// repetition runs twice: first with idle CPUs, then with CPUs kept awake.
+/// Measures the delay accuracy of every backend that works on this machine. If `longhaul verify`
+/// would keep the CPUs awake, each repetition runs twice: first with idle CPUs, then with CPUs kept
+/// awake.
 pub(super) fn measure(setup: &Setup<'_>) -> anyhow::Result<Vec<Row>> {
     let keeps_awake = awake::is_wanted()?;
     let mut rows = Vec::new();
@@ -58,7 +59,8 @@ pub(super) fn measure(setup: &Setup<'_>) -> anyhow::Result<Vec<Row>> {
     Ok(rows)
 }
 
-/// Creates one row per percentile, whose name replaces `{}` in `what`.
+/// Creates one result row per percentile. Each is labelled `what`, with `{}` replaced by the
+/// percentile's name.
 fn error_rows(what: &str) -> [Row; PERCENTILES.len()] {
     PERCENTILES.map(|(name, _)| {
         let what = what.replace("{}", name);

@@ -1,4 +1,5 @@
-//! `longhaul bench lab`: measures a lab's documented performance against the plain kernel path.
+//! `longhaul bench lab`: measures a lab's documented performance figures, using undelayed kernel
+//! networking as the baseline.
 
 mod accuracy;
 mod life;
@@ -86,7 +87,8 @@ pub(super) fn run(args: &LabBenchArgs, out: &mut dyn Write) -> anyhow::Result<Ex
     run.finish_with(table, setup.backend(), out)
 }
 
-/// Formats two tables: the comparison with the plain kernel path, and that with Rattan.
+/// Formats two result tables: longhaul compared with undelayed kernel networking, and with the
+/// Rattan emulator.
 fn table(rows: &[Row]) -> String {
     let (kernel, rattan) =
         rows.split_at(rows.partition_point(|row| row.measurement != rattan::NAME));

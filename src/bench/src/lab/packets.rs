@@ -11,19 +11,19 @@ const NAME: &str = "packets";
 const DELAY: Delay = Delay::from_millis(10);
 /// The rates that are always tried, in packets per second.
 const RATES: [u32; 2] = [10_000, 50_000];
-/// Initial rate of the search, in packets per second.
+/// Initial rate in the search for the highest lossless rate, in packets per second.
 const START_RATE: u32 = 50_000;
-/// Factor between the rates of two trials.
+/// Factor by which the rate changes in each step of the search for the highest lossless rate.
 const STEP: f64 = 1.3;
-/// Maximum number of search steps in each direction.
+/// Maximum number of times that the search raises or lowers the rate.
 const MAX_STEPS: i32 = 8;
-/// Number of attempts per rate. An attempt in which the sender was descheduled does not measure the
-/// path.
+/// Maximum number of attempts per rate. An attempt is invalid if the sender was descheduled during
+/// it.
 const TRIES: u32 = 2;
 /// A sender that reaches less than this fraction of the rate is itself the bottleneck.
 const MIN_SENDER_PACE: f64 = 0.95;
 
-/// Measures with delays, and again after removing them.
+/// Measures packet loss and the highest lossless rate with delays, and again after removing them.
 pub(super) fn measure(setup: &Setup<'_>) -> anyhow::Result<Vec<Row>> {
     let mut at_rates = RATES.map(|rate| {
         let sent = u128::from(rate) * setup.effort.stream.as_millis() / 1_000;

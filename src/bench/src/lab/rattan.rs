@@ -128,8 +128,8 @@ impl Rattan {
     }
 }
 
-/// Returns Rattan's configuration. Both directions have the delay, and the left side prints the
-/// namespace ID and the right side's address.
+/// Returns Rattan's configuration. Both directions are delayed, and the program in Rattan's left
+/// namespace prints the namespace ID and the right namespace's address.
 fn config() -> String {
     let delay = format!("type = \"Delay\"\ndelay = \"{DELAY}\"");
     format!(

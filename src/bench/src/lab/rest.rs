@@ -13,7 +13,7 @@ const NAME: &str = "rest";
 
 const WATCH: Duration = Duration::from_secs(2);
 
-/// Measures the agents of a lab before and after delays are applied.
+/// Measures the memory and CPU use of a lab's idle agents before and after delays are applied.
 pub(super) fn measure(setup: &Setup<'_>) -> anyhow::Result<Vec<Row>> {
     let mut rows = [
         difference_row(
@@ -43,7 +43,7 @@ fn difference_row(what: &str, unit: Unit) -> Row {
     Row::new(NAME, what, unit).beside(Relation::Difference, [])
 }
 
-/// Observes the agents for [`WATCH`] and returns one value per row.
+/// Observes the agents for [`WATCH`] and returns their memory and CPU figures, one per result row.
 fn watch(lab: &BenchLab) -> anyhow::Result<[f64; 3]> {
     let agents = agents_of(lab.lab.info().holder);
     ensure!(

@@ -1,5 +1,5 @@
-//! TCP through a delayed path, compared with the same path cleared and with a path that was never
-//! delayed.
+//! Measures TCP on a delayed path, compared with the same path after its delay is removed and with
+//! a path that was never delayed.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Cost of choosing an instance: the policy alone, without a proxy.
+//! Measures the time that a load-balancing policy takes to choose an instance, without a proxy.
 
 use std::hint::black_box;
 use std::time::Instant;
@@ -14,7 +14,8 @@ use longhaul_sim::Streams;
 /// Numbers of instances, each with the target time per choice in nanoseconds.
 const SIZES: [(u32, f64); 2] = [(10, 200.0), (1_000, 2_000.0)];
 
-/// Requests per clock reading, since reading the clock costs as much as a choice.
+/// Number of requests timed together, since reading the clock costs as much as choosing an
+/// instance.
 const ROUND: u64 = 64;
 
 const ROUNDS: u64 = 1_000;
@@ -38,7 +39,8 @@ pub(super) fn measure(policy: &Policy, repeat: u32) -> anyhow::Result<Vec<Row>> 
     Ok(rows)
 }
 
-/// Returns the median nanoseconds per choice and per completion.
+/// Returns the median nanoseconds that `policy` takes to choose an instance, and to record a
+/// completed request.
 fn costs(policy: &Policy, instances: u32) -> anyhow::Result<(f64, f64)> {
     let setting = Setting {
         qos: Qos {

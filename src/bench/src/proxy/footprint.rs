@@ -1,5 +1,5 @@
-//! CPU and memory use of each proxy at the rate of the QEdgeProxy experiment, as rows and as time
-//! series in CSV and plots.
+//! Measures each proxy's CPU and memory use at the request rate of the QEdgeProxy paper. Results
+//! are table rows, and time series as CSV and plots.
 
 use std::path::{Path, PathBuf};
 
@@ -10,21 +10,22 @@ use longhaul_core::storage;
 use longhaul_core::storage::folder::{self, Maker};
 use longhaul_report::plot::{Axis, Bound, ENDINGS, Line, LinePoint, Lines, converted, lines};
 
-/// The paper's request rate: four clients with ten requests per second each.
+/// Requests per second in the QEdgeProxy paper: four clients with ten each.
 pub(super) const RATE: u32 = 40;
 
 pub(super) const CLIENTS: u32 = 4;
 
-/// Number of instances in the paper's setup.
+/// Number of service instances in the QEdgeProxy paper's setup.
 pub(super) const INSTANCES: usize = 10;
 
-/// The CPU share of one core and the megabytes that the QEdgeProxy paper reports for its own proxy
-/// (section VII-E).
+/// The CPU use (as a fraction of one core) and memory (in megabytes) that the QEdgeProxy paper
+/// reports for its own proxy (section VII-E).
 const PAPER: (f64, f64) = (0.13, 60.0);
 
 const NAME: &str = "footprint";
 
-/// Returns the rows for memory and CPU against nginx and HAProxy, and for the request count.
+/// Returns the result rows: memory and CPU use compared with nginx and HAProxy, and the request
+/// count.
 pub(super) fn rows(slices: &Slices) -> Vec<Row> {
     let longhaul = &slices[&Peer::Longhaul];
     let mut rows = Vec::new();
@@ -56,7 +57,7 @@ pub(super) fn rows(slices: &Slices) -> Vec<Row> {
     rows
 }
 
-/// Returns the measured proxies, each with its colour category.
+/// Returns the measured proxies, each with its plot colour index and its results.
 fn proxies(slices: &Slices) -> impl Iterator<Item = (usize, Peer, &Vec<Slice>)> {
     [Peer::Longhaul, Peer::Nginx, Peer::Haproxy]
         .into_iter()
@@ -117,7 +118,7 @@ fn memory_picture(slices: &Slices, policy: &str) -> Lines {
     picture(slices, policy, title, unit, PAPER.1, lines)
 }
 
-/// Returns one line per proxy: the median over all repetitions, with the minimum and maximum.
+/// Returns one plot line per proxy: the median over all repetitions, with the minimum and maximum.
 fn median_lines(slices: &Slices, value: impl Fn(&Observation) -> f64) -> Vec<Line> {
     let mut lines = Vec::new();
     for (category, peer, runs) in proxies(slices) {
@@ -209,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_show_median_and_range() {
+    fn plot_lines_show_median_and_range() {
         let picture = cpu_picture(&slices(), "qedgeproxy");
         let names: Vec<&str> = picture
             .lines

@@ -71,7 +71,8 @@ enum Measurement {
     Costs,
 }
 
-/// The rates at which costs are measured, in requests per second.
+/// The request rates at which per-request costs are measured, in requests per second, with their
+/// labels.
 const RATES: [(u32, &str); 2] = [(1_000, "at 1,000/s"), (5_000, "at 5,000/s")];
 
 /// Number of services behind the proxies when costs are measured.
@@ -132,13 +133,14 @@ pub(super) fn run(args: &ProxyBenchArgs, out: &mut dyn Write) -> anyhow::Result<
     code
 }
 
-/// Returns the duration of each load in a repetition. A quick run defaults to `quick` seconds.
+/// Returns how long each proxy is loaded in one repetition. With `--quick`, the default is `quick`
+/// seconds.
 fn length(args: &ProxyBenchArgs, quick: u32) -> Span {
     let usual = if args.options.quick { quick } else { 6 };
     Span::from_secs(u64::from(args.seconds.unwrap_or(usual)))
 }
 
-/// Measures memory and CPU use at the rate of the paper's experiment.
+/// Measures memory and CPU use at the request rate of the QEdgeProxy paper.
 fn measure_footprint(
     args: &ProxyBenchArgs,
     policy: &Policy,
@@ -199,7 +201,8 @@ fn kilo_requests_per_core(slices: &[Slice]) -> Vec<f64> {
     slices.iter().map(|slice| slice.per_core / 1e3).collect()
 }
 
-/// Returns the latency relative to the unproxied service in the same repetition.
+/// Returns the latency that a proxy adds in each repetition, compared with direct requests to the
+/// service.
 fn added_latency(direct: &[Slice], slices: &[Slice], latency: fn(&Slice) -> f64) -> Vec<f64> {
     slices
         .iter()

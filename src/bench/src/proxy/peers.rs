@@ -9,7 +9,7 @@ use crate::setup::programs::find_program;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Peer {
-    /// A service without a proxy.
+    /// No proxy: requests go directly to the service.
     Direct,
     Longhaul,
     Nginx,

@@ -21,7 +21,7 @@ pub(super) struct Process {
 }
 
 impl Process {
-    /// Starts a synthetic service without a service time.
+    /// Starts a synthetic service that responds immediately.
     pub(super) fn service(name: &str) -> anyhow::Result<Self> {
         Self::longhaul(None, &["service", "--time", "0ms", "--name", name])
     }

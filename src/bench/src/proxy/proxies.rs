@@ -19,7 +19,7 @@ use longhaul_dataplane::workload::Arrivals;
 use longhaul_dataplane::workload::load::{self, LoadOptions, Record, Schedule, Source, summarise};
 use longhaul_policies::balance::Qos;
 
-/// Interval between observations of a program during a slice.
+/// Interval between samples of a proxy's resource usage while it is under load.
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Delay before the first request of interleaved loads.
@@ -44,7 +44,7 @@ pub(super) struct Proxies {
     setting: Setting,
 }
 
-/// Result of one repetition.
+/// The measurements of one proxy in one repetition.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Slice {
     /// Requests per second of CPU time.
@@ -61,7 +61,8 @@ pub(super) struct Slice {
     pub(super) observations: Vec<Observation>,
 }
 
-/// A program's resource usage since the previous observation or the first request.
+/// A proxy's resource usage since the previous sample, or since the first request for the first
+/// sample.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) struct Observation {
     /// Seconds since the first request.
@@ -155,7 +156,8 @@ impl Proxies {
         Ok(slices)
     }
 
-    /// Runs one repetition of all interleaved loads.
+    /// Runs one repetition in which the proxies take turns receiving load, and returns each proxy's
+    /// result.
     fn round(&self, rate: u32, seed: u64) -> anyhow::Result<BTreeMap<Peer, Slice>> {
         let schedules = vec![self.schedule(rate, seed)?; self.peers.len()];
         let mut loads = Vec::new();

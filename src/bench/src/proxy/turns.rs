@@ -4,11 +4,11 @@
 use longhaul_core::units::{Moment, Span};
 use longhaul_dataplane::workload::load::{Schedule, Slot, Trace};
 
-/// Length of one turn.
+/// Time for which one proxy receives load before the next one does.
 const TURN: Span = Span::from_millis(100);
 
-/// Cuts each schedule into turns and interleaves them. The order rotates every round, starting at
-/// offset `first`.
+/// Splits each request schedule into time slots of [`TURN`] and interleaves them. The order rotates
+/// every round, starting at offset `first`.
 pub(super) fn in_turns(schedules: &[Schedule], first: u64) -> Vec<Trace> {
     let loads = schedules.len() as u64;
     let turn = TURN.as_nanos();

@@ -26,7 +26,8 @@ pub(crate) fn missing() -> Option<&'static str> {
     is_missing.then_some("iperf3 is not installed (Debian: iperf3)")
 }
 
-/// Raises the limits of TCP's buffers in every node, so that the window does not limit a long path.
+/// Raises the TCP buffer limits in every node, so that the window does not limit throughput on a
+/// high-latency path.
 pub(crate) fn raise_buffers(lab: &BenchLab) -> anyhow::Result<()> {
     let files = "/proc/sys/net/ipv4/tcp_rmem /proc/sys/net/ipv4/tcp_wmem";
     let script = format!("for file in {files}; do echo '{BUFFERS}' > $file || exit 1; done");
@@ -39,7 +40,7 @@ pub(crate) fn raise_buffers(lab: &BenchLab) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Measures one TCP stream for `length`, after an uncounted `settle` time. Both are whole seconds.
+/// Measures one TCP stream for `length`, after a warm-up of `settle`. Both must be whole seconds.
 pub(crate) fn transfer(
     lab: &dyn Ends,
     from: NodeIndex,

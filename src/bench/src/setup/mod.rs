@@ -1,5 +1,5 @@
-//! Shared setup of all measurements: effort, available backends, and labs that stop with the
-//! program.
+//! Setup shared by all benchmarks: repetition counts and durations, available backends, and labs
+//! that stop when the program exits.
 
 pub(super) mod iperf;
 pub(super) mod lateness;
@@ -36,12 +36,12 @@ pub(super) struct Effort {
     pub(super) probes: u32,
     /// Length of a TCP transfer through a delayed path, excluding slow start.
     pub(super) tcp: Duration,
-    /// Number of rounds, with and without delays, per repetition of the benchmark of undelayed
-    /// traffic.
+    /// Number of paired measurements (with and without delays) per repetition when measuring the
+    /// overhead for undelayed traffic.
     pub(super) rounds: u32,
-    /// Length of a stream of packets at a given rate.
+    /// Duration of each packet stream that measures loss at a fixed rate.
     pub(super) stream: Duration,
-    /// Length of a stream in the search for the highest rate.
+    /// Duration of each packet stream in the search for the highest lossless rate.
     pub(super) trial: Duration,
 }
 
@@ -130,7 +130,7 @@ impl<'a> Setup<'a> {
         format!("{backend} ({reason})")
     }
 
-    /// Returns the repetition numbers, reporting progress for each.
+    /// Returns an iterator over the repetition numbers that reports progress as it advances.
     pub(super) fn repetitions(&self, what: &str) -> impl Iterator<Item = u32> {
         let total = self.effort.repeat;
         (1..=total).inspect(move |number| self.set_step(&format!("{what}, {number} of {total}")))
@@ -158,7 +158,7 @@ fn start(label: &str, matrix: &DelayMatrix) -> anyhow::Result<Lab> {
     .with_context(|| format!("bring up the lab `{name}`"))
 }
 
-/// Connected nodes in which programs can run.
+/// A set of connected network nodes in which programs can be run.
 pub(super) trait Ends {
     /// Returns the IPv4 address of a node.
     fn address(&self, node: NodeIndex) -> Ipv4Addr;
@@ -195,7 +195,8 @@ impl BenchLab {
         Ok(())
     }
 
-    /// Returns the number of packets that the delay elements have dropped since they were set up.
+    /// Returns the number of packets that the backends of all nodes have dropped since they were
+    /// set up.
     pub(super) fn dropped(&mut self) -> anyhow::Result<f64> {
         let testbed: &mut dyn Testbed = &mut self.lab;
         let statuses = testbed.status().context("ask for the state")?;
@@ -223,7 +224,7 @@ impl BenchLab {
         Ok(measured.collected.samples)
     }
 
-    /// Applies a row on the first node and returns the number of writes.
+    /// Applies the impairments in `row` to the first node and returns the number of kernel writes.
     pub(super) fn apply_row(&mut self, row: Row, backend: Backend) -> anyhow::Result<usize> {
         let backend = asking_for(backend);
         let request = Request::Apply { row, backend };

@@ -8,7 +8,7 @@ use nix::unistd::{Pid, SysconfVar, sysconf};
 use longhaul_core::processes::{self, Stat};
 use longhaul_testbed::lab::AGENT_COMMAND;
 
-/// Returns the PIDs of the agents that descend from a lab's holder process.
+/// Returns the PIDs of a lab's agents, given the PID of the process that keeps the lab running.
 pub(crate) fn agents_of(holder: i32) -> Vec<i32> {
     let mut agents = descendants(holder);
     agents.retain(|pid| {

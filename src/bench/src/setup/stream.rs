@@ -9,7 +9,7 @@ use super::programs::{Server, output};
 use crate::traffic::{Ready, Received, Sent};
 use longhaul_core::units::Span;
 
-/// Result of one stream, in packets.
+/// The packet counts and rate of a finished stream.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct Stream {
     pub(crate) sent: f64,
@@ -59,7 +59,7 @@ impl Flow {
         self.sender.is_finished()
     }
 
-    /// Waits for the last packet.
+    /// Waits for the stream to end and returns its result.
     pub(crate) fn finish(mut self) -> anyhow::Result<Stream> {
         let Ok(report) = self.sender.join() else {
             bail!("the thread of a sender of packets failed")

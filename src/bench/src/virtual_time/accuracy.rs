@@ -1,4 +1,5 @@
-//! Delays and TCP rates in virtual time, compared with their exact values.
+//! Measures delays and TCP throughput in virtual time, and compares them with their theoretical
+//! values.
 
 use anyhow::Context;
 use serde_json::Value;
@@ -7,8 +8,7 @@ use super::workspace::Workspace;
 use crate::figures::{Relation, Row, Unit};
 use crate::setup::Effort;
 
-/// Payload size of a full TCP segment with timestamps, followed by the size of its Ethernet frame,
-/// in bytes.
+/// Payload size of a full TCP segment with timestamps, in bytes.
 const SEGMENT: f64 = 1_448.0;
 const FRAME: f64 = 1_514.0;
 
@@ -95,7 +95,7 @@ pub(super) fn tcp(name: &str, effort: Effort) -> anyhow::Result<Vec<Row>> {
     Ok(rows)
 }
 
-/// Returns the bits per second that one stream delivers.
+/// Returns the throughput of one TCP stream over a path with `impairment`, in bits per second.
 fn transfer(impairment: &str, options: &str, seed: u32) -> anyhow::Result<f64> {
     let network =
         format!("apiVersion: longhaul/v1\nmatrix: net.csv\npaths: [{{from: a, {impairment}}}]\n");

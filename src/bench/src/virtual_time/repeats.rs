@@ -1,4 +1,5 @@
-//! Checks that a seed gives the same packets at the same times on a busy machine.
+//! Checks that runs with the same seed send the same packets at the same virtual times, even on a
+//! busy machine.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread;
@@ -12,7 +13,7 @@ use crate::setup::Effort;
 /// Size of the pcap file header, which is the length of an empty capture.
 const PCAP_HEADER: usize = 24;
 
-/// The packets of a run, and the folder that has the run.
+/// The packet capture of a run, and the run's working directory.
 struct Capture {
     workspace: Workspace,
     packets: Vec<u8>,

@@ -1,4 +1,4 @@
-//! A temporary folder in which this program runs as a user would run it.
+//! A temporary working directory in which benchmarks invoke longhaul through its command line.
 
 use std::fs;
 use std::path::PathBuf;
@@ -41,7 +41,7 @@ impl Workspace {
         self.longhaul(&command.split(' ').chain([script]).collect::<Vec<_>>())
     }
 
-    /// Returns the path of the folder, which is then not removed.
+    /// Disables the automatic removal of the directory and returns its path.
     pub(super) fn keep(self) -> PathBuf {
         self.0.keep()
     }
