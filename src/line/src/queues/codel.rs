@@ -7,7 +7,7 @@ use longhaul_shaping::QueueSettings;
 use super::{Backlog, Discipline, Entry, FULL_FRAME, Fifo, Item};
 use crate::moment::Moment;
 
-/// If congestion recurs within this many CoDel intervals, dropping resumes at the previous drop
+/// If congestion recurs within this many `CoDel` intervals, dropping resumes at the previous drop
 /// rate.
 const MEMORY_INTERVALS: u64 = 16;
 
