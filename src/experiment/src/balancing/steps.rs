@@ -8,8 +8,8 @@ use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Moment, Span};
 use longhaul_matrix::DelayMatrix;
 
-/// A simulated or real environment with clients and service instances. Instances are indexed from
-/// 0.
+/// A simulated or real environment with clients and service instances.
+/// Instances are indexed from 0.
 pub(super) trait Instances: World {
     /// Starts an instance without routing to it yet. Does nothing in simulation.
     fn deploy(&mut self, _instance: usize) -> Result<(), Self::Error> {
