@@ -1,4 +1,5 @@
-//! Renders the claims of many runs as one Markdown page, by publication and ID. Performs no I/O.
+//! Renders the claims of many runs as one Markdown page, grouped by publication and claim ID.
+//! Performs no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -9,18 +10,19 @@ use crate::report::{Judged, Verdict};
 /// First line of every generated page.
 pub const MARK: &str = "<!-- made by `longhaul claims` -->";
 
-/// A run with its verdicts.
+/// A run together with the verdicts on its claims.
 #[derive(Debug, Clone)]
 pub struct JudgedRun {
     pub name: String,
-    /// Path of its plan, relative to the page; `None` if no file matches the plan that was run.
+    /// Path of the run's plan file, relative to the generated page; `None` if no file matches the
+    /// plan that was run.
     pub file: Option<String>,
     pub claims: Vec<Claim>,
     /// One verdict per claim, in the same order as the claims.
     pub judged: Vec<Judged>,
 }
 
-/// Sort key of an ID: prefix, number, full text. T9 sorts before T10.
+/// Sort key of a claim ID: its prefix, number and full text, so that `T9` sorts before `T10`.
 type Id<'a> = (&'a str, u64, &'a str);
 
 #[derive(Debug)]
@@ -36,8 +38,8 @@ type Claims<'a> = BTreeMap<Id<'a>, Vec<Row<'a>>>;
 /// claims without an ID are omitted.
 type Papers<'a> = BTreeMap<Option<&'a str>, Claims<'a>>;
 
-/// The possible overall verdicts on a claim. A claim holds partly if one of its rows holds and
-/// another does not.
+/// The possible overall verdicts on a claim, which may have one table row for each of its parts. A
+/// claim holds partly if one part holds and another does not.
 const OUTCOMES: [&str; 6] = [
     "held",
     "partly",
@@ -140,7 +142,7 @@ fn sort_key(id: &str) -> Id<'_> {
     (prefix, number.unwrap_or(0), id)
 }
 
-/// Returns the entry of [`OUTCOMES`] that summarizes the rows of a claim.
+/// Returns the overall verdict on a claim, one of [`OUTCOMES`], given the table rows for its parts.
 fn outcome(rows: &[Row]) -> &'static str {
     let [held, depends, not_held, unclear] = [
         Verdict::Held,
@@ -294,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn page_sorts_ids_and_prefers_tested_rows() {
+    fn page_sorts_claims_by_id_and_prefers_tested_ones() {
         let runs = [
             run(
                 "one",

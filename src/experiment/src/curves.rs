@@ -12,7 +12,7 @@ const MIN_INTERVAL_TRIALS: usize = 5;
 pub(crate) struct Curves<'a, T> {
     given: &'a Given<'a>,
     trials: Vec<Vec<((usize, u32), T)>>,
-    /// Describes the trials that the means are taken over.
+    /// Text that describes which trials are averaged.
     sample: String,
 }
 
@@ -55,8 +55,8 @@ impl<'a, T> Curves<'a, T> {
         self.trials.iter().flatten().map(|(_, data)| data)
     }
 
-    /// Returns one line per strategy through the mean of `value` at each x. The 95 % intervals are
-    /// clamped to `0..=max`.
+    /// Returns one line per strategy, showing the mean of `value` at each x. The 95 % confidence
+    /// intervals are clamped to `0..=max`.
     pub(crate) fn lines(
         &self,
         xs: &[f64],
@@ -96,7 +96,7 @@ impl<'a, T> Curves<'a, T> {
             .all(|trials| trials.len() < MIN_INTERVAL_TRIALS)
     }
 
-    /// Returns the subtitle that explains lines and bands.
+    /// Returns the subtitle that explains the plot's lines and confidence bands.
     pub(crate) fn subtitle(&self) -> [String; 2] {
         let band = if self.has_few_trials() {
             "band: lowest to highest trial"

@@ -106,7 +106,7 @@ pub(crate) fn profile(
     })
 }
 
-/// Describes a load in a phrase such as `10/s, Poisson, to 100/s within 60s`.
+/// Describes a load profile in a phrase such as `10/s, Poisson, to 100/s within 60s`.
 pub(crate) fn profile_in_words(profile: &Profile) -> String {
     let arrivals = match profile.arrivals {
         Arrivals::Fixed => "evenly",
@@ -166,7 +166,7 @@ fn arrivals(at: Option<&At<String>>) -> Result<Arrivals, LocatedProblem> {
     word(at, "kind of arrivals", &keywords)
 }
 
-/// Looks up a keyword. The first entry is the default.
+/// Looks up a keyword in a table of choices. If no keyword is given, the first choice is used.
 pub(crate) fn word<T: Copy>(
     given: Option<&At<String>>,
     what: &'static str,
@@ -183,13 +183,14 @@ pub(crate) fn word<T: Copy>(
     Err(unknown(at.spot, what, &at.value, known))
 }
 
-/// Returns an error for an unknown name. `known` is appended to list or locate the valid ones.
+/// Returns an error for an unknown name. `known` is appended to the message, and lists the valid
+/// names or says where to find them.
 pub(crate) fn unknown(spot: Spot, what: &'static str, name: &str, known: String) -> LocatedProblem {
     let name = name.to_owned();
     (spot, PlanProblem::Unknown { what, name, known })
 }
 
-/// Checks that a duration is within bounds, which `wanted` describes in the error.
+/// Checks that a duration is within bounds. `wanted` describes the bounds in the error message.
 pub(crate) fn bounded(
     at: &At<Text<Span>>,
     what: &'static str,

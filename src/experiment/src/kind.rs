@@ -28,7 +28,7 @@ pub trait Kind: Sync {
     /// Returns the name of this kind's section in a plan.
     fn name(&self) -> &'static str;
 
-    /// Returns the heading under which its policies are listed.
+    /// Returns the heading under which this kind's policies are listed.
     fn title(&self) -> &'static str;
 
     /// Returns a commented starter plan that needs no other file and runs within seconds.
@@ -42,27 +42,28 @@ pub trait Kind: Sync {
         None
     }
 
-    /// Returns the policy for strategies that only have parameters, if this kind supports them.
+    /// Returns the placeholder policy for strategies that have parameters but name no policy, if
+    /// this kind supports them.
     fn unnamed(&self) -> Option<Policy> {
         None
     }
 
-    /// Returns the trial metrics, if they are the same for all plans. Claims are validated against
-    /// them when the scenario is invalid.
+    /// Returns the trial metrics, if they are the same for all plans. This allows claims to be
+    /// validated even if the scenario is invalid.
     fn metrics(&self) -> Option<&'static [Metric]> {
         None
     }
 
-    /// Reads the scenario of a plan, if all topologies support it.
+    /// Builds the scenario from a plan. Fails if any topology does not support it.
     fn scenario(&self, part: &Part) -> Result<Arc<dyn Scenario>, Failure>;
 
-    /// Deserializes the facts stored in a run directory.
+    /// Deserializes the scenario parameters that a run directory stores for its report.
     fn facts(&self, written: Value) -> serde_json::Result<Facts>;
 }
 
 /// An experiment that runs on the topologies of a plan.
 pub trait Scenario: Any + Debug + Send + Sync {
-    /// Returns the metrics of its trials.
+    /// Returns the metrics that this scenario's trials report.
     fn metrics(&self) -> &[Metric];
 
     /// Describes the scenario as name-value pairs.
@@ -76,7 +77,8 @@ pub trait Scenario: Any + Debug + Send + Sync {
         None
     }
 
-    /// Checks that this machine can compute a strategy. The caller adds the source location.
+    /// Checks that this machine can run a strategy. The caller adds the source location to the
+    /// error.
     fn check(&self, _strategy: &Strategy) -> Result<(), PlanProblem> {
         Ok(())
     }
@@ -91,7 +93,7 @@ pub trait Scenario: Any + Debug + Send + Sync {
         Mentioned::default()
     }
 
-    /// Runs a trial without a testbed.
+    /// Runs a trial in the simulator.
     fn simulate(&self, trial: &Trial, clock: Clock) -> Result<Simulated, String>;
 
     /// Runs a trial whose policy is an external program. Returns `None` if this kind does not
@@ -113,7 +115,8 @@ pub trait Scenario: Any + Debug + Send + Sync {
     /// Adds the comparison with the simulation to the outcome of a lab trial.
     fn compare(&self, _lab: &mut Outcome, _simulated: &Outcome) {}
 
-    /// Returns the lab implementation, or `None` if this kind is only simulated.
+    /// Returns the implementation that uses real processes, or `None` if this kind can only be
+    /// simulated.
     fn live(&self) -> Option<&dyn Live> {
         None
     }
@@ -176,7 +179,7 @@ impl Words {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Simulated {
     pub outcome: Outcome,
-    /// Number of simulated events; 0 if there are none.
+    /// Number of events that the simulator processed, which may be 0.
     pub events: u64,
 }
 
@@ -189,7 +192,8 @@ pub struct Reading {
     pub processor: Span,
 }
 
-/// A clock. Policies with a time limit poll it often.
+/// A function that reads the wall clock and the CPU clock. Policies with a time limit call it
+/// often.
 pub type Clock<'a> = &'a (dyn Fn() -> Reading + Sync);
 
 /// The kind-specific parts of a report.
@@ -197,10 +201,11 @@ pub trait Shown: Debug + Send + Sync {
     /// Returns the headline metrics, which get their own figures and sweep plots.
     fn headlines(&self) -> Vec<&str>;
 
-    /// Returns this kind's figures for the plan's base point.
+    /// Returns this kind's figures for the plan as written, ignoring any sweep.
     fn figures(&self, given: &Given) -> Vec<Block>;
 
-    /// Returns a phrase for what strategies share within one topology and repetition.
+    /// Returns a phrase for what the strategies of one topology and repetition have in common, such
+    /// as "solve the same problem".
     fn shared(&self) -> &'static str;
 
     /// Returns a caveat about simulations of this kind that replaces the default one.
@@ -208,7 +213,8 @@ pub trait Shown: Debug + Send + Sync {
         None
     }
 
-    /// Returns the label for a trial without a value of this metric; `None` means "not measured".
+    /// Returns the text to show for a trial that has no value for this metric. `None` selects the
+    /// default, "not measured".
     fn absence(&self, _metric: &str) -> Option<&'static str> {
         None
     }
@@ -232,7 +238,7 @@ pub trait Shown: Debug + Send + Sync {
 pub struct ByRequest<'a> {
     pub kinds: &'a [String],
     pub metrics: &'static [&'static str],
-    /// Name of the trial table that holds them.
+    /// Name of the trial table that holds the per-request-kind metrics.
     pub table: &'static str,
 }
 
@@ -245,7 +251,7 @@ pub struct Facts {
 }
 
 impl Facts {
-    /// Wraps the facts of a scenario of the given kind.
+    /// Wraps the report parameters of a scenario of the given kind.
     pub fn new(kind: &'static str, facts: impl Shown + Serialize + 'static) -> Self {
         // Facts hold only numbers, strings and lists, so this cannot fail.
         let written = serde_json::to_value(&facts).unwrap_or_default();
@@ -256,7 +262,7 @@ impl Facts {
         }
     }
 
-    /// Deserializes the stored facts of a scenario of the given kind.
+    /// Deserializes the stored report parameters of a scenario of the given kind.
     pub(crate) fn read<T: Shown + Serialize + DeserializeOwned + 'static>(
         kind: &'static str,
         written: Value,

@@ -40,7 +40,7 @@ use serde_json::{Map, Value};
 
 use self::kind::{Facts, Kind, Policy};
 
-/// All kinds, in the order in which messages name them.
+/// All experiment kinds, in the order in which messages list them.
 pub static KINDS: [&dyn Kind; 6] = [
     &balancing::KIND,
     &placement::KIND,
@@ -50,7 +50,8 @@ pub static KINDS: [&dyn Kind; 6] = [
     &programs::KIND,
 ];
 
-/// Returns the policies of all kinds. A name that several kinds share appears once, with the first.
+/// Returns the policies of all experiment kinds. A policy name that several kinds share is listed
+/// only for the first of them.
 pub fn policies() -> Vec<Policy> {
     let mut all: Vec<Policy> = Vec::new();
     for policy in KINDS.iter().flat_map(|kind| kind.policies()) {

@@ -22,7 +22,7 @@ use longhaul_sim::{Streams, unit_interval};
 /// A path and its new impairments, in plan time.
 pub(crate) type ChangedPath = ((NodeIndex, NodeIndex), PathIntent);
 
-/// Reads a file that a rule names.
+/// A function that reads a file named in a link rule.
 type Reader<'a> = &'a dyn Fn(&Path) -> Result<Vec<u8>, ReadError>;
 
 /// Number of recent path lists that are cached, so that events can share them.
@@ -34,8 +34,8 @@ pub struct Link {
     lasts: Lifetime,
     /// Changed paths per topology. Events with the same effect share a list.
     changed: Vec<Arc<[ChangedPath]>>,
-    /// The rule as text for each topology, with its randomly chosen nodes. Empty if no nodes are
-    /// chosen at random.
+    /// Description of the rule for each topology, naming the randomly chosen nodes. Empty if no
+    /// nodes are chosen at random.
     drawn: Vec<String>,
 }
 
@@ -49,7 +49,7 @@ enum Lifetime {
 }
 
 impl Link {
-    /// Creates an unresolved event. [`Paths::follow`] computes its effect.
+    /// Creates an event whose effect on the paths is not yet known. [`Paths::follow`] computes it.
     pub(crate) fn new(rule: &PathRule) -> Self {
         Self {
             rule: Box::new(rule.clone()),
@@ -122,7 +122,7 @@ pub(crate) trait Event {
     fn on_paths(&mut self) -> OnPaths<'_>;
 }
 
-/// The event type of kinds whose events only change links.
+/// Lets [`Link`] be the event type of experiment kinds whose events only change links.
 impl Event for Link {
     fn from_link(link: Self) -> Self {
         link
@@ -142,7 +142,7 @@ pub(crate) struct Paths<'a> {
     drawn: u64,
 }
 
-/// The paths of a topology.
+/// The state of one topology's paths while events are applied.
 struct State {
     first: Intended,
     now: Intended,
@@ -188,7 +188,7 @@ impl<'a> Paths<'a> {
         }
     }
 
-    /// Applies the next event, which is at `spot` in the plan.
+    /// Applies the next timeline event. `spot` is its location in the plan.
     pub(crate) fn follow(&mut self, event: OnPaths, spot: Spot) -> Result<(), Failure> {
         match event {
             OnPaths::Nothing => Ok(()),
@@ -299,7 +299,7 @@ impl State {
         }
     }
 
-    /// Returns the rule of the temporary change `number`, if it is still active.
+    /// Returns the rule of the temporary change with ID `number`, if it is still active.
     fn temporary(&self, number: usize) -> Option<&PathRule> {
         let applied = self
             .since
@@ -364,7 +364,7 @@ impl Applied {
         temporary.is_some_and(|temporary| temporary.number == number)
     }
 
-    /// Applies the event to `paths`.
+    /// Applies this event's recorded effect to `paths` again.
     fn replay(
         &self,
         paths: &mut Intended,
@@ -401,7 +401,8 @@ fn random_index(rng: &mut ChaCha8Rng, count: usize) -> usize {
     (unit_interval(rng) * count as f64) as usize
 }
 
-/// Locates an error: in the plan for an inline rule, otherwise in the file that the rule names.
+/// Adds a source location to an error: the plan for an inline rule, otherwise the file that the
+/// rule names.
 fn in_topology(topology: &str, error: IntendedError) -> Failure {
     match error {
         IntendedError::File {
@@ -426,7 +427,7 @@ mod tests {
         parse("m", text.as_bytes(), ReadOptions::default()).unwrap()
     }
 
-    /// Returns the state of two nodes 10 ms apart.
+    /// Returns the initial state of a topology with two nodes 10 ms apart.
     fn state() -> State {
         State::new(Intended::plain(matrix("0,10\n10,0\n")))
     }

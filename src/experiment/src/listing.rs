@@ -6,7 +6,8 @@ use std::path::Path;
 /// Name of the virtual listing file.
 pub(crate) const NAME: &str = ".longhaul-files";
 
-/// If `path` is a listing, returns the sorted names of the files in its folder, one per line.
+/// If `path` names the virtual listing file, returns the sorted names of the files in its folder,
+/// one per line.
 pub(crate) fn read(path: &Path) -> Option<Vec<u8>> {
     let folder = path.parent().filter(|_| path.ends_with(NAME))?;
     let mut names = Vec::new();

@@ -1,4 +1,4 @@
-//! Node capacities in plans: uniform, per node, or from a file as for `longhaul place --nodes`.
+//! Node capacities in plans: uniform, per node, or from a `longhaul place --nodes` file.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -14,7 +14,7 @@ use longhaul_core::yaml::{At, Ordered, Spot};
 use longhaul_policies::placement::files::{Source, hosts};
 use longhaul_policies::placement::problem::{Host, Resource};
 
-/// Maximum number of nodes that a description lists by name.
+/// Maximum number of nodes that are listed by name when capacities are described.
 const MAX_NAMED: usize = 5;
 
 /// Bytes per mebibyte.
@@ -143,7 +143,7 @@ impl fmt::Display for Capacity {
 /// Capacities of all nodes of a plan.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Capacities {
-    /// Default capacity; `None` if every node has its own.
+    /// Capacity of nodes that have no individual one; `None` if all nodes have one.
     pub each: Option<Capacity>,
     /// Nodes with an individual capacity.
     pub own: Vec<(NodeName, Capacity)>,
@@ -157,7 +157,7 @@ impl Capacities {
             .map_or_else(|| self.each.unwrap_or_default(), |(_, capacity)| *capacity)
     }
 
-    /// Returns a node as a host of a placement problem.
+    /// Converts a node to a host in a placement problem.
     pub(crate) fn host(&self, node: &NodeName) -> Host {
         let capacity = self.get(node);
         Host {
@@ -332,7 +332,8 @@ fn from_fields(
     Ok(Capacities { each: all, own })
 }
 
-/// Fills the missing fields of `own` from `each`. Returns `None` if one is still missing.
+/// Builds a node's capacity from its `own` fields and the defaults in `each`. Returns `None` if a
+/// field is missing from both.
 fn size(own: SizeDocument, each: SizeDocument) -> Option<Capacity> {
     Some(Capacity {
         cpu: own.cpu.or(each.cpu)?,
@@ -341,7 +342,7 @@ fn size(own: SizeDocument, each: SizeDocument) -> Option<Capacity> {
     })
 }
 
-/// Fails if a topology does not have this node.
+/// Fails if any topology lacks this node.
 pub(crate) fn known(
     node: &NodeName,
     spot: Spot,
@@ -359,7 +360,7 @@ pub(crate) fn known(
     }
 }
 
-/// Fails if a node has no capacity.
+/// Fails if no capacity is given for some node.
 fn complete(
     own: &[(NodeName, Capacity)],
     spot: Spot,

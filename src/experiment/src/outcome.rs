@@ -9,7 +9,7 @@ pub(crate) use crate::table::Table;
 use crate::table::TableRow;
 use longhaul_core::statistics::nearest_rank_of_share;
 
-/// Outcome of a trial.
+/// The results of a trial: its metrics, tables and caveats.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Outcome {
     /// Metric values by name.
@@ -22,7 +22,7 @@ pub struct Outcome {
     pub evidence: Vec<Table>,
     /// Outcome of a simulation of the same trial, if one was requested.
     pub simulated: Option<Box<Outcome>>,
-    /// Caveats about the numbers; empty in virtual time.
+    /// Caveats about the reliability of the results; empty in virtual time.
     pub caveats: Vec<String>,
 }
 
@@ -45,7 +45,7 @@ impl Outcome {
     }
 }
 
-/// Metric of an experiment.
+/// The definition of a metric that trials report.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Metric {
     /// The metric's name in plans and files.
@@ -87,12 +87,12 @@ pub(crate) fn percentile(ascending: &[f64], share: f64) -> f64 {
 pub enum MetricUnit {
     /// A fraction from 0 to 1, shown as a percentage.
     Share,
-    /// An index from 0 to 1, shown as a plain number.
+    /// A score from 0 to 1, such as a fairness index, shown as a plain number.
     Index,
     /// Milliseconds.
     Milliseconds,
     Seconds,
-    /// Number per second.
+    /// A rate per second.
     PerSecond,
     /// Traffic times delay: kilobytes times milliseconds.
     KilobyteMilliseconds,
@@ -133,7 +133,8 @@ impl MetricUnit {
         self.name().ends_with("bit/s")
     }
 
-    /// Returns the factor that converts from the unit called `name`, if it has the same dimension.
+    /// Returns the factor that converts values from the unit called `name` to this unit, if both
+    /// have the same dimension.
     pub(crate) fn factor_from(self, name: &str) -> Option<f64> {
         const DIMENSIONS: [&[(&str, f64)]; 4] = [
             &[("ns", 1.0), ("us", 1e3), ("ms", 1e6), ("s", 1e9)],

@@ -11,7 +11,7 @@ use longhaul_core::statistics::nearest_rank_of_share;
 pub struct Table {
     /// File name without the extension.
     pub name: String,
-    /// The columns' names, with their units.
+    /// The column names, including their units.
     pub columns: Vec<String>,
     /// The rows, each with one cell per column.
     pub rows: Vec<Vec<String>>,

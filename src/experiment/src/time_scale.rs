@@ -11,8 +11,8 @@ use longhaul_policies::balance::Qos;
 use longhaul_policies::parameters::{Given, ParameterError, Parameters, Value};
 use longhaul_shaping::{Discipline, Impairment, Jitter, Link, Queue, QueueSettings};
 
-/// Time dilation: plan seconds per second of the testbed. With 0.25, every duration of the plan
-/// takes four times as long there.
+/// A time dilation factor: seconds of plan time per second on the testbed. With 0.25, every
+/// duration in the plan takes four times as long on the testbed.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct TimeScale(f64);
 
@@ -20,14 +20,15 @@ impl TimeScale {
     /// Real time, without dilation.
     pub const ONE: Self = Self(1.0);
 
-    /// Creates a scale in plan seconds per second. Returns `None` outside 0.001 to 1000.
+    /// Creates a scale from the seconds of plan time per testbed second. Returns `None` if the
+    /// value is outside 0.001 to 1000.
     pub fn new(plan_seconds: f64) -> Option<Self> {
         (0.001..=1_000.0)
             .contains(&plan_seconds)
             .then_some(Self(plan_seconds))
     }
 
-    /// Returns the plan seconds per second.
+    /// Returns the seconds of plan time per testbed second.
     pub const fn plan_seconds(self) -> f64 {
         self.0
     }
@@ -125,8 +126,8 @@ impl TimeScale {
         }
     }
 
-    /// Converts a policy's duration parameters to testbed time. Fails if one is then out of the
-    /// policy's bounds.
+    /// Converts a policy's duration parameters to testbed time. Fails if a converted value is
+    /// outside the range that the policy allows.
     pub fn parameters_on_testbed(
         self,
         policy: Policy,
@@ -167,7 +168,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn scale_affects_only_durations() {
+    fn only_duration_parameters_are_scaled() {
         let quarter = TimeScale::new(0.25).expect("a scale");
         let [short, long] = [80, 320].map(Span::from_millis);
         assert_eq!(quarter.on_testbed(short), long);

@@ -9,7 +9,7 @@ use crate::plan::{
 use longhaul_core::units::{Moment, Span};
 use longhaul_core::yaml::{At, Spot, Text};
 
-/// Maximum number of occurrences of one entry.
+/// Maximum number of times that one timeline entry may repeat.
 const MAX_OCCURRENCES: u64 = crate::plan::MAX_REPETITIONS as u64;
 
 /// Returns a plan's events up to `end`, sorted by time and with their effects on paths resolved.
@@ -40,8 +40,8 @@ pub(crate) fn timeline<E, C: Event>(
     Ok(events.collect())
 }
 
-/// Expands an entry into its occurrences and the ends of temporary changes. `number` is the count
-/// of earlier events.
+/// Expands a timeline entry into one event per occurrence, plus the events that end temporary
+/// changes. `number` is the count of earlier events.
 fn expand<E, C: Event>(
     entry: &At<EntryDocument<E>>,
     end: Span,

@@ -5,8 +5,9 @@ use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Moment;
 use longhaul_matrix::DelayMatrix;
 
-/// Operations that all experiments need; each kind extends them. Times and delays are in plan time,
-/// counted from the start of the load.
+/// The operations on a simulation or testbed that all experiments need. Each experiment kind
+/// extends this trait. Times and delays are in plan time, and times count from the start of the
+/// load.
 pub(crate) trait World {
     /// Error type of the operations.
     type Error;

@@ -11,7 +11,7 @@ use serde_json::Value;
 use crate::ReplyError;
 use crate::message::{Decision, Entries, FirstAnswer, Millis, VERSION, answer, line, took};
 
-/// The `kind` in the hello message.
+/// Value of the `kind` field in a balancer's hello message.
 pub const KIND: &str = "balancing";
 
 /// Allowed range of the interval between weight queries, in milliseconds.
@@ -20,7 +20,8 @@ const INTERVAL_RANGE_MS: (f64, f64) = (1.0, 3_600_000.0);
 /// The kind of query that a program subscribes to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum QueryKind {
-    /// The program provides weights for the instances, at this interval and after changes.
+    /// The program is asked for instance weights at this interval, and whenever the instances
+    /// change.
     Weights { every: Span },
     /// The program picks the instance for each request.
     Picks,
@@ -126,7 +127,7 @@ pub fn changes(at: Moment, node: &str, changes: &Changes) -> String {
     })
 }
 
-/// A map key that sorts by list index and serializes as the instance name.
+/// A map key that serializes as an instance's name but sorts by the instance's index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct OrderedName<'a>(usize, &'a str);
 
@@ -169,7 +170,8 @@ impl Done {
     }
 }
 
-/// Formats a query for weights.
+/// Formats a query for instance weights, with statistics of the requests completed since the last
+/// query.
 pub fn done<'a>(
     at: Moment,
     node: &str,
@@ -205,8 +207,8 @@ pub fn done<'a>(
     })
 }
 
-/// Parses a reply with weights into one normalised share per `present` instance. Omitted instances
-/// get 0.
+/// Parses a reply with weights, and returns one weight per instance in `present`, normalised to sum
+/// to 1. Omitted instances get 0.
 pub fn weights<'a>(
     reply: &str,
     present: impl Iterator<Item = &'a str>,
@@ -238,7 +240,7 @@ pub fn weights<'a>(
     )))
 }
 
-/// Formats a query for the instance of a request.
+/// Formats a query that asks which instance should serve a request.
 pub fn pick(at: Moment, node: &str, request: u64) -> String {
     #[derive(Serialize)]
     #[serde(rename_all = "camelCase")]

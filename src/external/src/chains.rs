@@ -10,7 +10,7 @@ use crate::message::{Decision, Entries, FirstAnswer, Millis, VERSION, answer, li
 
 pub use crate::balancing::picked;
 
-/// The `kind` in the hello message.
+/// Value of the `kind` field in a chain scheduler's hello message.
 pub const KIND: &str = "chains";
 
 /// Maximum interval between load refreshes, in milliseconds.
@@ -19,10 +19,10 @@ const MAX_REFRESH_MS: f64 = 3_600_000.0;
 /// The kind of query that a program subscribes to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum QueryKind {
-    /// One query per hop, as a sidecar. Loads are refreshed at interval `every`, or always current
-    /// if it is zero.
+    /// The program acts as the sidecars and gets one query per hop. Loads are refreshed at interval
+    /// `every`, or are always current if it is zero.
     Picks { every: Span },
-    /// One query per request for the whole chain, as a central scheduler.
+    /// The program acts as a central scheduler and gets one query per request for the whole chain.
     Paths,
 }
 
@@ -32,13 +32,13 @@ pub struct Site<'a> {
     pub regions: Vec<&'a str>,
     /// Services in the order in which requests visit them.
     pub services: &'a [String],
-    /// The instances of a service, which are the same for every service.
+    /// The instances of one service. Every service has the same set of instances.
     pub instances: Vec<(&'a str, Instance<'a>)>,
     /// Processing time of a request at one service.
     pub work: Span,
 }
 
-/// The properties of an instance, which are the same for all services.
+/// The properties of a service instance. Corresponding instances of all services share them.
 #[derive(Debug, Clone, Copy, Serialize)]
 pub struct Instance<'a> {
     pub region: &'a str,
@@ -121,7 +121,7 @@ pub fn delays(at: Moment, rows: &[Vec<Span>]) -> String {
     })
 }
 
-/// Formats a query for the next instance of a request.
+/// Formats a query that asks which instance should serve a request's next hop.
 pub fn pick<'a>(
     at: Moment,
     request: u64,
@@ -209,7 +209,7 @@ pub fn chosen<'a>(
     Ok(Decision { decided, took })
 }
 
-/// Validates the reply to a recorded query against the conversation's hello message.
+/// Validates a program's reply to a recorded query, using the configuration in the hello message.
 pub(crate) fn check(hello: &Value, question: &Value, reply: &str) -> Result<(), ReplyError> {
     let names = hello["instances"]
         .as_object()

@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn display_includes_question_and_stderr_tail() {
+    fn display_includes_query_and_stderr_tail() {
         let errors = (1..=12)
             .map(|line| format!("line {line}\n"))
             .collect::<Vec<_>>()

@@ -19,13 +19,13 @@ pub mod placement;
 pub mod process;
 pub mod rehearsal;
 
-/// The earlier name of [`ReplyError`].
+/// Former name of [`ReplyError`], kept for compatibility.
 pub use failure::ReplyError as Trouble;
 pub use failure::{Failure, ReplyError};
 
 /// A line-based connection to an external policy. Lines exclude the newline.
 pub trait Partner: Send {
-    /// Sends a notification. It may be buffered until the next question.
+    /// Sends a notification. It may be buffered until the next query.
     fn tell(&mut self, line: &str);
 
     /// Sends a query and waits for the reply.

@@ -1,6 +1,7 @@
 //! [`Live`]: an external program as the real-time balancer of one node.
 //!
-//! A background thread talks to the program, so a slow reply delays a request by at most the limit.
+//! A background thread talks to the program, so a slow program delays a request by no more than the
+//! reply timeout.
 
 mod connection;
 mod pace;
@@ -33,14 +34,14 @@ pub struct LiveConfig {
     pub command: Vec<String>,
     /// Working directory of the program.
     pub folder: PathBuf,
-    /// The node's name in messages.
+    /// The node's name in protocol messages.
     pub node: String,
     pub parameters: Vec<(String, String)>,
-    /// Speed of plan time, which is what the program sees, relative to real time.
+    /// Speed of plan time relative to real time. The program sees plan time.
     pub pace: Pace,
 }
 
-/// A reply and its response time.
+/// A reply from the program and the time that it took.
 type Answer = (String, Duration);
 
 pub struct Live {
@@ -50,20 +51,20 @@ pub struct Live {
     pace: Pace,
     asks: QueryKind,
     connection: Option<Connection>,
-    /// The error if the connection could not be set up.
+    /// The error message if the connection to the program could not be set up.
     start_error: Option<String>,
     /// Channel for replies to weight queries.
     answers: (Sender<Answer>, Receiver<Answer>),
     known: BTreeMap<InstanceId, Instance>,
-    /// Names of recently removed instances. A reply to an earlier query may name one, and a busy
-    /// machine can delay that reply arbitrarily.
+    /// Names of recently removed instances. They are kept because a reply to an earlier query may
+    /// name one, and a busy machine can delay that reply arbitrarily.
     removed: VecDeque<String>,
     shares: Shares,
     /// The instances that the pending weight query covers, with their names at that time.
     asked_about: Vec<(InstanceId, String)>,
     /// True if a weight query is still unanswered.
     is_open: bool,
-    /// Changes not yet sent to the program.
+    /// Instance changes that have not been sent to the program yet.
     pending: PendingChanges,
     /// True if instances have changed since the last weight query.
     is_due: bool,
@@ -161,7 +162,7 @@ impl Live {
         is_changed && self.asks != QueryKind::Picks
     }
 
-    /// Sends a weight query, or counts it as late if the previous one is still unanswered.
+    /// Sends a weight query. If the previous one is still unanswered, counts a late reply instead.
     fn ask_weights(&mut self, now: Moment) {
         self.take_weights();
         if self.known.is_empty() {
@@ -197,7 +198,7 @@ impl Live {
         }
     }
 
-    /// Applies the weights that arrived in time.
+    /// Applies the weights from replies that arrived before the timeout.
     fn take_weights(&mut self) {
         while let Ok((reply_line, took)) = self.answers.1.try_recv() {
             self.is_open = false;
@@ -233,8 +234,8 @@ impl Live {
         self.limit
     }
 
-    /// Queries the instance for a request without blocking. `reply` receives the answer, or is
-    /// dropped if none can arrive in time.
+    /// Asks the program which instance should serve a request, without blocking. `reply` receives
+    /// the answer, or is dropped if no answer can arrive in time.
     pub fn ask(
         &mut self,
         now: Moment,

@@ -118,7 +118,8 @@ impl Scenario for Chains {
         Facts::new(NAME, ChainsFacts { work_ms })
     }
 
-    /// Strategies with a real `solver` are timed by the wall clock.
+    /// Returns `true` for strategies with a real `solver`, whose computing time is measured by the
+    /// wall clock.
     fn is_timed(&self, strategy: &Strategy) -> bool {
         strategy
             .parameters

@@ -1,7 +1,7 @@
-//! Chains of services on many hosts, as in the mesh scheduling study.
+//! Service chains that span many hosts, modelled on a published study of service mesh scheduling.
 //!
 //! Either a central scheduler chooses each request's whole path, or a sidecar at every service
-//! chooses the next hop from its own, possibly stale, view.
+//! chooses the next hop from its own, possibly stale, view of the loads.
 
 mod build;
 mod document;
@@ -23,7 +23,8 @@ use crate::link::Link as LinkEvent;
 use longhaul_core::units::{Moment, Rate, Span};
 use longhaul_dataplane::workload::Profile;
 
-/// The chains scenario of a plan. Topology nodes are regions, over which hosts are spread evenly.
+/// The service chain scenario of a plan. Each topology node is a region, and hosts are spread
+/// evenly over the regions.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Chains {
     /// Number of services in a chain, which a request visits in order.
@@ -32,9 +33,9 @@ pub struct Chains {
     pub cores: usize,
     /// Maximum number of concurrent requests per host; further ones wait.
     pub actors: usize,
-    /// Service time on one core.
+    /// Time to process one request on one core.
     pub work: Span,
-    /// Size of a request between services.
+    /// Size of the message that carries a request from one service to the next.
     pub message: u32,
     pub link: Link,
     /// Maximum total latency of a path, for policies that enforce a bound.
@@ -42,7 +43,7 @@ pub struct Chains {
     pub load: Profile,
     /// Length of the period in which requests are sent.
     pub duration: Span,
-    /// Warm-up, excluded from the figures.
+    /// Initial period that is excluded from the results.
     pub warm_up: Span,
     /// Carbon intensity per region, in g/kWh.
     pub carbon: Vec<f64>,

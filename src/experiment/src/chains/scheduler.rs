@@ -9,23 +9,24 @@ use super::server::Host;
 use crate::kind::Clock;
 use longhaul_core::units::{Moment, Span};
 
-/// Number of timed solver runs; the fastest counts.
+/// Number of times that the solver is timed. The fastest run is used.
 const SOLVER_RUNS: usize = 3;
 
-/// Number of sidecar choices timed together, since a single one is below the clock's resolution.
+/// Number of sidecar decisions that are timed as one batch, since a single decision is shorter than
+/// the clock's resolution.
 const CHOICES: u64 = 10_000;
 
-/// The latency and carbon inputs of a choice.
+/// The latencies and carbon intensities that a policy uses to choose a replica.
 #[derive(Debug)]
 pub(super) struct Map {
     /// Region of each replica, which is the same for all services.
     pub(super) regions: Vec<usize>,
-    /// Latency between regions, as a fraction of the largest.
+    /// Latencies between regions, as fractions of the highest latency.
     latencies: Vec<Vec<f64>>,
-    /// Carbon intensity per region, as a fraction of the largest.
+    /// Carbon intensity per region, as a fraction of the highest intensity.
     carbon: Vec<f64>,
     actors: f64,
-    /// Reusable buffer for the chooser's view of one service's replicas.
+    /// Reusable buffer for the policy's view of one service's replicas.
     seen: Vec<Seen>,
 }
 
@@ -87,11 +88,13 @@ impl Map {
     }
 }
 
-/// The sidecars' view of the loads: the last snapshot plus their own requests since.
+/// The host loads as the sidecars see them: the last snapshot plus the requests that each sidecar
+/// has sent since then.
 #[derive(Debug)]
 pub(super) struct Beliefs {
     snapshot: Vec<u32>,
-    /// Per chooser: a snapshot version, and the replicas that it has sent requests to since then.
+    /// For each sidecar and the client: a snapshot version, and the replicas that it has sent
+    /// requests to since that snapshot.
     own: Vec<(u32, Vec<u32>)>,
     version: u32,
 }
@@ -137,10 +140,10 @@ impl Beliefs {
     }
 }
 
-/// The host visits that a central scheduler has planned.
+/// The times at which a central scheduler expects its requests to arrive at each host.
 #[derive(Debug)]
 pub(super) struct Calendar {
-    /// Arrivals at each host, ascending.
+    /// Planned arrival times at each host, in ascending order.
     arrivals: Vec<VecDeque<Moment>>,
     work: Span,
 }
@@ -153,7 +156,8 @@ impl Calendar {
         }
     }
 
-    /// Returns the number of planned requests that overlap with one arriving at `arrival`.
+    /// Returns the number of planned requests at `host` that overlap in time with a request
+    /// arriving at `arrival`.
     pub(super) fn load(&self, host: usize, arrival: Moment) -> u32 {
         let overlapping = self.arrivals[host]
             .iter()
@@ -163,7 +167,7 @@ impl Calendar {
         u32::try_from(overlapping.count()).unwrap_or(u32::MAX)
     }
 
-    /// Records a planned visit and drops the visits that have finished.
+    /// Records a planned arrival at `host`, and drops the requests that have finished.
     pub(super) fn enter(&mut self, host: usize, now: Moment, arrival: Moment) {
         let arrivals = &mut self.arrivals[host];
         while arrivals
@@ -242,7 +246,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn calendar_counts_only_overlapping_visits() {
+    fn load_counts_only_overlapping_requests() {
         let mut calendar = Calendar {
             arrivals: vec![VecDeque::new()],
             work: Span::from_millis(50),

@@ -17,8 +17,8 @@ pub(super) struct Host {
 enum Cores {
     /// At most one request per core.
     Own(Fifo),
-    /// More concurrent requests than cores, which they share evenly. `version` invalidates stale
-    /// checks.
+    /// More concurrent requests than cores, which they share evenly (processor sharing). `version`
+    /// invalidates completion checks that were scheduled earlier.
     Shared {
         sharing: Sharing,
         capacity: usize,
@@ -27,7 +27,7 @@ enum Cores {
     },
 }
 
-/// Next event at a host.
+/// The next event to schedule for a host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Next {
     /// The request finishes at this time.
@@ -76,7 +76,8 @@ impl Host {
         }
     }
 
-    /// Returns the finished requests and the next check, or `None` if this check is stale.
+    /// Returns the finished requests and when to check again, or `None` if the host has changed
+    /// since this check was scheduled.
     pub(super) fn check(
         &mut self,
         now: Moment,
@@ -115,7 +116,7 @@ impl Host {
 mod tests {
     use super::*;
 
-    /// GOLDEN: 36 requests on 24 cores take one and a half times as long.
+    /// GOLDEN: 36 concurrent requests on 24 cores take 1.5 times as long as a single request.
     #[test]
     fn excess_requests_share_cores() {
         let work = Span::from_millis(50);

@@ -19,7 +19,7 @@ use super::tally::{Seen, outcome};
 use crate::kind::{Clock, Simulated};
 use crate::plan::Trial;
 
-/// A simulation event. Requests are identified by their slot.
+/// A simulation event. Requests are identified by their slot (index) in the request table.
 #[derive(Debug, Clone, Copy)]
 enum Next {
     Send,
@@ -39,12 +39,12 @@ enum Next {
     Change(u32),
 }
 
-/// A request in flight.
+/// A request that is passing through the chain.
 #[derive(Debug, Clone, Copy)]
 struct Request {
     sent: Moment,
     hop: u32,
-    /// The current or next host.
+    /// The host that the request is at or is travelling to.
     host: u32,
     /// The region that the request was sent from.
     from: u32,
@@ -61,7 +61,7 @@ struct World<'a> {
     place: Place,
     decider: Decider<'a>,
     queue: Queue<Next>,
-    /// Index of the topology.
+    /// Index of the trial's topology in the plan.
     topology: usize,
     network: Network,
     streams: Streams,
@@ -75,7 +75,7 @@ struct World<'a> {
     transfers: Vec<Vec<Span>>,
     scheduler: Fifo,
     requests: Vec<Request>,
-    /// The hosts that the central scheduler chose, by slot and hop.
+    /// The hosts that the central scheduler chose, indexed by request slot and hop.
     paths: Vec<u32>,
     free: Vec<u32>,
     arrivals: ChaCha8Rng,

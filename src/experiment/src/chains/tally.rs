@@ -1,4 +1,4 @@
-//! Metrics and tables of a trial.
+//! Computes the metrics and tables of a service chain trial.
 
 use std::collections::BTreeMap;
 
@@ -31,11 +31,11 @@ pub static METRICS: [Metric; 10] = [
     Index.more("jain", "Jain's index of the requests of replicas"),
 ];
 
-/// Metrics that are undefined for a saturated strategy.
+/// Time metrics, which are undefined if a strategy cannot keep up with the load.
 pub(super) const TIMES: [&str; 4] = ["makespan", "p50", "p95", "p99"];
 
-/// Maximum share of unfinished requests. Beyond it, latencies reflect the trial's length rather
-/// than the system.
+/// Maximum fraction of requests that may be unfinished. Beyond it, latencies reflect the trial's
+/// length rather than the system.
 const MAX_UNFINISHED: f64 = 0.01;
 
 #[derive(Debug, Default)]
@@ -127,7 +127,7 @@ pub(super) fn outcome(
     }
 }
 
-/// Returns Jain's index (Σx)² / (n Σx²).
+/// Returns Jain's fairness index, (Σx)² / (n Σx²).
 fn jain(counts: &[u64]) -> f64 {
     let (sum, squares) = counts.iter().fold((0.0, 0.0), |(sum, squares), count| {
         let count = *count as f64;

@@ -51,8 +51,8 @@ fn unloaded_latency_matches_closed_form() {
     }
 }
 
-/// GOLDEN: a scheduler that takes 2 ms is an M/D/1 queue, and as slow as nine sidecars at 437.5
-/// requests/s.
+/// GOLDEN: a central scheduler that takes 2 ms per decision behaves as an M/D/1 queue. At 437.5
+/// requests/s, it adds as much latency as nine sidecars.
 #[test]
 fn central_scheduler_matches_md1_queue() {
     for rate in [100, 300, 437] {
@@ -97,7 +97,8 @@ fn stale_loads_cause_herding() {
     assert!(fresh > 0.95 && herd < 0.7 * fresh, "{fresh} {herd}");
 }
 
-/// GOLDEN: all work runs in the greenest region, the eighth; only the path to it changes.
+/// GOLDEN: all work runs in the eighth region, which has the lowest carbon intensity, so only the
+/// path to that region changes.
 #[test]
 fn link_events_affect_running_requests() {
     let calm = run_with_events("");

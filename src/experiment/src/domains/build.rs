@@ -23,7 +23,7 @@ pub const MAX_DOMAINS: usize = 200;
 #[deprecated(since = "0.3.0", note = "renamed to `MAX_DOMAINS`")]
 pub const MOST_DOMAINS: usize = MAX_DOMAINS;
 
-/// Builds the scenario of a plan, if all topologies support it.
+/// Builds the scenario from a plan. Fails if any topology does not support it.
 pub(super) fn managing(part: &Part) -> Result<Managing, Failure> {
     let own: Sections = part.parse()?;
     let document = &own.domains.value;
@@ -152,7 +152,8 @@ fn file(
     })
 }
 
-/// Parses `leader` or the name of a node that all topologies have.
+/// Parses the manager that an event targets: `leader`, or the name of a node that all topologies
+/// have.
 fn who(name: &str, spot: Spot, topologies: &[Topology]) -> Result<Who, LocatedProblem> {
     if name == "leader" {
         return Ok(Who::Leader);

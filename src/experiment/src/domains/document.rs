@@ -1,4 +1,5 @@
-//! Serde types for the `domains:` section and its events. The built types document the fields.
+//! Serde types for the `domains:` section and its events. The fields are documented on the
+//! validated types that are built from these.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! Figures for domains: the affinity between them over time, and the managers' logs.
+//! Figures for domain management: cross-domain affinity over time, and the managers' logs.
 
 use super::kind::DomainsFacts;
 use super::order::OrderRow;
@@ -64,8 +64,8 @@ fn cut_over_time(facts: &DomainsFacts, given: &Given) -> Block {
     figure("cut", caption.to_owned(), picture)
 }
 
-/// Builds a table of each trial's first decision that differs between lab and simulation, if there
-/// are results of both.
+/// Builds a table that shows, for each trial, the first decision on which lab and simulation
+/// differ. Requires results from both.
 fn order(given: &Given) -> Option<Block> {
     let mut rows = Vec::new();
     for (strategy, name) in given.strategies() {

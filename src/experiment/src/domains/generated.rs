@@ -8,7 +8,7 @@ use super::Generated;
 const MAX_STRENGTH: f64 = 100.0;
 
 impl Generated {
-    /// Generates the services of the domains called `names`.
+    /// Generates random services for the domains with the given `names`.
     pub(super) fn domains(self, names: Vec<String>, streams: Streams) -> Domains {
         let mut rng = streams.stream("affinities", 0);
         let count = names.len() * self.each;

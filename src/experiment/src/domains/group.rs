@@ -15,7 +15,7 @@ use crate::world::World;
 
 pub(super) const PORT: u16 = 7_400;
 
-/// A world with a manager on each node.
+/// A simulation or testbed that runs a domain manager on each node.
 pub(super) trait Group: World {
     /// Starts a manager with its persisted state, unless it is running.
     fn start(&mut self, node: NodeIndex) -> Result<(), Self::Error>;
@@ -26,7 +26,8 @@ pub(super) trait Group: World {
     fn leader(&self) -> Option<NodeIndex>;
 }
 
-/// A log entry: an event that a manager reported, or an action applied to it.
+/// A log entry: an event that a manager reported, or an action such as a kill that the plan applied
+/// to the manager.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Logged {
     pub(super) at: Moment,
@@ -35,7 +36,7 @@ pub(super) struct Logged {
 }
 
 impl Logged {
-    /// Returns `true` if the manager reports itself as the leader.
+    /// Returns `true` if in this entry a manager reports that it is the leader.
     pub(super) fn leads(&self) -> bool {
         let domain = Some(self.by);
         matches!(self.what, Entry::Reported(Event::Leader { domain: other, .. }) if other == domain)

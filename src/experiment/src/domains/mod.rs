@@ -1,5 +1,6 @@
-//! Domain managers that agree on migrations, as in DREAMS: final placement, vote times and the cost
-//! of failures.
+//! Experiments in which domain managers vote on service migrations, as in the DREAMS paper.
+//!
+//! Trials measure the final placement, the duration of votes and the cost of failures.
 
 mod build;
 mod document;
@@ -35,13 +36,13 @@ pub struct Managing {
     pub application: Application,
     /// Time during which managers run.
     pub duration: Span,
-    /// Time between the proposals of a leader.
+    /// Interval at which the leader makes proposals.
     pub every: Span,
     pub timeout: Span,
     /// Number of seed managers, whose addresses every manager knows. The others are discovered by
     /// gossip. `None` means that all are seeds.
     pub seeds: Option<usize>,
-    /// Simulated time to persist a record. Testbeds use the real disk.
+    /// Simulated time to write a record to disk. Testbeds use the real disk.
     pub disk: Span,
     pub events: Vec<(Moment, Change)>,
 }
@@ -62,7 +63,7 @@ pub enum Application {
 pub struct Generated {
     /// Number of services per domain.
     pub each: usize,
-    /// Number of affinities drawn per service.
+    /// Number of random affinities generated per service.
     pub links: usize,
 }
 
@@ -93,7 +94,8 @@ impl Event for Change {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Who {
-    /// The current leader; for restart and rejoin, the manager that last failed or was cut off.
+    /// The current leader. In restart and rejoin events, it means the manager that most recently
+    /// failed or was cut off.
     Leader,
     Node(NodeName),
 }

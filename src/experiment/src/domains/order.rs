@@ -1,4 +1,4 @@
-//! The sequence of a trial's decisions, and its comparison between lab and simulation.
+//! Lists the managers' decisions in a trial, and compares their order between lab and simulation.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,10 +10,10 @@ use super::group::{Entry, Logged};
 use crate::outcome::Outcome;
 use crate::table::{Decimals, Table, TableRow};
 
-/// Entries that are caused by the plan's timeline.
+/// Log entries that are caused by the plan's timeline.
 const PLANNED: [Entry; 4] = [Entry::Failed, Entry::Started, Entry::Cut, Entry::Rejoined];
 
-/// Suffix of the entry for a new leader.
+/// Suffix of the text that describes a leader change.
 const LEADS: &str = " leads";
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -27,7 +27,7 @@ impl TableRow for Decision {
     const TABLE: &'static str = "decisions";
 }
 
-/// A decision in the lab, paired with that of the simulation.
+/// A table row that pairs a decision in the lab with the corresponding one in the simulation.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct OrderRow {
     #[serde(with = "Decimals::<3>")]
@@ -91,7 +91,8 @@ fn has_failed(log: &[Logged], start: &Logged) -> bool {
         .any(|entry| entry.by == start.by && entry.what == Entry::Failed && entry.at <= start.at)
 }
 
-/// Pairs the decisions of lab and simulation up to their first difference, which it explains.
+/// Builds a table that pairs lab and simulated decisions up to their first difference, and explains
+/// that difference.
 pub(super) fn beside(lab: &Outcome, simulated: &Outcome) -> Table {
     let lab: Vec<Decision> = lab.rows();
     let simulated: Vec<Decision> = simulated.rows();
@@ -193,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn difference_is_attributed_to_timing() {
+    fn differing_decisions_are_attributed_to_timing() {
         let plan = [
             (1.0, "x leads"),
             (3.0, "a moves"),

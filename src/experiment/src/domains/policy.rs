@@ -1,4 +1,4 @@
-//! Policies of managers, with their parameters.
+//! The policies for domain managers, and their parameters.
 
 use super::NAME;
 use crate::kind::Policy;

@@ -25,13 +25,14 @@ enum Next {
     Kept(NodeIndex, u32, u64, Record),
 }
 
-/// A manager with its disk.
+/// A simulated manager and the records on its disk.
 #[derive(Debug)]
 struct Peer {
     manager: Option<Manager>,
     /// Incarnation counter. Events of earlier incarnations are ignored.
     life: u32,
-    /// Time of the next timer. It supersedes later timers that were scheduled before.
+    /// Time at which the manager's timer fires next. Previously scheduled timers with a later time
+    /// are obsolete.
     wake: Option<Moment>,
     disk: Vec<Record>,
 }

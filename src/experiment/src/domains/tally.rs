@@ -51,10 +51,10 @@ pub(super) static METRICS: [Metric; 11] = [
     ),
 ];
 
-/// Time within which all managers learn of a migration.
+/// Time allowed for all managers to learn of a migration before it counts as lost.
 const SETTLED: Span = Span::from_secs(2);
 
-/// A table row with the affinity between domains from time `at_s` onwards.
+/// A table row with the cross-domain affinity from time `at_s` onwards.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub(super) struct CutRow {
     #[serde(with = "Decimals::<3>")]
@@ -66,7 +66,7 @@ impl TableRow for CutRow {
     const TABLE: &'static str = "cut";
 }
 
-/// An event that a manager reported, or an action applied to it.
+/// A table row with an event that a manager reported, or an action that the plan applied to it.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct LogRow {
     #[serde(with = "Decimals::<3>")]
@@ -79,7 +79,8 @@ impl TableRow for LogRow {
     const TABLE: &'static str = "log";
 }
 
-/// Computes a trial's outcome; `alive` marks the managers that run at its end.
+/// Computes a trial's outcome. `alive` marks the managers that are still running when the trial
+/// ends.
 pub(super) fn outcome(plan: &Managing, trial: &Trial, log: &[Logged], alive: &[bool]) -> Outcome {
     let domains = domains(plan, trial);
     let (migrations, lost) = committed(log, alive, Moment::START + plan.duration);
@@ -198,7 +199,7 @@ fn committed(log: &[Logged], alive: &[bool], end: Moment) -> (Vec<(Moment, Migra
     (longest, lost)
 }
 
-/// Returns the affinity between domains over time, and the final placement.
+/// Returns the cross-domain affinity over time, and the final placement.
 fn cut_over_time(domains: &Domains, migrations: &[(Moment, Migration)]) -> (Vec<CutRow>, Homes) {
     let mut homes = domains.homes.clone();
     let cut = domains.cut(&homes);
@@ -252,7 +253,8 @@ fn votes(log: &[Logged]) -> Vec<Vote> {
     found
 }
 
-/// Returns a vote's duration in round trips to the nearest majority of reachable managers.
+/// Returns a vote's duration as a multiple of the round-trip time to the nearest majority of
+/// reachable managers.
 fn round_trips(trial: &Trial, vote: &Vote) -> f64 {
     let matrix = &trial.topology.matrix;
     let mut trips: Vec<Rtt> = (0..matrix.len())
@@ -292,8 +294,8 @@ fn leaderless(plan: &Managing, log: &[Logged]) -> Span {
     longest.max(since.map_or(Span::ZERO, |since| end.since(since)))
 }
 
-/// Returns, for each restart, the milliseconds until the first and the last other live manager
-/// notice it.
+/// Returns, for each manager restart, how many milliseconds the first and the last of the other
+/// live managers took to notice it.
 fn registrations(log: &[Logged], alive: &[bool]) -> Vec<(f64, f64)> {
     let mut times = Vec::new();
     for (index, start) in log.iter().enumerate() {

@@ -51,7 +51,7 @@ fn run(plan: &Plan) -> Vec<Outcome> {
 }
 
 #[test]
-fn total_loss_prevents_migrations() {
+fn total_packet_loss_prevents_migrations() {
     assert!(migrations("") > 0.0);
     assert!(migrations("{at: 0s, do: {link: {loss: 100%}}}") < 0.5);
 }
@@ -61,10 +61,10 @@ fn migrations(timeline: &str) -> f64 {
     run(&plan).remove(0).metrics["migrations"]
 }
 
-/// GOLDEN: the cut sequences of the published example, reached through elections, votes and
-/// packets.
+/// GOLDEN: cross-domain affinity falls in the same steps as in the published example, with
+/// elections, votes and packets all simulated.
 #[test]
-fn cuts_match_published_sequences() {
+fn cross_domain_affinity_matches_published_example() {
     let strategies = [
         accurate(2, ""),
         accurate(3, ""),

@@ -9,7 +9,7 @@ use longhaul_core::units::Span;
 use longhaul_report::number;
 use longhaul_report::statistics::quantile;
 
-/// Maximum 99th percentile of the load's lateness, as a fraction of the latency target.
+/// Limit on the 99th percentile of how late requests are sent, as a fraction of the latency target.
 const MAX_LATENESS: f64 = 0.05;
 
 /// Maximum fraction of CPU time that may be stolen by other virtual machines.
@@ -22,9 +22,10 @@ const MAX_LATE_PACKETS: f64 = 0.01;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct Emulation {
     pub(crate) packets: u64,
-    /// Unintended drops; `None` if the emulation cannot tell them from configured loss.
+    /// Number of packets dropped unintentionally; `None` if the emulation cannot distinguish them
+    /// from configured loss.
     pub(crate) dropped: Option<u64>,
-    /// Packets that left more than a millisecond late, where the emulation counts them.
+    /// Number of packets that left more than a millisecond late, if the emulation counts them.
     pub(crate) late: u64,
     /// Number of agent restarts.
     pub(crate) restarts: u64,
@@ -70,11 +71,12 @@ pub(crate) struct Conduct {
     pub(crate) load1: Option<f64>,
     pub(crate) emulation: Emulation,
     pub(crate) events: Vec<EventRow>,
-    /// Caveats about delays that were not as intended.
+    /// Caveats about network delays that differed from the intended ones.
     pub(crate) delays: Vec<String>,
 }
 
-/// A quantity in the `conduct` table.
+/// A measured quantity in the `conduct` table, which records how closely a testbed followed the
+/// plan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Quantity {
@@ -91,7 +93,7 @@ pub(crate) enum Quantity {
     PacketsDropped,
     PacketsLate,
     AgentRestarts,
-    /// A quantity written by another version of longhaul.
+    /// An unrecognized quantity, written by another version of longhaul.
     #[default]
     #[serde(other)]
     Other,
@@ -126,10 +128,10 @@ impl TableRow for EventRow {
 }
 
 impl Conduct {
-    /// Adds the conduct tables and caveats to `outcome`.
+    /// Adds these measurements to `outcome` as tables and caveats.
     ///
-    /// `requests` holds each request's lateness, or `None` if it was not sent. `within` is the
-    /// latency target.
+    /// `requests` holds how late each request was sent, or `None` if it was not sent. `within` is
+    /// the latency target.
     pub(crate) fn note(
         self,
         outcome: &mut Outcome,

@@ -14,10 +14,10 @@ const START: Duration = Duration::from_millis(60);
 /// Overhead of a trial, excluding program startup and the trial's own duration.
 const TRIAL_OVERHEAD: Duration = Duration::from_secs(2);
 
-/// Overhead of starting and measuring a lab, excluding the probes.
+/// Time to start a lab and measure its paths, excluding the time for the probes themselves.
 const LAB: Duration = Duration::from_secs(3);
 
-/// Estimates the duration of `trials`, including the labs of their topologies.
+/// Estimates how long `trials` take, including setting up a lab for each topology.
 pub fn estimate(plan: &Plan, trials: &[Trial]) -> Duration {
     let mut sum = Duration::ZERO;
     let mut lab = None;

@@ -20,7 +20,7 @@ use longhaul_dataplane::proxy::{ask_instances, ask_traffic};
 use longhaul_dataplane::remote::chunks;
 use longhaul_dataplane::remote::folder::{self, Listed, NewFile};
 
-/// Number of samples of a node's clock; the one with the shortest round trip counts.
+/// Number of times that a node's clock is sampled. The sample with the shortest round trip is used.
 const READINGS: usize = 5;
 
 /// Returns the name of a proxy's admin socket, relative to its working directory.
@@ -28,7 +28,7 @@ pub(super) fn admin_socket(node: NodeIndex) -> String {
     format!("proxy-{}.sock", node + 1)
 }
 
-/// Files of a trial's programs.
+/// Access to the files of a trial's programs, on this machine or on remote nodes.
 pub(crate) enum Files {
     Local(PathBuf),
     Remote(Vec<Mutex<Server>>),
@@ -148,7 +148,7 @@ impl Files {
         Ok(new.finish()?)
     }
 
-    /// Appends the new part of a node's growing file, such as a log, to its local `copy`.
+    /// Appends the new data in a node's file, such as a log, to the local `copy`.
     pub(crate) fn follow(&self, node: NodeIndex, name: &str, copy: &Path) -> anyhow::Result<()> {
         let mut file = OpenOptions::new().create(true).append(true).open(copy)?;
         let from = file.seek(SeekFrom::End(0))?;
@@ -197,7 +197,7 @@ impl Files {
         self.proxy(node, "instances", ask_instances)
     }
 
-    /// Queries a proxy's bytes and outcomes by caller and service.
+    /// Queries a proxy's byte counts and request outcomes, grouped by caller and service.
     pub(crate) fn traffic(&self, node: NodeIndex) -> anyhow::Result<Value> {
         self.proxy(node, "traffic", ask_traffic)
     }

@@ -45,7 +45,7 @@ pub use stage::{BringUp, Reach, RemoteNodes};
 /// Working folder of running programs, inside the run directory.
 const WORK: &str = "work";
 
-/// Subfolder of [`WORK`] whose content is stored with the trial.
+/// Subfolder of [`WORK`] whose content is saved with the trial's results.
 pub(crate) const KEPT: &str = "keep";
 
 /// An experiment that runs with real processes.
@@ -56,7 +56,7 @@ pub trait Live {
     /// Returns the duration of a trial, in plan time.
     fn duration(&self) -> Span;
 
-    /// Runs a trial; its programs have exited when this returns, also after an error.
+    /// Runs a trial. All of its programs have exited when this returns, even on error.
     fn play(&self, trial: &Trial, lab: LabTrial) -> anyhow::Result<Outcome>;
 }
 
@@ -73,15 +73,15 @@ pub type Steps = Box<dyn Fn(&str) + Send + Sync>;
 /// Use it from a single thread: programs die with the thread that started them.
 pub struct LabExecutor {
     scale: TimeScale,
-    /// True if each trial is also simulated, for the cross-check.
+    /// True if each trial is also simulated, so that lab and simulation can be compared.
     simulates: bool,
     directory: RunDirectory,
-    /// The folder of the plan.
+    /// The directory that contains the plan file.
     folder: PathBuf,
     stop: Arc<AtomicBool>,
     /// Progress callback.
     steps: Steps,
-    /// Starts remote hosts to use instead of a local lab.
+    /// Function that starts remote hosts, if they are used instead of a local lab.
     remote: Option<BringUp>,
     kubectl: Option<Kubectl>,
     /// True if the packets and output of all nodes are recorded. Requires root.
@@ -117,7 +117,7 @@ impl LabExecutor {
         Self { remote, ..self }
     }
 
-    /// Provides access to the cluster whose nodes are the hosts.
+    /// Sets the `kubectl` to use if the remote hosts are Kubernetes nodes.
     #[doc(hidden)]
     #[must_use]
     pub fn with_kubectl(self, kubectl: Option<Kubectl>) -> Self {
@@ -227,8 +227,8 @@ impl Executor for LabExecutor {
     }
 }
 
-/// Calls `run` with a trial on an already running lab. Programs work in `work`, and logs and
-/// results go to `kept`.
+/// Calls `run` with a trial on an already running lab. `work` is the programs' working directory,
+/// and logs and results go to `kept`.
 pub(crate) fn on_running_lab(
     lab: Lab,
     namespaces: Vec<NodeNamespaces>,

@@ -20,8 +20,8 @@ const MAX_BYTES: u64 = 256_000_000;
 /// Maximum folder depth searched for a script's modules.
 const MAX_DEPTH: u32 = 2;
 
-/// Marker files of folders that hold no modules: run directories, virtual environments, caches and
-/// other projects.
+/// Files that mark a folder as not containing a script's modules. They identify run directories,
+/// virtual environments, caches and other projects.
 const FOREIGN: [&str; 5] = [
     "plan.json",
     "pyvenv.cfg",
@@ -67,8 +67,9 @@ pub(crate) fn provide(
 
 /// Returns the files that a command names and their siblings, relative to the plan's folder.
 ///
-/// For a program in a subfolder, that folder is included recursively. The plan's own folder also
-/// holds runs, so its subfolders contribute only [`modules`]. Hidden files are skipped.
+/// If the program is in a subfolder, that subfolder is included recursively. The plan's own folder
+/// also holds run directories, so only [`modules`] are taken from below it. Hidden files are
+/// skipped.
 pub(crate) fn needed(folder: &Path, command: &[String]) -> anyhow::Result<BTreeSet<PathBuf>> {
     let mut files = BTreeSet::new();
     // `--table=a.csv` names a file, too.

@@ -18,16 +18,16 @@ use nix::unistd::Pid;
 use super::stage::Call;
 use longhaul_core::wording::short;
 
-/// Maximum length of a program's readiness line.
+/// Maximum length of the line with which a program reports that it is ready.
 const MAX_LINE_LENGTH: usize = 4_096;
 
-/// Maximum number of characters of a program's last line that errors quote.
+/// Maximum number of characters that an error message quotes from a program's last output line.
 pub(crate) const MAX_QUOTED_CHARS: usize = 400;
 
 /// Timeout for reading the rest of a partially received line.
 const LINE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A program of a trial.
+/// A child process of a trial.
 pub(crate) struct Program {
     name: String,
     child: Child,
@@ -79,7 +79,7 @@ impl Program {
         })
     }
 
-    /// Waits for the program's readiness line, unless it has already been read.
+    /// Waits until the program reports that it is ready, unless it already has.
     pub(crate) fn ready(&mut self, deadline: Instant) -> anyhow::Result<()> {
         if self.is_ready {
             return Ok(());

@@ -34,23 +34,23 @@ const UNLIMITED: u32 = 1_000_000;
 /// The largest idle timeout that a proxy accepts.
 const MAX_TIMEOUT: &str = "86400s";
 
-/// Delay between all programs being ready and the common start.
+/// Delay from the moment when all programs are ready until the load generators start together.
 pub(crate) const LEAD: Duration = Duration::from_millis(500);
 
-/// Timeout for load generators to write their records after the last answer.
+/// Timeout for load generators to write their request records after the last response.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Polling interval while waiting for load generators to exit.
 const TICK: Duration = Duration::from_millis(50);
 
-/// The processes of a trial that sends requests.
+/// The services, proxies and load generators of a trial.
 #[derive(Default)]
 pub(crate) struct Programs {
     /// Service processes by instance index.
     pub(crate) services: BTreeMap<usize, Program>,
     pub(crate) proxies: Vec<Program>,
     loads: Vec<(NodeIndex, Program)>,
-    /// The number that each load generator has in its file names.
+    /// The number that identifies each load generator in file names.
     load_numbers: Vec<usize>,
     /// Number of times that the instance file has been written.
     pub(crate) generation: u64,
@@ -70,7 +70,7 @@ impl Programs {
         longhaul_external::process::end_started_by(&pids);
     }
 
-    /// Starts the proxy of the next node.
+    /// Starts a proxy on the next node that has none yet.
     pub(crate) fn add_proxy(&mut self, lab: &LabTrial, config: &Value) -> anyhow::Result<()> {
         lab.check_stop()?;
         let node = self.proxies.len();
@@ -82,7 +82,8 @@ impl Programs {
         Ok(())
     }
 
-    /// Starts a node's load generator, which waits for the common start and then replays `trace`.
+    /// Starts a node's load generator, which waits for the shared start time and then replays
+    /// `trace`.
     pub(crate) fn add_load(
         &mut self,
         lab: &LabTrial,
@@ -137,8 +138,8 @@ impl Programs {
         Ok(())
     }
 
-    /// Atomically replaces the instance file that all proxies watch. They report the generation
-    /// that they have read.
+    /// Atomically replaces the instance file that all proxies watch. The file has a generation
+    /// number, which each proxy reports once it has read the file.
     pub(crate) fn write_instances(
         &mut self,
         lab: &LabTrial,
@@ -201,8 +202,8 @@ impl Programs {
         Ok(have_ended)
     }
 
-    /// Stops proxies and services, and returns all request records with the number of their load
-    /// generator. That number defaults to its node's index.
+    /// Stops proxies and services, and returns each request record with the number of the load
+    /// generator that wrote it. That number defaults to the generator's node index.
     pub(crate) fn records(&mut self, lab: &LabTrial) -> anyhow::Result<Vec<(NodeIndex, Record)>> {
         // Stop the proxies now: on a cluster, their folder is removed with `lab`, and the next
         // trial needs their ports.
@@ -254,7 +255,7 @@ pub(crate) fn proxy_config(node: NodeIndex, timeout: Span, services: &[Value]) -
     })
 }
 
-/// Returns the arguments of a service instance.
+/// Returns the command-line arguments for a service instance.
 pub(crate) fn service_args(
     address: SocketAddr,
     name: &str,
@@ -271,15 +272,15 @@ pub(crate) fn service_args(
     args.map(str::to_owned).to_vec()
 }
 
-/// Returns the arguments of a node's load generator.
+/// Returns the command-line arguments for a node's load generator.
 ///
-/// Its timeout exceeds the proxy's, so that the proxy's timeout response is recorded. Lateness is
-/// judged later, across all nodes.
+/// Its timeout exceeds the proxy's, so that the proxy's timeout response is recorded. Whether
+/// requests were sent too late is checked afterwards, across all nodes.
 pub(crate) fn load_args(node: NodeIndex, timeout: Span, within: Span) -> Vec<String> {
     load_args_to(&format!("http://{PROXY}/"), node, timeout, within)
 }
 
-/// Like [`load_args`], for any URL and the load generator with this number.
+/// Like [`load_args`], but takes the target URL and the load generator's number.
 pub(crate) fn load_args_to(
     target: &str,
     number: usize,
@@ -307,7 +308,7 @@ pub(crate) fn load_args_to(
 /// A request with its outcome, in plan time.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Record {
-    /// Index of the client on its node.
+    /// Index of the client among the clients on the same node.
     pub(crate) client: usize,
     pub(crate) intended: Moment,
     /// How much later than planned the request was sent.
@@ -318,14 +319,14 @@ pub(crate) struct Record {
     pub(crate) outcome: String,
     /// The instance that answered or was tried last, if known.
     pub(crate) instance: Option<String>,
-    /// Time spent at the instance.
+    /// Time that the request spent at the service instance.
     pub(crate) processing: Option<Span>,
     /// The request kind, if there are several.
     pub(crate) request: Option<String>,
 }
 
 impl Record {
-    /// Returns the lateness, or `None` if the request was not sent.
+    /// Returns how late the request was sent, or `None` if it was not sent.
     pub(crate) fn departure(&self) -> Option<Span> {
         (self.outcome != "not sent").then_some(self.lateness)
     }

@@ -1,7 +1,7 @@
-//! Tracks when proxies have applied a change of the instance file.
+//! Tracks when proxies have applied a change to the instance file.
 //!
-//! A service is stopped only after every proxy has dropped it and has no request in flight there,
-//! so that closing its connections loses nothing.
+//! A service instance is stopped only after every proxy has removed it and has no request in flight
+//! to it, so that closing its connections loses no request.
 
 use serde_json::Value;
 
@@ -13,15 +13,16 @@ use longhaul_core::topology::NodeIndex;
 pub(crate) struct Pending<T> {
     /// Value returned once all proxies have applied the change.
     pub(crate) then: T,
-    /// Generation of the file that proxies must have read.
+    /// Generation number of the instance file that the proxies must have read.
     pub(crate) generation: u64,
     /// Name of an instance that proxies must have drained; may be empty.
     pub(crate) without: String,
-    /// Nodes whose proxies are still outstanding.
+    /// Nodes whose proxies have not applied the change yet.
     pub(crate) nodes: Vec<NodeIndex>,
 }
 
-/// Polls the outstanding proxies, and removes and returns the first change that all have applied.
+/// Polls the proxies that have changes pending. Removes and returns the first change that all
+/// proxies have applied.
 pub(crate) fn followed<T>(pending: &mut Vec<Pending<T>>, files: &Files) -> Option<T> {
     let mut nodes: Vec<NodeIndex> = pending
         .iter()
@@ -65,7 +66,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn is_done_requires_new_generation_and_drain() {
+    fn change_is_applied_once_read_and_drained() {
         for (status, done) in [
             (proxy_status(&json!(3), &["i2"]), true),
             (proxy_status(&json!(4), &[]), true),

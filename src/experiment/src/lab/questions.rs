@@ -1,4 +1,4 @@
-//! Query statistics of the external balancers that run next to a lab's proxies.
+//! Counts the queries that a lab's proxies send to external balancer programs.
 
 use serde::Deserialize;
 
@@ -28,11 +28,13 @@ struct Questions {
     asked: u64,
     late: u64,
     failure: Option<String>,
-    /// Missing from proxies of earlier versions.
+    /// Transcript of the messages exchanged with the program. Proxies of earlier versions do not
+    /// report it.
     conversation: Option<String>,
 }
 
-/// Collects the query counts from all proxies. Fails with the first program failure.
+/// Collects the query counts from all proxies. If any balancer program has failed, returns the
+/// first failure.
 pub(crate) fn asked(lab: &LabTrial) -> anyhow::Result<QueryCounts> {
     let mut all = QueryCounts::default();
     for (node, name) in lab.nodes().iter().map(|node| &node.name).enumerate() {

@@ -1,5 +1,5 @@
-//! Records the packets that the nodes of a lab receive, and the output of their programs, on one
-//! clock.
+//! Records the packets that a lab's nodes receive and the output of their programs, with timestamps
+//! from the same clock.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -25,7 +25,7 @@ use longhaul_agent::process::ready;
 use longhaul_testbed::lab::program::LOGS;
 use longhaul_testbed::lab::{NODE_INTERFACE, enter_network};
 
-/// The files of a recording, in the folder of its trial.
+/// Names of the packet capture and the merged log in a trial's folder.
 pub(super) const FILES: [&str; 2] = ["packets.pcap", "all.log"];
 
 /// Capture limits in bytes, per packet and in total. The oldest packets are dropped first.

@@ -1,5 +1,5 @@
-//! Sets up the testbed for one topology: starts it, measures the bare paths, then applies and
-//! verifies the delays.
+//! Sets up the testbed for one topology: starts it, measures its paths without emulation, then
+//! applies and verifies the delays.
 
 use std::io;
 use std::process::{Command, Stdio};
@@ -27,10 +27,12 @@ use longhaul_shaping::{BackendChoice, Impairment};
 use longhaul_testbed::lab::{Lab, LabOptions, NodeNamespaces, keep_awake, place_in};
 use longhaul_testbed::{MeasureOptions, Testbed};
 
-/// Probes per path on the bare and on the delayed network, and the interval between probes.
+/// Number of probes per path before and after the delays are applied, and the interval between
+/// probes.
 pub(super) const MEASURING: ((u32, u32), Span) = ((3, 10), Span::from_millis(8));
 
-/// Path deviation above which trials get a caveat. It equals the default of `longhaul verify`.
+/// Deviation from the intended delay above which trials get a caveat. It equals the default of
+/// `longhaul verify`.
 const TOLERANCE: Tolerance = Tolerance {
     relative: 0.05,
     absolute: Span::from_millis(1),
@@ -54,14 +56,15 @@ pub(super) struct LabSetup {
     pub(super) caveat: Option<String>,
     /// True if the delays differ from those of the topology.
     changed: bool,
-    /// True if a path has had per-segment loss since the topology was last restored.
+    /// True if a path has had random loss that applies to segments rather than packets since the
+    /// topology was last restored.
     loses_segments: bool,
     _awake: Option<Awake>,
 }
 
 impl LabSetup {
-    /// Starts remote hosts, or else a local lab, and applies `situation`. Measurements are written
-    /// to the run directory in plan time.
+    /// Starts the remote hosts or, if there are none, a local lab, and applies the network state
+    /// `situation`. Measured delays are written to the run directory in plan time.
     pub(super) fn build(
         key: LabKey,
         situation: &Situation,
@@ -165,14 +168,14 @@ impl LabSetup {
         Ok(())
     }
 
-    /// Returns the caveats on the network of the trial that has just ended.
+    /// Returns the caveats about the network for the trial that has just ended.
     pub(super) fn caveats(&self) -> Vec<String> {
         let segments = self.loses_segments.then(|| SEGMENT_LOSS.to_owned());
         self.caveat.iter().cloned().chain(segments).collect()
     }
 
-    /// Returns each node's emulation counters. Fails if a node has no emulation, as after its agent
-    /// died.
+    /// Returns each node's emulation counters. Fails if a node has no emulation, for example
+    /// because its agent died.
     pub(super) fn emulations(&mut self) -> anyhow::Result<Vec<Emulation>> {
         let statuses = self
             .stage
@@ -187,8 +190,8 @@ impl LabSetup {
         Ok(statuses.iter().map(emulation).collect())
     }
 
-    /// Measures every path and returns the delays in testbed time. Unanswered paths get the delay
-    /// `unreachable`, or are an error if that is `None`.
+    /// Measures every path and returns the delays in testbed time. A path whose probes are all lost
+    /// gets the delay `unreachable`, or causes an error if that is `None`.
     pub(super) fn measured(
         &mut self,
         intended: &DelayMatrix,

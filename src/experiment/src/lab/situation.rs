@@ -17,7 +17,8 @@ pub(crate) struct Situation {
     pub(crate) matrix: DelayMatrix,
     /// Impairments other than delay, in plan time.
     pub(crate) beyond: Option<Intended>,
-    /// Paths that events have changed, in plan time. Their delays come from the matrix.
+    /// Paths that timeline events have changed, in plan time. Their delays are stored in the delay
+    /// matrix instead.
     changed: BTreeMap<(NodeIndex, NodeIndex), PathIntent>,
     scale: TimeScale,
     /// Nodes that are cut off from all others.

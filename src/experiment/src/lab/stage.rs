@@ -10,15 +10,15 @@ use longhaul_testbed::Testbed;
 use longhaul_testbed::hosts::Hosts;
 use longhaul_testbed::lab::{Lab, NodeNamespaces, own_program, place_in};
 
-/// Builds the command that runs longhaul on a host with the given arguments: `play`, `files` or
-/// `programs` of [`longhaul_dataplane::remote`].
+/// A function that builds the command to run longhaul on a remote host. Its arguments select the
+/// `play`, `files` or `programs` subcommand of [`longhaul_dataplane::remote`].
 pub type Reach = Box<dyn Fn(&[&str]) -> Command + Send>;
 
-/// Remote hosts, with the command builder that reaches each of them.
+/// Remote hosts, each with a function that builds commands to run on it.
 pub struct RemoteNodes {
     pub hosts: Hosts,
     pub reach: Vec<Reach>,
-    /// Marker line that ends any output of the login shell.
+    /// Marker line that separates any login shell output from the program's own output.
     pub mark: Option<&'static str>,
 }
 
@@ -93,7 +93,8 @@ impl Stage {
         Some(calls.map(|call| (call, remote.mark)).collect())
     }
 
-    /// Returns a longhaul subcommand for each node, or `None` for a local lab.
+    /// Returns, for each remote node, the command that runs the longhaul subcommand `command`
+    /// there. Returns `None` for a local lab.
     pub(super) fn calls(&self, command: &str) -> Option<Vec<Command>> {
         let Self::Remote(remote) = self else {
             return None;

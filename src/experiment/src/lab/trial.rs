@@ -21,7 +21,7 @@ use longhaul_kubernetes::kubectl::Kubectl;
 use longhaul_matrix::{DelayMatrix, MAX_DELAY};
 use longhaul_testbed::lab::program::STEWARD_COMMAND;
 
-/// A trial that runs in a lab of this machine or on the nodes of a cluster.
+/// A trial that runs in a local lab or on the nodes of a cluster.
 pub struct LabTrial<'a> {
     setup: &'a mut LabSetup,
     /// Folder for the programs' standard error.
@@ -34,12 +34,12 @@ pub struct LabTrial<'a> {
     /// Access to the cluster; `None` unless the nodes are cluster nodes.
     pub(crate) kubectl: Option<Kubectl>,
     pub(crate) scale: TimeScale,
-    /// Start of the load.
+    /// The instant at which the load starts.
     pub(crate) start: Instant,
     stop: &'a AtomicBool,
     situation: Situation,
     noise: NoiseMeter,
-    /// Counters of the emulation before the load.
+    /// The emulation counters from before the load started.
     before: Vec<Emulation>,
     events: Vec<EventRow>,
 }
@@ -84,7 +84,7 @@ impl<'a> LabTrial<'a> {
         &self.kept
     }
 
-    /// Redirects logs and results to `kept`.
+    /// Sets the folder for logs and results to `kept`.
     pub(super) fn keeping_in(self, kept: PathBuf) -> Self {
         Self { kept, ..self }
     }
@@ -176,7 +176,7 @@ impl<'a> LabTrial<'a> {
         });
     }
 
-    /// Sets the baseline of the emulation counters.
+    /// Records the current emulation counters as the baseline for this trial.
     pub(crate) fn reset_counters(&mut self) -> anyhow::Result<()> {
         self.before = self.setup.emulations()?;
         Ok(())

@@ -1,4 +1,5 @@
-//! Cost of each strategy's placement over time, drawn from the progress of single runs.
+//! Plots each strategy's best placement cost against computing time, from the progress that trials
+//! recorded.
 
 use std::collections::BTreeMap;
 
@@ -11,8 +12,8 @@ use longhaul_report::statistics::Cells;
 /// Number of sample points per line.
 const TIMES: usize = 90;
 
-/// Lower end of the logarithmic axis, as excess over the best cost. Smaller differences are not
-/// visible.
+/// Lower end of the logarithmic cost axis, as the relative excess over the best cost. Smaller
+/// differences are not visible.
 const MIN_EXCESS: f64 = 1e-4;
 
 /// A trial's best cost over time, as `(ms, multiple of the best known cost)` sorted by time.
@@ -107,7 +108,8 @@ fn entries(trial: &TrialTables, known: &BTreeMap<u64, f64>) -> Option<Entries> {
     })
 }
 
-/// Returns the mean over all trials at `ms`, or a gap if a trial has no placement yet.
+/// Returns the mean cost of all trials at `ms` milliseconds, or a gap in the line if any trial has
+/// no placement yet.
 fn point(trials: &[Entries], ms: f64) -> LinePoint {
     let values: Option<Vec<_>> = trials
         .iter()

@@ -14,7 +14,7 @@ use super::{Capacity, Generated, Placing, ServiceGraph, Services, Start};
 /// Maximum number of services in a fully connected graph.
 const MAX_MESHED: usize = 2_000;
 
-/// Builds the placement problem of a plan, if all its topologies support it.
+/// Builds the placement scenario from a plan. Fails if any topology does not support it.
 pub(super) fn placing(document: &PlacementDocument, part: &Part) -> Result<Placing, Failure> {
     let overload_price = document
         .overload_price

@@ -40,7 +40,8 @@ fn ratio(cost: f64, best: f64) -> Option<f64> {
     }
 }
 
-/// Returns the share of the possible saving that was missed, or `None` if nothing could be saved.
+/// Returns the fraction of the possible cost reduction, from `start_cost` to `best`, that was not
+/// achieved. Returns `None` if no reduction was possible.
 fn missed(cost: f64, best: f64, start_cost: f64) -> Option<f64> {
     (start_cost > best).then(|| (cost - best) / (start_cost - best))
 }
@@ -73,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn compares_with_best_feasible_cost() {
+    fn ratio_is_relative_to_best_feasible_cost() {
         let mut records = [
             record(1.0, 30.0, 1.0),
             record(1.0, 10.0, 1.0),

@@ -19,8 +19,8 @@ impl TableRow for Step {
     const TABLE: &'static str = "course";
 }
 
-/// Minimum spacing of entries, in percent of the elapsed time. A policy may report millions of
-/// improvements.
+/// Minimum time between recorded entries, as a percentage of the elapsed time. It limits their
+/// number, since a policy may report millions of improvements.
 const MIN_SPACING_PERCENT: u64 = 5;
 
 /// The best feasible cost over time.
@@ -30,10 +30,10 @@ pub(super) struct Course {
 }
 
 impl Course {
-    /// Records a placement if it is feasible and cheaper than all earlier ones.
+    /// Records a placement's cost if the placement is feasible and cheaper than all earlier ones.
     ///
-    /// It replaces the last entry if the two are too close in time, so recorded times are never too
-    /// early.
+    /// If the previous entry is too close in time, it is replaced, so a cost is never recorded
+    /// earlier than it was reached.
     pub(super) fn record(&mut self, now: Span, rank: Rank) {
         let cost = rank.cost.as_kb_ms();
         if !rank.is_allowed() || self.entries.last().is_some_and(|(_, best)| cost >= *best) {
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn nearby_entries_keep_the_later_one() {
+    fn entry_replaces_previous_one_if_close_in_time() {
         let all = [
             (100, 9.0, 0.0),
             (101, 8.0, 0.0),

@@ -16,11 +16,12 @@ pub(super) struct PlacementDocument {
     pub(super) start: Option<At<String>>,
     /// Wall-clock time limit for a policy. Without one, the policy decides when to stop.
     pub(super) time: Option<At<Text<Span>>>,
-    /// Price of an overcommitted core, in kilobytes times milliseconds; by default capacities are
-    /// hard.
+    /// Cost of each overcommitted core, in kilobytes times milliseconds. By default, capacities
+    /// must not be exceeded.
     pub(super) overload_price: Option<At<f64>>,
     pub(super) weights: Option<At<WeightsDocument>>,
-    /// True if each direction is charged the full round trip, as in TraDE's measurements.
+    /// True if traffic in each direction is weighted by the full round-trip time instead of the
+    /// one-way delay, as in the TraDE paper.
     #[serde(default)]
     pub(super) round_trips: bool,
     /// The delay between two services on the same node.
@@ -30,7 +31,7 @@ pub(super) struct PlacementDocument {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(super) enum ServicesDocument {
-    /// A file of services and their traffic.
+    /// Path of a file that lists the services and their traffic.
     Graph(PathBuf),
     Generated(GeneratedDocument),
     Alike(AlikeDocument),
@@ -51,7 +52,7 @@ pub(super) struct GeneratedDocument {
     pub(super) cpu: u32,
 }
 
-/// A number, or `all`.
+/// The number of callers per service as written in a plan: a number, or `all`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct CallersText(pub(super) Option<usize>);
 

@@ -1,5 +1,5 @@
-//! Figures for placements at the plan's base point. For identical pods they follow figures 3 to 6
-//! of the network-aware scheduler study.
+//! Placement figures for the plan as written. For identical pods, they reproduce figures 3 to 6 of
+//! the network-aware scheduler study.
 
 use super::PlacementFacts;
 use super::anytime::anytime;
@@ -11,7 +11,7 @@ use crate::report::{
 use longhaul_report::page::Block;
 use longhaul_report::plot::{Axis, Boxes, LinePoint, Lines, Spread};
 
-/// Maximum number of dots in a box; larger samples are reduced to quantiles.
+/// Maximum number of dots per box in a box plot. Larger samples are reduced to quantiles.
 const MAX_DOTS: usize = 200;
 
 pub(crate) fn figures(facts: &PlacementFacts, given: &Given) -> Vec<Block> {
@@ -46,7 +46,7 @@ pub(crate) fn figures(facts: &PlacementFacts, given: &Given) -> Vec<Block> {
     blocks
 }
 
-/// Returns one block per metric, or none unless there are several topologies.
+/// Returns a plot of each metric by topology, or nothing if there is only one topology.
 fn blocks_by_topology(facts: &PlacementFacts, given: &Given, metrics: &[&str]) -> Vec<Block> {
     metrics
         .iter()
@@ -150,7 +150,8 @@ fn by_topology(facts: &PlacementFacts, given: &Given, metric: &str) -> Block {
     figure(&format!("{metric}-by-topology"), caption, picture)
 }
 
-/// Plots figures 4, 5 and 6 of the network-aware scheduler study, and pods by region.
+/// Returns the plots for identical pods: pods per region, and the equivalents of figures 4 to 6 of
+/// the network-aware scheduler study.
 fn group(facts: &PlacementFacts, given: &Given, topology: usize) -> Vec<Block> {
     let pods = facts.services.get(topology).copied().unwrap_or(0);
     let cpu = figure_name(topology, "cpu-allocation");

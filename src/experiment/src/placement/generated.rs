@@ -15,8 +15,8 @@ pub struct Generated {
     /// Number of callers per service, chosen among the earlier services of its application. `None`
     /// means that every service calls every other.
     pub callers: Option<usize>,
-    /// Maximum traffic in each direction of a call, in kilobytes. Traffic is uniform from 0 to
-    /// this.
+    /// Maximum traffic in each direction of a call, in kilobytes. Traffic is drawn uniformly
+    /// between 0 and this value.
     pub kilobytes: u32,
     /// Maximum CPU demand in thousandths of a core. Demand is uniform between a quarter of this
     /// value and the full value.
@@ -24,8 +24,8 @@ pub struct Generated {
 }
 
 impl Generated {
-    /// Generates a graph. With a fixed number of callers it is acyclic, and each application's
-    /// first service reaches all its others.
+    /// Generates a service graph. With a fixed number of callers, it is acyclic, and every service
+    /// is reachable from the first service of its application.
     pub fn graph(&self, rng: &mut ChaCha8Rng) -> ServiceGraph {
         let cpu = u64::from(self.cpu);
         let services = (0..self.services)

@@ -138,7 +138,7 @@ impl Scenario for Placing {
 
 impl Placing {
     /// Runs a trial in which an external program places the services. Overloaded nodes are counted
-    /// as for any other policy.
+    /// in the same way as for built-in policies.
     fn solve_by_program(
         &self,
         trial: &Trial,

@@ -36,11 +36,12 @@ pub struct Placing {
     pub start: Start,
     /// Wall-clock time limit for a policy.
     pub time: Option<Span>,
-    /// Price of an overcommitted core, in kilobytes times milliseconds; `None` if capacities are
-    /// hard.
+    /// Cost of each overcommitted core, in kilobytes times milliseconds; `None` if capacities must
+    /// not be exceeded.
     pub overload_price: Option<f64>,
     pub weights: Weights,
-    /// True if each direction is charged the full round trip.
+    /// True if traffic in each direction is weighted by the full round-trip time instead of the
+    /// one-way delay.
     pub round_trips: bool,
     /// The delay between two services on the same node.
     pub same_node: Delay,
@@ -66,14 +67,14 @@ pub enum Services {
 #[derive(Debug, Clone, PartialEq)]
 pub enum Capacity {
     Fixed(Capacities),
-    /// Each node gets this multiple of an even share of the total demand, but at least the largest
-    /// service's.
+    /// Each node's capacity is the total demand per node times this factor, but at least the demand
+    /// of the largest service.
     Slack(f64),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Start {
-    /// Round-robin over the nodes.
+    /// Services start on the nodes in round-robin order.
     Spread,
     /// Each service starts on a random node.
     Random,

@@ -112,8 +112,7 @@ fn graph(services: &Services, topology: usize, streams: Streams) -> ServiceGraph
     }
 }
 
-/// Returns capacities of `slack` times an even share of the total demand, for each of `nodes`
-/// nodes.
+/// Returns equal capacities for `nodes` nodes, which add up to `slack` times the total demand.
 fn even(slack: f64, services: &[GraphService], nodes: usize) -> Capacities {
     Capacities {
         each: Some(nodes::Capacity {

@@ -1,4 +1,5 @@
-//! Pods per region: bars for a few regions, lines by rank for many.
+//! Plots of pods per region: a bar chart for a few regions, or a line chart sorted by pod count for
+//! many.
 
 use super::tally::UsedRegion;
 use crate::report::{Given, TrialTables, extent, figure, picture, tops};
@@ -76,7 +77,8 @@ fn bar(given: &Given, topology: usize, category: usize, region: &str) -> Bar {
     }
 }
 
-/// Plots regions ranked by pod count, since the fullest region differs between repetitions.
+/// Plots pod counts from the fullest region to the emptiest. Regions are not named, since the
+/// fullest one differs between repetitions.
 fn ranked(given: &Given, topology: usize, name: &str) -> Block {
     let all: Vec<Vec<Vec<f64>>> = given
         .strategies()

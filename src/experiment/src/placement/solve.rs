@@ -26,7 +26,7 @@ pub fn solve(
     solve_with(placing, trial, clock, &mut *build(policy, setting))
 }
 
-/// Runs a trial with this placer.
+/// Runs a placement trial with the given placement algorithm.
 pub(super) fn solve_with(
     placing: &Placing,
     trial: &Trial,

@@ -1,4 +1,4 @@
-//! Metrics and tables of a placement.
+//! Computes the metrics and tables of a placement trial.
 
 use std::collections::BTreeMap;
 
@@ -48,14 +48,15 @@ pub static ALIKE_METRICS: [Metric; 9] = [
     FEASIBLE,
 ];
 
-/// The placement time. It is measured by the wall clock, so it differs from run to run.
+/// Time taken to compute the placement. It is measured by the wall clock, so it differs from run to
+/// run.
 pub(super) const TIME: Metric = Milliseconds.less("time", "time to place all services");
 const PROCESSOR_TIME: Metric =
     Milliseconds.less("processorTime", "processor time to place all services");
 const NODES: Metric = Count.less("nodes", "nodes used");
 const FEASIBLE: Metric = Share.more("feasible", "placements within all capacities");
 
-/// Resource indices in the problem's lists.
+/// Index of the CPU in a placement problem's resource lists.
 const CPU: usize = 0;
 const MEMORY: usize = 1;
 
@@ -143,7 +144,7 @@ fn counts(problem: &Problem, placement: &Placement) -> Vec<u64> {
     counts
 }
 
-/// Returns the demand on a node as a share of its capacity.
+/// Returns a node's demand for a resource as a fraction of its capacity.
 fn share(problem: &Problem, loads: &Loads, node: NodeIndex, resource: usize) -> f64 {
     loads.asked(node)[resource] as f64 / problem.hosts()[node].capacity[resource].max(1) as f64
 }

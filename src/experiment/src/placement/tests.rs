@@ -1,4 +1,4 @@
-//! Placement plans that are small enough to have known results.
+//! Tests with placement plans that are small enough to have known results.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -117,7 +117,7 @@ fn is_same_problem(first: f64, problem: f64) -> bool {
 }
 
 #[test]
-fn problem_depends_only_on_repetition() {
+fn strategies_of_a_repetition_get_same_problem() {
     let plan = text(
         "{matrix: m.csv}",
         "{policy: stay}, {name: again, policy: stay}, {policy: random}",
@@ -233,7 +233,8 @@ fn errors_have_source_locations() {
     }
 }
 
-/// Without the caveat, the report would present the fallback's results as those of the policy.
+/// If a problem is too large for the ILP solver, a fallback places the services. A caveat must say
+/// so, or the report would attribute the results to the solver.
 #[test]
 fn oversized_ilp_adds_caveat() {
     assert!(ilp_outcome(12).caveats.is_empty());

@@ -10,7 +10,7 @@ use super::error::{LocatedProblem, PlanProblem, out_of_range};
 use super::value::number_and_unit;
 use crate::outcome::{Metric, MetricUnit, limits};
 
-/// Relative tolerance of `about`.
+/// Relative tolerance of a claim that uses `about`.
 const ABOUT_TOLERANCE: f64 = 0.1;
 
 /// The label and values of a sweep axis.
@@ -54,12 +54,12 @@ pub(super) struct Bounds<'a> {
     claim: &'a ClaimDocument,
 }
 
-/// The unit of a bound: its parser and the hints for error messages.
+/// The unit in which a claim's bounds are written, with its parser and hints for error messages.
 struct Unit {
     read: fn(&str) -> Option<f64>,
-    /// Hint for a pair of bounds.
+    /// Error hint that shows how to write a pair of bounds.
     both: &'static str,
-    /// Hint for a single bound.
+    /// Error hint that shows how to write a single bound.
     single: &'static str,
 }
 
@@ -123,7 +123,7 @@ impl<'a> Bounds<'a> {
         }
     }
 
-    /// Parses the bounds of a metric's mean, in its unit.
+    /// Parses the bounds on a metric's mean, in the metric's unit.
     pub(super) fn for_metric(&self, metric: Option<&Metric>) -> Result<(f64, f64), LocatedProblem> {
         let unit = match metric.map(|metric| metric.unit) {
             Some(MetricUnit::BitsPerSecond) => bit_rate::<1>(),
@@ -202,7 +202,8 @@ fn possible(metric: &Metric, spot: Spot, text: &str, value: f64) -> Result<(), L
     Err((spot, problem))
 }
 
-/// Parses the bounds of a crossing point, with or without the unit of the sweep's values.
+/// Parses the bounds on where two strategies' curves cross in a sweep. The unit of the swept values
+/// is optional.
 pub(super) fn for_crossing(
     written: &At<Ends>,
     varied: Option<&Varied>,
@@ -323,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn single_bound_is_half_open() {
+    fn single_bound_leaves_other_end_infinite() {
         for (min, max, bounds) in [
             (Some(at("1.4")), None, Some((1.4, f64::INFINITY))),
             (None, Some(at("51.7%")), Some((f64::NEG_INFINITY, 0.517))),

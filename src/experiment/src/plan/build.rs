@@ -23,7 +23,7 @@ use super::topology::{Reader, topology};
 use super::tree::Tree;
 use super::{Plan, Point, Strategy, Testbed, Topology, claim, cross_check, figure, lab, sweep};
 
-/// The version of the format.
+/// The supported version of the plan format.
 const VERSION: &str = "longhaul/v1";
 
 /// A parsed plan that has not been validated yet.
@@ -95,10 +95,10 @@ pub(super) fn plan(bytes: &[u8], overrides: Overrides, read: Reader) -> Result<P
     Ok(plan)
 }
 
-/// The valid parts of one sweep point.
+/// The parts of one sweep point that were built without errors.
 struct Parts {
     kind: Option<&'static dyn Kind>,
-    /// `None` for invalid entries.
+    /// The point's topologies, with `None` for each invalid one.
     topologies: Vec<Option<Topology>>,
     strategies: Vec<Option<Strategy>>,
     scenario: Option<Arc<dyn Scenario>>,
@@ -117,7 +117,7 @@ impl Parts {
 }
 
 impl<'a> Written<'a> {
-    /// Parses the text. An error means that nothing else can be validated.
+    /// Parses the plan's text. If this fails, nothing else can be validated.
     fn parse(bytes: &'a [u8], errors: &mut ErrorCollector) -> Result<Self, Failure> {
         let (fields, field_errors) = Fields::parse(bytes)?;
         let checked = yaml::check::<Document>(bytes);
@@ -299,7 +299,7 @@ impl<'a> Written<'a> {
         }
     }
 
-    /// Returns the names that claims may refer to, where they are valid.
+    /// Returns the names that claims may refer to, taken from the valid parts of the plan.
     fn names<'b>(&'b self, parts: &'b Parts) -> claim::Names<'b> {
         let scenario = parts.scenario.as_deref();
         let metrics = scenario.map(Scenario::metrics);

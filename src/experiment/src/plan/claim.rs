@@ -17,7 +17,7 @@ use longhaul_core::yaml::{At, Ordered, Spot};
 /// A statement to test, for example from a paper.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Claim {
-    /// Short name, such as the number of a figure.
+    /// Short identifier of the claim, such as a figure number in the publication.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -38,8 +38,7 @@ pub struct Claim {
 }
 
 impl Claim {
-    /// Returns the key of the metric in trial records, qualified by the request kind if there is
-    /// one.
+    /// Returns the metric's key in trial records, qualified by the claim's request kind, if any.
     pub(crate) fn metric_key<'a>(&self, metric: &'a str) -> Cow<'a, str> {
         match &self.request {
             Some(request) => Cow::Owned(format!("{metric} of {request}")),
@@ -63,7 +62,7 @@ pub struct Source {
 pub enum Points {
     /// The plan as written and all points of its sweep.
     Everywhere,
-    /// Points with these `(label, value)` pairs.
+    /// The sweep points that match these `(axis label, value)` pairs.
     With(Vec<(String, String)>),
 }
 
@@ -90,8 +89,7 @@ pub enum Expectation {
         of: String,
         than: String,
     },
-    /// A strategy's mean on the claim's topology, divided by that on another one, lies between two
-    /// numbers.
+    /// The ratio of a strategy's mean to its mean on another topology lies within bounds.
     Growth {
         metric: String,
         of: String,
@@ -99,7 +97,7 @@ pub enum Expectation {
         #[serde(with = "open_ends")]
         bounds: (f64, f64),
     },
-    /// A strategy's mean divided by that at another point of the sweep lies between two numbers.
+    /// The ratio of a strategy's mean to its mean at another sweep point lies within bounds.
     Rise {
         metric: String,
         of: String,
@@ -108,7 +106,7 @@ pub enum Expectation {
         #[serde(with = "open_ends")]
         bounds: (f64, f64),
     },
-    /// A strategy's mean divided by another's lies between two numbers.
+    /// The ratio of one strategy's mean to another's lies within bounds.
     Ratio {
         metric: String,
         of: String,
@@ -151,14 +149,14 @@ impl Expectation {
         }
     }
 
-    /// Returns `true` if this is a crossing, which concerns the whole sweep.
+    /// Returns `true` if the claim is that two strategies' curves cross in a sweep.
     pub fn is_crossing(&self) -> bool {
         matches!(self, Self::Crossing { .. })
     }
 }
 
-/// Bounds on the difference between two means. They are separate because [`Expectation`] is public
-/// API and cannot gain fields.
+/// Bounds on the difference between two means. This is a separate type because [`Expectation`] is
+/// public API and cannot gain fields.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Margin(#[serde(with = "open_ends")] pub(crate) (f64, f64));
 
@@ -195,7 +193,7 @@ pub(super) struct Names<'a> {
     pub(super) metrics: Option<&'a [Metric]>,
     pub(super) strategies: Option<Vec<String>>,
     pub(super) topologies: Option<Vec<String>>,
-    /// The scenario's report facts.
+    /// The scenario parameters that the report uses.
     pub(super) facts: Option<Facts>,
     pub(super) varied: Vec<Varied<'a>>,
 }
@@ -217,7 +215,8 @@ impl Names<'_> {
         known_if(at, "topology", self.topologies.as_deref())
     }
 
-    /// Parses bounds in a metric's unit. They are infinite if the metrics are unknown.
+    /// Parses a claim's bounds in the unit of `metric`. Returns infinite bounds if the experiment's
+    /// metrics are unknown.
     fn bounds(&self, given: &Bounds, metric: &str) -> Result<(f64, f64), LocatedProblem> {
         let Some(metrics) = self.metrics else {
             return Ok((f64::NEG_INFINITY, f64::INFINITY));
@@ -387,8 +386,8 @@ fn rise(
     })
 }
 
-/// Resolves the strategy of `above` or `below`. For a number, `number` builds an error that names
-/// the right field.
+/// Resolves the strategy that `above` or `below` names. If a number is given instead, `number`
+/// builds an error that suggests the correct field.
 fn other_strategy(
     at: &At<String>,
     all: &Names,
@@ -470,7 +469,7 @@ fn crossing(crossing: &CrossingDocument, all: &Names) -> Result<Expectation, Fai
     })
 }
 
-/// Checks a name, unless another error has made the valid names unknown.
+/// Checks that a name is valid, unless the valid names are unknown because of another error.
 fn known_if(
     name: &At<String>,
     what: &'static str,

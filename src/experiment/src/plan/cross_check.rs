@@ -11,11 +11,12 @@ use longhaul_core::yaml::{At, Ordered};
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Bound {
     pub metric: String,
-    /// Maximum difference between the means, in the metric's unit.
+    /// Maximum difference between the testbed's mean and the simulation's, in the metric's unit.
     pub most: f64,
 }
 
-/// Parses a plan's cross-check bounds, in order. `metrics` are the experiment's.
+/// Parses a plan's cross-check bounds, in order. `metrics` lists the metrics that they may refer
+/// to.
 pub(super) fn bounds(
     document: &Ordered<At<String>>,
     metrics: &[Metric],

@@ -13,8 +13,8 @@ use longhaul_core::wording::excerpt;
 use longhaul_core::yaml::{At, Ordered, Spot, Text};
 use longhaul_shaping::Distribution;
 
-/// Top-level fields in the order that messages list them. Experiment kinds are inserted before
-/// [`TIMELINE`].
+/// A plan's top-level fields, in the order in which error messages list them. The sections of the
+/// experiment kinds are listed before [`TIMELINE`].
 pub(super) const FIELDS: [&str; 14] = [
     "apiVersion",
     "name",
@@ -108,24 +108,24 @@ impl Document {
     }
 }
 
-/// A topology: one source of delays, plus modifiers.
+/// A topology as written in a plan: one source of delays, and options that modify them.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(super) struct TopologyDocument {
     pub(super) name: Option<At<String>>,
-    /// A delay matrix, relative to the plan.
+    /// Path of a delay matrix file, relative to the plan.
     pub(super) matrix: Option<At<PathBuf>>,
-    /// A list of cities, relative to the plan.
+    /// Path of a file that lists cities, relative to the plan.
     pub(super) cities: Option<At<PathBuf>>,
     pub(super) random: Option<At<RandomDocument>>,
     pub(super) regions: Option<At<RegionsDocument>>,
     pub(super) uniform: Option<At<UniformDocument>>,
-    /// An impairment file, relative to the plan.
+    /// Path of an impairment file, relative to the plan.
     pub(super) impairments: Option<At<PathBuf>>,
     /// Standard deviation of the noise on the round trips between cities.
     pub(super) noise: Option<At<Text<Rtt>>>,
     pub(super) seed: Option<At<u64>>,
-    /// Number of nearby nodes that replace each node of the matrix.
+    /// Number of closely connected copies that replace each node of the matrix.
     pub(super) each: Option<At<usize>>,
     pub(super) scale: Option<At<f64>>,
     pub(super) add: Option<At<Text<Delay>>>,
@@ -158,7 +158,7 @@ pub(super) struct RegionsDocument {
     pub(super) nodes: usize,
 }
 
-/// The same delay between all nodes.
+/// A generated topology with the same delay between all nodes.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct UniformDocument {
@@ -178,7 +178,7 @@ pub(super) struct StrategyDocument {
 }
 
 impl StrategyDocument {
-    /// Returns the display name, which defaults to the policy's.
+    /// Returns the strategy's display name, which defaults to the name of its policy.
     pub(super) fn name(&self) -> Option<&str> {
         let name = self.name.as_ref().or(self.policy.as_ref());
         name.map(|at| at.value.as_str())
@@ -191,7 +191,7 @@ impl StrategyDocument {
 pub(crate) struct EntryDocument<E> {
     pub(crate) at: Option<Text<Span>>,
     pub(crate) every: Option<At<Text<Span>>>,
-    /// First occurrence of a periodic event.
+    /// Time of the first occurrence of a periodic event.
     pub(crate) from: Option<At<Text<Span>>>,
     pub(crate) until: Option<At<Text<Span>>>,
     /// Duration of a temporary link change.
@@ -201,7 +201,7 @@ pub(crate) struct EntryDocument<E> {
     pub(crate) event: At<E>,
 }
 
-/// A parameter of the plan that is varied.
+/// A sweep axis: a plan field and the values that it takes.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct AxisDocument {
@@ -246,14 +246,14 @@ impl<'de> Visitor<'de> for ValuesVisitor {
     }
 }
 
-/// Two bounds as written: `0.9`, `90%`, `170ms`.
+/// A lower and an upper bound as written in the plan, such as `0.9`, `90%` or `170ms`.
 pub(super) type Ends = (String, String);
 
 /// A claim: its statement and the expected result.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(super) struct ClaimDocument {
-    /// Short name, such as the number of a figure.
+    /// Short identifier of the claim, such as a figure number in the publication.
     pub(super) id: Option<At<String>>,
     pub(super) source: Option<SourceDocument>,
     pub(super) says: String,
@@ -270,17 +270,19 @@ pub(super) struct ClaimDocument {
     pub(super) about: Option<At<String>>,
     pub(super) at_least: Option<At<String>>,
     pub(super) at_most: Option<At<String>>,
-    /// The mean is greater than that of this strategy.
+    /// Claims that the mean is greater than the mean of the strategy named here.
     pub(super) above: Option<At<String>>,
-    /// The mean is less than that of this strategy.
+    /// Claims that the mean is less than the mean of the strategy named here.
     pub(super) below: Option<At<String>>,
-    /// Makes the bounds apply to the ratio to this strategy's mean.
+    /// A baseline strategy. If set, the bounds apply to the ratio of the mean to the baseline's
+    /// mean.
     pub(super) over: Option<At<String>>,
     /// The range of a sweep axis in which the means of two strategies cross.
     pub(super) crossing: Option<At<CrossingDocument>>,
     /// Restricts the claim to this topology.
     pub(super) topology: Option<At<String>>,
-    /// Makes the bounds apply to the ratio to the mean on another topology or sweep point.
+    /// A baseline topology or sweep point. If set, the bounds apply to the ratio of the mean to the
+    /// baseline's mean.
     pub(super) relative_to: Option<At<RelativeDocument>>,
     /// The sweep points at which the claim is judged, instead of the plan as written.
     pub(super) at: Option<At<PointsDocument>>,

@@ -14,7 +14,7 @@ use longhaul_policies::parameters::ParameterError;
 use longhaul_policies::placement::files::FileError;
 use longhaul_shaping::intended::{FileProblem, IntendedError};
 
-/// A plan that cannot be run.
+/// An error that prevents a plan from being run.
 #[derive(Debug, thiserror::Error)]
 pub enum PlanError {
     #[error(transparent)]
@@ -135,7 +135,7 @@ pub(crate) fn all<T, E: Into<Failure>>(
     Ok(values)
 }
 
-/// Returns the error of a result, for [`check_all`].
+/// Returns the error of `result`, if any, in the form that [`check_all`] takes.
 pub(crate) fn failure_of<T>(result: Result<T, impl Into<Failure>>) -> Option<Failure> {
     result.err().map(Into::into)
 }

@@ -1,4 +1,5 @@
-//! The figures that a plan asks for: a metric over one dimension, with others as series or panels.
+//! Custom figures that a plan defines. Each plots a metric over one dimension, such as the
+//! strategy, and shows other dimensions as series or panels.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -10,7 +11,7 @@ use super::name::folder_name;
 use super::value::plain_text;
 use longhaul_core::yaml::At;
 
-/// The dimensions that every plan has, in addition to its sweep labels.
+/// Name of a figure dimension that every plan has, in addition to the labels of its sweep axes.
 pub(crate) const STRATEGY: &str = "strategy";
 pub(crate) const TOPOLOGY: &str = "topology";
 

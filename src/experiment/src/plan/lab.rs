@@ -1,5 +1,5 @@
-//! Checks a plan against its testbed, rejecting lab-only fields elsewhere and features that a lab
-//! does not support.
+//! Checks a plan against its testbed. Rejects lab-only fields in a simulation, and features that a
+//! lab does not support.
 
 use std::fmt::Display;
 

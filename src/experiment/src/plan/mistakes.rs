@@ -39,7 +39,7 @@ impl ErrorCollector {
         errors.into_iter().for_each(|error| self.add(error));
     }
 
-    /// Returns the value of `result`, or collects its errors.
+    /// Returns the value of `result`, or records its errors and returns `None`.
     pub(super) fn take<T>(&mut self, result: Result<T, impl Into<Failure>>) -> Option<T> {
         self.take_near(Spot::File, result)
     }
@@ -52,7 +52,8 @@ impl ErrorCollector {
         result.map_err(|error| self.add_near(near, error)).ok()
     }
 
-    /// Adds the errors of a sweep point. An error at several points is reported only for the first.
+    /// Adds the errors of a sweep point. An error that occurs at several points is reported only
+    /// for the first.
     pub(super) fn at_point(&mut self, spot: Spot, values: &[(String, String)], error: Failure) {
         let what = values
             .iter()

@@ -85,18 +85,18 @@ pub struct Plan {
     pub cross_check: Vec<Bound>,
     /// The folder that contains the plan.
     pub folder: PathBuf,
-    /// The contents of the files that the plan refers to.
+    /// The contents of the files that the plan refers to, keyed by path.
     pub files: BTreeMap<PathBuf, Vec<u8>>,
     /// The plan's original text, which is stored in the run directory.
     pub text: String,
-    /// Overrides of the run, as `(path, value)` pairs.
+    /// Plan values that this run overrides, as `(path, value)` pairs.
     pub settings: Vec<(String, String)>,
 }
 
 /// One point of a sweep: the plan with one combination of varied values.
 #[derive(Debug, Clone)]
 pub struct Point {
-    /// Varied values; empty for the plan as written.
+    /// The swept values as `(axis label, value)` pairs; empty for the plan as written.
     pub varied: Vec<(String, String)>,
     pub topologies: Vec<Topology>,
     pub strategies: Vec<Strategy>,
@@ -110,7 +110,7 @@ pub struct Strategy {
     /// The policy, which belongs to the plan's experiment kind.
     pub policy: Policy,
     pub parameters: Parameters,
-    /// Uninterpreted parameters, which are passed on to programs.
+    /// Parameters that longhaul does not interpret but passes on to programs.
     pub free: Vec<(String, String)>,
     /// Command line of the external program that replaces a built-in policy.
     pub program: Option<Vec<String>>,

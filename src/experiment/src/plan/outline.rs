@@ -1,6 +1,6 @@
-//! Derives the identity of a plan's trials, and its figure definitions, from its text.
+//! Derives trial input digests and figure definitions from a plan's text.
 //!
-//! These cannot be stored in [`Plan`] or its description, whose fields are all public API.
+//! They cannot be stored in [`Plan`] or its description, whose fields are all public API.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -31,20 +31,21 @@ const IRRELEVANT: [&str; 6] = [
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Outline {
-    /// A digest of the inputs of each point. A sweep point that equals the plan as written has the
-    /// same digest as the base point.
+    /// A digest of each sweep point's inputs. A point that equals the plan as written has the same
+    /// digest as that plan.
     pub(crate) digests: Vec<String>,
-    /// The swept values in the plan as written, if all of them are known.
+    /// The values that the swept fields have in the plan as written, if all of them are known.
     pub(crate) written: Vec<(String, String)>,
     /// The bounds on claimed differences, keyed by claim index.
     pub(crate) margins: BTreeMap<usize, Margin>,
     pub(crate) figures: Vec<Figure>,
-    /// Number of interim analyses by `--until-decided`; 0 without that option.
+    /// Number of times that `--until-decided` has evaluated the claims; 0 without that option.
     pub(crate) look: u32,
 }
 
 impl Outline {
-    /// Reads the outline of a valid plan. `scripts` are the digests of the files of its programs.
+    /// Derives the outline from a valid plan. `scripts` holds the digests of the files that its
+    /// programs use.
     pub(crate) fn new(plan: &Plan, scripts: &BTreeMap<String, String>) -> Self {
         Self::read(plan, scripts).unwrap_or_default()
     }
@@ -122,7 +123,8 @@ impl Outline {
         }
     }
 
-    /// Returns the digest of a trial's inputs, which does not depend on the number of its point.
+    /// Returns the digest of a trial's inputs. It does not depend on the index of the trial's sweep
+    /// point.
     pub(crate) fn digest(&self, id: TrialId) -> Option<String> {
         let point = self.digests.get(id.point)?;
         Some(hex(
@@ -130,7 +132,8 @@ impl Outline {
         ))
     }
 
-    /// Maps each point to its indices in `other`, or returns `None` if one is missing there.
+    /// Returns, for each sweep point, the indices of the matching points in `other`. Returns `None`
+    /// if a point has no match.
     pub(crate) fn points_in(&self, other: &Self) -> Option<Vec<Vec<usize>>> {
         let mut points: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
         for (point, digest) in other.digests.iter().enumerate() {
@@ -182,7 +185,7 @@ fn digests(texts: &[String], plan: &Plan, scripts: &BTreeMap<String, String>) ->
     digests
 }
 
-/// Returns an axis' label, and the name on that axis of the value in the plan as written.
+/// Returns a sweep axis' label, and its name for the value that the plan as written has.
 fn written_value(axis: &AxisDocument, plan_tree: &Value, plan: &Plan) -> Option<(String, String)> {
     let path = &axis.vary.value;
     let value = match sweep::in_impairment_file(path) {

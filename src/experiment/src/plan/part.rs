@@ -14,7 +14,7 @@ use crate::listing;
 use longhaul_core::wording::excerpt;
 use longhaul_core::yaml::{self, At, MAX_ERRORS, Ordered, Spot};
 
-/// The view of a plan that an experiment kind gets.
+/// The input from which an experiment kind builds its scenario.
 #[derive(Clone, Copy)]
 pub struct Part<'a> {
     pub(super) bytes: &'a [u8],
@@ -37,8 +37,8 @@ impl Part<'_> {
         self.fields.value(field).unwrap_or_default()
     }
 
-    /// Rejects a timeline, jitter and loss, for kinds that compute their results instead of
-    /// simulating traffic.
+    /// Fails if the plan has a timeline, jitter or loss. Used by kinds that compute their results
+    /// instead of simulating traffic.
     pub fn undisturbed(&self) -> Result<(), Failure> {
         let timeline: Timeline = self.parse()?;
         let impaired = self
@@ -128,7 +128,8 @@ impl Fields {
         Ok((fields, errors))
     }
 
-    /// Returns an error for each field that is neither common nor a kind's section.
+    /// Returns an error for each top-level field that is neither a common field nor the section of
+    /// an experiment kind.
     fn unknown(&self) -> impl Iterator<Item = LocatedProblem> {
         let mut known = FIELDS.to_vec();
         let timeline = FIELDS
@@ -170,7 +171,8 @@ impl Fields {
         Some(value.spot)
     }
 
-    /// Returns the plan's experiment kind. If it has none, the error is located at `name`.
+    /// Returns the plan's experiment kind. If there is none, the error points to the source
+    /// location `name`.
     pub(super) fn kind(&self, name: Spot) -> Result<&'static dyn Kind, LocatedProblem> {
         let found: Vec<(&dyn Kind, Spot)> = KINDS
             .iter()
@@ -204,7 +206,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn unknown_field_errors_are_capped() {
+    fn number_of_unknown_field_errors_is_limited() {
         let text = (0..10 * MAX_ERRORS)
             .map(|number| format!("x{number}: 1\n"))
             .collect::<Vec<_>>()

@@ -36,7 +36,7 @@ pub struct Setting {
 }
 
 impl Setting {
-    /// Creates a setting of the field at `path`.
+    /// Creates a setting that overrides the field at `path`.
     pub fn new(path: &str, value: impl Into<Value>) -> Self {
         Self {
             path: path.to_owned(),
@@ -135,8 +135,8 @@ pub(super) fn plan(bytes: &[u8], settings: &[Setting], read: Reader) -> Result<P
     })
 }
 
-/// Returns the settings as overrides if none requires rewriting the text, which could reformat
-/// numbers.
+/// Converts the settings to [`Overrides`] if all of them can be applied without rewriting the
+/// plan's text. Rewriting could reformat numbers.
 fn as_overrides(settings: &[Setting]) -> Option<Overrides> {
     let mut overrides = Overrides::default();
     for Setting { path, value } in settings {
@@ -149,8 +149,8 @@ fn as_overrides(settings: &[Setting]) -> Option<Overrides> {
     Some(overrides)
 }
 
-/// Assigns each error to its source. Errors in the original plan keep their location, and the
-/// others are blamed on the settings.
+/// Attributes each error to the plan or to the settings. Errors that the original plan also has
+/// keep their source location.
 fn locate(error: Failure, bytes: &[u8], read: Reader, settings: &[Setting]) -> Failure {
     let mut base_errors = build::plan(bytes, Overrides::default(), read)
         .err()

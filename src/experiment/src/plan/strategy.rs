@@ -8,7 +8,7 @@ use longhaul_core::units::Probability;
 use longhaul_core::yaml::{At, Spot};
 use longhaul_policies::parameters::{self, Given, Parameters};
 
-/// Builds the strategy of the entry at `entry`.
+/// Builds a strategy from its plan entry, whose source location is `entry`.
 pub(super) fn strategy(
     document: &StrategyDocument,
     kind: &dyn Kind,

@@ -11,7 +11,7 @@ use super::document::AxisDocument;
 use super::error::{Failure, LocatedProblem, PlanProblem, joined};
 use super::tree::Tree;
 
-/// One combination: its `(label, value)` pairs and the resulting plan text.
+/// One combination of swept values: its `(label, value)` pairs and the resulting plan text.
 pub(super) struct Varied {
     pub(super) values: Vec<(String, String)>,
     pub(super) text: String,

@@ -8,9 +8,9 @@ pub struct Testbed {
     pub name: &'static str,
     /// Name of the testbed in a report's heading.
     pub place: &'static str,
-    /// Opening phrase for sentences about its trials, such as "In the lab".
+    /// Phrase that starts a report's sentences about trials on this testbed, such as "In the lab".
     pub there: &'static str,
-    /// Opening of the caveat about its nodes; `None` for simulation.
+    /// Start of the report's caveat about this testbed's nodes; `None` for simulation.
     pub nodes: Option<&'static str>,
 }
 
@@ -40,8 +40,8 @@ impl Testbed {
         ),
     };
 
-    /// The original four testbeds. The array's type is public API; [`all`](Self::all) lists every
-    /// testbed.
+    /// The four testbeds that existed when this array's length became public API.
+    /// [`all`](Self::all) lists every testbed.
     pub const ALL: [Self; 4] = [
         Self {
             name: "simulation",

@@ -1,4 +1,4 @@
-//! Builds a plan's topologies from a file or a generator, and scales them.
+//! Builds a plan's topologies from a file or a generator, and scales their delays.
 
 use std::path::Path;
 
@@ -28,11 +28,11 @@ pub struct Topology {
     pub regions: intended::Regions,
 }
 
-/// Reads a file that a plan names.
+/// A function that reads a file named in a plan.
 pub(super) type Reader<'a> = &'a dyn Fn(&Path) -> Result<Vec<u8>, ReadError>;
 
-/// Builds the topology of entry `number`. If it is `simulated`, the simulator must support its
-/// impairments.
+/// Builds the topology at index `number` in the plan. If `simulated` is set, fails on impairments
+/// that the simulator does not support.
 pub(super) fn topology(
     document: &TopologyDocument,
     number: usize,
@@ -65,7 +65,7 @@ pub(super) fn topology(
     })
 }
 
-/// Reads an impairment file and applies the overrides of `set`.
+/// Reads an impairment file and applies the overrides in the topology's `set` field.
 fn impairment_file(
     document: &TopologyDocument,
     file: &Path,
@@ -115,7 +115,7 @@ impl TopologyDocument {
             .filter_map(|(name, value)| Some((name, value.as_ref()?)))
     }
 
-    /// Returns the entry's name, or a default derived from its index.
+    /// Returns the topology's name, or a default derived from its index.
     pub(super) fn name(&self, number: usize) -> String {
         self.name.as_ref().map_or_else(
             || format!("topology-{}", number + 1),
@@ -123,7 +123,7 @@ impl TopologyDocument {
         )
     }
 
-    /// Returns the location of the file name in this entry.
+    /// Returns the source location of the file name in this topology entry.
     pub(super) fn spot(&self) -> Option<Spot> {
         let files = [&self.matrix, &self.cities, &self.impairments];
         files.into_iter().flatten().next().map(|at| at.spot)
@@ -135,7 +135,8 @@ fn spot<T>(at: &Option<At<T>>) -> Option<Spot> {
     at.as_ref().map(|at| at.spot)
 }
 
-/// Checks that there is exactly one source, and no field that belongs to another source.
+/// Checks that a topology has exactly one source of delays, and no field that belongs to another
+/// source.
 fn check_source(document: &TopologyDocument) -> Result<(), LocatedProblem> {
     let spots = [
         spot(&document.matrix),
@@ -286,7 +287,7 @@ fn multiplied(matrix: &DelayMatrix, at: &At<usize>) -> Result<DelayMatrix, Locat
     .map_err(|error| (*spot, error.into()))
 }
 
-/// Applies the entry's jitter, loss and rate to every path.
+/// Applies a topology entry's jitter, loss and rate to every path.
 fn disturbed(document: &TopologyDocument, matrix: DelayMatrix) -> Result<Intended, LocatedProblem> {
     fn text<T: Copy + Default>(at: Option<&At<Text<T>>>) -> T {
         at.map_or_else(T::default, |at| at.value.0)

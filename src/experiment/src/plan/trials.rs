@@ -33,8 +33,9 @@ pub struct Trial<'a> {
     pub point: &'a Point,
     pub topology: &'a Topology,
     pub strategy: &'a Strategy,
-    /// Random streams. All strategies of a topology and repetition share them at every point, so
-    /// they see the same clients, instances and service times.
+    /// Random number streams. For a given topology and repetition, they are the same for all
+    /// strategies and sweep points, which therefore see the same clients, instances and service
+    /// times.
     pub streams: Streams,
     /// Random streams for choosing positions in the topology. They are the same in all repetitions.
     pub layout: Streams,

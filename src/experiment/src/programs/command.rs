@@ -21,7 +21,8 @@ pub(super) const TRIAL_NAMES: [&str; 2] = ["seed", "repetition"];
 /// events.
 pub(super) const START: &str = "start";
 
-/// The subset of [`NAMES`] that lab files can use; the others are times of a plan.
+/// The subset of [`NAMES`] that lab files can use. The others stand for times, which only plans
+/// define.
 pub(super) const NAMES_IN_LABS: [&str; 4] = ["node", "address", "scratch", "results"];
 
 /// A command and the nodes that it runs on.
@@ -42,7 +43,7 @@ pub(super) struct Command {
 #[derive(Debug, Clone)]
 pub(super) enum Line {
     Words(Vec<Word>),
-    /// A shell line, which gets the values as environment variables.
+    /// A shell command line, which gets the placeholder values as environment variables.
     Shell(String),
 }
 

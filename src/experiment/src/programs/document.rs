@@ -1,4 +1,5 @@
-//! Serde types for the `programs:` section and its events. The built types document the fields.
+//! Serde types for the `programs:` section and its events. The fields are documented on the
+//! validated types that are built from these.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -52,7 +53,8 @@ pub(super) struct LabProgramsDocument {
     pub(super) start: Vec<At<CommandDocument>>,
 }
 
-/// A command in any section. Fields of other sections are rejected when it is built.
+/// A command as written in any section. Fields that are not valid in its section are rejected
+/// during validation.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct CommandDocument {
@@ -90,7 +92,7 @@ pub(super) struct MetricDocument {
     pub(super) column: Option<At<String>>,
     /// Path of the values in a JSON file, used instead of a column.
     pub(super) path: Option<At<String>>,
-    /// Unit that the program writes, if it is not `unit`.
+    /// Unit of the values that the program writes, if it differs from `unit`.
     #[serde(rename = "sourceUnit")]
     pub(super) source_unit: Option<At<String>>,
     /// The time column, for plotting the metric over time.

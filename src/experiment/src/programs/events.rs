@@ -33,7 +33,7 @@ impl Event for Change {
 #[derive(Debug, Clone)]
 pub(super) struct Action {
     pub(super) verb: Verb,
-    /// Index of the program in `start`.
+    /// Index of the program in the plan's `start` section.
     pub(super) program: usize,
     /// The nodes to act on; `None` for all nodes that the program runs on.
     pub(super) on: Option<Vec<NodeName>>,
@@ -59,7 +59,7 @@ impl fmt::Display for Verb {
 }
 
 impl Verb {
-    /// Returns the states in which the action is allowed, and the resulting state.
+    /// Returns the program states in which the action is allowed, and the state that it leads to.
     fn states(self) -> (&'static [State], State) {
         match self {
             Self::Kill => (&[State::Running, State::Stopped], State::Killed),
@@ -98,7 +98,8 @@ impl Action {
     }
 }
 
-/// Returns the time of the first event that its program's state does not allow, with a message.
+/// Finds the first event that is invalid for its program's state, and returns its time and an error
+/// message.
 pub(super) fn impossible(
     services: &[Service],
     events: &[(Moment, Change)],
@@ -145,7 +146,8 @@ impl Change {
     }
 }
 
-/// Formats a suffix such as ` on a, b`. It is empty for all nodes.
+/// Formats nodes as a suffix such as ` on a, b`. Returns an empty string for `None`, which means
+/// all nodes.
 pub(super) fn on(nodes: Option<&[NodeName]>) -> String {
     nodes.map_or_else(String::new, |nodes| {
         let names: Vec<&str> = nodes.iter().map(NodeName::as_str).collect();

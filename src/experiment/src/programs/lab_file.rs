@@ -84,7 +84,7 @@ impl LabPrograms {
         }))
     }
 
-    /// Copies the files that commands name to `run`, the folder of the logs.
+    /// Copies the files that the commands name into the log folder `run`.
     pub fn copy_files(&self, run: &Path) -> anyhow::Result<()> {
         let inputs = Inputs::find(&self.folder, mentioned(&self.programs, &[]))?;
         Ok(inputs.copy(&self.folder, run)?)

@@ -10,7 +10,7 @@ use crate::table::Table;
 use longhaul_core::units::Span;
 use longhaul_core::wording::excerpt;
 
-/// Metrics from one column, one for each statistic.
+/// A series of values that programs output, and the statistics of it that are reported as metrics.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Measure {
     pub(super) name: String,
@@ -23,7 +23,7 @@ pub(super) struct Measure {
 }
 
 impl Measure {
-    /// Returns `true` if the column is drawn over time.
+    /// Returns `true` if the values are plotted over time.
     pub(super) fn is_drawn(&self) -> bool {
         matches!(&self.source, Source::Column(column) if column.over.is_some())
     }
@@ -31,12 +31,12 @@ impl Measure {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Source {
-    /// Lines `{"metric": name, "value": number}` of the programs' output.
+    /// Values from lines of the form `{"metric": name, "value": number}` in the programs' output.
     Output(String),
     Column(Column),
 }
 
-/// A column of a file that programs write into their results.
+/// A column of a result file that the programs write.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Column {
     pub(super) file: String,
@@ -50,7 +50,7 @@ pub(super) struct Column {
     pub(super) only: Vec<(String, String)>,
 }
 
-/// A statistic of many values.
+/// A statistic that reduces a series of values to one number.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Statistic {
     Mean,
@@ -60,9 +60,9 @@ pub(super) enum Statistic {
     Max,
     Sum,
     Count,
-    /// Share of rows that have this value.
+    /// Fraction of rows that have this value.
     Share(String),
-    /// Longest gap between two consecutive values, from the start to the end of the load.
+    /// Longest time without a value between the start and the end of the load.
     LongestGap,
 }
 
@@ -128,8 +128,9 @@ pub(super) struct Period {
 }
 
 impl Period {
-    /// Converts a Unix time to the time since the start, or returns `None` if it is earlier.
-    /// Relative times are unchanged. `second` is the number of units per second.
+    /// Converts a Unix time to the time since the load started, or returns `None` if it is before
+    /// the start. Relative times are returned unchanged. `second` is the number of time units per
+    /// second.
     fn elapsed(self, time: f64, second: f64) -> Option<f64> {
         let start = self.start * second;
         if (start / 2.0..start * 2.0).contains(&time) {
@@ -140,7 +141,7 @@ impl Period {
     }
 }
 
-/// A result file whose content does not fit a metric.
+/// An error for a result file from which a metric cannot be computed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ColumnError {
     #[error("{file} has no column `{name}`; it has {known}")]
@@ -368,7 +369,7 @@ mod tests {
         "at_s,latency_ms,ok\n1,10,1\n2,30,1\n9,5000,0\n--\nat_s,latency_ms,ok\n4,20,1\n";
 
     #[test]
-    fn statistics_pool_all_nodes() {
+    fn statistics_combine_values_from_all_nodes() {
         for (column, only, take, value) in [
             ("latency_ms", &[("ok", "1")][..], "mean", 20.0),
             ("latency_ms", &[], "max", 5_000.0),

@@ -1,4 +1,5 @@
-//! Experiments with arbitrary real programs, which a plan starts, loads, disturbs and measures.
+//! Experiments with arbitrary real programs. A plan starts them, puts them under load, injects
+//! faults and measures the results.
 
 mod build;
 mod command;
@@ -28,7 +29,7 @@ use longhaul_core::units::{Moment, Span};
 /// The programs of a plan and the events that affect them.
 #[derive(Debug, Clone)]
 pub struct Programs {
-    /// Commands that run before the clock starts, in order.
+    /// Commands that run in order before the trial's clock starts.
     prepare: Vec<Preparation>,
     /// Time between all programs being ready and the start of the trial's clock.
     warm_up: Span,
@@ -38,7 +39,7 @@ pub struct Programs {
     load: Vec<Command>,
     events: Vec<(Moment, Change)>,
     measures: Vec<Measure>,
-    /// The metrics of all measures.
+    /// All metrics that are computed from the programs' output and result files.
     metrics: Vec<Metric>,
     /// Files next to the plan that programs need although no command names them.
     files: Vec<PathBuf>,
@@ -52,7 +53,7 @@ struct Service {
     ready: Option<Ready>,
 }
 
-/// A command that finishes before the clock starts.
+/// A setup command that runs to completion before the trial's clock starts.
 #[derive(Debug, Clone)]
 struct Preparation {
     command: Command,

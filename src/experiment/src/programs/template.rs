@@ -12,7 +12,7 @@ pub(super) struct Word(Vec<Piece>);
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Piece {
     Text(String),
-    /// `{name}`.
+    /// A `{name}` placeholder.
     Name(String),
     /// `{each: "…"}` or `{each etcd: "…"}`: the text expanded for each node, joined by commas.
     Each {
@@ -28,9 +28,9 @@ pub(super) struct Values(pub(super) BTreeMap<String, String>);
 /// All values that are available when expanding a command line.
 pub(super) struct Scope<'a> {
     pub(super) own: &'a Values,
-    /// The placeholder values for each node that the entry runs on.
+    /// The placeholder values for each node that the command runs on.
     pub(super) each: &'a [Values],
-    /// The placeholder values for each node of each program in `start`.
+    /// The placeholder values for each node of each program in the plan's `start` section.
     pub(super) programs: &'a BTreeMap<String, Vec<Values>>,
 }
 
@@ -68,7 +68,7 @@ pub(super) fn whole(text: &str) -> Result<Word, SyntaxError> {
 }
 
 impl Word {
-    /// Returns the placeholder names, including those within `each`.
+    /// Returns the placeholder names, including those nested in `{each: …}`.
     pub(super) fn names(&self) -> Vec<&str> {
         let mut names = Vec::new();
         for piece in &self.0 {
@@ -81,7 +81,7 @@ impl Word {
         names
     }
 
-    /// Returns the programs that `each` iterates over.
+    /// Returns the programs whose nodes the `{each …}` placeholders iterate over.
     pub(super) fn programs(&self) -> impl Iterator<Item = &str> {
         self.0.iter().filter_map(|piece| match piece {
             Piece::Each { program, .. } => program.as_deref(),
@@ -125,7 +125,7 @@ impl Word {
 
 struct Reader<'a> {
     chars: Peekable<Chars<'a>>,
-    /// True if the reader is inside `{each: …}`, which cannot be nested.
+    /// True if the parser is inside `{each: …}`, which cannot be nested.
     is_in_each: bool,
 }
 

@@ -58,7 +58,7 @@ fn plan_with(plan: &str, settings: &[Setting]) -> Plan {
 }
 
 #[test]
-fn metrics_have_units_and_directions() {
+fn metrics_have_unit_and_preferred_direction() {
     let plan = plan();
     let metrics: Vec<_> = plan.points[0]
         .scenario

@@ -1,20 +1,22 @@
-//! Detects bimodal results, such as healthy and collapsed trials, whose mean describes no trial.
+//! Detects bimodal results, such as a mix of healthy and collapsed trials, whose mean is not
+//! representative of any trial.
 
 use longhaul_report::statistics::Cells;
 
-/// Two groups are distinct if their gap is this many times the larger spread within them.
+/// Minimum gap between two distinct groups of trials, as a multiple of the larger of their ranges.
 const MIN_GAP_RATIO: f64 = 8.0;
 
-/// Maximum ratio of the lower group's mean to the upper one's.
+/// Maximum ratio of the lower group's mean to the upper group's mean for results to count as
+/// bimodal.
 const MAX_MEAN_RATIO: f64 = 0.7;
 
-/// The mean and the number of trials of a group.
+/// One mode of a bimodal result: the mean of a group of trials, and their number.
 pub(super) type Mode = (f64, usize);
 
-/// Returns the two modes, the more frequent first.
+/// Returns the two modes of a bimodal result, the more frequent first.
 ///
-/// Returns `None` if trials are similar, differ only by topology, or are fewer than four (three for
-/// shares).
+/// Returns `None` if the trials are similar, differ only by topology, or are fewer than four (three
+/// if the metric is a fraction).
 pub(super) fn modes(cells: &Cells, is_share: bool) -> Option<[Mode; 2]> {
     let mut values: Vec<((usize, u32), f64)> = cells.iter().collect();
     let min_trials = if is_share { 3 } else { 4 };

@@ -29,7 +29,7 @@ pub(crate) fn figure(name: &str, caption: String, picture: impl Into<Picture>) -
     }))
 }
 
-/// Returns a line chart without events or bounds.
+/// Returns a line chart without event markers or bound lines.
 pub(crate) fn picture(
     title: &str,
     subtitle: Vec<String>,
@@ -57,7 +57,7 @@ pub(crate) fn heights(lines: &[Line]) -> Vec<f64> {
         .collect()
 }
 
-/// Returns the upper band edge of all points.
+/// Returns the upper end of each point's confidence interval.
 pub(crate) fn tops(lines: &[Line]) -> Vec<f64> {
     lines
         .iter()
@@ -75,8 +75,8 @@ pub(crate) fn extent(values: impl IntoIterator<Item = f64>) -> (f64, f64) {
         })
 }
 
-/// Returns the point for the mean of `cells` at `x`, with its interval clamped to the limits.
-/// Without trials it is a gap.
+/// Returns the plot point at `x` for the mean of the trial values `cells`, with its confidence
+/// interval clamped to `min..=max`. Without trials, the point is a gap in the line.
 pub(crate) fn mean_point(x: f64, cells: &Cells, (min, max): (f64, f64)) -> LinePoint {
     match cells.estimate() {
         Some(estimate) => {
@@ -93,7 +93,8 @@ pub(crate) fn mean_point(x: f64, cells: &Cells, (min, max): (f64, f64)) -> LineP
     }
 }
 
-/// Returns a bar for the mean of `cells`, with its interval and one dot per trial.
+/// Returns a bar for the mean of the trial values `cells`, with its confidence interval and one dot
+/// per trial.
 pub(super) fn bar(metric: &MetricDescription, category: usize, cells: &Cells) -> Bar {
     let estimate = cells.estimate();
     let interval = estimate.filter(|estimate| estimate.half.is_some());
@@ -106,7 +107,8 @@ pub(super) fn bar(metric: &MetricDescription, category: usize, cells: &Cells) ->
     }
 }
 
-/// Returns the y values of a bar's dots and the top of its interval.
+/// Returns the y values that a bar's axis must cover: its per-trial dots and the top of its
+/// confidence interval.
 pub(super) fn marks(bar: &Bar) -> Vec<f64> {
     let interval = bar.interval.map(|(_, high)| high);
     bar.dots.iter().copied().chain(interval).collect()
@@ -128,7 +130,8 @@ pub(crate) fn capital(text: &str) -> String {
 /// Ratio of largest to smallest value above which an axis is logarithmic.
 const WIDE: f64 = 30.0;
 
-/// Returns a logarithmic axis if `values` span orders of magnitude, and otherwise one from zero.
+/// Returns a logarithmic axis if `values` span orders of magnitude, and otherwise a linear axis
+/// that starts at zero.
 pub(crate) fn wide_axis(title: &str, values: impl IntoIterator<Item = f64>) -> Axis {
     let values: Vec<f64> = values
         .into_iter()

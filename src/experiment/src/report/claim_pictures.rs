@@ -1,4 +1,4 @@
-//! One figure per claim, showing the means concerned and the claimed bounds.
+//! Draws one figure per claim, showing the relevant means and the claimed bounds.
 
 use crate::plan::{Claim, Expectation, Points};
 use crate::run::MetricDescription;
@@ -10,8 +10,8 @@ use super::blocks::{bar, capital, figure, heights, marks};
 use super::results::Results;
 use super::sweep;
 
-/// Returns a figure for each testable claim: bars of the means, or sweep curves for crossings and
-/// rises.
+/// Returns a figure for each testable claim: a bar chart of the means, or curves over the sweep if
+/// the claim compares sweep points.
 pub(super) fn pictures(results: &Results) -> Vec<Block> {
     results
         .description
@@ -87,7 +87,8 @@ fn level(metric: &MetricDescription, value: f64, word: &str) -> Option<Bound> {
     value.is_finite().then_some(Bound::Level(value, text))
 }
 
-/// Marks the claimed range of a crossing and zooms in on it, if any point is near it.
+/// Marks the range in which two curves are claimed to cross, and zooms in on it if any data point
+/// is nearby.
 fn with_claimed(mut lines: Lines, bounds: (f64, f64)) -> Lines {
     let mut xs = lines.lines.iter().flat_map(|line| &line.points);
     let around = bounds.0 / ZOOM_MARGIN..=bounds.1 * ZOOM_MARGIN;

@@ -1,4 +1,4 @@
-//! The section on claims: a table with their verdicts, and how to read it.
+//! The report section on claims: a table of their verdicts, and an explanation of how to read it.
 
 use longhaul_report::page::{Block, Cell, PageTable, Section, Tone};
 
@@ -60,7 +60,7 @@ fn row(claim: &Judged) -> [Cell; 4] {
     ]
 }
 
-/// Builds a compact table of the claims, for papers.
+/// Builds a compact table of the claims, for inclusion in a paper.
 pub(super) fn short_table(judged: &[Judged]) -> PageTable {
     let rows = judged.iter().map(|claim| {
         vec![

@@ -41,9 +41,9 @@ pub enum ComparisonError {
 /// The largest deterioration that does not count as a regression.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Tolerance {
-    /// A share of the earlier mean.
+    /// A fraction of the baseline run's mean.
     Relative(f64),
-    /// A number with a unit, or in the metric's unit if that is empty.
+    /// An absolute amount and its unit. An empty unit means the metric's own.
     Absolute(f64, String),
 }
 
@@ -83,11 +83,13 @@ impl Tolerance {
 #[serde(rename_all = "camelCase")]
 pub enum Change {
     Better,
-    /// The whole interval is within the tolerance, or all pairs are equal.
+    /// The whole confidence interval of the change is within the tolerance, or all paired trials
+    /// are equal.
     Same,
-    /// Worse, but possibly within the tolerance.
+    /// The metric got worse, but possibly by no more than the tolerance.
     Worse,
-    /// The whole interval is worse than the tolerance.
+    /// The metric got worse, and the whole confidence interval of the change is beyond the
+    /// tolerance.
     Regression,
     /// Trials or values that the earlier run has are missing in the later one.
     Missing,
@@ -118,7 +120,8 @@ impl Change {
     }
 }
 
-/// A metric of one strategy at one point. Numbers are in the metric's unit.
+/// The comparison of one metric for one strategy at one sweep point. Numbers are in the metric's
+/// unit.
 #[derive(Debug, Clone, Serialize)]
 pub struct Row {
     pub metric: String,
@@ -235,11 +238,11 @@ fn choose_metrics<'a>(
         .collect()
 }
 
-/// The swept values and the name of a strategy.
+/// Identifies a case to compare by its swept values and its strategy's name.
 type Key = (String, String);
 
-/// Returns the point and strategy of each case. If `once` is set, a sweep point that duplicates the
-/// plan as written is skipped.
+/// Returns every combination of sweep point and strategy, with its key. If `once` is set, a sweep
+/// point that duplicates the plan as written is skipped.
 fn cases(results: &Results, once: bool) -> Vec<(Key, (usize, usize))> {
     let twin = results.conditions.outline.twin().filter(|_| once);
     let mut cases = Vec::new();
@@ -359,7 +362,8 @@ fn row(
 }
 
 impl Comparison {
-    /// Returns a chart for each metric, with the relative change of each case and its interval.
+    /// Returns a chart for each metric, showing the relative change and its confidence interval for
+    /// each strategy and sweep point.
     pub fn charts(&self) -> Vec<Lines> {
         let mut charts = Vec::new();
         for rows in self
@@ -423,7 +427,7 @@ impl Comparison {
     }
 }
 
-/// Maximum number of cases per chart, so that their labels fit.
+/// Maximum number of rows per chart, so that their labels fit.
 const MAX_CHART_ROWS: usize = 14;
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
-//! Report section on the testbed's behaviour at the plan's base point: request lateness, machine
-//! load and dropped packets.
+//! The report section on how closely the testbed followed the plan as written: request lateness,
+//! machine load and dropped packets.
 
 use crate::lab::{ConductRow, EventRow, Quantity};
 use crate::run::PointDescription;
@@ -9,7 +9,7 @@ use longhaul_report::page::{Block, Cell, PageTable, Section, Tone};
 use super::blocks::{section as titled, table};
 use super::results::TrialTables;
 
-/// Aggregation over several trials.
+/// How a quantity is aggregated over several trials.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Aggregate {
     Sum,
@@ -21,7 +21,7 @@ enum Aggregate {
 enum Alarm {
     Never,
     AboveZero,
-    /// Flagged if it exceeds another quantity of the same trial.
+    /// The value is flagged if it exceeds this other quantity of the same trial.
     Above(Quantity),
 }
 
@@ -103,10 +103,12 @@ const COUNTS_TEXT: &str = "Counts are of all trials of a strategy together, othe
                            emulation had to drop are an error of the testbed; losses that the plan asks for are not among them. – \
                            means not counted.";
 
-/// The `conduct` rows of a trial.
+/// The rows of one trial's `conduct` table, which records how closely the testbed followed the
+/// plan.
 type Notes = Vec<ConductRow>;
 
-/// Builds the section, or returns `None` if no trial has a `conduct` table.
+/// Builds the report section on the testbed's behaviour, or returns `None` if no trial has a
+/// `conduct` table.
 pub(super) fn section(trials: &[TrialTables], point: &PointDescription) -> Option<Section> {
     let noted: Vec<(&TrialTables, Notes)> = trials
         .iter()
@@ -229,7 +231,8 @@ fn cell(column: Column, trials: &[&Notes]) -> Cell {
     }
 }
 
-/// Builds a table of the events, with their worst lateness and duration over all trials.
+/// Builds a table of the timeline events, with each one's maximum lateness and duration over all
+/// trials.
 fn events(trials: &[TrialTables]) -> Option<PageTable> {
     let mut all: Vec<(EventRow, usize)> = Vec::new();
     for event in trials.iter().flat_map(TrialTables::rows::<EventRow>) {

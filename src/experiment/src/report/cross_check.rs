@@ -15,7 +15,7 @@ struct Comparison<'a> {
     metric: &'a MetricDescription,
     lab: Estimate,
     simulated: Estimate,
-    /// Lab minus simulation, trial by trial.
+    /// Estimate of the paired difference between trials, lab minus simulation.
     difference: Estimate,
     /// The largest difference of the means that the plan allows, in the metric's unit.
     max: f64,
@@ -28,7 +28,8 @@ impl Comparison<'_> {
     }
 }
 
-/// Compares each bounded metric at the base point, over the trials that exist on both sides.
+/// Compares each metric that has a cross-check bound, for the plan as written. Only trials with
+/// both lab and simulation results are used.
 fn comparisons<'a>(results: &'a Results) -> Vec<Comparison<'a>> {
     let mut all = Vec::new();
     for bound in &results.description.cross_check {
@@ -60,7 +61,7 @@ fn comparisons<'a>(results: &'a Results) -> Vec<Comparison<'a>> {
     all
 }
 
-/// Returns a one-line summary, or `None` if nothing was compared.
+/// Returns a one-line summary of the cross-check, or `None` if nothing was compared.
 pub(super) fn line(results: &Results) -> Option<String> {
     let all = comparisons(results);
     let within = all
@@ -75,7 +76,7 @@ pub(super) fn line(results: &Results) -> Option<String> {
     })
 }
 
-/// Builds the section, or returns `None` if nothing was compared.
+/// Builds the report's cross-check section, or returns `None` if nothing was compared.
 pub(super) fn section(results: &Results) -> Option<Section> {
     let all = comparisons(results);
     if all.is_empty() {

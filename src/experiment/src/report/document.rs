@@ -20,7 +20,7 @@ use super::results::{Results, TrialTables};
 use super::sweep;
 use super::verdict::Judged;
 
-/// The inputs of the page.
+/// The data from which the report page is built.
 pub(super) struct Material<'a> {
     pub(super) results: &'a Results<'a>,
     /// Trials of the plan as written.
@@ -32,10 +32,10 @@ pub(super) struct Material<'a> {
     pub(super) record: Option<&'a Value>,
 }
 
-/// Maximum number of rows of settings. A timeline may have thousands of events.
+/// Maximum number of rows in the scenario table, since a timeline may have thousands of events.
 const MAX_SETTINGS: usize = 100;
 
-/// The part of a run that figures show.
+/// The results and trials that are shown in figures, which may be a subset of the run.
 struct Drawn<'a> {
     results: &'a Results<'a>,
     /// Trials of the plan as written.
@@ -122,7 +122,7 @@ fn outcome(material: &Material) -> Vec<Section> {
     sections
 }
 
-/// Lists the longhaul versions that ran the trials, with their counts, if there are several.
+/// Lists how many trials each longhaul version ran, if the run used several versions.
 pub(super) fn versions(results: &Results) -> Option<String> {
     let all = run::versions(&results.description.version, &results.records);
     let text = all
@@ -142,7 +142,7 @@ pub(super) fn progress(results: &Results) -> Option<String> {
     })
 }
 
-/// Lists the strategies that a finished run left out.
+/// Lists the strategies that were skipped in a finished run, if any.
 fn left_out(results: &Results) -> Option<String> {
     if results.conditions.left != Some(0) {
         return None;
@@ -438,8 +438,8 @@ fn programs(record: &Value) -> impl Iterator<Item = Vec<Cell>> {
     programs.chain(files)
 }
 
-/// Builds a table of the machine, time and load from `run.json`. Simulations omit time and load, so
-/// that equal runs give equal pages.
+/// Builds a table of the run's machine, time and system load from `run.json`. Simulations omit time
+/// and load, so that identical runs produce identical pages.
 fn provenance(record: &Value, is_virtual: bool) -> PageTable {
     let machine = &record["machine"];
     let mut rows = vec![

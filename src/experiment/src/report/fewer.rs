@@ -13,13 +13,13 @@ pub const MAX_PICTURED: usize = 30;
 #[deprecated(since = "0.3.0", note = "renamed to `MAX_PICTURED`")]
 pub const MOST_PICTURED: usize = MAX_PICTURED;
 
-/// The part of a run that is drawn.
+/// The subset of a run's results that is shown in figures.
 pub(super) struct ReducedRun {
     description: Description,
     records: Vec<TrialRecord>,
     simulated: Vec<TrialRecord>,
     conditions: Conditions,
-    /// The selected trials of the plan's base point.
+    /// The selected strategies' trials of the plan as written.
     pub(super) trials: Vec<TrialTables>,
     /// A notice for the page that explains the selection.
     pub(super) notice: String,

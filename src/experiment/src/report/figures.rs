@@ -15,7 +15,7 @@ use longhaul_report::page::Block;
 use longhaul_report::plot::{Axis, Line, LinePoint, Lines, Spacing, mixed_category};
 use longhaul_report::statistics::Cells;
 
-/// The trials of one strategy at one point.
+/// The trials of one strategy at one sweep point.
 struct Sample<'a> {
     coordinates: BTreeMap<&'a str, &'a str>,
     strategy: usize,
@@ -52,7 +52,7 @@ pub(super) fn with_panels(results: &Results) -> Vec<(String, Vec<Lines>)> {
         .collect()
 }
 
-/// Returns a block for each panel.
+/// Returns a page block for each panel of a figure.
 pub(super) fn blocks(results: &Results, wanted: &Figure) -> Vec<Block> {
     let charts = charts(results, wanted);
     let has_panels = charts.len() > 1;
@@ -207,8 +207,8 @@ fn samples<'a>(results: &'a Results, figure: &Figure) -> Vec<Sample<'a>> {
     samples
 }
 
-/// Returns `true` if the base point adds a point to a swept line: its `x` is a number that the
-/// sweep lacks, and its other values match a sweep point.
+/// Returns `true` if the plan as written adds a data point to a curve over the sweep. It does if
+/// its `x` is a number that is not swept and its other values match a sweep point.
 fn extends_a_line(results: &Results, x: &str) -> bool {
     let swept = &results.description.points[1..];
     let written = results.values(0);
@@ -239,8 +239,8 @@ fn values<'a>(samples: &[Sample<'a>], dimension: &str) -> Vec<&'a str> {
     values
 }
 
-/// Returns the dimensions that distinguish lines, with their values. Those that the figure names
-/// come first, followed by all others that vary.
+/// Returns the dimensions that distinguish lines, with their values. The dimensions that the figure
+/// names come first, followed by all others that vary.
 fn series<'a>(figure: &'a Figure, samples: &[Sample<'a>]) -> Vec<(&'a str, Vec<&'a str>)> {
     let mut names: Vec<&str> = figure.series.iter().map(String::as_str).collect();
     let all = samples
@@ -263,7 +263,8 @@ fn series<'a>(figure: &'a Figure, samples: &[Sample<'a>]) -> Vec<(&'a str, Vec<&
         .collect()
 }
 
-/// Returns an empty line for a sample. `key` has the index of its value in each of the `series`.
+/// Returns a line without points for `sample`. `key` holds the index of the sample's value in each
+/// dimension of `series`.
 fn line(sample: &Sample, series: &[(&str, Vec<&str>)], key: &[usize]) -> Line {
     // A strategy has the same colour in all figures.
     let colour = match series.first() {
@@ -292,9 +293,10 @@ fn line(sample: &Sample, series: &[(&str, Vec<&str>)], key: &[usize]) -> Line {
     }
 }
 
-/// Lists the colours and dashes of two dimensions separately, if that takes fewer legend entries.
+/// Lists colours and dash patterns separately in the legend, if they stand for two dimensions and
+/// this takes fewer entries.
 fn shorten_legend(lines: &mut Vec<Line>, series: &[(&str, Vec<&str>)]) {
-    /// The category whose colour is dark grey.
+    /// Index of dark grey in the colour palette.
     const NEUTRAL: usize = 6;
     let [(first, colours), (second, dashes)] = series else {
         return;
@@ -327,7 +329,7 @@ fn label(dimension: &str, value: &str) -> String {
     }
 }
 
-/// Returns the axis, and the position of each text on it.
+/// Returns the x axis, and the position on it of each value in `texts`.
 fn x_axis<'a>(figure: &Figure, texts: Vec<&'a str>) -> (Axis, BTreeMap<&'a str, f64>) {
     let name = &figure.x;
     let Some(Numbers { values, unit }) = Numbers::parse(&texts) else {
@@ -359,8 +361,8 @@ fn x_axis<'a>(figure: &Figure, texts: Vec<&'a str>) -> (Axis, BTreeMap<&'a str, 
 }
 
 fn y_axis(figure: &Figure, metric: &MetricDescription, points: &[LinePoint]) -> Axis {
-    /// Minimum relative spread of the values. With less, lines would look flat on an axis that
-    /// starts at zero.
+    /// Minimum relative spread of the values for an axis that starts at zero. With less, the lines
+    /// would look flat.
     const FLAT: f64 = 0.5;
     let title = figure.y_label.clone().unwrap_or_else(|| metric.heading());
     let points: Vec<&LinePoint> = points
@@ -401,7 +403,7 @@ fn y_axis(figure: &Figure, metric: &MetricDescription, points: &[LinePoint]) -> 
     Axis::from_zero(&title, tops, metric.is_percent())
 }
 
-/// Adds a margin for the markers at both ends.
+/// Extends an axis at both ends to leave room for the point markers.
 pub(super) fn padded(mut axis: Axis) -> Axis {
     let (low, high) = axis.ends;
     let margin = 0.03 * (high - low);

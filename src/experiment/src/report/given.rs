@@ -12,9 +12,9 @@ pub struct Given<'a> {
     /// The plan as written.
     pub point: &'a PointDescription,
     pub trials: &'a [TrialTables],
-    /// The delays of its first topology.
+    /// The delay matrix of the plan's first topology.
     pub matrix: &'a DelayMatrix,
-    /// Describes the sample behind confidence intervals that cover all topologies.
+    /// Text that describes the sample on which confidence intervals over all topologies are based.
     pub over: &'a str,
 }
 

@@ -16,7 +16,7 @@ pub(super) struct Delays {
     pub(super) measured: Option<DelayMatrix>,
 }
 
-/// Number of topologies that are shown expanded.
+/// Number of topologies whose heat maps are initially expanded.
 const SHOWN: usize = 1;
 
 /// Builds an overview table and heat maps. The heat maps of all but the first topology are

@@ -66,7 +66,7 @@ const PNG_SCALE: f32 = 2.0;
 
 #[derive(Debug, thiserror::Error)]
 pub enum ReportError {
-    /// A file of the run that cannot be read, or of the report that cannot be written.
+    /// A file of the run cannot be read, or a file of the report cannot be written.
     #[error(transparent)]
     Directory(#[from] DirectoryError),
     #[error(transparent)]
@@ -82,7 +82,7 @@ pub struct Report {
     summary: text::Summary,
     metrics: Table,
     page: Page,
-    /// Tables for papers, with the names of their files.
+    /// Tables to export for use in papers, with their file names.
     tables: Vec<(&'static str, PageTable)>,
     /// Multi-panel figures with their file names. The page shows their panels separately.
     panels: Vec<(String, Vec<Lines>)>,
@@ -264,7 +264,7 @@ fn document(
     }))
 }
 
-/// Reads the intended delays of the base point, and any measured ones from
+/// Reads the intended delays of the plan as written, and any measured delays from
 /// `matrices/measured-p0-tT.csv`.
 fn delays(directory: &RunDirectory, results: &Results) -> Result<Vec<Delays>, ReportError> {
     let mut all = Vec::new();

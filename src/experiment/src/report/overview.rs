@@ -1,4 +1,5 @@
-//! Overview of the plan's base point: a table of all metrics and a figure per headline metric.
+//! Overview of the results for the plan as written: a table of all metrics and a figure per
+//! headline metric.
 
 use std::cmp::Ordering;
 
@@ -66,7 +67,8 @@ pub(super) fn table(results: &Results, point: &PointDescription) -> PageTable {
     }
 }
 
-/// Returns the cell for a strategy's mean at a point, marked if it is significantly the best.
+/// Returns the table cell for a strategy's mean at a sweep point. It is highlighted if it is
+/// significantly better than the other strategies' means.
 pub(super) fn cell(
     results: &Results,
     number: usize,
@@ -113,8 +115,9 @@ pub(super) fn by_topology(
     blocks::table(caption, &head, rows.collect())
 }
 
-/// Returns the strategy with the best mean at a point, and whether the 95 % interval of its paired
-/// difference to the runner-up excludes zero. Returns `None` if all are equal.
+/// Returns the strategy with the best mean at a sweep point, and whether its lead is significant:
+/// the 95 % confidence interval of its paired difference from the runner-up excludes zero. Returns
+/// `None` if all means are equal.
 pub(super) fn best(
     results: &Results,
     number: usize,

@@ -1,4 +1,4 @@
-//! A run's results by point, strategy and metric, and the formatting of metric values.
+//! A run's results by sweep point, strategy and metric, and the formatting of metric values.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -21,7 +21,8 @@ pub struct Results<'a> {
     pub description: &'a Description,
     /// Records of trials, sorted by point, topology, repetition and strategy.
     pub records: Vec<TrialRecord>,
-    /// Records of their simulations, if there are any, sorted likewise.
+    /// Records of the simulations that were run for comparison with a testbed, in the same order as
+    /// the trial records.
     pub simulated: Vec<TrialRecord>,
     pub conditions: Conditions,
 }
@@ -46,7 +47,7 @@ impl Conditions {
     }
 }
 
-/// Share of stolen CPU time above which the machine counts as busy.
+/// Fraction of CPU time stolen by other virtual machines above which this machine counts as busy.
 const MAX_STEAL: f64 = 0.05;
 
 /// Returns a caveat if the machine was overloaded during the run.
@@ -88,7 +89,7 @@ impl TrialTables {
     }
 }
 
-/// Trials that lack a metric's value for a meaningful reason, such as saturation.
+/// A count of the trials that have no value for a metric for a known reason, such as saturation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Absent {
     pub(super) label: &'static str,
@@ -126,7 +127,7 @@ impl Results<'_> {
             .find(|metric| metric.name == name)
     }
 
-    /// Returns the records of a strategy at a point.
+    /// Returns a strategy's trial records at a sweep point.
     pub(super) fn records_for(
         &self,
         point: usize,
@@ -139,8 +140,8 @@ impl Results<'_> {
             .filter(move |record| record.strategy == strategy)
     }
 
-    /// Returns the swept values of a point. The base point has values only if no sweep point
-    /// duplicates it, so that no trial counts twice.
+    /// Returns the swept values of a sweep point. The plan as written has values only if no sweep
+    /// point duplicates it, so that no trial counts twice.
     pub(super) fn values(&self, point: usize) -> &[(String, String)] {
         let outline = &self.conditions.outline;
         match point {
@@ -149,7 +150,7 @@ impl Results<'_> {
         }
     }
 
-    /// Returns the bounds of a claimed difference, if the claim has any.
+    /// Returns the claimed bounds on the difference between two means, if the claim has any.
     pub(super) fn margin(&self, claim: &Claim) -> Option<(f64, f64)> {
         let index = self
             .description
@@ -163,7 +164,7 @@ impl Results<'_> {
             .map(|margin| margin.0)
     }
 
-    /// Returns a strategy's values of a metric at a point, by topology and repetition.
+    /// Returns a metric's values for a strategy at a sweep point, by topology and repetition.
     pub fn cells(&self, point: usize, strategy: usize, metric: &str) -> Cells {
         cells(self.records_for(point, strategy), metric).at_look(self.conditions.outline.look)
     }
@@ -256,7 +257,7 @@ impl Results<'_> {
             * self.description.repetitions as usize
     }
 
-    /// Returns each distinct caveat with the number of its trials.
+    /// Returns each distinct caveat with the number of trials that have it.
     pub(super) fn caveats(&self) -> impl Iterator<Item = String> {
         let caveats = self.records.iter().flat_map(|record| &record.caveats);
         occurrences(caveats.map(String::as_str))
@@ -264,12 +265,12 @@ impl Results<'_> {
             .map(|(caveat, count)| format!("{caveat} ({})", counted(count, "trial")))
     }
 
-    /// Describes the sample that intervals are based on.
+    /// Describes the sample on which confidence intervals are based.
     pub fn interval_words(&self) -> String {
         self.interval_words_for(self.written().topologies.len())
     }
 
-    /// Describes the sample of an interval over this many topologies.
+    /// Describes the sample on which a confidence interval over this many topologies is based.
     pub(super) fn interval_words_for(&self, topologies: usize) -> String {
         let text = interval_words(topologies, self.description.repetitions);
         match self.conditions.outline.look {
@@ -280,7 +281,7 @@ impl Results<'_> {
 }
 
 impl MetricDescription {
-    /// Returns the description with its unit, for axes and table headers.
+    /// Returns the metric's description with its unit, for axes and table headers.
     pub(crate) fn heading(&self) -> String {
         match self.unit {
             MetricUnit::Share => format!("{} (%)", self.what),
@@ -330,8 +331,8 @@ impl MetricDescription {
         }
     }
 
-    /// Returns the number of decimals needed for two significant digits of the interval's
-    /// half-width, or the unit's default.
+    /// Returns the number of decimals that shows two significant digits of the confidence
+    /// interval's half-width. Without an interval, returns the unit's default.
     fn decimals(&self, half: Option<f64>) -> usize {
         let (usual, max) = match self.unit {
             MetricUnit::Share => (1, 2),
@@ -379,13 +380,13 @@ impl MetricDescription {
         matches!(self.unit, MetricUnit::Share | MetricUnit::Index)
     }
 
-    /// Returns `true` if two modes differ enough to be reported. Shares must differ by five
-    /// percentage points.
+    /// Returns `true` if the two modes of a bimodal result differ enough to be reported.
+    /// Percentages must differ by five percentage points.
     fn tells_apart(&self, [(first, _), (second, _)]: &[Mode; 2]) -> bool {
         !self.is_bounded() || (first - second).abs() >= 0.05
     }
 
-    /// Formats two modes as in "98.5 in 3 trials, 10.2 in 1".
+    /// Formats the two modes of a bimodal result, as in "98.5 in 3 trials, 10.2 in 1".
     fn format_modes(&self, [(usual, often), (other, times)]: [Mode; 2]) -> String {
         let often = counted(often, "trial");
         format!(
@@ -412,7 +413,8 @@ impl MetricDescription {
         self.printed(estimate).text(estimate)
     }
 
-    /// Formats a difference with its interval, in percentage points for shares.
+    /// Formats a difference with its confidence interval, in percentage points if the metric is a
+    /// percentage.
     pub(crate) fn difference(&self, estimate: Estimate) -> String {
         let (min, max) = limits(&self.name, self.unit);
         let unit = if self.is_percent() {

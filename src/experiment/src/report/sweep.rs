@@ -84,11 +84,11 @@ const MAX_LINES: usize = 8;
 /// Maximum number of values on a second axis for which separate curves are drawn.
 const MAX_SIDE_VALUES: usize = 3;
 
-/// Minimum number of values for a curve.
+/// Minimum number of values that a sweep axis needs to be drawn as a curve.
 const MIN_CURVE_VALUES: usize = 5;
 
-/// Chooses the sweep axes of a figure: one for curves, or two for a grid. A long axis with a short
-/// second one gives curves, which show where strategies cross.
+/// Chooses the sweep axes to plot: one for curves, or two for a grid. If one axis has many values
+/// and the other has few, curves are used, since they show where strategies cross.
 fn axes(varied: &[Vec<(String, String)>]) -> Vec<usize> {
     let count = varied.iter().map(Vec::len).max();
     match count.unwrap_or(0) {
@@ -98,7 +98,7 @@ fn axes(varied: &[Vec<(String, String)>]) -> Vec<usize> {
     }
 }
 
-/// Returns `true` if the values of `axis` are numeric, and enough for a curve.
+/// Returns `true` if the values of `axis` are numeric and there are enough of them to draw a curve.
 fn is_curve(varied: &[Vec<(String, String)>], axis: usize) -> bool {
     let values: Vec<&str> = distinct_values(varied, axis).into_iter().collect();
     values.len() >= MIN_CURVE_VALUES && Numbers::parse(&values).is_some()
@@ -161,8 +161,8 @@ fn grid(
     )
 }
 
-/// Plots a metric of `strategies` over the axis `over`. Other axes are fixed at `values`, or else
-/// as in the first point.
+/// Plots a metric for `strategies` against the sweep axis `over`. Other axes are fixed at `values`,
+/// or otherwise at their values in the first sweep point.
 pub(super) fn curves(
     results: &Results,
     metric: &MetricDescription,
@@ -311,7 +311,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn long_numeric_axis_gives_curves() {
+    fn numeric_axis_with_many_values_is_drawn_as_curves() {
         let rates = ["1/s", "10/s", "100/s", "1000/s", "5000/s"];
         let takes = ["2ms", "30ms", "40ms", "50ms"];
         assert_eq!(axes_of(&rates, &takes[..2]), [0]);

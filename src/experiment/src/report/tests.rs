@@ -194,9 +194,10 @@ fn verdicts_appear_in_page_and_summary() {
     }
 }
 
-/// One strategy never recovers, one always does, and one recovers in one of its two trials.
+/// After a disturbance, one strategy never meets the target again, one always does, and one does in
+/// one of its two trials.
 #[test]
-fn unreached_target_has_no_mean() {
+fn recovery_time_has_no_mean_if_target_is_never_reached() {
     let text = "apiVersion: longhaul/v1\nname: it\nquestion: who?\ntestbed: simulation\nrepetitions: 2\n\
                 topologies: [{matrix: light.csv}]\n\
                 strategies: [{name: never, policy: stay}, {name: always, policy: search}, {name: once, policy: search}]\n\
@@ -278,9 +279,10 @@ fn unreached_target_has_no_mean() {
     );
 }
 
-/// Only the named request kind counts, read from each trial's table at the claim's point.
+/// A claim about one request kind is judged on that kind alone, using the tables of the trials at
+/// the claim's sweep point.
 #[test]
-fn request_claims_use_trial_tables() {
+fn claims_about_request_kind_use_trial_tables() {
     let text = "apiVersion: longhaul/v1\nname: it\nquestion: who?\ntestbed: simulation\nrepetitions: 2\n\
                 topologies: [{matrix: light.csv}]\nstrategies: [{name: still, policy: stay}]\n\
                 rescheduling: {application: social.yaml, nodes: {cpu: 1000, memory: 8192}, duration: 5s, load: {rate: 20/s},\
@@ -356,7 +358,7 @@ fn report_notes_run_shorter_than_window() {
     assert!(page.contains("is shorter than the window of 30s"));
 }
 
-/// Texts from `run.json` are escaped for shells and browsers.
+/// Strings from `run.json` are shell-quoted and HTML-escaped in the report.
 #[test]
 fn recorded_command_is_escaped() {
     let folder = tempfile::tempdir().expect("a folder");
@@ -374,7 +376,7 @@ fn recorded_command_is_escaped() {
     );
 }
 
-/// All metrics except times are machine-independent.
+/// A snapshot test is possible because all metrics except times are machine-independent.
 #[test]
 fn placement_report_matches_snapshot() {
     let folder = tempfile::tempdir().expect("a folder");

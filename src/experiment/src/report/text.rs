@@ -36,7 +36,8 @@ impl Summary {
         format!("{}{}{}", self.before, tables.join("\n\n"), self.after)
     }
 
-    /// Splits the columns after the first, which every table repeats, into groups that fit.
+    /// Splits the columns into groups that each fit the terminal's width. The first column is
+    /// repeated with every group.
     fn parts(&self, columns: Option<usize>) -> Vec<Vec<usize>> {
         let count = self.rows.first().map_or(0, Vec::len);
         let widths: Vec<usize> = (0..count)
@@ -91,7 +92,7 @@ impl Summary {
     }
 }
 
-/// Builds the summary: verdicts, the base point's metrics, and trial caveats.
+/// Builds the terminal summary: verdicts, the metrics of the plan as written, and trial caveats.
 pub(super) fn summary(results: &Results, judged: &[Judged]) -> Summary {
     // Writing to a string cannot fail.
     let mut text = String::new();
@@ -143,7 +144,8 @@ pub(super) fn summary(results: &Results, judged: &[Judged]) -> Summary {
     }
 }
 
-/// Builds the metrics table, with a column per strategy or, if there are many, a row.
+/// Builds the metrics table with one column per strategy, or with one row per strategy if there are
+/// many.
 fn table(results: &Results, point: &PointDescription) -> Vec<Vec<String>> {
     let metrics = &results.description.metrics;
     let names = point

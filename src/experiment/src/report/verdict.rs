@@ -1,4 +1,5 @@
-//! Judges claims against a run. A claim holds only if its whole confidence interval does.
+//! Judges claims against a run. A claim holds only if the whole confidence interval is within the
+//! claimed bounds.
 
 mod compare;
 mod words;
@@ -12,13 +13,13 @@ use super::results::Results;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
-    /// The whole 95 % interval is within the claimed bounds.
+    /// The whole 95 % confidence interval is within the claimed bounds.
     Held,
-    /// The whole interval is outside the bounds.
+    /// The whole confidence interval is outside the claimed bounds.
     NotHeld,
     /// The claim held at one sweep point but not at another.
     Depends,
-    /// The interval straddles a bound, or there are too few trials for an interval.
+    /// The confidence interval straddles a bound, or there are too few trials to compute one.
     Unclear,
     /// The plan marks the claim as not testable here.
     NotTestable,
@@ -58,7 +59,7 @@ impl Finding {
         }
     }
 
-    /// Records on which side of the bounds a refuting value lies.
+    /// Records whether a value that refutes the claim lies above or below the claimed bounds.
     fn with_side(self, value: f64, (_, high): (f64, f64)) -> Self {
         Self {
             is_above: (self.verdict == Verdict::NotHeld).then_some(value > high),
@@ -137,7 +138,7 @@ fn source_in_words(source: &Source) -> String {
         .join(", ")
 }
 
-/// Judges a claim at its points of the sweep.
+/// Judges a claim at the sweep points that it applies to.
 fn find(claim: &Claim, metric: &MetricDescription, results: &Results) -> Finding {
     let judged: Vec<(String, Finding)> = results
         .description
@@ -161,11 +162,11 @@ fn find(claim: &Claim, metric: &MetricDescription, results: &Results) -> Finding
     over_points(judged, claim.at.is_some())
 }
 
-/// Combines the findings at several points.
+/// Combines the findings at several sweep points into one.
 ///
-/// The first point decides, unless the claim held there and failed elsewhere. If the claim applies
-/// to `all` points, the verdict is also `Depends` if it held only at a later point, and a single
-/// unclear point makes the verdict unclear.
+/// The first point's verdict is used, unless the claim held there and failed elsewhere. If `all` is
+/// set, the claim applies to every point. The verdict is then also `Depends` if the claim held only
+/// at a later point, and one unclear point turns `Held` into `Unclear`.
 fn over_points(mut judged: Vec<(String, Finding)>, all: bool) -> Finding {
     if judged.is_empty() {
         return Finding::new(Verdict::Unclear, "this run has no such point of the sweep");
@@ -246,7 +247,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn results_above_and_below_bounds_give_depends() {
+    fn verdict_is_depends_if_results_lie_on_both_sides_of_bounds() {
         let finding = over_points(failed_points([99.4, 39.5]), true);
         assert_eq!(
             (finding.verdict, finding.seen.as_str()),
@@ -273,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn point_verdicts_are_combined() {
+    fn verdicts_at_sweep_points_are_combined() {
         for (verdicts, claimed_for_all, expected) in [
             (&[Held][..], false, Held),
             (&[Held, Unclear], false, Held),

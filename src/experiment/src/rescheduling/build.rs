@@ -26,7 +26,7 @@ use crate::plan::{
 };
 use crate::timeline::timeline;
 
-/// Builds the scenario of a plan, if all topologies support it.
+/// Builds the scenario from a plan. Fails if any topology does not support it.
 pub(super) fn rescheduling(part: &Part) -> Result<(Rescheduling, Layout), Failure> {
     let own: Sections = part.parse()?;
     let document = &own.rescheduling.value;
@@ -54,7 +54,7 @@ pub(super) fn rescheduling(part: &Part) -> Result<(Rescheduling, Layout), Failur
     Ok((built, layout))
 }
 
-/// Parses the application and returns it with its text.
+/// Parses the application definition and returns it with its source text.
 fn application(
     At { value, spot }: &At<ApplicationDocument>,
     part: &Part,
@@ -208,7 +208,7 @@ fn traced(
     Ok(Source::Traced { file: name, trace })
 }
 
-/// Normalizes the given weights into a share for each kind of request.
+/// Normalizes the weights of the request kinds into fractions that sum to 1.
 fn mix(at: &At<Ordered<f64>>, graph: &ServiceGraph) -> Result<Vec<f64>, LocatedProblem> {
     let kinds: Vec<&str> = graph
         .requests

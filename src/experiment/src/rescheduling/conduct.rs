@@ -31,12 +31,12 @@ pub(super) trait Running {
     /// Executes a command on an instance.
     fn execute(&mut self, command: Command) -> Result<(), Self::Error>;
 
-    /// Handles the exit of an instance that should be running. This never happens in simulation.
+    /// Handles the unexpected exit of a service instance. This never happens in simulation.
     fn lose(&mut self, _why: &str) -> Result<(), Self::Error> {
         Ok(())
     }
 
-    /// Makes the next new instance of a service fail before it gets requests.
+    /// Makes the next new instance of a service fail before it receives any requests.
     fn fail_next(&mut self, service: usize);
 
     /// Replaces all delays with `matrix`.
@@ -45,7 +45,7 @@ pub(super) trait Running {
     /// Changes individual links.
     fn set_link(&mut self, link: &Link) -> Result<(), Self::Error>;
 
-    /// Returns the cumulative counters.
+    /// Returns the request and traffic counters accumulated since the load started.
     fn counted(&mut self) -> Result<Counted, Self::Error>;
 
     /// Measures the row-major matrix of delays between nodes.
@@ -65,14 +65,14 @@ pub(super) struct HistoryEntry {
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum HistoryEvent {
     Delays,
-    /// Individual links changed, as the text describes.
+    /// Individual links changed. Holds a description of the change.
     Links(String),
     /// A new placement was computed. Holds the reason, the cost before and after, the number of
     /// moves, and the computing time.
     Placed(Reason, (Cost, Cost), usize, Span),
     /// A service has moved.
     Moved(Move),
-    /// A service did not move, for this reason.
+    /// An attempted move was not completed. Holds the move and the reason.
     Stayed(Move, String),
 }
 
@@ -94,8 +94,8 @@ impl<'a> Decider<'a> {
         ))
     }
 
-    /// Starts the decider for an external program. It places running services, so its placements
-    /// must fit.
+    /// Performs the handshake with an external program and wraps it as a decider. Since it places
+    /// running services, its placements must respect node capacities.
     pub(super) fn program(partner: &'a mut dyn Partner, trial: &Trial) -> Result<Self, ReplyError> {
         let parameters = parameters(&trial.strategy.free);
         let placer = ProgramPlacer::start(partner, &parameters, program_seed(trial), true)?;
@@ -108,18 +108,19 @@ pub(super) struct Conductor<'a, 'p> {
     site: Site<'a>,
     rescheduler: Rescheduler,
     decider: Decider<'p>,
-    /// Moves that a program has decided, with their start time.
+    /// Moves that an external program has decided on, with the time at which they start.
     decided: Option<(Moment, Vec<Move>)>,
     clock: Clock<'a>,
     placement: Placement,
-    /// The instance of each replica.
+    /// The ID of the current instance of each replica.
     instances: Vec<Instance>,
     in_flight: Vec<(Move, Instance, Migration)>,
     history: Vec<HistoryEntry>,
 }
 
 impl<'a, 'p> Conductor<'a, 'p> {
-    /// Starts from `placement`, in which each replica's instance ID is its own index.
+    /// Creates the initial state from `placement`. Each replica's first instance has the replica's
+    /// index as its ID.
     pub(super) fn new(
         plan: &'a Rescheduling,
         decider: Decider<'p>,

@@ -1,4 +1,5 @@
-//! Serde types for the `rescheduling:` section and its events. The built types document the fields.
+//! Serde types for the `rescheduling:` section and its events. The fields are documented on the
+//! validated types that are built from these.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -73,7 +74,7 @@ impl Names {
     }
 }
 
-/// Services that do not move: a list of names, or names with their nodes.
+/// Services that must not move: a list of names, or a map from names to nodes.
 #[derive(Debug, Default)]
 pub(super) struct Pinned(pub(super) Vec<(At<String>, Option<At<String>>)>);
 
@@ -108,7 +109,7 @@ impl<'de> Visitor<'de> for PinnedVisitor {
     }
 }
 
-/// The services and their requests: a file, or the same fields in the plan.
+/// The application's services and request kinds, either in a file or inline in the plan.
 #[derive(Debug)]
 pub(super) enum ApplicationDocument {
     File(PathBuf),
@@ -146,7 +147,7 @@ pub(super) struct LoadDocument {
     pub(super) arrivals: Option<At<String>>,
     #[serde(default)]
     pub(super) stages: Vec<At<StageDocument>>,
-    /// A trace file that replaces `rate`.
+    /// A trace file to replay instead of sending requests at `rate`.
     pub(super) trace: Option<At<PathBuf>>,
     pub(super) mix: Option<At<Ordered<f64>>>,
 }

@@ -61,8 +61,8 @@ impl Shown for ReschedulingFacts {
     }
 }
 
-/// Returns the mean response time in the window that ends at each second, for one request kind or
-/// all. It is NaN where nothing was answered.
+/// Returns, for each second, the mean response time over the preceding window, for one request kind
+/// or all. The mean is NaN if the window has no responses.
 fn rolling(facts: &ReschedulingFacts, trial: &TrialTables, kind: Option<&str>) -> Vec<f64> {
     // For each second, the number of good requests and the sum of their response times.
     let mut seconds = vec![(0.0, 0.0); seconds(facts.duration).len()];
@@ -192,7 +192,8 @@ fn kinds(facts: &ReschedulingFacts, given: &Given) -> Block {
     figure("kinds", caption.to_owned(), picture)
 }
 
-/// Plots one trial's response times by request kind, with all changes and moves.
+/// Plots one trial's response times by request kind, and marks all network changes and service
+/// moves.
 fn single(
     facts: &ReschedulingFacts,
     (name, mut marked): (&str, Vec<(f64, String)>),

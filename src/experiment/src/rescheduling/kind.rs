@@ -149,7 +149,7 @@ impl Scenario for Rescheduling {
     }
 }
 
-/// Delegates to the plan. Trials look the layout up with [`Layout::from_trial`].
+/// Delegates to the wrapped scenario. Trials get the layout from [`Layout::from_trial`].
 impl Scenario for WithLayout {
     fn metrics(&self) -> &[Metric] {
         self.plan.metrics()
@@ -195,7 +195,7 @@ pub(super) struct ReschedulingFacts {
     pub(super) warm_up: Span,
     /// Target for the mean response time.
     pub(super) target: Span,
-    /// Time over which the mean is taken.
+    /// Length of the sliding window over which response times are averaged.
     pub(super) window: Span,
     pub(super) requests: Vec<String>,
     /// Times at which delays change.

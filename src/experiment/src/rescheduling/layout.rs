@@ -22,7 +22,8 @@ use crate::plan::{LocatedProblem, Part, PlanProblem, Trial, out_of_range};
 
 const MAX_REPLICAS: usize = 100;
 
-/// A scenario with a layout. [`Rescheduling`] is public API and cannot gain fields.
+/// A rescheduling scenario with its per-service settings. This is a separate type because
+/// [`Rescheduling`] is public API and cannot gain fields.
 #[derive(Debug)]
 pub(super) struct WithLayout {
     pub(super) plan: Rescheduling,
@@ -166,7 +167,8 @@ impl Layout {
         Ok(layout)
     }
 
-    /// Returns the layout of a trial, which is empty unless its plan has one.
+    /// Returns a trial's per-service settings and client node. The result is empty if the plan sets
+    /// none.
     pub(super) fn from_trial<'a>(trial: &Trial<'a>) -> &'a Self {
         static EMPTY: Layout = Layout {
             services: BTreeMap::new(),
@@ -227,7 +229,8 @@ impl Layout {
             .unwrap_or(plan.cores)
     }
 
-    /// Returns the node of the clients whose requests enter at `entry`.
+    /// Returns the node that runs the clients whose requests enter the application at service
+    /// `entry`.
     pub(super) fn clients(
         &self,
         entry: ServiceIndex,

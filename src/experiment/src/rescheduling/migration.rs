@@ -1,7 +1,8 @@
 //! [`Migration`]: the state machine that moves a service without losing a request. Performs no I/O.
 //!
-//! The new instance starts and is announced. Once every balancer knows it, the old one is
-//! withdrawn, drains and ends. If the new one fails first, the old one stays.
+//! The new instance starts and is announced to the balancers. Once all of them know it, the old
+//! instance is withdrawn, drained and stopped. If the new instance fails before that, the old one
+//! keeps serving.
 
 /// ID of an instance, unique across all services.
 pub(super) type Instance = usize;
@@ -34,7 +35,7 @@ pub(super) enum InstanceEvent {
 /// Progress of a migration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Progress {
-    /// The new instance starts.
+    /// The new instance is starting.
     Starting,
     /// The new instance is being announced to the balancers.
     Announced,
@@ -42,7 +43,7 @@ pub(super) enum Progress {
     Draining,
     /// The service has moved.
     Done,
-    /// The service stays where it was, for this reason.
+    /// The migration was abandoned and the old instance keeps serving. Holds the reason.
     Stayed(String),
 }
 
@@ -120,7 +121,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn old_instance_drains_after_announcement() {
+    fn old_instance_drains_after_new_one_is_announced() {
         let (mut migration, first) = Migration::begin(3, 9);
         assert_eq!(first, Command::Start(9));
         for (event, commands) in [
@@ -138,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn failure_keeps_old_instance() {
+    fn old_instance_is_kept_if_new_one_fails() {
         let failed = InstanceEvent::Failed(9, "killed".to_owned());
         for (before, commands) in [
             (&[][..], vec![Command::End(9)]),

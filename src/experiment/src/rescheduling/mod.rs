@@ -1,4 +1,4 @@
-//! Rescheduling as in TraDE.
+//! Experiments that reschedule a running application, as in the TraDE paper.
 //!
 //! An application's services call each other while delays change. When responses get too slow, a
 //! policy computes a new placement, and services move under load.
@@ -37,11 +37,11 @@ use longhaul_policies::placement::trade::trigger::Rule;
 pub struct Rescheduling {
     /// Length of the period in which requests are sent.
     pub duration: Span,
-    /// Warm-up, excluded from the figures.
+    /// Initial period that is excluded from the results.
     pub warm_up: Span,
     pub file: String,
     pub application: ServiceGraph,
-    /// Text of the application file, for the programs of a testbed.
+    /// Text of the application file, which is passed to the service processes on a testbed.
     pub text: String,
     pub capacities: Capacities,
     /// Services that do not move.
@@ -54,7 +54,8 @@ pub struct Rescheduling {
     pub timeout: Span,
     /// The round trip between services on the same node.
     pub local_rtt: Rtt,
-    /// Simulated startup time of a new instance. Testbeds use the real one.
+    /// Simulated startup time of a new instance. On a testbed, instances take however long they
+    /// really need.
     pub start_time: Span,
     /// The conditions that trigger a new placement.
     pub watch: Watch,
@@ -64,7 +65,7 @@ pub struct Rescheduling {
 #[derive(Debug, Clone, PartialEq)]
 pub enum Change {
     Delays(NewDelays),
-    /// The next new instance of a service fails before it gets requests.
+    /// Makes the next new instance of a service fail before it receives any requests.
     FailMove(ServiceIndex),
     Link(Link),
 }
@@ -100,9 +101,9 @@ impl Rescheduling {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Start {
-    /// Placed one after the other, as the Kubernetes scheduler places pods.
+    /// Services are placed one at a time, as the Kubernetes scheduler places pods.
     Kubernetes,
-    /// Round-robin over the nodes.
+    /// Services start on the nodes in round-robin order.
     Spread,
     /// Each service starts on a random node.
     Random,
@@ -112,11 +113,11 @@ pub enum Start {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Load {
     pub source: Source,
-    /// Share of each kind of request, in the application's order.
+    /// Fraction of requests of each kind, in the order in which the application defines the kinds.
     pub mix: Vec<f64>,
 }
 
-/// The source of the send times.
+/// How the send times of requests are determined.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Source {
     Drawn(Profile),
@@ -127,7 +128,7 @@ pub enum Source {
     },
 }
 
-/// Rules of the rescheduler.
+/// Settings for monitoring the application and triggering a new placement.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Watch {
     pub every: Span,
@@ -140,9 +141,9 @@ pub struct Watch {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Traffic {
-    /// Bytes, as in TraDE.
+    /// Traffic is measured in bytes, as in the TraDE paper.
     Bytes,
-    /// Calls. Each call costs one round trip, regardless of its size.
+    /// Traffic is measured in calls. Each call costs one round trip, regardless of its size.
     Calls,
 }
 

@@ -29,10 +29,10 @@ pub(super) struct Flow {
     pub response: u64,
 }
 
-/// Selects one counter of a flow.
+/// A function that selects one counter of a [`Flow`].
 type Part = fn(&Flow) -> u64;
 
-/// Counts since the start of the load.
+/// Request and traffic counters, accumulated since the start of the load.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct Counted {
     pub seen: Seen,
@@ -62,7 +62,7 @@ impl<'a> Site<'a> {
         }
     }
 
-    /// Returns a replica as a service of a placement problem.
+    /// Converts a replica to a service in a placement problem.
     pub(super) fn service(&self, replica: &Replica, current: Option<NodeIndex>) -> Service {
         let service = &self.services[replica.service];
         let pinned = current.filter(|_| self.pinned.contains(&replica.service));
@@ -80,7 +80,8 @@ impl<'a> Site<'a> {
         }
     }
 
-    /// Returns all pairs of replicas of two services. Their traffic is split evenly over these.
+    /// Returns all pairs of a replica of `from` and a replica of `to`. Traffic between the two
+    /// services is split evenly over these pairs.
     fn pairs(&self, from: ServiceIndex, to: ServiceIndex) -> Vec<(usize, usize)> {
         let [sources, targets] = [from, to].map(|service| {
             let further = self.services.len()..self.replicas.len();
@@ -131,7 +132,7 @@ pub(super) struct Move {
     pub to: NodeIndex,
 }
 
-/// The result of one placement round.
+/// The result of running the placement policy once.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Decision {
     /// Services to move. Empty if the policy keeps the placement or the gain is too small.
@@ -146,7 +147,7 @@ pub(super) struct Decision {
 pub(super) struct Rescheduler {
     watch: Watch,
     trigger: Trigger,
-    /// Counter snapshots within the window, oldest first.
+    /// Counter snapshots within the sliding window, oldest first.
     counted: VecDeque<Counted>,
 }
 
@@ -159,8 +160,8 @@ impl Rescheduler {
         }
     }
 
-    /// Records a periodic counter snapshot, and returns a reason if a new placement is due. Nothing
-    /// triggers while services are moving.
+    /// Records a periodic counter snapshot, and returns the reason if a new placement is due. No
+    /// placement is triggered while services are moving.
     pub(super) fn observe(
         &mut self,
         now: Moment,
@@ -183,7 +184,7 @@ impl Rescheduler {
         }
     }
 
-    /// Returns the request statistics of the window.
+    /// Returns the request statistics over the sliding window.
     fn seen(&self) -> Seen {
         let first = self
             .counted
@@ -200,7 +201,7 @@ impl Rescheduler {
         }
     }
 
-    /// Returns the context that an external program gets along with the problem.
+    /// Returns the context that is sent to an external program along with the placement problem.
     pub(super) fn situation(&self, now: Moment, reason: Reason) -> Situation {
         let seen = self.seen();
         let mean = seen.time.as_millis_f64() / seen.good as f64;
@@ -231,7 +232,7 @@ impl Rescheduler {
         }
     }
 
-    /// Returns the traffic between services in the window.
+    /// Returns the traffic between services over the sliding window.
     pub(super) fn traffic(&self) -> StressGraph {
         // Count each call as one kilobyte in each direction.
         let each_call: Part = |flow| flow.calls * KILOBYTE;
@@ -265,7 +266,8 @@ impl Rescheduler {
         graph
     }
 
-    /// Computes a placement from the window's traffic and the row-major `delays`.
+    /// Computes a placement from the traffic in the sliding window and the row-major matrix
+    /// `delays`.
     pub(super) fn decide(
         &self,
         site: &Site,
@@ -314,7 +316,7 @@ fn problem(
     })
 }
 
-/// Returns a problem draft with the nodes but no services.
+/// Returns an incomplete placement problem that has the nodes but no services yet.
 pub(super) fn empty(site: &Site) -> Draft {
     let hosts = site.nodes.iter().map(|name| site.capacities.host(name));
     Draft {
@@ -409,7 +411,7 @@ mod tests {
     }
 
     #[test]
-    fn decision_colocates_and_respects_pins() {
+    fn decision_colocates_services_but_keeps_pinned_ones() {
         let services = [service("a"), service("b")];
         let nodes = ["n1".parse().unwrap(), "n2".parse().unwrap()];
         let running = Placement::new(vec![0, 1]);

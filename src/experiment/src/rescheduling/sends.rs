@@ -70,7 +70,8 @@ impl Iterator for Sends<'_> {
     }
 }
 
-/// Returns the index of the share into which `at` (0 to 1) falls.
+/// Makes a weighted choice: returns the index at which the cumulative sum of `shares` passes `at`,
+/// a number from 0 to 1.
 fn drawn(shares: &[f64], at: f64) -> usize {
     let mut sum = 0.0;
     let found = shares.iter().position(|share| {
@@ -86,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn draw_selects_by_cumulative_share() {
+    fn weighted_choice_uses_cumulative_weights() {
         let shares = [0.25, 0.0, 0.75, 0.0];
         assert_eq!(
             [0.0, 0.249, 0.25, 0.999, 1.0].map(|at| drawn(&shares, at)),

@@ -23,7 +23,7 @@ use crate::kind::{Clock, Simulated, Unplayed};
 use crate::link::Link;
 use crate::plan::Trial;
 
-/// A simulation event. Calls are identified by their slot.
+/// A simulation event. Calls are identified by their slot (index) in the call table.
 #[derive(Debug, Clone, Copy)]
 enum Next {
     /// A client sends a request of this kind.
@@ -32,7 +32,7 @@ enum Next {
     Again(usize, Direction, u32),
     /// A call reaches its instance.
     Arrive(usize),
-    /// The service has done its own work for a call.
+    /// A service finishes its own processing of a call, not counting the calls that it makes.
     Worked(usize),
     /// A call's response reaches its caller.
     Answered(usize),
@@ -45,7 +45,7 @@ enum Next {
     Failed(Instance),
 }
 
-/// Direction of a packet of a call.
+/// Whether a packet carries a call or its response.
 #[derive(Debug, Clone, Copy)]
 enum Direction {
     Request,
@@ -67,7 +67,7 @@ struct Server {
 #[derive(Debug, Clone, Copy, Default)]
 struct Call {
     request: usize,
-    /// Index among the calls of its request kind.
+    /// Index of this call in the call list of its request kind.
     index: usize,
     /// The parent call; `None` for a client's call.
     parent: Option<usize>,
@@ -75,7 +75,8 @@ struct Call {
     instance: Instance,
     /// Arrival time at the instance.
     arrived: Moment,
-    /// Number of steps begun. `waiting` counts the current step's outstanding calls.
+    /// Number of sequential steps of child calls that have been started. `waiting` counts the
+    /// current step's outstanding calls.
     step: usize,
     waiting: usize,
 }
@@ -89,7 +90,7 @@ struct Request {
     works: Vec<Span>,
 }
 
-/// A slab of reusable slots.
+/// A slab: a vector whose slots are reused after they are freed.
 #[derive(Debug, Default)]
 struct Slots<T> {
     all: Vec<T>,
@@ -107,7 +108,7 @@ impl<T> Slots<T> {
     }
 }
 
-/// Runs a trial with the given decider.
+/// Simulates a trial in which the given policy or program places the services.
 pub(super) fn simulate(
     plan: &Rescheduling,
     decider: Decider,
@@ -136,7 +137,7 @@ struct Virtual<'a> {
     layout: &'a Layout,
     /// Number of calls per service, for round-robin over its replicas.
     turns: Vec<usize>,
-    /// Index of the topology.
+    /// Index of the trial's topology in the plan.
     topology: usize,
     streams: Streams,
     /// True if an external program decides the placement.
@@ -145,14 +146,14 @@ struct Virtual<'a> {
     queue: Queue<Next>,
     network: Network,
     servers: Vec<Server>,
-    /// The node of the clients of each kind of request.
+    /// The node that the clients run on, for each request kind.
     clients: Vec<NodeIndex>,
     requests: Slots<Request>,
     calls: Slots<Call>,
     sends: Sends<'a>,
     works: ChaCha8Rng,
     counted: Counted,
-    /// Services whose next new instance fails.
+    /// Services whose next new instance is made to fail.
     to_fail: BTreeSet<usize>,
     tally: Tally,
     spans: Spans,
@@ -251,7 +252,8 @@ impl<'a> Virtual<'a> {
         self.call(now, request, 0, None, self.clients[kind]);
     }
 
-    /// Sends a call to the replicas of its service in turn, newest instance first.
+    /// Sends a call to one instance of its service. Instances are chosen round-robin, starting with
+    /// the newest.
     fn call(
         &mut self,
         now: Moment,
@@ -284,8 +286,8 @@ impl<'a> Virtual<'a> {
         self.transmit(now, call, Direction::Request, 0);
     }
 
-    /// Sends a call or its response, retransmitting lost packets like TCP. A call that is still
-    /// lost at the client's timeout fails, and its parent continues.
+    /// Sends a call or its response, retransmitting lost packets as TCP does. A call that has not
+    /// got through by the client's timeout fails, and its parent call continues.
     fn transmit(&mut self, now: Moment, number: usize, direction: Direction, losses: u32) {
         let call = self.calls.all[number];
         let node = self.servers[call.instance].node;
@@ -308,7 +310,7 @@ impl<'a> Virtual<'a> {
         }
     }
 
-    /// Issues a call's next step of child calls, or responds if there is none.
+    /// Issues a call's next group of child calls, or sends its response if none are left.
     fn proceed(&mut self, now: Moment, number: usize) {
         let call = self.calls.all[number];
         let node = self.servers[call.instance].node;
@@ -448,8 +450,8 @@ impl Running for Virtual<'_> {
         Ok(self.counted.clone())
     }
 
-    /// Built-in policies get half of each round trip, as with TraDE's pings. External programs get
-    /// one-way delays, as in a lab.
+    /// Measures the delays between nodes. Built-in policies get half of each round-trip time, as
+    /// with TraDE's pings. External programs get one-way delays, as in a lab.
     fn measure(&mut self) -> Result<Vec<Delay>, Unplayed> {
         let nodes = self.network.nodes();
         let mut delays = vec![Delay::ZERO; nodes * nodes];

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use longhaul_core::units::Span;
 
-/// Histogram buckets per doubling, which makes them 1 % wide.
+/// Number of histogram buckets per power of two, which makes each bucket 1 % wide.
 const BUCKETS_PER_DOUBLING: f64 = 70.0;
 
-/// A logarithmic histogram of execution times, since a trial has millions.
+/// A logarithmic histogram of execution times. A trial has millions of them, too many to store
+/// individually.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Spans {
     buckets: BTreeMap<i64, u64>,

@@ -10,7 +10,7 @@ use super::rescheduler::{Site, empty};
 use super::{Rescheduling, Start};
 use crate::plan::Trial;
 
-/// Returns the problem of placing the replicas that have no start node.
+/// Builds the placement problem for the replicas that the plan gives no initial node.
 fn problem(site: &Site) -> Result<Problem, ProblemError> {
     let services = site
         .replicas
@@ -22,7 +22,7 @@ fn problem(site: &Site) -> Result<Problem, ProblemError> {
     })
 }
 
-/// Returns the node of each replica.
+/// Returns the initial node of each replica.
 pub(super) fn begin(plan: &Rescheduling, trial: &Trial) -> Result<Placement, ProblemError> {
     let site = Site::new(plan, trial);
     if plan.start == Start::Kubernetes {

@@ -12,7 +12,8 @@ use crate::outcome::MetricUnit::{Count, Milliseconds, PerSecond, Share};
 use crate::outcome::{Metric, Outcome, percentile};
 use crate::table::{AllDigits, Decimals, LatencyShare, Table, TableRow};
 
-/// Metric for the time until the target is met again. It has no value if that never happens.
+/// Name of the metric for the time until the response time target is met again. It has no value if
+/// that never happens.
 pub(super) const RECOVERY: &str = "recovery";
 
 pub(super) static METRICS: [Metric; 15] = [
@@ -57,13 +58,13 @@ pub(crate) struct Ended {
     pub(super) took: Option<Span>,
 }
 
-/// Requests of a trial.
+/// The client requests recorded during a trial.
 #[derive(Debug, Default)]
 pub(super) struct Tally {
     ended: Vec<Ended>,
 }
 
-/// Counts of requests and the sum of their times, in milliseconds.
+/// Request counts and the sum of their response times, in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
 struct Sum {
     requests: u32,
@@ -213,7 +214,8 @@ impl Tally {
         outcome
     }
 
-    /// Returns the sums per second of sending and request kind.
+    /// Returns the request totals, grouped by the second in which requests were sent and by request
+    /// kind.
     fn seconds(&self, plan: &Rescheduling) -> Vec<Vec<Sum>> {
         let count =
             usize::try_from(plan.duration.as_nanos().div_ceil(SECOND)).unwrap_or(usize::MAX);
@@ -227,7 +229,8 @@ impl Tally {
         seconds
     }
 
-    /// Returns the sums and the sorted response times in milliseconds, for one request kind or all.
+    /// Returns the request totals and the sorted response times in milliseconds, for one request
+    /// kind or all.
     fn summed(&self, kind: Option<usize>) -> (Sum, Vec<f64>) {
         let mut sum = Sum::default();
         let mut times = Vec::new();
@@ -280,11 +283,11 @@ fn names(plan: &Rescheduling) -> impl Iterator<Item = (usize, &str)> {
         .enumerate()
 }
 
-/// Returns the share of seconds whose window met the target, and the mean recovery time in
-/// milliseconds.
+/// Returns the fraction of seconds in which the sliding window met the response time target, and
+/// the mean recovery time in milliseconds.
 ///
-/// Recovery lasts from a change to the last window that missed the target. It is infinite if the
-/// target was not met again before the next change or the end.
+/// Recovery lasts from a network change to the last window that missed the target. It is infinite
+/// if the target was not met again before the next change or the end.
 fn target_metrics(plan: &Rescheduling, seconds: &[Vec<Sum>]) -> (f64, f64) {
     let length = usize::try_from(plan.watch.window.as_nanos() / SECOND)
         .unwrap_or(1)

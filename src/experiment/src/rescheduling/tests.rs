@@ -1,4 +1,4 @@
-//! Applications that are small enough to have known results.
+//! Tests with applications that are small enough to have known results.
 #![allow(clippy::unwrap_used)]
 
 use std::any::Any;
@@ -36,7 +36,7 @@ timeline:
   - {at: 20s, do: {matrix: heavy.csv}}
 ";
 
-/// Sweeps and settings rewrite the plan, which must preserve the order.
+/// Sweeps and overrides rewrite the plan's text. This must preserve the order of the request kinds.
 #[test]
 fn inline_requests_keep_their_order() {
     let application = "application: {services: [{name: a, cpu: 1, memory: 1}, {name: b, cpu: 1, memory: 1}], \
@@ -97,7 +97,7 @@ fn run(plan: &Plan) -> Vec<Outcome> {
 
 /// The links drop all packets for 10 s. Clients time out, and responses resume afterwards.
 #[test]
-fn total_loss_fails_requests() {
+fn total_packet_loss_fails_requests() {
     let lossy = PLAN.replace(
         "{matrix: heavy.csv}}",
         "{link: {loss: 100%}}}\n  - {at: 30s, do: {link: {}}}",
@@ -198,7 +198,7 @@ fn migrations_restore_target_without_losing_requests() {
 }
 
 #[test]
-fn start_respects_unequal_capacities() {
+fn initial_placement_respects_unequal_capacities() {
     let sizes = "{each: {cpu: 300, memory: 8192}, n3: {cpu: 9000}}";
     let plan = load(&PLAN.replace("{cpu: 1000, memory: 8192}", sizes)).unwrap();
     let trial = plan.trials().last().unwrap();
@@ -348,7 +348,7 @@ fn per_service_settings_apply() {
 }
 
 #[test]
-fn overloaded_start_has_a_caveat() {
+fn overloaded_initial_placement_adds_caveat() {
     let plan = pair("pinned: {a: n1}\n  services: {b: {replicas: 2, start: n1}}").unwrap();
     assert_eq!(
         run(&plan)[0].caveats,

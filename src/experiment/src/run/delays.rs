@@ -24,8 +24,8 @@ pub(super) fn matrices(plan: &Plan) -> Vec<(String, String)> {
     files
 }
 
-/// Returns the name and content of each delay matrix that takes effect during the base point's
-/// trials.
+/// Returns the file name and content of each delay matrix that the timeline applies in the plan as
+/// written.
 pub(super) fn later(plan: &Plan) -> Vec<(String, String)> {
     let written = plan.points.first();
     written

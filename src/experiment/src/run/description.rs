@@ -27,10 +27,10 @@ pub struct Description {
     pub points: Vec<PointDescription>,
     pub metrics: Vec<MetricDescription>,
     pub claims: Vec<Claim>,
-    /// Maximum deviation of the lab from simulation.
+    /// Bounds on how far the lab's metrics may deviate from the simulation's.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub cross_check: Vec<Bound>,
-    /// Overrides of this run, as `(path, value)` pairs.
+    /// Plan values that this run overrides, as `(path, value)` pairs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub settings: Vec<(String, String)>,
 }
@@ -39,11 +39,12 @@ pub struct Description {
 pub struct PointDescription {
     pub varied: Vec<(String, String)>,
     pub topologies: Vec<TopologyDescription>,
-    /// Delay matrices that take effect during a trial. Only the base point has them.
+    /// Delay matrices that the timeline applies during a trial. They are listed only for the plan
+    /// as written.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub later: Vec<TopologyDescription>,
     pub strategies: Vec<StrategyDescription>,
-    /// Description of the scenario, as text.
+    /// Human-readable description of the scenario, as name-value pairs.
     pub setting: Vec<(String, String)>,
     pub facts: Facts,
 }
@@ -52,7 +53,7 @@ pub struct PointDescription {
 pub struct TopologyDescription {
     pub name: String,
     pub nodes: usize,
-    /// Path of its delay matrix in the run directory.
+    /// Path of the topology's delay matrix in the run directory.
     pub file: String,
     /// Impairments other than delay, as text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -147,10 +148,10 @@ impl Description {
         .to_json()
     }
 
-    /// Returns `true` if this plan's trials can be added to the run described by `kept`.
+    /// Returns `true` if this plan's trials can be added to the existing run described by `kept`.
     ///
-    /// The longhaul version is ignored. If `same_text` is set, another version may also word
-    /// descriptions differently and have more parameters and metrics.
+    /// The longhaul version is ignored. If `same_text` is set, differences that another version may
+    /// cause are also allowed: reworded descriptions, and additional parameters and metrics.
     pub fn goes_on(&self, kept: &Self, same_text: bool) -> bool {
         // Round-trip through JSON like `kept`, since that can change the last digit of numbers.
         let Ok(own) = serde_json::from_str::<Self>(&self.to_json()) else {
@@ -187,7 +188,8 @@ impl PointDescription {
             .position(|topology| topology.name == name)
     }
 
-    /// Returns `true` if both points run the same experiment, ignoring wording.
+    /// Returns `true` if both sweep points run the same experiment, ignoring how their descriptions
+    /// are worded.
     pub(super) fn goes_on(&self, kept: &Self) -> bool {
         self.facts == kept.facts
             && self.topologies.len() == kept.topologies.len()

@@ -36,10 +36,10 @@ pub(super) const OUTLINE: &str = "campaign.json";
 
 pub(crate) const TRIALS: &str = "trials";
 
-/// The folder of the simulations of a testbed's trials.
+/// Subfolder for the simulations that are run for comparison with a testbed's trials.
 pub(super) const SIMULATED: &str = "simulated";
 
-/// The folder of trials whose program failed.
+/// Subfolder for the logs of trials whose program failed.
 pub(super) const FAILED: &str = "failed";
 
 /// Name of the file with the messages exchanged with a failed program.
@@ -48,7 +48,7 @@ pub const CONVERSATION: &str = "conversation.txt";
 #[derive(Debug, Clone)]
 pub struct RunDirectory {
     path: PathBuf,
-    /// The version of longhaul that is writing or, when reading, that began the run.
+    /// The running longhaul version when writing, or the version that began the run when reading.
     version: String,
     /// The plan's folder, which contains the strategies' external programs.
     plan_folder: PathBuf,
@@ -56,8 +56,9 @@ pub struct RunDirectory {
 }
 
 impl RunDirectory {
-    /// Creates a run of `plan` in `path`, or with `resume` opens the existing one. The plan may
-    /// have gained repetitions and sweep points since, and may have other claims and figures.
+    /// Creates a run directory for `plan` at `path`, or opens the existing one if `resume` is set.
+    /// When resuming, the plan may have more repetitions and sweep points than before, and
+    /// different claims and figures.
     pub fn open(
         path: &Path,
         plan: &Plan,
@@ -101,7 +102,7 @@ impl RunDirectory {
         }
     }
 
-    /// Removes temporary files left by killed writers.
+    /// Removes temporary files that were left behind when a process was killed while writing.
     fn sweep(&self) {
         storage::sweep(&self.path);
         for folder in [
@@ -156,7 +157,7 @@ impl RunDirectory {
         Ok((directory, description))
     }
 
-    /// Reads the plan as resolved by the version that began the run.
+    /// Reads `plan.json`: the plan as resolved by the longhaul version that began the run.
     pub(crate) fn description(&self) -> Result<Description, DirectoryError> {
         let file = self.path.join("plan.json");
         let description: Description = read_json(&file)?;
@@ -206,7 +207,7 @@ impl RunDirectory {
         self.write(OUTLINE, &named.to_json())
     }
 
-    /// Reads the outline, which runs of earlier versions lack.
+    /// Reads the [`Outline`] file. Runs written by earlier versions do not have one.
     pub(super) fn read_outline(&mut self) -> Result<(), DirectoryError> {
         let file = self.path.join(OUTLINE);
         if file.exists() {
@@ -308,7 +309,8 @@ impl RunDirectory {
         self.records_in(TRIALS)
     }
 
-    /// Reads the records of the simulations of a testbed's trials, sorted by ID.
+    /// Reads the records of the simulations that were run for comparison with a testbed, sorted by
+    /// trial ID.
     pub fn simulated(&self) -> Result<Vec<TrialRecord>, DirectoryError> {
         self.records_in(SIMULATED)
     }

@@ -1,11 +1,11 @@
-//! [`DirectoryError`]: why a run directory cannot be used, and what to do.
+//! [`DirectoryError`]: why a run directory cannot be used, and how to fix it.
 
 use std::io;
 use std::path::PathBuf;
 
 use longhaul_core::wording::{excerpt, shown_path};
 
-/// A run directory that cannot be used.
+/// An error that prevents a run directory from being used.
 #[derive(Debug, thiserror::Error)]
 pub enum DirectoryError {
     #[error("{operation} {}: {error}", shown_path(.path))]

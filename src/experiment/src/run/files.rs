@@ -21,8 +21,8 @@ pub(crate) fn file_error(
     }
 }
 
-/// Returns the error for a folder that is intact but cannot be used. [`DirectoryError`] is public
-/// API and cannot gain a variant for it.
+/// Returns the error for a folder that is intact but cannot be used for the given reason. There is
+/// no dedicated variant, because [`DirectoryError`] is public API and cannot gain one.
 pub(crate) fn refused(folder: &Path, reason: &str) -> DirectoryError {
     file_error("cannot use", folder)(io::Error::other(reason))
 }

@@ -21,10 +21,10 @@ use longhaul_testbed::lab::program;
 pub(crate) use longhaul_testbed::lab::program::INPUTS;
 pub use longhaul_testbed::lab::program::Tool;
 
-/// File with the digests.
+/// Name of the file that stores the digests of the inputs.
 pub(super) const RECORD: &str = "programs.json";
 
-/// Files and programs of a run.
+/// The digests of the files and installed programs that a run uses.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Inputs {
     /// Digests of the copied files, keyed by their path relative to the plan.
@@ -98,7 +98,7 @@ impl Inputs {
         inputs.copy(&plan.folder, directory.path())
     }
 
-    /// Copies the files into a run's folder and writes the record there.
+    /// Copies the input files into the run directory and writes their digests there.
     pub(crate) fn copy(&self, from: &Path, run: &Path) -> Result<(), DirectoryError> {
         let folder = run.join(INPUTS);
         for file in self.files.keys() {
@@ -186,8 +186,8 @@ fn make_folder(folder: &Path, top: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Resolves an argument to a file in the plan's folder, if it names one. Links must not lead out of
-/// the folder.
+/// Resolves a command argument to a file in the plan's folder, if it names one. Symbolic links must
+/// not lead out of the folder.
 fn beside(folder: &Path, word: &str) -> Result<Option<PathBuf>, DirectoryError> {
     let written = Path::new(word);
     if word.is_empty() || written.is_absolute() {

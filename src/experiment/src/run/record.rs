@@ -1,4 +1,4 @@
-//! A trial's record: `trial.json` and the wall-clock metrics next to it.
+//! A trial's record: `trial.json`, and the file of wall-clock metrics next to it.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -32,7 +32,7 @@ pub struct TrialRecord {
     pub metrics: BTreeMap<String, Option<f64>>,
     pub caveats: Vec<String>,
     pub tables: Vec<String>,
-    /// Hash of the files of the strategy's external program.
+    /// Hash of the files that make up the strategy's external program.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub program: Option<String>,
 }
@@ -58,7 +58,8 @@ impl TrialRecord {
     }
 }
 
-/// A record as stored. [`TrialRecord`] is public API and cannot gain the digest as a field.
+/// A trial record as stored on disk, with the digest of its inputs. This is a separate type because
+/// [`TrialRecord`] is public API and cannot gain fields.
 #[derive(Serialize, Deserialize)]
 pub(super) struct StoredRecord {
     #[serde(flatten)]
@@ -68,8 +69,8 @@ pub(super) struct StoredRecord {
     pub(super) digest: Option<String>,
 }
 
-/// Reads a trial's record, including clocked metrics. Fails if its inputs are not those of
-/// `outline`.
+/// Reads a trial's record, including its wall-clock metrics. Fails if its input digest does not
+/// match `outline`.
 pub(super) fn read(folder: &Path, outline: &Outline) -> Result<TrialRecord, DirectoryError> {
     let StoredRecord { mut record, digest } = read_json(&folder.join("trial.json"))?;
     if digest.is_some()
@@ -99,7 +100,8 @@ pub(super) fn program_hash(folder: &Path, command: &[String]) -> String {
     format!("{:016x}", fnv1a(contents.flatten()))
 }
 
-/// Returns a trial whose strategy's program differs from that of an earlier trial.
+/// Finds a trial that ran a different version of its strategy's external program than an earlier
+/// trial did.
 pub(crate) fn with_other_program<'a>(
     records: impl IntoIterator<Item = &'a TrialRecord>,
 ) -> Option<&'a TrialRecord> {

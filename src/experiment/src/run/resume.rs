@@ -1,7 +1,8 @@
 //! Resumes a run, and extends it if its plan has grown.
 //!
-//! New sweep points renumber the old ones. An extension therefore rebuilds the run in a subfolder
-//! whose name records the current phase. After a crash, the next resume finishes it.
+//! Adding sweep points changes the indices of the existing ones. An extension therefore rebuilds
+//! the run in a subfolder whose name records the current phase. After a crash, the next resume
+//! completes the extension.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -17,11 +18,12 @@ use super::record::program_hash;
 use super::sources::Sources;
 use crate::plan::{Outline, Plan};
 
-/// Phase in which the new plan's files are written. The run is still untouched.
+/// Name of the staging folder while the new plan's files are written. The run is still untouched in
+/// this phase.
 const PREPARING: &str = ".extension-preparing";
-/// Phase in which trials are moved to their new numbers.
+/// Name of the staging folder while trials are moved into it under their new IDs.
 const MOVING: &str = ".extension-moving";
-/// Phase in which the subfolder's entries replace those of the run.
+/// Name of the staging folder while its entries replace those of the run.
 const REPLACING: &str = ".extension-replacing";
 
 pub(super) fn is_interrupted(run: &Path) -> bool {
@@ -77,8 +79,8 @@ impl RunDirectory {
         Ok(())
     }
 
-    /// Returns the run's outline. For a run of an earlier version, it is derived from the kept
-    /// plan.
+    /// Returns the run's [`Outline`]. If the run was written by an earlier version, the outline is
+    /// derived from the stored plan.
     fn kept_outline(
         &self,
         plan: &Plan,
@@ -139,8 +141,8 @@ impl RunDirectory {
         Ok(true)
     }
 
-    /// Checks that programs are unchanged since the existing trials, so that results of different
-    /// versions do not mix.
+    /// Checks that the programs have not changed since the existing trials ran, so that results
+    /// from different program versions are not mixed.
     fn check_programs(
         &self,
         plan: &Plan,
@@ -192,7 +194,8 @@ impl RunDirectory {
         self.finish_extension()
     }
 
-    /// Completes any interrupted extension and reads the outline. Each step is idempotent.
+    /// Completes any interrupted extension of the run, and reads the [`Outline`]. Each step is
+    /// idempotent.
     fn finish_extension(&mut self) -> Result<(), DirectoryError> {
         let [preparing, moving, replacing] =
             [PREPARING, MOVING, REPLACING].map(|name| self.path().join(name));

@@ -23,7 +23,7 @@ pub enum ExecuteError {
     /// A user's program failed in this trial. Other trials continue.
     #[error(transparent)]
     Program(#[from] Box<ProgramFailure>),
-    /// The user asked to stop; the trial is left for later.
+    /// The user asked to stop. The trial is run again when the run is resumed.
     #[error("it was interrupted")]
     Interrupted,
 }
@@ -52,7 +52,7 @@ pub enum RunError {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Ended {
     pub run: usize,
-    /// Number of trials that remain because the user asked to stop or their program failed.
+    /// Number of trials without results, because the user asked to stop or their program failed.
     pub left: usize,
     /// Trials whose program failed.
     pub failed: Vec<FailedTrial>,
@@ -76,8 +76,8 @@ impl FailedTrial {
     }
 }
 
-/// Runs `trials` on `workers` threads until `stop` is set. Running trials are completed, and
-/// `on_finished` is called for each stored one.
+/// Runs `trials` on `workers` threads until `stop` is set. Trials in progress are then completed.
+/// `on_finished` is called for each trial after it is stored.
 pub fn run(
     trials: &[Trial],
     directory: &RunDirectory,

@@ -22,7 +22,7 @@ pub struct Simulation {
     /// Working directory of external programs: the plan's folder.
     folder: PathBuf,
     events: AtomicU64,
-    /// Held during timed trials, which would otherwise compete for CPUs.
+    /// Lock held by trials that measure computing time, so that they do not compete for CPUs.
     timed: Mutex<()>,
 }
 
@@ -60,7 +60,7 @@ impl Executor for Simulation {
     }
 }
 
-/// Runs a trial; programs are started in `folder`.
+/// Simulates a trial. Any external program is started in `folder`.
 pub(crate) fn simulated(trial: &Trial, folder: &Path) -> anyhow::Result<Simulated> {
     let begun = Instant::now();
     let clock = || reading(begun);

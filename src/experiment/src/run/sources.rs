@@ -25,7 +25,8 @@ pub struct Sources {
 }
 
 impl Sources {
-    /// Copies the files of a new run, and lists them.
+    /// Copies the files that the plan names into a new run directory, and writes the list of
+    /// copies.
     pub(super) fn keep(plan: &Plan, directory: &RunDirectory) -> Result<(), DirectoryError> {
         let folder = directory.path().join(INPUTS);
         let mut sources = Self::default();
@@ -51,7 +52,8 @@ impl Sources {
         directory.write(LIST, &list.to_json())
     }
 
-    /// Reads the list in a run directory. Returns `None` for any other folder.
+    /// Reads the list of copies in `folder`. Returns `None` if the folder is not a run directory
+    /// with such a list.
     pub fn beside(folder: &Path) -> Result<Option<Self>, DirectoryError> {
         let file = folder.join(LIST);
         if !file.exists() {
@@ -80,8 +82,8 @@ impl Sources {
         }))
     }
 
-    /// Refreshes the copies of changed script modules. Fails if a `finished` trial may have used
-    /// one.
+    /// Updates the copies of modules that policy scripts may import, if the originals have changed.
+    /// Fails if a `finished` trial may have used a changed module.
     pub(super) fn renew_modules(
         plan: &Plan,
         run: &Path,
@@ -119,8 +121,8 @@ impl Sources {
         Ok(())
     }
 
-    /// Returns the path of a plan file's copy in the run `folder`, or the file itself if there is
-    /// none.
+    /// Maps a file that the plan names to its copy in the run directory `folder`. Returns the
+    /// original path if there is no copy.
     pub fn find(&self, folder: &Path, file: &Path) -> PathBuf {
         let name = file.strip_prefix(folder).unwrap_or(file);
         match self.files.get(name) {
@@ -129,7 +131,7 @@ impl Sources {
         }
     }
 
-    /// Returns the folder of the copies, in which programs are started.
+    /// Returns the folder that holds the copies. It is the working directory of external programs.
     pub fn folder(run: &Path) -> PathBuf {
         run.join(INPUTS)
     }

@@ -75,7 +75,7 @@ fn output_is_independent_of_worker_count() {
 }
 
 #[test]
-fn placements_differ_only_in_timings() {
+fn repeated_placement_runs_differ_only_in_timings() {
     let first = tempfile::tempdir().expect("one");
     let second = tempfile::tempdir().expect("other");
     let (head, _) = PLAN.split_once("balancing:").expect("has");

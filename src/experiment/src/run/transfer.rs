@@ -1,6 +1,6 @@
-//! Copies trials between runs whose points may be numbered differently.
+//! Copies trials between runs whose sweep points may be numbered differently.
 //!
-//! Throughout, `points` maps each source point to the target points that have the same inputs.
+//! In this module, `points` maps each source point to the target points that have the same inputs.
 
 use std::fs;
 use std::io;
@@ -31,7 +31,7 @@ impl RunDirectory {
         Ok(Self::existing(to)?.0)
     }
 
-    /// Copies trials between the base point and the sweep point that duplicates it.
+    /// Copies trials between the plan as written and the sweep point that duplicates it.
     pub(crate) fn copy_twins(&self) -> Result<(), DirectoryError> {
         if let Some(points) = self
             .outline()
@@ -70,7 +70,8 @@ impl RunDirectory {
         Ok(())
     }
 
-    /// Moves trials one by one, so that the disk needs room for only one more.
+    /// Moves trials from another run one at a time, so that extra disk space is needed for only one
+    /// trial.
     pub(super) fn take_trials(
         &self,
         source: &Self,
@@ -125,7 +126,7 @@ impl RunDirectory {
         Ok(())
     }
 
-    /// Copies the delays that a testbed measured, unless this run has its own.
+    /// Copies the other run's measured delays, unless this run has its own.
     pub(crate) fn copy_measurements(
         &self,
         source: &Self,
@@ -157,8 +158,8 @@ impl RunDirectory {
     }
 }
 
-/// Renumbers a record by editing its text, since parsing and printing it could change the last
-/// digit of a metric.
+/// Changes the trial ID in a record by editing its text, since parsing and printing the record
+/// could change the last digit of a metric.
 fn renumber(text: &str, old: TrialId, new: TrialId) -> String {
     text.replacen(&format!("\"{old}\""), &format!("\"{new}\""), 1)
         .replacen(

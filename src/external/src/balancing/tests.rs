@@ -1,4 +1,4 @@
-//! Tests of the messages in `docs/own-policies.md` and of invalid replies.
+//! Tests that messages match `docs/own-policies.md` and that invalid replies are rejected.
 
 use longhaul_policies::balance::{InstanceId, RequestId};
 
@@ -87,7 +87,7 @@ fn error_message<T: std::fmt::Debug>(answer: Result<T, ReplyError>) -> String {
 }
 
 #[test]
-fn ready_parses_query_kind() {
+fn hello_reply_selects_query_kind() {
     let every = Span::from_secs(1);
     let weights = r#"{"ready":true,"asks":"weights","everyMs":1000}"#;
     assert_eq!(ready(weights), Ok(QueryKind::Weights { every }));
@@ -160,7 +160,7 @@ fn parse_pick(reply: &str) -> Result<Decision<usize>, ReplyError> {
 }
 
 #[test]
-fn pick_must_name_present_instance() {
+fn picked_instance_must_be_known() {
     let decision = Decision {
         decided: 1,
         took: Span::from_micros(50),

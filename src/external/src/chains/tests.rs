@@ -1,4 +1,4 @@
-//! Tests of the messages in `docs/own-policies.md` and of invalid replies.
+//! Tests that messages match `docs/own-policies.md` and that invalid replies are rejected.
 
 use serde_json::json;
 
@@ -61,7 +61,7 @@ fn picks_every(ms: u64) -> QueryKind {
 }
 
 #[test]
-fn ready_selects_picks_or_paths() {
+fn hello_reply_selects_query_kind() {
     for (reply, asks) in [
         (r#"{"ready":true,"asks":"picks"}"#, picks_every(0)),
         (

@@ -77,8 +77,8 @@ impl World<'_> {
         }
     }
 
-    /// Passes changed delays to the schedulers. Called on each refresh, or at once if they always
-    /// know the loads.
+    /// Updates the schedulers' view of the delays. Called on each load refresh, or immediately
+    /// after a change if the schedulers always see current loads.
     pub(super) fn learn_delays(&mut self, now: Moment) {
         if !std::mem::take(&mut self.has_changed) {
             return;

@@ -24,10 +24,10 @@ pub(super) struct Program<'a> {
     regions: Vec<&'a str>,
     services: Vec<String>,
     instances: Vec<String>,
-    /// Request ID per slot.
+    /// The protocol ID of each request, indexed by its slot in the request table.
     numbers: Vec<u64>,
     sent: u64,
-    /// Requests without a path, by slot.
+    /// Slots of the requests that are waiting for the program to choose their path.
     waiting: VecDeque<u32>,
     /// True if a decision is pending.
     is_busy: bool,
@@ -134,7 +134,8 @@ impl<'a> Program<'a> {
         self.partner.tell(&line);
     }
 
-    /// Queries the replica for a request's next service. Returns it with the decision time.
+    /// Asks the program for the replica of a request's next service. Returns the replica and the
+    /// decision time.
     fn pick(
         &mut self,
         now: Moment,
@@ -159,8 +160,8 @@ impl<'a> Program<'a> {
         }
     }
 
-    /// Queries the replicas of all services for a request. Returns them with the decision time. The
-    /// client is in the first region.
+    /// Asks the program for a request's replica of every service. Returns the replicas and the
+    /// decision time. The client is in the first region.
     fn path(&mut self, now: Moment, slot: u32, loads: &[u32]) -> Option<(Vec<usize>, Span)> {
         let number = self.numbers[slot as usize];
         let names = self.instances.iter().map(String::as_str);

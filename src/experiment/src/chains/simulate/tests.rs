@@ -11,7 +11,7 @@ use crate::plan::Plan;
 
 /// A program that picks the least loaded instance, or the first of them on a tie.
 struct First {
-    /// Reply to the handshake.
+    /// The program's reply to the hello message.
     ready: Value,
     took_ms: u32,
     received: Vec<Value>,
@@ -95,7 +95,7 @@ fn sidecar_program_matches_builtin_policy() {
 }
 
 #[test]
-fn central_program_decides_serially() {
+fn central_program_decides_one_request_at_a_time() {
     let known = policy("policy: central, parameters: {takes: 2ms, latency: 0, carbon: 0}");
     let (own, _) = program(json!({"ready": true, "asks": "paths"}), 2);
     let own = own.unwrap().outcome.metrics;

@@ -16,7 +16,8 @@ pub(super) fn log_name(node: NodeIndex) -> String {
     format!("manager-{}.log", node + 1)
 }
 
-/// Returns the application file: services, affinities and beliefs about each other's domains.
+/// Returns the content of the application file: the services, their affinities, and any wrong
+/// assumptions about which domain a service is in.
 pub(super) fn application(domains: &Domains) -> Value {
     let homes = &domains.homes;
     let mut services = Vec::new();

@@ -78,7 +78,8 @@ struct LabGroup<'a> {
     managers: BTreeMap<NodeIndex, Program>,
     /// Log of the kills, restarts and network cuts applied to managers.
     done: Vec<Logged>,
-    /// Start of the trial on the monotonic clock, which the managers' logs use.
+    /// Start time of the trial on the monotonic clock, which is also the clock of the managers'
+    /// logs.
     start_ns: u64,
     /// Offset of each node's clock from this machine's, in nanoseconds.
     offsets: Vec<i64>,
@@ -92,7 +93,7 @@ impl LabGroup<'_> {
         self.note(format!("{} {}", self.domains.names[by], what.words()), at);
     }
 
-    /// Records the execution of the plan event that was due at `begun`.
+    /// Records the timing of the plan event that was due at `begun`.
     fn note(&mut self, what: String, begun: Moment) {
         let events = self.plan.events.iter().map(|(at, _)| *at);
         if let Some(planned) = events.rev().find(|planned| *planned <= begun) {

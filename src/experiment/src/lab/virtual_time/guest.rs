@@ -25,7 +25,8 @@ pub(super) fn failure_folder(trial: TrialId) -> PathBuf {
     run_folder().join("failed").join(trial.to_string())
 }
 
-/// Runs the trial of a JSON request, and leaves the response and the trial's files for the host.
+/// Runs the trial that a JSON request describes, and writes the response and the trial's files for
+/// the host to collect.
 pub fn main(request: &str) -> anyhow::Result<()> {
     let request: Request = serde_json::from_str(request).context("read the order")?;
     let folder = run_folder();

@@ -1,5 +1,5 @@
-//! Request and response for a trial in virtual time. Both ends are the same program. Performs no
-//! I/O.
+//! The request and response that host and guest exchange for a trial in virtual time. Both run the
+//! same longhaul binary. Performs no I/O.
 
 use std::collections::BTreeMap;
 

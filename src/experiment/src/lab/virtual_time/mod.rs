@@ -1,8 +1,8 @@
-//! Runs trials in virtual time. Each runs in a lab inside a dedicated kernel, which is seeded from
-//! the trial.
+//! Runs trials in virtual time. Each trial runs in a lab inside its own guest kernel, whose random
+//! seed is derived from the trial.
 //!
 //! The guest reads the plan from a copy of the run directory, always at the same path, so that
-//! neither later edits nor the name of the run's folder can change a trial.
+//! neither later edits nor the directory's name can affect a trial.
 
 mod guest;
 mod message;
@@ -30,7 +30,7 @@ use longhaul_core::storage::remove_all;
 use longhaul_core::units::Span;
 use longhaul_uml::{Finished, Job, Machine, UmlError, WORK, copy_tree};
 
-/// The name of the run directory in the guest's folders.
+/// Name of the run directory inside the guest.
 const RUN: &str = "run";
 
 /// The parts of a run directory that a trial reads.
@@ -42,23 +42,24 @@ const READ: [&str; 5] = [
     "inputs",
 ];
 
-/// The virtual time that a trial may take beyond its duration.
+/// Maximum virtual time that a trial may take beyond its planned duration.
 const MAX_OVERHEAD: Span = Span::from_secs(3_600);
 
 /// Selects the trials that keep a packet capture and a merged log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Recording {
     None,
-    /// Records every trial, since recording shifts timing, but keeps only the files of failed ones.
+    /// Keeps the recordings of failed trials only. All trials are still recorded, since recording
+    /// affects timing.
     Failed,
     All,
 }
 
-/// Runs each trial in a new kernel. It may be used from several threads.
+/// An executor that runs each trial in a new guest kernel. It may be used from several threads.
 pub struct VirtualExecutor<'a> {
     pub machine: &'a Machine,
     pub recording: Recording,
-    /// True if `stop` is set at the first trial whose program fails.
+    /// True if the run stops at the first trial whose program fails.
     pub stops_at_failure: bool,
     plan: &'a Plan,
     directory: &'a RunDirectory,

@@ -17,7 +17,7 @@ const FORMAT: &str = "longhaul/virtual-run/v1";
 #[serde(rename_all = "camelCase")]
 pub struct Record {
     kernel: String,
-    /// The SHA-256 of the kernel's file.
+    /// SHA-256 digest of the guest kernel image.
     kernel_digest: String,
     processor: serde_json::Value,
     #[serde(flatten)]
@@ -38,7 +38,7 @@ impl Record {
         })
     }
 
-    /// Writes the record into a new run, or checks that a resumed run has the same kernel and
+    /// Writes `virtual.json` for a new run, or checks that a resumed run has the same kernel and
     /// options.
     pub fn keep(&self, directory: &RunDirectory) -> anyhow::Result<()> {
         let Some(kept) = Self::read(directory)? else {
@@ -62,7 +62,7 @@ impl Record {
         file.exists().then(|| read_json(&file)).transpose()
     }
 
-    /// Returns the name of a setting that differs from `kept` and affects trials.
+    /// Returns the name of a setting that affects trials and differs from the stored record `kept`.
     pub(crate) fn difference(&self, kept: &Self) -> Option<&'static str> {
         let [old, new] = [&kept.settings, &self.settings];
         let differences = [

@@ -14,7 +14,7 @@ use longhaul_core::yaml::{At, Spot};
 use longhaul_policies::placement::files::parse_amount;
 use longhaul_testbed::lab::program::Limits;
 
-/// Builds the command of an entry. `name` is used for its log files.
+/// Builds a command from its plan entry. `name` is used for its log files.
 pub(super) fn command(
     document: &CommandDocument,
     entry: Spot,
@@ -59,7 +59,7 @@ pub(super) fn command(
     })
 }
 
-/// Fails if an entry has one of these fields, which belong to another section.
+/// Fails if a command has one of the given fields, which are only valid in another section.
 pub(super) fn refused_fields(
     document: &CommandDocument,
     fields: &[&'static str],

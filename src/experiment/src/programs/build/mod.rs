@@ -32,7 +32,7 @@ fn invalid(spot: Spot, message: impl Into<String>) -> LocatedProblem {
     (spot, PlanProblem::Form(message.into()))
 }
 
-/// Builds the scenario of a plan, if all topologies and strategies support it.
+/// Builds the scenario from a plan. Fails if any topology or strategy does not support it.
 pub(super) fn programs(part: &Part) -> Result<Programs, Failure> {
     let own: Sections = part.parse()?;
     let At {
@@ -96,7 +96,8 @@ fn times(
     (duration, warm_up)
 }
 
-/// Validates the names of the programs in `start` first, since other entries refer to them.
+/// Validates and returns the program names in the `start` section. This is done first, since other
+/// entries refer to them.
 fn names_of(documents: &[At<CommandDocument>]) -> Result<Vec<&str>, LocatedProblem> {
     let mut names = Vec::new();
     for At { value, spot } in documents {
@@ -114,7 +115,7 @@ fn names_of(documents: &[At<CommandDocument>]) -> Result<Vec<&str>, LocatedProbl
     Ok(names)
 }
 
-/// Checks that each event is allowed in the state that its program is in at that time.
+/// Checks that each event is valid for its program's state at the time of the event.
 fn check_order(part: &Part, own: &Sections, built: &Programs) -> Result<(), LocatedProblem> {
     for topology in part.topologies {
         let names = topology.matrix.names();
@@ -137,7 +138,7 @@ fn check_order(part: &Part, own: &Sections, built: &Programs) -> Result<(), Loca
     Ok(())
 }
 
-/// Builds the programs of a lab file, for its nodes.
+/// Builds the `programs:` section of a lab file for the lab's nodes.
 pub(super) fn in_lab(
     At {
         value: document,

@@ -59,7 +59,8 @@ pub(super) fn check(own: &Sections, built: &Programs) -> Result<(), LocatedProbl
     Ok(())
 }
 
-/// Returns `true` if the command belongs to a load or an event.
+/// Returns `true` if the command is a load or an event, and so runs after the trial's clock has
+/// started.
 fn follows_start(command: &Command, built: &Programs) -> bool {
     let events = built.events.iter().filter_map(|(_, change)| match change {
         Change::Run(command, _) => Some(command),
@@ -72,7 +73,8 @@ fn follows_start(command: &Command, built: &Programs) -> bool {
         .any(|other| other.name == command.name)
 }
 
-/// Checks the commands of a lab file, which has neither strategies nor times.
+/// Checks the placeholders in a lab file's commands, which cannot use strategy parameters or plan
+/// times.
 pub(super) fn check_in_lab(spot: Spot, built: &Programs) -> Result<(), LocatedProblem> {
     let known = Known {
         names: &NAMES_IN_LABS,

@@ -156,14 +156,14 @@ impl TableRow for EndRow {
     const TABLE: &'static str = "ends";
 }
 
-/// Extra lead time per load, to allow for its startup.
+/// Time by which each load command postpones the start of the trial, to allow for its startup.
 const LEAD_PER_LOAD: Duration = Duration::from_millis(20);
 
-/// The programs of a trial.
+/// The running programs of a trial.
 struct Stage<'a> {
     plan: &'a Programs,
     site: &'a Site,
-    /// Running programs, by index in `start` and node.
+    /// Running programs, keyed by their index in the plan's `start` section and their node.
     services: BTreeMap<(usize, NodeIndex), Running<'a>>,
     loads: Vec<Running<'a>>,
     /// Commands started by events.
@@ -172,7 +172,8 @@ struct Stage<'a> {
 }
 
 impl Drop for Stage<'_> {
-    /// Signals all programs first, since stopping them one by one is slow.
+    /// Signals all programs at once before they are dropped, since stopping them one by one is
+    /// slow.
     fn drop(&mut self) {
         let services = self.services.values_mut();
         let others = self.loads.iter_mut().chain(&mut self.commands);

@@ -1,4 +1,4 @@
-//! Runs the programs of a lab file, which last as long as their lab.
+//! Runs the programs that a lab file defines. They run for as long as the lab does.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::symlink;
@@ -21,8 +21,8 @@ use longhaul_testbed::lab::MOUNT_POINT;
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 impl Programs {
-    /// Starts all programs and returns when the last has exited. Keeps their list in `lab_folder`
-    /// up to date.
+    /// Starts all programs and returns when the last has exited. Keeps the program list in
+    /// `lab_folder` up to date.
     pub(in crate::programs) fn run_with_lab(
         &self,
         mut lab: LabTrial,

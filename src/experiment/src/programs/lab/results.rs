@@ -64,7 +64,7 @@ pub(in crate::programs) struct CourseRow {
     pub(in crate::programs) second: u64,
     #[serde(with = "AllDigits")]
     pub(in crate::programs) value: f64,
-    /// The number of values. It is 0 in runs of earlier versions.
+    /// Number of values in this second. It is 0 in runs written by earlier versions of longhaul.
     #[serde(default)]
     pub(in crate::programs) count: usize,
 }

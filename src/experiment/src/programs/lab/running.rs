@@ -38,7 +38,7 @@ pub(super) struct Running<'a> {
 
 /// The process that supervises a program.
 enum Holder<'a> {
-    /// A process of this machine.
+    /// A supervisor process on this machine.
     Local(Program),
     /// A remote supervisor, and the program's ID there.
     Remote(&'a RefCell<HostPrograms>, u64),
@@ -105,8 +105,8 @@ impl<'a> Running<'a> {
         }
     }
 
-    /// Returns the error for an exit with `code`. It fails only the trial, unless the node cannot
-    /// start the program at all.
+    /// Returns the error for an exit with `code`. The error fails only this trial rather than the
+    /// whole run, unless the node cannot start the program at all.
     pub(super) fn exit_error(&self, code: i32) -> anyhow::Error {
         let error = self.describe_exit(code);
         if NOT_RUN.contains(&code) {

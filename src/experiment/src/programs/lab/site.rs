@@ -32,14 +32,15 @@ use longhaul_testbed::lab::program::{
 
 /// The folders of a trial and the placeholder values on each node.
 pub(super) struct Site {
-    /// The trial's files on this machine.
+    /// The trial's working directory on this machine.
     work: PathBuf,
     /// The folder whose files are stored with the trial.
     kept: PathBuf,
     folders: Vec<Folders>,
-    /// The mount point at which each lab node sees its own files. It is empty for other processes.
+    /// The mount point at which each lab node sees its own files. To processes outside the lab, the
+    /// directory appears empty.
     at: Option<MountPoint>,
-    /// The file that makes names in a lab resolve to IPv4 first.
+    /// The bind-mounted file that makes host names in a lab resolve to IPv4 addresses first.
     address_order: Option<Bind>,
     /// The program supervisors on remote nodes.
     pub(super) remote: Option<RefCell<HostPrograms>>,
@@ -221,7 +222,7 @@ impl Site {
         self.followed(lab, node, &name, &self.log(command, node))
     }
 
-    /// Reads a file, after fetching its new part if the node is remote.
+    /// Reads a node's file. If the node is remote, new data is first appended to the local `copy`.
     fn followed(&self, lab: &LabTrial, node: NodeIndex, name: &str, copy: &Path) -> String {
         if self.remote.is_some() {
             // The file may not exist yet, and a lost node is detected through its programs.

@@ -1,4 +1,5 @@
-//! Trial startup: runs preparations, starts programs entry by entry, and waits for readiness.
+//! Trial startup: runs the preparation commands, starts the programs in plan order, and waits until
+//! they are ready.
 
 use std::time::{Duration, Instant};
 
@@ -15,8 +16,8 @@ use longhaul_core::topology::NodeIndex;
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 impl<'a> Stage<'a> {
-    /// Starts the programs entry by entry. Those of one entry start together, once the previous
-    /// entry is ready.
+    /// Starts the programs in plan order. Each starts on all its nodes at once, after the previous
+    /// program is ready.
     pub(super) fn start_all(&mut self, lab: &LabTrial) -> anyhow::Result<()> {
         self.prepare(lab, None)?;
         for (number, service) in self.plan.start.iter().enumerate() {
@@ -32,7 +33,8 @@ impl<'a> Stage<'a> {
         Ok(())
     }
 
-    /// Runs the preparations that follow program `after`, or the initial ones if it is `None`.
+    /// Runs the preparation commands that wait for the program with index `after`, or those that
+    /// wait for no program if it is `None`.
     fn prepare(&mut self, lab: &LabTrial, after: Option<usize>) -> anyhow::Result<()> {
         let own = self
             .plan
@@ -72,7 +74,7 @@ impl<'a> Stage<'a> {
         }
     }
 
-    /// Fails if a program has ended already.
+    /// Fails if a started program has already exited.
     fn check_services(&mut self) -> anyhow::Result<()> {
         for service in self.services.values_mut() {
             if let Some(code) = service.ended()? {

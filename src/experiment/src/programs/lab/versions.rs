@@ -1,5 +1,5 @@
-//! Records the versions of installed programs. Each is queried once per run, on a node, so that it
-//! cannot leave processes behind.
+//! Records the versions of installed programs. Each is queried once per run. The query runs on a
+//! node, so that it cannot leave processes behind.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -61,7 +61,8 @@ pub(super) fn note(plan: &Programs, lab: &LabTrial, site: &Site) -> anyhow::Resu
     Ok(inputs.write_in(run)?)
 }
 
-/// Adds the programs of remote nodes under keys such as `etcd on a`, and returns their nodes.
+/// Records the programs installed on remote nodes under keys such as `etcd on a`, and returns their
+/// nodes.
 fn find_remote(
     plan: &Programs,
     site: &Site,

@@ -1,4 +1,4 @@
-//! Tests of the lab-only parts of reports: measured delays, conduct and trial caveats.
+//! Tests of the lab-only parts of reports: measured delays, testbed behaviour and trial caveats.
 
 use super::*;
 
@@ -45,7 +45,7 @@ fn table_below(text: &str, caption: &str) -> Vec<Vec<String>> {
 }
 
 #[test]
-fn conduct_section_flags_excess_values() {
+fn testbed_section_flags_values_above_threshold() {
     let folder = tempfile::tempdir().expect("a folder");
     run_sweep("", 8, folder.path());
     assert!(

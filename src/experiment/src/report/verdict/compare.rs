@@ -1,4 +1,4 @@
-//! Compares a claim with the trials of one point, using the whole 95 % interval.
+//! Compares a claim with the trials at one sweep point, using the whole 95 % confidence interval.
 
 mod crossing;
 
@@ -10,7 +10,8 @@ use crate::report::results::{Absent, Results};
 use crate::run::MetricDescription;
 use longhaul_report::statistics::{Cells, Estimate};
 
-/// Judges a claim at one sweep point, where 0 is the plan as written. Crossings use all points.
+/// Judges a claim at one sweep point, where 0 is the plan as written. Claims that two curves cross
+/// use all points.
 pub(super) fn compare(
     claim: &Claim,
     metric: &MetricDescription,
@@ -135,7 +136,8 @@ fn ordered(
     finding
 }
 
-/// A strategy's values of a metric at a point, on one topology or on all.
+/// One side of a comparison: a metric's values for a strategy at a sweep point, on one topology or
+/// on all.
 #[derive(Default)]
 struct Side {
     cells: Cells,
@@ -164,15 +166,15 @@ impl Side {
     }
 }
 
-/// Returns an unclear finding if either mean would leave out trials.
+/// Returns an unclear finding if either mean would omit trials that have no value.
 fn incomparable(sides: &[Side; 2]) -> Option<Finding> {
     let absent = sides.iter().filter_map(|side| side.absent);
     let reasons: Vec<String> = absent.map(|absent| absent.to_string()).collect();
     (!reasons.is_empty()).then(|| Finding::new(Verdict::Unclear, reasons.join("; ")))
 }
 
-/// Finds the point that has the values `from` and otherwise matches `point`. For the base point,
-/// the first one with `from` is used.
+/// Finds the sweep point that has the values `from` and otherwise matches `point`. If `point` is
+/// the plan as written, returns the first point with these values.
 fn counterpart(results: &Results, point: usize, from: &[(String, String)]) -> Option<usize> {
     let points = &results.description.points;
     let own = &points[point].varied;
@@ -184,7 +186,8 @@ fn counterpart(results: &Results, point: usize, from: &[(String, String)]) -> Op
     })
 }
 
-/// Judges a ratio of two means. An absent value counts as infinite.
+/// Judges a claim about the ratio of two means. A value that is absent, for example because of
+/// saturation, counts as infinite.
 fn quotient(
     metric: &MetricDescription,
     bounds: (f64, f64),
@@ -210,7 +213,8 @@ fn quotient(
     }
 }
 
-/// Judges a target that was never reached, which counts as an infinite time.
+/// Judges a claim about the time to reach a target that was never reached. That time counts as
+/// infinite.
 fn unreached(absent: Absent, (_, max): (f64, f64)) -> Finding {
     let verdict = if absent.is_certain() && max.is_infinite() {
         Verdict::Held
@@ -254,7 +258,8 @@ fn difference(metric: &MetricDescription, order: Order, first: &Cells, second: &
     Finding::new(verdict, seen)
 }
 
-/// Judges the ratio between two topologies, pairing their trials by repetition.
+/// Judges a claim about the ratio of a metric between two topologies, pairing their trials by
+/// repetition.
 fn growth(metric: &MetricDescription, bounds: (f64, f64), sides: (&Cells, &Cells)) -> Finding {
     times(
         metric,
@@ -283,7 +288,8 @@ fn mean(metric: &MetricDescription, cells: &Cells) -> String {
     estimate.map_or_else(|| "–".to_owned(), |estimate| metric.value(estimate.mean))
 }
 
-/// Compares an estimate's interval, clamped to the possible range, with `bounds`.
+/// Compares an estimate's confidence interval with the claimed `bounds`, after clamping it to the
+/// metric's possible range.
 fn within(estimate: Estimate, (min, max): (f64, f64), bounds: (f64, f64)) -> Verdict {
     let (from, to) = estimate.bounds();
     let interval = estimate.half.map(|_| (from.max(min), to.min(max)));
@@ -334,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn verdict_uses_whole_interval() {
+    fn verdict_uses_whole_confidence_interval() {
         // Mean 0.95 ± 0.025.
         let values = &[0.94, 0.95, 0.96][..];
         for (bounds, values, verdict) in [
@@ -374,7 +380,7 @@ mod tests {
     }
 
     #[test]
-    fn growth_pairs_trials_by_repetition() {
+    fn ratio_between_topologies_pairs_trials_by_repetition() {
         let small = on(0, &[0.1, 0.12, 0.1]);
         let large = on(1, &[0.2, 0.245, 0.2]);
         let Finding { verdict, seen, .. } = growth(&metric(), (1.5, 2.5), (&large, &small));
@@ -417,8 +423,8 @@ mod tests {
         }
     }
 
-    /// Repetitions vary widely while the strategies differ slightly but consistently, which only
-    /// pairing reveals.
+    /// Repetitions vary widely while the strategies differ slightly but consistently. Only a paired
+    /// comparison detects the difference.
     #[test]
     fn difference_uses_paired_trials() {
         let first = on(0, &[0.50, 0.71, 0.92]);

@@ -1,4 +1,5 @@
-//! Rescheduling of a user's application in a cluster, by the real controller.
+//! Rescheduling experiments in which the real controller moves a user's application in a Kubernetes
+//! cluster.
 
 mod running;
 #[cfg(test)]
@@ -36,7 +37,8 @@ use crate::timeline::timeline;
 
 const ONLY_IN_CLUSTERS: &str = "manifests run only in a cluster; write testbed: kubernetes";
 
-/// Number of leading simulation metrics that also exist in a cluster.
+/// Number of metrics, from the start of the simulation's list, that trials in a cluster also
+/// report.
 const SHARED_METRICS: usize = 10;
 
 const OWN_METRICS: [Metric; 3] = [
@@ -81,7 +83,7 @@ struct ApplicationDocument {
     requests: Ordered<At<String>>,
 }
 
-/// Returns `true` if the application of a plan is given as manifests.
+/// Returns `true` if the plan's application is given as Kubernetes manifests.
 pub(super) fn has_manifests(part: &Part) -> bool {
     #[derive(Deserialize)]
     struct Plan {
@@ -101,13 +103,14 @@ pub(super) fn has_manifests(part: &Part) -> bool {
 
 #[derive(Debug)]
 pub(super) struct InCluster {
-    /// The load, the trigger and the timeline. Its graph contains only the entry service.
+    /// The scenario's load, rescheduling trigger and timeline. Its service graph contains only the
+    /// entry service.
     plan: Rescheduling,
     /// The name and content of each manifest file.
     manifests: Vec<(PathBuf, String)>,
     entry: String,
     port: Option<u16>,
-    /// The path of each kind of request.
+    /// The URL path of each request kind.
     paths: Vec<String>,
     pinned: BTreeMap<String, Option<NodeName>>,
     clients: Option<NodeName>,
@@ -119,7 +122,7 @@ fn invalid<T>(at: &At<T>, message: &str) -> LocatedProblem {
 }
 
 impl ApplicationDocument {
-    /// Returns the service graph, which has one request kind per path, together with the paths.
+    /// Returns the service graph, which has one request kind per URL path, together with the paths.
     fn requests(&self) -> Result<(ServiceGraph, Vec<String>), LocatedProblem> {
         let mut requests = Vec::new();
         for (name, path) in &self.requests.0 {
@@ -272,7 +275,8 @@ impl InCluster {
         })
     }
 
-    /// Returns the start nodes of each Deployment that the scheduler does not place.
+    /// Returns the initial nodes of each Deployment whose placement is not left to the Kubernetes
+    /// scheduler.
     fn start_nodes(
         &self,
         deployments: &[(String, usize)],
@@ -303,7 +307,8 @@ impl InCluster {
         start
     }
 
-    /// Returns the spec of a strategy's `Rescheduler`. Only the trigger limits its moves.
+    /// Returns the spec of the `Rescheduler` resource for a strategy. It puts no limit on moves
+    /// other than the trigger conditions.
     fn spec(&self, strategy: &Strategy) -> Value {
         let watch = self.plan.watch;
         let [every, window, target, cool_down] = [

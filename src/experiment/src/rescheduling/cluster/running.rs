@@ -1,4 +1,5 @@
-//! A trial in a cluster: deploys the application, loads it, changes the delays, and removes it.
+//! Runs a trial in a cluster: deploys the application, puts it under load, changes the delays, and
+//! finally removes the application.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -140,7 +141,7 @@ impl InCluster {
         Ok(outcome)
     }
 
-    /// Starts one load generator per request kind. They wait for the common start.
+    /// Starts one load generator per request kind. They wait for a shared start time.
     fn start_loads(
         &self,
         trial: &Trial,
@@ -207,7 +208,8 @@ fn wait_until(moment: Moment, lab: &mut LabTrial, programs: &mut Programs) -> an
     lab.check_nodes()
 }
 
-/// Returns the end of a move as an entry of the history, timed by the controller's clock.
+/// Converts the result of a pod move to an entry in the trial's history, using the controller's
+/// timestamp.
 fn history_entry(
     pod_move: &PodMove,
     workloads: &[&String],

@@ -1,4 +1,4 @@
-//! Files and command lines of the application's programs.
+//! Generates the configuration files and command lines for the application's processes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -22,13 +22,13 @@ use longhaul_policies::placement::ProblemError;
 /// Name of the application file.
 pub(super) const APPLICATION: &str = "application.yaml";
 
-/// Returns an instance's name, which starts with its service's.
+/// Returns an instance's name, which starts with the name of its service.
 pub(super) fn instance_name(plan: &Rescheduling, number: Instance, instance: Placed) -> String {
     let service = &plan.application.services[instance.service].name;
     format!("{service}-{}", number + 1)
 }
 
-/// Returns the proxies' list of the instances that receive requests.
+/// Returns the list of instances that the proxies should route requests to.
 pub(super) fn instances(
     plan: &Rescheduling,
     placed: &[Placed],
@@ -58,7 +58,7 @@ pub(super) fn proxy(plan: &Rescheduling, timeout: Span, node: NodeIndex) -> Valu
     proxy_config(node, timeout, &services)
 }
 
-/// Returns the arguments of an instance.
+/// Returns the command-line arguments for a service instance.
 pub(super) fn service(
     plan: &Rescheduling,
     layout: &Layout,
@@ -89,7 +89,7 @@ pub(super) fn service(
     args
 }
 
-/// Returns the trace of each client node, in the format of `longhaul load --trace`.
+/// Returns the request trace for each client node, in the format of `longhaul load --trace`.
 pub(super) fn loads(
     plan: &Rescheduling,
     trial: &Trial,

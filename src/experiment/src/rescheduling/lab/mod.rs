@@ -80,7 +80,8 @@ impl Live for Rescheduling {
     }
 }
 
-/// Runs the trial with its policy, or with a single external program for all nodes.
+/// Runs the trial with its built-in policy or its external program. A single process of that
+/// program decides for all nodes.
 fn conduct(
     plan: &Rescheduling,
     trial: &Trial,
@@ -118,9 +119,9 @@ struct LabApplication<'a> {
     placed: Vec<Placed>,
     /// Instances that are starting, with their readiness deadlines.
     starting: BTreeMap<Instance, Instant>,
-    /// Services whose next new instance fails.
+    /// Services whose next new instance is made to fail.
     to_fail: BTreeSet<usize>,
-    /// Instances that get requests.
+    /// Instances that requests are routed to.
     open: BTreeSet<Instance>,
     pending: Vec<Pending<InstanceEvent>>,
     /// Each proxy's latest traffic report.
@@ -128,7 +129,7 @@ struct LabApplication<'a> {
 }
 
 impl LabApplication<'_> {
-    /// Starts all programs, and the load at a common time.
+    /// Starts all processes, then starts the load generators simultaneously.
     fn assemble(&mut self, trial: &Trial) -> anyhow::Result<()> {
         let services = self.plan.application.services.len();
         let replicas = self

@@ -19,7 +19,7 @@ use longhaul_application::GraphService;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Moment, Span};
 
-/// A row of a proxy's `/traffic`.
+/// A row in the response from a proxy's `/traffic` endpoint.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Row {
@@ -83,7 +83,7 @@ pub(super) fn requests(
     Ok(requests)
 }
 
-/// Computes a trial's outcome. `calls` are the proxies' counters.
+/// Computes a trial's outcome. `calls` holds the call counts from the proxies.
 pub(super) fn outcome(
     plan: &Rescheduling,
     trial: &Trial,
@@ -140,8 +140,8 @@ impl TableRow for RequestRow {
     const TABLE: &'static str = "every-request";
 }
 
-/// Observed and expected calls between two services. A surplus means duplicates, a deficit missed
-/// calls.
+/// A table row with the observed and expected number of calls between two services. Too many calls
+/// indicate duplicates, and too few indicate lost calls.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct CallRow {
     caller: String,

@@ -1,4 +1,5 @@
-//! The [`Running`] implementation of a lab: starts, routes to and stops service instances.
+//! The [`Running`] implementation for a lab. It starts and stops service instances and routes
+//! requests to them.
 
 use std::time::{Duration, Instant};
 
@@ -19,13 +20,13 @@ use longhaul_matrix::DelayMatrix;
 /// Polling interval while instances are starting or draining.
 const MOVING_TICK: Duration = Duration::from_millis(10);
 
-/// Polling interval otherwise.
+/// Polling interval while no instance is starting or draining.
 const TICK: Duration = Duration::from_millis(50);
 
 /// Interval between health checks of the lab.
 const HEALTH_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Probes per path when measuring delays for a new placement.
+/// Number of probes per path when measuring delays for a new placement.
 const PROBES: u32 = 5;
 
 impl LabApplication<'_> {

@@ -1,5 +1,7 @@
-//! Finds where two strategies' curves cross in a sweep: between the last value at which one is
-//! significantly greater and the first at which the other is.
+//! Finds where two strategies' curves cross in a sweep.
+//!
+//! The crossing lies between the last swept value at which one strategy's mean is significantly
+//! greater and the first at which the other's is.
 
 use std::cmp::Ordering;
 
@@ -9,7 +11,7 @@ use crate::report::results::Results;
 use crate::report::verdict::{Finding, Verdict};
 use longhaul_report::number;
 
-/// The order of two strategies at one sweep value.
+/// The comparison of two strategies' means at one swept value.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) struct SweepPoint {
     value: f64,
@@ -18,10 +20,10 @@ pub(super) struct SweepPoint {
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Order {
-    /// The whole interval of their difference lies on one side of 0.
+    /// The difference is significant: its whole confidence interval lies on one side of 0.
     Sure {
         is_greater: bool,
-        /// Mean difference; `None` if one side is infinite.
+        /// Mean difference between the strategies; `None` if one of their means is infinite.
         mean: Option<f64>,
     },
     Unsure(Option<f64>),
@@ -155,7 +157,8 @@ pub(super) fn judge(
     }
 }
 
-/// Returns the indices of the significant points just before and after the order flips.
+/// Returns the indices of the last sweep point before the curves cross and the first one after,
+/// counting only points with a significant difference.
 fn sure_change(points: &[SweepPoint]) -> Option<(usize, usize)> {
     let mut last = None;
     for (number, point) in points.iter().enumerate() {
@@ -190,7 +193,7 @@ fn within((low, high): (f64, f64), points: &[SweepPoint]) -> Finding {
     Finding::new(verdict, seen)
 }
 
-/// Interpolates linearly where the mean difference crosses zero.
+/// Returns the swept value at which the mean difference crosses zero, by linear interpolation.
 fn straight_line(points: &[SweepPoint]) -> Option<f64> {
     points.windows(2).find_map(|pair| {
         let before = pair[0].order.mean()?;
@@ -245,10 +248,10 @@ mod tests {
         (verdict, seen)
     }
 
-    /// At 437.5 requests/s, one queueing scheduler is as slow as nine sidecars. The curve is not
-    /// linear between the measured values.
+    /// At 437.5 requests/s, a central scheduler with its queue adds as much latency as nine
+    /// sidecars. The curve is not linear between the measured values.
     #[test]
-    fn crossing_is_bracketed_by_order_change() {
+    fn crossing_lies_between_points_where_ranking_flips() {
         let coarse = sides(&[300.0, 420.0, 460.0]);
         let seen = "between 420 and 460, by a straight line at 431.2".to_owned();
         assert_eq!(found((420.0, 460.0), &coarse), (Held, seen));
@@ -280,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn unchanged_order_has_no_crossing() {
+    fn no_crossing_if_ranking_never_flips() {
         for (case, before, after, verdict) in [
             ("never", cells(&[1.0; 3]), cells(&[2.0; 3]), NotHeld),
             ("one has no end", cells(&[-1.0; 3]), endless(), Held),
