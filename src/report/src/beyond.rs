@@ -26,9 +26,9 @@ const MAX_INTERVAL_RATIO: u64 = 10;
 /// Formats one row per impairment of each path, with its intended and measured value. Returns
 /// `None` if there are no impairments.
 ///
-/// Beyond `max_rows` rows, only the worst are shown: first those outside the tolerance, then
-/// unjudged ones, then those within it. The interval column is dropped if the table would be wider
-/// than `columns`.
+/// Beyond `max_rows` rows, only the worst are shown: first those outside the tolerance, then those
+/// without a verdict, then those within the tolerance. The confidence interval column is dropped if
+/// the table would be wider than `columns`.
 pub fn beyond_table(
     names: &[NodeName],
     beyond: &Beyond,
@@ -63,7 +63,7 @@ pub fn beyond_table(
     Some(text)
 }
 
-/// A table row, with its rank for sorting the worst first.
+/// A table row's sort key, which puts the worst results first, and its cells.
 type Row = (u8, [String; 8]);
 
 /// Renders `rows` without the columns in `dropped`.
@@ -169,14 +169,16 @@ fn path_rows(names: &[NodeName], path: &BeyondPath) -> Vec<Row> {
     .collect()
 }
 
-/// Formats the intended value, measured value, interval and sample size of a packet fraction.
+/// Formats the table cells for a fraction of packets, such as loss: intended value, measured value,
+/// confidence interval and sample size.
 fn share_cells(found: &ShareFound) -> [String; 4] {
     let interval = format!("{}–{} %", percent(found.low), percent(found.high));
     let measured = format!("{} %", percent(found.count as f64 / found.of as f64));
     [intended(found), measured, interval, thousands(found.of)]
 }
 
-/// Formats the intended value, measured value, interval and sample size of a jitter.
+/// Formats the table cells for jitter: intended value, measured value, confidence interval and
+/// sample size.
 fn jitter_cells(found: &JitterFound) -> [String; 4] {
     let [intended, measured, low, high] = [found.intended, found.measured, found.low, found.high]
         .map(|span| shortest(span.as_millis_f64()));
@@ -209,7 +211,8 @@ fn verdict_text(judgement: Judgement) -> String {
     }
 }
 
-/// Formats the intended fraction: `5 %`, or `5–5.1 %` if corrupted packets may or may not count.
+/// Formats the intended fraction of packets as `5 %`, or as a range such as `5–5.1 %` if corrupted
+/// packets may or may not count as lost.
 fn intended(found: &ShareFound) -> String {
     let min = percent(found.intended);
     let max = percent(found.intended_most);
@@ -321,7 +324,7 @@ mod tests {
     /// With only two probes, the upper confidence bound of a standard deviation is 32 times the
     /// measured value.
     #[test]
-    fn omits_uninformative_interval() {
+    fn omits_very_wide_confidence_interval() {
         let mut beyond = three();
         let jitter = beyond.paths[0].jitter.as_mut().unwrap();
         (jitter.of, jitter.low, jitter.high) = (2, Span::ZERO, Span::from_micros(32 * 5_801));

@@ -90,15 +90,16 @@ struct ResultFile<'a> {
     paths: Vec<PathEntry<'a>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     beyond: Option<BeyondEntry<'a>>,
-    /// Results of the large-packet check.
+    /// Per-path results of checking whether large packets get through.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     large_packets: Vec<LargeEntry<'a>>,
-    /// Measured rates of saturated links.
+    /// Throughput measured by saturating the rate-limited links.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     rates: Vec<RateEntry<'a>>,
 }
 
-/// Measured impairments. Shares are fractions; standard deviations are in nanoseconds.
+/// Measured impairments other than delay, as written to JSON. Packet ratios are fractions from 0 to
+/// 1; standard deviations are in nanoseconds.
 #[derive(Serialize)]
 struct BeyondEntry<'a> {
     lost: Option<ShareFound>,
@@ -150,7 +151,7 @@ struct ToleranceEntry {
 
 #[derive(Serialize)]
 struct Summary {
-    /// The basis of errors and verdicts: one-way delays or round trips.
+    /// Whether errors and verdicts refer to one-way delays or round trips.
     basis: Basis,
     error_ms: Option<ErrorEntry>,
     sent: u64,
@@ -162,7 +163,7 @@ struct Summary {
     /// Number of paths that could not be measured.
     #[serde(skip_serializing_if = "is_zero")]
     not_measured: usize,
-    /// Properties that had too few probes to be judged, with the number needed.
+    /// Impairments that had too few probes for a verdict, each with the number of probes needed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     not_judged: Vec<NotJudged>,
 }
@@ -172,7 +173,7 @@ fn is_zero(count: &usize) -> bool {
     *count == 0
 }
 
-/// Errors of all probes in milliseconds.
+/// Statistics of the delay error (measured minus intended) over all probes, in milliseconds.
 #[derive(Serialize)]
 pub(super) struct ErrorEntry {
     p50: f64,
@@ -195,7 +196,7 @@ struct PathEntry<'a> {
     from: &'a str,
     to: &'a str,
     intended_ms: Option<f64>,
-    /// Expected median, if it differs from the delay.
+    /// Expected median delay, if it differs from the configured delay.
     #[serde(skip_serializing_if = "Option::is_none")]
     intended_median_ms: Option<f64>,
     one_way_ms: Option<Quantiles>,
@@ -204,7 +205,7 @@ struct PathEntry<'a> {
     sent: u32,
     lost: u32,
     error_ms: Option<f64>,
-    /// Maximum clock error of the one-way figures.
+    /// Upper bound on the error that clock offsets add to the one-way delays.
     clock_bound_ms: Option<f64>,
     verdict: Verdict,
     /// The reason why the path does not pass.
@@ -216,7 +217,7 @@ struct PathEntry<'a> {
     /// A human-readable description of `cause`.
     #[serde(skip_serializing_if = "Option::is_none")]
     why: Option<String>,
-    /// True if one of the path's nodes is missing.
+    /// True if the sender or receiver was unavailable for all or part of the measurement.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     missing: bool,
 }
@@ -370,8 +371,8 @@ pub fn measured_csv(
     Ok(lines.join("\n") + "\n")
 }
 
-/// Returns the measured median one-way delays between the present nodes as a matrix. Fails if any
-/// path is unmeasured.
+/// Returns the measured median one-way delays as a matrix, leaving out missing nodes. Fails if any
+/// remaining path is unmeasured.
 pub fn measured_matrix(
     names: &[NodeName],
     comparison: &Comparison,
@@ -386,8 +387,8 @@ pub fn measured_matrix(
     Err(MeasuredMatrixError::Unmeasured(paths.collect()))
 }
 
-/// Returns the medians between the present nodes, and the unmeasured paths, which are 0 in the
-/// matrix.
+/// Returns the matrix of median delays without the missing nodes, and the list of unmeasured paths,
+/// which are 0 in the matrix.
 fn measured_medians(
     names: &[NodeName],
     comparison: &Comparison,
@@ -532,7 +533,7 @@ mod tests {
     }
 
     #[test]
-    fn unmeasured_paths_are_named() {
+    fn unmeasured_paths_are_reported_by_name() {
         let (names, _, comparison) = three_nodes();
         let error = measured_matrix(&names, &comparison).unwrap_err();
         assert_eq!(

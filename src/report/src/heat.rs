@@ -43,14 +43,14 @@ pub struct HeatMap {
     range: Option<(f64, f64)>,
 }
 
-/// Content of a cell, which may be the average of a block.
+/// The content of a heat map cell, which covers one path or a square block of paths.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Cell {
     /// The path from a node to itself.
     Diagonal,
-    /// No path of the block was measured.
+    /// None of the cell's paths was measured.
     Missing,
-    /// The value, or the mean of the block.
+    /// The path's value, or the mean if the cell covers several paths.
     Value(f64),
 }
 
@@ -139,8 +139,8 @@ impl HeatMap {
         Self::from_round_trips(title, subtitle, matrix)
     }
 
-    /// Creates a heat map of the measured medians in milliseconds, one-way or round-trip according
-    /// to the comparison's basis. `names` are the nodes of the comparison's matrix.
+    /// Creates a heat map of the measured median delays in milliseconds, one-way or round-trip
+    /// depending on which `comparison` uses. `names` are the nodes of the comparison's matrix.
     pub fn from_measured(
         title: &str,
         subtitle: &str,
@@ -286,7 +286,8 @@ impl HeatMap {
         }
     }
 
-    /// Returns `true` if any cell covers only the diagonal when blocks are `block` values wide.
+    /// Returns `true` if any cell contains only diagonal entries when each cell covers `block` ×
+    /// `block` entries.
     pub(super) fn shows_diagonal(&self, block: usize) -> bool {
         block == 1 || self.names.len() % block == 1
     }
@@ -475,7 +476,7 @@ mod tests {
     }
 
     #[test]
-    fn error_ranges_are_symmetric() {
+    fn diverging_scale_is_symmetric_around_zero() {
         let values = vec![None, Some(-3.0), Some(1.0), None];
         let map =
             HeatMap::new(("t", "s"), &names(2), values, "ms", HeatMapKind::Diverging).unwrap();
@@ -519,7 +520,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn blocks_average_their_values(n in 2usize..12, block in 1usize..5, seed in 0u32..1000) {
+        fn cell_covering_several_paths_shows_their_mean(n in 2usize..12, block in 1usize..5, seed in 0u32..1000) {
             let map = map(n, (0..n * n).map(|index| Some(scrambled(seed, index))).collect());
             for row in 0..n.div_ceil(block) {
                 for column in 0..n.div_ceil(block) {

@@ -1,4 +1,4 @@
-//! Formats the results of the large-packet check as text and JSON.
+//! Formats, as text and JSON, the results of checking whether large packets get through each path.
 
 use serde::Serialize;
 
@@ -62,12 +62,12 @@ fn listed(what: &str, all: &[String]) -> String {
     format!("{what}: {shown}{more}")
 }
 
-/// The result of the large-packet check for one path.
+/// The JSON entry that reports whether large packets get through one path.
 #[derive(Serialize)]
 pub(super) struct LargeEntry<'a> {
     from: &'a str,
     to: &'a str,
-    /// True if any kind of packet could be tested.
+    /// True if at least one kind of large packet could be tested on this path.
     tried: bool,
     /// The kinds of packets that were dropped.
     dropped: Vec<DroppedEntry>,
@@ -104,7 +104,7 @@ mod tests {
     use crate::small_run::numbered;
 
     #[test]
-    fn lists_dropped_and_untested_paths() {
+    fn lists_untested_paths_and_paths_that_drop_large_packets() {
         let good = LargePath {
             from: 0,
             to: 1,

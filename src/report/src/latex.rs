@@ -13,7 +13,8 @@ const LINE_LENGTH: usize = 54;
 /// The space between two columns, in characters.
 const GAP: usize = 2;
 
-/// Renders a table for `\input`. The caption becomes a comment, since papers write their own.
+/// Renders a table for `\input`. The caption becomes a LaTeX comment, since authors write their
+/// own.
 ///
 /// A table that may be wider than a page column uses paragraph columns, which share `\linewidth`.
 /// If even the longest words of its columns do not fit side by side, the table is scaled down.
@@ -111,7 +112,7 @@ fn columns(table: &PageTable) -> Vec<Column> {
 }
 
 fn word_length(word: &str) -> usize {
-    /// The width of a character that is printed as its code point.
+    /// The width, in characters, of an unsupported character that is printed as its code point.
     const CODE_POINT: usize = 6;
     length(word.chars().take(text::MAX_WORD)).max(if word.is_ascii() { 0 } else { CODE_POINT })
 }
@@ -176,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn narrow_table_has_plain_columns() {
+    fn narrow_table_uses_no_paragraph_columns() {
         let row = vec![Cell::plain("share (%)"), Cell::new("1 ± 0.5", Tone::Best)];
         let text = latex(&table(&["metric", "a_1"], row));
         assert!(text.starts_with("% Means\n% over 5\n"), "{text}");

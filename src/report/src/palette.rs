@@ -53,7 +53,7 @@ const CATEGORIES: [Rgb; 8] = [
     Rgb(158, 148, 36),
 ];
 
-/// Number of distinct colours.
+/// Number of distinct colours in the categorical palette.
 pub(super) const CATEGORY_COUNT: usize = CATEGORIES.len();
 
 /// Returns the colour of category `number`, cycling through the palette.
@@ -102,12 +102,14 @@ fn linearize(channel: u8) -> f64 {
     }
 }
 
-/// Returns the sequential colour at `share`, clamped to 0 to 1.
+/// Returns the colour at position `share` of the sequential colour map. The position is clamped to
+/// [0, 1].
 pub(super) fn sequential(share: f64) -> Rgb {
     interpolate(&SEQUENTIAL, share)
 }
 
-/// Returns the diverging colour at `share`, clamped to 0 to 1 and centred at 0.5.
+/// Returns the colour at position `share` of the diverging colour map, whose centre is 0.5. The
+/// position is clamped to [0, 1].
 pub(super) fn diverging(share: f64) -> Rgb {
     interpolate(&DIVERGING, share)
 }
@@ -129,7 +131,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    /// Maximum deviation from a monotonic curve that rounding a channel to 8 bits can cause.
+    /// Maximum luminance error caused by rounding colour channels to 8 bits.
     const ROUNDING: f64 = 0.004;
 
     #[test]

@@ -65,7 +65,7 @@ fn rounded(rate: Rate) -> Rate {
     Rate::from_bits_per_second((bits + unit / 2) / unit * unit)
 }
 
-/// The rate of a path's narrowest link.
+/// The JSON entry for the rate of a path's bottleneck link.
 #[derive(Serialize)]
 pub(super) struct RateEntry<'a> {
     from: &'a str,

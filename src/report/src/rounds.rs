@@ -27,7 +27,7 @@ pub struct Round {
     pub comparison: Comparison,
     /// Number of packets dropped by the delay backends during the round.
     pub dropped: u64,
-    /// Caveats on the figures.
+    /// Warnings that qualify the round's measurements.
     pub notes: Vec<String>,
 }
 
@@ -201,7 +201,7 @@ struct RoundLine<'a> {
     testbed: BTreeMap<&'a str, &'a str>,
     round: u32,
     verdict: Verdict,
-    /// Basis of `applied_ms`, `measured_ms` and `error_ms`.
+    /// Whether `applied_ms`, `measured_ms` and `error_ms` refer to one-way delays or round trips.
     basis: Basis,
     paths: usize,
     sent: u64,
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn shows_expected_median_if_different() {
+    fn shows_expected_median_if_it_differs_from_applied_delay() {
         let (names, _, mut comparison) = three_nodes();
         let path = &mut comparison.paths[4];
         assert_eq!((path.from, path.to), (2, 0));
@@ -327,7 +327,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn worst_paths_match_full_sort(delays in prop::collection::vec(0u64..40_000, 12), count in 0usize..14) {
+        fn worst_path_selection_agrees_with_sorting_all_paths(delays in prop::collection::vec(0u64..40_000, 12), count in 0usize..14) {
             let names = numbered(4);
             let paths: Vec<_> = (0..4).flat_map(|from| (0..4).map(move |to| (from, to))).filter(|(a, b)| a != b).collect();
             let samples: Vec<_> = paths.iter().zip(&delays).map(|(path, delay)| sample(*path, 0, Some(*delay), None)).collect();

@@ -36,7 +36,7 @@ pub struct RunRecord {
     /// Source of the intended matrix.
     pub matrix: MatrixSource,
     pub tolerance: String,
-    /// Delays without impairments, as text, if they were measured.
+    /// The network's own delays without impairments, as text, if they were measured.
     pub base_path: Option<String>,
     /// The nodes that were not measured, or only partly, each with the reason.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -44,13 +44,13 @@ pub struct RunRecord {
     /// True if the measurement was interrupted, leaving paths with fewer probes or none.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub incomplete: bool,
-    /// Quality of the probing.
+    /// Indicators of measurement quality, such as late or duplicate probes.
     pub probing: Probing,
-    /// Load of the machine, if it was visible.
+    /// Background load on the machine, if it could be read.
     pub host_noise: Option<HostNoise>,
 }
 
-/// Quality of a run's probing.
+/// Indicators of a run's measurement quality, such as late or duplicate probes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Probing {
     /// Number of probes whose send time was taken in user space instead of by the kernel.
@@ -60,11 +60,12 @@ pub struct Probing {
     /// Number of probes whose arrival timestamp precedes their send timestamp, which indicates
     /// unsynchronized clocks.
     pub backwards: u64,
-    /// Number of records of probes that were not scheduled.
+    /// Number of recorded probes that were not in the probe schedule.
     pub unexpected: u64,
     /// Number of probes that the kernel refused to send.
     pub refused: u64,
-    /// Median lateness of the slowest node's probes. Not part of the measured delays.
+    /// Median time by which probes were sent after their scheduled time, on the worst node. It is
+    /// not included in the measured delays.
     pub lateness_p50: Option<String>,
     /// Number of packets dropped by the delay backends, which is an emulation error rather than
     /// network loss.
@@ -77,14 +78,14 @@ pub struct NodeBackend {
     pub node: String,
     /// The delay backend: `netem` or `userspace`.
     pub backend: String,
-    /// Reason for this choice.
+    /// The reason why this backend was chosen.
     pub reason: String,
 }
 
-/// A matrix and its digest.
+/// The origin of a delay matrix and a digest of its content.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MatrixSource {
-    /// The file or generator, as it was given.
+    /// The file name or generator expression, as the user gave it.
     pub source: String,
     /// A content digest prefixed with its algorithm, such as `sha256:…`.
     pub digest: String,

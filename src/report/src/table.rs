@@ -1,4 +1,4 @@
-//! Text tables for a run: a compact matrix of pairs, and a detailed list of paths.
+//! Text tables for a run: a compact sender-by-receiver matrix, and a detailed list of paths.
 
 use comfy_table::{
     CellAlignment, ContentArrangement, ContentLineStyle, LineStyle, Table, TableStyle,
@@ -10,7 +10,7 @@ use longhaul_core::units::{Deviation, Span};
 use longhaul_core::wording::{OneLine, short};
 use longhaul_measure::{Basis, Cause, Comparison, Missing, PathResult, Tolerance, Verdict};
 
-/// Maximum number of nodes for which a matrix of pairs is readable.
+/// Maximum number of nodes for which the sender-by-receiver table is readable.
 pub const MATRIX_TABLE_NODES: usize = 12;
 
 /// Table style with a single rule under the header.
@@ -22,7 +22,7 @@ const RULED: TableStyle = TableStyle::new()
 /// Line style that separates columns with a space.
 const LINES: ContentLineStyle = ContentLineStyle::none().junction(' ');
 
-/// Maximum length of a name in the matrix of pairs.
+/// Maximum length of a node name in the sender-by-receiver table.
 const MAX_NAME_CHARS: usize = 16;
 
 /// Formats "intended/measured" median delays in milliseconds, with senders as rows and receivers as
@@ -93,7 +93,7 @@ fn pair_cell(comparison: &Comparison, (from, to): (usize, usize), decimals: usiz
     format!("{}/{measured}{mark}", shortest(intended))
 }
 
-/// Returns `true` if the intended delay that a path is judged against is known.
+/// Returns `true` if the path's intended delay is known.
 pub(super) fn is_known(comparison: &Comparison, path: &PathResult) -> bool {
     let (there, both) = comparison.intention_known(path);
     match comparison.basis {
@@ -110,7 +110,7 @@ fn intended_text(is_known: bool, ms: f64) -> String {
     }
 }
 
-/// Explains the marks in the table, if it has any.
+/// Returns a legend for the markers in the matrix table, such as `!` and `?`, if it has any.
 fn legend(comparison: &Comparison) -> String {
     let paths = &comparison.paths;
     let causes: Vec<&str> = [
@@ -210,10 +210,11 @@ const HEADER: [&str; 12] = [
 /// Successively larger sets of columns to drop when the table is too wide.
 const DROPPED: [&[usize]; 3] = [&[], &[5], &[5, 8, 9]];
 
-/// Column of the expected median, which is shown only if it differs from the delay of some path.
+/// Index of the column with the expected median, which is shown only if it differs from the
+/// configured delay on some path.
 const EXPECTED: usize = 3;
 
-/// Column of the clock error, which is shown only if clocks differ.
+/// Index of the column with the clock error, which is shown only if the nodes have separate clocks.
 const CLOCKS: usize = 6;
 
 const ERROR: usize = 7;
@@ -245,8 +246,8 @@ fn columns_table(comparison: &Comparison, rows: &[[String; 12]], dropped: &[usiz
     table.trim_fmt()
 }
 
-/// Returns a key that ranks failed above passed, unmeasured above measured, then by error
-/// magnitude.
+/// Returns a sort key that is larger for worse paths: failed over passed, then unmeasured over
+/// measured, then by error magnitude.
 fn badness(path: &PathResult) -> (Verdict, bool, Span) {
     let size = path.error.map_or(Span::ZERO, Deviation::magnitude);
     (path.verdict, path.error.is_none(), size)
@@ -383,7 +384,7 @@ mod tests {
     }
 
     #[test]
-    fn shows_expected_median_if_different() {
+    fn shows_expected_median_if_it_differs_from_configured_delay() {
         let (names, _, mut comparison) = three_nodes();
         comparison.paths[0].intended_median = longhaul_core::units::Delay::from_micros(9_870);
         let table = path_table(&names, &comparison, 6, 100);

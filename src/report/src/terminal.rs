@@ -39,9 +39,9 @@ enum Cells {
 
 /// Renders `map` with a title and legend, in lines of at most `columns` characters (minimum 24).
 ///
-/// Cells show numbers if they fit. Otherwise they show a colour or, without colour, a digit for the
-/// tenth of the range (signed for errors). A matrix that still does not fit is averaged in blocks,
-/// as noted in the legend.
+/// Cells show numbers if they fit. Otherwise they show a colour or, on a monochrome terminal, the
+/// value scaled to a digit from 0 to 9 (signed for errors). A matrix that still does not fit is
+/// averaged in blocks, as noted in the legend.
 pub fn heat_map(map: &HeatMap, columns: usize, colour: Colour) -> String {
     let columns = columns.max(MIN_COLUMNS);
     // Names take at most a quarter of the line.
@@ -204,8 +204,8 @@ impl Painter<'_> {
         }
     }
 
-    /// Renders a cell without colour as a digit: its tenth of the range or, for errors, its signed
-    /// distance from zero.
+    /// Renders a cell for a monochrome terminal as a digit from 0 to 9: its position in the value
+    /// range or, for errors, its signed distance from zero.
     fn grade(&self, cell: Cell) -> String {
         let value = match cell {
             Cell::Diagonal => return " ·".to_owned(),
@@ -230,12 +230,13 @@ impl Painter<'_> {
     }
 }
 
-/// Returns the tenth of the range that `share` falls in, from 0 to 9.
+/// Maps a fraction from 0 to 1 to a digit from 0 to 9.
 fn decile(share: f64) -> f64 {
     (share * 10.0).floor().clamp(0.0, 9.0)
 }
 
-/// Returns the legend lines: the colour or digit scale, the special marks, and any averaging.
+/// Returns the legend lines: the colour or digit scale, the symbols for special cells, and a note
+/// if cells are averaged.
 fn legend(map: &HeatMap, painter: &Painter, cells: Cells) -> Vec<String> {
     let Scale { low, high, .. } = painter.scale;
     let unit = &map.unit;

@@ -10,9 +10,9 @@ use longhaul_measure::{Comparison, PathResult, Verdict};
 /// The quantity that the tiles show.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Quantity {
-    /// The measured median, one-way or round-trip according to the comparison's basis.
+    /// The measured median delay, one-way or round-trip depending on which the comparison uses.
     Delay,
-    /// The median's error as a percentage of the tolerance.
+    /// The error of the median delay, as a percentage of the tolerance.
     Error,
 }
 
@@ -33,7 +33,7 @@ pub struct Tile {
 pub struct Board {
     /// The column names, padded to the cell width; empty if the cells are too narrow.
     pub header: Vec<String>,
-    /// The name before each row, and its cells.
+    /// Each row's node name and tiles.
     pub rows: Vec<(String, Vec<Tile>)>,
     /// Number of paths per side of a cell; more than 1 if the whole matrix does not fit.
     pub block: usize,
@@ -52,7 +52,8 @@ pub struct Window {
     /// Line width in characters, including the names.
     pub columns: usize,
     pub lines: usize,
-    /// The first row and column of a scrolled view with numbers; `None` to fit the whole matrix.
+    /// The top row and leftmost column when scrolling through a view that shows numbers; `None` to
+    /// fit the whole matrix on the screen.
     pub corner: Option<(NodeIndex, NodeIndex)>,
 }
 
@@ -245,7 +246,7 @@ impl Scene<'_> {
         }
     }
 
-    /// Returns a narrow cell's tenth of the range as a digit, for terminals without colour.
+    /// Scales `value` to a digit from 0 to 9, for narrow cells on terminals without colour.
     fn grade(&self, value: f64) -> String {
         let share = if self.quantity == Quantity::Delay {
             value / self.max_delay
@@ -315,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn large_matrix_is_merged_or_scrolled() {
+    fn large_matrix_is_shown_in_merged_tiles_or_scrolled() {
         let (names, comparison) = sums(40);
         let whole = board(
             &names,
@@ -342,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn block_shows_largest_error() {
+    fn tile_covering_several_paths_shows_largest_error() {
         let names = numbered(40);
         let mut samples: Vec<_> = Vec::new();
         for from in 0..40 {
@@ -375,7 +376,7 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(48))]
         #[test]
-        fn boards_fit_their_window(
+        fn tiles_fit_the_available_screen_area(
             n in 2usize..60, columns in 20usize..200, lines in 1usize..60, corner in prop::option::of((0usize..90, 0usize..90))
         ) {
             let (names, comparison) = sums(n);

@@ -8,7 +8,8 @@ use longhaul_measure::{Basis, Beyond, Cause, Comparison, NotJudged, Verdict};
 /// Maximum number of probes per path that can be requested.
 const MAX_PROBES: u64 = 100_000;
 
-/// Send lateness above which the machine counts as overloaded.
+/// If a probe is sent more than this long after its scheduled time, the machine counts as
+/// overloaded.
 const LATE: Span = Span::from_millis(100);
 
 /// Summarizes a run in one line: paths, probes, loss, error distribution, verdict and tolerance.
@@ -121,7 +122,8 @@ fn partly_judged(comparison: &Comparison, not_judged: &[NotJudged]) -> String {
     format!("PASS for delays; {subjects} not judged, {remedy}")
 }
 
-/// Suggests how to get `needed` probes per path, with the duration if it is long.
+/// Suggests how to get `needed` probes per path, and mentions how long that would take if it is
+/// long.
 fn remedy(comparison: &Comparison, needed: u64) -> String {
     if needed > MAX_PROBES {
         return format!("that takes {} a path", counted(needed, "probe"));
@@ -210,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn summarizes_passing_and_lost_runs() {
+    fn summarizes_passing_run_and_run_with_lost_probes() {
         let names = small_run::numbered(2);
         let matrix = small_run::matrix(&names, &[0, 10, 12, 0]);
         let good = small_run::comparison(&matrix, &[one_ms_late((0, 1)), one_ms_late((1, 0))]);
@@ -224,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn unjudged_loss_qualifies_pass() {
+    fn pass_verdict_mentions_too_few_probes_to_check_loss() {
         let names = small_run::numbered(2);
         let matrix = small_run::matrix(&names, &[0, 10, 10, 0]);
         let good = small_run::comparison(&matrix, &[on_time((0, 1)), on_time((1, 0))]);
@@ -276,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_each_cause_with_count() {
+    fn lists_each_failure_cause_with_path_count() {
         let (_, _, mut comparison) = three_nodes();
         for index in 0..2 {
             comparison.paths[index].verdict = Verdict::NotMeasured;

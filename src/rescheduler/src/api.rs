@@ -45,7 +45,7 @@ pub const POD_MOVES: Kind = kind("longhaul.dev", "v1alpha1", "podmoves");
 pub const RESCHEDULERS: Kind = kind("longhaul.dev", "v1alpha1", "reschedulers");
 
 impl Kind {
-    /// Returns the path of the collection in a namespace, or in the whole cluster.
+    /// Returns the URL path for listing this resource type in a namespace, or in the whole cluster.
     pub fn path(self, namespace: Option<&str>) -> String {
         let root = match self.group {
             "" => format!("/api/{}", self.version),
@@ -148,7 +148,8 @@ pub fn find<T: DeserializeOwned>(
     }
 }
 
-/// Returns the patch that replaces the status of the object with this UID.
+/// Returns a JSON patch that replaces an object's status, provided that the object still has the
+/// UID in `metadata`.
 pub(crate) fn status_patch(metadata: &Metadata, status: &impl serde::Serialize) -> Value {
     json!([
         {"op": "test", "path": "/metadata/uid", "value": metadata.uid},

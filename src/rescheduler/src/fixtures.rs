@@ -40,7 +40,7 @@ pub(crate) fn object<T: DeserializeOwned>(mut base: Value, patch: &Value) -> T {
     serde_json::from_value(base).unwrap()
 }
 
-/// Returns a snapshot of the namespace `shop` in a cluster with one four-core node in each of
+/// Returns a snapshot of the namespace `shop` in a cluster with one four-core node per entry of
 /// `zones`.
 pub(crate) fn cluster(zones: &[&str]) -> Snapshot {
     let nodes = zones.iter().zip(1..).map(|(zone, number)| {

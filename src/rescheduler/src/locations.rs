@@ -16,7 +16,7 @@ pub struct Locations {
     replicas: BTreeMap<Peer, Vec<String>>,
     zones: BTreeMap<String, String>,
     delays: Option<DelayMatrix>,
-    /// The row of each node in the matrix.
+    /// The index of each node in the delay matrix.
     rows: BTreeMap<String, usize>,
 }
 
@@ -54,7 +54,7 @@ impl Locations {
         }
     }
 
-    /// Returns the nodes of a peer with the number of its replicas on each.
+    /// Returns the nodes that a caller or callee runs on, each with its number of replicas.
     pub fn nodes(&self, peer: &Peer) -> BTreeMap<&str, usize> {
         let mut counts = BTreeMap::new();
         for node in self.replicas.get(peer).into_iter().flatten() {

@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Ability {
-    /// The probe succeeded.
+    /// The capability is available.
     Present,
-    /// The probe failed.
+    /// The capability is unavailable.
     Missing {
         /// The failed operation, the kernel's error, and the missing kernel option.
         why: String,
@@ -24,7 +24,7 @@ impl Ability {
         matches!(self, Self::Present)
     }
 
-    /// Returns `self` if it is missing, otherwise calls `next`.
+    /// Returns `self` if the capability is missing, otherwise the result of `next`.
     #[must_use]
     pub fn and_then(self, next: impl FnOnce() -> Self) -> Self {
         if self.is_present() { next() } else { self }
@@ -39,11 +39,11 @@ impl Ability {
     }
 }
 
-/// Capabilities of this kernel and user, each detected by a probe.
+/// Capabilities of this kernel and user, each detected by trying to use it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Abilities {
     pub kernel: String,
-    /// Creating a network namespace, which all other probes need.
+    /// Creating a network namespace, which is needed to test all other capabilities.
     pub namespace: Ability,
     /// An intermediate functional block (`CONFIG_IFB`).
     pub ifb: Ability,
@@ -64,7 +64,7 @@ pub struct Abilities {
     pub skbedit: Ability,
     /// Packet sockets (`CONFIG_PACKET`, `CAP_NET_RAW`).
     pub packet_socket: Ability,
-    /// Socket buffers beyond the system's limit (`CAP_NET_ADMIN` in the first user namespace).
+    /// Socket buffers beyond the system's limit (`CAP_NET_ADMIN` in the initial user namespace).
     pub large_buffers: Ability,
     /// Raising the scheduling priority (`CAP_SYS_NICE`).
     pub priority: Ability,
@@ -107,7 +107,7 @@ impl Abilities {
         }
     }
 
-    /// Returns the abilities with their names, in probing order.
+    /// Returns the capabilities with their names, in the order in which they are tested.
     pub fn list(&self) -> [(&'static str, &Ability); 14] {
         [
             ("network namespace", &self.namespace),
@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn backend_choice_gives_reason() {
+    fn backend_is_chosen_with_an_explanation() {
         let without_hook = Abilities {
             clsact: Ability::missing("refused", "ask"),
             ..without_netem()

@@ -1,8 +1,8 @@
-//! Lookup tables of the BPF capture program: a [`Catch`] per prefix, and profiles for prefixes
-//! where protocol and ports matter.
+//! Lookup tables of the BPF program that captures packets: an action ([`Catch`]) per destination
+//! prefix, and rule sets ("profiles") for prefixes where protocol and ports matter.
 //!
-//! The kernel only does a longest-prefix match, so each prefix's entry must be complete: its
-//! profile also includes the selectors of enclosing prefixes, for packets that its own do not
+//! The kernel only does a longest-prefix match, so each prefix's entry must be complete: its rule
+//! set also includes the selectors of enclosing prefixes, for packets that its own selectors do not
 //! match.
 
 use std::cmp::Reverse;
@@ -21,7 +21,7 @@ pub enum Catch {
     Pass,
     /// Redirect packets to the delay line.
     Take,
-    /// Decide by protocol and ports, using the rules of a profile.
+    /// Decide by protocol and ports, using the given rule set.
     Ask(Profile),
 }
 
@@ -36,12 +36,13 @@ pub struct Caught {
     prefix: IpNet,
 }
 
-/// ID of an immutable rule set. Changed rules get a new ID, so a prefix switches to them
-/// atomically.
+/// ID of a profile: an immutable set of protocol and port rules. Changed rules get a new ID, so a
+/// prefix switches to them atomically.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Profile(u32);
 
-/// A set of packets that a profile has verdicts for. The most specific matching block wins.
+/// The key of a capture rule: a set of packets defined by protocol and port range. The most
+/// specific matching key wins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Block {
     Any,
@@ -49,27 +50,28 @@ pub enum Block {
     /// Packets of `protocol` with a port whose leading `bits` bits equal those of `first`.
     Ports {
         protocol: u8,
-        /// The lowest port of the block; all but its leading `bits` bits are 0.
+        /// The lowest port of the range; all but its leading `bits` bits are 0.
         first: u16,
-        /// Significant bits, from 1 to 16.
+        /// Length of the port prefix in bits, from 1 to 16.
         bits: u8,
     },
 }
 
-/// A profile's verdicts for packets to and from a block. If a packet's two ports give different
-/// verdicts, the higher rank wins.
+/// The capture decisions for packets to and from a port range. If a packet's two ports give
+/// different decisions, the one with the higher [`Verdict::rank`] wins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Verdicts {
-    /// Verdict if the destination port is in the block, or the block has no ports.
+    /// The decision if the destination port is in the range, or if the rule does not match on
+    /// ports.
     pub to: Verdict,
-    /// Verdict if the source port is in the block.
+    /// The decision if the source port is in the range.
     pub from: Verdict,
 }
 
-/// A ranked decision whether to capture a packet.
+/// A decision whether to capture a packet, with its priority.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct Verdict {
-    /// Specificity of the selector within the profile.
+    /// Priority within the rule set; higher for more specific selectors.
     pub rank: u32,
     /// True if the packet is redirected to the delay line.
     pub taken: bool,
@@ -96,7 +98,7 @@ impl Caught {
 }
 
 impl Profile {
-    /// Returns the profile with the given zero-based number.
+    /// Returns the rule set ID with the given zero-based number.
     pub const fn nth(number: u32) -> Self {
         Self(number)
     }
@@ -118,7 +120,7 @@ impl Verdicts {
 type Rules = BTreeMap<Block, Verdicts>;
 
 /// Builds the capture program's table entries. `taken` maps each selector to whether its packets
-/// are captured. Profiles that already exist in `current` keep their numbers.
+/// are captured. Rule sets that already exist in `current` keep their IDs.
 pub(super) fn catches(taken: &BTreeMap<Selector, bool>, current: &State) -> Vec<(Key, Setting)> {
     let mut services: BTreeMap<IpNet, Vec<(Service, bool)>> = BTreeMap::new();
     let mut lengths = BTreeSet::new();
@@ -154,7 +156,8 @@ pub(super) fn catches(taken: &BTreeMap<Selector, bool>, current: &State) -> Vec<
     entries
 }
 
-/// Allocator of profile numbers: `known` profiles are in the kernel, `used` ones in the new state.
+/// Allocator of rule set IDs. `known` holds those already in the kernel, and `used` those in the
+/// new state.
 #[derive(Default)]
 struct ProfileNumbers {
     known: BTreeMap<Profile, Rules>,
@@ -175,7 +178,7 @@ impl ProfileNumbers {
         }
     }
 
-    /// Returns the existing number of `rules`, or else allocates the lowest free one.
+    /// Returns the existing ID of `rules`, or else allocates the lowest free one.
     fn number(&mut self, rules: Rules) -> Profile {
         if let Some(profile) = self.used.get(&rules) {
             return *profile;
@@ -200,8 +203,8 @@ impl ProfileNumbers {
     }
 }
 
-/// Returns the services of `prefix` and of its enclosing prefixes, longest first, up to the first
-/// prefix that matches all packets.
+/// Returns the protocol and port selectors of `prefix` and of its enclosing prefixes, longest
+/// prefix first. Stops at the first prefix with a selector that matches all packets.
 fn chain<'a>(
     prefix: &IpNet,
     services: &'a BTreeMap<IpNet, Vec<(Service, bool)>>,
@@ -223,8 +226,8 @@ fn chain<'a>(
     chain
 }
 
-/// Specificity of a selector, compared by prefix length (as an index into the chain), then by kind
-/// of match, then by width of the port range.
+/// Specificity of a selector, compared by prefix length (as an index into the enclosing prefixes,
+/// longest first), then by kind of match, then by width of the port range.
 type Specificity = (Reverse<usize>, MatchKind, Reverse<u16>);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -248,7 +251,8 @@ enum Match {
 
 type RankedMatch = (Match, Verdict);
 
-/// Ranks the matches of all services in `chain` by specificity.
+/// Ranks the protocol and port selectors in `chain`, which come from `prefix` and its enclosing
+/// prefixes, by specificity.
 fn ranked_matches(chain: &[&[(Service, bool)]], prefix: &IpNet) -> Vec<RankedMatch> {
     let mut ranked: Vec<(Specificity, Match, bool)> = Vec::new();
     for (index, services) in chain.iter().enumerate() {
@@ -297,7 +301,7 @@ fn ranked_matches(chain: &[&[(Service, bool)]], prefix: &IpNet) -> Vec<RankedMat
         .collect()
 }
 
-/// Returns the highest-ranked verdict among the matches that satisfy `predicate`.
+/// Returns the capture decision of the most specific match that satisfies `predicate`.
 fn best_verdict(ranked: &[RankedMatch], predicate: impl Fn(Match) -> bool) -> Verdict {
     ranked
         .iter()
@@ -307,14 +311,15 @@ fn best_verdict(ranked: &[RankedMatch], predicate: impl Fn(Match) -> bool) -> Ve
         .unwrap_or_default()
 }
 
-/// Returns the verdict for packets of `protocol` whose ports match no rule.
+/// Returns the capture decision for packets of `protocol` whose ports match no rule.
 fn protocol_verdict(ranked: &[RankedMatch], protocol: u8) -> Verdict {
     best_verdict(ranked, |matched| {
         matched == Match::All || matched == Match::Protocol(protocol)
     })
 }
 
-/// Compiles a chain of services into equivalent profile rules.
+/// Compiles the protocol and port selectors of `prefix` and its enclosing prefixes into one
+/// equivalent rule set.
 fn rules(chain: &[&[(Service, bool)]], prefix: &IpNet) -> Rules {
     let ranked = ranked_matches(chain, prefix);
     let any = best_verdict(&ranked, |matched| matched == Match::All);

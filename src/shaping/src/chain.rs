@@ -1,14 +1,15 @@
-//! Statistics of dependent random draws: the long-run share of packets that they select, and how
-//! much bursts inflate its variance.
+//! Statistics of correlated per-packet decisions such as loss: the long-run fraction of affected
+//! packets, and how much bursts inflate its variance.
 
 /// Maximum lag, in packets, at which draws are considered correlated.
 const MAX_LAG: usize = 20_000;
-/// Excess probability below which two draws count as independent.
+/// Two decisions count as independent if one raises the probability of the other by less than this.
 const NEGLIGIBLE: f64 = 1e-7;
-/// Number of cells in the discretised distribution of correlated draws.
+/// Number of bins in the discretised distribution of correlated random numbers.
 const CELLS: usize = 1_024;
 
-/// A Markov chain in which each state selects a packet with its own probability.
+/// A Markov chain in which each state has its own probability of selecting a packet, for example
+/// for loss.
 pub(super) struct MarkovChain<const N: usize> {
     transitions: [[f64; N]; N],
     picks: [f64; N],
@@ -21,7 +22,8 @@ impl<const N: usize> MarkovChain<N> {
         Self { transitions, picks }
     }
 
-    /// Returns the long-run share of selected packets and its variance inflation factor.
+    /// Returns the long-run fraction of selected packets, and the factor by which its variance
+    /// exceeds that of independent draws.
     pub(super) fn statistics(&self) -> (f64, f64) {
         let stationary = self.stationary();
         let share = self.picked(&stationary);
@@ -70,8 +72,9 @@ fn advance<const N: usize>(states: &[f64; N], transitions: &[[f64; N]; N]) -> [f
     })
 }
 
-/// Returns the variance of a share relative to independent draws, at least 1. `later` yields the
-/// probability that the first, second, … packet after a selected one is selected too.
+/// Returns the factor, at least 1, by which correlation inflates the variance of the selected
+/// fraction of packets. `later` yields the probability that the first, second, … packet after a
+/// selected one is also selected.
 pub(super) fn inflation(share: f64, later: impl Iterator<Item = f64>) -> f64 {
     let sum: f64 = later
         .take(MAX_LAG)
@@ -135,7 +138,8 @@ impl Draws {
         }
     }
 
-    /// Returns the unnormalised density of the next draw at the lower edge of `cell`.
+    /// Returns the unnormalised probability density of the next random number at the lower edge of
+    /// bin `cell`.
     fn next_density(&self, cell: usize, correlation: f64) -> f64 {
         let fresh = 1.0 - correlation;
         let draw = cell as f64 / CELLS as f64;

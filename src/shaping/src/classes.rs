@@ -54,7 +54,8 @@ pub struct ClassShape {
 }
 
 impl ClassShape {
-    /// 100 Gbit/s with a bucket of 1.25 MB: 100 µs.
+    /// Parameters that impose no practical limit: 100 Gbit/s with a token bucket of 1.25 MB (100
+    /// µs).
     pub const UNLIMITED: Self = Self {
         rate: Rate::from_gigabits(100),
         ceil: Rate::from_gigabits(100),
@@ -141,7 +142,8 @@ fn leaves_of(state: &State) -> BTreeMap<ClassId, Netem> {
     leaves
 }
 
-/// Returns the current class of each pattern, from classifier and capture rules.
+/// Returns the HTB class that each packet pattern is currently assigned to, according to the
+/// classifier and capture filters.
 fn class_of_pattern(state: &State) -> BTreeMap<Pattern, ClassId> {
     let mut classes = BTreeMap::new();
     for (key, setting) in state.iter() {

@@ -1,4 +1,4 @@
-//! Computes the kernel state that implements a node's row ([`desired`]).
+//! Computes the kernel state that implements a node's impairments ([`desired`]).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +16,7 @@ use super::{
 
 /// First kernel version whose netem accepts a seed.
 const SEEDED_SINCE: (u32, u32) = (6, 6);
-/// Warning for rows that netem cannot reproduce from a seed.
+/// Warning for seeded impairments that netem cannot reproduce exactly.
 const SEED_CAVEAT: &str = "its seed does not repeat correlated draws or flipped bits, which the user-space back-end repeats";
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -86,9 +86,9 @@ pub enum ShapingError {
     TooMany { count: usize },
 }
 
-/// Selects the back-end for a row, and returns it with a human-readable reason.
+/// Selects the back-end for a node's impairments, and returns it with a human-readable reason.
 ///
-/// Like [`choose`], but `auto` falls back to user space if netem cannot implement the row.
+/// Like [`choose`], but `auto` falls back to user space if netem cannot implement the impairments.
 pub fn choose_for(
     choice: BackendChoice,
     abilities: &Abilities,
@@ -133,11 +133,11 @@ impl ShapingError {
     }
 }
 
-/// Returns the state that implements `row` with `backend`.
+/// Returns the kernel state that implements a node's impairments, `row`, with `backend`.
 ///
-/// Classes are numbered so as to change `current` as little as possible; pass `&State::default()`
-/// if nothing is installed. A row without paths or downlink yields an empty state, since its
-/// exclusions have no effect.
+/// HTB classes are numbered so as to change `current` as little as possible; pass
+/// `&State::default()` if nothing is installed. If `row` has neither paths nor a downlink, the
+/// state is empty, since excluding packets then has no effect.
 pub fn desired(
     row: &Row,
     backend: Backend,
@@ -214,7 +214,7 @@ fn outcomes(row: &Row) -> Result<Outcomes, ShapingError> {
     Ok(outcomes)
 }
 
-/// Rejects overlapping port ranges of equal width with different outcomes.
+/// Rejects overlapping port ranges of equal width that would treat packets differently.
 fn check_overlaps(outcomes: &Outcomes) -> Result<(), ShapingError> {
     // The last range seen for each width; selectors are sorted by port.
     let mut lower: BTreeMap<(IpNet, Transport, u16), (PortRange, Selector)> = BTreeMap::new();
@@ -385,7 +385,8 @@ fn userspace(outcomes: &Outcomes, by: CaptureKind, current: &State) -> Result<St
     Ok(state)
 }
 
-/// Adds the delay line's table. It includes the exclusions, since such packets may reach the line.
+/// Adds the user-space delay line's table of impairments by selector. It also lists the excluded
+/// selectors, since their packets may still reach the delay line.
 fn line(state: &mut State, outcomes: &Outcomes) {
     for (selector, outcome) in outcomes {
         state.insert(
@@ -395,7 +396,7 @@ fn line(state: &mut State, outcomes: &Outcomes) {
     }
 }
 
-/// Adds the filters that redirect impaired packets to the device.
+/// Adds the tc filters that redirect packets to longhaul's device for impairment.
 fn capture(
     state: &mut State,
     patterns: &BTreeMap<Pattern, Selector>,
@@ -568,7 +569,7 @@ mod tests {
     }
 
     #[test]
-    fn queued_links_need_userspace() {
+    fn uplinks_and_rate_limit_queues_need_userspace_backend() {
         let queued = Impairment {
             rate: Some("1mbit".parse().unwrap()),
             queue: Some(crate::Queue::DEFAULT),
@@ -597,7 +598,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_impairment_names_path() {
+    fn error_for_invalid_impairment_names_the_path() {
         let mut jittered = Impairment::default();
         jittered.jitter.span = Span::from_millis(1);
         let error = refusal(&[jittered], &Abilities::all()).unwrap();
@@ -608,7 +609,7 @@ mod tests {
     }
 
     #[test]
-    fn stream_ids_separate_equal_impairments() {
+    fn equal_impairments_with_different_stream_ids_stay_separate() {
         let limited = Impairment {
             rate: Some("10mbit".parse().unwrap()),
             ..plain()

@@ -69,8 +69,8 @@ pub fn diff(current: &State, wanted: &State) -> Vec<Operation> {
     operations
 }
 
-/// Returns `true` if the device must change its kind: both kinds have the same name, so they cannot
-/// coexist.
+/// Returns `true` if longhaul's network device must be replaced by one of another type. Both have
+/// the same name, so they cannot coexist.
 fn replaces_device(current: &State, wanted: &State) -> bool {
     match (current.device_kind(), wanted.device_kind()) {
         (Some(old), Some(new)) => old != new,

@@ -10,9 +10,10 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::own_table::{OwnTable, entry};
 
-/// Table value that corresponds to a deviation of one jitter: netem's `NETEM_DIST_SCALE`.
+/// The table value that represents a deviation equal to the configured jitter: netem's
+/// `NETEM_DIST_SCALE`.
 pub const TABLE_SCALE: i16 = 8192;
-/// Number of entries in a named table. netem accepts up to 16,384.
+/// Number of entries in the table of a built-in distribution. netem accepts up to 16,384.
 const TABLE_SIZE: usize = 4096;
 /// Shape parameter of the Pareto distribution. With shape 3 the variance is finite, but the tail
 /// exceeds the range of a table.
@@ -20,9 +21,11 @@ const PARETO_SHAPE: f64 = 3.0;
 /// Scale of the Pareto distribution in multiples of the jitter, as in iproute2. Unit variance would
 /// need 1.15.
 const PARETO_UNIT: f64 = 4.0 / 3.0;
-/// Steps per unit for integrating the normal density; also the grid of iproute2's normal quantiles.
+/// Steps per standard deviation for integrating the normal density; also the resolution of
+/// iproute2's normal quantiles.
 const STEPS: f64 = 20_000.0;
-/// Total number of integration steps, covering five units. The outermost quantile is at 4.01.
+/// Total number of integration steps, covering five standard deviations. The outermost quantile is
+/// at 4.01.
 const SLICES: u32 = 100_000;
 
 /// Distribution of packet delays around the mean, in units of the jitter.
@@ -40,14 +43,14 @@ pub enum Distribution {
     /// The Pareto distribution of shape 3, shifted to mean 0. Its standard deviation in the table
     /// is 0.82 times the jitter.
     Pareto,
-    /// One quarter of the normal deviate plus three quarters of the Pareto deviate of the same
-    /// rank. Its standard deviation is 0.83 times the jitter.
+    /// One quarter of the normal quantile plus three quarters of the Pareto quantile at the same
+    /// probability. Its standard deviation is 0.83 times the jitter.
     ParetoNormal,
     /// A custom table, in units of the jitter.
     Own(OwnTable),
 }
 
-/// Prefix of the reference to a custom table.
+/// Prefix that marks a serialized distribution name as a reference to a custom table.
 const OWN: &str = "own:";
 
 impl Distribution {
@@ -89,8 +92,8 @@ fn uniform() -> Vec<i16> {
         .collect()
 }
 
-/// Builds the table of Pareto deviates with minimum 1, shifted to mean 0. Each entry is the lower
-/// end of its rank.
+/// Builds the quantile table of the Pareto distribution with minimum 1, shifted to mean 0. Entry
+/// `i` is the quantile at `i / TABLE_SIZE`.
 fn pareto() -> Vec<i16> {
     let mean = PARETO_SHAPE / (PARETO_SHAPE - 1.0);
     (0..TABLE_SIZE)
@@ -109,8 +112,9 @@ fn pareto_normal() -> Vec<i16> {
         .collect()
 }
 
-/// Builds the table of unclipped normal deviates. Each entry is the last grid point within the
-/// first eighth of its rank.
+/// Builds the unclipped quantile table of the normal distribution. Each entry is the last
+/// integration grid point within the first eighth of the probability interval that the entry
+/// represents.
 #[allow(clippy::cast_possible_truncation)] // deviates end at five jitters
 fn normal() -> Vec<i32> {
     // The probability between the mean and each point of the grid.

@@ -12,33 +12,34 @@ use super::chain::{Draws, MarkovChain, inflation};
 use super::{Impairment, Loss, Share, TABLE_SCALE};
 use longhaul_core::units::{Delay, Probability, Span};
 
-/// Expected statistics for packets of one length: delay spread of first arrivals, loss, duplication
-/// and reordering.
+/// Expected statistics for packets of one length: delay variation, loss, duplication and
+/// reordering. Of duplicated packets, only the first copy counts for the delay.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Expected {
-    /// Standard deviation of the delay, excluding packets that skip it.
+    /// Standard deviation of the delay, excluding reordered packets, which are not delayed.
     pub deviation: Span,
     /// Kurtosis of the delay (3 for a normal distribution), which determines the error of a
     /// measured deviation.
     pub kurtosis: f64,
-    /// Expected share of packets that do not arrive.
+    /// Expected fraction of packets that do not arrive.
     pub lost: SeenShare,
     pub doubled: SeenShare,
-    /// Expected share of packets that arrive in less than `held_from`, because of reordering or
+    /// Expected fraction of packets that arrive in less than `held_from`, because of reordering or
     /// jitter.
     pub ahead: SeenShare,
     /// Minimum delay at which a packet counts as delayed rather than reordered.
     pub held_from: Delay,
 }
 
-/// Expected range of a measured share of packets.
+/// The expected range of a measured fraction of packets, such as the loss rate.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
 pub struct SeenShare {
     pub least: f64,
-    /// Upper bound. It can exceed `least`, since a corrupted packet may or may not count as lost.
+    /// Upper bound of the fraction. It can exceed `least`, since a corrupted packet may or may not
+    /// count as lost.
     pub most: f64,
-    /// Variance of correlated draws relative to independent ones. Bursts reduce the effective
-    /// sample size.
+    /// Factor by which correlation inflates the fraction's variance compared with independent
+    /// packets. Bursts reduce the effective sample size.
     pub inflation: f64,
 }
 
@@ -72,7 +73,8 @@ impl Impairment {
         }
     }
 
-    /// Returns the delay distribution of first arrivals for packets of `length` bytes.
+    /// Returns the delay distribution for packets of `length` bytes, counting only the first copy
+    /// of a duplicated packet.
     pub fn expected_delays(&self, length: usize) -> Delays {
         let rates = [self.rate, self.uplink.map(|link| link.rate)];
         let transmission: f64 = rates
@@ -100,8 +102,8 @@ impl Impairment {
         Delays::from_packets(packets.into_iter(), self.expected_shares().1.most)
     }
 
-    /// Returns the share of packets that arrive too early to have been delayed; zero without
-    /// reordering.
+    /// Returns the fraction of packets that arrive so early that they count as reordered; zero
+    /// without reordering.
     pub fn expected_ahead(&self, delays: &Delays) -> SeenShare {
         let Some(reorder) = self.overtaking() else {
             return SeenShare::default();
@@ -123,7 +125,7 @@ impl Impairment {
         self.loss.statistics().0
     }
 
-    /// Returns the share of packets that are lost or corrupted.
+    /// Returns the fraction of packets that are lost or corrupted.
     pub fn expected_lost(&self) -> SeenShare {
         self.expected_shares().0
     }
@@ -144,7 +146,7 @@ impl Impairment {
         )
     }
 
-    /// Returns the share of packets that skip the delay.
+    /// Returns the fraction of packets that are reordered by being sent without delay.
     fn ahead(&self) -> f64 {
         let Some(reorder) = self.overtaking() else {
             return 0.0;
@@ -159,7 +161,7 @@ impl Impairment {
 }
 
 impl Loss {
-    /// Returns the long-run loss rate and its variance inflation factor.
+    /// Returns the long-run loss rate, and the factor by which bursts inflate its variance.
     fn statistics(self) -> (f64, f64) {
         match self {
             Self::None => (0.0, 1.0),
@@ -187,14 +189,14 @@ impl Loss {
     }
 }
 
-/// Relative change of a share, caused by correlation, above which the user gets a note.
+/// The user gets a note if correlation changes a configured probability by more than this fraction.
 const NOTE_THRESHOLD: f64 = 0.1;
-/// Precision of an effective share, in billionths (0.1 %).
+/// Rounding step for a reported effective probability, in billionths (0.1 %).
 const PRECISION: f64 = 1e6;
 
 impl Share {
-    /// Returns the long-run share of selected packets if it is far from the configured one.
-    /// Correlated draws cluster around 0.5, which distorts the share.
+    /// Returns the long-run fraction of affected packets if it is far from the configured
+    /// probability. Correlated random numbers cluster around 0.5, which causes the difference.
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // between 0 and a whole
     pub fn effective(self) -> Option<Probability> {
         let configured = self.probability.as_f64();
@@ -208,7 +210,7 @@ impl Share {
     }
 
     /// Returns `true` if both probability and correlation are strictly between 0 and 1. Otherwise
-    /// the share is taken as configured.
+    /// the affected fraction of packets is taken to equal the probability.
     fn is_correlated(self) -> bool {
         [self.probability, self.correlation]
             .iter()
@@ -225,7 +227,8 @@ impl Share {
         }
     }
 
-    /// Returns the long-run share of selected packets and its variance inflation factor.
+    /// Returns the long-run fraction of affected packets, and the factor by which correlation
+    /// inflates its variance.
     fn statistics(self) -> (f64, f64) {
         let probability = self.probability.as_f64();
         let correlation = self.correlation.as_f64();

@@ -22,10 +22,10 @@ pub const MAX_IN_BUCKET: usize = 16;
 /// Maximum number of subtables; there are kernel handles for 1,280.
 const MAX_SUBTABLES: usize = 1_200;
 
-/// Precedence of a rule within its bucket: ranks are tried in order.
+/// The priority class of a rule within its hash bucket. Classes are tried in order.
 ///
-/// At most one rule of a rank matches a packet. Source and destination ports have separate ranks,
-/// since a packet can match one of each.
+/// At most one rule of a class matches a packet. Source and destination ports have separate
+/// classes, since a packet can match a rule for each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rank {
     Destination,
@@ -63,8 +63,8 @@ impl Rank {
         Self::from_portion(portion)
     }
 
-    /// Returns the first and last u32 node ID for rules of this rank, within the kernel's 1 to
-    /// 4,095.
+    /// Returns the first and last u32 node ID for rules of this priority class, within the kernel's
+    /// range of 1 to 4,095.
     pub const fn places(self) -> (u16, u16) {
         match self {
             Self::Destination => (0x001, 0x2ff),
@@ -76,8 +76,8 @@ impl Rank {
         }
     }
 
-    /// Returns the maximum number of rules of this rank in a bucket: half of its IDs, because an
-    /// update adds before it deletes.
+    /// Returns the maximum number of rules of this priority class in a bucket. This is half of its
+    /// node IDs, because an update adds new rules before it deletes old ones.
     pub const fn most(self) -> usize {
         let (first, last) = self.places();
         (last - first) as usize / 2
@@ -87,7 +87,7 @@ impl Rank {
 /// The target of each pattern, or `None` for excluded packets.
 pub(super) type Rules = BTreeMap<Pattern, Option<Target>>;
 
-/// Returns the objects of a filter list that implements `rules`.
+/// Returns the kernel objects of a u32 filter list that implements `rules`.
 pub(super) fn list(rules: &Rules) -> Result<Vec<(FilterKey, Setting)>, ShapingError> {
     let mut prefixes: BTreeMap<Table, Vec<Prefix<'_>>> = BTreeMap::new();
     for (pattern, target) in rules {
@@ -120,7 +120,8 @@ pub(super) fn list(rules: &Rules) -> Result<Vec<(FilterKey, Setting)>, ShapingEr
     }
 }
 
-/// Returns the interface's capture list: [`list`] plus exemptions for Neighbour Discovery.
+/// Returns the filter list that captures an interface's packets: [`list`] plus exemptions for IPv6
+/// Neighbour Discovery.
 pub(super) fn capture_list(rules: &Rules) -> Result<Vec<(FilterKey, Setting)>, ShapingError> {
     let mut objects = list(rules)?;
     if rules
@@ -132,7 +133,7 @@ pub(super) fn capture_list(rules: &Rules) -> Result<Vec<(FilterKey, Setting)>, S
     Ok(objects)
 }
 
-/// The rules of one prefix. They share a bucket, so the kernel tries them in rank order.
+/// The rules of one prefix. They share a hash bucket, so the kernel tries them in priority order.
 struct Prefix<'a> {
     prefix: IpNet,
     rules: Vec<(&'a Pattern, Option<Target>)>,
@@ -199,9 +200,9 @@ impl Layout {
     }
 }
 
-/// Chooses the subtable for a bucket: it hashes the last byte that leaves no bucket overfull, or
-/// else the byte that minimises the fullest bucket. Returns `None` if no byte distinguishes the
-/// prefixes.
+/// Chooses the subtable that splits a bucket. It hashes on the last address byte that leaves no
+/// bucket overfull, or else on the byte that minimises the fullest bucket. Returns `None` if no
+/// byte distinguishes the prefixes.
 fn subtable(table: Table, bucket: u8, members: &[&Prefix<'_>], in_bucket: usize) -> Option<Table> {
     let candidates = (0..table.bits().div_ceil(8))
         .rev()
@@ -291,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn specific_rule_comes_first() {
+    fn more_specific_rule_is_tried_first() {
         let [site, ssh]: [Pattern; 2] = ["10.0.0.0/24", "10.0.0.0/24 tcp"]
             .map(|text| *rules([text]).first_key_value().unwrap().0);
         let rules = Rules::from([(site, Some(Target::Detour(None))), (ssh, None)]);
@@ -358,7 +359,7 @@ mod tests {
     }
 
     #[test]
-    fn rank_ranges_are_contiguous() {
+    fn node_id_ranges_of_priority_classes_are_contiguous() {
         let places = Rank::ALL.map(Rank::places);
         assert!(places.windows(2).all(|pair| pair[0].1 + 1 == pair[1].0));
         assert!(places[0].0 == 1 && places[5].1 < 0xff0);

@@ -33,33 +33,35 @@ pub struct Impairment {
     pub jitter: Jitter,
     #[serde(default, skip_serializing_if = "is_default")]
     pub loss: Loss,
-    /// Share of packets that are duplicated. Each copy is lost, corrupted and delayed
+    /// Fraction of packets that are duplicated. Each copy is lost, corrupted and delayed
     /// independently.
     #[serde(default, skip_serializing_if = "is_default")]
     pub duplicate: Share,
-    /// Share of packets in which one bit is flipped.
+    /// Fraction of packets in which one bit is flipped.
     #[serde(default, skip_serializing_if = "is_default")]
     pub corrupt: Share,
-    /// Packets that skip the delay and thus overtake others. Read it with
-    /// [`overtaking`](Self::overtaking).
+    /// Reordering: some packets skip the delay and thus overtake others. This field also encodes
+    /// another option, so read it with [`overtaking`](Self::overtaking).
     #[serde(default, skip_serializing_if = "is_default")]
     pub reorder: Option<Reorder>,
-    /// Rate limit: each packet leaves its transmission time after the previous one.
+    /// Rate limit: consecutive packets are spaced by their transmission time at this rate.
     #[serde(default, skip_serializing_if = "is_default")]
     pub rate: Option<Rate>,
     /// Queue of the rate limit. Without one, packets wait as in netem, up to the
-    /// [`limit`](Self::limit). Read it with [`sized_queue`](Self::sized_queue).
+    /// [`limit`](Self::limit). This field also encodes another option, so read it with
+    /// [`sized_queue`](Self::sized_queue).
     #[serde(default, skip_serializing_if = "is_default")]
     pub queue: Option<Queue>,
-    /// The link that all paths of the sender share; packets pass it first.
+    /// The sender's uplink, which all its paths share. Packets pass it before the path's other
+    /// impairments.
     #[serde(default, skip_serializing_if = "is_default")]
     pub uplink: Option<Link>,
     /// Seed for reproducible random decisions, or `None` for a random seed. netem honours it only
     /// partly; see [`escapes_seed_in_netem`](Self::escapes_seed_in_netem).
     #[serde(default, skip_serializing_if = "is_default")]
     pub seed: Option<u64>,
-    /// Stream ID. Paths with equal impairments, including this ID, share one random stream and one
-    /// bottleneck.
+    /// ID that keeps otherwise equal impairments apart. Paths with equal impairments, including
+    /// this ID, share one random number stream and one rate limiter.
     #[serde(default, skip_serializing_if = "is_default")]
     pub stream: u16,
 }
@@ -72,8 +74,9 @@ pub struct Jitter {
     pub span: Span,
     #[serde(default)]
     pub distribution: Distribution,
-    /// Correlation with the previous draw. netem takes a remainder of the correlated draw, which
-    /// leaves little correlation unless the jitter is near its maximum; so does the delay line.
+    /// Correlation with the previous packet's random number. netem reduces that number modulo the
+    /// jitter range, which leaves little correlation unless the jitter is near its maximum. The
+    /// delay line does the same.
     #[serde(default)]
     pub correlation: Probability,
 }
@@ -83,8 +86,8 @@ pub struct Jitter {
 )]
 pub struct Share {
     pub probability: Probability,
-    /// Correlation with the previous draw. Correlated draws cluster around 0.5, so small shares
-    /// shrink.
+    /// Correlation with the previous packet's random number. Correlated numbers cluster around 0.5,
+    /// so a small probability affects fewer packets than configured.
     #[serde(default)]
     pub correlation: Probability,
 }
@@ -96,7 +99,7 @@ pub struct Reorder {
     pub gap: u32,
 }
 
-/// A part of an impairment, used to locate errors.
+/// A parameter group of an impairment, used to tell which setting an error refers to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Aspect {
     Delay,
@@ -163,8 +166,8 @@ impl Impairment {
             }
     }
 
-    /// Returns `true` if the treatment of a packet depends on random draws or on earlier packets.
-    /// Such a path needs a dedicated random stream and bottleneck.
+    /// Returns `true` if the treatment of a packet depends on random numbers or on earlier packets.
+    /// Such a path needs its own random number stream and rate limiter.
     pub fn has_memory(&self) -> bool {
         *self
             != Self {
@@ -176,7 +179,7 @@ impl Impairment {
     }
 
     /// Returns `true` if a seed is set but netem is still not reproducible: it starts correlated
-    /// draws from an unseeded number, and picks corrupted bits without the seed.
+    /// random sequences from an unseeded value, and picks corrupted bits without the seed.
     pub fn escapes_seed_in_netem(&self) -> bool {
         let shares = self.shares().map(|(_, share)| share.correlation);
         let is_correlated =
@@ -427,7 +430,7 @@ mod tests {
     }
 
     #[test]
-    fn plain_delay_serializes_minimally() {
+    fn delay_only_impairment_serializes_without_other_fields() {
         let text = r#"{"delay":10000000}"#;
         assert_eq!(serde_json::to_string(&ten()).unwrap(), text);
         assert_eq!(serde_json::from_str::<Impairment>(text).unwrap(), ten());
@@ -497,7 +500,7 @@ mod tests {
     }
 
     #[test]
-    fn limit_covers_bandwidth_delay_product() {
+    fn queue_limit_covers_bandwidth_delay_product() {
         assert_eq!(with_rate("10mbit").limit(), 1_000);
         assert_eq!(with_rate("10gbit").limit(), 10_417);
         assert_eq!(ten().limit(), 100_000);

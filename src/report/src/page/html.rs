@@ -22,7 +22,7 @@ pub fn html(page: &Page) -> String {
 
 struct Writer {
     text: String,
-    /// Number of figures so far, which also makes the identifiers inside them unique.
+    /// Number of figures rendered so far, used to give each figure's SVG elements unique IDs.
     figures: usize,
     /// Number of figures outside collapsed sections. Only these are numbered, so that the visible
     /// numbers have no gaps.
@@ -194,8 +194,8 @@ fn class(tone: Tone) -> &'static str {
     }
 }
 
-/// Prefixes the ids of an SVG's gradients and patterns, so that they are unique within a page.
-/// Quotes in text are escaped, so only attributes match.
+/// Prefixes the IDs of an SVG's gradients and patterns, so that they are unique within a page. Text
+/// content is unaffected, because its quotes are escaped.
 fn prefix_ids(svg: &str, prefix: &str) -> String {
     svg.replace(" id=\"", &format!(" id=\"{prefix}"))
         .replace("url(#", &format!("url(#{prefix}"))
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn untrusted_text_stays_well_formed() {
+    fn page_is_well_formed_with_untrusted_text() {
         let text = html(&page());
         let options = ParsingOptions {
             allow_dtd: true,
@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn table_headers_have_scope() {
+    fn table_headers_have_scope_attribute() {
         let text = html(&page());
         assert!(!text.contains("<th>"));
         assert!(text.contains("<th scope=\"col\" class=\"number\">number</th>"));

@@ -10,7 +10,7 @@ pub use html::html;
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Page {
     pub title: String,
-    /// Lines below the title.
+    /// Introductory lines shown below the title.
     pub lead: Vec<String>,
     /// The sections, which the table of contents lists.
     pub sections: Vec<Section>,

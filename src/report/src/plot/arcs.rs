@@ -27,9 +27,9 @@ pub struct ArcRow {
 pub struct Arc {
     pub from: usize,
     pub to: usize,
-    /// The amount of traffic, which sets the width.
+    /// The amount of traffic, which determines the arc's line width.
     pub weight: f64,
-    /// The round trip, which sets the colour.
+    /// The round-trip time, which determines the arc's colour.
     pub milliseconds: Option<f64>,
     pub label: String,
 }
@@ -40,7 +40,7 @@ const MARGIN: f64 = 20.0;
 const GROUP_WIDTH: f64 = 105.0;
 const NAME_WIDTH: f64 = 160.0;
 const MAX_STROKE: f64 = 8.0;
-/// The number of arcs that get a label, heaviest first.
+/// The number of arcs that get a label, starting with those that carry the most traffic.
 const LABELS: usize = 12;
 const SMALL: Style = Style::new(10.0, INK);
 

@@ -37,8 +37,8 @@ impl Axis {
         }
     }
 
-    /// Creates an axis from 0 to slightly above the maximum of `values`. A `percent` axis ends at
-    /// 100 % unless a value exceeds it.
+    /// Creates an axis from 0 to slightly above the maximum of `values`. If `percent` is set, the
+    /// axis ends at 100 % unless a value exceeds that.
     pub fn from_zero(title: &str, values: impl IntoIterator<Item = f64>, percent: bool) -> Self {
         let max = values
             .into_iter()
@@ -79,7 +79,7 @@ impl Axis {
         }
     }
 
-    /// Creates a categorical axis with one step per name.
+    /// Creates a categorical axis with one position per name.
     pub fn steps(title: &str, names: Vec<String>) -> Self {
         let last = names.len().saturating_sub(1) as f64;
         Self {
@@ -149,7 +149,7 @@ fn value_range(values: impl Iterator<Item = f64>) -> (f64, f64) {
 /// Target number of ticks on the x axis.
 const X_TICKS: usize = 8;
 
-/// Minimum number of ticks needed to read values between them.
+/// Minimum number of ticks that a reader needs to interpolate values on an axis.
 const MIN_TICKS: usize = 3;
 
 fn even_marks(low: f64, high: f64, wanted: usize) -> Vec<(f64, String)> {
@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn log_axis_spaces_factors_evenly() {
+    fn log_axis_maps_equal_ratios_to_equal_distances() {
         let axis = Axis {
             title: String::new(),
             ends: (1.0, 100.0),

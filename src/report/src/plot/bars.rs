@@ -11,13 +11,13 @@ use crate::palette::category;
 
 const PLOT_HEIGHT: f64 = 280.0;
 const MAX_BAR: f64 = 64.0;
-/// Distance between a bar's label and its highest mark.
+/// Distance between a bar's label and the highest point drawn for that bar.
 const LABEL_GAP: f64 = 7.0;
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Bars {
     pub title: String,
-    /// Description, sample size and meaning of the intervals.
+    /// Subtitle parts: the description, the sample size and what the error bars mean.
     pub subtitle: Vec<String>,
     /// The y axis.
     pub y: Axis,
@@ -46,7 +46,7 @@ pub struct Bar {
     /// The bounds of the confidence interval.
     pub interval: Option<(f64, f64)>,
     pub dots: Vec<f64>,
-    /// The label of the bar. It is omitted if the bar is narrower than a line of text is high.
+    /// The bar's label. It is omitted if the bar is narrower than the text height.
     pub text: String,
 }
 

@@ -20,7 +20,7 @@ const MIN_BOX_VALUES: usize = 5;
 #[derive(Debug, Clone, PartialEq)]
 pub struct Boxes {
     pub title: String,
-    /// Description and sample size.
+    /// Subtitle parts: the description and the sample size.
     pub subtitle: Vec<String>,
     /// The y axis.
     pub y: Axis,
@@ -76,8 +76,8 @@ impl Boxes {
     }
 }
 
-/// Draws a beeswarm: dots of similar height are spread around `middle`, closer together if space is
-/// short.
+/// Draws the values as a beeswarm plot: dots at similar heights are spread horizontally around
+/// `middle`, closer together if space is short.
 fn draw_dots(svg: &mut Svg, frame: &Frame, spread: &Spread, (middle, reach): (f64, f64)) {
     let values = spread.values.iter().filter(|value| value.is_finite());
     let mut heights: Vec<f64> = values.map(|value| frame.y(*value)).collect();

@@ -7,7 +7,7 @@ use super::heading::MARGIN;
 use super::svg::{AXIS, AXIS_SIZE, GREY, INK, Style, Svg, TICK, TICK_SIZE};
 use super::text::{cut, width, words_fit, wrap};
 
-/// Maximum length of a rotated line.
+/// Maximum length of a line of text in a rotated label.
 const MAX_ROTATED_WIDTH: f64 = 150.0;
 /// Maximum number of lines in a horizontal label.
 const MAX_LINES: usize = 3;
@@ -25,15 +25,15 @@ pub(super) struct Names {
     height: f64,
 }
 
-/// A wrapped name and note. A rotated label keeps its note in `name`.
+/// A category's name and note, wrapped into lines. In a rotated label, the note is part of `name`.
 struct Label {
     name: Vec<String>,
     note: Vec<String>,
 }
 
 impl Label {
-    /// Lays out a rotated label in as many lines as fit in its slot. On a single line, the name is
-    /// truncated before the note.
+    /// Lays out a rotated label in as many lines as fit in the width `slot`. If only one line fits,
+    /// the name is truncated rather than the note.
     fn rotated(name: &str, note: &str, slot: f64) -> Self {
         let mut lines = wrap(name, TICK_SIZE, MAX_ROTATED_WIDTH);
         lines.extend((!note.is_empty()).then(|| cut(note, TICK_SIZE, MAX_ROTATED_WIDTH)));
@@ -64,7 +64,7 @@ impl Label {
 }
 
 impl Names {
-    /// Lays out names and notes in equal slots between the plot's edges.
+    /// Lays out the category names and notes in slots of equal width between the plot's edges.
     pub(super) fn new<'a>(
         names: impl Iterator<Item = (&'a str, &'a str)>,
         ends: (f64, f64),
@@ -99,7 +99,7 @@ impl Names {
         }
     }
 
-    /// Returns the x coordinate of the centre of slot `index`.
+    /// Returns the x coordinate of the centre of category `index`.
     pub(super) fn middle(&self, index: usize) -> f64 {
         self.ends.0 + self.slot * (index as f64 + 0.5)
     }

@@ -10,10 +10,11 @@ use longhaul_core::statistics::nearest_rank_of_share;
 use longhaul_core::units::Deviation;
 use longhaul_measure::{Basis, Comparison, Sample};
 
-/// Number of distinguishable steps on the x axis. More would bloat the SVG for a million probes.
+/// Horizontal resolution of the plotted CDF, in steps. More would bloat the SVG for a million
+/// probes.
 const STEPS: f64 = 2_500.0;
 
-/// The errors of a run, ready to be drawn.
+/// The delay errors (measured minus intended) of a run, prepared for plotting as a CDF.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ErrorCdf {
     title: String,
@@ -71,10 +72,10 @@ fn dkw(n: usize) -> f64 {
     ((2.0f64 / 0.05).ln() / (2.0 * n as f64)).sqrt()
 }
 
-/// Draws the share of probes whose error (measured minus intended, in microseconds) is at most x.
+/// Plots the CDF of the probes' delay errors (measured minus intended, in microseconds).
 ///
-/// The axis spans the 0.1 % to 99.9 % quantiles, or less if outliers would compress the rest; the
-/// subtitle counts the probes beyond it. A second line shows the per-path medians.
+/// The x axis spans the 0.1 % to 99.9 % quantiles, or less if outliers would compress the rest; the
+/// subtitle gives the number of probes outside it. A second line shows the per-path medians.
 pub fn error_cdf(cdf: &ErrorCdf) -> String {
     let ends = ends(&cdf.probes);
     let title = match cdf.basis {
@@ -110,7 +111,8 @@ pub fn error_cdf(cdf: &ErrorCdf) -> String {
     })
 }
 
-/// Returns the x axis range: the outer quantiles and zero, with some padding.
+/// Returns the x axis range, which covers zero and all but the most extreme errors, with some
+/// padding.
 fn ends(probes: &[f64]) -> (f64, f64) {
     if probes.is_empty() {
         return (-1.0, 1.0);
@@ -124,7 +126,8 @@ fn ends(probes: &[f64]) -> (f64, f64) {
     (low - padding, high + padding)
 }
 
-/// Returns the subtitle: description, sample size, meaning of the band and values beyond the axis.
+/// Returns the subtitle parts: the description, the sample size, the meaning of the confidence band
+/// and the number of values outside the axis range.
 fn subtitle(cdf: &ErrorCdf, (low, high): (f64, f64)) -> Vec<String> {
     let probes = counted(cdf.probes.len(), "probe");
     let paths = counted(cdf.medians.len(), "path");
@@ -198,14 +201,14 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn band_matches_closed_form() {
+    fn confidence_band_matches_dkw_formula() {
         // n = 185: sqrt(ln 40 / 370) = 0.0998…
         assert!((dkw(185) - 0.099_85).abs() < 1e-4, "{}", dkw(185));
     }
 
     proptest! {
         #[test]
-        fn cdf_ends_at_share_of_visible_values(mut values in prop::collection::vec(-1e4f64..1e4, 1..400)) {
+        fn cdf_ends_at_fraction_of_values_up_to_axis_maximum(mut values in prop::collection::vec(-1e4f64..1e4, 1..400)) {
             values.sort_by(f64::total_cmp);
             let ends = ends(&values);
             let points = steps(&values, ends, 0.0);

@@ -12,7 +12,7 @@ pub(super) struct Chart<'a> {
     pub(super) subtitle: &'a [String],
     pub(super) x: &'a Axis,
     pub(super) y: &'a Axis,
-    /// Legend entries in addition to those of the bounds.
+    /// Legend entries other than those of the threshold lines.
     pub(super) keys: Vec<(Key, String)>,
     pub(super) bounds: &'a [Bound],
     /// The space between the legend and the plot.

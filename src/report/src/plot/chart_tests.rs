@@ -252,7 +252,7 @@ fn axis_does_not_magnify_rounding_errors() {
 }
 
 #[test]
-fn gap_splits_line_and_band() {
+fn missing_value_splits_line_and_confidence_band() {
     let svg = lines(&Lines {
         lines: some_lines().lines[..1].to_vec(),
         ..some_lines()

@@ -11,7 +11,8 @@ use crate::Rgb;
 /// The height of a panel.
 const PANEL: f64 = 150.0;
 const NAME_HEIGHT: f64 = 26.0;
-/// Colours that also differ in lightness, so that they work in greyscale.
+/// The colour of measured delays. The plot's colours differ in lightness, so that they work in
+/// greyscale.
 const MEASURED: Rgb = Rgb(0, 90, 160);
 const INTENDED: Rgb = Rgb(214, 96, 0);
 const MARKED: Rgb = Rgb(150, 150, 150);
@@ -48,8 +49,8 @@ pub struct Course {
     pub end: f64,
 }
 
-/// Renders intended delays as lines and probes as dots. Probes that straddle a change are pale, and
-/// lost ones are crosses.
+/// Renders intended delays as lines and probes as dots. Probes that were in flight during a delay
+/// change are pale, and lost ones are crosses.
 pub fn course(course: &Course) -> String {
     let firsts = course.paths.iter().filter_map(|path| path.points.first());
     let start = firsts.map(|point| point.at).fold(0.0, f64::min);
@@ -98,7 +99,8 @@ pub fn course(course: &Course) -> String {
     svg.finish(&course.title)
 }
 
-/// Returns a panel's y axis, which ends slightly above the intended delays and the 99th percentile.
+/// Returns a panel's y axis, which ends slightly above both the intended delays and the 99th
+/// percentile of the measured ones.
 fn y_axis(path: &CoursePath) -> Axis {
     let intended = path.intended.iter().map(|(_, delay)| *delay);
     let mut seen: Vec<f64> = path.points.iter().filter_map(|point| point.delay).collect();
@@ -134,7 +136,7 @@ fn round_to_half(value: f64) -> Num {
     Num((value * 2.0).round() / 2.0)
 }
 
-/// Draws each class of dots as one path with round caps, which keeps the SVG small for many probes.
+/// Draws the probes, with one SVG path per dot style, which keeps the file small for many probes.
 fn draw_points(svg: &mut Svg, frame: &Frame, path: &CoursePath) {
     for (class, colour, marked) in [("straddling", MARKED, true), ("measured", MEASURED, false)] {
         let points = path.points.iter().filter(|point| point.straddles == marked);

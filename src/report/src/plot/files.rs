@@ -10,8 +10,8 @@ use png::{BitDepth, ColorType, Encoder, EncodingError};
 use resvg::tiny_skia::{Pixmap, Transform};
 use resvg::usvg::{Options, Tree, fontdb};
 
-/// The font's name: every generic family is mapped to it, because text in an unknown family
-/// vanishes silently.
+/// The embedded font's family name. Every generic family is mapped to it, because text in an
+/// unknown family is silently not rendered.
 const FAMILY: &str = "DejaVu Sans";
 
 pub(super) static FONTS: LazyLock<Arc<fontdb::Database>> = LazyLock::new(|| {
@@ -53,8 +53,8 @@ pub(super) fn tree(svg: &str) -> Result<Tree, PlotError> {
 /// File extensions of the supported picture formats.
 pub const ENDINGS: [&str; 3] = ["svg", "png", "pdf"];
 
-/// Converts `svg` to the format for `extension`. A PNG has `scale` pixels per SVG unit, reduced if
-/// a side would exceed the limit.
+/// Converts `svg` to the format for `extension`. A PNG has `scale` pixels per SVG unit, or fewer if
+/// a side would exceed 16,384 pixels.
 pub fn converted(svg: &str, extension: &str, scale: f32) -> Result<Vec<u8>, PlotError> {
     match extension {
         "png" => {
@@ -89,7 +89,8 @@ pub fn png(svg: &str, scale: f32) -> Result<Vec<u8>, PlotError> {
     Ok(encode(canvas)?)
 }
 
-/// Like `Pixmap::encode_png`, but adds a `Software` chunk so that later runs recognize the file.
+/// Like `Pixmap::encode_png`, but adds a `Software` text chunk so that longhaul can later recognize
+/// the file as its own.
 fn encode(canvas: Pixmap) -> Result<Vec<u8>, EncodingError> {
     let mut bytes = Vec::new();
     let mut encoder = Encoder::new(&mut bytes, canvas.width(), canvas.height());

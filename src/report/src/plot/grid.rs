@@ -24,11 +24,11 @@ const EMPTY: Rgb = Rgb(242, 242, 242);
 #[derive(Debug, Clone, PartialEq)]
 pub struct Grid {
     pub title: String,
-    /// Description and sample size.
+    /// Subtitle parts: the description and the sample size.
     pub subtitle: Vec<String>,
-    /// Horizontal axis: name and steps.
+    /// The horizontal axis: its title and the label of each column.
     pub x: (String, Vec<String>),
-    /// Vertical axis: name and steps, the first at the bottom.
+    /// The vertical axis: its title and the label of each row, from the bottom up.
     pub y: (String, Vec<String>),
     /// The colour scale, titled with the metric and its unit.
     pub scale: Axis,
@@ -47,7 +47,8 @@ pub enum GridCell {
     /// The best category. The cell is hatched if the result is uncertain.
     Best {
         category: usize,
-        /// True if the confidence interval of the difference to the runner-up excludes zero.
+        /// True if the lead over the second-best category is significant: its confidence interval
+        /// excludes zero.
         sure: bool,
     },
 }
@@ -63,7 +64,8 @@ struct GridLayout {
 }
 
 impl GridLayout {
-    /// Returns the room for a panel's title: up to the next panel's title, or to the page's edge.
+    /// Returns the width available for a panel's title: up to the next panel's title, or to the
+    /// page's edge.
     fn title_width(&self, panel: usize) -> f64 {
         let column = panel % self.columns;
         let left = MARGIN + column as f64 * (self.panel.0 + PANEL_GAP) + self.names;

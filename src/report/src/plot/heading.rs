@@ -6,7 +6,7 @@ use super::text::wrap;
 
 /// The margin of every page.
 pub(super) const MARGIN: f64 = 16.0;
-/// Font size and line height.
+/// Font size and line height of the title.
 const TITLE: (f64, f64) = (17.0, 21.25);
 const SUBTITLE: (f64, f64) = (11.5, 15.5);
 
@@ -31,7 +31,7 @@ impl Heading {
         }
     }
 
-    /// Creates the heading for `paper`, which is empty if the paper has no headings.
+    /// Creates the heading for `paper`. It is empty if `paper` has headings turned off.
     pub(super) fn on(paper: Paper, title: &str, parts: &[String]) -> Self {
         if paper.has_heading {
             return Self::new(title, parts, paper.width);

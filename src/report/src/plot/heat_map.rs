@@ -17,10 +17,10 @@ const MAX_ELEMENTS: usize = 64;
 /// Maximum number of nodes for which values are printed in the cells.
 const MAX_PRINTED: usize = 16;
 
-/// Draws the heat map: senders down, receivers across, first row on top.
+/// Draws the heat map with senders as rows, from the top, and receivers as columns.
 ///
-/// Values are printed for up to 16 nodes, names are thinned above 60, and blocks are averaged above
-/// 256. The subtitle notes the last two.
+/// Values are printed for up to 16 nodes. Above 60 nodes only some names are printed, and above 256
+/// each cell averages a block of paths. The subtitle mentions both reductions.
 pub fn heat_map(map: &HeatMap) -> String {
     draw(map, Paper::default())
 }
@@ -145,7 +145,7 @@ fn draw_values(svg: &mut Svg, layout: &Layout, map: &HeatMap, scale: Scale) {
     svg.raw("</g>");
 }
 
-/// Draws one path per colour, merging adjacent cells in a row, which keeps the SVG small for
+/// Draws one SVG path per colour, merging adjacent cells in a row, which keeps the file small for
 /// thousands of nodes.
 fn draw_merged_cells(svg: &mut Svg, layout: &Layout, map: &HeatMap, scale: Scale) {
     let mut paths: BTreeMap<String, String> = BTreeMap::new();

@@ -9,16 +9,17 @@ use crate::heat::{HeatMap, HeatMapKind, Scale, counted, number, thousands, ticks
 
 /// Target side length of the plot.
 const SIDE: f64 = 660.0;
-/// Space reserved for labels and the colour bar in a narrow column.
+/// Width reserved for labels and the colour bar when the page is a narrow column.
 const AROUND: f64 = 140.0;
 const MIN_SIDE: f64 = 120.0;
 /// Maximum side length of a cell.
 const MAX_CELL: f64 = 88.0;
-/// Maximum number of cells per side; with more nodes, blocks are averaged.
+/// Maximum number of cells per side. With more nodes, each cell averages a block of paths.
 const MAX_CELLS: usize = 256;
 /// Maximum number of nodes for which all names are printed.
 const MAX_NAMES: usize = 60;
-/// Maximum number of names after thinning, so that they stay legible in print.
+/// Maximum number of node names printed when there are too many to print all, so that they stay
+/// legible.
 const THINNED_NAMES: usize = 30;
 /// Maximum width of a name.
 const MAX_NAME_WIDTH: f64 = 150.0;
@@ -34,13 +35,13 @@ pub(super) struct Layout {
     pub(super) block: usize,
     /// Cells per side of the plot.
     pub(super) cells: usize,
-    /// The side lengths of a cell and of the plot.
+    /// The side length of a cell; `side` is that of the whole plot.
     pub(super) cell: f64,
     pub(super) side: f64,
     pub(super) names: Names,
     pub(super) heading: Heading,
     pub(super) legend: Legend,
-    /// The upper left corner of the plot.
+    /// The x coordinate of the plot's left edge.
     pub(super) left: f64,
     pub(super) top: f64,
     /// Width and height of the page.
@@ -50,7 +51,7 @@ pub(super) struct Layout {
     pub(super) mark_width: f64,
 }
 
-/// The names of the nodes.
+/// The layout of the node names along the axes.
 pub(super) struct Names {
     /// The printed names, each with the offset of its row's centre from the plot's edge.
     pub(super) printed: Vec<(String, f64)>,
@@ -155,7 +156,8 @@ impl Names {
     }
 }
 
-/// Returns the interval between printed names: 1, or a round number that leaves at most 30.
+/// Returns `k` such that every `k`th node name is printed: 1, or a round number that leaves at most
+/// 30 names.
 fn name_step(n: usize) -> usize {
     if n <= MAX_NAMES {
         return 1;
@@ -165,7 +167,8 @@ fn name_step(n: usize) -> usize {
     round.find(|step| *step >= min_step).unwrap_or(min_step)
 }
 
-/// Returns the subtitle: source, coverage and omissions.
+/// Returns the subtitle parts, which describe the data and note anything that the plot omits or
+/// averages.
 fn subtitle(map: &HeatMap, block: usize) -> Vec<String> {
     let n = map.names.len();
     let nodes = counted(n, "node");

@@ -7,7 +7,7 @@ use crate::palette::{CATEGORY_COUNT, category, sequential};
 
 /// The height of a row.
 const ROW: f64 = 18.0;
-/// Width of a key, including the space before its name.
+/// Width of a legend symbol, including the space before its name.
 const KEY: f64 = 34.0;
 const GAP: f64 = 20.0;
 /// Width and height of a colour scale.
@@ -71,7 +71,7 @@ impl Legend {
     }
 }
 
-/// Returns an area key for each category name.
+/// Returns a legend entry with a colour swatch for each category name.
 pub(super) fn areas(names: &[String]) -> impl Iterator<Item = (Key, String)> {
     names
         .iter()
@@ -137,7 +137,8 @@ pub(super) fn dash(number: usize) -> String {
     format!("stroke-dasharray=\"{}\"", DASHES[style_index(number)])
 }
 
-/// Returns a category's dash and marker style, shifted so that repeated colours look different.
+/// Returns the index of a category's dash pattern and marker, chosen so that categories with the
+/// same colour look different.
 fn style_index(number: usize) -> usize {
     (number + number / CATEGORY_COUNT) % 5
 }

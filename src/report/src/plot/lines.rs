@@ -19,13 +19,13 @@ const MAX_EVENTS: usize = 100;
 #[derive(Debug, Clone, PartialEq)]
 pub struct Lines {
     pub title: String,
-    /// Description, sample size and meaning of the bands.
+    /// Subtitle parts: the description, the sample size and what the bands mean.
     pub subtitle: Vec<String>,
     pub x: Axis,
     /// The y axis.
     pub y: Axis,
     pub lines: Vec<Line>,
-    /// Events on the horizontal axis.
+    /// Events to mark, each with its x value and label.
     pub events: Vec<(f64, String)>,
     pub bounds: Vec<Bound>,
     /// True if markers and error bars are drawn instead of bands, which suits lines with few
@@ -46,12 +46,13 @@ pub struct Line {
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct LinePoint {
     pub at: Point,
-    /// The edges of the band at this point; equal to the point if unknown.
+    /// The two ends of the point's confidence interval; both equal the point if there is no
+    /// interval.
     pub edges: (Point, Point),
 }
 
 impl LinePoint {
-    /// Creates a point with a vertical interval.
+    /// Creates a point with a confidence interval for `y`.
     pub fn upright(x: f64, y: f64, (low, high): (f64, f64)) -> Self {
         Self {
             at: (x, y),
@@ -59,7 +60,7 @@ impl LinePoint {
         }
     }
 
-    /// Creates a point with a horizontal interval.
+    /// Creates a point with a confidence interval for `x`.
     pub fn level(x: f64, y: f64, (low, high): (f64, f64)) -> Self {
         Self {
             at: (x, y),
@@ -178,7 +179,7 @@ fn event_baseline(frame: &Frame, row: usize) -> f64 {
     frame.top - 5.0 - EVENT_ROW * row as f64
 }
 
-/// Splits a line at its gaps.
+/// Splits a line into segments at its non-finite points.
 fn runs(line: &Line) -> impl Iterator<Item = &[LinePoint]> {
     line.points
         .split(|point| !point.at.0.is_finite() || !point.at.1.is_finite())

@@ -55,7 +55,7 @@ fn arrange(charts: &[Lines], paper: Paper, columns: usize) -> String {
     svg.finish(title)
 }
 
-/// Returns the shapes of an SVG, skipping the lines with its root element, title and background.
+/// Returns the content of an SVG without its root element, title and background.
 fn body(svg: &str) -> &str {
     svg.splitn(4, '\n')
         .last()

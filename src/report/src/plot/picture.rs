@@ -14,7 +14,8 @@ pub enum Picture {
 }
 
 impl Picture {
-    /// Renders the picture as SVG, scaled down if it is wider than a non-default `paper`.
+    /// Renders the picture as SVG. Unless `paper` is the default page, the picture is scaled down
+    /// to its width if necessary.
     pub fn svg(&self, paper: Paper) -> String {
         let svg = match self {
             Self::Bars(picture) => picture.draw(paper),

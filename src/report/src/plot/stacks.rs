@@ -18,7 +18,7 @@ const MAX_NAME_WIDTH: f64 = 150.0;
 #[derive(Debug, Clone, PartialEq)]
 pub struct Stacks {
     pub title: String,
-    /// Description and sample size.
+    /// Subtitle parts: the description and the sample size.
     pub subtitle: Vec<String>,
     /// The panels, one below the other.
     pub panels: Vec<StackPanel>,
@@ -34,11 +34,11 @@ pub struct StackPanel {
     pub bars: Vec<(String, Vec<Part>)>,
 }
 
-/// A part of a bar.
+/// One segment of a stacked bar.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Part {
     pub name: String,
-    /// Share of the whole, 0 to 1.
+    /// The segment's fraction of the whole bar, from 0 to 1.
     pub share: f64,
     pub shade: f64,
 }

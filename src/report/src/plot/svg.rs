@@ -1,4 +1,5 @@
-//! A small SVG writer: escaped text, short numbers, the few shapes that the plots need.
+//! A small SVG writer with text escaping, compact number formatting and the few shapes that the
+//! plots need.
 
 use std::fmt::{self, Display, Write};
 

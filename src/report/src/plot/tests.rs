@@ -11,7 +11,7 @@ use longhaul_core::topology::NodeName;
 use longhaul_core::units::Delay;
 use longhaul_measure::Sample;
 
-/// Table I of `TraDE`: nine nodes, one-way milliseconds.
+/// One-way delays between nine nodes in milliseconds, from Table I of the `TraDE` paper.
 const TABLE_1: [[u32; 9]; 9] = [
     [0, 3, 8, 10, 14, 6, 27, 13, 21],
     [8, 0, 4, 13, 14, 18, 38, 31, 29],
@@ -55,8 +55,8 @@ fn region_delay(n: usize, regions: usize, from: usize, to: usize) -> f64 {
     1.0 + 12.0 * hops + 4.0 * noise(from * n + to)
 }
 
-/// Plots the errors of `probes` probes on each path of Table I. Most are about 40 µs late, some
-/// much later, and a few are lost.
+/// Plots the delay errors of `probes` probes on each path of [`TABLE_1`]. Most are about 40 µs
+/// late, some much later, and a few are lost.
 fn errors_of(probes: u32) -> String {
     let delays = TABLE_1.iter().flatten().map(|delay| u64::from(*delay));
     let matrix = matrix(&numbered(9), &delays.collect::<Vec<_>>());
@@ -81,7 +81,7 @@ fn errors_of(probes: u32) -> String {
     error_cdf(&ErrorCdf::new(title, source, &samples, &comparison))
 }
 
-/// Plots the errors of five probes, which are negative and skewed to the left.
+/// Plots the delay errors of five probes that arrived early, with a left-skewed distribution.
 fn early() -> String {
     let matrix = matrix(&numbered(2), &[0, 10, 10, 0]);
     let delays = (0..).zip([9_000, 9_900, 9_960, 9_980, 9_990]);
@@ -188,7 +188,8 @@ pub(super) fn keep(name: &str, svg: &str) {
     }
 }
 
-/// Large pictures are not rasterized; other tests check their structure.
+/// Renders the sample pictures to pixels and checks that they are not blank. Large pictures are
+/// skipped; other tests check their SVG structure.
 #[test]
 fn pictures_render_and_are_not_blank() {
     for (name, svg) in gallery_pictures() {
@@ -427,7 +428,7 @@ fn cdf_reports_probe_count() {
 }
 
 #[test]
-fn empty_cdf_has_notice() {
+fn cdf_without_probes_shows_a_notice() {
     let (_, samples, comparison) = three_nodes();
     let lost: Vec<_> = samples
         .iter()

@@ -11,7 +11,7 @@ use longhaul_core::wording::short;
 #[derive(Debug, Clone, PartialEq)]
 pub struct Topology {
     pub title: String,
-    /// Further information, such as the cost.
+    /// The subtitle, which may give the placement's cost.
     pub subtitle: String,
     /// The nodes in the order of the ring.
     pub nodes: Vec<TopologyNode>,
@@ -31,17 +31,17 @@ pub struct TopologyNode {
 /// Traffic between two nodes, both directions together.
 #[derive(Debug, Clone, PartialEq)]
 pub struct TopologyLink {
-    /// The index of one endpoint.
+    /// The index of the node at one end of the link.
     pub from: usize,
     pub to: usize,
-    /// Share of the total cost, 0 to 1.
+    /// The link's fraction of the placement's total cost, from 0 to 1.
     pub share: f64,
     pub label: String,
 }
 
 /// Maximum number of nodes drawn as boxes with service names; more are drawn as discs.
 const MAX_BOXES: usize = 14;
-/// Maximum number of service names in a box.
+/// Maximum number of service names listed in a node's box.
 const MAX_NAMES: usize = 9;
 const BOX_WIDTH: f64 = 164.0;
 const LINE: f64 = 13.0;
@@ -50,7 +50,7 @@ const HEAD: f64 = 84.0;
 /// between them.
 const ROW_GAP: f64 = 40.0;
 const WIDE_GAP: f64 = 150.0;
-/// Maximum width of a disc's name.
+/// Maximum width of a node's name when nodes are drawn as discs.
 const NAME_WIDTH: f64 = 150.0;
 const NAME_LINE: f64 = 11.0;
 /// Minimum and maximum height of the ring of discs, so that the figure fits a page.
@@ -110,8 +110,8 @@ pub fn topology(picture: &Topology) -> String {
     svg.finish(&picture.title)
 }
 
-/// Lays out boxes around a rectangle from its upper left corner. Returns their centres and the
-/// bottom edge.
+/// Arranges the nodes' boxes along the perimeter of a rectangle, starting at its upper left corner.
+/// Returns their centres and the bottom edge.
 fn box_ring(nodes: &[TopologyNode]) -> (Vec<(f64, f64)>, f64) {
     let (cells, columns) = cells(nodes.len());
     let rows = cells.iter().map(|(row, _)| row + 1).max().unwrap_or(1);
@@ -155,8 +155,8 @@ fn cells(count: usize) -> (Vec<(usize, usize)>, usize) {
     (cells, columns)
 }
 
-/// Lays out discs down the right side of an oval and up the left, evenly spaced vertically so that
-/// names do not overlap. Returns their centres and the bottom edge.
+/// Arranges the nodes' discs down the right side of an oval and up the left, evenly spaced
+/// vertically so that names do not overlap. Returns their centres and the bottom edge.
 fn disc_ring(count: usize) -> (Vec<(f64, f64)>, f64) {
     let right = count.div_ceil(2);
     let ring_height = (right as f64 * NAME_LINE).clamp(DISCS_HEIGHT.0, DISCS_HEIGHT.1);
@@ -177,7 +177,7 @@ fn disc_ring(count: usize) -> (Vec<(f64, f64)>, f64) {
     (centres.collect(), HEAD + ring_height)
 }
 
-/// Returns the interval between labelled discs.
+/// Returns `k` such that every `k`th node is labelled when nodes are drawn as discs.
 fn label_step(count: usize, ring_height: f64) -> usize {
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // a few at most
     let step = (count.div_ceil(2) as f64 * (NAME_LINE - 2.0) / ring_height).ceil() as usize;
@@ -294,7 +294,7 @@ fn shade(load: f64) -> Rgb {
     }
 }
 
-/// Draws the colour scale for discs, starting at a point on the text baseline.
+/// Draws the colour scale for node load, starting at a point on the text baseline.
 fn draw_scale(svg: &mut Svg, (x, y): Point) {
     let style = SMALL.colour(GREY);
     svg.gradient("load", false, shade);
@@ -395,7 +395,7 @@ mod tests {
         }
     }
 
-    /// Uses the thickest possible link.
+    /// Labels stay clear of their links even at the maximum line width.
     #[test]
     fn link_labels_do_not_overlap_links() {
         let link = TopologyLink {

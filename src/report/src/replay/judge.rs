@@ -1,4 +1,5 @@
-//! Evaluates the samples of a replay: the step of each probe, and the delays after each switch.
+//! Evaluates the samples of a timeline replay: assigns each probe to a timeline step, and checks
+//! the delays after each switch from one step to the next.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,15 +14,16 @@ use longhaul_measure::{
 use longhaul_shaping::Impairment;
 use longhaul_shaping::timeline::{Force, SwitchStamp, Timeline};
 
-/// A probe and the switch in effect when it was sent, according to its sender's timestamps.
+/// A probe, labelled with the timeline step that was active on its sender when it was sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Labelled {
     pub sample: Sample,
-    /// The number of the switch; 0 before the first.
+    /// The number of step switches before the probe was sent; 0 before the first.
     pub number: u64,
-    /// Index of the step; `None` before the first.
+    /// Index of the active timeline step; `None` before the first.
     pub step: Option<usize>,
-    /// True if the probe overlapped a switch of its path, and so counts for neither step.
+    /// True if the path's delay changed while the probe was in flight, so that the probe counts for
+    /// neither step.
     pub straddles: bool,
     /// True if the probe arrived after a later one on its path.
     pub overtaken: bool,
@@ -52,7 +54,7 @@ impl PathDelays {
         }
     }
 
-    /// Returns the delay of a path after switch number `switch`.
+    /// Returns a path's delay after the replay has switched steps `switch` times.
     fn at(&self, from: NodeIndex, to: NodeIndex, switch: u64) -> Delay {
         let path = from * self.nodes + to;
         let Some(switch) = switch.checked_sub(1) else {
@@ -67,7 +69,7 @@ impl PathDelays {
     }
 }
 
-/// Converts a node's switch timestamps to the clock that the samples use.
+/// Converts the times at which a node switched steps to the clock that the samples use.
 fn force(clocks: &Clocks, node: NodeIndex, stamps: &[SwitchStamp]) -> Force {
     let corrected: Vec<SwitchStamp> = stamps
         .iter()
@@ -84,10 +86,11 @@ fn force(clocks: &Clocks, node: NodeIndex, stamps: &[SwitchStamp]) -> Force {
     Force::new(&corrected)
 }
 
-/// Labels each sample with the switch in effect, using each node's `stamps` in its own clock.
+/// Labels each sample with the timeline step that was active when it was sent. `stamps` holds the
+/// times at which each node switched steps, by its own clock.
 ///
-/// `before` holds the row-major delays before the replay. If round trips are judged, a probe also
-/// straddles a switch if its reply may have, given the clock uncertainty.
+/// `before` holds the row-major delays before the replay. If round trips are compared, a probe is
+/// also marked as overlapping a switch if its reply may have, given the clock uncertainty.
 pub fn label(
     timeline: &Timeline,
     clocks: &Clocks,
@@ -147,7 +150,8 @@ pub fn label(
     labelled
 }
 
-/// Send lateness above which the machine counts as overloaded.
+/// If a probe is sent more than this long after its scheduled time, the machine counts as
+/// overloaded.
 const LATE: Span = Span::from_millis(100);
 
 /// The conditions under which a replay was measured.
@@ -155,28 +159,29 @@ const LATE: Span = Span::from_millis(100);
 pub struct Circumstances<'a> {
     /// The clocks of the nodes.
     pub clocks: &'a Clocks,
-    /// The nodes whose paths are not judged.
+    /// The missing nodes, whose paths get no verdict.
     pub missing: &'a Missing,
     /// Disconnected paths, as (sender, receiver) pairs.
     pub apart: &'a BTreeSet<(NodeIndex, NodeIndex)>,
-    /// Allowed deviation of medians.
+    /// Allowed difference between measured and intended median delays.
     pub tolerance: Tolerance,
     /// Number of packets that each node's delay line released late.
     pub late: &'a [u64],
-    /// Maximum send lateness of any probe.
+    /// The longest time by which any probe was sent after its scheduled time.
     pub latest: Span,
     /// True if the probes use IPv6.
     pub ipv6: bool,
 }
 
-/// The measurement result for one switch.
+/// The measurement result for one timeline step, from the switch to it until the next switch.
 #[derive(Debug, Clone, PartialEq)]
 pub struct StepResult {
-    /// The 1-based switch number.
+    /// The 1-based sequence number of the switch that started this step.
     pub number: u64,
-    /// Index of the step.
+    /// Index of the step in the timeline.
     pub step: usize,
-    /// Number of probes that straddle a switch and are excluded from the comparison.
+    /// Number of probes that were in flight during a delay change and are excluded from the
+    /// comparison.
     pub straddling: usize,
     /// Number of probes overtaken by later ones.
     pub overtaken: usize,
@@ -186,12 +191,12 @@ pub struct StepResult {
     pub within: usize,
     /// Number of paths without a verdict, due to an overloaded machine or too few probes.
     pub unmeasured: usize,
-    /// Intended versus measured delays, from the non-straddling probes.
+    /// Intended versus measured delays, excluding probes that were in flight during a delay change.
     pub comparison: Comparison,
 }
 
 impl StepResult {
-    /// Returns the switch's verdict, or `None` if it was too short to judge any path.
+    /// Returns the step's verdict, or `None` if the step was too short for a verdict on any path.
     pub fn verdict(&self) -> Option<Verdict> {
         match (self.judged - self.within, self.unmeasured) {
             (0, 0) => (self.judged > 0).then_some(Verdict::Pass),
@@ -201,8 +206,8 @@ impl StepResult {
     }
 }
 
-/// Judges each switch that has probes, excluding the paths of missing nodes. Uses one-way delays,
-/// or round trips if the nodes have separate clocks.
+/// Compares measured with intended delays for each executed step that has probes, excluding the
+/// paths of missing nodes. Uses one-way delays, or round trips if the nodes have separate clocks.
 pub fn judge(
     timeline: &Timeline,
     circumstances: &Circumstances<'_>,
@@ -259,7 +264,7 @@ pub fn judge(
     Ok(results)
 }
 
-/// Groups the probes by switch number.
+/// Groups the probes by the number of the step switch that preceded them.
 fn by_switch(labelled: &[Labelled], latest: Span) -> BTreeMap<u64, Vec<&Labelled>> {
     let mut by_switch: BTreeMap<u64, Vec<&Labelled>> = BTreeMap::new();
     for probe in labelled.iter().filter(|probe| probe.number > 0) {
@@ -276,7 +281,8 @@ fn by_switch(labelled: &[Labelled], latest: Span) -> BTreeMap<u64, Vec<&Labelled
 }
 
 impl StepResult {
-    /// Counts the probes and paths of one switch. `latest` is the maximum send lateness.
+    /// Counts the probes and paths of one executed step. `latest` is the longest time by which a
+    /// probe was sent late.
     fn new(
         (number, step): (u64, usize),
         probes: &[&Labelled],
@@ -331,8 +337,8 @@ mod tests {
         }
     }
 
-    /// Returns a replay on two nodes. The one-way delay switches to 50 ms at 1 s and to 20 ms at 2
-    /// s, and each switch takes 1 ms to write.
+    /// Returns a replay on two nodes. The one-way delay changes to 50 ms at 1 s and to 20 ms at 2
+    /// s, and each change takes 1 ms to apply.
     fn replayed() -> (Timeline, Vec<Vec<SwitchStamp>>) {
         let networks = [(0, 50), (1_000, 20)].map(|(at, ms)| {
             (
@@ -381,7 +387,7 @@ mod tests {
         label(timeline, &Clocks::One, stamps, &[Delay::ZERO; 4], samples)
     }
 
-    /// Returns the sequence numbers of the straddling probes.
+    /// Returns the sequence numbers of the probes that were in flight during a delay change.
     fn straddling(labelled: &[Labelled]) -> Vec<u32> {
         labelled
             .iter()
@@ -416,7 +422,7 @@ mod tests {
     }
 
     #[test]
-    fn probes_overlapping_a_switch_are_excluded() {
+    fn probes_in_flight_during_a_delay_change_are_excluded() {
         let (timeline, stamps) = replayed();
         let labelled = labelled(&timeline, &stamps, &samples());
         // The probe at 1,000 ms leaves during the first switch. Probes sent from 1,950 to 2,000 ms
@@ -470,7 +476,7 @@ mod tests {
     }
 
     #[test]
-    fn separate_clocks_use_round_trips() {
+    fn round_trips_are_compared_if_nodes_have_separate_clocks() {
         const AHEAD: u64 = 3_600_000 * MS;
         let (timeline, mut stamps) = replayed();
         for stamp in &mut stamps[1] {
@@ -511,7 +517,7 @@ mod tests {
     }
 
     #[test]
-    fn busy_machine_is_reported_as_unmeasured() {
+    fn paths_on_overloaded_machine_are_reported_as_unmeasured() {
         let (timeline, stamps) = replayed();
         let mut samples = samples();
         // Half of the probes of the first step take longer than they should.
@@ -558,7 +564,7 @@ mod tests {
     }
 
     #[test]
-    fn intended_loss_passes() {
+    fn configured_packet_loss_does_not_fail_a_step() {
         let lossy = Impairment {
             loss: Loss::Random(Share::new("70%".parse().unwrap())),
             ..Impairment::delay(Delay::from_millis(50))
@@ -583,7 +589,7 @@ mod tests {
     }
 
     #[test]
-    fn unchanged_delay_fails_its_step() {
+    fn step_fails_if_its_delay_was_not_applied() {
         let (timeline, stamps) = replayed();
         let mut samples = samples();
         for sample in &mut samples {

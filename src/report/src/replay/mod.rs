@@ -1,4 +1,5 @@
-//! Formats a replay: its plan, each executed switch, and a summary.
+//! Formats a timeline replay: its planned steps, each executed switch from one step to the next,
+//! and a summary.
 
 mod judge;
 mod results;
@@ -22,39 +23,40 @@ use longhaul_shaping::timeline::{
     ReplayGap, StepChange, Switch, SwitchStamp, Timeline, changes, changes_from, write_moment,
 };
 
-/// Maximum skew between nodes at a switch.
+/// Target for the maximum time between the first and the last node switching to a step. A note is
+/// printed if it is exceeded.
 pub const MAX_SKEW: Span = Span::from_millis(20);
 
-/// Maximum number of steps shown in a plan table.
+/// Maximum number of timeline steps listed by [`plan_table`].
 const MAX_SHOWN_STEPS: usize = 60;
 
-/// One switch, aggregated over all nodes.
+/// One switch to a new timeline step, aggregated over all nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SwitchSummary {
-    /// The 1-based switch number.
+    /// The 1-based sequence number of the switch within the replay.
     pub number: u64,
-    /// Index of the step.
+    /// Index of the timeline step that was switched to.
     pub step: usize,
     /// Planned time, from the start of the replay.
     pub at: Span,
     /// Maximum time by which any node started the switch late.
     pub late: Span,
-    /// Maximum duration of a node's writes.
+    /// The longest time that any node took to apply the step.
     pub took: Span,
     /// Time between the first and the last node completing the switch.
     pub skew: Span,
-    /// Total number of writes on all nodes.
+    /// Total number of operations that the nodes performed to apply the step.
     pub operations: usize,
     /// The nodes on which the switch failed, each with the reason.
     pub failed: Vec<(NodeIndex, String)>,
-    /// The nodes that had been lost before this switch.
+    /// The nodes that had become unreachable before this step.
     pub lost: Vec<NodeIndex>,
 }
 
-/// A node that was lost during a replay.
+/// A node that became unreachable during a replay.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Lost {
-    /// Time of detection, from the start of the replay.
+    /// Time at which the loss was detected, from the start of the replay.
     pub at: Span,
     /// The cause, as reported by the node or its caller.
     pub why: String,
@@ -67,19 +69,21 @@ pub struct Replayed {
     pub start_ns: u64,
     /// Start time according to each node's clock.
     pub starts_ns: Vec<u64>,
-    /// Each node's switch timestamps, according to its own clock.
+    /// The times at which each node switched steps, by its own clock.
     pub stamps: Vec<Vec<SwitchStamp>>,
-    /// Gaps in the replay of each node, by its own clock.
+    /// The periods in which each node's replay was suspended because its agent was lost, by the
+    /// node's own clock.
     pub gaps: Vec<Vec<ReplayGap>>,
-    /// The summary of each switch.
+    /// A summary of each switch to a new step.
     pub switches: Vec<SwitchSummary>,
     pub lost: BTreeMap<NodeIndex, Lost>,
-    /// Time from the start at which a signal ended the replay.
+    /// Time from the start of the replay until a signal ended it early, if one did.
     pub cut_short: Option<Span>,
 }
 
-/// Summarizes one switch, or returns `None` if no node has a timestamp for it. Timestamps are taken
-/// relative to each node's own planned time, so clock offsets do not appear as skew.
+/// Summarizes one switch to a new step, or returns `None` if no node has a timestamp for it.
+/// Timestamps are taken relative to each node's own planned time, so clock offsets do not appear as
+/// skew.
 pub fn switch_summary(switch: Switch, replayed: &Replayed) -> Option<SwitchSummary> {
     let stamps: Vec<(NodeIndex, &SwitchStamp)> = (0..)
         .zip(&replayed.stamps)
@@ -126,7 +130,7 @@ pub fn switch_summary(switch: Switch, replayed: &Replayed) -> Option<SwitchSumma
     })
 }
 
-/// Formats the progress line for one switch.
+/// Formats the progress line for one switch to a new step.
 pub fn switch_line(timeline: &Timeline, summary: &SwitchSummary) -> String {
     let nodes = timeline.names().len() - summary.lost.len();
     let step = timeline.steps().get(summary.step);
@@ -176,7 +180,7 @@ pub(super) fn millis(span: Span) -> String {
     }
 }
 
-/// Summarizes all switches, with notes on failures, gaps and lost nodes.
+/// Summarizes all step switches of a replay, with notes on failures, suspensions and lost nodes.
 pub fn replay_lines(names: &[NodeName], replayed: &Replayed) -> Vec<String> {
     let summaries = &replayed.switches;
     let failed = summaries
@@ -246,7 +250,7 @@ fn switches(count: usize) -> String {
     counted(count, "switch").replace("switchs", "switches")
 }
 
-/// Describes a gap in a node's replay.
+/// Describes a period in which a node's replay was suspended.
 pub fn gap_text(gap: &ReplayGap) -> String {
     let at = rfc3339(gap.from_ns);
     let why = OneLine(&gap.why);
@@ -465,7 +469,7 @@ mod tests {
     }
 
     #[test]
-    fn summarizes_switch_stamps() {
+    fn switch_summary_aggregates_timestamps_of_all_nodes() {
         // The second node's clock is an hour behind, which makes no difference.
         let first = stamp(70_000, 400_000, 2);
         let other = with_clock_behind(stamp(90_000, 1_600_000, 3));

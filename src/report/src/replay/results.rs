@@ -1,4 +1,4 @@
-//! Formats the judged results of a replay as CSV, text and JSON.
+//! Formats the measured delays and verdicts of a replay as CSV, text and JSON.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -14,8 +14,9 @@ use longhaul_core::topology::NodeName;
 use longhaul_measure::Verdict;
 use longhaul_shaping::timeline::{Timeline, write_moment};
 
-/// Formats the samples as CSV: the columns of `verify`'s `samples.csv`, then the switch number (0
-/// before the first), its step, and the straddling and overtaken flags (1 or 0).
+/// Formats the samples as CSV. The columns are those of `verify`'s `samples.csv`, then the number
+/// of the last step switch (0 before the first), the step, and two flags (1 or 0): whether the
+/// probe was in flight during a delay change, and whether it was overtaken.
 pub fn samples_csv(names: &[NodeName], labelled: &[Labelled]) -> String {
     let names: Vec<String> = names.iter().map(|name| csv_field(name.as_str())).collect();
     let mut text = String::from(
@@ -37,7 +38,7 @@ pub fn samples_csv(names: &[NodeName], labelled: &[Labelled]) -> String {
     text
 }
 
-/// Formats a table of measured versus intended delays, one row per switch.
+/// Formats a table of measured versus intended delays, with one row per executed step.
 pub fn results_table(
     timeline: &Timeline,
     summaries: &[SwitchSummary],
@@ -103,8 +104,8 @@ fn verdict_word(verdict: Option<Verdict>) -> &'static str {
     }
 }
 
-/// Returns summary lines and the overall verdict. A replay passes if every judged switch passed, no
-/// node is missing, and every path was judged at least once.
+/// Returns summary lines and the overall verdict. A replay passes if no executed step failed, no
+/// node is missing, and every path got a verdict at least once.
 pub fn results_lines(results: &[StepResult], labelled: &[Labelled]) -> (Vec<String>, Verdict) {
     let [passed, failed, unmeasured] =
         [Verdict::Pass, Verdict::Fail, Verdict::NotMeasured].map(|verdict| {
@@ -176,7 +177,7 @@ pub fn results_lines(results: &[StepResult], labelled: &[Labelled]) -> (Vec<Stri
     (lines, verdict)
 }
 
-/// Counts the paths that no switch has a verdict for, excluding those of missing nodes.
+/// Counts the paths that got no verdict in any step, excluding those of missing nodes.
 fn paths_without_verdict(results: &[StepResult]) -> usize {
     let mut all = BTreeSet::new();
     let mut judged = BTreeSet::new();
@@ -195,7 +196,7 @@ fn paths_without_verdict(results: &[StepResult]) -> usize {
     all.len() - judged.len()
 }
 
-/// Returns the results as a JSON array with one entry per switch.
+/// Returns the results as a JSON array with one entry per executed step.
 pub fn results_json(names: &[NodeName], results: &[StepResult]) -> Value {
     results
         .iter()

@@ -115,10 +115,10 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    /// The first ten of Student's sleep data (1908, drug 2 minus drug 1): mean 1.58, sd 1.23,
-    /// interval 0.7001 to 2.4599.
+    /// Uses the ten paired differences of Student's sleep data (1908, drug 2 minus drug 1): mean
+    /// 1.58, standard deviation 1.23, confidence interval 0.7001 to 2.4599.
     #[test]
-    fn interval_matches_sleep_data() {
+    fn confidence_interval_matches_published_example() {
         let gains = [1.2, 2.4, 1.3, 1.3, 0.0, 1.0, 1.8, 0.8, 4.6, 1.4];
         let estimate = Estimate::from_samples(&gains).expect("ten values");
         assert!(

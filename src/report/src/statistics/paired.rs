@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 
 use super::{Estimate, Ratio};
 
-/// Minimum number of topologies for which each topology's mean is one independent sample. The
-/// interval then generalizes to similar topologies, and extra repetitions cannot narrow it unduly.
+/// With at least this many topologies, each topology's mean is treated as one independent sample.
+/// The confidence interval then generalizes to similar topologies, and extra repetitions cannot
+/// narrow it unduly.
 const MIN_TOPOLOGIES: usize = 3;
 
-/// One value per topology and repetition.
+/// The values of one metric, one per topology and repetition.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Cells {
     values: BTreeMap<(usize, u32), f64>,
@@ -25,8 +26,8 @@ impl Cells {
         }
     }
 
-    /// Widens the intervals for interim analysis number `look` of a run that continues until it is
-    /// decided.
+    /// Widens the confidence intervals for interim analysis number `look` of a sequential
+    /// experiment, which adds trials until the result is clear.
     #[doc(hidden)]
     #[must_use]
     pub fn at_look(self, look: u32) -> Self {
@@ -84,7 +85,7 @@ impl Cells {
         .at_look(self.look)
     }
 
-    /// Returns the ratio of the mean to that of `other`, over the trials that both have.
+    /// Returns this mean divided by the mean of `other`, using only the trials that both have.
     pub fn over(&self, other: &Self) -> Option<Ratio> {
         let dividends = self.paired_with(other).independent();
         let divisors = other.paired_with(self).independent();
@@ -116,8 +117,8 @@ impl Cells {
     }
 }
 
-/// Describes the samples behind an interval of [`Cells::estimate`], such as `2 topologies × 4
-/// repetitions`.
+/// Describes the samples that the confidence interval of [`Cells::estimate`] is based on, such as
+/// `2 topologies × 4 repetitions`.
 pub fn interval_words(topologies: usize, repetitions: u32) -> String {
     let repeated = plural(repetitions as usize, "repetition", "repetitions");
     match topologies {
@@ -141,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn differences_pair_matching_trials() {
+    fn differences_are_taken_between_matching_trials() {
         let first = cells(&[((0, 0), 5.0), ((0, 1), 7.0), ((1, 0), 9.0)]);
         let second = cells(&[((0, 0), 4.0), ((1, 0), 9.5), ((1, 1), 100.0)]);
         assert_eq!(first.minus(&second).values(), [1.0, -0.5]);

@@ -7,7 +7,7 @@ use crate::heat::number;
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Printed<'a> {
     pub decimals: usize,
-    /// Factor between values and printed numbers, such as 100 for percents.
+    /// Factor by which values are multiplied for printing, such as 100 for percentages.
     pub factor: f64,
     /// The unit, including its leading space.
     pub unit: &'a str,
@@ -18,7 +18,8 @@ pub struct Printed<'a> {
 }
 
 impl Printed<'_> {
-    /// Formats `estimate` as `95 ± 2 %`, or as `63 % (0–100 %)` if the interval exceeds the limits.
+    /// Formats `estimate` as `95 ± 2 %`, or as `63 % (0–100 %)` if the confidence interval extends
+    /// beyond the possible values.
     pub fn text(&self, estimate: Estimate) -> String {
         let unit = self.unit;
         let mean = self.format(estimate.mean, self.signed);
@@ -49,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn intervals_are_clamped_to_limits() {
+    fn intervals_are_clamped_to_possible_values() {
         let share = Printed {
             decimals: 0,
             factor: 100.0,

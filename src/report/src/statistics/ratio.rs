@@ -83,8 +83,8 @@ fn format_ratio(value: f64) -> String {
     }
 }
 
-/// Returns the ratios r around `value` for which a t-test does not reject that dividend − r ×
-/// divisor has the mean 0.
+/// Returns Fieller's confidence interval around `value`: the ratios r for which a t-test does not
+/// reject a zero mean of dividend − r × divisor.
 fn fieller(pairs: &[(f64, f64)], value: f64, divisor: Estimate, look: u32) -> (f64, f64) {
     let n = pairs.len() as f64;
     let scale = factor(pairs.len() - 1, look).powi(2) / (n * (n - 1.0));
@@ -129,7 +129,7 @@ mod tests {
     /// For Student's sleep data, paired t-tests of first − r × second accept every r from −0.485 to
     /// 0.657.
     #[test]
-    fn interval_matches_sleep_data() {
+    fn fieller_interval_matches_t_tests_on_published_data() {
         let first = [0.7, -1.6, -0.2, -1.2, -0.1, 3.4, 3.7, 0.8, 0.0, 2.0];
         let second = [1.9, 0.8, 1.1, 0.1, -0.1, 4.4, 5.5, 1.6, 4.6, 3.4];
         assert_eq!(ratio(&first, &second).text(), "0.32 [0.00–0.66] times");

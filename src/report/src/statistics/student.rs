@@ -51,11 +51,12 @@ pub fn quantile_975(degrees: usize) -> f64 {
     bisect(0.975, degrees, (0.475 * 2.0 * FRAC_PI_2).tan() + 1e-6)
 }
 
-/// Returns the two-sided critical value for interim analysis number `look`.
+/// Returns the two-sided critical value for interim analysis number `look` of a sequential
+/// experiment.
 ///
-/// Look `k` spends `1 / (k (k + 1))` of the 5 % error rate. These fractions sum to one, so the
-/// intervals of all looks hold jointly at 95 %, whenever sampling stops. Look 0 means a single
-/// analysis.
+/// Analysis `k` spends `1 / (k (k + 1))` of the 5 % error rate. These fractions sum to one, so the
+/// intervals of all analyses hold jointly at 95 %, whenever sampling stops. A `look` of 0 means
+/// that there is only one analysis.
 pub(super) fn factor(degrees: usize, look: u32) -> f64 {
     if look == 0 {
         return quantile_975(degrees);
@@ -147,7 +148,7 @@ mod tests {
         (x / v.sqrt()).powf(-v) / v * v.sqrt()
     }
 
-    /// Integrates the density (26.7.1) numerically as an independent check.
+    /// Integrates the density (Abramowitz and Stegun 26.7.1) numerically as an independent check.
     #[test]
     fn cdf_matches_integrated_density() {
         for degrees in [2usize, 3, 5, 8, 13, 29] {

@@ -82,7 +82,7 @@ pub enum Immovable {
 }
 
 impl Immovable {
-    /// Returns `true` if the reason is likely to go away by itself.
+    /// Returns `true` if the pod is likely to become movable without intervention.
     pub(crate) fn is_transient(&self) -> bool {
         matches!(self, Self::Changing | Self::Unready)
     }
@@ -202,7 +202,8 @@ impl Snapshot {
         }
     }
 
-    /// Checks that no selector treats the pod differently once its template hash label is removed.
+    /// Checks that removing the pod's `pod-template-hash` label, as a move does, does not change
+    /// which selectors match it.
     fn check_selectors(&self, pod: &Pod) -> Result<(), Immovable> {
         let labels = &pod.metadata.labels;
         let mut released = labels.clone();
@@ -276,7 +277,8 @@ fn check_graceful(pod: &Pod) -> Result<(), Immovable> {
     Ok(())
 }
 
-/// Returns `true` if any `podSelector` in a `NetworkPolicy` matches just one of two sets of labels.
+/// Returns `true` if any `podSelector` in a `NetworkPolicy` matches exactly one of the label sets
+/// `a` and `b`.
 fn distinguishes(value: &Value, a: &Labels, b: &Labels) -> bool {
     match value {
         Value::Array(items) => items.iter().any(|item| distinguishes(item, a, b)),

@@ -1,4 +1,5 @@
-//! Pod positions and node capacities, with hypothetical moves applied. Performs no I/O.
+//! The assignment of pods to nodes and the nodes' free capacity, with hypothetical moves applied.
+//! Performs no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +11,7 @@ use super::snapshot::Snapshot;
 #[derive(Debug, Clone)]
 pub(crate) struct Layout<'a> {
     pub(crate) snapshot: &'a Snapshot,
-    /// The node of each pod that occupies one.
+    /// The node index of each pod; `None` if the pod occupies no node.
     positions: Vec<Option<usize>>,
     /// The demand of all pods on each node.
     loads: Vec<Resources>,
@@ -52,13 +53,14 @@ impl<'a> Layout<'a> {
         self.positions[pod]
     }
 
-    /// Returns the demand of all pods on a node, in thousandths.
+    /// Returns the total demand of a node's pods for `resource`, in thousandths of the resource's
+    /// unit.
     pub(crate) fn load(&self, node: usize, resource: &str) -> u64 {
         self.loads[node].get(resource)
     }
 
-    /// Returns the usable amount of a resource, in thousandths. For CPU and memory, only `percent`
-    /// of the capacity is usable.
+    /// Returns a node's usable amount of `resource`, in thousandths of the resource's unit. For CPU
+    /// and memory, only `percent` of the capacity is usable.
     pub(crate) fn capacity(&self, node: usize, resource: &str, percent: u64) -> u64 {
         let allocatable = self.snapshot.nodes[node].status.allocatable.get(resource);
         match resource {

@@ -111,8 +111,8 @@ impl Node {
         true_condition(&self.status.conditions, "Ready").is_some()
     }
 
-    /// Returns the addresses from which the node itself may reach pods. Bridges and overlay devices
-    /// take the first two addresses of its pod network.
+    /// Returns the source addresses that the node itself may use to reach pods. These include the
+    /// first two addresses of its pod CIDR, which bridges and overlay devices take.
     pub(crate) fn addresses(&self) -> impl Iterator<Item = IpAddr> {
         let gateways = self.spec.pod_networks.iter().flat_map(|network| {
             std::iter::once(network.network()).chain(

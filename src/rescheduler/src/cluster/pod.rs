@@ -13,11 +13,13 @@ use super::selector::{LabelSelector, Labels, NodeTerm, Toleration, contains_all}
 
 /// The label by which a `ReplicaSet` selects its pods.
 pub(crate) const TEMPLATE_HASH: &str = "pod-template-hash";
-/// The label of a pod that was released from its `ReplicaSet`. Its value is the template hash.
+/// The label that marks a pod as detached from its `ReplicaSet` for a move. Its value is the pod's
+/// former template hash.
 pub(crate) const LEAVING: &str = "longhaul.dev/leaving";
-/// The annotation with the node to which the webhook steered a pod.
+/// The annotation that names the node for which the admission webhook gave a pod an affinity.
 pub(crate) const STEERED_TO: &str = "longhaul.dev/steered-to";
-/// The annotation that records whether the steering was `preferred` or `required`.
+/// The annotation that records whether the node affinity added by the admission webhook is
+/// `preferred` or `required`.
 pub(crate) const STEERING: &str = "longhaul.dev/steering";
 
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -127,7 +129,7 @@ pub(crate) struct Lifecycle {
     pub(crate) pre_stop: Option<IgnoredAny>,
 }
 
-/// A pod volume as raw JSON, in which the key of the source is the volume's type.
+/// A pod volume as raw JSON. Its type is given by the key of its volume source, such as `emptyDir`.
 pub(crate) type Volume = serde_json::Map<String, Value>;
 
 #[derive(Debug, Clone, Default, Deserialize)]

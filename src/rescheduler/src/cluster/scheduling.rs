@@ -1,7 +1,8 @@
 //! The scheduling constraints of a move. Performs no I/O.
 //!
-//! The scheduler places the replacement while the old pod still runs, and nothing checks the state
-//! after the eviction. A move must satisfy the constraints at both moments.
+//! The scheduler places the replacement pod while the old pod still runs, and Kubernetes does not
+//! recheck constraints after the old pod is evicted. A move must satisfy them both before and after
+//! the eviction.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +12,7 @@ use super::obstacle::Obstacle;
 use super::pod::{Pod, PodTerm, Spread};
 use super::selector::Taint;
 
-/// A constraint on the value of a topology label of the target node.
+/// A constraint on the target node's topology domain, such as its zone or hostname.
 #[derive(Debug)]
 struct DomainRule<'a> {
     key: &'a str,
@@ -225,7 +226,8 @@ fn is_counted(spread: &Spread, owner: &Pod, other: &Pod) -> bool {
         })
 }
 
-/// Returns the scheduler's "global minimum" of pods per domain, and the largest excess over it.
+/// Returns the "global minimum" of a topology spread constraint (the pod count that skew is
+/// measured from) and the largest skew of any domain.
 fn floor_and_skew(spread: &Spread, counts: impl Iterator<Item = usize> + Clone) -> (usize, usize) {
     let floor = if counts.clone().count() < spread.min_domains {
         0

@@ -75,8 +75,8 @@ pub(crate) struct NodeTerm {
 }
 
 impl NodeTerm {
-    /// Returns `true` if the term matches `node`. If `is_steered` is set, the last field
-    /// requirement was added by longhaul and is ignored.
+    /// Returns `true` if the term matches `node`. If `is_steered` is set, the last `matchFields`
+    /// requirement was added by longhaul's admission webhook and is ignored.
     pub(crate) fn matches(&self, node: &Node, is_steered: bool) -> bool {
         if self.match_expressions.is_empty() && self.match_fields.is_empty() {
             return false;

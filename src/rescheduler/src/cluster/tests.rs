@@ -29,7 +29,7 @@ fn by_hash(kind: &'static str) -> Result<(), Immovable> {
 }
 
 #[test]
-fn pod_properties_forbid_moves() {
+fn pod_is_immovable_due_to_its_owner_metadata_or_spec() {
     let requests = json!({"requests": {"cpu": "1"}});
     let owner = json!([{"kind": "StatefulSet", "name": "cart", "controller": true}]);
     let claim = json!({"name": "data", "persistentVolumeClaim": {"claimName": "x"}});
@@ -101,7 +101,7 @@ fn pod_properties_forbid_moves() {
 }
 
 #[test]
-fn exceptions_allow_moves() {
+fn pod_marked_safe_is_movable_with_local_and_shared_volumes() {
     let mut snapshot = with_cart(&json!({
         "metadata": {"annotations": {
             "longhaul.dev/move": "safe",
@@ -126,7 +126,7 @@ fn exceptions_allow_moves() {
 }
 
 #[test]
-fn deployment_properties_forbid_moves() {
+fn pod_is_immovable_due_to_deployment_spec_or_rollout() {
     for (patch, expected) in [
         (
             json!({"spec": {"strategy": {"type": "Recreate"}}}),
@@ -155,7 +155,7 @@ fn deployment_properties_forbid_moves() {
 }
 
 #[test]
-fn other_objects_forbid_moves() {
+fn pod_is_immovable_due_to_hash_selectors_or_disruption_budgets() {
     let hash = json!({"pod-template-hash": "h"});
     let mut snapshot = with_cart(&json!({}));
     let peer = json!({"podSelector": {"matchLabels": hash}});
@@ -193,7 +193,7 @@ fn affinity(kind: &str, app: &str, key: &str) -> Value {
 }
 
 #[test]
-fn nodes_can_exclude_pods() {
+fn taints_node_selectors_and_cordons_exclude_nodes() {
     let tolerations = json!([{"key": "a", "operator": "Exists"}]);
     let mut snapshot =
         with_cart(&json!({"spec": {"tolerations": tolerations, "nodeSelector": {ZONE: "a"}}}));
@@ -216,7 +216,7 @@ fn nodes_can_exclude_pods() {
 }
 
 #[test]
-fn injected_affinity_does_not_pin_pod() {
+fn affinity_added_by_webhook_does_not_prevent_later_moves() {
     let term = json!({
         "matchExpressions": [{"key": ZONE, "operator": "In", "values": ["a"]}],
         "matchFields": [{"key": "metadata.name", "operator": "In", "values": ["n1"]}],
@@ -235,14 +235,14 @@ fn injected_affinity_does_not_pin_pod() {
 }
 
 #[test]
-fn anti_affinity_counts_old_pod() {
+fn anti_affinity_also_applies_to_the_pod_being_replaced() {
     let apart = Some(Obstacle::AntiAffinity);
     let snapshot = with_cart(&affinity("podAntiAffinity", "cart", ZONE));
     assert_eq!(obstacles(&snapshot), [apart.clone(), apart, None]);
 }
 
 #[test]
-fn other_pods_affinities_restrict_moves() {
+fn affinities_of_other_pods_restrict_target_nodes() {
     let mut snapshot = with_cart(&json!({}));
     snapshot.deploy("batch", &["n2"], &affinity("podAntiAffinity", "cart", HOST));
     snapshot.deploy("cache", &["n2"], &affinity("podAffinity", "cart", ZONE));
@@ -255,7 +255,7 @@ fn other_pods_affinities_restrict_moves() {
 /// The scheduler would accept a move that changes the spread from 1:1 to 0:2, because it still
 /// counts the old pod.
 #[test]
-fn spread_holds_after_the_eviction() {
+fn topology_spread_must_hold_after_old_pod_is_evicted() {
     let spread = json!({
         "maxSkew": 1,
         "topologyKey": ZONE,

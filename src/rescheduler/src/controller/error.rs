@@ -7,7 +7,8 @@ use crate::api::ApiError;
 use crate::recommend::RecommendError;
 use crate::traffic::TrafficError;
 
-/// The reason why a check failed. Its text becomes the message of the `Ready` condition.
+/// The reason why the controller's periodic check produced no recommendation. Its text becomes the
+/// message of the `Ready` condition.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum CheckError {
     #[error("trigger.window must be between 5s and 1h")]

@@ -21,7 +21,7 @@ pub struct Metrics {
     gauges: [Gauges; 3],
 }
 
-/// The values measured by one check. Unknown values are not exported.
+/// The values measured by one periodic check of the controller. Unknown values are not exported.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Readings {
     pub(super) response_seconds: Option<f64>,

@@ -1,7 +1,8 @@
-//! The controller of `Rescheduler` objects: `TraDE`'s trigger, budgets and rollback.
+//! The controller of `Rescheduler` objects: decides when to move pods using `TraDE`'s trigger,
+//! limits the number of moves, and rolls back harmful ones.
 //!
 //! It only creates `PodMove` objects, which the executor carries out. Everything that must survive
-//! a restart is in the status.
+//! a restart is stored in the `Rescheduler`'s status.
 
 mod error;
 mod metrics;

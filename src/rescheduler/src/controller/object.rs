@@ -41,7 +41,7 @@ pub(super) enum Mode {
 pub(super) struct Entry {
     pub(super) service: String,
     pub(super) port: Option<u16>,
-    /// A path that is requested to measure response times.
+    /// The HTTP path that is requested to measure response times.
     pub(super) probe: Option<String>,
 }
 
@@ -91,24 +91,26 @@ impl Default for Budget {
 pub(super) struct Status {
     pub(super) observed_generation: i64,
     pub(super) conditions: Vec<Condition>,
-    /// The mean response time in the window, formatted for display.
+    /// The mean response time in the observation window, formatted for display.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) response_time: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) recommendation: Option<Advice>,
-    /// The nodes of each workload's replicas, to which new pods are steered.
+    /// The nodes that each workload's replicas run on. The admission webhook directs new pods to
+    /// them.
     pub(super) placement: BTreeMap<String, Vec<String>>,
     pub(super) budget: Ledger,
     /// The round of moves that is running or waiting to be evaluated.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) round: Option<Round>,
-    /// The number of rounds so far.
+    /// The number of rounds of moves started so far.
     pub(super) rounds: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) last_round_ended: Option<Timestamp>,
     /// The number of consecutive rounds that were rolled back.
     pub(super) rollbacks: u32,
-    /// The improvement achieved by the last round whose objective was to minimise calls.
+    /// The improvement achieved by the last round of moves that minimised calls times round-trip
+    /// time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) last_gain: Option<Gain>,
 }
@@ -151,12 +153,12 @@ pub(super) struct Record {
 pub(super) struct Round {
     pub(super) pending: Vec<Move>,
     pub(super) done: Vec<Move>,
-    /// The number of `PodMove` objects that have ended.
+    /// The number of this round's `PodMove` objects that have finished.
     pub(super) attempts: usize,
     /// True once the `PodMove` of the first pending move has been created.
     pub(super) is_requested: bool,
     pub(super) is_rollback: bool,
-    /// The measurements from the window before the round.
+    /// The measurements from the observation window before this round of moves.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) baseline: Option<Window>,
 }

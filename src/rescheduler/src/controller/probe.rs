@@ -1,4 +1,4 @@
-//! Measures the response time of an entry Service with HTTP probes.
+//! Measures the response time of the application's entry point, a Service, with HTTP probes.
 
 use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
@@ -16,7 +16,7 @@ use crate::http;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Number of probes per window, capped at four per second.
+/// Number of probes per observation window. The rate is capped at four per second.
 const PROBES_PER_WINDOW: u32 = 120;
 const MIN_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -75,8 +75,8 @@ impl Prober {
     }
 }
 
-/// Returns the response time in milliseconds, or `None` after a failure. The round trip from here
-/// to the entry Service, measured by the TCP handshake, is subtracted.
+/// Sends one HTTP probe and returns the response time in milliseconds, or `None` on failure. The
+/// network round trip to the Service, measured by the TCP handshake, is subtracted.
 fn probe(url: &str) -> Option<f64> {
     let response = http::get(url, TIMEOUT)
         .ok()
@@ -118,8 +118,9 @@ impl Baseline {
         Self(Responses::from_samples(&samples))
     }
 
-    /// Probes again, and fails if the controller would roll back. Without a
-    /// baseline only failures count.
+    /// Probes `url` again, and returns an error if the responses are so much worse than `before`
+    /// that the controller would roll back. Without a baseline, only failed requests are
+    /// considered.
     pub fn compare(before: Option<&Self>, url: &str) -> Result<(), Regression> {
         let after = Self::measure(url)
             .0

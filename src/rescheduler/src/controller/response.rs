@@ -12,10 +12,10 @@ use crate::traffic::Edge;
 /// The quantile of the normal distribution for a two-sided 95 % interval.
 const Z_95: f64 = 1.96;
 
-/// The factor by which load or delays must rise to explain slower responses.
+/// If load or network delays rise by this factor, slower responses are not attributed to the moves.
 const CONFOUNDING_RISE: f64 = 1.25;
 
-/// Minimum rise in the delays that can explain slower responses.
+/// Minimum absolute rise in network delay that is accepted as an explanation for slower responses.
 const MIN_DELAY_RISE_MS: f64 = 0.5;
 
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
@@ -64,7 +64,7 @@ impl Responses {
         self.deviation_ms.powi(2) / self.good.max(1.0)
     }
 
-    /// Converts the statistics to the input of the trigger.
+    /// Converts the statistics to the form that the rescheduling trigger evaluates.
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // The casts saturate.
     pub(super) fn seen(self) -> Seen {
         Seen {
@@ -97,7 +97,7 @@ impl Window {
     }
 }
 
-/// The increases in response time and failure rate beyond which a round is rolled back.
+/// The increases in response time and failure rate beyond which a round of moves is rolled back.
 #[derive(Debug, Clone, Copy, PartialEq, Deserialize)]
 #[serde(default)]
 pub(super) struct Rollback {
@@ -134,7 +134,8 @@ impl Verdict {
     }
 }
 
-/// Compares the windows before and after a round, and describes the difference.
+/// Decides whether to keep a round of moves by comparing the measurements before and after it. Also
+/// returns a description of the difference.
 pub(super) fn judge(before: Window, after: Window, limits: Rollback) -> (Verdict, String) {
     let old = before.responses;
     let new = after.responses;

@@ -16,28 +16,30 @@ use crate::time::Timestamp;
 
 /// The status condition that reports whether traffic and delays can be observed.
 pub(super) const READY: &str = "Ready";
-/// The status condition that reports whether a round is running, or why none starts.
+/// The status condition that reports whether a round of moves is running, or why none starts.
 pub(super) const MOVING: &str = "Moving";
-/// The status condition that reports whether a harmful round would be detected.
+/// The status condition that reports whether the controller can detect harmful moves and roll them
+/// back.
 pub(super) const ROLLBACK_AVAILABLE: &str = "RollbackAvailable";
-/// The status condition that reports whether the last round was kept.
+/// The status condition that reports whether the last round of moves was kept or rolled back.
 pub(super) const LAST_ROUND: &str = "LastRoundKept";
 
 const HOUR: Duration = Duration::from_secs(3_600);
 const BARRED_FOR: Duration = Duration::from_secs(86_400);
 const MAX_ROLLBACKS: u32 = 2;
-/// The minimum gain per request when minimising calls.
+/// The minimum time saved per request that justifies moves, if the objective is calls times
+/// round-trip time.
 const MIN_GAIN_MS: f64 = 1.0;
 
 /// The result of observing a namespace.
 #[derive(Debug)]
 pub(super) struct Observation {
     pub(super) recommendation: Result<Recommendation, CheckError>,
-    /// The window's measurements, or `None` if no response times are available.
+    /// The measurements of the observation window, or `None` if no response times are available.
     pub(super) window: Option<Window>,
-    /// True if the observation covers a whole window.
+    /// True if data was collected for the full length of the observation window.
     pub(super) is_full: bool,
-    /// True if the source is known to have missed traffic.
+    /// True if the traffic source is known to have missed some traffic.
     pub(super) is_incomplete: bool,
 }
 
@@ -52,7 +54,8 @@ pub(super) struct Rounds<'a> {
 }
 
 impl Rounds<'_> {
-    /// Forgets expired records, and returns the restrictions on the next round.
+    /// Removes expired records of earlier moves, and returns the restrictions on the next round of
+    /// moves.
     pub(super) fn restrictions(&mut self, entries: &[String]) -> Restrictions {
         let now = self.now;
         let limits = self.spec.budget;
@@ -97,8 +100,8 @@ impl Rounds<'_> {
         self.status.round.as_ref()?.pending.first()
     }
 
-    /// Records the end of the current move. A failed move ends a normal round, but a rollback
-    /// continues.
+    /// Records the end of the current move. A failed move ends the round, unless the round is a
+    /// rollback, which continues with its next move.
     pub(super) fn finish_move(&mut self, phase: Phase) {
         let Some(round) = self
             .status
@@ -151,7 +154,8 @@ impl Rounds<'_> {
         }
     }
 
-    /// Processes an observation. Returns the verdict on the last round if it is decided now.
+    /// Processes an observation. If it decides whether the last round of moves is kept or rolled
+    /// back, returns that verdict.
     pub(super) fn check(&mut self, observation: &Observation) -> Option<Verdict> {
         let previous = self.status.recommendation.take();
         self.publish(observation);
@@ -272,7 +276,8 @@ impl Rounds<'_> {
         Ok(recommendation.moves.clone())
     }
 
-    /// Applies `TraDE`'s trigger and its minimum gain, as the simulation does.
+    /// Checks that `TraDE`'s trigger fires and that the recommended moves reach the minimum gain,
+    /// using the same rules as the simulation.
     fn check_trigger(&self, observation: &Observation, found: &Recommendation) -> Result<(), Hold> {
         let settings = self.spec.trigger;
         let mut trigger = Trigger::new(Rule {

@@ -34,10 +34,10 @@ use crate::traffic::{Traffic, TrafficError, sockets};
 /// Time limit for the placement policy's search.
 const SEARCH_TIME: Duration = Duration::from_secs(5);
 
-/// The range of window lengths that the traffic agents can report.
+/// The range of observation window lengths that the per-node traffic agents support.
 const WINDOWS: RangeInclusive<Duration> = Duration::from_secs(5)..=Duration::from_secs(3_600);
 
-/// The sources of observations, which are chosen at installation.
+/// The sources of traffic and delay data, which are chosen when the rescheduler is installed.
 pub struct Sources<'a> {
     /// The Prometheus server to query. If `None`, the traffic agents are used.
     pub prometheus: Option<&'a Prometheus>,
@@ -45,7 +45,7 @@ pub struct Sources<'a> {
     pub delays: &'a (dyn Fn() -> Result<Option<DelayMatrix>, ApiError> + Sync),
 }
 
-/// The part of an observation that is known even if no recommendation follows from it.
+/// The measurements that remain available even if computing a recommendation fails.
 #[derive(Debug, Default)]
 struct Measured {
     window: Option<Window>,
@@ -192,8 +192,8 @@ impl<'a> Controller<'a> {
         Ok(())
     }
 
-    /// Creates the `PodMove` of the current move, or processes its result. Its name is derived from
-    /// the status, so a restart cannot create it twice.
+    /// Creates the `PodMove` for the current move, or processes its result. The object's name is
+    /// derived from the `Rescheduler`'s status, so a restart cannot create it twice.
     fn drive_move(&self, owner: &Metadata, rounds: &mut Rounds<'_>) -> Result<(), ApiError> {
         let (Some(current), Some(round)) = (rounds.current_move(), &rounds.status.round) else {
             return Ok(());
@@ -339,9 +339,9 @@ fn placer(spec: &Spec) -> Result<Box<dyn Placer>, CheckError> {
     Ok(placement::build(policy, setting))
 }
 
-/// Returns the workloads behind the entry's Service, or the workload with the entry's name. Fails
-/// if an entry workload or a pinned workload does not exist, because a typo would otherwise allow
-/// it to be moved.
+/// Returns the workloads at which requests enter: those behind the configured entry Service, or the
+/// workload of that name. Fails if an entry workload or a pinned workload does not exist, because a
+/// typo would otherwise allow the intended workload to be moved.
 fn entries(spec: &Spec, snapshot: &Snapshot) -> Result<Vec<String>, CheckError> {
     let workloads = snapshot.workloads();
     if let Some(name) = spec
@@ -396,7 +396,8 @@ fn record_placement(snapshot: &Snapshot, status: &mut Status) {
     }
 }
 
-/// Returns the calls per second, or the bytes if no edge has calls.
+/// Returns the total load in calls per second, or in bytes per second if the traffic has no call
+/// counts.
 fn load(traffic: &Traffic) -> f64 {
     let mut total = crate::traffic::Edge::default();
     for edge in traffic.edges.values() {

@@ -1,5 +1,5 @@
-//! The mean of recent delay matrices, so that noise between equal nodes causes no moves. Performs
-//! no I/O.
+//! Averages recent delay matrices, so that measurement noise does not cause moves between equally
+//! good nodes. Performs no I/O.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -9,14 +9,15 @@ use longhaul_matrix::DelayMatrix;
 
 use crate::time::Timestamp;
 
-/// The maximum number of matrices that are kept, regardless of the window.
+/// The maximum number of delay matrices that are kept, however long the averaging window is.
 const MAX_MATRICES: usize = 32;
 
 #[derive(Debug, Default)]
 pub(super) struct RecentDelays(VecDeque<(Timestamp, DelayMatrix)>);
 
 impl RecentDelays {
-    /// Adds a measurement, and returns the mean of those in the window that have the same nodes.
+    /// Adds a measured delay matrix, and returns the mean of the matrices in the averaging window
+    /// that cover the same nodes.
     pub(super) fn add(
         &mut self,
         latest: DelayMatrix,

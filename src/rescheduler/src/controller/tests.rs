@@ -59,7 +59,8 @@ impl Simulation {
         }
     }
 
-    /// Runs a check 30 s after the previous one. Returns the reason of the `Moving` condition.
+    /// Runs the controller's periodic check 30 s after the previous one. Returns the reason of the
+    /// `Moving` condition.
     fn check(&mut self, mean_ms: f64) -> String {
         self.second += 30;
         let mut rounds = Rounds {
@@ -104,7 +105,8 @@ impl Simulation {
         reason
     }
 
-    /// Runs `checks` checks and returns their reasons, without consecutive duplicates.
+    /// Runs `checks` periodic checks and returns the reasons of the `Moving` condition, without
+    /// consecutive duplicates.
     fn run(&mut self, checks: usize, mean_ms: f64) -> Vec<String> {
         let mut reasons: Vec<String> = (0..checks).map(|_| self.check(mean_ms)).collect();
         reasons.dedup();
@@ -113,7 +115,7 @@ impl Simulation {
 }
 
 #[test]
-fn good_round_is_kept() {
+fn moves_that_improve_response_time_are_kept() {
     let mut simulation = Simulation::new(&json!({}));
     assert_eq!(simulation.run(10, 80.0), ["Settling", "RoundStarted"]);
     assert_eq!(
@@ -125,7 +127,7 @@ fn good_round_is_kept() {
 }
 
 #[test]
-fn limits_prevent_round_from_starting() {
+fn moving_condition_explains_why_no_moves_start() {
     for (patch, mean_ms, expected) in [
         (json!({"mode": "Recommend"}), 80.0, "RecommendOnly"),
         (json!({}), 29.0, "WithinTarget"),
@@ -145,7 +147,7 @@ fn limits_prevent_round_from_starting() {
 }
 
 #[test]
-fn changed_moves_need_a_second_check() {
+fn changed_recommendation_is_confirmed_before_moves_start() {
     let mut simulation = Simulation::new(&json!({}));
     simulation.run(9, 80.0);
     simulation.edges = "front,cart,1,1,600";
@@ -153,7 +155,7 @@ fn changed_moves_need_a_second_check() {
 }
 
 #[test]
-fn rounds_respect_cool_down() {
+fn next_round_of_moves_waits_for_cool_down() {
     let mut simulation = Simulation::new(&json!({"budget": {"perRound": 1}}));
     simulation.edges = "front,cart,1,1,600\nfront,store,1,1,500";
     simulation.run(10, 80.0);
@@ -166,7 +168,7 @@ fn rounds_respect_cool_down() {
 }
 
 #[test]
-fn bad_rounds_roll_back_without_retry() {
+fn harmful_moves_are_rolled_back_and_not_repeated() {
     let patch = json!({"trigger": {"coolDown": "0s"}, "budget": {"samePodAfter": "0s"}});
     let mut simulation = Simulation::new(&patch);
     simulation.run(10, 80.0);
@@ -189,7 +191,7 @@ fn bad_rounds_roll_back_without_retry() {
     assert_eq!(simulation.run(100, 80.0), ["Settling", "Suspended"]);
 }
 
-/// `cart` cannot join `front` on n1, and is equally far from it on n2, n3 and n4.
+/// `cart` cannot move to n1, where `front` runs, and n2, n3 and n4 are equally far from n1.
 #[test]
 fn noisy_delays_cause_no_moves() {
     let mut simulation = Simulation::new(&json!({}));
@@ -220,7 +222,7 @@ fn verdict(change: fn(&mut Window)) -> Verdict {
 }
 
 #[test]
-fn verdict_accounts_for_noise_and_load() {
+fn rollback_decision_accounts_for_noise_and_load() {
     assert_eq!(verdict(|_| {}), Verdict::RolledBack);
     assert_eq!(
         verdict(|after| after.responses.mean_ms = 87.0),

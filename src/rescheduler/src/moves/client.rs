@@ -19,7 +19,7 @@ const PICKUP_TIMEOUT: Duration = Duration::from_secs(60);
 /// The time to wait for a status update, in addition to the move's own timeout.
 const STALL_MARGIN: Duration = Duration::from_secs(90);
 
-/// The timeout for released pods to return to their `ReplicaSet`.
+/// The timeout for detached pods to return to their `ReplicaSet`.
 const CLEAR_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Debug, thiserror::Error)]
@@ -108,8 +108,8 @@ pub struct Cleared {
     pub remaining: Vec<String>,
 }
 
-/// Deletes unfinished moves and hands released pods back to their `ReplicaSet`, in one namespace or
-/// in all. This works without a running rescheduler.
+/// Deletes unfinished moves and returns the pods that they detached to their `ReplicaSet`, in one
+/// namespace or in all. This works without a running rescheduler.
 pub fn clear(api: &dyn Api, namespace: Option<&str>, dry_run: bool) -> Result<Cleared, ApiError> {
     let mut cleared = Cleared::default();
     let moves: Vec<PodMove> = match list(api, &POD_MOVES.path(namespace)) {

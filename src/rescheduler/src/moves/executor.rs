@@ -1,4 +1,4 @@
-//! Carries out the `PodMove` objects of some namespaces, one at a time.
+//! Carries out the `PodMove` objects in the managed namespaces, one at a time.
 
 use std::time::Duration;
 
@@ -16,7 +16,8 @@ use crate::controller::Metrics;
 use crate::events::{Event, publish};
 use crate::time::Timestamp;
 
-/// The time for which the next move waits for the webhook, or for its workload to settle.
+/// How long the next move waits for the admission webhook to be reachable, or for its workload's
+/// replicas to be ready.
 const ADMISSION_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Number of finished moves to keep in each namespace.
@@ -47,7 +48,7 @@ impl<'a> Executor<'a> {
         }
     }
 
-    /// Performs the next step. Returns `true` if there is an unfinished move.
+    /// Advances the current move by one step. Returns `true` if there is an unfinished move.
     pub fn tick(&mut self, now: Timestamp) -> Result<bool, ApiError> {
         let mut open = Vec::new();
         for namespace in self.namespaces {

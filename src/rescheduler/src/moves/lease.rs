@@ -21,8 +21,8 @@ pub struct Lease {
     identity: String,
     renewed: Mutex<Option<Instant>>,
     is_released: AtomicBool,
-    /// The Lease record of another holder, and the local time at which it was first seen. Clocks of
-    /// different machines are never compared.
+    /// The Lease record of another holder, and the local time at which it was first seen. Expiry is
+    /// measured from that time, so clocks of different machines are never compared.
     foreign: Mutex<Option<(Value, Instant)>>,
 }
 

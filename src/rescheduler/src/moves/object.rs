@@ -20,7 +20,7 @@ pub struct PodMove {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MoveSpec {
-    /// The name of a Deployment.
+    /// The name of the Deployment whose pod is moved.
     pub workload: String,
     pub from: String,
     pub to: String,
@@ -53,7 +53,7 @@ impl fmt::Display for MoveSpec {
     }
 }
 
-/// The kind of node affinity that the replacement gets.
+/// The kind of node affinity that the admission webhook gives the replacement pod.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Steering {
@@ -67,9 +67,9 @@ pub enum Phase {
     /// Nothing has been changed yet.
     #[default]
     Pending,
-    /// The old pod is released, and its replacement is starting.
+    /// The old pod is detached from its `ReplicaSet`, and its replacement is starting.
     Starting,
-    /// The replacement serves, and the old pod is being evicted.
+    /// The replacement pod is serving traffic, and the old pod is being evicted.
     Evicting,
     Undoing,
     Done,
@@ -147,7 +147,7 @@ pub(crate) struct Subject {
     pub(crate) deployment_uid: String,
     pub(crate) generation: i64,
     pub(crate) replicas: usize,
-    /// The creation time of the newest pod when the move started. Any pod created later is a
-    /// replacement.
+    /// The creation time of the `ReplicaSet`'s newest pod when the move started. Any pod created
+    /// later is a replacement.
     pub(crate) newest_pod: Timestamp,
 }

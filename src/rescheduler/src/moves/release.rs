@@ -108,7 +108,8 @@ pub(super) fn is_replacement(pod: &Pod, replica_set_uid: &str, newest: Timestamp
         && pod.metadata.creation_timestamp > Some(newest)
 }
 
-/// Lists the released pods that are still active, in one namespace or in all.
+/// Lists the active pods that a move has detached from their `ReplicaSet`, in one namespace or in
+/// all.
 pub(super) fn released_pods(api: &dyn Api, namespace: Option<&str>) -> Result<Vec<Pod>, ApiError> {
     let path = format!("{}?labelSelector={LEAVING}", api::PODS.path(namespace));
     let mut pods: Vec<Pod> = list(api, &path)?;

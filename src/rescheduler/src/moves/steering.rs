@@ -12,16 +12,17 @@ use crate::api::{self, Api, list};
 use crate::cluster::{Pod, STEERED_TO, STEERING, TEMPLATE_HASH};
 use crate::controller;
 
-/// The annotation that identifies the admission request in which a pod was steered.
+/// The annotation that identifies the admission request in which a pod was given its node affinity.
 const ADMISSION: &str = "longhaul.dev/admission";
 
-/// The time for which an admitted pod is counted even though the API server does not list it yet.
+/// How long a newly admitted pod counts as occupying its node while the API server does not list it
+/// yet.
 const ADMISSION_LAG: Duration = Duration::from_secs(5);
 
 /// The nodes of each workload's replicas.
 pub(crate) type Placement = BTreeMap<String, Vec<String>>;
 
-/// The target of the running move.
+/// The destination of the move in progress, to which the replacement pod is directed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Target {
     pub(super) replica_set_uid: String,
@@ -43,7 +44,8 @@ struct State {
     /// The placement to preserve in each namespace.
     placements: BTreeMap<String, Placement>,
     admitted: Vec<Admitted>,
-    /// UIDs of the `PodMove` objects whose dry-run requests have reached the webhook.
+    /// UIDs of the `PodMove` objects whose dry-run requests have reached the webhook. These
+    /// requests test that the API server can call it.
     pings: BTreeSet<String>,
 }
 
@@ -93,8 +95,9 @@ impl Webhook {
         Some(patch(object, &node, Steering::Preferred, id))
     }
 
-    /// Claims a node in the workload's placement that has no pod of this `ReplicaSet` yet.
-    /// Additional replicas are not steered, so scaling up spreads them as usual.
+    /// Reserves, for a new pod, one of the nodes recorded for its workload that has no pod of this
+    /// `ReplicaSet` yet. Replicas beyond the recorded ones get no node, so scaling up spreads them
+    /// as usual.
     fn vacancy(&self, api: &dyn Api, namespace: &str, pod: &Pod, id: &str) -> Option<String> {
         let owner = &pod.metadata.controller()?.uid;
         let mut nodes = self
@@ -225,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn steering_stops_when_rescheduler_is_deleted() {
+    fn webhook_stops_adding_affinity_when_rescheduler_is_deleted() {
         let owner =
             json!({"kind": "ReplicaSet", "name": "cart-abc", "uid": "1", "controller": true});
         let metadata = json!({"labels": {TEMPLATE_HASH: "abc"}, "ownerReferences": [owner]});

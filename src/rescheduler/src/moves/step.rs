@@ -7,7 +7,7 @@ use super::release::is_replacement;
 use crate::cluster::{Deployment, EndpointSlice, Pod, ReplicaSet};
 use crate::time::Timestamp;
 
-/// The minimum time for which a replacement serves before the old pod is evicted.
+/// The minimum time for which the replacement pod must serve traffic before the old pod is evicted.
 const MIN_SERVING: Duration = Duration::from_secs(5);
 
 /// The objects that a running move depends on.
@@ -66,8 +66,8 @@ impl<'a> Step<'a> {
             .filter(move |pod| pod.metadata.is_controlled_by(uid) && !pod.has_finished())
     }
 
-    /// Returns the replacement pod. If another replica was replaced too, prefers a pod on the
-    /// target node, and then one that may still be scheduled there.
+    /// Returns the replacement pod. If the `ReplicaSet` has created several pods since the move
+    /// started, prefers one on the target node, and then one that is not scheduled yet.
     fn replacement(&self) -> Option<&'a Pod> {
         self.replicas()
             .filter(|pod| {
@@ -159,7 +159,7 @@ impl<'a> Step<'a> {
         }
     }
 
-    /// Describes what the eviction still has to wait for.
+    /// Describes the condition that must still be met before the old pod is evicted, if any.
     fn pending(&self) -> Option<String> {
         let Some(replacement) = self.replacement() else {
             return Some("waiting for the replacement".to_owned());

@@ -18,7 +18,7 @@ fn spec(workload: &str, from: &str, to: &str) -> MoveSpec {
     }
 }
 
-/// A running move of `cart` from n2 to n1 that started at second 100.
+/// A move of `cart` from n2 to n1 that is in progress and started at t = 100 s.
 struct Running {
     status: MoveStatus,
     view: View,
@@ -40,7 +40,8 @@ impl Running {
         Self { status, view }
     }
 
-    /// Returns a move whose old pod is released and whose replacement is ready on `node`.
+    /// Returns a move whose old pod is detached from its `ReplicaSet` and whose replacement is
+    /// ready on `node`.
     fn replaced_on(node: &str) -> Self {
         let mut running = Self::new();
         running.view.pods[1] = object(pod("cart", 0, "n2"), &released());
@@ -151,7 +152,7 @@ fn no_undo_when_old_pod_is_gone() {
 }
 
 #[test]
-fn refusals_explain_cause() {
+fn refused_move_reports_the_reason() {
     let mut snapshot = shop();
     snapshot.deploy("big", &["n1"; 3], &json!({}));
     for (spec, expected) in [

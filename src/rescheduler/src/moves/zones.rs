@@ -1,4 +1,5 @@
-//! Moves whole workloads between the zones of a cluster, for domain managers.
+//! Moves all replicas of a workload from one zone of a cluster to another. Used by domain managers
+//! (see `docs/managers.md`).
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -9,7 +10,7 @@ use super::object::{MoveSpec, Phase, PodMove, Steering};
 use crate::api::{Api, ApiError, POD_MOVES, list};
 use crate::cluster::{Layout, Pod, Snapshot};
 
-/// The timeout for a workload to settle between two moves.
+/// How long to wait between two moves for a workload's replicas to be ready.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Debug, thiserror::Error)]

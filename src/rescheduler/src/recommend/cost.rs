@@ -157,9 +157,9 @@ impl Scale {
         entry.map(|(name, _)| name.to_owned())
     }
 
-    /// Returns the number of requests that enter the application. An entry that receives hardly
-    /// any, such as a load generator with a readiness probe, is assumed to generate the requests
-    /// itself.
+    /// Returns the number of requests that enter the application. An entry workload that receives
+    /// hardly any, such as a load generator that only gets readiness probes, is assumed to generate
+    /// the requests itself.
     fn requests(&self, traffic: &Traffic) -> f64 {
         let arriving = self.calls(&traffic.arriving_at(&self.entries));
         let leaving = traffic
@@ -174,8 +174,8 @@ impl Scale {
         }
     }
 
-    /// Returns the request and response bytes that represent an edge in the placement problem,
-    /// which weights both by ½.
+    /// Returns the request and response bytes that represent a traffic edge in the placement
+    /// problem. The problem's cost function weights each direction by ½.
     pub(super) fn bytes(
         &self,
         from: &Peer,

@@ -62,7 +62,8 @@ impl Recommendation {
     }
 }
 
-/// Returns a YAML document with one entry per line. JSON values are YAML values.
+/// Returns a YAML document with one entry per line. Values are written as JSON, which is valid
+/// YAML.
 fn document<'a>(key: &str, entries: impl Iterator<Item = (&'a str, Value)>) -> String {
     let lines = entries.map(|(name, value)| format!("  {}: {value}\n", Value::from(name)));
     std::iter::once(format!("apiVersion: longhaul/v1\n{key}:\n"))

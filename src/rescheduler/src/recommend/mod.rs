@@ -1,8 +1,9 @@
 //! Recommends moves from traffic, delays and the state of a cluster. Performs no I/O.
 //!
-//! One replica of each movable workload is free, and all other pods are pinned. Any placement
-//! policy can then decide, and spreading constraints become lists of allowed nodes. The policy's
-//! moves are replayed in order against the cluster's rules, and those that break one are dropped.
+//! One replica of each movable workload may move, and all other pods are pinned. This turns
+//! spreading constraints into lists of allowed nodes, so any placement policy can solve the
+//! problem. The policy's moves are then checked in order against the cluster's scheduling rules,
+//! and those that break one are dropped.
 
 mod cost;
 mod files;
@@ -52,8 +53,8 @@ pub struct Move {
     pub workload: String,
     pub from: String,
     pub to: String,
-    /// The saving after the earlier moves are done. It can be negative for a move that only enables
-    /// a later one.
+    /// The cost reduction from this move, given that the preceding moves are done. It can be
+    /// negative for a move that only enables a later one.
     pub gain: f64,
 }
 

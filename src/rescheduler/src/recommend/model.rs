@@ -16,8 +16,9 @@ use crate::traffic::Peer;
 /// The share of a node's CPU and memory that moves may fill.
 pub(super) const FILL_PERCENT: u64 = 80;
 
-/// The resources that policies see. Each entry has the name, the divisor from the cluster's
-/// thousandths to the problem's amounts, and the problem's unit.
+/// The resources that placement policies consider. Each entry holds the name, the divisor that
+/// converts thousandths of the Kubernetes unit to the placement problem's amounts, and the
+/// problem's unit.
 const RESOURCES: [(&str, u64, u64); 3] = [
     ("cpu", 1, 1_000),
     ("memory", 1_000, 1 << 30),
@@ -39,7 +40,7 @@ pub(super) struct Model<'a> {
     pub(super) layout: Layout<'a>,
     pub(super) workloads: BTreeMap<String, Vec<usize>>,
     pub(super) scale: Scale,
-    /// The snapshot's index of each node of the problem.
+    /// For each node of the placement problem, its index in the cluster snapshot.
     pub(super) nodes: Vec<usize>,
     pub(super) free: BTreeMap<ServiceIndex, Free>,
     /// For each workload of the namespace that has no movable replica, the reason why.
@@ -110,7 +111,7 @@ struct Builder<'a> {
     layout: Layout<'a>,
     workloads: BTreeMap<String, Vec<usize>>,
     sites: Sites,
-    /// The host of each replica of every peer.
+    /// The node of each replica of every caller and callee.
     positions: BTreeMap<&'a Peer, Vec<NodeIndex>>,
     services: Vec<Service>,
     free: BTreeMap<ServiceIndex, Free>,
@@ -255,7 +256,8 @@ impl<'a> Builder<'a> {
             .collect()
     }
 
-    /// Adds the services of all peers, and splits every flow evenly over pairs of replicas.
+    /// Adds every caller and callee to the placement problem as services, and splits the traffic
+    /// between two of them evenly over their pairs of replicas.
     fn add_services(&mut self, flows: &[Flow<'a>]) -> Vec<Edge> {
         let mut neighbours = BTreeMap::<&Peer, Vec<(&Peer, f64)>>::new();
         for (from, to, [request, response]) in flows {
@@ -293,8 +295,9 @@ impl<'a> Builder<'a> {
         edges
     }
 
-    /// Adds a service for a peer's movable replica, and one pinned service per host for its other
-    /// replicas. Returns these services with their shares of the peer's traffic.
+    /// Adds a caller or callee to the placement problem: one service for its movable replica, and
+    /// one pinned service per node for its other replicas. Returns these services, each with its
+    /// fraction of the traffic.
     fn add_peer(&mut self, peer: &Peer, links: &[(&Peer, f64)]) -> Vec<(ServiceIndex, f64)> {
         let mut hosts = self.positions[peer].clone();
         let share = 1.0 / hosts.len() as f64;
@@ -342,8 +345,8 @@ impl<'a> Builder<'a> {
         shares
     }
 
-    /// Chooses the replica that gains most by moving alone, or else the costliest one. Returns its
-    /// position among the replicas, and its allowed hosts.
+    /// Chooses the replica whose move alone would reduce the cost most, or else the one with the
+    /// highest cost. Returns its index among the replicas, and the nodes it may move to.
     fn choose_replica(
         &self,
         workload: &str,

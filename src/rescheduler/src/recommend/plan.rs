@@ -15,7 +15,7 @@ use crate::traffic::Peer;
 /// Relative differences of cost below this are rounding errors.
 const EPSILON: f64 = 1e-9;
 
-/// The state of the cluster after replaying some of the moves.
+/// The state of the cluster after simulating some of the moves.
 struct Replay<'a> {
     layout: Layout<'a>,
     evaluator: Evaluator<'a>,
@@ -60,7 +60,7 @@ impl Model<'_> {
         }
     }
 
-    /// Reverts each move that neither lowers the cost nor makes room.
+    /// Reverts each move that neither lowers the cost nor frees capacity for another move.
     fn without_useless_moves(
         &self,
         wanted: Placement,

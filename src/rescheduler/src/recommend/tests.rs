@@ -59,7 +59,7 @@ fn why<'a>(found: &'a Recommendation, workload: &str) -> &'a str {
 }
 
 #[test]
-fn call_chain_moves_to_entry_node() {
+fn called_workloads_move_to_node_of_entry_workload() {
     // Each edge has 660 kB a minute, and one round trip of 40 ms per request.
     for (by, gain) in [
         (By::Calls, "40.0 ms"),
@@ -93,7 +93,7 @@ fn nodes_fill_to_at_most_80_percent() {
 }
 
 #[test]
-fn replicas_keep_their_zones() {
+fn moves_keep_replicas_spread_over_zones() {
     let mut snapshot = cluster(&["a", "a", "b"]);
     snapshot.deploy("front", &["n1"], &json!({}));
     snapshot.deploy("cart", &["n2", "n3"], &json!({}));
@@ -102,7 +102,7 @@ fn replicas_keep_their_zones() {
 }
 
 #[test]
-fn workloads_in_all_zones_get_routing_advice() {
+fn topology_aware_routing_is_suggested_for_workloads_in_all_zones() {
     let mut snapshot = cluster(&["a", "b"]);
     snapshot.deploy("front", &["n1", "n2"], &json!({}));
     snapshot.deploy("cart", &["n1", "n2"], &json!({}));

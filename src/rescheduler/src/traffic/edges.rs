@@ -46,8 +46,8 @@ impl fmt::Display for Peer {
     }
 }
 
-/// Traffic totals from one caller to one callee over the window. `None` means that the source does
-/// not report the value.
+/// Traffic totals from one caller to one callee over the observation window. `None` means that the
+/// traffic source does not report the value.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub struct Edge {
     /// Bytes from the caller.
@@ -58,9 +58,9 @@ pub struct Edge {
     pub failed: Option<f64>,
     /// The sum of the response times of all calls.
     pub milliseconds: Option<f64>,
-    /// New connections, each of which costs a round trip.
+    /// Number of new connections, each of which costs a round trip.
     pub connections: Option<f64>,
-    /// True if `calls` may be far too high.
+    /// True if `calls` is an estimate that may be far too high.
     pub is_estimate: bool,
 }
 
@@ -97,7 +97,7 @@ pub struct Traffic {
     pub edges: BTreeMap<(Peer, Peer), Edge>,
     /// Warnings about the data, to be shown to the user.
     pub notes: Vec<String>,
-    /// True if the source is known to have missed traffic.
+    /// True if the traffic source is known to have missed some traffic.
     pub is_incomplete: bool,
 }
 
@@ -119,7 +119,7 @@ impl Traffic {
         }
     }
 
-    /// Returns the edges whose ends are both known.
+    /// Returns the edges whose caller and callee are both known.
     pub fn assigned(&self) -> impl Iterator<Item = (&Peer, &Peer, &Edge)> {
         self.edges
             .iter()
@@ -127,8 +127,9 @@ impl Traffic {
             .filter(|(from, to, _)| **from != Peer::Unknown && **to != Peer::Unknown)
     }
 
-    /// Returns the share of calls or of bytes, whichever is larger, that has an unknown end.
-    /// Callers of the `entries` are expected to be unknown, and are left out.
+    /// Returns the fraction of calls or of bytes, whichever is larger, whose caller or callee is
+    /// unknown. Traffic from unknown callers to the workloads in `entries` is excluded, because
+    /// requests are expected to enter there from outside.
     pub fn unassigned_share(&self, entries: &[String]) -> f64 {
         self.share(entries, Edge::bytes)
             .max(self.share(entries, |edge| edge.calls))

@@ -36,8 +36,8 @@ impl LineError {
 }
 
 impl Traffic {
-    /// Formats the edges between two different, known peers as CSV. Unreported values are left
-    /// empty.
+    /// Formats the traffic as CSV, omitting self-edges and edges with an unknown caller or callee.
+    /// Unreported values are left empty.
     pub fn to_csv(&self) -> String {
         let mut text = format!("{HEADER}\n");
         for (from, to, edge) in self.assigned().filter(|(from, to, _)| from != to) {
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn unreported_values_are_empty() {
+    fn unreported_values_are_written_as_empty_fields() {
         let text =
             format!("{HEADER}\ncart,redis,10,20,\nfront,other/cart,,,3\nnode:n1,front,1,2,3\n");
         assert_eq!(read(&text).unwrap().to_csv(), text);

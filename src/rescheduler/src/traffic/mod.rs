@@ -18,7 +18,7 @@ use crate::api::ApiError;
 /// A failure to observe traffic. Missing data is always an error, never zero traffic.
 #[derive(Debug, thiserror::Error)]
 pub enum TrafficError {
-    /// An error in a file of edges, queries or names.
+    /// An error in an input file: a traffic table, a query file or a name mapping.
     #[error("{}", OneLine(.0))]
     File(String),
     #[error("cannot query Prometheus at {address}: {cause}")]

@@ -233,7 +233,7 @@ pub struct Prometheus {
 }
 
 impl Prometheus {
-    /// Returns the traffic of the first source that has series for the namespace.
+    /// Returns the traffic from the first metric source that has time series for the namespace.
     pub fn observe(
         &self,
         api: &dyn Api,

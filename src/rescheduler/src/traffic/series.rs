@@ -13,7 +13,7 @@ use longhaul_core::yaml;
 use super::edges::sum;
 use super::{Edge, Peer, Traffic, TrafficError};
 
-/// The built-in sources, in the order in which they are detected.
+/// The built-in metric sources, in the order in which auto-detection tries them.
 pub const SOURCES: [(&str, &str); 3] = [
     ("istio", include_str!("queries/istio.yaml")),
     ("linkerd", include_str!("queries/linkerd.yaml")),
@@ -22,7 +22,8 @@ pub const SOURCES: [(&str, &str); 3] = [
 
 const VERSION: &str = "longhaul/v1";
 
-/// The queries of one metric source. If a field has several queries, their results are summed.
+/// The `PromQL` queries of one metric source. If a quantity has several queries, their results are
+/// summed.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct Queries {
@@ -35,7 +36,7 @@ pub struct Queries {
     /// Label values that denote an unknown peer.
     #[serde(default)]
     unknown: Vec<String>,
-    /// Alternative values of `$scope`.
+    /// Alternative values for the `$scope` placeholder in the queries.
     #[serde(default)]
     scopes: Vec<String>,
     #[serde(default)]
@@ -84,7 +85,8 @@ pub(super) struct Sample {
     pub(super) value: f64,
 }
 
-/// The result of a query: values by edge and by reporter.
+/// The result of a query: values by traffic edge and by reporter, the side of the call that
+/// exported the metric.
 type Reports = BTreeMap<(Peer, Peer), BTreeMap<usize, f64>>;
 
 /// The namespace and the window of a query.
@@ -124,7 +126,8 @@ impl Queries {
             .collect()
     }
 
-    /// Expands a template, and sums its series by edge and reporter.
+    /// Expands a query template into `PromQL` that sums the time series by traffic edge and by the
+    /// side that reported them.
     fn expand(&self, template: &str, scope: Scope<'_>) -> String {
         let LabelNames {
             from,
@@ -208,7 +211,7 @@ impl Queries {
         reports
     }
 
-    /// Runs all queries. Returns `None` if the source has no series.
+    /// Runs all queries. Returns `None` if Prometheus has no time series from this metric source.
     pub(super) fn evaluate(
         &self,
         scope: Scope<'_>,
@@ -255,7 +258,8 @@ impl Queries {
     }
 }
 
-/// Returns, for each edge, the first reporter that saw traffic, and its value.
+/// Selects one value per traffic edge, so that calls reported by both sides count once: that of the
+/// first reporter that saw traffic.
 fn preferred(reports: &Reports) -> impl Iterator<Item = (&(Peer, Peer), usize, f64)> {
     reports.iter().filter_map(|(ends, values)| {
         let active = values.iter().find(|(_, value)| **value > 0.0);
@@ -325,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn each_edge_uses_one_reporter() {
+    fn traffic_reported_by_both_sides_is_counted_once() {
         let scope = Scope {
             namespace: "shop",
             window: Duration::from_secs(60),
@@ -358,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn built_in_source_names_match() {
+    fn built_in_sources_are_listed_under_their_declared_names() {
         let names: Vec<String> = Queries::built_in(None)
             .unwrap()
             .into_iter()

@@ -1,4 +1,5 @@
-//! Checks the tables, packet by packet, against an independent implementation of selectors.
+//! Checks the BPF capture program's lookup tables, packet by packet, against an independent
+//! implementation of selectors.
 #![allow(clippy::unwrap_used)]
 
 use std::net::{IpAddr, Ipv4Addr};
@@ -24,7 +25,7 @@ fn entries(selectors: &[(&str, bool)]) -> Vec<String> {
 }
 
 #[test]
-fn plain_prefixes_need_no_profile() {
+fn prefixes_without_protocol_or_ports_need_no_rule_set() {
     let selectors = [
         ("10.0.0.0/8", true),
         ("10.1.0.0/16", false),
@@ -43,7 +44,7 @@ fn plain_prefixes_need_no_profile() {
 }
 
 #[test]
-fn equal_services_share_profile() {
+fn prefixes_with_equal_port_rules_share_a_rule_set() {
     let selectors = [
         ("10.0.0.1", true),
         ("10.0.0.1 tcp:22", false),
@@ -65,7 +66,7 @@ fn equal_services_share_profile() {
 }
 
 #[test]
-fn port_ranges_split_into_blocks() {
+fn port_ranges_are_split_into_power_of_two_ranges() {
     let range = [("10.0.0.1", true), ("10.0.0.1 udp:5000-5010", false)];
     assert_eq!(
         entries(&range),
@@ -88,8 +89,8 @@ struct Packet {
     ports: Option<(u16, u16)>,
 }
 
-/// Returns the selector's specificity for a packet in the documented order, or `None` if it does
-/// not match.
+/// Returns a key that orders the selectors matching `packet` by specificity, or `None` if
+/// `selector` does not match.
 fn specificity(selector: &Selector, packet: &Packet) -> Option<(u8, u8, u32)> {
     if !selector.prefix.contains(&IpAddr::V4(packet.to)) {
         return None;
@@ -117,7 +118,7 @@ fn specificity(selector: &Selector, packet: &Packet) -> Option<(u8, u8, u32)> {
     }
 }
 
-/// Returns `Some(true)` if the selectors capture the packet, or `None` if two equally specific ones
+/// Returns whether the selectors capture the packet, or `None` if two equally specific ones
 /// disagree.
 fn specified(taken: &BTreeMap<Selector, bool>, packet: &Packet) -> Option<bool> {
     let mut matches: Vec<_> = taken

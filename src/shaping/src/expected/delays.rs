@@ -7,13 +7,14 @@ use longhaul_core::units::{Delay, Span};
 const MAX_NOISE: f64 = 10e6;
 /// Approximate number of bins per distribution in a convolution.
 const BINS: f64 = 24.0;
-/// Share of the first and last bin. It is small because the tails determine the tolerance.
+/// Probability mass of the first and the last bin. It is small because the tails determine the
+/// tolerance.
 const MIN_BIN: f64 = 1e-4;
 
-/// The distribution of the delays of first arrivals.
+/// The distribution of packet delays, counting only the first copy of a duplicated packet.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Delays {
-    /// Ascending delays in nanoseconds, each with its cumulative share.
+    /// Ascending delays in nanoseconds, each with its cumulative probability.
     steps: Vec<(f64, f64)>,
     mean: f64,
 }
@@ -24,7 +25,7 @@ impl Delays {
         Self::new([(delay.as_nanos() as f64, 1.0)].into_iter())
     }
 
-    /// Builds the distribution from ascending delays in nanoseconds and their shares.
+    /// Builds the distribution from ascending delays in nanoseconds and their probabilities.
     fn new(atoms: impl Iterator<Item = (f64, f64)>) -> Self {
         let mut sum = 0.0;
         let mut mean = 0.0;
@@ -38,8 +39,8 @@ impl Delays {
         Self { steps, mean }
     }
 
-    /// Builds the distribution from ascending delays and their shares. For the `doubled` share of
-    /// duplicated packets, the earlier copy counts.
+    /// Builds the distribution from ascending delays and their probabilities. A fraction `doubled`
+    /// of the packets is duplicated, and for these the earlier copy counts.
     pub(super) fn from_packets(packets: impl Iterator<Item = (f64, f64)>, doubled: f64) -> Self {
         let earlier = |below: f64| below + doubled * below * (1.0 - below);
         let mut below = 0.0;
@@ -50,7 +51,7 @@ impl Delays {
         }))
     }
 
-    /// Returns the smallest delay whose cumulative share is at least `rank`.
+    /// Returns the smallest delay whose cumulative probability is at least `rank`.
     pub fn quantile(&self, rank: f64) -> Delay {
         // The epsilon absorbs the rounding error of thousands of additions.
         let index = self.steps.partition_point(|(_, sum)| *sum < rank - 1e-9);
@@ -64,13 +65,13 @@ impl Delays {
         self.quantile(1.0 - longer + rank * longer).max(least)
     }
 
-    /// Returns the threshold at which a packet counts as delayed: well below the typical delay, but
-    /// above the machine's noise.
+    /// Returns the delay below which a packet counts as reordered rather than delayed. It is well
+    /// below the typical delay, but above the latency that the machine itself adds.
     pub fn held_from(&self) -> Delay {
         nanos((self.mean / 2.0).min(MAX_NOISE).floor())
     }
 
-    /// Returns the share of packets with a delay of at least `least`.
+    /// Returns the fraction of packets with a delay of at least `least`.
     pub fn share_from(&self, least: Delay) -> f64 {
         let least = least.as_nanos() as f64;
         match self.steps.partition_point(|(delay, _)| *delay < least) {
@@ -79,7 +80,7 @@ impl Delays {
         }
     }
 
-    /// Iterates over the delays with their individual shares.
+    /// Iterates over the delays with their individual probabilities.
     fn atoms(&self) -> impl Iterator<Item = (f64, f64)> {
         let mut before = 0.0;
         self.steps
@@ -102,7 +103,7 @@ impl Delays {
         Self::new(atoms.into_iter())
     }
 
-    /// Merges the atoms into a few dozen bins, which are finer in the tails.
+    /// Groups the delays into a few dozen bins, which are finer in the tails.
     fn in_bins(&self) -> Vec<(f64, f64)> {
         let range = self.steps.last().map_or(0.0, |last| last.0)
             - self.steps.first().map_or(0.0, |first| first.0);
@@ -148,7 +149,8 @@ impl Delays {
     }
 }
 
-/// Returns a central moment of `atoms`, whose shares add up to `total`.
+/// Returns a central moment of `atoms`: pairs of a delay and its probability, whose probabilities
+/// add up to `total`.
 fn central_moment(atoms: &[(f64, f64)], total: f64, mean: f64, power: i32) -> f64 {
     atoms
         .iter()

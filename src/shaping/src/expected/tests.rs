@@ -1,4 +1,5 @@
-//! Checks medians, moments and shares against closed forms and a Monte Carlo model.
+//! Checks expected medians, moments and packet fractions against closed forms and a Monte Carlo
+//! model.
 
 #![allow(clippy::unwrap_used)]
 
@@ -164,7 +165,7 @@ fn four_state_loss(p13: &str, p31: &str, p32: &str, p23: &str, p14: &str) -> f64
 }
 
 #[test]
-fn four_state_loss_is_stationary() {
+fn four_state_loss_rate_matches_stationary_distribution() {
     // Stationary distribution with π1 = 1: π3 = p13 / p31, π2 = π3 · p32 / p23, π4 = p14.
     let good = 1.0;
     let burst = 0.2;
@@ -179,7 +180,7 @@ fn four_state_loss_is_stationary() {
 }
 
 #[test]
-fn correlated_share_matches_simulation() {
+fn correlated_probability_matches_simulation() {
     for (text, correlation) in [("5%", "25%"), ("20%", "50%"), ("60%", "75%")] {
         let share = Share {
             probability: percent(text),

@@ -8,7 +8,7 @@ use super::{Impairment, Reorder, Share};
 use crate::Queue;
 use longhaul_core::units::{Probability, Rate};
 
-/// Marker for `keeps_order`.
+/// The sentinel value of the `reorder` field that encodes `keeps_order`.
 const IN_ORDER: Reorder = Reorder {
     share: Share::new(Probability::ZERO),
     gap: 0,
@@ -17,13 +17,14 @@ const IN_ORDER: Reorder = Reorder {
 /// A rate so high that it adds no delay; like any rate, it preserves packet order.
 const UNLIMITED: Rate = Rate::from_gigabits(1_000_000);
 
-/// Marker for per-packet impairment: an unlimited queue, which like any queue splits segments.
+/// The sentinel value of the `queue` field that encodes per-packet impairment. It is an unlimited
+/// queue, which like any queue splits offloaded TCP segments into packets.
 const PER_PACKET: Queue = Queue::Packets(u32::MAX);
 
 impl Impairment {
-    /// Returns a placeholder that selects the path to the packet's receiver, as identified by its
-    /// hardware address. Only a lab's delay line can resolve it; other delay lines forward such
-    /// packets unchanged.
+    /// Returns a placeholder impairment that stands for that of the path to the packet's receiver,
+    /// as identified by its MAC address. Only a lab's delay line can resolve it; other delay lines
+    /// forward such packets unchanged.
     #[doc(hidden)]
     pub fn by_receiver() -> Self {
         Self {
@@ -53,23 +54,26 @@ impl Impairment {
         self.reorder.filter(|reorder| *reorder != IN_ORDER)
     }
 
-    /// Returns the rate at which the back-end serialises packets.
+    /// Returns the rate limit that the back-end applies, if any.
     #[doc(hidden)]
     pub fn serving_rate(&self) -> Option<Rate> {
         self.rate.or(self.keeps_order().then_some(UNLIMITED))
     }
 
-    /// Returns `true` if large segments are split, so that each wire packet is impaired separately.
+    /// Returns `true` if segmentation offload buffers are split, so that each wire packet is
+    /// impaired separately.
     pub fn is_per_packet(&self) -> bool {
         self.queue.is_some() || self.uplink.is_some()
     }
 
-    /// Returns `true` if splitting was requested explicitly, rather than implied by a queue.
+    /// Returns `true` if per-packet impairment was requested explicitly, rather than implied by a
+    /// queue.
     pub(crate) fn asks_per_packet(&self) -> bool {
         self.queue == Some(PER_PACKET)
     }
 
-    /// Sets whether segments are split even without a queue or an uplink.
+    /// Sets whether segmentation offload buffers are split into wire packets even without a queue
+    /// or an uplink.
     #[must_use]
     pub fn with_per_packet(self, is_per_packet: bool) -> Self {
         let queue = self.sized_queue().or(is_per_packet.then_some(PER_PACKET));

@@ -9,7 +9,7 @@ use longhaul_core::units::{Probability, scaled_decimal};
 const THOUSANDTHS: u32 = 1_000;
 const MAX_PACKETS: u32 = 100_000;
 
-/// The mean number of packets that are lost in a row, in thousandths.
+/// The mean number of consecutively lost packets, stored in thousandths of a packet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct BurstLength(u32);
 
@@ -24,7 +24,8 @@ impl BurstLength {
         f64::from(self.0) / f64::from(THOUSANDTHS)
     }
 
-    /// Returns the Gilbert model that loses this share of all packets, in bursts of this length.
+    /// Returns the Gilbert model that loses the fraction `share` of all packets, in bursts of this
+    /// mean length.
     pub(super) fn loss(self, share: f64) -> Result<Loss, ImpairmentError> {
         if share == 0.0 {
             return Ok(Loss::None);

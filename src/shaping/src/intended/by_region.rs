@@ -1,5 +1,5 @@
-//! Impairment files whose delays are between regions, and whose rules may also name the services
-//! and nodes in those regions.
+//! Impairment files that specify delays between regions. Their rules may name regions, or the
+//! services and nodes in them.
 
 use std::path::Path;
 
@@ -70,7 +70,8 @@ impl Intended {
 }
 
 impl<R: Fn(&Path) -> Result<Vec<u8>, ReadError>> Loader<R> {
-    /// Reads the delays between and within regions. Returns `None` if the file is not region-based.
+    /// Reads the delays between and within regions. Returns `None` if the file does not specify
+    /// delays by region.
     fn region_table(
         &self,
         name: &str,
@@ -108,8 +109,8 @@ impl<R: Fn(&Path) -> Result<Vec<u8>, ReadError>> Loader<R> {
     }
 }
 
-/// Builds the table of the regions that `delays` mentions. Reverse delays default to the forward
-/// ones.
+/// Builds the delay table for the regions that `delays` mentions. A missing reverse delay defaults
+/// to the forward one.
 fn listed(delays: &At<RegionDelays>) -> Result<Intended, (Spot, FileProblem)> {
     let mut regions: Vec<&At<String>> = Vec::new();
     for (from, row) in &delays.value.0 {
@@ -149,7 +150,8 @@ fn listed_delay(delays: &RegionDelays, from: &str, to: &str) -> Option<Delay> {
     Some(delay.value.0)
 }
 
-/// Lists the regions, then the services and nodes in them, each with its region.
+/// Lists every name that a rule may use, each with its region: first the regions, then the services
+/// and nodes in them.
 fn expand<'a>(
     regions: &'a DelayMatrix,
     members: &[Member],

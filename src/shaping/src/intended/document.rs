@@ -41,13 +41,13 @@ pub(super) struct Document {
     /// Path rules; later rules override earlier ones field by field.
     #[serde(default)]
     pub(super) paths: Vec<Rule>,
-    /// Programs that a lab starts. They are ignored here and parsed by experiments.
+    /// Programs that a lab starts. This parser ignores them; the experiment code parses them.
     pub(super) programs: Option<IgnoredAny>,
 }
 
 pub(super) type RegionDelays = Ordered<Ordered<At<Text<Delay>>>>;
 
-/// Paths of the matrices for each quantity, relative to the file.
+/// File paths of the delay, jitter, loss and rate matrices, relative to the impairment file.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase", default)]
 pub(super) struct Matrices {
@@ -67,7 +67,7 @@ pub(super) struct NodeExtras {
     pub(super) up: Option<At<Text<Rate>>>,
     /// Rate of the downlink, shared by all paths to the node.
     pub(super) down: Option<At<Text<Rate>>>,
-    /// Queue of both links.
+    /// Queue setting for both the uplink and the downlink.
     pub(super) queue: Option<At<QueueDocument>>,
 }
 
@@ -134,7 +134,7 @@ impl FromStr for Seed {
 }
 
 impl Document {
-    /// Returns a document without settings, for a bare matrix.
+    /// Returns a document without settings, used when the input is only a delay matrix.
     pub(super) fn empty() -> Self {
         Self {
             api_version: At {

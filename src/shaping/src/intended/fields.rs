@@ -1,8 +1,8 @@
-//! The single definition of all rule fields.
+//! The single definition of the fields that an impairment rule can set.
 //!
 //! The keys of impairment files and plans, the options of `longhaul set` and the columns of traces
-//! are generated from this list. Cluster objects carry the resulting impairments as a whole. To add
-//! a field, add a line here and implement it in `rule.rs`.
+//! are generated from this list. Kubernetes objects store the resulting impairments as a whole, so
+//! they need no per-field code. To add a field, add a line here and implement it in `rule.rs`.
 
 use std::fmt::Display;
 use std::str::FromStr;
@@ -19,7 +19,7 @@ use crate::{Aspect, Loss, Service};
 use longhaul_core::units::{Probability, Span};
 use longhaul_core::yaml::{self, At, Spot, Text};
 
-/// Metadata of a rule field that affects packets.
+/// The name and help text of an impairment rule's field, such as `loss`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RuleField {
     /// Name in snake case. Files use camel case, and options use hyphens.
@@ -42,8 +42,9 @@ fn normalized(name: &str) -> String {
     name.replace(['_', '-', ' '], "").to_lowercase()
 }
 
-/// Defines the rule fields, each as `name: type, aspect, label in messages, help;`. If several
-/// fields share an aspect, errors point to the first one that is set.
+/// Defines the rule fields, each as `name: type, aspect, label in messages, help;`. The aspect is
+/// the [`Aspect`] that validation errors refer to. If several fields share one, errors point to the
+/// first field that is set.
 macro_rules! rule_fields {
     ($($name:ident: $type:ty, $aspect:ident, $label:literal, $help:literal;)*) => {
         pub const RULE_FIELDS: &[RuleField] = &[$(RuleField { name: stringify!($name), help: $help }),*];
@@ -77,7 +78,7 @@ macro_rules! rule_fields {
                 Ok(())
             }
 
-            /// Returns the aspect and source location of each field that is set.
+            /// Returns the [`Aspect`] and source location of each field that is set.
             pub(super) fn spots(&self) -> impl DoubleEndedIterator<Item = (Aspect, Spot)> {
                 [$(self.$name.as_ref().map(|at| (Aspect::$aspect, at.spot))),*].into_iter().flatten()
             }

@@ -35,10 +35,12 @@ impl Level {
     }
 }
 
-/// Merges communicating pairs in order of their randomly perturbed traffic.
+/// Coarsens `problem` by merging pairs of communicating services, heaviest traffic first. The order
+/// is randomly perturbed.
 ///
-/// With `together`, only services on the same node are merged. A merged service fills at most
-/// `percent` of the largest node. Returns `None` if the problem would barely shrink.
+/// If the placement `together` is given, only services that it puts on the same node are merged. A
+/// merged service fills at most `percent` of the largest node. Returns `None` if the problem would
+/// barely shrink.
 pub(super) fn coarsen(
     problem: &Problem,
     together: Option<&Placement>,
@@ -105,7 +107,8 @@ fn may_merge(problem: &Problem, a: ServiceIndex, b: ServiceIndex, max_demand: &[
             .all(|(both, max_demand)| both <= *max_demand)
 }
 
-/// Builds the problem in which each of the `parts` is one service.
+/// Builds a coarser problem with `parts` services, in which service `i` is merged into service
+/// `part_of[i]`.
 fn contract(problem: &Problem, part_of: &[ServiceIndex], parts: usize) -> Problem {
     let resource_count = problem.resources().len();
     let mut demands = vec![0u64; parts * resource_count];

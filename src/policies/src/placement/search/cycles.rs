@@ -12,15 +12,15 @@ use super::space::{SearchSpace, lanes};
 use crate::placement::{IGNORE_PROGRESS, Placement};
 use longhaul_core::random::{below, unit_interval};
 
-/// Initial number of trials in a cycle, per service and node.
+/// Initial number of annealing trials in an improvement cycle, per service and node.
 const CYCLE_TRIALS: u64 = 2;
-/// Number of cycles after which the trials per service and node grow by one.
+/// Number of improvement cycles after which [`CYCLE_TRIALS`] is effectively raised by one.
 const CYCLES_PER_INCREMENT: u64 = 12;
 
-/// Maximum size of merged services in a cycle, in percent of a node.
+/// Size limits for merged services that a cycle chooses from, in percent of a node's capacity.
 const PARTS: [u64; 3] = [20, 50, 100];
 
-/// Range of start temperatures, relative to the typical cost of a random move.
+/// Lowest start temperature of a cycle, relative to the typical cost of a random move.
 const MIN_START_TEMPERATURE: f64 = 1e-5;
 const MAX_START_TEMPERATURE: f64 = 3e-2;
 /// Ratio of the final temperature to the start temperature.
@@ -30,13 +30,14 @@ const COOLING_RATIO: f64 = 0.01;
 pub(super) const LANES: usize = 4;
 /// Probability that a cycle first anneals the assignment to regions.
 const REGIONAL_PROBABILITY: f64 = 0.6;
-/// The region phase gets the cycle's number of trials divided by this value.
+/// Divisor applied to a cycle's trial budget to get the budget for annealing the assignment to
+/// regions.
 const REGIONAL_TRIALS_DIVISOR: u64 = 5;
-/// Factor applied to the temperature in the region phase.
+/// Factor applied to the temperature while annealing the assignment to regions.
 const REGIONAL_HEAT: f64 = 10.0;
 
-/// Runs cycles from random temperatures, `count` at a time, until the trial count reaches `end`.
-/// Adopts the better parts of each result.
+/// Runs improvement cycles from random start temperatures, `count` at a time, until the trial count
+/// reaches `end`. Changes that improve the best placement are merged into it.
 pub(super) fn cycles(
     space: &SearchSpace<'_>,
     best: &mut Best<'_>,
@@ -79,11 +80,11 @@ pub(super) fn cycles(
     }
 }
 
-/// Runs one cycle from `base` at temperature `from`: merges communicating services on the same
-/// node, then anneals from the coarsest level down.
+/// Runs one improvement cycle on `base`, starting at temperature `from`: merges communicating
+/// services on the same node, then anneals from the coarsest level down.
 ///
-/// In a large problem, some cycles first do the same on regions and re-place the services whose
-/// region changed.
+/// In a large problem, some cycles first anneal the assignment to regions in the same way, and
+/// choose new nodes for the services whose region changed.
 fn cycle(
     space: &SearchSpace<'_>,
     base: &Placement,

@@ -9,10 +9,11 @@ use longhaul_core::topology::NodeIndex;
 /// Number of nearest neighbours stored per node.
 const NEAR: usize = 8;
 
-/// Resolution of the table of acceptance thresholds.
+/// Number of entries in the table of Metropolis acceptance thresholds.
 const STEPS: u16 = 4096;
 
-/// Per-node lookup tables for trials. Coarsened problems share the table of the original.
+/// Per-node delays and nearest neighbours, precomputed for annealing. Coarsened problems share the
+/// original problem's table.
 #[derive(Debug)]
 pub(super) struct DelayTable {
     nodes: usize,
@@ -21,7 +22,7 @@ pub(super) struct DelayTable {
     /// Up to [`NEAR`] nearest neighbours of each node, nearest first.
     near: Vec<NodeIndex>,
     near_count: usize,
-    /// Exponential quantiles: -ln of the midpoint of each step from 0 to 1.
+    /// Quantiles of the exponential distribution, used as Metropolis acceptance thresholds.
     tolerance: &'static [f64],
 }
 
@@ -79,15 +80,15 @@ impl DelayTable {
         near.get(rng.below(near.len())).copied().unwrap_or(node)
     }
 
-    /// Draws the Metropolis threshold: the cost increase that a trial may have, in units of the
-    /// temperature.
+    /// Draws a Metropolis acceptance threshold: the largest cost increase to accept, as a multiple
+    /// of the temperature.
     pub(super) fn tolerance(&self, rng: &mut FastRng) -> f64 {
         self.tolerance[rng.below(self.tolerance.len())]
     }
 }
 
-/// A cheap `SplitMix64` generator. A trial needs several draws, and `ChaCha8Rng` would dominate its
-/// cost.
+/// A cheap `SplitMix64` generator. An annealing trial needs several random numbers, and
+/// `ChaCha8Rng` would dominate its running time.
 #[derive(Debug)]
 pub(super) struct FastRng(u64);
 
@@ -161,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn near_returns_a_nearest_node() {
+    fn near_draws_one_of_the_nearest_neighbours() {
         let shape = Shape {
             services: 4,
             nodes: 20,

@@ -8,7 +8,7 @@ use crate::placement::problem::{Problem, ServiceIndex};
 use crate::placement::{Evaluator, Placement, Rank, TimeUp};
 use longhaul_core::topology::NodeIndex;
 
-/// Number of services on a full node that are tried as partners of a swap.
+/// Number of services on a full node that are tried as swap partners.
 const PARTNERS: usize = 16;
 
 /// The state of a local search.
@@ -69,7 +69,7 @@ impl<'a> Descent<'a> {
         &self.members[node]
     }
 
-    /// Accepts the moves since the last call.
+    /// Commits all moves so far, so that `undo` no longer reverts them.
     pub(super) fn keep(&mut self) {
         self.undo_log.clear();
         if self.changes > 4096 {
@@ -99,7 +99,7 @@ impl<'a> Descent<'a> {
         }
     }
 
-    /// Moves a service and queues it and its peers.
+    /// Moves a service, and queues it and the services it communicates with for re-examination.
     pub(super) fn apply(&mut self, service: ServiceIndex, to: NodeIndex) {
         let from = self.evaluator.node(service);
         if from == to {
@@ -157,7 +157,8 @@ impl<'a> Descent<'a> {
         better
     }
 
-    /// Returns the best rank that moving only `service` can reach, and the node for it.
+    /// Returns the best placement rank (violations, then cost) achievable by moving only `service`,
+    /// and the target node.
     fn best_move(&self, service: ServiceIndex, row: &[f64], now: Rank) -> (Rank, NodeIndex) {
         let home = self.evaluator.node(service);
         let problem = self.problem();
@@ -223,8 +224,8 @@ impl<'a> Descent<'a> {
         false
     }
 
-    /// Tries to swap a service with one on a cheaper but full node. Returns `true` if they were
-    /// swapped.
+    /// Tries to swap a service with one on a full node where it would cost less. Returns `true` if
+    /// they were swapped.
     fn swap(&mut self, service: ServiceIndex) -> bool {
         let problem = self.problem();
         let home = self.evaluator.node(service);

@@ -19,21 +19,21 @@ use super::space::{SearchSpace, lanes};
 use crate::placement::{IGNORE_PROGRESS, Placement, TimeUp, start};
 use longhaul_core::random::unit_interval;
 
-/// Number of candidate placements to build; the first ignores regions. Small problems use
-/// `SMALL_CANDIDATES`. Rounds of at most [`SHORT_ROUND_TRIALS`] trials per service and node build
-/// only one.
+/// Number of candidate placements built per search round; the first is built without assigning
+/// regions. Small problems use `SMALL_CANDIDATES` instead. A round with at most
+/// [`SHORT_ROUND_TRIALS`] trials per service and node builds only one.
 const CANDIDATES: usize = 8;
 const SMALL_CANDIDATES: usize = 4;
 const SHORT_ROUND_TRIALS: u64 = 16;
 
-/// Maximum trials per service and node for building all candidates. They are also capped at the
-/// round's trials divided by `GROWTH_DIVISOR`.
+/// Maximum annealing trials per service and node for building all candidate placements. The budget
+/// is also capped at the search round's budget divided by `GROWTH_DIVISOR`.
 const MAX_GROWTH_TRIALS: u64 = 40;
 const GROWTH_DIVISOR: u64 = 4;
 
-/// Maximum trials per service and node for each improvement stage, also capped at the round's
-/// trials divided by `STAGE_DIVISOR`. After each stage, the worse half of the candidates is
-/// dropped.
+/// Maximum annealing trials per service and node for each stage of improving the candidate
+/// placements. The budget is also capped at the search round's budget divided by `STAGE_DIVISOR`.
+/// After each stage, the worse half of the candidates is dropped.
 const MAX_STAGE_TRIALS: u64 = 32;
 const STAGE_DIVISOR: u64 = 8;
 
@@ -43,15 +43,16 @@ const MAX_SETTLING_TRIALS: u64 = 24;
 const SETTLING_DIVISOR: u64 = 4;
 /// Trials per service and node for each later pass of re-solving regions or running cycles.
 const TURN_TRIALS: u64 = 8;
-/// Probability of choosing the method with the lower gain.
+/// Probability of choosing whichever method (re-solving regions or improvement cycles) has recently
+/// reduced the cost less.
 const EXPLORATION_RATE: f64 = 0.15;
-/// Weight of the latest turn in the moving average of a method's gain.
+/// Weight of the latest pass in the moving average of each improvement method's cost reduction.
 const GAIN_SMOOTHING: f64 = 0.5;
 
-/// The number of trials for a quick placement is services × nodes divided by this value.
+/// Divisor applied to services × nodes to get the trial budget of [`grow_quickly`].
 const QUICK_DIVISOR: u64 = 4;
 
-/// Initial maximum size of merged services, in percent of a node.
+/// Initial size limit for merged services, in percent of a node's capacity.
 const PLAIN_PART: u64 = 100;
 
 /// Specifies whether building a placement starts by assigning services to regions.
@@ -78,8 +79,8 @@ pub(super) fn grow_quickly(
     placement
 }
 
-/// Runs one round: builds candidate placements, repeatedly improves them and drops the worse half,
-/// then runs improvement cycles on the winner.
+/// Runs one search round: builds candidate placements, repeatedly improves them and drops the worse
+/// half, then runs improvement cycles on the winner.
 pub(super) fn round(
     space: &SearchSpace<'_>,
     trials: u64,
@@ -137,7 +138,8 @@ pub(super) fn round(
     best.placement
 }
 
-/// Builds a placement from `outline` and improves it until the trial count reaches `end`.
+/// Builds a placement from `outline`, an assignment of services to regions, and improves it until
+/// the trial count reaches `end`.
 fn improve_outline(
     space: &SearchSpace<'_>,
     (regions, outline): (&Regions, &Placement),
@@ -185,8 +187,8 @@ fn improve_outline(
 }
 
 /// Builds a placement from scratch and returns it with the number of trials used. Merges
-/// communicating services and anneals from the coarsest level down, starting on regions if `seed`
-/// requests that.
+/// communicating services and anneals from the coarsest level down. `seed` selects whether services
+/// are first assigned to regions.
 fn grow(
     space: &SearchSpace<'_>,
     seed: Seed,

@@ -50,7 +50,8 @@ fn pick_seed(descent: &Descent<'_>, rng: &mut ChaCha8Rng) -> ServiceIndex {
     service
 }
 
-/// Picks the target node: usually that of a peer, sometimes any node.
+/// Picks the node to move `seed` to: usually that of a service it communicates with, sometimes a
+/// random one.
 fn target(descent: &Descent<'_>, seed: ServiceIndex, rng: &mut ChaCha8Rng) -> NodeIndex {
     let links = descent.problem().links(seed);
     if links.is_empty() || below(rng, 4) == 0 {
@@ -61,7 +62,8 @@ fn target(descent: &Descent<'_>, seed: ServiceIndex, rng: &mut ChaCha8Rng) -> No
         .node(links[below(rng, links.len())].peer)
 }
 
-/// Collects up to `size` services around `seed` that may move to `target` and are not there yet.
+/// Collects up to `size` services connected to `seed` by traffic that may move to `target` and are
+/// not there yet.
 fn group(
     descent: &Descent<'_>,
     seed: ServiceIndex,

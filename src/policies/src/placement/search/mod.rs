@@ -101,8 +101,8 @@ const SMALL_EFFORT_FACTOR: u64 = 24;
 /// Trials per service and node in each of the first [`FIRST_ROUNDS`] rounds. Later rounds double.
 const FIRST_ROUND_TRIALS: u64 = 16;
 const FIRST_ROUNDS: u32 = 4;
-/// Minimum trials per service and node for a round to end with a proof attempt. After shorter
-/// rounds, more trials are a better use of the time.
+/// Minimum trials per service and node for a search round to end with an attempt to prove
+/// optimality. After shorter rounds, more annealing is a better use of the time.
 const MIN_PROOF_TRIALS: u64 = 64;
 
 /// Worker counts with which the greedy algorithm is rerun if optimality was not proven.
@@ -110,7 +110,7 @@ const WORKERS: [usize; 3] = [1, 8, 32];
 
 #[derive(Debug)]
 pub struct Search {
-    /// Trials per service and node.
+    /// Search budget, in annealing trials per service and node.
     pub effort: u64,
     /// Number of random perturbations (kicks) for small problems.
     pub kicks: u64,
@@ -209,9 +209,9 @@ impl Search {
         }
     }
 
-    /// Runs rounds of search, each followed by random perturbations (kicks) and, if the round is
-    /// long enough, a proof attempt. Returns whether optimality was proven, and the number of kicks
-    /// and proof steps.
+    /// Runs search rounds, each followed by random perturbations (kicks) and, if the round is long
+    /// enough, an attempt to prove optimality by branch and bound. Returns whether optimality was
+    /// proven, and the number of kicks and branch-and-bound steps.
     fn rounds(
         &mut self,
         space: &SearchSpace<'_>,

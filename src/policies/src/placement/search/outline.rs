@@ -1,11 +1,12 @@
-//! The outline: an assignment of services to regions, decided before individual nodes.
+//! Computes an outline: an assignment of services to regions, made before nodes are chosen.
 //!
 //! If nodes form regions, traffic between regions dominates the cost, and later steps rarely move a
-//! whole application to another region. Regions are few, so this search uses tables of costs.
+//! whole application to another region. Regions are few, so this search precomputes the cost of
+//! every service in every region.
 //!
-//! If the services form separate applications, many outlines are grown quickly and crossed until
-//! they stop improving. If they form one connected graph, services that several quick outlines keep
-//! together are merged, and the smaller problem is solved many times.
+//! If the services form separate applications, many outlines are built quickly and recombined until
+//! they stop improving. If they form one connected graph, services that share a region in several
+//! quickly built outlines are merged, and the smaller problem is solved many times.
 
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
@@ -20,42 +21,45 @@ use super::tables::{
 };
 use crate::placement::{IGNORE_PROGRESS, Overload, Placement};
 
-/// Population size at the start. `MIN_POPULATION` is the size at the end.
+/// Initial population size of the evolutionary search, which shrinks to `MIN_POPULATION`.
 const POPULATION: usize = 16;
 const MIN_POPULATION: usize = 3;
 
-/// Trials per service and region for building an assignment to regions. `IMPROVED` is for its first
-/// improvement, and `CHILD` for improving a child.
+/// Annealing trials per service and region for building an initial assignment to regions.
+/// `IMPROVED` is the budget for improving it, and `CHILD` the budget for improving a crossover
+/// result.
 const GROWN: u64 = 10;
 const IMPROVED: u64 = 5;
 const CHILD: u64 = 2;
 
-/// Maximum size of a part that moves as a unit, in percent of a region. Large parts keep
-/// applications in one region. In one connected graph, small parts leave more freedom.
+/// The smaller of two size limits for a group of merged services, in percent of a region's
+/// capacity. Large groups keep each application in one region, whereas small ones leave more
+/// freedom if all services are connected.
 const SMALL_PARTS: f64 = 20.0;
 const LARGE_PARTS: f64 = 100.0;
 
-/// Maximum trials per service and region for testing both part sizes. They are also capped at the
-/// budget divided by `PROBE_DIVISOR`.
+/// Maximum trials per service and region for comparing the small and the large size limit for
+/// merged services. Also capped at the total budget divided by `PROBE_DIVISOR`.
 const MAX_PROBE_TRIALS: u64 = 15;
 const PROBE_DIVISOR: u64 = 20;
-/// The services are assumed to form separate applications if the cost with small parts exceeds the
-/// cost with large parts by this factor.
+/// The services are assumed to form separate applications if merging them into small groups costs
+/// this many times more than merging them into large groups.
 const MIN_COST_RATIO: f64 = 1.25;
 
-/// Trials for annealing a crossover, per region and per part that both parents share.
+/// Annealing trials for a crossover, per region and per group of services that both parents
+/// co-locate.
 const CROSSING: u64 = 50;
 
-/// Maximum trials per service and region for assigning services to regions. They are also capped at
-/// the round's trials divided by `ROUND_DIVISOR`. A smaller budget starts with a smaller
-/// population.
+/// Maximum trials per service and region for assigning services to regions. Also capped at the
+/// search round's budget divided by `ROUND_DIVISOR`. With a smaller budget, the evolutionary search
+/// starts with a smaller population.
 const MAX_TRIALS: u64 = 1300;
 const ROUND_DIVISOR: u64 = 2;
 
 /// Returns an assignment of services to regions.
 ///
-/// Returns `None` if there are no distinct regions, the problem is small, moves are priced or
-/// limited, or overload is priced.
+/// Returns `None` if there are no distinct regions, the problem is small, moves have a cost or a
+/// limit, or overload is allowed at a penalty.
 pub(super) fn outline(
     space: &SearchSpace<'_>,
     trials: u64,
@@ -104,8 +108,9 @@ pub(super) fn outline(
     Some(best?.placement())
 }
 
-/// Returns `true` if large parts give a much lower cost than small ones, judging by one assignment
-/// built for each size with `trials` trials. Returns `None` if the services do not fit.
+/// Returns `true` if the services appear to form separate applications, meaning that merging them
+/// into large groups costs much less than merging them into small ones. Builds one assignment per
+/// group size, with `trials` trials. Returns `None` if the services do not fit.
 fn has_applications(
     (graph, sites): (&Graph, &Sites),
     trials: u64,
@@ -134,8 +139,8 @@ fn has_applications(
     Some(costs[1].0? * MIN_COST_RATIO < costs[0].0?)
 }
 
-/// Fits the evolution to a budget of `trials`: first by shrinking the population, then by
-/// shortening all phases.
+/// Returns evolutionary search parameters that fit a budget of `trials`, first by shrinking the
+/// population and then by shortening all phases.
 fn plan_evolution(size: u64, trials: u64) -> Evolution {
     let max_trials = trials.max(1);
     let each = size.saturating_mul(MAX_TRIALS / POPULATION as u64);
@@ -197,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn outline_fits_and_improves_with_trials() {
+    fn region_assignment_is_feasible_and_improves_with_budget() {
         let problem = problem(Objective::default());
         let space = SearchSpace::new(&problem);
         let (regions, _) = space.regions.as_ref().expect("regions");
@@ -250,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn no_outline_with_move_limit_or_overload_price() {
+    fn region_assignment_is_skipped_with_move_limit_or_overload_penalty() {
         let few = Objective {
             max_moves: Some(3),
             ..Objective::default()

@@ -8,7 +8,7 @@ use super::scales::Context;
 use super::space::{SearchSpace, lanes};
 use crate::placement::{IGNORE_PROGRESS, OnProgress, Placement, Problem};
 
-/// Placements of the same problem, with their ranks.
+/// Candidate placements for one problem, each with its rank (violations, then cost).
 pub(super) struct Population<'a>(Vec<Best<'a>>);
 
 impl<'a> Population<'a> {
@@ -33,7 +33,7 @@ impl<'a> Population<'a> {
         self.0.len()
     }
 
-    /// Improves each placement with cycles, using `trials` trials in total.
+    /// Runs improvement cycles on each placement, using `trials` annealing trials in total.
     pub(super) fn improved(
         &self,
         space: &SearchSpace<'a>,

@@ -1,13 +1,14 @@
-//! Partition crossover (Whitley, Hains and Howe 2009). The services on which two placements differ
-//! fall into connected parts. These interact only through capacities and moves, so each can be
-//! taken from the better placement.
+//! Partition crossover (Whitley, Hains and Howe 2009). The services that two placements put on
+//! different nodes form connected components of the traffic graph. Components interact only through
+//! node capacities and the number of moves, so each can be taken from whichever placement is better
+//! for it.
 
 use crate::placement::problem::ServiceIndex;
 use crate::placement::{Evaluator, Placement, Problem};
 
-/// Applies to `best` each part of the difference between `base` and `found` that improves it. If
-/// reverting parts of `found` to `base` gives a better result, returns that instead. The result is
-/// never worse than `best`.
+/// Splits the difference between `base` and `found` into connected components, and applies those
+/// that improve `best`. If reverting components of `found` to `base` gives a better placement,
+/// returns that instead. The result is never worse than `best`.
 pub(super) fn recombine(
     problem: &Problem,
     best: &Placement,
@@ -50,8 +51,8 @@ fn parts(problem: &Problem, a: &Placement, b: &Placement) -> Vec<Vec<ServiceInde
     parts
 }
 
-/// Moves each part of `base` to its nodes in `from` if that is an improvement. Rejected parts are
-/// retried while others succeed.
+/// Starting from `base`, moves each group of services to its nodes in `from` if that is an
+/// improvement. Rejected groups are retried as long as others are accepted.
 fn adopt_parts<'a>(
     problem: &'a Problem,
     base: &Placement,
@@ -70,8 +71,8 @@ fn adopt_parts<'a>(
     }
 }
 
-/// Moves one part to its nodes in `from` and returns `true` if that is an improvement. Reverts the
-/// move otherwise.
+/// Moves the services in `part` to their nodes in `from`, and returns `true` if that is an
+/// improvement. Reverts the move otherwise.
 fn adopt_part(evaluator: &mut Evaluator<'_>, part: &[ServiceIndex], from: &Placement) -> bool {
     let before = evaluator.rank();
     let homes: Vec<_> = part
@@ -122,7 +123,7 @@ mod tests {
 
     /// Each parent co-locates one of two applications, and the child co-locates both.
     #[test]
-    fn child_combines_better_halves() {
+    fn crossover_takes_better_component_from_each_parent() {
         let shape = Shape {
             services: 8,
             nodes: 4,

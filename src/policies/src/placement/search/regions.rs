@@ -13,12 +13,13 @@ pub(super) const REGION_PART: u64 = 100;
 /// Minimum number of nodes for forming regions.
 const MIN_NODES: usize = 6;
 
-/// Regions count as distinct if adding one shrinks the largest radius by this factor.
+/// Regions count as distinct if adding one more centre shrinks the largest region radius by this
+/// factor.
 const MIN_RADIUS_DROP: f64 = 2.0;
 
 /// Percentage of a node's capacity that counts as usable in small problems, since indivisible
-/// services never fill a node completely. Large problems instead hold back `GRAIN` times the mean
-/// demand per node.
+/// services never fill a node completely. Large problems instead reserve `GRAIN` times the mean
+/// service demand on each node.
 const SMALL_PERCENT: u64 = 97;
 const GRAIN: f64 = 0.3;
 
@@ -27,7 +28,7 @@ const GRAIN: f64 = 0.3;
 pub(super) struct Regions {
     pub(super) problem: Problem,
     region_of: Vec<usize>,
-    /// True if the regions are clearly separate, rather than cut from a continuum of distances.
+    /// True if the nodes form clearly separate clusters, rather than being evenly spread out.
     pub(super) lie_apart: bool,
 }
 
@@ -71,9 +72,9 @@ impl Regions {
 
     /// Places services on nodes within their `chosen` regions.
     ///
-    /// A service that `base` already has in its region keeps its node. The others follow in order
-    /// of traffic and go to their cheapest node with free capacity, within their region if
-    /// possible.
+    /// A service whose node in `base` is already in its chosen region stays there. The others are
+    /// placed in order of traffic, each on its cheapest node with free capacity, within its region
+    /// if possible.
     pub(super) fn grow(
         &self,
         problem: &Problem,
@@ -114,7 +115,8 @@ impl Regions {
     }
 }
 
-/// Returns the cost of a service's traffic with the placed services, by node.
+/// Returns, for each node, the cost of `service`'s traffic with the already placed services if it
+/// ran there.
 fn row(cluster: &Cluster<'_>, service: ServiceIndex) -> Vec<f64> {
     let problem = cluster.problem();
     let mut row = vec![0.0; problem.hosts().len()];
@@ -138,7 +140,7 @@ fn to_bytes(kilobytes: f64) -> u64 {
     (kilobytes * 1000.0) as u64
 }
 
-/// Orders services greedily by their traffic with the preceding ones.
+/// Orders services greedily, so that each has the most traffic with the services before it.
 fn order_by_traffic(problem: &Problem) -> Vec<ServiceIndex> {
     let services = problem.services().len();
     let mut pull = vec![0u64; services];
@@ -176,11 +178,11 @@ fn distance(problem: &Problem, a: NodeIndex, b: NodeIndex) -> f64 {
     problem.delay_ms(a, b) + problem.delay_ms(b, a)
 }
 
-/// Picks region centres by farthest-point sampling. Also returns `true` if the regions are
-/// distinct.
+/// Picks region centres by farthest-point sampling. Also returns `true` if the regions are clearly
+/// separate.
 ///
-/// The number of centres is the one at which the radius drops most steeply, or about √nodes if
-/// there is no steep drop.
+/// The number of centres is the one at which the largest region radius drops most steeply, or about
+/// √nodes if there is no steep drop.
 fn centres(problem: &Problem) -> (Vec<NodeIndex>, bool) {
     let usual = problem.hosts().len().isqrt();
     let min_count = (usual / 2).max(2);
@@ -326,7 +328,8 @@ mod tests {
         Problem::new(generate(shape, &mut ChaCha8Rng::seed_from_u64(seed))).expect("a problem")
     }
 
-    /// Regions of about eight nodes are 1 to 40 ms apart, with 0.5 ms within a region.
+    /// The test problem has regions of about eight nodes, with delays of 1 to 40 ms between regions
+    /// and 0.5 ms within them.
     #[test]
     fn finds_distinct_regions() {
         for (nodes, count) in [(40, 5), (64, 8), (100, 13)] {
@@ -372,7 +375,7 @@ mod tests {
     /// Services that are already in their assigned region keep their node, and all others move to
     /// their assigned region.
     #[test]
-    fn grow_moves_only_reassigned_services() {
+    fn only_services_assigned_to_another_region_move() {
         let problem = problem(40, 2);
         let regions = Regions::new(&problem).expect("regions");
         let base = Placement::new((0..60).map(|service| service % 40).collect());

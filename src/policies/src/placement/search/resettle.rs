@@ -18,19 +18,20 @@ use longhaul_core::topology::NodeIndex;
 
 /// Trials per service and node for re-solving a region once.
 const REGION_TRIALS: u64 = 200;
-/// Population size at the start. `MIN_POPULATION` is the size at the end.
+/// Initial population size of the evolutionary search, which shrinks to `MIN_POPULATION`.
 const POPULATION: usize = 4;
 const MIN_POPULATION: usize = 2;
-/// Trials per service and node for building a placement. `IMPROVED` is for its first improvement,
-/// and `CHILD` for improving a child.
+/// Annealing trials per service and node for building an initial placement. `IMPROVED` is the
+/// budget for improving it, and `CHILD` the budget for improving a crossover result.
 const GROWN: u64 = 10;
 const IMPROVED: u64 = 10;
 const CHILD: u64 = 5;
 
-/// Maximum size of a part that moves as a unit, in percent of a node.
+/// Size limit for a group of services that moves as a unit, in percent of a node's capacity.
 const LARGEST: f64 = 100.0;
 
-/// Trials for annealing a crossover, per node and per part that both parents share.
+/// Annealing trials for a crossover, per node and per group of services that both parents
+/// co-locate.
 const CROSSING: u64 = 50;
 
 /// Re-solves every region repeatedly, keeping improvements, until the trial count reaches `end`.
@@ -70,7 +71,8 @@ pub(super) fn resettle(
     }
 }
 
-/// Returns `base` with the services on `nodes` re-placed among them, unless that is worse.
+/// Re-solves the placement of the services on `nodes`, using only those nodes. Returns `base`
+/// unchanged if the result is worse.
 fn resettle_region(
     space: &SearchSpace<'_>,
     base: &Placement,
@@ -114,9 +116,10 @@ mod tests {
     use crate::placement::{NO_DEADLINE, Problem};
     use rand::SeedableRng;
 
-    /// Starting from a traffic-blind placement, the cost falls and no service leaves its region.
+    /// Starting from a placement that ignores traffic, the cost falls and no service leaves its
+    /// region.
     #[test]
-    fn resettle_improves_each_region() {
+    fn solving_regions_separately_lowers_cost() {
         let shape = Shape {
             services: 200,
             nodes: 40,

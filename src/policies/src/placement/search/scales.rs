@@ -17,7 +17,7 @@ pub(super) struct Context<'a> {
     pub(super) on_progress: OnProgress<'a>,
 }
 
-/// Start and end temperatures for all levels.
+/// The start and end temperatures for annealing each coarsening level.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Heat {
     /// Temperatures relative to the typical cost of a random move. `top` is the start on the
@@ -28,13 +28,13 @@ pub(super) enum Heat {
 }
 
 impl Heat {
-    /// Temperatures for annealing from scratch.
+    /// Temperatures for annealing from scratch, when services may move to any node.
     pub(super) const ANYWHERE: Self = Self::Shares {
         top: 1.0,
         below: 0.1,
         end: 1e-3,
     };
-    /// Temperatures for when regions are already assigned.
+    /// Temperatures for annealing after services have been assigned to regions.
     pub(super) const WITHIN_REGIONS: Self = Self::Shares {
         top: 0.02,
         below: 0.02,
@@ -59,9 +59,9 @@ impl<'a> Scales<'a> {
         }
     }
 
-    /// Coarsens the problem as far as possible, into parts of up to `percent` of a node. With
-    /// `together`, merges only services on the same node and returns that placement on the coarsest
-    /// level.
+    /// Coarsens the problem as far as possible, merging services into groups of up to `percent` of
+    /// a node's capacity. If the placement `together` is given, merges only services that it
+    /// co-locates, and returns its equivalent on the coarsest level.
     pub(super) fn merge(
         &mut self,
         percent: u64,
@@ -89,8 +89,8 @@ impl<'a> Scales<'a> {
             .map_or(self.problem, |above| &self.levels[above].problem)
     }
 
-    /// Returns an initial placement on the coarsest level at which all services fit, and discards
-    /// the levels above it.
+    /// Finds the coarsest level on which all services fit, discards any coarser levels, and returns
+    /// an initial placement for it.
     pub(super) fn begin(&mut self, time_up: TimeUp<'_>) -> Placement {
         loop {
             let placement = start(self.top());
@@ -105,8 +105,9 @@ impl<'a> Scales<'a> {
 
     /// Anneals each level in turn, starting from `placement` on the coarsest.
     ///
-    /// Each level starts from the best result of the previous one. With fixed temperatures it
-    /// starts from the final result instead, whose parts may be better even if the whole is not.
+    /// Each level starts from the best placement of the previous one. With [`Heat::Fixed`] it
+    /// starts from the last placement instead, which may contain local improvements even if its
+    /// total cost is higher.
     pub(super) fn anneal(
         &self,
         mut placement: Placement,

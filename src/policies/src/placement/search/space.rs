@@ -35,7 +35,7 @@ impl<'a> SearchSpace<'a> {
         (self.problem.services().len() * self.problem.hosts().len()) as u64
     }
 
-    /// Returns the mean number of links per service.
+    /// Returns the mean number of other services that a service communicates with.
     pub(super) fn mean_links(&self) -> u64 {
         let services = 0..self.problem.services().len();
         let count = services.len().max(1);

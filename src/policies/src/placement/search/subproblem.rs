@@ -4,8 +4,8 @@ use crate::placement::problem::{Edge, Service, ServiceIndex};
 use crate::placement::{Placement, Problem};
 use longhaul_core::topology::NodeIndex;
 
-/// A subset of the nodes and the services on them. All other services are fixed, and traffic with
-/// them becomes a fixed cost per node (a pull).
+/// A subset of the nodes and the services on them. All other services stay in place, so traffic
+/// with them becomes a constant cost for each service and node.
 pub(super) struct Subproblem {
     pub(super) problem: Problem,
     services: Vec<ServiceIndex>,
@@ -136,7 +136,7 @@ mod tests {
     proptest! {
             /// The cost in a subproblem equals the cost in the whole problem, up to a constant.
             #[test]
-            fn cost_differs_by_a_constant(problem in problems(9, 5), seed in any::<u64>()) {
+            fn subproblem_cost_differs_from_total_by_a_constant(problem in problems(9, 5), seed in any::<u64>()) {
                 let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let base = random_placement(&problem, &mut rng);
                 let nodes: Vec<NodeIndex> = (0..problem.hosts().len()).filter(|_| below(&mut rng, 3) > 0).collect();

@@ -64,7 +64,8 @@ fn search_matches_golden_greedy_costs() {
     }
 }
 
-/// A fifth of the default effort. The search starts from the greedy result, so any effort suffices.
+/// Parameters for a fifth of the default effort. The search starts from the greedy result, so it
+/// matches that at any effort.
 const LOW_EFFORT: &[(&str, &str)] = &[("effort", "20")];
 
 #[test]
@@ -89,7 +90,8 @@ fn search_is_no_worse_than_greedy() {
     }
 }
 
-/// Checks the problems that branch and bound solves, which must be at least half of them.
+/// Compares with the optimum on the problems that branch and bound solves, which must be at least
+/// half of those generated.
 #[test]
 fn search_is_within_one_percent_of_optimum() {
     let mut closed = 0;
@@ -152,7 +154,7 @@ fn memory_demand(seed: u64, index: usize) -> u64 {
 
 /// Most of these problems have a feasible placement, but it is hard to find.
 #[test]
-fn search_solves_hard_problems() {
+fn search_finds_feasible_placement_under_tight_constraints() {
     let mut fitting = 0;
     for seed in 1..=8 {
         let problem = hard(seed);
@@ -170,7 +172,7 @@ fn search_solves_hard_problems() {
     assert!(fitting >= 4, "{fitting}");
 }
 
-/// Returns the best rank over all allowed placements.
+/// Returns the best rank (violations, then cost) of any allowed placement, by brute force.
 fn best_of_all(problem: &Problem) -> Rank {
     let services = u32::try_from(problem.services().len()).expect("few");
     let nodes = problem.hosts().len();
@@ -197,8 +199,8 @@ fn best_of_all(problem: &Problem) -> Rank {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(30))]
 
-    /// With pins, prices, move limits and unavoidable overloads, `exact` finds and proves the
-    /// optimum.
+    /// The `exact` policy finds and proves the optimum, even with pinned services, penalties, move
+    /// limits and unavoidable overload.
     #[test]
     fn exact_matches_brute_force(problem in problems(5, 3)) {
         let best = best_of_all(&problem);
@@ -209,7 +211,7 @@ proptest! {
         prop_assert!(!search.proven || !best.beats(rank(&problem, &search.placement)));
     }
 
-    /// Covers pins, two resources, prices and move limits.
+    /// The generated problems include pinned services, two resources, penalties and move limits.
     #[test]
     fn greedy_never_beats_search(problem in problems(12, 7), workers in 1usize..=9) {
         let search = rank(&problem, &placed("search", &[], &problem).placement);
@@ -228,7 +230,7 @@ proptest! {
 }
 
 #[test]
-fn expired_deadline_returns_start_or_better() {
+fn expired_deadline_returns_initial_placement_or_better() {
     let shape = Shape {
         services: 200,
         nodes: 30,
@@ -248,7 +250,7 @@ fn expired_deadline_returns_start_or_better() {
     assert!(placed.tried == 0 && !initial.beats(rank(&problem, &placed.placement)));
 }
 
-/// Reporting progress does not change the result, and the last report is its cost.
+/// Reporting progress does not change the result, and the last reported cost is the result's cost.
 #[test]
 fn progress_reports_match_result() {
     use std::sync::Mutex;
@@ -310,7 +312,7 @@ fn search_beats_greedy_on_many_nodes() {
 
 /// Within the first 1% of its deadline checks, the search halves the cost of a large problem.
 #[test]
-fn large_problem_improves_early() {
+fn search_halves_cost_of_large_problem_early() {
     use std::sync::Mutex;
     use std::sync::atomic::{AtomicU64, Ordering};
     let shape = Shape {
@@ -378,7 +380,7 @@ fn result_is_independent_of_thread_count() {
     );
 }
 
-/// Services without traffic stay, unless they free capacity.
+/// Services without traffic stay on their nodes, unless moving them frees capacity for others.
 #[test]
 fn result_contains_no_useless_moves() {
     for free in [1000, 2000, 4000] {
@@ -400,9 +402,10 @@ fn result_contains_no_useless_moves() {
     }
 }
 
-/// A move limit is respected and used well, and a move price reduces the number of moves.
+/// The search respects a move limit and still lowers the cost, and a penalty per move reduces the
+/// number of moves.
 #[test]
-fn move_limit_and_price_reduce_moves() {
+fn fewer_services_move_with_move_limit_or_penalty() {
     let all = social(false, 2000, Objective::default());
     let full = Evaluator::new(&all, placed("search", &[], &all).placement).valuation();
     let mut last = 180_585.0;
@@ -438,9 +441,9 @@ fn move_limit_and_price_reduce_moves() {
     );
 }
 
-/// With TraDE's penalty, the best placement overloads a node.
+/// With TraDE's overload penalty instead of hard capacities, the best placement overloads a node.
 #[test]
-fn priced_overload_is_accepted() {
+fn overload_is_accepted_if_cheaper_despite_penalty() {
     let objective = Objective {
         overload: Overload::Priced(Cost::from_kb_ms(1e4)),
         ..Objective::default()

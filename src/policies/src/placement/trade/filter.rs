@@ -1,7 +1,8 @@
-//! Selects the moves to carry out: TraDE leaves out some services once the placement is known.
+//! Selects the moves to carry out: TraDE exempts some services from moving after the placement has
+//! been computed.
 //!
-//! This can overload a node, because the other services were placed on the assumption that these
-//! move too. Pinning a service in the problem
+//! This can overload a node, because the other services were placed on the assumption that the
+//! exempt ones move too. Pinning a service in the problem
 //! ([`Service::allowed`](crate::placement::problem::Service::allowed)) avoids that.
 
 use crate::placement::problem::ServiceIndex;
@@ -59,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn filter_can_overload_but_pinning_cannot() {
+    fn exempting_a_service_can_overload_a_node_but_pinning_cannot() {
         let problem = Problem::new(draft()).expect("a problem");
         let found = placed("search", &[], &problem).placement;
         assert!(excess(&problem, &found) <= 0.0);

@@ -1,7 +1,8 @@
 //! Finds the knee of a latency curve: the load at which tail latency starts to rise steeply. The
-//! latency at the knee serves as a target.
+//! latency at the knee serves as the response time target.
 //!
-//! The paper marks two knees but gives no rule for finding them. Neither rule here reproduces both.
+//! The TraDE paper marks two knees but gives no rule for finding them. Neither [`Rule`] reproduces
+//! both.
 
 use longhaul_core::units::Span;
 
@@ -16,7 +17,7 @@ pub struct Point {
 /// Method of finding a knee.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Rule {
-    /// The point before the greatest relative jump. The default.
+    /// The point before the largest relative increase in latency. This is the default.
     #[default]
     Jump,
     /// The point farthest below the straight line from the first point to the last (Kneedle).
@@ -116,10 +117,10 @@ mod tests {
         (500.0, 8950),
     ];
 
-    /// Golden values. The paper marks knees at 600 requests/s (1.93 s) and 200 requests/s (0.62 s),
-    /// and each rule finds one of them.
+    /// The TraDE paper marks knees at 600 requests/s (1.93 s) and 200 requests/s (0.62 s), and each
+    /// detection method finds one of them.
     #[test]
-    fn each_rule_finds_one_published_knee() {
+    fn jump_and_chord_each_match_one_knee_from_trade_paper() {
         for (points, rule, load, ms) in [
             (&READ_USER[..], Rule::Jump, 500.0, 310),
             (&READ_USER, Rule::Chord, 600.0, 1930),
@@ -134,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn target_falls_back_to_highest_load() {
+    fn target_is_latency_at_highest_load_without_knee() {
         for (points, latency) in [
             (&[][..], None),
             (&[(1.0, 5)], Some(5)),

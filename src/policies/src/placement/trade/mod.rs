@@ -1,7 +1,7 @@
-//! `TraDE`'s components other than its mapper, which is the policy `pga`.
+//! `TraDE`'s components other than its placement algorithm, which is the policy `pga`.
 //!
-//! [`stress`] turns byte counters into traffic, [`trigger`] decides when to re-place, [`knee`]
-//! derives the latency target, and [`filter`] selects the moves to apply.
+//! [`stress`] turns byte counters into a traffic graph, [`trigger`] decides when to compute a new
+//! placement, [`knee`] derives the latency target, and [`filter`] selects the moves to apply.
 
 #[doc(hidden)]
 pub mod decision;

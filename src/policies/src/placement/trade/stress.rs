@@ -1,8 +1,10 @@
-//! The traffic stress graph: algorithm 1 and equation (3) of TraDE's paper, from counters of bytes.
+//! Builds the traffic stress graph from byte counters, following algorithm 1 and equation (3) of
+//! the TraDE paper.
 
 use crate::placement::problem::{Edge, ServiceIndex};
 
-/// Byte counters of a pair of services, sampled once per step over the window, oldest first.
+/// Byte counters of a pair of services, sampled at regular intervals over the measurement window,
+/// oldest first.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Counters {
     /// The calling service, whose sidecar reports the counters.
@@ -14,10 +16,10 @@ pub struct Counters {
     pub sent: Vec<u64>,
 }
 
-/// Returns the mean bytes per step, or 0 with fewer than two samples.
+/// Returns a counter's mean increase per sampling interval, or 0 with fewer than two samples.
 ///
 /// A counter that decreased was reset, and the bytes just before the reset are lost. This divides
-/// by the number of steps, whereas the paper's program divides by the number of samples.
+/// by the number of intervals, whereas TraDE's implementation divides by the number of samples.
 pub fn per_step(samples: &[u64]) -> u64 {
     let grown = samples.windows(2).map(|pair| {
         if pair[1] < pair[0] {
@@ -31,7 +33,8 @@ pub fn per_step(samples: &[u64]) -> u64 {
     bytes.checked_div(steps).unwrap_or(0)
 }
 
-/// Returns the stress of a pair in bytes per step: the mean of sent and received bytes.
+/// Returns an edge's traffic stress as TraDE defines it: the mean of the bytes sent and received
+/// per sampling interval.
 pub fn stress(edge: &Edge) -> f64 {
     f64::midpoint(edge.request as f64, edge.response as f64)
 }
@@ -77,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn per_step_handles_counter_resets() {
+    fn mean_increase_handles_counter_resets() {
         for (samples, bytes) in [
             (&[][..], 0),
             (&[7], 0),

@@ -1,8 +1,8 @@
 //! Trigger for a new placement: the mean response time exceeds its target, or too many requests
 //! fail.
 //!
-//! The paper uses only the first condition. Its mean excludes failed requests, so a dead service
-//! would never trigger. It also has no cool-down, so it triggers again on traffic measured before
+//! TraDE uses only the first condition. Its mean excludes failed requests, so a dead service would
+//! never fire the trigger. It also has no cool-down, so it fires again on traffic measured before
 //! the last moves.
 
 use longhaul_core::units::{Moment, Span};
@@ -14,13 +14,14 @@ pub struct Rule {
     pub target: Span,
     /// Maximum acceptable share of failed requests, from 0 to 1.
     pub errors: f64,
-    /// Pause after a trigger. It should cover at least the traffic measurement window.
+    /// Time after firing during which the trigger does not fire again. It should be at least as
+    /// long as the traffic measurement window.
     pub cool_down: Span,
     /// Minimum relative cost reduction that justifies moving services, from 0 to 1.
     pub least_gain: f64,
 }
 
-/// Observations since the last check.
+/// Request statistics since the trigger was last checked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Seen {
     /// Number of successful requests.
@@ -52,8 +53,8 @@ impl Trigger {
         Self { rule, fired: None }
     }
 
-    /// Checks the observations up to `now` and returns the reason to re-place, if any. An idle
-    /// period never triggers.
+    /// Checks the request statistics up to `now` and returns the reason to compute a new placement,
+    /// if any. A period without requests never fires the trigger.
     pub fn look(&mut self, now: Moment, seen: Seen) -> Option<Reason> {
         let fired = self.fired;
         if fired.is_some_and(|fired| now.since(fired) < self.rule.cool_down) {
@@ -73,7 +74,8 @@ impl Trigger {
         (mean > self.rule.target).then_some(Reason::Slow(mean))
     }
 
-    /// Returns `true` if a placement gains enough over the current one to be carried out.
+    /// Returns `true` if the cost reduction from `before` to `after` is large enough to justify
+    /// moving services.
     pub fn is_worth(&self, before: crate::placement::Cost, after: crate::placement::Cost) -> bool {
         let before = before.as_kb_ms();
         let after = after.as_kb_ms();
@@ -108,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn triggers_on_slowness_or_failures() {
+    fn fires_on_slow_responses_or_failed_requests() {
         assert_eq!(first_look(seen(100, 0, 300)), None);
         let slow = Some(Reason::Slow(Span::from_millis(301)));
         assert_eq!(first_look(seen(100, 0, 301)), slow);
@@ -129,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn small_gains_are_not_worth_moving() {
+    fn small_cost_reduction_does_not_justify_moves() {
         for (before, after, is_worth) in [
             (100.0, 90.0, true),
             (100.0, 91.0, false),

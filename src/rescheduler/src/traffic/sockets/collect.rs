@@ -118,7 +118,8 @@ fn check_observed(pod: &Pod, reports: &Reports<'_>) -> Result<(), TrafficError> 
     })
 }
 
-/// Maps addresses to peers. A running pod takes precedence over a finished one.
+/// Maps IP addresses to the workloads and nodes that own them. A running pod takes precedence over
+/// a finished one with the same address.
 fn peers(snapshot: &Snapshot) -> BTreeMap<IpAddr, Peer> {
     let mut pods: Vec<&Pod> = snapshot
         .pods

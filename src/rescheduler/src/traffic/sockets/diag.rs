@@ -41,7 +41,7 @@ const EVENT_BUFFER_BYTES: usize = 8 << 20;
 /// Size of the read buffer. The kernel fills the messages of a dump up to 32 KiB.
 const RECEIVE_BYTES: usize = 32 << 10;
 
-/// Totals of a socket since its creation.
+/// A TCP socket's cumulative counters since its creation.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Counters {
     pub(super) bytes_in: u64,
@@ -53,7 +53,8 @@ pub(super) struct Counters {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct TcpSocket {
-    /// Identifies the socket in dumps and in events.
+    /// The kernel's unique ID of the socket, which is the same in `sock_diag` dumps and close
+    /// events.
     pub(super) cookie: u64,
     pub(super) local: IpAddr,
     pub(super) port: u16,
@@ -225,7 +226,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dump_reports_accepted_socket_counters() {
+    fn dump_reports_counters_of_accepted_socket() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         let mut client = TcpStream::connect(address).unwrap();

@@ -1,4 +1,4 @@
-//! The recent traffic of a node's pods, in intervals. Performs no I/O.
+//! The recent traffic of a node's pods, stored per time interval. Performs no I/O.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, Ipv4Addr};
@@ -9,10 +9,11 @@ use serde::{Deserialize, Serialize};
 use longhaul_core::formats;
 use longhaul_core::units::{Moment, Span};
 
-/// The longest window that an agent can report.
+/// How long traffic is kept, which is the longest observation window that an agent can report.
 const RETENTION: Span = Span::from_secs(3_600);
 
-/// Maximum number of address pairs per interval. Further callers are counted under `0.0.0.0`.
+/// Maximum number of (server, caller) address pairs per time interval. Further callers are counted
+/// under `0.0.0.0`.
 const MAX_PAIRS: usize = 4_096;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,8 +22,8 @@ pub(super) struct Amounts {
     pub(super) request: u64,
     pub(super) response: u64,
     pub(super) calls: u64,
-    /// The number of calls that were counted from full-sized segments in both directions, and may
-    /// be overestimated.
+    /// The number of calls that may be overestimated. Calls are inferred from TCP segment counts,
+    /// which is unreliable if both directions carry full-sized segments.
     pub(super) uncertain_calls: u64,
     pub(super) connections: u64,
 }
@@ -52,7 +53,7 @@ impl Amounts {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Flows {
     amounts: BTreeMap<(IpAddr, IpAddr), Amounts>,
-    /// The number of times that traffic was missed.
+    /// The number of times that some traffic could not be counted.
     pub(super) gaps: u64,
 }
 
@@ -85,7 +86,8 @@ pub(super) struct Flow {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Report {
     pub(super) format: String,
-    /// The time covered. It is shorter than requested if the agent has not been running for long.
+    /// The period that the report covers. It is shorter than requested if the agent started
+    /// recently.
     pub(super) milliseconds: u64,
     /// The addresses of the pods that the agent observes.
     pub(super) observed: Vec<IpAddr>,
@@ -188,7 +190,7 @@ mod tests {
     };
 
     #[test]
-    fn windows_are_exact_for_steady_traffic() {
+    fn report_is_exact_for_constant_traffic_rate() {
         let address = IpAddr::from([10, 0, 0, 1]);
         let mut history = History::new(Moment::from_millis(0));
         let mut now = Moment::from_millis(0);
@@ -205,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn excess_callers_share_one_entry() {
+    fn callers_beyond_the_limit_are_counted_together() {
         let mut flows = Flows::default();
         for caller in 1..=5_000_u32 {
             flows.add([10, 0, 0, 1].into(), Ipv4Addr::from(caller).into(), CALLS);

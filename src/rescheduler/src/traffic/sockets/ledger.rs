@@ -1,12 +1,13 @@
-//! Turns the totals of one pod's sockets into increments by caller. Performs no I/O.
+//! Converts the cumulative counters of one pod's sockets into traffic increments per caller.
+//! Performs no I/O.
 
 use std::collections::{BTreeSet, HashMap};
 
 use super::diag::{Counters, TcpSocket};
 use super::history::{Amounts, Flows};
 
-/// The mean payload size from which segments count as full. A call then spans several segments in
-/// both directions, so counting segments overestimates the calls.
+/// The mean payload size at or above which TCP segments count as full-sized. A call then spans
+/// several segments in both directions, so counting segments overestimates the calls.
 const FULL_SEGMENT_BYTES: u64 = 1_000;
 
 #[derive(Debug, Default)]
@@ -15,7 +16,7 @@ struct Entry {
     /// Number of received segments, extended to 64 bits so that it does not wrap.
     segments_in: u64,
     segments_out: u64,
-    /// Sequence number of the last dump that contained the socket.
+    /// Sequence number of the last `sock_diag` dump that listed the socket.
     dump: u64,
 }
 
@@ -23,7 +24,7 @@ struct Entry {
 pub(super) struct Ledger {
     /// Every port that the pod has listened on.
     ports: BTreeSet<u16>,
-    /// Open, accepted sockets by cookie.
+    /// The open sockets that the pod has accepted, by socket cookie.
     entries: HashMap<u64, Entry>,
     dumps: u64,
 }
@@ -38,7 +39,7 @@ impl Ledger {
         self.ports.extend(listeners.map(|socket| socket.port));
     }
 
-    /// Records a dump of all open sockets.
+    /// Processes a `sock_diag` dump of all open sockets, and adds their new traffic to `flows`.
     pub(super) fn record_dump(&mut self, sockets: &[TcpSocket], flows: &mut Flows) {
         self.dumps += 1;
         self.add_listeners(sockets);
@@ -120,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn dumps_and_events_count_each_call_once() {
+    fn call_seen_in_both_dump_and_close_event_is_counted_once() {
         let mut ledger = Ledger::default();
         let mut flows = Flows::default();
         let outgoing = socket(9, 40_000, 1_000);

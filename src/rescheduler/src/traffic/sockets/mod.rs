@@ -14,7 +14,7 @@ mod observer;
 pub use collect::observe;
 pub use observer::Observer;
 
-/// The name of the agents' pods.
+/// The name of the traffic agents' pods.
 const NAME: &str = "longhaul-traffic";
 
 /// The port on which an agent listens.

@@ -19,13 +19,14 @@ use super::diag::{Diag, LISTENING, OPEN, TcpSocket};
 use super::history::{Flows, History};
 use super::ledger::Ledger;
 
-/// The time between dumps. It bounds the error at the start of a window.
+/// The time between `sock_diag` dumps of all sockets. It bounds the error at the start of an
+/// observation window.
 const DUMP_INTERVAL: Span = Span::from_secs(10);
 
-/// The time between searches for new pods and new listeners.
+/// The time between scans for new pods and new listening sockets.
 const SCAN_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The minimum time between dumps that are triggered by requests.
+/// The minimum time between `sock_diag` dumps that are triggered by report requests.
 const FRESH_FOR: Duration = Duration::from_millis(200);
 
 struct PodNetwork {
@@ -102,9 +103,9 @@ fn addresses() -> io::Result<Vec<IpAddr>> {
 }
 
 pub struct Observer {
-    /// The folder in which the container runtime pins network namespaces.
+    /// The directory in which the container runtime bind-mounts network namespaces.
     folder: PathBuf,
-    /// Networks by the inode of their namespace.
+    /// The observed pod networks, by the inode number of their network namespace.
     networks: BTreeMap<u64, PodNetwork>,
     history: History,
     start: Instant,

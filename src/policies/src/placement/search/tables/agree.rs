@@ -1,12 +1,12 @@
-//! Ensemble coarsening: merges services that several quick placements keep together.
+//! Ensemble coarsening: merges services that several quickly built placements all co-locate.
 //!
-//! If all services communicate, the split into halves at high temperature decides the result, and
-//! annealing rarely escapes it. Finding a good one takes many well-cooled placements, which is
-//! expensive on the full graph. Quick placements agree on most pairs, however. Services that are
-//! together in all of them are merged, like the core groups of Ovelgönne and Geyer-Schulz 2013 ("An
-//! ensemble learning strategy for graph clustering"), and this is repeated once. The much smaller
-//! graph is then solved many times. The best results are refined while the merges are undone in
-//! reverse order.
+//! If all services communicate, the result depends on how the graph first splits at high
+//! temperature, and annealing rarely revises that split. Finding a good split takes many slowly
+//! cooled runs, which is expensive on the full graph. Quick runs agree on most pairs of services,
+//! however. Services that are co-located in all of them are merged, like the core groups of
+//! Ovelgönne and Geyer-Schulz 2013 ("An ensemble learning strategy for graph clustering"), and this
+//! is repeated once. The much smaller graph is then solved many times. The best results are refined
+//! while the merges are undone in reverse order.
 
 use super::graph::Graph;
 use super::growth::{Growth, TemperatureRange, pack, regrow, together};
@@ -36,7 +36,7 @@ const QUICK_ENSEMBLES: [Ensemble; 2] = [
         trials: 20,
     },
 ];
-/// The ensemble on the fully merged graph, of which the best [`KEPT`] are refined.
+/// The ensemble that is run on the fully merged graph. Its best [`KEPT`] placements are refined.
 const FINAL_ENSEMBLE: Ensemble = Ensemble {
     count: 8,
     trials: 60,
@@ -48,15 +48,16 @@ const KEPT: usize = 2;
 const REFINE_TRIALS: u64 = 60;
 const REFINE_TEMPERATURE: f64 = 0.03;
 
-/// Approximate total of trials per service and node.
+/// Approximate number of trials per service and node that all ensembles and refinements use
+/// together.
 const TOTAL_TRIALS: u64 = 350;
 
-/// Maximum size of the parts merged in one cooling step, in percent of a node. Parts that an
-/// ensemble agrees on may be as large as a whole node.
+/// Size limit for the groups of services merged in one cooling step, in percent of a node's
+/// capacity. Groups that a whole ensemble co-locates may be as large as a node.
 const LARGEST: f64 = 20.0;
 const WHOLE_NODE: f64 = 100.0;
 
-/// Parameters shared by all placements.
+/// Parameters shared by all annealing runs of the ensemble search.
 struct Settings<'a> {
     sites: &'a Sites,
     /// The full temperature range.
@@ -91,8 +92,8 @@ pub(in super::super) fn solve_by_agreement<'a>(
 }
 
 impl Settings<'_> {
-    /// Merges once per ensemble in `quick` and returns the best refined placements. `initial` must
-    /// be feasible.
+    /// Runs each ensemble in `quick` and merges the services that it co-locates, then solves the
+    /// merged graph and returns the best placements after refinement. `initial` must be feasible.
     fn best(
         &self,
         graph: &Graph,
@@ -158,7 +159,7 @@ impl Settings<'_> {
             .collect()
     }
 
-    /// Anneals each of these placements.
+    /// Anneals each of the given placements separately.
     fn anneal_all<'b>(
         &'b self,
         graph: &'b Graph,
@@ -255,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn ensemble_beats_single_cooling_schedule() {
+    fn ensemble_beats_single_annealing_run() {
         let mut costs = [0.0; 2];
         let mut min_percent = u64::MAX;
         let problem = Problem::new(draft(SHAPE)).expect("a problem");
@@ -294,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn smaller_budget_is_respected() {
+    fn search_stays_within_reduced_trial_budget() {
         let size = 200 * 8;
         let mean = |each: u64| {
             let (costs, trials): (Vec<f64>, Vec<u64>) = (1..=4)
@@ -310,7 +311,7 @@ mod tests {
         );
     }
 
-    /// Nodes are nearly full, there are two resources, and some services are restricted.
+    /// Uses nearly full nodes, two resources, and some services that may only run on certain nodes.
     #[test]
     fn respects_capacity_and_allowed_nodes() {
         let mut draft = draft(Shape {

@@ -1,12 +1,13 @@
-//! Annealing on a table of costs, where a trial takes constant time regardless of links.
+//! Simulated annealing with precomputed costs per service and node, so that a trial takes constant
+//! time however many services communicate.
 //!
-//! Most trials move a service to or near the node of a peer. If that node is full, the service
-//! swaps with one there. Several trials are drawn and looked up before any is decided, so that the
-//! CPU can overlap the memory accesses. Promising ones are then rechecked against the current
-//! state.
+//! Most trials move a service to or near the node of a service it communicates with. If that node
+//! is full, the service swaps with one there. Several trials are drawn and looked up before any is
+//! decided, so that the CPU can overlap the memory accesses. Promising ones are then rechecked
+//! against the current state.
 //!
 //! On full nodes nearly all trials are swaps, and most promising ones fail for lack of capacity.
-//! Partners are therefore chosen among the services that fit.
+//! Swap partners are therefore chosen among the services that fit.
 
 use std::sync::LazyLock;
 
@@ -16,24 +17,25 @@ use crate::placement::TimeUp;
 use crate::placement::search::anneal::Schedule;
 use crate::placement::search::delay_table::FastRng;
 
-/// Number of trials per temperature step and deadline check. `DRAW_CHUNK` is the number of trials
-/// drawn together.
+/// Number of trials between temperature updates and deadline checks. `DRAW_CHUNK` is the number of
+/// trials drawn at once.
 const BATCH: u64 = 512;
 const DRAW_CHUNK: usize = 16;
 
-/// Number of adjacent entries in a node's member list that are searched for a swap partner.
+/// Number of services on the target node that are considered as swap partners.
 const PARTNERS: usize = 16;
-/// A swap partner is only searched for if the cost of the service's own move exceeds the threshold
-/// by at most this multiple of the temperature.
+/// Margin above the acceptance threshold, as a multiple of the temperature. If moving a service
+/// costs more than that, no swap partner is searched for.
 const SWAP_MARGIN: f32 = 4.0;
 
-/// Resolution of the table of acceptance thresholds. It is small to save cache.
+/// Number of entries in the table of Metropolis acceptance thresholds. It is small to save CPU
+/// cache.
 const STEPS: u16 = 1024;
 
 /// Number of random bits that select a peer or a node.
 const PEER_BITS: u32 = 14;
 
-/// Exponential quantiles: -ln of the midpoint of each step from 0 to 1.
+/// Quantiles of the exponential distribution, at the midpoints of [`STEPS`] equal intervals.
 #[allow(clippy::cast_possible_truncation)] // Seven digits are enough.
 static LOGARITHMS: LazyLock<Vec<f32>> = LazyLock::new(|| {
     (0..STEPS)
@@ -48,7 +50,7 @@ pub(super) fn tolerance(word: u64) -> f32 {
     LOGARITHMS[word as usize & (STEPS as usize - 1)]
 }
 
-/// A candidate move or swap, with the cost increase that it may have.
+/// A candidate move or swap, with the largest cost increase at which it is accepted.
 #[derive(Debug, Clone, Copy, Default)]
 struct Trial {
     service: u32,
@@ -84,20 +86,21 @@ impl Draw {
         self.bits(14, CHOICES.ilog2())
     }
 
-    /// Returns a number below 2^[`PEER_BITS`] that selects a peer.
+    /// Returns a number below 2^[`PEER_BITS`] that selects one of the service's neighbours in the
+    /// traffic graph.
     fn peer(&self) -> usize {
         self.bits(18, PEER_BITS)
     }
 
-    /// Returns a number below 2^32 that selects a partner.
+    /// Returns a number below 2^32 that selects a swap partner.
     fn partner(&self) -> u64 {
         self.0.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32
     }
 }
 
 impl Tableau<'_> {
-    /// Runs one cooling schedule, or until time is up. Returns the number of trials and the best
-    /// placement seen, and leaves the final placement in `self`.
+    /// Anneals until the cooling schedule ends or time is up. Returns the number of trials and the
+    /// best placement seen, and leaves the final placement in `self`.
     pub(super) fn anneal(
         &mut self,
         schedule: Schedule,
@@ -138,7 +141,8 @@ impl Tableau<'_> {
         (done.min(schedule.trials), best.1)
     }
 
-    /// Decodes a draw into a trial. Returns `None` if it changes nothing or exceeds its threshold.
+    /// Converts random bits into a candidate move or swap. Returns `None` if it changes nothing or
+    /// its cost increase exceeds the acceptance threshold.
     fn draw_trial(&self, draw: &Draw, temperature: f32) -> Option<Trial> {
         let graph = self.graph;
         let sites = self.sites;
@@ -221,7 +225,8 @@ impl Tableau<'_> {
         best
     }
 
-    /// Applies a trial if it is still feasible and within its threshold.
+    /// Applies a candidate move or swap if it is still feasible and its cost increase is still
+    /// within the acceptance threshold.
     fn decide(&mut self, trial: &Trial) {
         let Trial {
             service,

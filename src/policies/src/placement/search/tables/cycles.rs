@@ -1,4 +1,5 @@
-//! Improvement cycles on tables: merge co-located services, then anneal from a random temperature.
+//! Improvement cycles using cost tables: merge co-located services, then anneal from a random start
+//! temperature.
 
 use std::collections::HashMap;
 
@@ -16,26 +17,27 @@ use crate::placement::search::scales::Context;
 const CYCLE_TRIALS: u64 = 2;
 const CYCLES_PER_INCREMENT: u64 = 12;
 
-/// Maximum size of merged services in a cycle, in percent of a node.
+/// Size limits for merged services that a cycle chooses from, in percent of a node's capacity.
 const PARTS: [f64; 3] = [20.0, 50.0, 100.0];
 
-/// Range of start temperatures, relative to the typical cost of a random move.
+/// Lowest start temperature of a cycle, relative to the typical cost of a random move.
 const MIN_START_TEMPERATURE: f64 = 1e-5;
 const MIN_START_TEMPERATURE_ON_REGIONS: f64 = 1e-4;
 const MAX_START_TEMPERATURE: f64 = 3e-2;
 /// Ratio of the final temperature to the start temperature.
 const COOLING_RATIO: f64 = 0.01;
 
-/// Probability that a cycle on regions starts with [`relocate_clusters`].
+/// Probability that a cycle starts with [`relocate_clusters`] if the nodes represent regions.
 const RELOCATION_PROBABILITY: f64 = 0.3;
-/// Trials per cluster and node for a relocation.
+/// Annealing trials per cluster and node in [`relocate_clusters`].
 const RELOCATION_TRIALS: u64 = 30;
-/// Maximum start temperature of a relocation, relative to the typical cost of moving a cluster.
+/// Maximum start temperature in [`relocate_clusters`], relative to the typical cost of moving a
+/// cluster.
 const RELOCATION_HEAT: f64 = 1.0;
 const RELOCATION_COOLING_RATIO: f64 = 0.01;
 
-/// Runs cycles until the trial count reaches `end`, adopting the better parts of each result. On
-/// regions, some cycles first move the entire contents of regions.
+/// Runs improvement cycles until the trial count reaches `end`, keeping the changes that lower the
+/// cost. If the nodes represent regions, some cycles first move all services of a region together.
 pub(super) fn cycles(
     best: &mut Tableau<'_>,
     (end, on_regions): (u64, bool),
@@ -95,8 +97,8 @@ fn cycle<'a>(
     )
 }
 
-/// Merges the services on each node into one cluster and anneals the clusters, which moves of
-/// single services cannot achieve. Returns the final or the best result with equal probability.
+/// Merges the services on each node into one cluster and anneals the clusters, to reach placements
+/// that single-service moves cannot. Returns the last or the best placement with equal probability.
 pub(super) fn relocate_clusters(
     graph: &Graph,
     sites: &Sites,

@@ -1,6 +1,6 @@
-//! Evolution: repeatedly crosses the placements of a population and drops the worst.
+//! Evolutionary search: repeatedly recombines the placements of a population and drops the worst.
 //!
-//! Services that are together in both parents are annealed as a unit. Decisions that the parents
+//! Services that are co-located in both parents are annealed as a unit. Decisions that the parents
 //! share are probably right, and the remaining problem is about ten times smaller. Sanders and
 //! Schulz 2012 combine graph partitions in the same way.
 
@@ -15,7 +15,8 @@ use crate::placement::search::anneal::Schedule;
 use crate::placement::search::delay_table::FastRng;
 use crate::placement::search::scales::Context;
 
-/// Maximum start temperature of a crossover, relative to the typical cost of moving a part.
+/// Maximum start temperature of a crossover, relative to the typical cost of moving a group of
+/// merged services.
 const CROSSING_HEAT: f64 = 0.5;
 const CROSSING_COOLING_RATIO: f64 = 0.01;
 
@@ -33,15 +34,15 @@ pub(in super::super) struct Evolution {
     /// Initial population size. Each generation removes one placement, down to `min_population`.
     pub(in super::super) population: usize,
     pub(in super::super) min_population: usize,
-    /// Trials for building each initial placement. `improved` holds the trials for improving it,
-    /// and `child` those for improving each child.
+    /// Trials for building each initial placement. `improved` is the budget for improving it, and
+    /// `child` the budget for improving each crossover result.
     pub(in super::super) grown: u64,
     pub(in super::super) improved: u64,
-    /// Maximum size of a part that moves as a unit while a placement is built, in percent of a
-    /// node.
+    /// Size limit for a group of services that moves as a unit while a placement is built, in
+    /// percent of a node's capacity.
     pub(in super::super) largest: f64,
     pub(in super::super) child: u64,
-    /// Trials per part and node for annealing a crossover.
+    /// Annealing trials for a crossover, per node and per group of merged services.
     pub(in super::super) crossing: u64,
     /// True if the nodes represent regions.
     pub(in super::super) on_regions: bool,
@@ -114,8 +115,8 @@ fn initial_population<'a>(
     grown.into_iter().filter_map(|(grown, _)| grown).collect()
 }
 
-/// Crosses each placement with a random partner. The child replaces the placement if it is better
-/// and not a duplicate.
+/// Recombines each placement with a random other one. The child replaces the placement if it is
+/// better and not a duplicate.
 fn next_generation(
     population: &mut [Tableau<'_>],
     evolution: Evolution,
@@ -160,7 +161,8 @@ fn min_cost(population: &[Tableau<'_>]) -> f64 {
         .fold(f64::INFINITY, f64::min)
 }
 
-/// Anneals the first parent, moving services that are together in both parents as a unit.
+/// Produces a child by annealing the first parent, moving services that are co-located in both
+/// parents as a unit.
 fn crossover<'a>(
     (first, second): (&Tableau<'a>, &Tableau<'a>),
     crossing: u64,

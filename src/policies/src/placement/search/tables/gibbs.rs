@@ -16,17 +16,17 @@ use crate::placement::TimeUp;
 use crate::placement::search::anneal::Schedule;
 use crate::placement::search::delay_table::FastRng;
 
-/// Maximum number of samples per temperature step, price update and deadline check.
+/// Maximum number of samples between temperature updates, price updates and deadline checks.
 const BATCH: u64 = 256;
 
-/// Penalty for a node-sized service on a node that is overloaded by its whole capacity, as a
-/// multiple of the temperature.
+/// Weight of the overload penalty, as a multiple of the temperature. It is the penalty for a
+/// service as large as a node, on a node that is at twice its capacity.
 const PRESSURE: f32 = 2000.0;
 /// Step size of the price update after each batch, as a multiple of the temperature.
 const RISE: f32 = 200.0;
 
-/// Size of the noise table, a power of two. Each sample reads one entry per node, so the table is
-/// padded by `MAX_NODES` entries, which limits the number of nodes.
+/// Size of the table of Gumbel noise, a power of two. Each sample reads one entry per node, so the
+/// table is padded by `MAX_NODES` entries, which limits the number of nodes.
 const NOISE: usize = 8192;
 const MAX_NODES: usize = 1024;
 
@@ -39,7 +39,8 @@ static GUMBEL: LazyLock<Vec<f32>> = LazyLock::new(|| {
         .collect()
 });
 
-/// Prices of resources on each node; amounts are relative to the largest node.
+/// The price (Lagrange multiplier) of each resource on each node. Resource amounts are fractions of
+/// the largest node's capacity.
 #[derive(Debug, Clone)]
 pub(super) struct Prices {
     /// Prices by resource and node.
@@ -63,7 +64,8 @@ impl Prices {
         })
     }
 
-    /// Returns the relative overload by resource and node. It is negative for free capacity.
+    /// Returns the overload by resource and node, as a fraction of the largest node's capacity.
+    /// Negative values are free capacity.
     fn over(&self, tableau: &Tableau<'_>) -> Vec<f32> {
         let nodes = 0..u32::try_from(tableau.sites.count).unwrap_or(u32::MAX);
         let resources = self.scale.iter().enumerate();
@@ -86,17 +88,17 @@ impl Prices {
 
 /// Buffers that are reused between samples.
 struct Scratch {
-    /// Relative overload by resource and node.
+    /// Overload by resource and node, as a fraction of the largest node's capacity.
     over: Vec<f32>,
-    /// Demand of the service by resource.
+    /// Demand of the service being resampled, by resource.
     asked: Vec<f32>,
-    /// Value of each node.
+    /// Score of each node for the service being resampled; the lowest wins.
     value: Vec<f32>,
 }
 
 impl Tableau<'_> {
-    /// Runs one cooling schedule with overload allowed, or until time is up. Returns the number of
-    /// samples.
+    /// Anneals with overload allowed, until the cooling schedule ends or time is up. Returns the
+    /// number of samples.
     #[allow(clippy::cast_possible_truncation)] // Seven digits are enough.
     pub(super) fn sample(
         &mut self,
@@ -177,8 +179,8 @@ impl Tableau<'_> {
         }
     }
 
-    /// Moves services off overloaded nodes, lowest cost per freed amount first. Returns whether all
-    /// overload was removed.
+    /// Moves services off overloaded nodes, starting with the lowest cost per unit of capacity
+    /// freed. Returns whether all overload was removed.
     #[allow(clippy::cast_possible_truncation)] // There are fewer than 2^32 nodes.
     pub(super) fn relieve(&mut self) -> bool {
         for node in 0..self.sites.count as u32 {
@@ -192,7 +194,7 @@ impl Tableau<'_> {
         true
     }
 
-    /// Chooses the best service to leave an overfull node, and its target.
+    /// Chooses the best service to evict from an overloaded node, and the node to move it to.
     #[allow(clippy::cast_possible_truncation)] // There are fewer than 2^32 nodes.
     fn best_eviction(&self, node: u32) -> Option<(u32, u32)> {
         let mut best = (f32::INFINITY, None);
@@ -237,7 +239,8 @@ mod tests {
         fill: 0.9,
     };
 
-    /// With one free service and ample capacity, its nodes follow the Boltzmann distribution.
+    /// With one movable service and ample capacity, the sampled nodes follow the Boltzmann
+    /// distribution.
     #[test]
     fn samples_follow_boltzmann_distribution() {
         let mut draft = generate(
@@ -290,7 +293,7 @@ mod tests {
     /// With full nodes, two resources and restricted services, the overload stays small and can be
     /// removed.
     #[test]
-    fn prices_limit_overload() {
+    fn resource_prices_keep_overload_small() {
         let mut draft = generate(SHAPE, &mut ChaCha8Rng::seed_from_u64(4));
         draft.resources.push(Resource {
             name: "memory".to_owned(),

@@ -9,7 +9,7 @@ use crate::placement::search::anneal::to_signed;
 use crate::placement::search::delay_table::FastRng;
 use longhaul_core::topology::NodeIndex;
 
-/// The traffic to and from a peer, in kilobytes.
+/// A service's traffic to and from one other service, in kilobytes.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Link {
     pub(super) peer: u32,
@@ -24,7 +24,8 @@ pub(super) struct Pair {
     pub(super) per_traffic: f32,
 }
 
-/// Services with their demands and links.
+/// The traffic graph: services with their resource demands, and links between those that
+/// communicate.
 #[derive(Debug)]
 pub(in super::super) struct Graph {
     pub(super) services: usize,
@@ -32,14 +33,15 @@ pub(in super::super) struct Graph {
     /// Offset of each service's first link, followed by the end offset of the last service.
     first: Vec<u32>,
     links: Vec<Link>,
-    /// The peer of each link, stored separately because trials need nothing else.
+    /// The service at the other end of each link, stored separately because drawing a trial needs
+    /// no other link data.
     peers: Vec<u32>,
     /// Demand by service and resource.
     demand: Vec<i64>,
     /// Class of each service. Services of one class have the same allowed nodes.
     class: Vec<u32>,
-    /// Cost of each service's external traffic, by service and node; infinite on forbidden nodes.
-    /// Empty if there is no external traffic and no restriction.
+    /// Cost of traffic with services outside this graph, by service and node; infinite on forbidden
+    /// nodes. Empty if there is no such traffic and all nodes are allowed.
     pulls: Vec<f32>,
     /// Services whose node affects the cost.
     pub(super) active: Vec<u32>,
@@ -137,8 +139,8 @@ impl Graph {
         })
     }
 
-    /// Selects a peer of `service` using `random`, a number below 2^`bits`. Returns `None` if it
-    /// has no peers.
+    /// Selects a neighbour of `service` using `random`, a number below 2^`bits`. Returns `None` if
+    /// it has no links.
     pub(super) fn peer(&self, service: u32, random: usize, bits: u32) -> Option<u32> {
         let first = self.first[service as usize] as usize;
         let end = self.first[service as usize + 1] as usize;
@@ -159,7 +161,8 @@ impl Graph {
         self.class[service as usize]
     }
 
-    /// Returns the costs of external traffic, which may be empty.
+    /// Returns the cost of traffic with services outside this graph, by service and node. The slice
+    /// may be empty.
     pub(super) fn pulls(&self) -> &[f32] {
         &self.pulls
     }
@@ -172,7 +175,8 @@ impl Graph {
             .is_none_or(|pull| pull.is_finite())
     }
 
-    /// Returns the graph in which each of the `parts` is one service. A part must not mix classes.
+    /// Returns a coarser graph with `parts` services, in which service `i` is merged into service
+    /// `part_of[i]`. Merged services must have the same allowed nodes.
     pub(super) fn contract(&self, part_of: &[u32], parts: usize) -> Self {
         let (offsets, order) = by_part(part_of, parts);
         let mut demand = vec![0i64; parts * self.resource_count];
@@ -228,8 +232,8 @@ impl Graph {
         Self::from_parts((self.resource_count, demand), (first, links), class, pulls)
     }
 
-    /// Returns the external traffic cost of each part on each node, summed over the part's
-    /// services.
+    /// Returns the cost of traffic with services outside this graph, summed for each group of
+    /// merged services and each node.
     fn pulls_of_parts(&self, part_of: &[u32], parts: usize) -> Vec<f32> {
         let width = self.pulls.len() / self.services.max(1);
         let mut pulls = vec![0.0; parts * width];
@@ -244,9 +248,9 @@ impl Graph {
         pulls
     }
 
-    /// Matches co-located services in order of their randomly perturbed traffic, into parts of at
-    /// most `max_demand`. Returns each service's part and the number of parts, or `None` if the
-    /// graph would barely shrink.
+    /// Pairs up co-located services, heaviest traffic first with random perturbation, keeping each
+    /// pair's demand within `max_demand`. Returns each service's group index and the number of
+    /// groups, or `None` if the graph would barely shrink.
     pub(super) fn match_pairs(
         &self,
         at: &[u32],
@@ -296,7 +300,8 @@ impl Graph {
     }
 }
 
-/// Sorts services by part. Returns the offset of each part plus the end, and the sorted services.
+/// Sorts services by their group in `part_of`. Returns each group's start offset followed by the
+/// end offset, and the sorted services.
 #[allow(clippy::cast_possible_truncation)] // There are fewer than 2^32 services.
 fn by_part(part_of: &[u32], parts: usize) -> (Vec<usize>, Vec<u32>) {
     let mut offsets = vec![0; parts + 1];

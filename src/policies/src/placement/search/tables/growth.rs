@@ -1,13 +1,15 @@
-//! Grows a placement on tables with one slow cooling schedule, re-clustering at every step.
+//! Builds a placement using cost tables and one slow cooling schedule, re-clustering the services
+//! at every step.
 //!
 //! At low temperature, services with heavy mutual traffic can only move together, but permanent
 //! merges could never be undone. The clusters are therefore redrawn at every step, as in Swendsen
 //! and Wang 1987, <https://doi.org/10.1103/PhysRevLett.58.86>: links between co-located services
-//! are bonded in random order, heavier ones tending to come first. Unlike there, bonds do not
-//! depend on the temperature, and a random size limit bounds the clusters instead.
+//! are bonded in random order, heavier ones tending to come first. Unlike in that paper, bonds do
+//! not depend on the temperature, and a random size limit bounds the clusters instead.
 //!
-//! Pricing nodes until it is cold ([`gibbs`](super::gibbs)) is faster and suits one connected
-//! graph. It is worse for separate applications on nearly full nodes.
+//! Replacing hard capacities with resource prices until the temperature is low
+//! ([`gibbs`](super::gibbs)) is faster and suits a connected traffic graph. It is worse for
+//! separate applications on nearly full nodes.
 
 use super::anneal::tolerance;
 use super::gibbs::Prices;
@@ -19,8 +21,8 @@ use crate::placement::search::anneal::Schedule;
 use crate::placement::search::delay_table::FastRng;
 use crate::placement::search::scales::Context;
 
-/// Trials per cooling step and service when nodes have no prices. `PRICED_STEP` is the number per
-/// part when they do.
+/// Trials per cooling step and service with hard capacities. `PRICED_STEP` is the number per
+/// cluster of services when resource prices replace the capacities.
 const STEP: u64 = 7;
 const PRICED_STEP: u64 = 3;
 /// The last 1/`UNPRICED` of the cooling steps run with hard capacities instead of node prices.
@@ -31,7 +33,8 @@ const UNPRICED: u64 = 10;
 const HOTTEST: f64 = 0.5;
 const COLDEST: f64 = 8e-3;
 
-/// Lower bound of the random part size limit of a cooling step, in percent of a node.
+/// Lower bound for the cluster size limit that each cooling step draws, in percent of a node's
+/// capacity.
 const MIN_PART_SIZE: f64 = 3.0;
 
 /// Parameters for building a placement from scratch.
@@ -39,9 +42,10 @@ const MIN_PART_SIZE: f64 = 3.0;
 pub(in super::super) struct Growth {
     /// Approximate number of trials.
     pub(in super::super) trials: u64,
-    /// Maximum size of the largest part, in percent of a node.
+    /// Upper bound on the size of a cluster of merged services, in percent of a node's capacity.
     pub(in super::super) largest: f64,
-    /// True if nodes have prices and may be overloaded until the temperature is low.
+    /// True if resource prices replace hard capacities, allowing overload, until the temperature is
+    /// low.
     pub(in super::super) priced: bool,
 }
 
@@ -113,7 +117,8 @@ pub(super) fn regrow<'a>(
     Tableau::new(graph, sites, found.unwrap_or(at))
 }
 
-/// Runs the cooling schedule. Returns `None` if overload from the priced phase cannot be removed.
+/// Runs the cooling schedule. Returns `None` if nodes were overloaded while prices replaced hard
+/// capacities, and that overload cannot be removed.
 fn cool(
     (graph, sites): (&Graph, &Sites),
     (growth, mut prices): (Growth, Option<Prices>),
@@ -162,7 +167,8 @@ fn cool(
     Some(at)
 }
 
-/// Runs one step and returns the final and the best placement. With prices, both are the final one.
+/// Runs one cooling step and returns the last and the best placement. If prices replace hard
+/// capacities, returns the last one twice.
 fn run_step(
     mut tableau: Tableau<'_>,
     schedule: Schedule,
@@ -224,8 +230,8 @@ pub(super) fn pack(graph: &Graph, sites: &Sites) -> Option<Vec<u32>> {
     Some(at)
 }
 
-/// Randomly merges co-located, communicating services into parts of at most `max_demand`, favouring
-/// heavy links.
+/// Randomly merges co-located, communicating services into clusters whose demand is at most
+/// `max_demand`, favouring links with heavy traffic.
 pub(super) fn merged(graph: &Graph, at: &[u32], max_demand: &[i64], rng: &mut FastRng) -> Level {
     let mut parts = Parts::new(graph);
     for (a, b) in bonds(graph, at, rng) {
@@ -235,7 +241,8 @@ pub(super) fn merged(graph: &Graph, at: &[u32], max_demand: &[i64], rng: &mut Fa
     Level::new(graph, part_of, count)
 }
 
-/// Merges communicating services for which `agree` holds into parts of at most `max_demand`.
+/// Merges communicating services for which `agree` returns `true` into clusters whose demand is at
+/// most `max_demand`.
 pub(super) fn together(
     graph: &Graph,
     agree: impl Fn(u32, u32) -> bool,
@@ -253,8 +260,8 @@ pub(super) fn together(
     Level::new(graph, part_of, count)
 }
 
-/// Returns the linked pairs of co-located services, ordered by exponential waiting times with their
-/// traffic as the rate.
+/// Returns the pairs of co-located, communicating services in random order, with heavy traffic
+/// tending to come first. The sort key is an exponential variate whose rate is the pair's traffic.
 fn bonds(graph: &Graph, at: &[u32], rng: &mut FastRng) -> Vec<(u32, u32)> {
     let pairs = graph.pairs();
     // Non-negative floats sort like their bits, and sorting integers is several times faster.
@@ -274,11 +281,11 @@ fn bonds(graph: &Graph, at: &[u32], rng: &mut FastRng) -> Vec<(u32, u32)> {
         .collect()
 }
 
-/// A union-find structure over services that tracks each part's demand.
+/// A union-find structure over services that tracks each set's total demand.
 struct Parts {
     /// Parent of each service. A representative is its own parent.
     parent: Vec<u32>,
-    /// Demand of each part, stored at its representative, by resource.
+    /// Total demand of each set by resource, stored at the set's representative.
     asked: Vec<i64>,
     resource_count: usize,
 }
@@ -308,8 +315,8 @@ impl Parts {
         node
     }
 
-    /// Joins the parts of two services, unless their allowed nodes differ or their demand would
-    /// exceed `max_demand`.
+    /// Unites the sets of two services, unless their allowed nodes differ or their total demand
+    /// would exceed `max_demand`.
     fn join(&mut self, a: u32, b: u32, (graph, max_demand): (&Graph, &[i64])) {
         let a = self.find(a);
         let b = self.find(b);
@@ -330,7 +337,7 @@ impl Parts {
         }
     }
 
-    /// Returns the index of each service's part, and the number of parts.
+    /// Returns the index of each service's set, and the number of sets.
     fn numbered(mut self) -> (Vec<u32>, usize) {
         let mut number = vec![u32::MAX; self.parent.len()];
         let mut part_of = Vec::with_capacity(number.len());

@@ -48,8 +48,8 @@ pub(super) struct Levels<'a> {
 }
 
 impl<'a> Levels<'a> {
-    /// Repeatedly merges co-located parts, up to `percent` of a node, as long as that shrinks the
-    /// graph. Returns the levels and the node of each part on the coarsest level.
+    /// Repeatedly merges co-located services into groups of up to `percent` of a node's capacity,
+    /// as long as that shrinks the graph. Returns the levels and the placement on the coarsest one.
     pub(super) fn together(
         graph: &'a Graph,
         sites: &'a Sites,

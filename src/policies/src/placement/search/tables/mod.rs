@@ -1,12 +1,13 @@
-//! The search on tables of costs, for problems with few nodes: regions, and the nodes of one
-//! region.
+//! Search using precomputed cost tables, for problems with few nodes: assigning services to
+//! regions, or to the nodes of one region.
 //!
 //! A table holds the cost of every service on every node ([`tableau`]). An annealing trial
-//! ([`anneal`]) looks up a few entries, or one row when nodes have prices ([`gibbs`]). Merging
-//! ([`graph`], [`growth`], [`levels`], [`agree`]) works on plain arrays.
+//! ([`anneal`]) looks up a few entries, or one row when resource prices replace hard capacities
+//! ([`gibbs`]). Coarsening ([`graph`], [`growth`], [`levels`], [`agree`]) works on plain arrays.
 //!
-//! Every move updates one row per peer, so this only pays off for few nodes. It requires hard
-//! capacities and free moves; other objectives use [`anneal`](super::anneal) on the problem itself.
+//! Every move updates the row of each communicating service, so this only pays off for few nodes.
+//! It requires hard capacities and moves without a cost; other objectives use
+//! [`anneal`](super::anneal) on the problem itself.
 
 mod agree;
 mod anneal;

@@ -1,13 +1,14 @@
-//! Partition crossover on tables. See [`recombine`](super::super::recombine).
+//! Partition crossover using cost tables. See [`recombine`](super::super::recombine).
 
 use super::graph::Graph;
 use super::tableau::Tableau;
 
-/// Minimum relative gain of a part. Smaller gains are rounding errors.
+/// Minimum relative cost reduction for a change to be adopted. Smaller ones are rounding errors.
 const MIN_GAIN: f64 = 1e-9;
 
-/// Applies to `best` each part of the difference between `base` and `found` that improves it. If
-/// reverting parts of `found` to `base` gives a better result, uses that instead.
+/// Splits the difference between `base` and `found` into connected components, and applies those
+/// that improve `best`. If reverting components of `found` to `base` gives a better placement, uses
+/// that instead.
 pub(super) fn recombine<'a>(best: &mut Tableau<'a>, base: &[u32], mut found: Tableau<'a>) {
     let parts = parts(best.graph, base, &found.at);
     if parts.is_empty() {
@@ -49,8 +50,8 @@ fn parts(graph: &Graph, a: &[u32], b: &[u32]) -> Vec<Vec<u32>> {
     parts
 }
 
-/// Moves each part to its nodes in `from` if that is an improvement. Rejected parts are retried
-/// while others succeed.
+/// Moves each group of services to its nodes in `from` if that is an improvement. Rejected groups
+/// are retried as long as others are accepted.
 fn adopt_parts(tableau: &mut Tableau<'_>, parts: &[Vec<u32>], from: &[u32]) {
     let mut remaining: Vec<&Vec<u32>> = parts.iter().collect();
     let mut homes = Vec::new();

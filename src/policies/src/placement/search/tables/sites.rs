@@ -1,4 +1,5 @@
-//! [`Sites`]: per-node data for tables of costs: delay rows, capacities and trial targets.
+//! [`Sites`]: per-node data for annealing with cost tables: delays, capacities and candidate move
+//! targets.
 
 use crate::placement::Problem;
 use crate::placement::search::anneal::to_signed;
@@ -9,7 +10,8 @@ const NEAR: usize = 8;
 /// Rows are padded to a multiple of this, so that they can be vectorised.
 pub(super) const VECTOR: usize = 8;
 
-/// Number of precomputed trial targets per node. Half are the node itself and half are near it.
+/// Number of precomputed move targets per node. Half are the node itself and half are its
+/// neighbours.
 pub(super) const CHOICES: usize = 16;
 
 #[derive(Debug)]
@@ -24,8 +26,8 @@ pub(in super::super) struct Sites {
     /// direction.
     to: Vec<f32>,
     from: Vec<f32>,
-    /// [`CHOICES`] targets per node: first for services on other nodes, then for those already on
-    /// it.
+    /// [`CHOICES`] move targets per node for services on other nodes, followed by as many for
+    /// services already on it.
     choices: Vec<u32>,
 }
 

@@ -5,8 +5,8 @@ use super::sites::{Rows, Sites, VECTOR};
 use crate::placement::Placement;
 use crate::placement::search::delay_table::FastRng;
 
-/// A placement with its table of costs. A cost is a lookup, and a move updates the rows of the
-/// service's peers.
+/// A placement with a table of every service's cost on every node. Evaluating a move is a lookup;
+/// applying it updates the rows of the services that the moved one communicates with.
 #[derive(Debug, Clone)]
 pub(in super::super) struct Tableau<'a> {
     pub(super) graph: &'a Graph,
@@ -18,7 +18,7 @@ pub(in super::super) struct Tableau<'a> {
     /// Free capacity by node and resource: negative if overloaded.
     remaining: Vec<i64>,
     members: Vec<Vec<u32>>,
-    /// Index of each service in its node's member list.
+    /// Index of each service in the list of services on its node.
     positions: Vec<u32>,
     /// Total cost of traffic, updated incrementally.
     pub(in super::super) total: f64,
@@ -127,7 +127,7 @@ impl<'a> Tableau<'a> {
         self.remaining.iter().all(|left| *left >= 0)
     }
 
-    /// Estimates the mean cost increase of a random uphill move.
+    /// Estimates the mean cost increase of those random moves that raise the cost.
     pub(super) fn typical_cost_increase(&self, rng: &mut FastRng) -> f64 {
         let active = &self.graph.active;
         let mut sum = 0.0;
@@ -147,7 +147,7 @@ impl<'a> Tableau<'a> {
         sum / worse.max(1.0)
     }
 
-    /// Moves a service and updates the rows of its peers.
+    /// Moves a service and updates the cost rows of the services it communicates with.
     pub(super) fn shift(&mut self, service: u32, to: u32) {
         let home = self.at[service as usize];
         self.total += f64::from(self.cost(service, to) - self.cost(service, home));
@@ -195,7 +195,8 @@ fn subtract(difference: &mut [f32], a: &[f32], b: &[f32]) {
     }
 }
 
-/// Adds the cost of one link to a row, given its traffic and the delays of the peer's node.
+/// Adds one link's cost to a service's row, given the link's traffic and the delays to and from the
+/// other service's node.
 fn add(row: &mut [f32], (there, back): (f32, f32), rows: Rows<'_>) {
     let to = rows.to.as_chunks::<VECTOR>().0;
     let from = rows.from.as_chunks::<VECTOR>().0;

@@ -1,4 +1,4 @@
-//! Tests of the tables against the original problem, and of the searches that use them.
+//! Tests of the cost tables against the original problem, and of the searches that use them.
 
 use proptest::prelude::*;
 use rand::SeedableRng;
@@ -50,8 +50,8 @@ fn traffic(problem: &Problem, placement: &Placement) -> f64 {
 }
 
 proptest! {
-    /// After random moves in a problem or subproblem, the total, all entries and the capacities are
-    /// correct.
+    /// After random moves in a problem or subproblem, the total cost, all table entries and the
+    /// free capacities are correct.
     #[test]
     fn table_matches_evaluator(problem in problems(9, 5), seed in any::<u64>()) {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
@@ -95,7 +95,7 @@ proptest! {
         }
     }
 
-    /// Merged services share a node and have no cost among themselves.
+    /// Merging co-located services preserves the cost, because traffic within a node is free.
     #[test]
     fn merged_graph_has_same_cost(problem in problems(9, 5), seed in any::<u64>()) {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
@@ -130,8 +130,8 @@ proptest! {
     }
 }
 
-/// With full nodes and restricted services, hot annealing stays feasible and tracks the cost
-/// correctly.
+/// With full nodes and services restricted to certain nodes, annealing at a high temperature stays
+/// feasible and tracks the cost correctly.
 #[test]
 fn annealing_respects_capacity_and_allowed_nodes() {
     let shape = Shape {
@@ -189,10 +189,10 @@ fn annealing_respects_capacity_and_allowed_nodes() {
     assert_eq!(tried, 0, "the time is up");
 }
 
-/// Parts are random, but consist of co-located, communicating services of one class within the size
-/// limit.
+/// Merged groups are random, but stay within the size limit and consist of co-located,
+/// communicating services with the same allowed nodes.
 #[test]
-fn merged_parts_are_colocated_and_bounded() {
+fn merged_groups_are_colocated_and_within_size_limit() {
     let shape = Shape {
         services: 60,
         nodes: 6,
@@ -348,7 +348,8 @@ fn one_way_edge(from: usize, to: usize, request: u64) -> Edge {
     }
 }
 
-/// Every pair is on the wrong node and all nodes are full, so only swapping whole nodes helps.
+/// Every pair of services is on the wrong node and all nodes are full, so only swapping the entire
+/// contents of two nodes helps.
 #[test]
 fn relocation_finds_optimal_cluster_order() {
     let problem = row(8);
