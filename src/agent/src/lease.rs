@@ -62,7 +62,8 @@ impl Leases {
         self.detached = self.detached.max(Some(until));
     }
 
-    /// Ends all leases that outlive their session. Called when a request has cleared the node.
+    /// Ends all leases that outlive their session. Called when the delays have been cleared or
+    /// handed over, or when their interface is gone.
     pub fn cleared(&mut self) {
         self.detached = None;
         for lease in self.sessions.values_mut() {

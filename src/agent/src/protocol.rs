@@ -272,8 +272,8 @@ pub struct NodeStatus {
     /// were reapplied each time unless the reason says otherwise.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub restarts: Vec<String>,
-    /// Progress of the most recent replay; `None` if there was none or other impairments were
-    /// applied since.
+    /// Progress of the most recent replay; `None` if there was none, or if the impairments have
+    /// since been replaced or cleared.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replay: Option<ReplayProgress>,
 }

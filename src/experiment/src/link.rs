@@ -115,7 +115,8 @@ pub(crate) enum OnPaths<'a> {
     Link(&'a mut Link),
 }
 
-/// A timeline event of an experiment kind.
+/// An event in a plan's timeline. Each kind of experiment has its own event type; this trait gives
+/// shared code access to the events that change network paths.
 pub(crate) trait Event {
     fn from_link(link: Link) -> Self;
 

@@ -62,7 +62,8 @@ impl Alarm {
         Ok(others.map(|fd| fd.is_some() && answers.next().unwrap_or(false)))
     }
 
-    /// Sets the timer to expire at `until`, and clears any earlier expiration.
+    /// Sets the timer to expire at `until`, or disarms it for `None`. Clears any earlier
+    /// expiration.
     fn arm(&mut self, until: Option<Moment>) -> nix::Result<()> {
         match until {
             _ if until == self.armed && !self.has_expired => {}

@@ -202,7 +202,8 @@ impl Comparison {
         }
     }
 
-    /// Returns [`Comparison::expected_ms`] if it differs from the intended delay.
+    /// Returns [`Comparison::expected_ms`] if the expected median differs from the configured
+    /// delay, as it can with jitter.
     pub fn shifted_ms(&self, path: &PathResult) -> Option<f64> {
         let shifted = match self.basis {
             Basis::OneWay => path.intended_median != path.intended,

@@ -302,7 +302,7 @@ impl Keeper<'_> {
         }
     }
 
-    /// Sends one of the keeper's own requests, unless an equal request is already pending.
+    /// Sends one of the keeper's own requests, unless one of the same kind is already pending.
     fn send_once(&mut self, pending: Pending, request: Value) {
         if !self.pending.values().any(|other| *other == pending) {
             self.send(pending, request);

@@ -39,7 +39,8 @@ pub(super) struct Effort {
     /// Number of paired measurements (with and without delays) per repetition when measuring the
     /// overhead for undelayed traffic.
     pub(super) rounds: u32,
-    /// Duration of each packet stream that measures loss at a fixed rate.
+    /// Duration of a packet stream at a fixed rate. The stream that runs while delays change lasts
+    /// three times as long.
     pub(super) stream: Duration,
     /// Duration of each packet stream in the search for the highest lossless rate.
     pub(super) trial: Duration,

@@ -340,7 +340,7 @@ impl<'a> Written<'a> {
     }
 }
 
-/// Builds a sweep point from its own plan text.
+/// Builds a sweep point from `bytes`, a copy of the plan in which the swept values are filled in.
 fn point(bytes: &[u8], read: Reader) -> Result<Point, Failure> {
     let mut errors = ErrorCollector::default();
     let parts = Written::parse(bytes, &mut errors)?.point(read, &mut errors);

@@ -153,8 +153,8 @@ fn hex(bytes: impl Iterator<Item = u8>) -> String {
     format!("{:016x}", fnv1a(bytes))
 }
 
-/// Hashes each point's text together with the plan's files, excluding files that only other points
-/// refer to.
+/// Returns a digest for each sweep point. It covers the point's version of the plan (in `texts`)
+/// and the plan's input files, except those that only other points use.
 fn digests(texts: &[String], plan: &Plan, scripts: &BTreeMap<String, String>) -> Vec<String> {
     let files: Vec<_> = plan
         .files

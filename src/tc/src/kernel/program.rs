@@ -7,7 +7,7 @@ use crate::TcError;
 use crate::bpf::{Capture, Place};
 use longhaul_shaping::{Abilities, Ability, Caught, Key, Operation, Setting, State, Target};
 
-/// Disables BPF capture in `abilities` if other programs have attached filters to `interface`.
+/// Disables BPF capture in `abilities` if other programs have egress filters on `interface`.
 ///
 /// The capture program would redirect packets before those filters see them, although they may
 /// translate addresses or do accounting. longhaul's tc filters run after them instead.

@@ -1,4 +1,4 @@
-//! The reasons why a system refuses to create namespaces.
+//! The reasons why a system refuses to create or set up namespaces.
 
 use std::fmt;
 

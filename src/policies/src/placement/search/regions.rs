@@ -17,7 +17,7 @@ const MIN_NODES: usize = 6;
 /// factor.
 const MIN_RADIUS_DROP: f64 = 2.0;
 
-/// Percentage of a node's capacity that counts as usable in small problems, since indivisible
+/// Percentage of a node's free capacity that counts as usable in small problems, since indivisible
 /// services never fill a node completely. Large problems instead reserve `GRAIN` times the mean
 /// service demand on each node.
 const SMALL_PERCENT: u64 = 97;

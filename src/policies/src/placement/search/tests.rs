@@ -64,8 +64,8 @@ fn search_matches_golden_greedy_costs() {
     }
 }
 
-/// Parameters for a fifth of the default effort. The search starts from the greedy result, so it
-/// matches that at any effort.
+/// Parameters for a fifth of the default effort. The search starts from the greedy result, so it is
+/// no worse than that at any effort.
 const LOW_EFFORT: &[(&str, &str)] = &[("effort", "20")];
 
 #[test]
