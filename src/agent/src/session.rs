@@ -367,7 +367,7 @@ mod tests {
     use std::net::{IpAddr, Ipv4Addr};
     use std::sync::mpsc::{Receiver, Sender, channel};
 
-    use super::idle_node::{IdleNode, Said};
+    use super::idle_node::{IdleNode, SharedOutput};
     use super::*;
     use longhaul_core::units::Delay;
     use longhaul_shaping::{Impairment, RowPath};
@@ -433,7 +433,7 @@ mod tests {
 
     #[test]
     fn cancelled_measurement_unblocks_next_request() {
-        let output = Said::default();
+        let output = SharedOutput::default();
         let (mut write, started, session) = session(output.clone());
         for id in [1, 2] {
             ask(&mut write, id, Request::Probe(order()));
@@ -486,7 +486,7 @@ mod tests {
         let mut longer = br#"{"id":12,"request":"#.to_vec();
         longer.resize(MAX_LINE + 1, b' ');
         longer.push(b'\n');
-        let output = Said::default();
+        let output = SharedOutput::default();
         let (mut write, _started, session) = session(output.clone());
         write.write_all(&long).unwrap();
         write.write_all(&longer).unwrap();
