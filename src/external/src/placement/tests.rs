@@ -98,7 +98,7 @@ fn placement_reply_is_parsed_and_validated() {
     ] {
         match placed(reply, &problem) {
             Err(ReplyError::Wrong(found)) => {
-                assert!(found.starts_with(expected), "{reply}: {found}")
+                assert!(found.starts_with(expected), "{reply}: {found}");
             }
             other => panic!("{other:?}"),
         }
