@@ -340,6 +340,17 @@ fn locked_run_directory_is_refused() {
 }
 
 #[test]
+fn figure_by_topology_names_its_sample() {
+    let second = "seed: 1}, {name: even, uniform: {nodes: 3, delay: 5ms}}]";
+    let plan = PLAN.replace("seed: 1}]", second);
+    let (plan, _) = plan.split_once("sweep:").unwrap();
+    let directory = with_plan(&format!("{plan}figures: [{{x: topology, y: p50}}]\n"));
+    longhaul(directory.path(), "run plan.yaml --output run", 0);
+    let figure = read(directory.path(), "run/figures/p50.svg");
+    assert_has(&figure, "mean over 2 repetitions");
+}
+
+#[test]
 fn resume_accepts_new_figures_and_claims() {
     let plan = PLAN.replace("over: [5ms, 10ms, 20ms]}", "over: [10ms, 20ms]}\n  - {label: work, vary: balancing.service.time.fixed, over: [5ms, 9ms]}");
     let directory = with_plan(&plan);

@@ -46,7 +46,10 @@ impl<'a, T> Curves<'a, T> {
             for trials in &mut self.trials {
                 trials.retain(|((topology, _), _)| *topology == 0);
             }
-            self.sample = self.given.subtitle().join(", ");
+            // Reads "5 repetitions on TOPOLOGY".
+            let mut parts = self.given.subtitle();
+            parts.reverse();
+            self.sample = parts.join(" on ");
         }
         self
     }

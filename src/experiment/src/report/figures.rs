@@ -92,8 +92,13 @@ pub(super) fn charts(results: &Results, figure: &Figure) -> Vec<Lines> {
         .filter(|(name, _)| values(&samples, name).len() == 1)
         .map(|(name, at)| label(name, &at[0]))
         .collect();
+    let sample = if is_by_topology(figure) {
+        results.interval_words_for(1)
+    } else {
+        results.interval_words()
+    };
     subtitle.extend([
-        format!("mean over {}", results.interval_words()),
+        format!("mean over {sample}"),
         "bar: 95 % interval".to_owned(),
     ]);
 
@@ -157,21 +162,25 @@ pub(super) fn charts(results: &Results, figure: &Figure) -> Vec<Lines> {
     charts
 }
 
-fn samples<'a>(results: &'a Results, figure: &Figure) -> Vec<Sample<'a>> {
-    let points = &results.description.points;
-    let by_topology = [&figure.x]
+/// Returns `true` if the figure shows topologies separately instead of averaging over them.
+fn is_by_topology(figure: &Figure) -> bool {
+    [&figure.x]
         .into_iter()
         .chain(&figure.series)
         .chain(&figure.panels)
         .chain(figure.at.iter().map(|(name, _)| name))
-        .any(|name| name == TOPOLOGY);
+        .any(|name| name == TOPOLOGY)
+}
+
+fn samples<'a>(results: &'a Results, figure: &Figure) -> Vec<Sample<'a>> {
+    let points = &results.description.points;
     let mut samples = Vec::new();
     for index in (1..points.len()).chain([0]) {
         if index == 0 && points.len() > 1 && !extends_a_line(results, &figure.x) {
             continue;
         }
         let point = &points[index];
-        let topologies: Vec<Option<usize>> = if by_topology {
+        let topologies: Vec<Option<usize>> = if is_by_topology(figure) {
             (0..point.topologies.len()).map(Some).collect()
         } else {
             vec![None]
