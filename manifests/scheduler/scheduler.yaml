@@ -138,7 +138,7 @@ spec:
     metadata:
       annotations:
         # Of the ConfigMap: another configuration starts the scheduler again.
-        longhaul.dev/configuration: "b2b34f5824cfe549"
+        longhaul.dev/configuration: "c0e8d620fcc58808"
       labels:
         app.kubernetes.io/name: longhaul-scheduler
         app.kubernetes.io/part-of: longhaul
