@@ -9,6 +9,7 @@ use std::ffi::OsString;
 use std::fmt::Display;
 use std::fs::{File, OpenOptions};
 use std::io::{self, BufRead, BufReader, Write};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
@@ -142,14 +143,9 @@ impl Disk {
             text += &sum.line(record)?;
         }
         let temp = temp_path(&self.path);
-        let mut file = OpenOptions::new()
-            .read(true)
-            .append(true)
-            .create_new(true)
-            .open(&temp)?;
+        let mut file = create_locked(&temp)?;
         let replaced = (|| {
             file.set_permissions(self.file.metadata()?.permissions())?;
-            file.try_lock()?;
             file.write_all(text.as_bytes())?;
             if self.sync {
                 file.sync_all()?;
@@ -183,9 +179,24 @@ fn temp_path(path: &Path) -> PathBuf {
     path.with_file_name(name)
 }
 
+/// Creates a temporary file and locks it. Other longhaul processes that write to the same folder
+/// remove unlocked temporary files, so this retries if the file was removed before it was locked.
+fn create_locked(path: &Path) -> io::Result<File> {
+    loop {
+        let file = OpenOptions::new()
+            .read(true)
+            .append(true)
+            .create_new(true)
+            .open(path)?;
+        file.lock()?;
+        if file.metadata()?.nlink() > 0 {
+            return Ok(file);
+        }
+    }
+}
+
 /// Opens a state file and locks it against other managers.
 fn open_locked(path: &Path) -> anyhow::Result<File> {
-    use std::os::unix::fs::MetadataExt;
     loop {
         let file = OpenOptions::new()
             .read(true)

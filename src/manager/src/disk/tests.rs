@@ -235,3 +235,17 @@ fn version_1_state_is_upgraded() {
     );
     open_with(&path, false, APPLICATION, Some(&view)).unwrap();
 }
+
+/// Another process, such as a second manager, removes unlocked temporary files from the folder.
+#[test]
+fn replace_survives_concurrent_sweep() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut disk = open(&folder.path().join("state"), false).unwrap().disk;
+    std::thread::scope(|scope| {
+        let writer = scope.spawn(move || (0..2_000).try_for_each(|_| disk.replace(&[])));
+        while !writer.is_finished() {
+            longhaul_core::storage::sweep(folder.path());
+        }
+        writer.join().unwrap().unwrap();
+    });
+}
