@@ -38,4 +38,4 @@ timeline:
 claims:
   - {says: a timeout of 3 s costs at least 1.4 times the silence of 1 s, metric: silence, of: timeout 3 s, over: timeout 1 s, atLeast: 1.4}
 sweep:
-  - {vary: timeline.0.do.link.between.1, over: [[b, c]], label: links lost to}
+  - {vary: timeline.0.do.link.between.1, over: [[b, c], [b, c, d, e]], label: links lost to}

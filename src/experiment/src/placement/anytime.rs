@@ -61,7 +61,7 @@ pub(super) fn anytime(given: &Given) -> Option<Block> {
     drawn.retain(|line| !all[line.category].is_empty());
     let subtitle = vec![
         format!("line: mean over {}", given.over),
-        "band: 95 % interval".to_owned(),
+        "band: lowest to highest trial".to_owned(),
         "a line begins when every trial has a placement within capacities".to_owned(),
     ];
     let x = Axis::log("time since the start (ms)", [first, last]);
@@ -115,18 +115,14 @@ fn point(trials: &[Entries], ms: f64) -> LinePoint {
         .iter()
         .map(|trial| Some((trial.key, trial.at(ms)?)))
         .collect();
-    let estimate = values.and_then(|values| Cells::new(values).estimate());
-    estimate.map_or(
-        LinePoint::upright(ms, f64::NAN, (f64::NAN, f64::NAN)),
-        |estimate| {
-            let (low, high) = estimate.bounds();
-            LinePoint::upright(
-                ms,
-                excess_percent(estimate.mean),
-                (excess_percent(low), excess_percent(high)),
-            )
-        },
-    )
+    let cells = Cells::new(values.unwrap_or_default());
+    let Some(estimate) = cells.estimate() else {
+        return LinePoint::upright(ms, f64::NAN, (f64::NAN, f64::NAN));
+    };
+    // A confidence interval often reaches zero, and would then fill the logarithmic plot.
+    let (low, high) = extent(cells.values());
+    let band = (excess_percent(low), excess_percent(high));
+    LinePoint::upright(ms, excess_percent(estimate.mean), band)
 }
 
 fn excess_percent(ratio: f64) -> f64 {
@@ -152,6 +148,8 @@ mod tests {
                 && (point(&trials, 19.0).at.1 - 100.0).abs() < 1e-9
                 && (point(&trials, 1e3).at.1 - 50.0).abs() < 1e-9
         );
+        let band = LinePoint::upright(2.0, 150.0, (100.0, 200.0));
+        assert_eq!(point(&trials, 2.0), band);
         assert!(
             (point(&trials[1..], 30.0).at.1 - 0.01).abs() < 1e-12,
             "the lower edge"

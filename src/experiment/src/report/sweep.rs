@@ -112,8 +112,9 @@ fn distinct_values(varied: &[Vec<(String, String)>], axis: usize) -> BTreeSet<&s
         .collect::<BTreeSet<_>>()
 }
 
-/// Groups the points that differ only in `axes`, keyed by their other values.
-fn groups(points: &[PointDescription], axes: &[usize]) -> BTreeMap<String, Points> {
+/// Groups the points that differ only in `axes`, and names each group by its other values. The
+/// groups are in the order of the plan.
+fn groups(points: &[PointDescription], axes: &[usize]) -> Vec<(String, Points)> {
     let mut groups: BTreeMap<String, Points> = BTreeMap::new();
     for (number, point) in points
         .iter()
@@ -131,6 +132,8 @@ fn groups(points: &[PointDescription], axes: &[usize]) -> BTreeMap<String, Point
             .or_default()
             .push(number);
     }
+    let mut groups = Vec::from_iter(groups);
+    groups.sort_by_key(|(_, points)| points[0]);
     groups
 }
 

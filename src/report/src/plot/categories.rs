@@ -114,9 +114,16 @@ impl Names {
         8.0 + self.height + title + MARGIN
     }
 
+    /// Returns the step between the labels that are drawn. It is above 1 if they would overlap.
+    fn stride(&self) -> usize {
+        (1..self.labels.len())
+            .find(|stride| self.slot * *stride as f64 >= TICK_SIZE)
+            .unwrap_or(1)
+    }
+
     /// Draws the names below a plot, and the title below them.
     pub(super) fn draw(&self, svg: &mut Svg, bottom: f64, title: &str) {
-        for (index, label) in self.labels.iter().enumerate() {
+        for (index, label) in self.labels.iter().enumerate().step_by(self.stride()) {
             if self.rotated {
                 draw_rotated(svg, &label.name, (self.middle(index), bottom + 7.0));
             } else {

@@ -273,6 +273,12 @@ fn every_value_is_drawn() {
 }
 
 #[test]
+fn hundreds_of_category_names_are_thinned_out() {
+    let names = bars(&some_bars(340, 2)).matches("rotate(-45").count();
+    assert!((30..80).contains(&names), "{names}");
+}
+
+#[test]
 fn crowded_bars_keep_their_labels() {
     let svg = bars(&some_bars(3, 6));
     assert_eq!(svg.matches(">93.2 %<").count(), 18);

@@ -65,8 +65,9 @@ impl Stacks {
         heading.draw(&mut svg);
         let shades = bars.flat_map(|(_, parts)| parts).map(|part| part.shade);
         let max_shade = shades
-            .filter(|shade| shade.is_finite())
-            .fold(1e-9, f64::max);
+            .filter(|shade| shade.is_finite() && *shade > 0.0)
+            .reduce(f64::max)
+            .unwrap_or(1.0);
         let scale = Axis {
             title: self.shade.clone(),
             ends: (0.0, max_shade),
