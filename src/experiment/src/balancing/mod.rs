@@ -146,7 +146,7 @@ pub enum Change {
     Remove(usize),
     /// An instance fails and loses its pending requests.
     Fail(usize),
-    /// A node is disconnected from the network without the balancers being told.
+    /// A node is disconnected from the network. The balancers are not notified.
     Cut(NodeName),
     Rejoin(NodeName),
     Matrix(NewDelays),
