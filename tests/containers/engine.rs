@@ -1,13 +1,12 @@
 //! A mock container engine: processes in bridged network namespaces, and a `docker` script.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File, Permissions};
+use std::fs::{self, File};
 use std::os::fd::AsRawFd;
-use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::{Child, Command, Output, Stdio};
 
-use longhaul_harness::Holder;
+use longhaul_harness::{Holder, executable};
 use nix::sys::signal::{Signal, kill};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -107,8 +106,7 @@ impl Engine {
     }
 
     pub(super) fn script(&self, name: &str, text: &str) {
-        self.write(name, text);
-        fs::set_permissions(self.path(name), Permissions::from_mode(0o755)).unwrap();
+        executable::write(self.path(name), text);
     }
 
     /// Starts a container with this address and these labels, replacing any of the same name.

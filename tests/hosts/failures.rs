@@ -3,6 +3,7 @@
 use std::fs;
 use std::time::Duration;
 
+use longhaul_harness::executable;
 use nix::sys::signal::{Signal, kill};
 
 use super::bridged_nodes::{v4, v6};
@@ -62,8 +63,10 @@ fn ssh_errors_leave_hosts_unchanged() {
             "{error}"
         );
 
-        fs::write(&agent, "#!/bin/sh\nread hello\necho 'welcome'\necho '{\"id\":1,\"response\":{\"hello\":{\"version\":\"0.0.1\"}}}'\necho '{\"id\":2,\"response\":{\"hello\":{\"version\":\"0.0.1\"}}}'\ncat > /dev/null\n").unwrap();
-        fs::set_permissions(&agent, std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
+        executable::write(
+            &agent,
+            "#!/bin/sh\nread hello\necho 'welcome'\necho '{\"id\":1,\"response\":{\"hello\":{\"version\":\"0.0.1\"}}}'\necho '{\"id\":2,\"response\":{\"hello\":{\"version\":\"0.0.1\"}}}'\ncat > /dev/null\n",
+        );
         let (_, error) = fixture.run_expecting(&apply, 2);
         let unread = "node `n2`: its agent is of longhaul 0.0.1, whose answer cannot be read (missing field `boot`): bring";
         assert!(error.contains(unread), "{error}");
@@ -135,11 +138,7 @@ fn push_installs_missing_agent() {
             .unwrap()
             .unwrap()
             .path();
-        // A binary that is still running, for example in an exiting keeper, cannot be written to,
-        // but it can be unlinked.
-        fs::remove_file(&name).unwrap();
-        fs::write(&name, "#!/bin/sh\n").unwrap();
-        fs::set_permissions(&name, std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
+        executable::write(&name, "#!/bin/sh\n");
         fixture.run_expecting(&status, 1);
         fixture.run_expecting(&pushing, 0);
     });

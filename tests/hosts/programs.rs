@@ -1,10 +1,10 @@
 //! Checks that users' programs run on hosts as they do in a lab, and leave nothing behind.
 
-use std::fs::{self, Permissions};
-use std::os::unix::fs::PermissionsExt;
+use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use longhaul_harness::executable;
 use nix::sys::signal::Signal;
 use serde_json::Value;
 
@@ -67,8 +67,7 @@ fn programs_run_on_hosts_as_in_lab() {
     in_own_namespaces(|| {
         let fixture = set_up(PLAN);
         fs::create_dir(fixture.path("bin")).unwrap();
-        fixture.write("bin/tick", TICK);
-        fs::set_permissions(fixture.path("bin/tick"), Permissions::from_mode(0o755)).unwrap();
+        executable::write(fixture.path("bin/tick"), TICK);
         let run = [
             "run",
             "plan.yaml",

@@ -1,9 +1,9 @@
 //! Tests of `longhaul run` with trials on ssh hosts.
 
-use std::fs::{self, Permissions};
-use std::os::unix::fs::PermissionsExt;
+use std::fs;
 use std::time::Duration;
 
+use longhaul_harness::executable;
 use serde_json::Value;
 
 use super::fixture::{Fixture, by_v4, in_own_namespaces};
@@ -75,9 +75,8 @@ fn trials_run_on_hosts() {
 
         // A bare agent cannot run trials; `--push` installs the full binary.
         let agent = "#!/bin/sh\ncase $1 in play|files) exit 2;; esac\nexec longhaul-agent \"$@\"\n";
-        fixture.write("agent", agent);
         let file = fixture.path("agent");
-        fs::set_permissions(&file, Permissions::from_mode(0o755)).unwrap();
+        executable::write(&file, agent);
         fixture.inventory("plain.yaml", by_v4, |_| {
             format!("interface: eth0, agent: {}", file.display())
         });

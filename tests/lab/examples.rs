@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use clap::CommandFactory;
 use longhaul::cli::Cli;
+use longhaul_harness::executable;
 
 use super::user::describe;
 
@@ -144,7 +145,7 @@ fn run(lines: &[&str]) -> Vec<Output> {
         fs::create_dir(folder).unwrap();
     }
     for (tool, script) in TOOLS {
-        write_program(&tools.join(tool), &format!("#!/bin/sh\n{script}\n"));
+        executable::write(tools.join(tool), &format!("#!/bin/sh\n{script}\n"));
     }
     std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_longhaul"), tools.join("longhaul")).unwrap();
     let list: Vec<String> = lines
@@ -191,12 +192,6 @@ fn run(lines: &[&str]) -> Vec<Output> {
             }
         })
         .collect()
-}
-
-fn write_program(path: &Path, text: &str) {
-    use std::os::unix::fs::PermissionsExt;
-    fs::write(path, text).unwrap();
-    fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
 }
 
 /// Examples that are expected to exit with code 1, because they report a negative result.

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use longhaul_harness::executable;
 use serde_json::Value;
 
 const DOMAINS: [&str; 3] = ["us-east4", "europe-west3", "asia-southeast1"];
@@ -47,8 +47,7 @@ impl Group {
                 include_str!("../../examples/clusters/migrate.sh"),
             ),
         ] {
-            group.write(name, text);
-            fs::set_permissions(group.path().join(name), PermissionsExt::from_mode(0o755)).unwrap();
+            executable::write(group.path().join(name), text);
         }
         fs::create_dir(group.path().join("instances")).unwrap();
         for line in APPLICATION

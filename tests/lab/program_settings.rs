@@ -1,9 +1,9 @@
 //! Tests of the `user`, `cores` and `memory` settings of the programs in a lab.
 
-use std::fs::{self, Permissions};
-use std::os::unix::fs::PermissionsExt;
+use std::fs;
 use std::process::{Command, Output};
 
+use longhaul_harness::executable;
 use serde_json::Value;
 
 use super::host::eventually;
@@ -45,8 +45,7 @@ fn program_log(user: &User, started: &Output) -> String {
 #[test]
 fn users_outside_etc_passwd_are_found() {
     for user in User::all() {
-        let getent = user.write("getent", GETENT);
-        fs::set_permissions(getent, Permissions::from_mode(0o755)).unwrap();
+        executable::write(user.folder().join("getent"), GETENT);
         let path = format!("{}:/usr/bin:/bin", user.folder().display());
         for key in ["ada", "'7001'"] {
             let script = "echo $USER $(id -u) $(id -G)";

@@ -3,6 +3,7 @@
 use std::os::unix::process::ExitStatusExt;
 use std::process::Stdio;
 
+use longhaul_harness::executable;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
@@ -113,9 +114,7 @@ timeline:
     for user in User::all() {
         let host = Host::look();
         user.write("net.csv", MATRIX);
-        let script = user.write("tick.sh", TICK);
-        let all = std::os::unix::fs::PermissionsExt::from_mode(0o755);
-        std::fs::set_permissions(script, all).unwrap();
+        executable::write(user.folder().join("tick.sh"), TICK);
         user.write("plan.yaml", &format!("{HEAD}{PLAN}"));
         user.succeed(&["run", "plan.yaml", "--output", "out"]);
         let trial = user.folder().join("out/trials/p0-t0-r0-s0");

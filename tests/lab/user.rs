@@ -8,7 +8,7 @@ use std::process::{Command, Output};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use longhaul_harness::namespaces::{self, NOBODY};
-use longhaul_harness::programs;
+use longhaul_harness::{executable, programs};
 use tempfile::{TempDir, TempPath};
 
 /// A user with a temporary folder that contains the `longhaul` binary.
@@ -30,8 +30,7 @@ fn program() -> Arc<TempPath> {
             .tempfile()
             .unwrap()
             .into_temp_path();
-        // This copies the permissions too.
-        std::fs::copy(env!("CARGO_BIN_EXE_longhaul"), &copy).unwrap();
+        executable::copy(env!("CARGO_BIN_EXE_longhaul"), &copy);
         let copy = Arc::new(copy);
         *program = Arc::downgrade(&copy);
         copy

@@ -8,6 +8,7 @@
 
 pub mod accuracy;
 pub mod contract;
+pub mod executable;
 mod holder;
 pub mod namespaces;
 pub mod programs;

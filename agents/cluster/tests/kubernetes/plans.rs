@@ -1,9 +1,10 @@
 //! Tests that run a plan's trials on the nodes of a cluster.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
+
+use longhaul_harness::executable;
 
 use crate::cluster::{Cluster, program, start, start_with_programs};
 
@@ -181,8 +182,7 @@ fn programs_run_and_are_cleaned_up() {
         fs::write(file("plan.yaml"), plan.replace("DURATION", duration)).unwrap();
     };
     write("3s");
-    fs::write(file("put.sh"), PUT).unwrap();
-    fs::set_permissions(file("put.sh"), fs::Permissions::from_mode(0o755)).unwrap();
+    executable::write(file("put.sh"), PUT);
     let run = |output: &str| {
         let plan = file("plan.yaml");
         let output = file(output);

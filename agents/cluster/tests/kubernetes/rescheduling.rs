@@ -3,9 +3,9 @@
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
+use longhaul_harness::executable;
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, file, program};
@@ -101,8 +101,7 @@ fn place_as_observer(cluster: &Cluster, options: &str) -> Value {
         "#!/bin/sh\nexec {}/kubectl --as=reader \"$@\"\n",
         cluster.state.display()
     );
-    std::fs::write(&kubectl, script).unwrap();
-    std::fs::set_permissions(&kubectl, PermissionsExt::from_mode(0o755)).unwrap();
+    executable::write(&kubectl, &script);
     let command = format!("place --kube --namespace shop --pin front --over 10s --json {options}");
     let output = Command::new(program("longhaul"))
         .env("LONGHAUL_KUBECTL", kubectl)

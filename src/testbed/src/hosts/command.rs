@@ -122,10 +122,11 @@ pub(super) fn agent_script(host: &Host, choice: AgentChoice<'_>, args: &[String]
 mod tests {
     #![allow(clippy::unwrap_used)]
     use std::fs::{self, File};
-    use std::os::unix::fs::PermissionsExt;
     use std::path::Path;
     use std::process::Command;
     use std::time::{Duration, UNIX_EPOCH};
+
+    use longhaul_harness::executable;
 
     use super::*;
     use crate::inventory::parse;
@@ -178,8 +179,7 @@ mod tests {
 
     fn put(file: &Path, text: &str) {
         fs::create_dir_all(file.parent().unwrap()).unwrap();
-        fs::write(file, text).unwrap();
-        fs::set_permissions(file, fs::Permissions::from_mode(0o755)).unwrap();
+        executable::write(file, text);
     }
 
     #[test]
