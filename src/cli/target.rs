@@ -215,8 +215,9 @@ impl HostsArgs {
             .transpose()
     }
 
-    /// Connects to the hosts or cluster nodes that a plan runs on. Uses those whose names match the
-    /// nodes of `matrix`, or else the first ones listed.
+    /// Connects to the hosts or cluster nodes that a plan runs on. In an inventory, uses the hosts
+    /// named like the nodes of `matrix`, or else the first ones. In a cluster, always uses the
+    /// first nodes.
     pub(super) fn remote_nodes(&self, matrix: &DelayMatrix) -> anyhow::Result<RemoteNodes> {
         let Some(list) = self.host_list()? else {
             return self.kube.remote_nodes(matrix.len());

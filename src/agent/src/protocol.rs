@@ -268,8 +268,8 @@ pub struct NodeStatus {
     pub differences: Vec<String>,
     /// The back-end's packet counters; `None` when nothing is applied.
     pub traffic: Option<Traffic>,
-    /// The reason for each restart of the agent's worker process, oldest first. The impairments
-    /// were reapplied each time unless the reason says otherwise.
+    /// The reasons for the most recent restarts of the agent's worker process, oldest first. The
+    /// impairments were reapplied each time unless the reason says otherwise.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub restarts: Vec<String>,
     /// Progress of the most recent replay; `None` if there was none, or if the impairments have
@@ -317,12 +317,11 @@ pub struct Compared {
     pub reason: String,
     /// Descriptions of the operations needed to apply the requested impairments, in order.
     pub operations: Vec<String>,
-    /// Changes by destination: the rules and delay line paths that would be added, changed and
-    /// deleted.
+    /// Number of destinations whose impairments would be added, changed and removed.
     pub destinations: Destinations,
     pub applied: Option<Row>,
-    /// Descriptions of the kernel objects that are missing or surplus for the requested
-    /// impairments; empty if they are already applied.
+    /// Descriptions of the kernel objects that are missing or surplus for the currently applied
+    /// impairments (not the requested ones); empty if the kernel has the desired state.
     pub differences: Vec<String>,
 }
 

@@ -16,7 +16,8 @@ use crate::timeline::{
 use crate::topology::{NameError, NodeName};
 use crate::units::Span;
 
-/// Time between the last rate change of a repeating trace and the start of its next repetition.
+/// Time between the last switch of a pass, which only marks its end, and the start of the next
+/// pass.
 const END_MARGIN: Span = Span::from_millis(100);
 
 /// A path and its trace file, written as `phone,server=up.trace`.

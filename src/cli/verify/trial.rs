@@ -44,7 +44,8 @@ pub(super) struct Trial {
     pub(super) comparison: Comparison,
     /// Comparison of loss, duplication and jitter with their intended values.
     pub(super) beyond: Beyond,
-    /// Caveats on the verdicts for impaired paths.
+    /// Further notes for the user, such as caveats on the verdicts and the location of program
+    /// logs.
     expectation: Vec<String>,
     /// Configured properties that the measurement could not verify.
     pub(super) unproved: Vec<Unproved>,

@@ -116,8 +116,8 @@ fn accounts_have_least_privilege(cluster: &Cluster) {
         refresh.contains("nodelatencies.longhaul.dev [] [] [get list create patch delete]"),
         "{refresh}"
     );
-    // The `refresh` service account may access only its own `ConfigMap`s, and not the statuses that
-    // agents write.
+    // The `refresh` service account may not access other `ConfigMap`s than its own, the statuses
+    // that agents write, secrets or pods.
     for others in [
         "configmaps [] [] [",
         "nodelatencies.longhaul.dev/",

@@ -80,7 +80,8 @@ pub(crate) trait HostKernel {
 pub(crate) struct KeeperConfig {
     pub interface: String,
     pub testbed: String,
-    /// Timeout for detecting a hung process while no session is open.
+    /// The lease that a session asks for when it joins. A new keeper also uses it as the timeout
+    /// for detecting a hung process until the first session joins.
     pub lease: Duration,
     /// True if delays that outlive their session are dropped when the interface disappears. A
     /// container never gets the same interface back, and the keeper would keep its old namespace

@@ -31,7 +31,7 @@ pub(super) struct Upkeep {
     pub(super) index: Option<u32>,
     pub(super) needs_check: bool,
     pub(super) retry_at: Option<Moment>,
-    /// The reason for each worker restart, oldest first.
+    /// The reasons for the last `MAX_RESTARTS` worker restarts, oldest first.
     restarts: Vec<String>,
     /// Progress of clearing the node before the keeper exits.
     clearing: Clearing,

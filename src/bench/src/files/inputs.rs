@@ -38,7 +38,7 @@ pub(super) enum Input {
     Services,
 }
 
-/// Number of nodes in generated inputs that scale by something other than the node count.
+/// Number of nodes in the generated rules, schedule, sweep and services inputs.
 const NODES: usize = 30;
 /// Number of lines in the generated trace that scales by node count.
 const LINES: usize = 8_640;

@@ -17,8 +17,8 @@ const START_RATE: u32 = 50_000;
 const STEP: f64 = 1.3;
 /// Maximum number of times that the search raises or lowers the rate.
 const MAX_STEPS: i32 = 8;
-/// Maximum number of attempts per rate. An attempt is invalid if the sender was descheduled during
-/// it.
+/// Maximum number of attempts per rate. An attempt that loses packets or falls short of the rate is
+/// repeated, because the cause may be a descheduled sender rather than the path.
 const TRIES: u32 = 2;
 /// A sender that reaches less than this fraction of the rate is itself the bottleneck.
 const MIN_SENDER_PACE: f64 = 0.95;

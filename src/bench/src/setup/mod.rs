@@ -32,7 +32,8 @@ pub(super) struct Effort {
     /// True if `--quick` was given.
     pub(super) quick: bool,
     pub(super) repeat: u32,
-    /// Number of probes per path in the accuracy measurement.
+    /// Number of probes per path in the accuracy measurement. The precision and cost measurements
+    /// of `bench inject` send ten times as many.
     pub(super) probes: u32,
     /// Length of a TCP transfer through a delayed path, excluding slow start.
     pub(super) tcp: Duration,
