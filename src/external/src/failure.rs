@@ -44,7 +44,8 @@ pub struct Failure {
     /// The program's command line.
     pub program: String,
     pub cause: ReplyError,
-    /// The last query sent to the program.
+    /// The last line sent to the program, which may be a notification. For a live balancer with
+    /// unanswered queries, it is the oldest of those.
     pub question: Option<String>,
     /// The reply to the last query, if any.
     pub answer: Option<String>,

@@ -294,7 +294,7 @@ impl Process {
     }
 
     /// Reads until the program closes standard output and error, or until `timeout`. Returns `true`
-    /// if there was any output.
+    /// if there was anything left on standard output.
     fn drain(&mut self, timeout: Duration) -> bool {
         let deadline = Instant::now() + timeout;
         let mut is_open = true;

@@ -253,7 +253,7 @@ pub enum Problem {
     FullCircle(String),
     #[error("`{name}` already appears in line {first}; keep one of the two")]
     ListedTwice {
-        /// The name of the duplicated city or node pair.
+        /// The duplicated city name, address or host name.
         name: String,
         first: u64,
     },

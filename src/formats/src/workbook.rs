@@ -95,7 +95,8 @@ impl FormatProblem for WorksheetProblem {}
 #[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SheetChoice<'a> {
-    /// Use the only non-empty sheet. The user has no option to select another.
+    /// Use the only non-empty sheet, preferring visible sheets to hidden ones. The user has no
+    /// option to select another.
     Only,
     /// Use the sheet named by `--sheet`, or the only non-empty sheet if the option is absent.
     Option(Option<&'a str>),

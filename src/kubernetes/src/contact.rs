@@ -22,8 +22,8 @@ const SILENCE: Duration = Duration::from_secs(30);
 const TRIAL: Duration = Duration::from_secs(3);
 /// How long the API server has to respond after the delays are turned back on.
 const PROOF: Duration = Duration::from_secs(8);
-/// How many times the API server must respond with the delays off, and stay silent with them back
-/// on, before the delays are considered the cause. Once is not enough, because the server may
+/// How many times the API server must respond with the delays off, with silence under the delays in
+/// between, before the delays are considered the cause. Once is not enough, because the server may
 /// happen to recover while they are off.
 const TRIALS: u32 = 3;
 /// Initial interval between tests with the delays off, while the API server is down. It doubles
@@ -113,8 +113,8 @@ impl Contact {
         matches!(self.phase, Phase::Trial(..))
     }
 
-    /// Returns `true` if no connectivity test is in progress: either the API server responds, or
-    /// the delays are known to cut it off.
+    /// Returns `true` if no connectivity test is in progress or scheduled: either the API server
+    /// has responded recently, or the delays are known to cut the node off.
     pub(crate) const fn is_fine(&self) -> bool {
         matches!(self.phase, Phase::Heard(_) | Phase::CutOff)
     }

@@ -102,7 +102,7 @@ pub struct NodeDelaysStatus {
     pub backend: Option<String>,
     #[serde(default)]
     pub paths: usize,
-    /// The status conditions `Accepted`, `Applied` and `Effective`.
+    /// The status conditions `Accepted`, `Applied`, `Effective` and `Interrupted`.
     #[serde(default)]
     pub conditions: Vec<Condition>,
 }

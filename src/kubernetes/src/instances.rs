@@ -47,7 +47,7 @@ pub(crate) struct Files {
     /// The proxy's configuration; `None` while no Service has opted in.
     pub config: Option<Value>,
     pub instances: Value,
-    /// The load-balancing settings in effect, by Service name.
+    /// The load-balancing settings in effect for each Service, keyed by `NAME.NAMESPACE`.
     pub settings: BTreeMap<String, Value>,
     pub faults: Vec<Fault>,
 }

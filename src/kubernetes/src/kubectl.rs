@@ -17,7 +17,7 @@ use longhaul_testbed::process::{self, Input};
 
 /// Namespace and application name of the testbed's pods.
 pub(crate) const TESTBED: &str = "longhaul-testbed";
-/// Name of the agent container in the testbed's pods.
+/// Name of the agent container in the pods of the testbed and of the agents that delay pods.
 const CONTAINER: &str = "agent";
 /// Part of `kubectl`'s error message for a kind that the cluster does not know.
 pub(crate) const UNKNOWN_KIND: &str = "the server doesn't have a resource type";

@@ -10,7 +10,7 @@ use super::objects::Row;
 use super::peers::MAX_FULL_MESH_NODES;
 
 /// Number of measurement intervals after which a node's last result is considered stale and treated
-/// as missing.
+/// as missing. A result stays fresh for at least 45 minutes regardless.
 const STALE_INTERVALS: u32 = 3;
 
 /// The latest measured latencies of a cluster.

@@ -131,7 +131,8 @@ impl Sources {
         }
     }
 
-    /// Returns the folder that holds the copies. It is the working directory of external programs.
+    /// Returns the folder that holds the copies. It is the working directory of external programs
+    /// when the plan is loaded from the run directory.
     pub fn folder(run: &Path) -> PathBuf {
         run.join(INPUTS)
     }

@@ -326,8 +326,8 @@ fn check_unused(
         Some(_) => Way::RoundTrip,
         None => Way::OneWay,
     };
-    // For each column, `true` if every cell is a unit or names the opposite direction, and `None`
-    // if the column is empty.
+    // For each unknown column, `true` if every cell is a unit or names the kind (one-way or
+    // round-trip) opposite to `way`, and `None` if the column is empty.
     let mut states_meaning = vec![None; roles.len()];
     let mut first_lines: HashMap<(String, String), Row> = HashMap::new();
     let has_unknown = roles.iter().any(|(_, role)| *role == Role::Unknown);

@@ -31,7 +31,7 @@ pub(crate) struct EdgeList {
     numbers: HashMap<Box<str>, u32>,
     links: Vec<Link>,
     has_latency: bool,
-    /// The error from parsing the last edge's latency, deferred so that syntax and node errors are
+    /// The first error from parsing an edge's latency, deferred so that syntax and node errors are
     /// reported first.
     failure: Option<Failure>,
 }
@@ -245,8 +245,9 @@ impl Link {
     }
 }
 
-/// Counts parallel edges, among which the lowest delay is used. Fails if an undirected edge is
-/// listed in both directions with different delays, which is ambiguous.
+/// Counts parallel edges, among which the lowest delay is used. Unless `graph.parallel` is set,
+/// fails if an undirected edge is listed in both directions with different delays, which is
+/// ambiguous.
 fn check_repeated(
     mut links: Vec<Link>,
     nodes: &[NodeIndex],

@@ -86,7 +86,7 @@ pub(crate) struct Latencies {
     unit_used: bool,
     /// For each loss or jitter key, the number of values that were ignored.
     dropped: BTreeMap<String, usize>,
-    /// Latency keys that were ignored because another key had higher priority.
+    /// Latency keys that were ignored because of an unknown unit, or in favour of another key.
     unused: BTreeSet<String>,
 }
 

@@ -99,7 +99,8 @@ fn latencies(file: &str, options: ReadOptions) -> Result<Latencies, ReadError> {
     Ok(Latencies::new(options))
 }
 
-/// Converts a graph to the matrix of its shortest-path delays.
+/// Converts a graph to the matrix of its shortest-path delays. If the graph is complete or marked
+/// as direct, the delays of its edges are used as they are.
 pub(super) fn collapse(
     file: &str,
     graph: Graph<'_>,

@@ -139,7 +139,7 @@ struct Reader<'a> {
     mtr: mtr::Collector<'a>,
     /// Index of the target that the next line of ping output belongs to.
     current: Option<usize>,
-    /// Sequence number of the current `fping -Q` interval, or 0 before the first one.
+    /// Sequence number of the current `fping -Q` interval, or 0 outside an interval.
     interval: usize,
     intervals: usize,
     line: u64,

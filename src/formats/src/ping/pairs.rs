@@ -17,7 +17,7 @@ type Path = (NodeIndex, NodeIndex);
 #[derive(Default)]
 struct Measured {
     results: Results,
-    /// The target host, taken from the first run that names it.
+    /// The target host, taken from the first run that names it and has replies.
     host: Option<Host>,
     /// File and line of the first run.
     file: String,

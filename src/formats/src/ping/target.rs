@@ -22,7 +22,7 @@ impl Host {
         }
     }
 
-    /// Returns `true` if the two hosts have neither a name nor an address in common.
+    /// Returns `true` if both hosts are known, and have neither a name nor an address in common.
     pub(super) fn differs_from(&self, other: &Self) -> bool {
         let same_address = self.address.is_some() && self.address == other.address;
         let is_unknown = self.text.is_empty() || other.text.is_empty();

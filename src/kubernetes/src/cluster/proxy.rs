@@ -29,7 +29,8 @@ use super::slices::slices;
 use crate::instances::{Files, PORT, Setup, files, read_slice};
 use crate::qos::QOS_LABEL;
 
-/// Debounce interval: `EndpointSlice` changes within it are handled together.
+/// Debounce interval: `EndpointSlice` changes within it are handled together. It is also the
+/// polling interval while the proxy starts.
 const DEBOUNCE: Duration = Duration::from_millis(50);
 /// File name of the proxy's configuration.
 const CONFIG: &str = "proxy.json";

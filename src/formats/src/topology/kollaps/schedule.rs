@@ -240,8 +240,8 @@ impl Network {
         Ok(())
     }
 
-    /// Returns the links between two nodes that are up if `up` is `true`, or down otherwise. Fails
-    /// if there are none.
+    /// Returns the links from `from` to `to` that are up if `up` is `true`, or down otherwise.
+    /// Fails if there are none.
     fn find(
         &mut self,
         [from, to]: [NodeIndex; 2],

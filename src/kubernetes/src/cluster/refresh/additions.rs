@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use crate::topology::LATENCY_GROUP;
 
-/// Name of the `ConfigMap` that enables the metrics add-on.
+/// Name of the `ConfigMap` that enables the metrics add-on, and of the metrics Service.
 pub(super) const METRICS: &str = "longhaul-metrics";
 pub(super) const TOPOLOGY: &str = "longhaul-network-topology";
 pub(super) const LABELS: &str = "longhaul-node-labels";
