@@ -55,7 +55,8 @@ pub(super) struct Totals {
     pub(super) lost: u64,
     /// Number of packets that the back-ends dropped.
     pub(super) dropped: u64,
-    /// Number of rounds in which some path was outside the tolerance.
+    /// Number of rounds that failed, because a path was outside the tolerance or a node was
+    /// missing.
     pub(super) failed: u32,
 }
 

@@ -112,7 +112,7 @@ mod tests {
     }
 
     /// Checks against reference values that the final cross-domain affinity depends on which domain
-    /// leads first, given accurate affinities.
+    /// leads first, if every service knows where its peers run.
     #[test]
     fn result_depends_on_leader_order() {
         assert_eq!(rotating_cuts([2, 3, 1]), [630, 570, 395]);
@@ -123,8 +123,8 @@ mod tests {
         assert!(rotating_cuts([2, 1, 3]).ends_with(&[370, 180]));
     }
 
-    /// With the affinities that the domains assume in the published DREAMS example, every leader
-    /// order ends with a cross-domain affinity (cut) of 395.
+    /// If services have the beliefs about their peers' domains that the published DREAMS example
+    /// gives them, every leader order ends with a cross-domain affinity (cut) of 395.
     #[test]
     fn published_example_reaches_published_cut() {
         let starts = [[1, 2, 3], [2, 3, 1], [3, 1, 2]];

@@ -35,7 +35,8 @@ impl Codec {
         datagram::write(packet, self.versions[to].unwrap_or(unknown), domains)
     }
 
-    /// Decodes a datagram from another manager and records the protocol version that it uses.
+    /// Decodes a datagram from another manager and records the highest protocol version that both
+    /// support, which may be newer than that of the datagram.
     pub(super) fn decode(
         &mut self,
         from: DomainIndex,

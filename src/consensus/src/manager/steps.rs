@@ -123,7 +123,8 @@ impl Manager {
         domains.fixed = fixed;
     }
 
-    /// Marks all services of this domain as immovable until the next [`Self::observe`].
+    /// Marks all services as immovable, so that this manager proposes no migration until the next
+    /// [`Self::observe`].
     #[doc(hidden)]
     pub fn propose_nothing(&mut self) {
         self.settings.domains.fixed.fill(true);

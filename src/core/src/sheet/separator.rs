@@ -71,7 +71,8 @@ fn is_markdown(line: &str) -> bool {
         && (line.trim_end().ends_with('|') || !line.contains(['\t', ';']))
 }
 
-/// Returns `true` if the line consists of whitespace-separated numbers such as `0,5 1,25`.
+/// Returns `true` if the line has whitespace-separated fields, and has commas only as the decimal
+/// separators of numbers, as in `Paris 0,5 1,25`.
 fn has_decimal_commas_between_blanks(line: &str) -> bool {
     let fields: Vec<&str> = line.split_whitespace().collect();
     fields.len() > 1

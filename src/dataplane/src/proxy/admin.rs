@@ -24,7 +24,7 @@ use super::config::Admin;
 use super::service::InstanceStatus;
 use super::state::Proxy;
 
-/// Timeout for an admin client that sends nothing.
+/// Time limit for an admin connection, covering both the request and the response.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Maximum number of concurrent clients.

@@ -32,7 +32,7 @@ pub(super) struct PlainResponse {
     pub(super) status: u16,
     /// Length of the body in bytes.
     pub(super) body: usize,
-    /// True if the connection closes after this response.
+    /// True if the client's connection closes after this response.
     pub(super) last: bool,
 }
 

@@ -24,8 +24,9 @@ const REPLY: [u8; 8] = *b"LHRT\x02\0\0\0";
 /// time spent waiting for a CPU.
 const WINDOW: usize = 5;
 
-/// Probe interval for a new peer until it has been probed `WINDOW` times. The first sample alone is
-/// unreliable, since it may be taken while the CPU is busy with start-up.
+/// Base probe interval for a new peer until it has been probed `WINDOW` times; each proxy adds a
+/// random offset. The first sample alone is unreliable, since it may be taken while the CPU is busy
+/// with start-up.
 const NEWCOMER_INTERVAL: Span = Span::from_millis(80);
 
 /// Timeout for a reply.

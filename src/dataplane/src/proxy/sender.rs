@@ -92,9 +92,9 @@ impl Sender {
 
 /// Classifies an HTTP/1.1 failure, and stores the request in `returned` if it can be retried.
 ///
-/// `copy` is a clone of the request, given if its method is safe and the connection was reused. The
-/// instance may have closed that connection before the request arrived, in which case the request
-/// is repeated (RFC 9112, section 9.3.1).
+/// `copy` is a clone of the request, given if it has no body, its method is safe and the connection
+/// was reused. The instance may have closed that connection before the request arrived, in which
+/// case the request is repeated (RFC 9112, section 9.3.1).
 fn classify_http1(
     mut failed: TrySendError<Request<RequestBody>>,
     is_idempotent: bool,

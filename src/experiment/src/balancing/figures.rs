@@ -55,7 +55,8 @@ fn qos_bound(facts: &BalancingFacts) -> Bound {
 /// Returns, for each second, the fraction of requests answered in time in the rolling window that
 /// ends there.
 ///
-/// The value is NaN before the first complete window and for windows without requests.
+/// The value is NaN for windows that are incomplete, overlap the first `skipped` seconds (the
+/// warm-up) or have no requests.
 fn windows(counts: &[SecondRow], length: usize, skipped: usize) -> Vec<f64> {
     (0..counts.len())
         .map(|second| {

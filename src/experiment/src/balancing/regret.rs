@@ -205,8 +205,8 @@ mod tests {
             let found = found.expect("an oracle");
             assert!((found - expected).abs() < 1e-4, "{found}, not {expected}");
         }
-        // Node n2 is 20 ms away from the only instance, so none of its requests finishes within 12
-        // ms. At load 0.5, the share of n1's requests that do is 1 − 0.5 e^(−6.5 / 5).
+        // Node n2 has a 20 ms round trip to the only instance, so none of its requests finishes
+        // within 12 ms. At load 0.5, the share of n1's requests that do is 1 − 0.5 e^(−6.5 / 5).
         near(
             oracle(&world("n1", 1, "12ms")),
             (1.0 - 0.5 * (-6.5f64 / 5.0).exp()) / 2.0,

@@ -49,7 +49,7 @@ impl World {
     }
 
     /// Advances the simulation by 10 ms. A migration step takes effect at once, even if it then
-    /// fails or its manager crashes.
+    /// fails or its manager crashes. Only a start that is made to fail has no effect.
     fn advance(&mut self) {
         self.trio.run(Span::from_millis(10));
         let now = self.trio.now;

@@ -253,7 +253,7 @@ fn count_trials(run: &Path) -> usize {
         .count()
 }
 
-/// Returns the first error in the logs of a run's shards, with the path of that log.
+/// Returns the path of the first shard log that contains an error, and the last error in that log.
 pub fn first_error(run: &Path) -> Option<(PathBuf, String)> {
     let mut logs: Vec<PathBuf> = fs::read_dir(run.join(LOGS))
         .ok()?
