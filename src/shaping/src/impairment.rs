@@ -167,7 +167,7 @@ impl Impairment {
     }
 
     /// Returns `true` if the treatment of a packet depends on random numbers or on earlier packets.
-    /// Such a path needs its own random number stream and rate limiter.
+    /// Such a path needs its own random number stream and rate limiter. The uplink does not count.
     pub fn has_memory(&self) -> bool {
         *self
             != Self {

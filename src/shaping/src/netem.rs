@@ -42,8 +42,8 @@ pub struct Netem {
     pub corrupt: LossShare,
     /// Rate limit, if any.
     pub rate: Option<RateShape>,
-    /// Seed of the kernel's random number generator. It does not affect correlated draws or which
-    /// bit is corrupted.
+    /// Seed of the kernel's random number generator. It does not make correlated draws or the
+    /// choice of the corrupted bit reproducible.
     pub seed: Option<u64>,
     /// Distinguishes otherwise equal qdiscs that must not share random state or a bottleneck. The
     /// kernel only sees it as part of the [mark](Self::mark).

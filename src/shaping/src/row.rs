@@ -240,7 +240,7 @@ impl Row {
                     .iter()
                     .map(|old| (*old, Vec::from_iter(new.next()))),
             );
-            // Addresses that a node has gained inherit the rules of its last previous address.
+            // Networks that a node has gained inherit the rules of its last previous address.
             if let Some(last) = before.prefixes().pop() {
                 moves.entry(last).or_default().extend(new);
             }
@@ -477,8 +477,8 @@ pub(super) fn with_own_stream(
         };
     }
     let path = service << 60 | (service >> 4) << 46 | (from as u64) << 32 | (to as u64 + 1);
-    // The top three bits tell eight services apart. Further services use the numbers of nodes that
-    // do not exist.
+    // The top three bits of `stream` tell eight services apart. Further services use the numbers of
+    // nodes that do not exist.
     let receiver = to as u64 + 1 + service / 8 * node_count as u64;
     let stream = u16::try_from(receiver + ((service % 8) << 13)).unwrap_or(u16::MAX);
     Impairment {

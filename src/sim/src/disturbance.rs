@@ -87,7 +87,7 @@ impl Disturbances {
         }));
     }
 
-    /// Returns `true` if a path has no impairment beyond delay.
+    /// Returns `true` if a path has neither jitter nor loss.
     pub fn spare(&self, from: NodeIndex, to: NodeIndex) -> bool {
         self.kind(from, to).is_none()
     }

@@ -344,7 +344,8 @@ impl Intended {
         (!parts.is_empty()).then(|| parts.join(", "))
     }
 
-    /// Returns the outgoing impairments of each of `nodes`, which must be in the matrix's order.
+    /// Returns the outgoing impairments and the downlink of each of `nodes`, which must be in the
+    /// matrix's order.
     pub fn rows(&self, nodes: &[Node]) -> Vec<Row> {
         let network = self.network();
         (0..nodes.len())

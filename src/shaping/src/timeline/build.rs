@@ -51,8 +51,8 @@ pub(super) type DownlinkChanges = BTreeMap<(usize, NodeIndex), Option<Link>>;
 pub struct Timeline {
     names: Vec<NodeName>,
     steps: Vec<TimelineStep>,
-    /// The complete network state by step index, for steps that have service rules, exempt services
-    /// or networks reached through a node.
+    /// The complete network state by step index, for steps that have service rules, exempt
+    /// services, networks reached through a node, or downlinks.
     whole: BTreeMap<usize, NetworkIntent>,
     /// Downlink changes from a trace. Downlinks from impairment files are stored in `whole`.
     downlinks: DownlinkChanges,
@@ -254,7 +254,7 @@ impl Timeline {
     }
 
     /// Iterates over all step transitions of the replay in order. The iterator is infinite if the
-    /// replay repeats forever.
+    /// replay repeats forever and has no end time.
     pub fn switches(&self) -> impl Iterator<Item = Switch> + use<> {
         let instants = self.steps.iter().map(|step| step.at);
         self.pace.switches(instants.collect())
@@ -290,9 +290,9 @@ impl Timeline {
         DelayMatrix::new(self.names.clone(), delays.collect())
     }
 
-    /// Returns how the outgoing impairments of node `from` change at each step; `nodes` are the
-    /// timeline's nodes. The first change replaces all of them, so that every pass starts from the
-    /// same state.
+    /// Returns how the outgoing impairments and the downlink of node `from` change at each step;
+    /// `nodes` are the timeline's nodes. The first change replaces the whole row, so that every
+    /// pass starts from the same state.
     pub fn rows_of(&self, nodes: &[Node], from: NodeIndex) -> Vec<RowChange> {
         let mut now = vec![Impairment::default(); self.names.len()];
         let mut row = Row::default();
@@ -374,8 +374,8 @@ impl TimelineBuilder {
         Ok(())
     }
 
-    /// Adds a step that may also have service rules, exempt services and networks reached through a
-    /// node.
+    /// Adds a step that may also have service rules, exempt services, networks reached through a
+    /// node, and downlinks.
     pub fn add_intent(
         &mut self,
         at: Span,

@@ -73,7 +73,7 @@ pub struct Pace {
 
 impl Pace {
     /// Iterates over all step changes, given the steps' `instants` within a pass. The iterator is
-    /// infinite if the replay repeats forever.
+    /// infinite if the replay repeats forever and `until` is not set.
     pub fn switches(self, instants: Vec<Span>) -> impl Iterator<Item = Switch> {
         self.switches_from(instants, 1)
     }

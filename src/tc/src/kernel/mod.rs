@@ -88,7 +88,7 @@ pub struct KernelTc {
     read: Option<(Instant, Snapshot)>,
     capture: Option<Capture>,
     /// True if packets that the delay line emits may pass through the egress hook again. This
-    /// requires BPF capture and an interface without a qdisc.
+    /// requires BPF capture and a veth interface without a qdisc.
     kernel_segments: bool,
     /// Kernel state that was read in advance for the next call to `execute`.
     ready: Option<Snapshot>,
@@ -326,8 +326,8 @@ impl Stage {
 }
 
 impl Drop for KernelTc {
-    /// Removes the capture rules, since nothing would receive their packets once the delay line has
-    /// stopped.
+    /// Clears the interface's impairments if a delay line is running, since nothing would receive
+    /// the captured packets once it has stopped.
     fn drop(&mut self) {
         if self.line.is_some() {
             // Errors cannot be reported here; the supervisor of this process cleans up again.

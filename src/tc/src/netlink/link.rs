@@ -220,7 +220,7 @@ pub(super) fn address_of(object: &RouteNetlinkMessage, index: u32) -> Option<IpA
     let temporary = message.attributes.iter().any(
         |attribute| matches!(attribute, AddressAttribute::Flags(flags) if flags.contains(AddressFlags::Secondary)),
     );
-    // On a point-to-point link, the first address is the local one and the second is the peer's.
+    // On a point-to-point link, `Local` is this end's address and `Address` is the peer's.
     let mut own = None;
     for attribute in &message.attributes {
         match attribute {

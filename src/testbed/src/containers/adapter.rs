@@ -224,7 +224,7 @@ struct ProjectAdapter {
     reconciler: Option<Reconciler>,
     lock: Option<Lock>,
     /// True if this command was started by the test of a `longhaul ci` run, which already locks the
-    /// project and watches its containers.
+    /// project and watches its containers. Also set once another command has revoked the lock.
     is_nested: bool,
     /// Names of the containers that were reported as new.
     newcomers: BTreeSet<String>,

@@ -29,7 +29,7 @@ const READY: &str = "ready";
 
 const TICK: Duration = Duration::from_millis(50);
 
-/// Interval between checks of whether another command has cleared the delays.
+/// Interval between checks of whether the delays have been cleared or lost.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The containers that the background process watches.

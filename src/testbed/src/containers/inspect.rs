@@ -173,7 +173,8 @@ fn read_task(line: &str) -> Option<Container> {
 }
 
 impl Container {
-    /// Returns `true` if `name` is the container's name, its ID or a prefix of its ID.
+    /// Returns `true` if `name` is the container's name, or at least the first four characters of
+    /// its ID.
     pub(super) fn matches_name(&self, name: &str) -> bool {
         let is_id = name.len() >= 4 && self.id.starts_with(name);
         self.name == name || is_id

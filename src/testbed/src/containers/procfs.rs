@@ -10,7 +10,7 @@ use super::Container;
 const ID_LENGTH: usize = 64;
 
 /// Kernel network counters that grow when a program opens a connection or exchanges a datagram or a
-/// ping. Refused connections and neighbour discovery do not affect them.
+/// ping. Incoming connections that are refused and neighbour discovery do not affect them.
 const TRAFFIC: [&str; 10] = [
     "TcpActiveOpens",
     "TcpPassiveOpens",
@@ -101,7 +101,7 @@ pub(super) fn share_network(first: u32, second: u32) -> bool {
     first.is_some() && first == second
 }
 
-/// Returns `true` if a process's network namespace has seen traffic, or `true` if that is unknown.
+/// Returns `true` if a process's network namespace has seen traffic, or if that is unknown.
 /// Loopback traffic counts too.
 pub(super) fn has_had_traffic(pid: u32) -> bool {
     read(pid, "net/snmp")

@@ -108,7 +108,8 @@ impl Roster {
                 ),
                 None => (None, "has no address".to_owned()),
             };
-            // The container shares another node's network, so it gets that node's delays.
+            // A container that shares a node's network gets that node's delays, which is right
+            // unless it asks for another region.
             let region = &resident.member.region;
             let is_delayed = owner.is_some_and(|owner| region.is_none() || *region == owner.region);
             (!is_delayed).then(|| (resident, format!("{why}; {remedy}")))

@@ -60,7 +60,8 @@ fn foreign_egress_filters_disable_tcx() {
     assert_eq!(usable_tcx(), expected);
 }
 
-/// The two Linux capabilities that an agent retains suffice for all operations, including reads.
+/// `CAP_NET_ADMIN`, `CAP_NET_RAW` and `CAP_BPF`, which an agent retains, suffice for all
+/// operations, including reads.
 #[test]
 fn agent_capabilities_are_sufficient() {
     const FEW: CaptureMethod = (
