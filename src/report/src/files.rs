@@ -173,7 +173,7 @@ fn is_zero(count: &usize) -> bool {
     *count == 0
 }
 
-/// Statistics of the delay error (measured minus intended) over all probes, in milliseconds.
+/// Statistics of the absolute delay error over all probes that arrived, in milliseconds.
 #[derive(Serialize)]
 pub(super) struct ErrorEntry {
     p50: f64,

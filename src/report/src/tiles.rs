@@ -12,7 +12,7 @@ use longhaul_measure::{Comparison, PathResult, Verdict};
 pub enum Quantity {
     /// The measured median delay, one-way or round-trip depending on which the comparison uses.
     Delay,
-    /// The error of the median delay, as a percentage of the tolerance.
+    /// The error of the median delay, as a percentage of the tolerance plus the sampling error.
     Error,
 }
 

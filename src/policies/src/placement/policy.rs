@@ -58,7 +58,8 @@ pub struct Placed {
     pub placement: Placement,
     /// True if the placement is proven optimal.
     pub proven: bool,
-    /// Number of rounds, perturbations, ants or search-tree nodes used, depending on the policy.
+    /// Number of rounds, annealing trials, perturbations, ants or search-tree nodes used, depending
+    /// on the policy.
     pub tried: u64,
     /// Number of services placed by a fallback rule, because the problem was too large or the
     /// deadline had passed.

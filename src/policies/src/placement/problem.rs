@@ -22,7 +22,7 @@ pub struct Link {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Problem {
     /// The input that the problem was built from. A subproblem created by the search shares the
-    /// input of its parent.
+    /// input of its parent or, if it has only some of the nodes, has an input without services.
     draft: Arc<Draft>,
     /// Services and edges of a subproblem created by the search, which replace those of the input.
     derived: Option<Derived>,

@@ -32,8 +32,8 @@ struct Label {
 }
 
 impl Label {
-    /// Lays out a rotated label in as many lines as fit in the width `slot`. If only one line fits,
-    /// the name is truncated rather than the note.
+    /// Lays out a rotated label. If its wrapped lines do not fit in the width `slot`, uses a single
+    /// line, in which the name is truncated rather than the note.
     fn rotated(name: &str, note: &str, slot: f64) -> Self {
         let mut lines = wrap(name, TICK_SIZE, MAX_ROTATED_WIDTH);
         lines.extend((!note.is_empty()).then(|| cut(note, TICK_SIZE, MAX_ROTATED_WIDTH)));

@@ -24,7 +24,7 @@ pub struct CoursePoint {
     pub at: f64,
     /// The delay in milliseconds; `None` if the probe was lost.
     pub delay: Option<f64>,
-    /// True if the probe was in flight when its path's delay changed.
+    /// True if the probe overlapped a change of its path's delay, and so is not judged.
     pub straddles: bool,
 }
 
@@ -49,8 +49,8 @@ pub struct Course {
     pub end: f64,
 }
 
-/// Renders intended delays as lines and probes as dots. Probes that were in flight during a delay
-/// change are pale, and lost ones are crosses.
+/// Renders intended delays as lines and probes as dots. Probes that overlapped a delay change are
+/// pale, and lost ones are crosses.
 pub fn course(course: &Course) -> String {
     let firsts = course.paths.iter().filter_map(|path| path.points.first());
     let start = firsts.map(|point| point.at).fold(0.0, f64::min);

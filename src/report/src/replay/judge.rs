@@ -22,8 +22,8 @@ pub struct Labelled {
     pub number: u64,
     /// Index of the active timeline step; `None` before the first.
     pub step: Option<usize>,
-    /// True if the path's delay changed while the probe was in flight, so that the probe counts for
-    /// neither step.
+    /// True if the probe overlapped a change of its path's delay, and so counts for neither step:
+    /// it was in flight during the change, or could overtake a probe sent with the old delay.
     pub straddles: bool,
     /// True if the probe arrived after a later one on its path.
     pub overtaken: bool,
@@ -180,8 +180,7 @@ pub struct StepResult {
     pub number: u64,
     /// Index of the step in the timeline.
     pub step: usize,
-    /// Number of probes that were in flight during a delay change and are excluded from the
-    /// comparison.
+    /// Number of probes that overlapped a delay change and are excluded from the comparison.
     pub straddling: usize,
     /// Number of probes overtaken by later ones.
     pub overtaken: usize,
@@ -191,7 +190,7 @@ pub struct StepResult {
     pub within: usize,
     /// Number of paths without a verdict, due to an overloaded machine or too few probes.
     pub unmeasured: usize,
-    /// Intended versus measured delays, excluding probes that were in flight during a delay change.
+    /// Intended versus measured delays, excluding probes that overlapped a delay change.
     pub comparison: Comparison,
 }
 
@@ -387,7 +386,7 @@ mod tests {
         label(timeline, &Clocks::One, stamps, &[Delay::ZERO; 4], samples)
     }
 
-    /// Returns the sequence numbers of the probes that were in flight during a delay change.
+    /// Returns the sequence numbers of the probes that overlapped a delay change.
     fn straddling(labelled: &[Labelled]) -> Vec<u32> {
         labelled
             .iter()

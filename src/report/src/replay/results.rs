@@ -16,7 +16,7 @@ use longhaul_shaping::timeline::{Timeline, write_moment};
 
 /// Formats the samples as CSV. The columns are those of `verify`'s `samples.csv`, then the number
 /// of the last step switch (0 before the first), the step, and two flags (1 or 0): whether the
-/// probe was in flight during a delay change, and whether it was overtaken.
+/// probe overlapped a delay change, and whether it was overtaken.
 pub fn samples_csv(names: &[NodeName], labelled: &[Labelled]) -> String {
     let names: Vec<String> = names.iter().map(|name| csv_field(name.as_str())).collect();
     let mut text = String::from(
@@ -104,8 +104,8 @@ fn verdict_word(verdict: Option<Verdict>) -> &'static str {
     }
 }
 
-/// Returns summary lines and the overall verdict. A replay passes if no executed step failed, no
-/// node is missing, and every path got a verdict at least once.
+/// Returns summary lines and the overall verdict. A replay passes if no executed step failed or
+/// counts as not measured, no node is missing, and every path got a verdict at least once.
 pub fn results_lines(results: &[StepResult], labelled: &[Labelled]) -> (Vec<String>, Verdict) {
     let [passed, failed, unmeasured] =
         [Verdict::Pass, Verdict::Fail, Verdict::NotMeasured].map(|verdict| {

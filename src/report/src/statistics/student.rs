@@ -153,7 +153,7 @@ mod tests {
     fn cdf_matches_integrated_density() {
         for degrees in [2usize, 3, 5, 8, 13, 29] {
             let v = degrees as f64;
-            // The area to the right of 0 is one half. The tail beyond 4,000 is negligible.
+            // The area to the right of 0 is one half. The tail beyond 40 is approximated.
             let half = density_area(v, 40.0) + tail_area(v, 40.0);
             for t in [0.3, 1.0, 2.5] {
                 let expected = 0.5 + 0.5 * density_area(v, t) / half;

@@ -109,8 +109,8 @@ pub(super) struct Status {
     pub(super) last_round_ended: Option<Timestamp>,
     /// The number of consecutive rounds that were rolled back.
     pub(super) rollbacks: u32,
-    /// The improvement achieved by the last round of moves that minimised calls times round-trip
-    /// time.
+    /// The predicted and observed improvement of the last evaluated round of moves. It is set only
+    /// if the objective is calls times round-trip time and response times are known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) last_gain: Option<Gain>,
 }

@@ -95,9 +95,9 @@ impl Webhook {
         Some(patch(object, &node, Steering::Preferred, id))
     }
 
-    /// Reserves, for a new pod, one of the nodes recorded for its workload that has no pod of this
-    /// `ReplicaSet` yet. Replicas beyond the recorded ones get no node, so scaling up spreads them
-    /// as usual.
+    /// Reserves, for a new pod, one of the nodes recorded for its workload that has fewer pods of
+    /// this `ReplicaSet` than recorded. Replicas beyond the recorded ones get no node, so scaling
+    /// up spreads them as usual.
     fn vacancy(&self, api: &dyn Api, namespace: &str, pod: &Pod, id: &str) -> Option<String> {
         let owner = &pod.metadata.controller()?.uid;
         let mut nodes = self

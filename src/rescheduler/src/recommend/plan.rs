@@ -1,5 +1,5 @@
-//! Turns a policy's placement into moves that the cluster accepts, and explains why the other moves
-//! were dropped. Performs no I/O.
+//! Turns a policy's placement into moves that the cluster accepts, and explains why the other
+//! workloads stay where they are. Performs no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -26,8 +26,9 @@ const CANDIDATES: usize = 8;
 const SMALL_CANDIDATES: usize = 4;
 const SHORT_ROUND_TRIALS: u64 = 16;
 
-/// Maximum annealing trials per service and node for building all candidate placements. The budget
-/// is also capped at the search round's budget divided by `GROWTH_DIVISOR`.
+/// Maximum annealing trials per service and node for building all candidate placements. If the
+/// search round's budget exceeds this, building also gets at most that budget divided by
+/// `GROWTH_DIVISOR`.
 const MAX_GROWTH_TRIALS: u64 = 40;
 const GROWTH_DIVISOR: u64 = 4;
 

@@ -8,7 +8,7 @@ use crate::placement::problem::ServiceIndex;
 use longhaul_core::random::below;
 use longhaul_core::topology::NodeIndex;
 
-/// Maximum number of services moved by one perturbation.
+/// Maximum number of services that one perturbation moves to its target node.
 const MAX_GROUP_SIZE: usize = 8;
 
 /// Applies a random perturbation (a kick). Returns `false` if it failed; the caller must then undo

@@ -87,8 +87,9 @@ pub(super) const POLICY: Policy = Policy {
 /// Scales the step budget of the final branch and bound for a small problem. The budget is `effort`
 /// × this value / (services × nodes), which takes about a second by default.
 ///
-/// After each earlier round, branch and bound gets as many steps as the round had trials, because
-/// many problems can be proven optimal early. Both budgets shrink if services have many links.
+/// After each earlier round that is long enough, branch and bound gets as many steps as the round
+/// had trials, because many problems can be proven optimal early. Both budgets shrink if services
+/// have many links.
 const PROOF_STEPS: u64 = 10_000_000;
 
 /// If services × nodes exceeds this value, optimality proofs would dominate the running time.

@@ -250,7 +250,7 @@ fn expired_deadline_returns_initial_placement_or_better() {
     assert!(placed.tried == 0 && !initial.beats(rank(&problem, &placed.placement)));
 }
 
-/// Reporting progress does not change the result, and the last reported cost is the result's cost.
+/// Reporting progress does not change the result, and the best reported cost is the result's cost.
 #[test]
 fn progress_reports_match_result() {
     use std::sync::Mutex;

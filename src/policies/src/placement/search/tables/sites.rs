@@ -10,8 +10,8 @@ const NEAR: usize = 8;
 /// Rows are padded to a multiple of this, so that they can be vectorised.
 pub(super) const VECTOR: usize = 8;
 
-/// Number of precomputed move targets per node. Half are the node itself and half are its
-/// neighbours.
+/// Number of precomputed move targets per node. For a service on another node, half are the node
+/// itself and half are its neighbours. For a service already on it, all are neighbours.
 pub(super) const CHOICES: usize = 16;
 
 #[derive(Debug)]
