@@ -39,7 +39,7 @@ type Claims<'a> = BTreeMap<Id<'a>, Vec<Row<'a>>>;
 type Papers<'a> = BTreeMap<Option<&'a str>, Claims<'a>>;
 
 /// The possible overall verdicts on a claim, which may have one table row for each of its parts. A
-/// claim holds partly if one part holds and another does not.
+/// claim holds partly if one part holds and another does not or is unclear.
 const OUTCOMES: [&str; 6] = [
     "held",
     "partly",

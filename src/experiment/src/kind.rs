@@ -77,7 +77,7 @@ pub trait Scenario: Any + Debug + Send + Sync {
         None
     }
 
-    /// Checks that this machine can run a strategy. The caller adds the source location to the
+    /// Checks that this scenario supports a strategy. The caller adds the source location to the
     /// error.
     fn check(&self, _strategy: &Strategy) -> Result<(), PlanProblem> {
         Ok(())

@@ -22,7 +22,7 @@ pub struct Outcome {
     pub evidence: Vec<Table>,
     /// Outcome of a simulation of the same trial, if one was requested.
     pub simulated: Option<Box<Outcome>>,
-    /// Caveats about the reliability of the results; empty in virtual time.
+    /// Caveats about the reliability of the results.
     pub caveats: Vec<String>,
 }
 

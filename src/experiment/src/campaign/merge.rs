@@ -91,7 +91,7 @@ pub fn merge(sources: &[PathBuf], output: &Path) -> Result<Merged, MergeError> {
         .chain(sources.iter().map(PathBuf::as_path))
         .map(Run::open)
         .collect::<Result<Vec<_>, _>>()?;
-    // Use the largest plan, or the first of them if there is a tie.
+    // For a new output folder, use the largest plan, or the first of them if there is a tie.
     let largest = runs
         .iter()
         .rev()

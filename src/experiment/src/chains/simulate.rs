@@ -46,7 +46,7 @@ struct Request {
     hop: u32,
     /// The host that the request is at or is travelling to.
     host: u32,
-    /// The region that the request was sent from.
+    /// The region in which the request's current hop started.
     from: u32,
 }
 

@@ -71,7 +71,7 @@ pub(crate) struct Conduct {
     pub(crate) load1: Option<f64>,
     pub(crate) emulation: Emulation,
     pub(crate) events: Vec<EventRow>,
-    /// Caveats about network delays that differed from the intended ones.
+    /// Caveats about the emulated network, such as delays that differed from the intended ones.
     pub(crate) delays: Vec<String>,
 }
 

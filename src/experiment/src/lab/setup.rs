@@ -54,7 +54,7 @@ pub(super) struct LabSetup {
     pub(super) nodes: Vec<Node>,
     /// A caveat if the measured delays are not as intended.
     pub(super) caveat: Option<String>,
-    /// True if the delays differ from those of the topology.
+    /// True if delays or other impairments have been changed since the topology was last applied.
     changed: bool,
     /// True if a path has had random loss that applies to segments rather than packets since the
     /// topology was last restored.
@@ -295,7 +295,7 @@ fn emulation(status: &NodeStatus) -> Emulation {
         packets: traffic.packets,
         dropped: (!traffic.drops_unknown).then_some(traffic.dropped),
         late: traffic.late,
-        restarts: status.restarts.len() as u64,
+        restarts: longhaul_agent::restarts::count(&status.restarts),
     }
 }
 

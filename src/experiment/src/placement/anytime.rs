@@ -108,8 +108,8 @@ fn entries(trial: &TrialTables, known: &BTreeMap<u64, f64>) -> Option<Entries> {
     })
 }
 
-/// Returns the mean cost of all trials at `ms` milliseconds, or a gap in the line if any trial has
-/// no placement yet.
+/// Returns the trials' mean excess over the best known cost at `ms` milliseconds, in percent, or a
+/// gap in the line if any trial has no placement yet.
 fn point(trials: &[Entries], ms: f64) -> LinePoint {
     let values: Option<Vec<_>> = trials
         .iter()

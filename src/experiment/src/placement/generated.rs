@@ -13,7 +13,7 @@ pub struct Generated {
     /// Number of services per application. Services call only others in the same application.
     pub application: usize,
     /// Number of callers per service, chosen among the earlier services of its application. `None`
-    /// means that every service calls every other.
+    /// means that every service calls every other in its application.
     pub callers: Option<usize>,
     /// Maximum traffic in each direction of a call, in kilobytes. Traffic is drawn uniformly
     /// between 0 and this value.

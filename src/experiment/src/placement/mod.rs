@@ -78,7 +78,8 @@ pub enum Start {
     Spread,
     /// Each service starts on a random node.
     Random,
-    /// Each service starts on a random node with enough free capacity.
+    /// Each service starts on a random node with enough free capacity, or on the emptiest node if
+    /// there is none.
     Fitting,
     Nowhere,
 }

@@ -16,7 +16,7 @@ pub(super) type Mode = (f64, usize);
 /// Returns the two modes of a bimodal result, the more frequent first.
 ///
 /// Returns `None` if the trials are similar, differ only by topology, or are fewer than four (three
-/// if the metric is a fraction).
+/// if the metric is a fraction or an index).
 pub(super) fn modes(cells: &Cells, is_share: bool) -> Option<[Mode; 2]> {
     let mut values: Vec<((usize, u32), f64)> = cells.iter().collect();
     let min_trials = if is_share { 3 } else { 4 };

@@ -57,7 +57,7 @@ pub(crate) fn heights(lines: &[Line]) -> Vec<f64> {
         .collect()
 }
 
-/// Returns the upper end of each point's confidence interval.
+/// Returns the upper end of each point's interval.
 pub(crate) fn tops(lines: &[Line]) -> Vec<f64> {
     lines
         .iter()

@@ -362,8 +362,9 @@ fn row(
 }
 
 impl Comparison {
-    /// Returns a chart for each metric, showing the relative change and its confidence interval for
-    /// each strategy and sweep point.
+    /// Returns charts for each metric, showing the change and its confidence interval for each
+    /// strategy and sweep point. A chart shows relative changes if all its earlier means are
+    /// positive, and absolute ones otherwise.
     pub fn charts(&self) -> Vec<Lines> {
         let mut charts = Vec::new();
         for rows in self

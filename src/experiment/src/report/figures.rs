@@ -15,7 +15,7 @@ use longhaul_report::page::Block;
 use longhaul_report::plot::{Axis, Line, LinePoint, Lines, Spacing, mixed_category};
 use longhaul_report::statistics::Cells;
 
-/// The trials of one strategy at one sweep point.
+/// The trials of one strategy at one sweep point, on one topology or on all.
 struct Sample<'a> {
     coordinates: BTreeMap<&'a str, &'a str>,
     strategy: usize,

@@ -15,7 +15,7 @@ const COLUMNS: [&str; 8] = [
     "unit",
 ];
 
-/// Builds the table. Each swept value gets a column, plus a second column for its unit if it has
+/// Builds the table. Each sweep axis gets a column, plus a second column for its unit if it has
 /// one.
 pub(super) fn table(results: &Results) -> Table {
     let points = &results.description.points;

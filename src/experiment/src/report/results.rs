@@ -381,7 +381,7 @@ impl MetricDescription {
     }
 
     /// Returns `true` if the two modes of a bimodal result differ enough to be reported.
-    /// Percentages must differ by five percentage points.
+    /// Metrics that are a fraction or an index must differ by at least 0.05.
     fn tells_apart(&self, [(first, _), (second, _)]: &[Mode; 2]) -> bool {
         !self.is_bounded() || (first - second).abs() >= 0.05
     }

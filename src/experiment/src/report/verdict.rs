@@ -165,8 +165,9 @@ fn find(claim: &Claim, metric: &MetricDescription, results: &Results) -> Finding
 /// Combines the findings at several sweep points into one.
 ///
 /// The first point's verdict is used, unless the claim held there and failed elsewhere. If `all` is
-/// set, the claim applies to every point. The verdict is then also `Depends` if the claim held only
-/// at a later point, and one unclear point turns `Held` into `Unclear`.
+/// set, the claim applies to every point. The verdict is then `Depends` if the claim held at any
+/// point and failed at another. One unclear point turns `Held` into `Unclear`, and one failure
+/// turns `Unclear` into `NotHeld`.
 fn over_points(mut judged: Vec<(String, Finding)>, all: bool) -> Finding {
     if judged.is_empty() {
         return Finding::new(Verdict::Unclear, "this run has no such point of the sweep");

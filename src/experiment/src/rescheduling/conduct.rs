@@ -95,7 +95,8 @@ impl<'a> Decider<'a> {
     }
 
     /// Performs the handshake with an external program and wraps it as a decider. Since it places
-    /// running services, its placements must respect node capacities.
+    /// running services, its placements must not exceed node capacities by more than the current
+    /// placement does.
     pub(super) fn program(partner: &'a mut dyn Partner, trial: &Trial) -> Result<Self, ReplyError> {
         let parameters = parameters(&trial.strategy.free);
         let placer = ProgramPlacer::start(partner, &parameters, program_seed(trial), true)?;

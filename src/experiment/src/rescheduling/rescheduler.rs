@@ -232,7 +232,7 @@ impl Rescheduler {
         }
     }
 
-    /// Returns the traffic between services over the sliding window.
+    /// Returns the mean traffic between services per monitoring interval, over the sliding window.
     pub(super) fn traffic(&self) -> StressGraph {
         // Count each call as one kilobyte in each direction.
         let each_call: Part = |flow| flow.calls * KILOBYTE;

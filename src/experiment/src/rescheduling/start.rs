@@ -10,7 +10,8 @@ use super::rescheduler::{Site, empty};
 use super::{Rescheduling, Start};
 use crate::plan::Trial;
 
-/// Builds the placement problem for the replicas that the plan gives no initial node.
+/// Builds the problem of placing all replicas. Those that the plan gives an initial node are
+/// already on it.
 fn problem(site: &Site) -> Result<Problem, ProblemError> {
     let services = site
         .replicas

@@ -29,7 +29,8 @@ pub(super) const RECORD: &str = "programs.json";
 pub struct Inputs {
     /// Digests of the copied files, keyed by their path relative to the plan.
     pub files: BTreeMap<String, String>,
-    /// Programs installed on this machine, keyed by their name in commands.
+    /// Installed programs, keyed by their name in commands. For a program on a remote node, the key
+    /// also names the node, as in `etcd on a`.
     pub programs: BTreeMap<String, Tool>,
 }
 

@@ -59,7 +59,7 @@ pub enum Recording {
 pub struct VirtualExecutor<'a> {
     pub machine: &'a Machine,
     pub recording: Recording,
-    /// True if the run stops at the first trial whose program fails.
+    /// True if the run stops at the first trial that fails.
     pub stops_at_failure: bool,
     plan: &'a Plan,
     directory: &'a RunDirectory,

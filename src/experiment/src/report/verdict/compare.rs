@@ -102,7 +102,8 @@ fn ordered(
 ) -> Finding {
     let [first, second] = sides;
     let mut finding = match (first.absent, second.absent) {
-        // A target that was never reached counts as slower than one that was reached.
+        // A value that is absent, such as the time to a target that was never reached or the
+        // latency of a saturated system, counts as greater than any measured value.
         (Some(never), None) if never.is_certain() && second.cells.trials() > 1 => {
             Finding::new(order.verdict(true), format!("{of}: {never}"))
         }
@@ -213,8 +214,8 @@ fn quotient(
     }
 }
 
-/// Judges a claim about the time to reach a target that was never reached. That time counts as
-/// infinite.
+/// Judges a claim about a value that is absent, because a target was never reached or the system
+/// was saturated. If it is absent in all of several trials, it counts as infinite.
 fn unreached(absent: Absent, (_, max): (f64, f64)) -> Finding {
     let verdict = if absent.is_certain() && max.is_infinite() {
         Verdict::Held

@@ -307,8 +307,8 @@ impl InCluster {
         start
     }
 
-    /// Returns the spec of the `Rescheduler` resource for a strategy. It puts no limit on moves
-    /// other than the trigger conditions.
+    /// Returns the spec of the `Rescheduler` resource for a strategy. Its budget of moves is so
+    /// large that in practice only the trigger conditions limit them.
     fn spec(&self, strategy: &Strategy) -> Value {
         let watch = self.plan.watch;
         let [every, window, target, cool_down] = [
