@@ -75,7 +75,7 @@ fn columns(table: &str) -> Vec<&str> {
 }
 
 /// Regenerates the report of the stored run `name` in a temporary copy, asserts that it has every
-/// figure, and returns the copy.
+/// row of the stored `metrics.csv`, and returns the copy.
 fn assert_reported(name: &str) -> TempDir {
     let folder = copies(&[name]);
     run(folder.path(), &format!("report {name} --output paper"));

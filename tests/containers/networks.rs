@@ -28,7 +28,7 @@ fn shop() -> Engine {
     engine
 }
 
-/// Runs longhaul on the `shop` project, asserts its exit code, and returns its output.
+/// Runs longhaul on the `shop.yaml` inventory, asserts its exit code, and returns its output.
 fn run(engine: &Engine, args: &str, code: i32) -> String {
     let args: Vec<&str> = args.split(' ').chain(["--hosts", "shop.yaml"]).collect();
     let (out, errors) = assert_exit(&engine.run(&args), code);

@@ -10,7 +10,7 @@ use super::bridged_nodes::{v4, v6};
 use super::fixture::{Fixture, Running, by_v4, in_own_namespaces, stderr_path};
 
 /// Two matrices in which the delay from each host to the next is 20 ms and 200 ms respectively, and
-/// always 20 ms back. A ping to the next host thus shows only when its sender changes delays.
+/// always 20 ms back. A ping to the next host thus reflects only its sender's delay changes.
 const NEAR: &str = "0,20,20\n20,0,20\n20,20,0\n";
 const FAR: &str = "0,200,20\n20,0,200\n200,20,0\n";
 

@@ -65,7 +65,8 @@ fn exchange(user: &User, addresses: &[&str]) -> [Received; 3] {
     })
 }
 
-/// Asserts that each datagram arrived exactly once, delayed by `delay_ms` or slightly more.
+/// Asserts that each datagram arrived exactly once, and that the fastest one to each address was
+/// delayed by `delay_ms` or slightly more.
 #[track_caller]
 fn assert_delayed(received: &Received, addresses: &[&str], delay_ms: f64) {
     assert_eq!(received.len(), addresses.len(), "{received:?}");

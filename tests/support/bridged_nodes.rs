@@ -21,7 +21,8 @@ use nix::sched::{CloneFlags, unshare};
 /// Environment variable that is set in the process that runs inside the namespaces.
 const INSIDE: &str = "LONGHAUL_TEST_INSIDE_NAMESPACES";
 
-/// Moves the calling process, which must be single-threaded, into new user and network namespaces.
+/// Runs this program again in new user and network namespaces, and exits with its exit code.
+/// Returns only in that second process.
 pub fn enter_own_namespaces() {
     if std::env::var_os(INSIDE).is_none() {
         let status = programs::command("unshare")

@@ -19,7 +19,8 @@ pub enum ErrorKind {
     NoSuchLab,
     /// The selection matches no running node.
     NoNodes,
-    /// The nodes are in use by another command or a Kubernetes object.
+    /// The nodes are in use by another command or a Kubernetes object, or already have delays or a
+    /// replay that the operation must not replace.
     Held,
     /// The delays do not match the testbed's nodes.
     Mismatch,

@@ -380,8 +380,8 @@ fn in_whole_testbed(mut report: ProbeReport, indices: &[NodeIndex]) -> ProbeRepo
     report
 }
 
-/// Returns a unique ID for a measurement, so that commands that measure the same hosts at once do
-/// not confuse their probes.
+/// Returns the ID of a measurement: `run` in a lab, and a unique one on hosts, so that commands
+/// that measure the same hosts at once do not confuse their probes.
 fn unique_run_id(run: u64, clocks: &Clocks, now_ns: u64) -> u64 {
     if *clocks == Clocks::One {
         run

@@ -165,8 +165,8 @@ struct Suite<'a> {
     commands: usize,
 }
 
-/// Checks rules 1 to 5 of the testbed contract. The testbed must start without delays, and has one
-/// more node afterwards.
+/// Checks rules 1 to 5 of the testbed contract. The testbed must start without delays. It has one
+/// more node afterwards, unless its nodes are fixed.
 pub fn check(subject: &mut dyn Subject) {
     let folder = subject.folder();
     write_files(&folder, subject.entries());

@@ -367,7 +367,8 @@ fn check_addresses(entries: &[HostEntry], hosts: &[Host]) -> Result<(), Complain
 
 /// Fails if a host's interface and addresses cannot be detected. The interface is derived from the
 /// routes to the other hosts' addresses, and the addresses from the interface, so one of them must
-/// be given. Local hosts are exempt, as their interface and addresses are known at run time.
+/// be given. An inventory with any local host is not checked, as such hosts' interfaces and
+/// addresses are known at run time.
 fn check_interfaces(entries: &[HostEntry], hosts: &[Host]) -> Result<(), Complaint> {
     if hosts.iter().any(|host| host.reach.is_local()) {
         return Ok(());

@@ -12,7 +12,8 @@ use crate::{Testbed, TestbedError};
 /// start.
 const PROGRAMS: &str = "programs.json";
 
-/// Selects a running lab by name or, if no name is given, the only one that is running.
+/// Selects a running lab by name. Defaults to the lab named by `LONGHAUL_LAB`, and then to the only
+/// running lab.
 #[derive(Debug, Clone, Default)]
 pub struct RunningLab {
     pub name: Option<String>,

@@ -287,7 +287,8 @@ fn remove(folder: &Path) {
     }
 }
 
-/// Removes the registry directory if it is empty and longhaul created it.
+/// Removes the registry directory if it is empty. A directory set with `LONGHAUL_RUNTIME_DIR` is
+/// removed only if longhaul created it.
 pub(crate) fn remove_root(path: &Path) {
     if std::env::var_os(ROOT_VARIABLE).is_none() || is_own(path) {
         let _ = fs::remove_dir(path);

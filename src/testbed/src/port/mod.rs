@@ -51,8 +51,9 @@ pub trait Selection {
         false
     }
 
-    /// Returns the nodes and their services, for matching against a delay table of regions or
-    /// services. Returns `None` if this kind of testbed does not accept such tables.
+    /// Returns the nodes with their services and regions, for matching against a delay table of
+    /// regions or services. Returns `None` if the testbed does not accept such tables, for example
+    /// because no node has a region.
     fn members(&self) -> Result<Option<Vec<Member>>, TestbedError> {
         Ok(None)
     }

@@ -56,13 +56,14 @@ pub(super) struct Monitor {
 #[derive(Debug)]
 struct State {
     last_restart: Option<String>,
-    /// True if the node currently lacks its delays and that has been reported.
+    /// True if the node is unreachable, or its delays are missing or differ from the intended ones,
+    /// and that has been reported.
     is_failing: bool,
 }
 
 impl Monitor {
-    /// Records the status of a node. If the node has lost its delays since the previous call,
-    /// returns the cause.
+    /// Records the status of a node. Returns the cause if a gap has begun since the previous call:
+    /// the node has lost its delays, differs from them, or has become unreachable.
     pub(super) fn observe(
         &mut self,
         node: &NodeName,

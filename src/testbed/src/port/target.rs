@@ -249,8 +249,8 @@ impl Target {
         })
     }
 
-    /// Changes the paths that `rule` selects. Fails if a node has lost its delays, as the change
-    /// would hide that loss.
+    /// Changes the paths that `rule` selects. Fails if a node lacks delays while others have them,
+    /// as the change would hide that.
     pub fn change(&mut self, rule: &PathRule, regions: &Regions) -> Result<Changed, TestbedError> {
         let statuses = self.testbed.statuses()?;
         let answers = statuses.iter().map(|status| status.as_ref().ok());
