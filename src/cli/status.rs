@@ -337,7 +337,10 @@ fn with_restarts(differences: String, restarts: &[String]) -> String {
     match restarts {
         [] => differences,
         [only] => format!("{differences} (restarted: {only})"),
-        [.., last] => format!("{differences} (restarted {} times: {last})", restarts.len()),
+        [.., last] => {
+            let count = longhaul_agent::restarts::count(restarts);
+            format!("{differences} (restarted {count} times: {last})")
+        }
     }
 }
 

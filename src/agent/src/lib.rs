@@ -42,6 +42,8 @@ pub mod protocol;
 mod protocol_range;
 mod renewal;
 pub mod replay;
+#[doc(hidden)]
+pub mod restarts;
 pub mod session;
 pub mod supervised;
 pub mod version;

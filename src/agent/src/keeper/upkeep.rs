@@ -13,12 +13,11 @@ use crate::heartbeat::Finding;
 use crate::keeper::guardian::Guardian;
 use crate::protocol::ALL_INTERFACES;
 use crate::replay::now_ns;
+use crate::restarts;
 use longhaul_shaping::OwnTable;
 
 /// Maximum number of attempts to apply impairments that crash the worker process.
 const ATTEMPTS: u32 = 3;
-
-const MAX_RESTARTS: usize = 8;
 
 /// The node's desired impairments, and the progress of applying or clearing them.
 #[derive(Debug, Default)]
@@ -31,7 +30,7 @@ pub(super) struct Upkeep {
     pub(super) index: Option<u32>,
     pub(super) needs_check: bool,
     pub(super) retry_at: Option<Moment>,
-    /// The reasons for the last `MAX_RESTARTS` worker restarts, oldest first.
+    /// The reasons for the latest worker restarts, oldest first.
     restarts: Vec<String>,
     /// Progress of clearing the node before the keeper exits.
     clearing: Clearing,
@@ -191,10 +190,7 @@ impl Upkeep {
                 self.retry_at = None;
             }
         }
-        self.restarts.push(note);
-        if self.restarts.len() > MAX_RESTARTS {
-            self.restarts.remove(0);
-        }
+        restarts::record(&mut self.restarts, note);
     }
 
     /// Records that the replay was interrupted because the worker has been hung for the duration
