@@ -301,7 +301,7 @@ impl<T: Payload> Schedule<T> {
         self.count_offer(matches!(result, Some(Ok(()))), size)
     }
 
-    /// Modifies the bottleneck of `lanes[lane]` and updates `busy_lanes` to match.
+    /// Modifies the bottleneck of `lanes[index]` and updates `busy_lanes` to match.
     fn with_bottleneck<R>(
         &mut self,
         index: usize,

@@ -20,7 +20,8 @@ pub struct LineCounters {
     pub captured: u64,
     pub emitted: u64,
     pub held: u64,
-    /// Captured packets that match no path; they are emitted immediately.
+    /// Captured packets that match no path, or whose path has no impairment; they are emitted
+    /// immediately.
     pub unmatched: u64,
     /// Packets emitted more than a millisecond after their due time.
     pub late: u64,
@@ -33,7 +34,7 @@ pub struct LineCounters {
     /// Current queueing delay of the uplink, or `None` if there is no uplink.
     pub uplink_wait: Option<Span>,
     /// Captured packets dropped because of the memory limit, or because of the packet limit of a
-    /// path that has a rate but no queue.
+    /// path that has no explicit queue size.
     pub dropped_memory: u64,
     /// Captured packets lost because the real interface did not accept them.
     pub dropped_emit: u64,

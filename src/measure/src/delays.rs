@@ -35,8 +35,8 @@ pub struct PathExpectation {
     /// Factor by which bursts increase the variance of the loss count, compared with independent
     /// losses.
     pub bursts: f64,
-    /// Noise floor: delays up to this value count as no delay, for example after subtracting a
-    /// baseline.
+    /// Noise floor, for example after subtracting a baseline. If the threshold at which a packet
+    /// counts as delayed is no higher than this, undelayed packets are not looked for.
     pub noise: Span,
 }
 

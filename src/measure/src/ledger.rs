@@ -21,8 +21,8 @@ pub(super) struct Ledger {
     me: NodeIndex,
     nodes: usize,
     probes: u32,
-    /// Sent probes by receiver and sequence number. Grown on demand, because allocating it up front
-    /// could make the run miss its start time.
+    /// Sent probes by receiver and sequence number. Filled on demand, because initialising all
+    /// entries up front could make the run miss its start time.
     own: Vec<Vec<Option<Outgoing>>>,
     /// Arrival counts by sender and sequence number.
     seen: Vec<u32>,

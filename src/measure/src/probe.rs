@@ -155,8 +155,9 @@ pub struct ProbeReport {
     pub refused: u32,
     pub first_refusal: Option<String>,
     pub lateness: Option<Lateness>,
-    /// Cutoff time on this node's real-time clock. Probes sent before it and not received are lost;
-    /// the outcome of later ones is unknown. `None` if the agent does not report it.
+    /// Cutoff time on this node's real-time clock. Probes that peers sent before it and that were
+    /// not received are lost; the outcome of later ones is unknown. `None` if the agent does not
+    /// report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub heard_until_ns: Option<u64>,
     /// Number of packets dropped because the node's sockets were full.

@@ -147,7 +147,7 @@ pub struct Comparison {
     pub tolerance: Tolerance,
     pub missing: Missing,
     pub latest: Span,
-    /// Time that each additional probe per path would add to the measurement, if known.
+    /// Time that each additional probe per path would add to the measurement; zero if unknown.
     pub each_probe: Span,
     /// True if the measurement was interrupted, leaving paths with fewer probes than planned.
     pub interrupted: bool,

@@ -225,8 +225,9 @@ impl PodSelection {
         Ok(())
     }
 
-    /// Creates the `PodDelays` object, or replaces an existing one that selects the same pods.
-    /// Fails if another object already delays some of the pods.
+    /// Creates the `PodDelays` object, or replaces an existing one: the one called `object_name` if
+    /// that is set, and otherwise one that selects the same pods or is inactive. Fails if another
+    /// object already delays some of the pods.
     pub(super) fn write(&self, mut object: Value) -> Result<PodObject, TestbedError> {
         let (related, others) = self.related()?;
         let own_namespace = self.namespace_names()?.swap_remove(0);

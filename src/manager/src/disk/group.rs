@@ -20,8 +20,8 @@ fn count_missing(names: &[String], others: &[String]) -> usize {
     names.iter().filter(|name| !others.contains(name)).count()
 }
 
-/// Translates the election vote stored by manager `own` to an index in the current list of
-/// managers.
+/// Translates the election vote stored by manager `own` to a one-based position in the current list
+/// of managers.
 ///
 /// At most one manager may be added or removed. Otherwise the old and the new majorities might not
 /// overlap, and could decide independently.

@@ -14,7 +14,7 @@ const CHECKSUM_DELIMITERS: (&str, &str) = (",\"sum\":\"", "\"}");
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Head {
     format: String,
-    /// The domain name of each manager. Stored votes are indices into this list.
+    /// The domain name of each manager. Stored votes are one-based positions in this list.
     #[serde(default)]
     pub(super) managers: Vec<String>,
 }

@@ -267,8 +267,8 @@ impl Tree<'_> {
         self.problem.objective().rank(&valuation)
     }
 
-    /// Returns a lower bound for the cost of an unplaced service. If the best placement so far is
-    /// feasible, only nodes with enough capacity are considered, since loads only grow.
+    /// Returns a lower bound for the cost of an unplaced service. If overload is forbidden and the
+    /// initial placement is feasible, only nodes with enough capacity count, since loads only grow.
     fn cheapest(&self, service: ServiceIndex) -> Cheapest {
         let mut cheapest = (f64::INFINITY, None);
         for (node, cost) in self.rows[service].iter().enumerate() {

@@ -119,7 +119,7 @@ pub fn reason(evaluator: &Evaluator<'_>, service: ServiceIndex) -> Reason {
 }
 
 /// Returns the resource that `node` lacks most for running `service`, and the missing amount.
-/// Resources are compared in their own units.
+/// Shortages are compared as multiples of each resource's `unit`.
 fn largest_shortage(
     loads: &Loads<'_>,
     problem: &Problem,

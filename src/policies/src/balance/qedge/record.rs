@@ -25,7 +25,8 @@ pub(super) struct Record {
     /// Random tie-breaker among equally good instances.
     pub(super) rank: u64,
     /// True if the instance was predicted to answer in time (the admission test in algorithm 3 of
-    /// the paper). This is never reset.
+    /// the paper). A passed test is repeated only if the first RTT is measured while the instance
+    /// has no samples.
     pub(super) admitted: bool,
     /// End of the cooldown.
     pub(super) cooldown: Moment,
@@ -34,7 +35,7 @@ pub(super) struct Record {
     /// Current share of the requests.
     pub(super) share: f64,
     samples: VecDeque<Sample>,
-    /// Times of recent latency limit violations, either consecutive ones or all within the window.
+    /// Times of recent late or failed requests, either consecutive ones or all within the window.
     /// Only as many are kept as are needed to trigger a cooldown.
     violations: VecDeque<Moment>,
 }

@@ -23,7 +23,8 @@ fn is_bytes(resource: &str) -> bool {
     resource == "memory" || resource.ends_with("storage")
 }
 
-/// Returns the display unit of a resource: one core, one gibibyte or one item.
+/// Returns the unit in which a resource is displayed and its overload is counted: one core, one
+/// gibibyte or one item.
 pub(super) fn unit(resource: &str) -> u64 {
     if is_bytes(resource) { 1 << 30 } else { 1000 }
 }

@@ -158,8 +158,8 @@ impl Colony {
         }
     }
 
-    /// Removes and returns a group's pheromone levels, or returns initial levels if the number of
-    /// nodes has changed.
+    /// Removes and returns a group's pheromone levels, or returns initial levels if it has none or
+    /// the number of nodes has changed.
     fn trail(&mut self, group: u32, nodes: usize) -> Vec<f64> {
         match self.trails.remove(&group) {
             Some(trail) if trail.len() == nodes => trail,
