@@ -12,6 +12,8 @@ use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_core::units::Delay;
 use longhaul_matrix::{DelayMatrix, MatrixError};
 
+mod readdress;
+
 /// One path of a row: the packets that it selects and their impairment.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RowPath {
@@ -223,54 +225,6 @@ impl Row {
         self
     }
 
-    /// Returns the row with each node's old addresses (`before`) replaced by its new ones (`now`).
-    /// Both must list the same nodes. Addresses that a node no longer has are dropped.
-    #[must_use]
-    pub fn readdressed(&self, before: &[Node], now: &[Node]) -> Self {
-        let mut moves: BTreeMap<IpNet, Vec<IpNet>> = BTreeMap::new();
-        for (before, now) in before.iter().zip(now) {
-            for ipv6 in [false, true] {
-                let [old, new] = [before, now].map(|node| node.address(ipv6).map(IpNet::from));
-                moves.extend(old.map(|old| (old, Vec::from_iter(new))));
-            }
-            let mut new = now.networks.iter().copied();
-            moves.extend(
-                before
-                    .networks
-                    .iter()
-                    .map(|old| (*old, Vec::from_iter(new.next()))),
-            );
-            // Networks that a node has gained inherit the rules of its last previous address.
-            if let Some(last) = before.prefixes().pop() {
-                moves.entry(last).or_default().extend(new);
-            }
-        }
-        let paths = self.paths.iter().filter_map(|path| {
-            let selectors = moved_selectors(&moves, &path.selectors);
-            (!selectors.is_empty()).then_some(RowPath {
-                selectors,
-                impairment: path.impairment,
-            })
-        });
-        let downlink = self.downlink.as_ref().map(|downlink| Downlink {
-            senders: downlink
-                .senders
-                .iter()
-                .flat_map(|net| moved(&moves, net))
-                .collect(),
-            ..*downlink
-        });
-        Self {
-            downlink,
-            paths: paths.collect(),
-            exclusions: moved_selectors(&moves, &self.exclusions),
-            applied: self
-                .applied
-                .as_ref()
-                .map(|row| Box::new(row.readdressed(before, now))),
-        }
-    }
-
     /// Returns the impairment of ICMP packets to `address`.
     pub fn pings_to(&self, address: std::net::IpAddr) -> Impairment {
         let prefix = IpNet::from(address);
@@ -337,18 +291,6 @@ fn contains_canonical(selectors: &[Selector], wanted: &Selector) -> bool {
     selectors
         .iter()
         .any(|selector| selector.canonical() == *wanted)
-}
-
-/// Returns the prefixes that replace `prefix`, which is kept if `moves` does not list it.
-fn moved(moves: &BTreeMap<IpNet, Vec<IpNet>>, prefix: &IpNet) -> Vec<IpNet> {
-    moves.get(prefix).cloned().unwrap_or_else(|| vec![*prefix])
-}
-
-fn moved_selectors(moves: &BTreeMap<IpNet, Vec<IpNet>>, selectors: &[Selector]) -> Vec<Selector> {
-    selectors
-        .iter()
-        .flat_map(|selector| selectors_for(&moved(moves, &selector.prefix), selector.service))
-        .collect()
 }
 
 impl FromIterator<RowPath> for Row {
@@ -569,6 +511,18 @@ mod tests {
             delayed_path(&["10.0.0.2", "fd00::2", "10.1.0.2"], 2)
         );
         assert_eq!(joined.readdressed(&now, &before), row);
+    }
+
+    #[test]
+    fn first_address_of_another_family_inherits_rules() {
+        let now = nodes(2);
+        let mut before = now.clone();
+        before[1].ipv6 = None;
+        let row = Row::from_iter([delayed_path(&["10.0.0.2"], 2)]);
+        assert_eq!(
+            row.readdressed(&before, &now).paths,
+            [delayed_path(&["10.0.0.2", "fd00::2"], 2)]
+        );
     }
 
     #[test]
