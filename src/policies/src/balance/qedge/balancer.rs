@@ -222,6 +222,9 @@ impl Balancer for QEdge {
     fn remove(&mut self, now: Moment, instance: InstanceId) {
         if let Some(index) = self.records.remove(instance) {
             self.swrr.remove(index);
+            // If it was the last one within reach, a distant instance may now be better than one
+            // that is in cooldown.
+            self.recheck = self.recheck.map(|_| now);
             self.renormalise(now);
         }
     }
@@ -410,6 +413,18 @@ mod tests {
         assert_eq!(driven.picks(2), [1, 1]);
         driven.now += Span::from_secs(4);
         assert_eq!(driven.picks(2), [2, 2]);
+    }
+
+    /// Instance 1 serves during its cooldown, as the only one within reach is in cooldown too.
+    #[test]
+    fn removal_replaces_instance_in_cooldown() {
+        let mut driven = driven(&[], &[5.0, 10.0, 150.0]);
+        (0..12).for_each(|_| _ = driven.served_in(second_is_late));
+        driven.measured(1, 200.0);
+        (0..6).for_each(|_| assert_eq!(driven.served_in(|_| 300.0), 1));
+        assert_eq!(driven.picks(2), [1, 1]);
+        driven.remove(2);
+        assert_eq!(driven.picks(2), [3, 3]);
     }
 
     fn first_is_faster(instance: u32) -> f64 {
