@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::host::{Host, processes_of};
+use super::host::{Host, assert_no_process};
 use super::user::{User, describe};
 
 #[test]
@@ -54,7 +54,7 @@ fn accuracy_benchmark_writes_table_and_json() {
                 .all(|row| row["longhaul"].is_null() && row["plain"]["median"].is_number()),
             "{text}"
         );
-        assert!(processes_of(user.folder()).is_empty());
+        assert_no_process(user.folder());
     }
 }
 
@@ -195,7 +195,7 @@ fn inject_benchmark_writes_table_and_json() {
             .is_number(),
         "{text}"
     );
-    assert!(processes_of(user.folder()).is_empty());
+    assert_no_process(user.folder());
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::time::Duration;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use super::host::{Host, eventually, processes_of};
+use super::host::{Host, assert_no_process, eventually, processes_of};
 use super::user::User;
 
 const MATRIX: &str = "0,100,40\n50,0,30\n50,60,0\n";
@@ -125,7 +125,7 @@ fn killed_agent_fails_open_and_is_reported() {
             "{message}"
         );
         user.succeed(&["lab", "down"]);
-        assert!(processes_of(user.folder()).is_empty());
+        assert_no_process(user.folder());
     }
 }
 

@@ -52,6 +52,21 @@ pub(crate) fn processes_of(folder: &Path) -> BTreeSet<i32> {
         .collect()
 }
 
+/// Asserts that no process whose executable is in `folder` is left.
+///
+/// Commands do not wait for their keep-awake process, so only that one is given time to exit.
+pub(crate) fn assert_no_process(folder: &Path) {
+    for pid in processes_of(folder) {
+        let cmdline = std::fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+        let subcommand = cmdline.split('\0').nth(1);
+        assert!(
+            cmdline.is_empty() || subcommand == Some(longhaul_agent::awake::COMMAND),
+            "process {pid} is left: {cmdline:?}"
+        );
+    }
+    eventually("no process", || processes_of(folder).is_empty());
+}
+
 /// Sleeps between two polls of a condition.
 ///
 /// Yielding is not enough: virtual time only advances while everything sleeps, and User-Mode Linux

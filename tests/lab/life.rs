@@ -3,7 +3,7 @@
 use longhaul_harness::accuracy;
 use serde_json::Value;
 
-use super::host::{Host, processes_of};
+use super::host::{Host, assert_no_process};
 use super::ping::assert_round_trip;
 use super::user::User;
 
@@ -55,7 +55,7 @@ fn lab_leaves_host_unchanged() {
         user.succeed(&["lab", "down"]);
         assert_eq!(user.succeed(&["lab", "list"]), "no lab is running\n");
         assert_eq!(Host::look(), before, "as {}", user.name());
-        assert!(processes_of(user.folder()).is_empty());
+        assert_no_process(user.folder());
     }
 }
 
