@@ -3,14 +3,14 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use super::text;
+use super::error::NodeError;
 use crate::lab_link::LabLink;
 use crate::protocol::{
     Applied, Compared, Destinations, NodeStatus, ReplayOrder, Request, TakeUp, Traffic,
 };
-use crate::replay::{Switching, now_ns};
+use crate::replay::now_ns;
 use longhaul_core::units::{Rate, Span};
-use longhaul_shaping::timeline::{Repeat, write_moment};
+use longhaul_shaping::timeline::Repeat;
 use longhaul_shaping::{
     Abilities, Backend, BackendChoice, Impairment, Row, Selector, State, choose_for, desired, diff,
 };
@@ -69,9 +69,12 @@ fn by_selector(row: &Row) -> BTreeMap<Selector, Impairment> {
 /// Chooses one back-end that supports every step of a timeline, and returns it with the reason for
 /// the choice. The reason comes from the first step that needs a different choice than an
 /// unimpaired node would.
-fn choose_for_all(order: &ReplayOrder, abilities: &Abilities) -> Result<(Backend, String), String> {
+fn choose_for_all(
+    order: &ReplayOrder,
+    abilities: &Abilities,
+) -> Result<(Backend, String), NodeError> {
     let mut row = Row::default();
-    let plain = choose_for(order.backend, abilities, &row).map_err(text)?;
+    let plain = choose_for(order.backend, abilities, &row)?;
     let is_free =
         order.backend == BackendChoice::Auto && abilities.lacks(Backend::Userspace).is_empty();
     if plain.0 == Backend::Netem && is_free && changes_a_rate(order) {
@@ -81,7 +84,7 @@ fn choose_for_all(order: &ReplayOrder, abilities: &Abilities) -> Result<(Backend
     let mut chosen = plain.clone();
     for step in &order.steps {
         row = step.change.on(&row);
-        let for_step = choose_for(order.backend, abilities, &row).map_err(text)?;
+        let for_step = choose_for(order.backend, abilities, &row)?;
         if for_step.0 != plain.0 {
             return Ok(for_step);
         }
@@ -120,7 +123,10 @@ fn changes_a_rate(order: &ReplayOrder) -> bool {
 
 /// Describes the operations that turn `current` into `wanted`.
 fn describe_diff(current: &State, wanted: &State) -> Vec<String> {
-    diff(current, wanted).iter().map(text).collect()
+    diff(current, wanted)
+        .iter()
+        .map(ToString::to_string)
+        .collect()
 }
 
 impl Interface {
@@ -174,11 +180,11 @@ impl Interface {
             .map_or(Cow::Borrowed(row), |link| Cow::Owned(link.extend(row)))
     }
 
-    fn tc(&mut self) -> Result<&mut KernelTc, String> {
+    fn tc(&mut self) -> Result<&mut KernelTc, NodeError> {
         if let Some(tc) = self.tc.take() {
             return Ok(self.tc.insert(tc));
         }
-        let mut tc = (self.open)(&self.name).map_err(text)?;
+        let mut tc = (self.open)(&self.name)?;
         if let Some(link) = &self.link {
             tc.set_neighbours(link.neighbours.clone());
         }
@@ -197,37 +203,36 @@ impl Interface {
     }
 
     /// Before the first apply, fails if the interface has state that longhaul does not understand.
-    fn preflight(&mut self) -> Result<(), String> {
+    fn preflight(&mut self) -> Result<(), NodeError> {
         if self.applied.is_none() {
-            self.tc()?.examine().map_err(text)
-        } else {
-            Ok(())
+            self.tc()?.examine()?;
         }
+        Ok(())
     }
 
     /// Before the first apply, fails if `backend` cannot serve the interface.
-    fn check_backend(&self, backend: Backend) -> Result<(), String> {
+    fn check_backend(&self, backend: Backend) -> Result<(), NodeError> {
         if self.applied.is_none() && backend == Backend::Userspace {
-            tc::examine_for_line(&self.name).map_err(text)
-        } else {
-            Ok(())
+            tc::examine_for_line(&self.name)?;
         }
+        Ok(())
     }
 
     /// Returns the kernel state that the last applied impairments require, given the `current`
     /// kernel state.
-    fn wanted(&mut self, current: &State) -> Result<State, String> {
+    fn wanted(&mut self, current: &State) -> Result<State, NodeError> {
         let abilities = self.abilities();
         match &self.applied {
             Some(last) => {
-                desired(&self.extend(&last.row), last.backend, &abilities, current).map_err(text)
+                let row = self.extend(&last.row);
+                Ok(desired(&row, last.backend, &abilities, current)?)
             }
             None => Ok(self.device.clone()),
         }
     }
 
-    pub(super) fn status(&mut self) -> Result<NodeStatus, String> {
-        let current = self.tc()?.current().map_err(text)?;
+    pub(super) fn status(&mut self) -> Result<NodeStatus, NodeError> {
+        let current = self.tc()?.current()?;
         let wanted = self.wanted(&current)?;
         let mut status = NodeStatus {
             differences: describe_diff(&current, &wanted),
@@ -237,7 +242,7 @@ impl Interface {
             status.backend = Some(last.backend);
             status.row = last.row.clone();
             let drops_unknown = self.counts_intended_loss();
-            let traffic = self.tc()?.traffic().map_err(text)?;
+            let traffic = self.tc()?.traffic()?;
             status.traffic = Some(Traffic {
                 packets: traffic.packets,
                 dropped: if drops_unknown { 0 } else { traffic.dropped },
@@ -251,12 +256,16 @@ impl Interface {
         Ok(status)
     }
 
-    pub(super) fn apply(&mut self, row: &Row, backend: BackendChoice) -> Result<Applied, String> {
+    pub(super) fn apply(
+        &mut self,
+        row: &Row,
+        backend: BackendChoice,
+    ) -> Result<Applied, NodeError> {
         self.preflight()?;
         let abilities = self.abilities();
-        let (backend, reason) = choose_for(backend, &abilities, row).map_err(text)?;
+        let (backend, reason) = choose_for(backend, &abilities, row)?;
         let extended = self.extend(row);
-        let applied = tc::impair(self.tc()?, &extended, backend, &abilities).map_err(text)?;
+        let applied = tc::impair(self.tc()?, &extended, backend, &abilities)?;
         self.applied = Some(AppliedRow {
             row: row.clone(),
             backend,
@@ -272,12 +281,12 @@ impl Interface {
         &mut self,
         row: &Row,
         backend: BackendChoice,
-    ) -> Result<Compared, String> {
+    ) -> Result<Compared, NodeError> {
         let abilities = self.abilities();
-        let (backend, reason) = choose_for(backend, &abilities, row).map_err(text)?;
+        let (backend, reason) = choose_for(backend, &abilities, row)?;
         self.check_backend(backend)?;
-        let current = self.tc()?.current().map_err(text)?;
-        let target = desired(&self.extend(row), backend, &abilities, &current).map_err(text)?;
+        let current = self.tc()?.current()?;
+        let target = desired(&self.extend(row), backend, &abilities, &current)?;
         let wanted = self.wanted(&current)?;
         let before = self.applied.as_ref().map(|last| last.row.clone());
         let destinations = destinations(before.as_ref().unwrap_or(&Row::default()), row);
@@ -291,10 +300,10 @@ impl Interface {
         })
     }
 
-    pub(super) fn clear(&mut self) -> Result<usize, String> {
+    pub(super) fn clear(&mut self) -> Result<usize, NodeError> {
         self.applied = None;
         self.device = State::default();
-        Ok(tc::clear(self.tc()?).map_err(text)?.operations)
+        Ok(tc::clear(self.tc()?)?.operations)
     }
 
     /// Validates a timeline and prepares its first step. Returns the chosen back-end, the reason
@@ -303,7 +312,7 @@ impl Interface {
     pub(super) fn accept(
         &mut self,
         order: &ReplayOrder,
-    ) -> Result<(Backend, String, Vec<usize>), String> {
+    ) -> Result<(Backend, String, Vec<usize>), NodeError> {
         let checked = self.dry_run(order)?;
         self.replayed_by = checked.0;
         self.prepare_device(order)?;
@@ -311,7 +320,7 @@ impl Interface {
     }
 
     /// Prepares to resume a timeline that another agent started.
-    pub(super) fn take_up(&mut self, taken: &TakeUp) -> Result<(), String> {
+    pub(super) fn take_up(&mut self, taken: &TakeUp) -> Result<(), NodeError> {
         self.preflight()?;
         let abilities = self.abilities();
         self.replayed_by = choose_for_all(&taken.order, &abilities)?.0;
@@ -334,29 +343,28 @@ impl Interface {
 
     /// Creates longhaul's network device before a replay starts, so that all nodes can apply the
     /// first step almost simultaneously.
-    fn prepare_device(&mut self, order: &ReplayOrder) -> Result<(), String> {
+    fn prepare_device(&mut self, order: &ReplayOrder) -> Result<(), NodeError> {
         let abilities = self.abilities();
         let backend = self.replayed_by;
         if let Some(first) = order.steps.first().filter(|_| self.applied.is_none()) {
             let row = first.change.on(&Row::default());
             let row = self.extend(&row);
-            self.device =
-                tc::prepare_device(self.tc()?, &row, backend, &abilities).map_err(text)?;
+            self.device = tc::prepare_device(self.tc()?, &row, backend, &abilities)?;
         }
         Ok(())
     }
 
     /// Simulates a timeline from the current state, twice if it repeats. Returns the same as
     /// [`accept`](Self::accept).
-    fn dry_run(&mut self, order: &ReplayOrder) -> Result<(Backend, String, Vec<usize>), String> {
+    fn dry_run(&mut self, order: &ReplayOrder) -> Result<(Backend, String, Vec<usize>), NodeError> {
         self.preflight()?;
         let abilities = self.abilities();
         if order.steps.is_empty() {
-            return Err("the timeline has no step".to_owned());
+            return Err(NodeError::EmptyTimeline);
         }
         let (backend, reason) = choose_for_all(order, &abilities)?;
         self.check_backend(backend)?;
-        let mut state = self.tc()?.current().map_err(text)?;
+        let mut state = self.tc()?.current()?;
         let mut row = Row::default();
         let passes = 1 + usize::from(order.pace.repeat != Repeat::Times(1));
         let mut operations = Vec::with_capacity(order.steps.len());
@@ -368,8 +376,12 @@ impl Interface {
             }
             row = step.change.on(&row);
             let next =
-                desired(&self.extend(&row), backend, &abilities, &state).map_err(|error| {
-                    format!("step {} at {}: {error}", index + 1, write_moment(step.at))
+                desired(&self.extend(&row), backend, &abilities, &state).map_err(|cause| {
+                    NodeError::Step {
+                        number: index + 1,
+                        at: step.at,
+                        cause: Box::new(cause),
+                    }
                 })?;
             operations.push(diff(&state, &next).len());
             state = next;
@@ -377,25 +389,23 @@ impl Interface {
         operations.truncate(order.steps.len());
         Ok((backend, reason, operations))
     }
-}
 
-impl Switching for Interface {
-    fn prepare(&mut self, row: &Row) -> Result<usize, String> {
+    /// Prepares to apply `row`, and returns the number of kernel writes that remain.
+    pub(super) fn prepare(&mut self, row: &Row) -> Result<usize, NodeError> {
         let abilities = self.abilities();
         let backend = self.replayed_by;
         let extended = self.extend(row);
-        let prepared = tc::prepare(self.tc()?, &extended, backend, &abilities).map_err(text)?;
+        let prepared = tc::prepare(self.tc()?, &extended, backend, &abilities)?;
         let operations = prepared.operations();
         self.prepared = Some((row.clone(), prepared));
         Ok(operations)
     }
 
-    fn switch(&mut self) -> Result<u64, String> {
-        let (row, prepared) = self.prepared.take().ok_or("nothing was prepared")?;
+    /// Applies the prepared row, and returns the time at which the kernel acknowledged it.
+    pub(super) fn switch(&mut self) -> Result<u64, NodeError> {
+        let (row, prepared) = self.prepared.take().ok_or(NodeError::NotPrepared)?;
         let mut done_ns = 0;
-        prepared
-            .carry_out(self.tc()?, &mut || done_ns = now_ns())
-            .map_err(text)?;
+        prepared.carry_out(self.tc()?, &mut || done_ns = now_ns())?;
         self.applied = Some(AppliedRow {
             row,
             backend: self.replayed_by,

@@ -3,9 +3,8 @@
 //! All of the node's impairments are applied to each interface, which delays the packets that leave
 //! through it.
 
+use super::error::NodeError;
 use super::interface::Interface;
-use super::text;
-use crate::failure::NO_INTERFACE;
 use crate::lab_link::LabLink;
 use crate::protocol::{
     ALL_INTERFACES, Applied, Compared, NodeStatus, ReplayOrder, Response, TakeUp, Traffic,
@@ -18,8 +17,6 @@ use longhaul_tc::netlink::{Connection, NetlinkError};
 
 /// The link kinds that container engines use to attach a container to a network.
 const ENDPOINTS: [&str; 3] = ["veth", "macvlan", "ipvlan"];
-
-const NO_LINKS: &str = "this container is in several networks, which cannot share an uplink or a downlink; give `rate` to its paths instead";
 
 /// Returns the links that `name` refers to: one interface, or [`ALL_INTERFACES`].
 pub(crate) fn links(kernel: &mut Connection, name: &str) -> Result<Vec<Link>, NetlinkError> {
@@ -85,13 +82,11 @@ impl Interfaces {
 
     /// Looks up a container's interfaces again, unless delays are applied. In that case the agent's
     /// daemon replaces this process when the interfaces change.
-    fn refresh(&mut self) -> Result<(), String> {
+    fn refresh(&mut self) -> Result<(), NodeError> {
         if self.name != ALL_INTERFACES || !self.all.iter().all(Interface::is_unused) {
             return Ok(());
         }
-        let found = Connection::open().and_then(|mut kernel| links(&mut kernel, &self.name));
-        self.all = found
-            .map_err(text)?
+        self.all = links(&mut Connection::open()?, &self.name)?
             .into_iter()
             .map(|link| {
                 Interface::new(
@@ -107,13 +102,10 @@ impl Interfaces {
     /// Runs `work` on each interface until one fails, and combines the results with `join`.
     fn each<T>(
         &mut self,
-        mut work: impl FnMut(&mut Interface) -> Result<T, String>,
+        mut work: impl FnMut(&mut Interface) -> Result<T, NodeError>,
         join: fn(T, T) -> T,
-    ) -> Result<T, String> {
-        let (first, others) = self
-            .all
-            .split_first_mut()
-            .ok_or_else(|| format!("{NO_INTERFACE} to a network"))?;
+    ) -> Result<T, NodeError> {
+        let (first, others) = self.all.split_first_mut().ok_or(NodeError::NoNetwork)?;
         others
             .iter_mut()
             .try_fold(work(first)?, |sum, next| Ok(join(sum, work(next)?)))
@@ -121,18 +113,22 @@ impl Interfaces {
 
     /// Rejects uplink and downlink limits if there are several interfaces, as the limit would apply
     /// to each interface separately instead of being shared.
-    fn check(&self, row: &Row) -> Result<(), String> {
+    fn check(&self, row: &Row) -> Result<(), NodeError> {
         let has_uplink = row
             .paths
             .iter()
             .any(|path| path.impairment.uplink.is_some());
         if self.name == ALL_INTERFACES && (has_uplink || row.downlink.is_some()) {
-            return Err(NO_LINKS.to_owned());
+            return Err(NodeError::SharedLink);
         }
         Ok(())
     }
 
-    pub(super) fn apply(&mut self, row: &Row, backend: BackendChoice) -> Result<Applied, String> {
+    pub(super) fn apply(
+        &mut self,
+        row: &Row,
+        backend: BackendChoice,
+    ) -> Result<Applied, NodeError> {
         self.refresh()?;
         self.check(row)?;
         self.each(
@@ -145,7 +141,7 @@ impl Interfaces {
     }
 
     /// Clears all interfaces. With `may_be_gone`, a deleted interface is not an error.
-    pub(super) fn clear(&mut self, may_be_gone: bool) -> Result<usize, String> {
+    pub(super) fn clear(&mut self, may_be_gone: bool) -> Result<usize, NodeError> {
         self.refresh()?;
         // Try all interfaces, even if one fails.
         let cleared: Vec<_> = self
@@ -159,7 +155,7 @@ impl Interfaces {
         cleared.into_iter().sum()
     }
 
-    pub(super) fn status(&mut self) -> Result<NodeStatus, String> {
+    pub(super) fn status(&mut self) -> Result<NodeStatus, NodeError> {
         self.refresh()?;
         self.each(Interface::status, merge_statuses)
     }
@@ -168,7 +164,7 @@ impl Interfaces {
         &mut self,
         row: &Row,
         backend: BackendChoice,
-    ) -> Result<Compared, String> {
+    ) -> Result<Compared, NodeError> {
         self.refresh()?;
         self.check(row)?;
         self.each(
@@ -182,7 +178,7 @@ impl Interfaces {
     }
 
     /// Checks a timeline and prepares for its first step.
-    pub(super) fn accept(&mut self, order: &ReplayOrder) -> Result<Response, String> {
+    pub(super) fn accept(&mut self, order: &ReplayOrder) -> Result<Response, NodeError> {
         self.refresh()?;
         order
             .steps
@@ -205,7 +201,7 @@ impl Interfaces {
         })
     }
 
-    pub(super) fn take_up(&mut self, taken: &TakeUp) -> Result<(), String> {
+    pub(super) fn take_up(&mut self, taken: &TakeUp) -> Result<(), NodeError> {
         self.refresh()?;
         self.each(|interface| interface.take_up(taken), |(), ()| ())
     }
@@ -218,10 +214,12 @@ impl Interfaces {
 impl Switching for Interfaces {
     fn prepare(&mut self, row: &Row) -> Result<usize, String> {
         self.each(|interface| interface.prepare(row), usize::saturating_add)
+            .map_err(|error| error.to_string())
     }
 
     fn switch(&mut self) -> Result<u64, String> {
         self.each(Interface::switch, u64::max)
+            .map_err(|error| error.to_string())
     }
 }
 

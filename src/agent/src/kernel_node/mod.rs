@@ -1,13 +1,15 @@
 //! Implements [`NodeControl`] on the local kernel.
 
+mod error;
 mod interface;
 mod interfaces;
 
 use std::sync::{Arc, Mutex, MutexGuard};
 
+use self::error::NodeError;
 use self::interfaces::Interfaces;
 pub(crate) use self::interfaces::links;
-use crate::failure::{Failure, NO_INTERFACE};
+use crate::failure::Failure;
 use crate::lab_link::LabLink;
 use crate::protocol::{
     Applied, Compared, NodeStatus, Place, ReplayOrder, ReplayState, Response, TakeUp,
@@ -28,8 +30,21 @@ pub(crate) struct KernelNode {
     expects_link: bool,
 }
 
-fn text(error: impl std::fmt::Display) -> String {
-    error.to_string()
+/// Looks up the addresses of `interface`, which may stand for all interfaces of a container.
+fn find_place(interface: String) -> Result<Place, NodeError> {
+    let mut kernel = Connection::open()?;
+    let links = links(&mut kernel, &interface)?;
+    if links.is_empty() {
+        return Err(NodeError::NoSuchInterface(interface));
+    }
+    let mut addresses = Vec::new();
+    for link in &links {
+        addresses.extend(link::addresses(&mut kernel, link)?);
+    }
+    Ok(Place {
+        interface,
+        addresses,
+    })
 }
 
 impl KernelNode {
@@ -66,7 +81,7 @@ impl KernelNode {
         OwnTable::keep_only(&rows.flat_map(Row::own_tables).collect());
     }
 
-    fn accept_timeline(&mut self, order: ReplayOrder) -> Result<Response, String> {
+    fn accept_timeline(&mut self, order: ReplayOrder) -> Result<Response, NodeError> {
         let response = self.kernel().accept(&order)?;
         self.replay.accept(order);
         Ok(response)
@@ -80,19 +95,7 @@ impl NodeControl for KernelNode {
 
     fn place(&mut self) -> Result<Place, Failure> {
         let interface = self.kernel().name.clone();
-        let mut kernel = Connection::open().map_err(text)?;
-        let links = links(&mut kernel, &interface).map_err(text)?;
-        if links.is_empty() {
-            return Err(format!("{NO_INTERFACE} `{interface}`").into());
-        }
-        let mut addresses = Vec::new();
-        for link in &links {
-            addresses.extend(link::addresses(&mut kernel, link).map_err(text)?);
-        }
-        Ok(Place {
-            interface,
-            addresses,
-        })
+        Ok(find_place(interface)?)
     }
 
     fn apply(&mut self, row: &Row, backend: BackendChoice) -> Result<Applied, Failure> {
@@ -120,7 +123,7 @@ impl NodeControl for KernelNode {
             ..kernel.status()?
         };
         let interface = &kernel.name;
-        if self.expects_link && !tc::is_up(interface).map_err(text)? {
+        if self.expects_link && !tc::is_up(interface).map_err(NodeError::Tc)? {
             status.differences.push(format!(
                 "{interface} is down; set it up: ip link set {interface} up"
             ));

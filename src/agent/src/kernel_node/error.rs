@@ -1,0 +1,48 @@
+//! Errors of reading or changing a node's impairments.
+
+use crate::failure::{Failure, NO_INTERFACE};
+use longhaul_core::units::Span;
+use longhaul_shaping::timeline::write_moment;
+use longhaul_shaping::{ChoiceError, ShapingError};
+use longhaul_tc::netlink::NetlinkError;
+use longhaul_tc::{ApplyError, TcError};
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum NodeError {
+    #[error(transparent)]
+    Netlink(#[from] NetlinkError),
+    #[error(transparent)]
+    Tc(#[from] TcError),
+    #[error(transparent)]
+    Apply(#[from] ApplyError),
+    #[error(transparent)]
+    Choice(#[from] ChoiceError),
+    #[error(transparent)]
+    Shaping(#[from] ShapingError),
+    /// A step of a timeline cannot be applied. Steps are numbered from 1.
+    #[error("step {number} at {}: {cause}", write_moment(*.at))]
+    Step {
+        number: usize,
+        at: Span,
+        cause: Box<ShapingError>,
+    },
+    #[error("the timeline has no step")]
+    EmptyTimeline,
+    #[error("nothing was prepared")]
+    NotPrepared,
+    #[error("{NO_INTERFACE} `{0}`")]
+    NoSuchInterface(String),
+    #[error("{NO_INTERFACE} to a network")]
+    NoNetwork,
+    #[error(
+        "this container is in several networks, which cannot share an uplink or a downlink; give \
+         `rate` to its paths instead"
+    )]
+    SharedLink,
+}
+
+impl From<NodeError> for Failure {
+    fn from(error: NodeError) -> Self {
+        error.to_string().into()
+    }
+}
