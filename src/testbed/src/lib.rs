@@ -17,6 +17,7 @@ pub mod lab;
 mod large;
 mod measuring;
 mod operations;
+mod parallel;
 #[doc(hidden)]
 pub mod port;
 mod present;

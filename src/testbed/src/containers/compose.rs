@@ -6,10 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Deserialize;
 
 use super::Container;
-use super::engine::{NOT_INSTALLED, Scope, listed};
+use super::engine::{Scope, listed};
+use super::error::{self, EngineError, ProjectError};
 use super::inspect::Details;
-use crate::hosts::on_all;
 use crate::inventory::{ContainerName, Engine, Host, Inventory, MAX_HOSTS};
+use crate::parallel;
 use longhaul_core::topology::NodeName;
 use longhaul_core::wording::OneLine;
 use longhaul_core::yaml;
@@ -90,15 +91,18 @@ pub fn inventory(project: &str) -> Result<Inventory, String> {
     if residents.is_empty() {
         return Err(without_members(project));
     }
-    inventory_of(project, &residents)
+    Ok(inventory_of(project, &residents)?)
 }
 
-pub(super) fn inventory_of(project: &str, residents: &[Resident]) -> Result<Inventory, String> {
+pub(super) fn inventory_of(
+    project: &str,
+    residents: &[Resident],
+) -> Result<Inventory, ProjectError> {
     if residents.len() > MAX_HOSTS {
-        return Err(format!(
-            "compose project `{project}` has {} containers, and a testbed at most {MAX_HOSTS}",
-            residents.len()
-        ));
+        return Err(ProjectError::TooMany {
+            project: project.to_owned(),
+            count: residents.len(),
+        });
     }
     Ok(Inventory {
         testbed: project.to_owned(),
@@ -117,10 +121,10 @@ pub struct Stopped {
 
 /// Returns the stopped containers of a project that would be nodes if they were running.
 pub fn stopped(project: &str) -> Result<Vec<Stopped>, String> {
-    stopped_among(project, &own(project, Scope::All)?)
+    Ok(stopped_among(project, &own(project, Scope::All)?)?)
 }
 
-fn stopped_among(project: &str, found: &Found) -> Result<Vec<Stopped>, String> {
+fn stopped_among(project: &str, found: &Found) -> Result<Vec<Stopped>, ProjectError> {
     Ok(residents(project, found, &BTreeSet::new())?
         .into_iter()
         .filter(|resident| {
@@ -159,7 +163,7 @@ impl Resident {
 }
 
 /// Lists the containers that Compose has created for a project.
-pub(super) fn own(project: &str, scope: Scope) -> Result<Found, String> {
+pub(super) fn own(project: &str, scope: Scope) -> Result<Found, ProjectError> {
     let (mut found, _) = list(&ENGINES, scope, &[format!("{PROJECT}={project}")])?;
     found.retain(|(_, details)| label(&details.container.labels, PROJECT) == project);
     Ok(found)
@@ -167,7 +171,11 @@ pub(super) fn own(project: &str, scope: Scope) -> Result<Found, String> {
 
 /// Lists the containers that may be nodes of a project: the project's own, and all that have a
 /// region label.
-pub(super) fn candidates(project: &str, engines: &[Engine], scope: Scope) -> Result<Found, String> {
+pub(super) fn candidates(
+    project: &str,
+    engines: &[Engine],
+    scope: Scope,
+) -> Result<Found, ProjectError> {
     let labels = [
         format!("{PROJECT}={project}"),
         REGION.to_owned(),
@@ -182,10 +190,10 @@ fn list(
     engines: &[Engine],
     scope: Scope,
     labels: &[String],
-) -> Result<(Found, Vec<String>), String> {
+) -> Result<(Found, Vec<EngineError>), ProjectError> {
     let mut found = Found::new();
     let mut reasons = Vec::new();
-    let answers = on_all(engines.to_vec(), |engine| {
+    let answers = parallel::map(engines.to_vec(), |engine| {
         (engine, listed(engine, scope, labels))
     });
     for (engine, answer) in answers.into_iter().flatten() {
@@ -203,12 +211,9 @@ fn list(
         }
     }
     if reasons.len() == engines.len() {
-        return Err(format!(
-            "no container engine answers: {}",
-            reasons.join("; ")
-        ));
+        return Err(ProjectError::NoEngine(reasons));
     }
-    reasons.retain(|why| !why.ends_with(NOT_INSTALLED));
+    reasons.retain(|error| !matches!(error, EngineError::NotInstalled(_)));
     Ok((found, reasons))
 }
 
@@ -258,7 +263,7 @@ pub(super) fn residents(
     project: &str,
     found: &Found,
     adopted: &BTreeSet<String>,
-) -> Result<Vec<Resident>, String> {
+) -> Result<Vec<Resident>, ProjectError> {
     let networks: BTreeSet<&String> = found
         .iter()
         .filter(|(_, details)| label(&details.container.labels, PROJECT) == project)
@@ -315,9 +320,10 @@ pub(super) fn residents(
         .into_iter()
         .map(|(name, engine, container)| {
             let member = Member {
-                name: name
-                    .parse()
-                    .map_err(|error| format!("container `{}`: {error}", container.name))?,
+                name: name.parse().map_err(|cause| ProjectError::Name {
+                    container: container.name.clone(),
+                    cause,
+                })?,
                 service: container.labels.get(SERVICE).cloned(),
                 region: region(&container.labels).map(str::to_owned),
             };
@@ -351,7 +357,7 @@ pub(super) fn without_members(project: &str) -> String {
     if reasons.is_empty() {
         why
     } else {
-        format!("{why} ({})", reasons.join("; "))
+        format!("{why} ({})", error::join(&reasons))
     }
 }
 

@@ -6,9 +6,10 @@ use std::os::unix::process::CommandExt;
 use std::process::Command;
 use std::time::Duration;
 
+use super::error::{self, EngineError};
 use super::inspect::{self, Container, Details};
-use crate::hosts::on_all;
 use crate::inventory::{ContainerName, Engine};
+use crate::parallel;
 use crate::process::{self, Input};
 use longhaul_core::wording::OneLine;
 
@@ -18,18 +19,11 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 /// for a long time if containerd is not running.
 const DEFAULT_ENGINES: [Engine; 3] = [Engine::Docker, Engine::Podman, Engine::Nerdctl];
 
-/// Suffix of the error message for an engine that is not installed.
-pub(super) const NOT_INSTALLED: &str = "is not installed";
-
 /// Maximum number of containers per `inspect` call.
 const INSPECT_BATCH: usize = 100;
 
 /// The result of querying an engine for containers.
-enum Answer {
-    NotInstalled,
-    Failed(String),
-    Found(Vec<Details>),
-}
+type Answer = Result<Vec<Details>, EngineError>;
 
 /// The output of a container engine's command.
 struct Output {
@@ -62,7 +56,7 @@ pub fn find(names: &[ContainerName]) -> Vec<Result<Container, String>> {
         .filter(|(_, names)| !names.is_empty())
         .collect();
     let answers: Vec<(Engine, Answer)> =
-        on_all(engines, |(engine, names)| (engine, inspect(engine, &names)))
+        parallel::map(engines, |(engine, names)| (engine, inspect(engine, &names)))
             .into_iter()
             .flatten()
             .collect();
@@ -71,7 +65,8 @@ pub fn find(names: &[ContainerName]) -> Vec<Result<Container, String>> {
 
 /// Finds the running containers of an engine that have this label.
 pub fn with_label(engine: Engine, label: &str) -> Result<Vec<Container>, String> {
-    let found = listed(engine, Scope::Running, &[label.to_owned()])?;
+    let found =
+        listed(engine, Scope::Running, &[label.to_owned()]).map_err(|error| error.to_string())?;
     Ok(found.into_iter().map(|details| details.container).collect())
 }
 
@@ -87,12 +82,12 @@ pub(super) fn listed(
     engine: Engine,
     scope: Scope,
     labels: &[String],
-) -> Result<Vec<Details>, String> {
+) -> Result<Vec<Details>, EngineError> {
     let command: &[&str] = match scope {
         Scope::Running => &["ps"],
         Scope::All => &["ps", "--all"],
     };
-    let lists = on_all(labels.iter().collect(), |label| {
+    let lists = parallel::map(labels.iter().collect(), |label| {
         let filter = format!("label={label}");
         succeed(
             engine,
@@ -108,25 +103,18 @@ pub(super) fn listed(
         .collect();
     let mut all = Vec::new();
     for ids in Vec::from_iter(ids).chunks(INSPECT_BATCH) {
-        match containers(engine, ids) {
-            Answer::Found(found) => all.extend(found),
-            Answer::Failed(why) => return Err(why),
-            Answer::NotInstalled => return Err(format!("`{}` {NOT_INSTALLED}", engine.program())),
-        }
+        all.extend(containers(engine, ids)?);
     }
     Ok(all)
 }
 
 /// Runs a command of an engine and returns its standard output.
-pub(super) fn succeed(engine: Engine, arguments: &[&str]) -> Result<String, String> {
-    let output = run(engine, arguments).map_err(|error| match error.kind() {
-        io::ErrorKind::NotFound => format!("`{}` {NOT_INSTALLED}", engine.program()),
-        _ => format!("run `{}`: {error}", engine.program()),
-    })?;
+pub(super) fn succeed(engine: Engine, arguments: &[&str]) -> Result<String, EngineError> {
+    let output = run(engine, arguments)?;
     if output.code == Some(0) {
         Ok(output.stdout)
     } else {
-        Err(last_line(engine, &output.stderr))
+        Err(failure(engine, &output.stderr))
     }
 }
 
@@ -141,11 +129,17 @@ pub(super) fn log_tail(engine: Engine, id: &str, lines: usize) -> Vec<String> {
         .collect()
 }
 
-fn run(engine: Engine, arguments: &[&str]) -> io::Result<Output> {
+fn run(engine: Engine, arguments: &[&str]) -> Result<Output, EngineError> {
     let mut command = Command::new(engine.program());
     // Use a separate process group, so that only this process handles Ctrl-C.
     command.args(arguments).process_group(0);
-    let output = process::output(&mut command, Input::Null, TIMEOUT)?;
+    let output =
+        process::output(&mut command, Input::Null, TIMEOUT).map_err(|cause| {
+            match cause.kind() {
+                io::ErrorKind::NotFound => EngineError::NotInstalled(engine),
+                _ => EngineError::Run { engine, cause },
+            }
+        })?;
     Ok(Output {
         code: output.status.code(),
         stdout: String::from_utf8_lossy(&output.stdout).into_owned(),
@@ -165,11 +159,7 @@ fn containers(engine: Engine, names: &[&str]) -> Answer {
         Engine::Ctr => vec!["tasks", "ls"],
         _ => [&["container", "inspect"], names].concat(),
     };
-    let output = match run(engine, &arguments) {
-        Ok(output) => output,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Answer::NotInstalled,
-        Err(error) => return Answer::Failed(format!("run `{}`: {error}", engine.program())),
-    };
+    let output = run(engine, &arguments)?;
     let found = match engine {
         Engine::Ctr if output.code == Some(0) => inspect::read_tasks(&output.stdout)
             .into_iter()
@@ -181,9 +171,8 @@ fn containers(engine: Engine, names: &[&str]) -> Answer {
         Engine::Ctr => Vec::new(),
         // Existing containers are listed regardless of the exit code.
         _ => match inspect::read(&output.stdout) {
-            Err(error) if output.code == Some(0) => {
-                let program = engine.program();
-                return Answer::Failed(format!("read the answer of `{program}`: {error}"));
+            Err(cause) if output.code == Some(0) => {
+                return Err(EngineError::Unreadable { engine, cause });
             }
             found => found.unwrap_or_default(),
         },
@@ -193,13 +182,10 @@ fn containers(engine: Engine, names: &[&str]) -> Answer {
         // individually.
         let each: Vec<Details> = names
             .iter()
-            .flat_map(|name| match containers(engine, &[name]) {
-                Answer::Found(found) => found,
-                _ => Vec::new(),
-            })
+            .flat_map(|name| containers(engine, &[name]).unwrap_or_default())
             .collect();
         if !each.is_empty() {
-            return Answer::Found(each);
+            return Ok(each);
         }
     }
     let has_real_error = output
@@ -207,15 +193,19 @@ fn containers(engine: Engine, names: &[&str]) -> Answer {
         .lines()
         .any(|line| !line.to_lowercase().contains("no such container"));
     if found.is_empty() && output.code != Some(0) && has_real_error {
-        return Answer::Failed(last_line(engine, &output.stderr));
+        return Err(failure(engine, &output.stderr));
     }
-    Answer::Found(found)
+    Ok(found)
 }
 
-fn last_line(engine: Engine, stderr: &str) -> String {
+/// Returns the error of a failed command, with the last line of its standard error as the message.
+fn failure(engine: Engine, stderr: &str) -> EngineError {
     let mut lines = stderr.lines().rev().map(str::trim);
     let line = lines.find(|line| !line.is_empty()).unwrap_or("it failed");
-    format!("{}: {}", engine.program(), OneLine(line))
+    EngineError::Failed {
+        engine,
+        message: OneLine(line).to_string(),
+    }
 }
 
 /// Picks the container with this name from the engines' answers.
@@ -225,12 +215,9 @@ fn choose(name: &ContainerName, answers: &[(Engine, Answer)]) -> Result<Containe
     for (engine, answer) in answers {
         match answer {
             _ if !may_have(*engine, name) => {}
-            Answer::NotInstalled if name.engine.is_some() => {
-                reasons.push(format!("`{}` {NOT_INSTALLED}", engine.program()));
-            }
-            Answer::NotInstalled => {}
-            Answer::Failed(why) => reasons.push(why.clone()),
-            Answer::Found(all) => {
+            Err(EngineError::NotInstalled(_)) if name.engine.is_none() => {}
+            Err(error) => reasons.push(error),
+            Ok(all) => {
                 let own = all
                     .iter()
                     .map(|details| &details.container)
@@ -246,7 +233,7 @@ fn choose(name: &ContainerName, answers: &[(Engine, Answer)]) -> Result<Containe
         [] if reasons.is_empty() => Err(format!("there is no container `{name}`")),
         [] => Err(format!(
             "there is no container `{name}` ({})",
-            reasons.join("; ")
+            error::join(reasons)
         )),
         [(first, _), (second, _), ..] => {
             let [first, second] = [first, second].map(|engine| engine.program());
@@ -267,43 +254,39 @@ mod tests {
         ContainerName { engine, name }
     }
 
-    fn web(id: &str) -> Answer {
+    fn web(id: &str) -> Vec<Details> {
         let container = Container {
             id: id.to_owned(),
             name: "web".to_owned(),
             ..Container::default()
         };
-        Answer::Found(vec![Details {
+        vec![Details {
             container,
             ..Details::default()
-        }])
-    }
-
-    fn none() -> Answer {
-        Answer::Found(vec![])
+        }]
     }
 
     fn down() -> Answer {
-        Answer::Failed("docker: no daemon".to_owned())
+        Err(failure(Engine::Docker, "starting\nno daemon\n"))
     }
 
     #[test]
     fn name_resolves_to_one_container() {
         let both = "docker and podman both have a container `web`; write docker/web or podman/web";
         for (docker, podman, expected) in [
-            (web("1"), none(), Ok("1")),
-            (down(), web("2"), Ok("2")),
+            (Ok(web("1")), Ok(vec![]), Ok("1")),
+            (down(), Ok(web("2")), Ok("2")),
             // `docker` is an alias of Podman.
-            (web("1"), web("1"), Ok("1")),
-            (web("1"), web("2"), Err(both)),
+            (Ok(web("1")), Ok(web("1")), Ok("1")),
+            (Ok(web("1")), Ok(web("2")), Err(both)),
             (
-                none(),
-                Answer::NotInstalled,
+                Ok(vec![]),
+                Err(EngineError::NotInstalled(Engine::Podman)),
                 Err("there is no container `web`"),
             ),
             (
                 down(),
-                none(),
+                Ok(vec![]),
                 Err("there is no container `web` (docker: no daemon)"),
             ),
         ] {
@@ -311,7 +294,10 @@ mod tests {
             let chosen = choose(&named(None), &answers).map(|container| container.id);
             assert_eq!(chosen, expected.map(str::to_owned).map_err(str::to_owned));
         }
-        let answers = [(Engine::Docker, web("1")), (Engine::Podman, web("2"))];
+        let answers = [
+            (Engine::Docker, Ok(web("1"))),
+            (Engine::Podman, Ok(web("2"))),
+        ];
         let chosen = choose(&named(Some(Engine::Podman)), &answers).unwrap();
         assert_eq!(chosen.id, "2");
     }

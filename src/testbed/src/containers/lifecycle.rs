@@ -31,7 +31,7 @@ pub enum Readiness {
 }
 
 fn list(project: &str) -> Result<Found, TestbedError> {
-    compose::own(project, Scope::All).map_err(|why| TestbedError::new(ErrorKind::Tool, why))
+    Ok(compose::own(project, Scope::All)?)
 }
 
 impl Snapshot {

@@ -5,6 +5,7 @@ mod command;
 pub mod compose;
 mod connected;
 mod engine;
+mod error;
 mod events;
 #[doc(hidden)]
 pub mod follower;

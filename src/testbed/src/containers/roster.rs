@@ -32,8 +32,7 @@ impl Roster {
         engines: &[Engine],
         adopted: &BTreeSet<String>,
     ) -> Result<Self, TestbedError> {
-        let mut found = compose::candidates(project, engines, Scope::Running)
-            .map_err(|why| TestbedError::new(ErrorKind::Tool, why))?;
+        let mut found = compose::candidates(project, engines, Scope::Running)?;
         // A container that is about to be restarted is listed too.
         found.retain(|(_, details)| details.container.pid.is_some());
         let (residents, unconnected): (Vec<_>, Vec<_>) =

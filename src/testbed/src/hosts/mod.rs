@@ -41,7 +41,6 @@ pub use self::ssh::Caller;
 
 pub(crate) use self::follow::is_replaying;
 pub(crate) use self::lock::own_name;
-pub(crate) use self::push::on_all;
 
 use self::address::NO_AGENT;
 use self::command::AgentChoice;

@@ -11,9 +11,9 @@ use super::command::{AgentChoice, panic_args, printed};
 use super::local::Locals;
 use super::ssh::{Caller, Ssh};
 use super::{diagnosis, push};
-use crate::TestbedError;
 use crate::inventory::{Host, Inventory, Reach};
 use crate::process::{self, Input};
+use crate::{TestbedError, parallel};
 use longhaul_core::wording::OneLine;
 
 /// Timeout for cleaning one host, which includes connecting, stopping a hung agent daemon and
@@ -61,7 +61,7 @@ pub fn clean_all(
     };
     let args = panic_args(dry_run);
     let hosts = inventory.hosts.iter().zip(found).collect();
-    let cleanups = push::on_all(hosts, |(host, pushed): (&Host, _)| match pushed {
+    let cleanups = parallel::map(hosts, |(host, pushed): (&Host, _)| match pushed {
         Ok(()) if host.reach == Reach::Address => Cleanup::Clear(vec![NO_AGENT.to_owned()]),
         Ok(()) => clean(ssh.agent(host, choice, &args), &ssh.name),
         Err(why) => Cleanup::Unknown(why),

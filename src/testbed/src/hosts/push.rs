@@ -7,8 +7,8 @@ use std::process::{Command, Stdio};
 use super::command::{by_sh, printed, pushed_file, quoted};
 use super::diagnosis;
 use super::ssh::{OWN_PROGRAM, Ssh};
-use crate::TestbedError;
 use crate::inventory::{Host, Inventory, Reach};
+use crate::{TestbedError, parallel};
 
 #[derive(Debug, thiserror::Error)]
 enum PushError {
@@ -33,7 +33,7 @@ pub(super) fn push_all(
 ) -> Result<Vec<Result<(), String>>, TestbedError> {
     let sum = own_sum()
         .map_err(|error| format!("take the checksum of this program, to push it: {error}"))?;
-    let outcomes = on_all(inventory.hosts.iter().collect(), |host: &Host| {
+    let outcomes = parallel::map(inventory.hosts.iter().collect(), |host: &Host| {
         match host.reach {
             Reach::Program => push(host, ssh, version, &sum).map_err(|error| error.to_string()),
             // Local hosts run this executable directly, and address-only nodes have no agent.
@@ -44,24 +44,6 @@ pub(super) fn push_all(
         .into_iter()
         .map(|pushed| pushed.unwrap_or_else(|| Err("the copying thread panicked".to_owned())))
         .collect())
-}
-
-/// Runs `work` for each host on its own thread. A result is `None` if that thread panicked.
-pub(crate) fn on_all<H: Send, T: Send>(
-    hosts: Vec<H>,
-    work: impl Fn(H) -> T + Sync,
-) -> Vec<Option<T>> {
-    let work = &work;
-    std::thread::scope(|scope| {
-        let threads: Vec<_> = hosts
-            .into_iter()
-            .map(|host| scope.spawn(move || work(host)))
-            .collect();
-        threads
-            .into_iter()
-            .map(|thread| thread.join().ok())
-            .collect()
-    })
 }
 
 /// Returns the SHA-256 of this executable, computed by the same tool that the hosts use.
