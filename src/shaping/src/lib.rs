@@ -33,6 +33,7 @@ mod row_change;
 mod row_edit;
 mod selector;
 mod state;
+mod streams;
 mod summary;
 mod table;
 pub mod timeline;

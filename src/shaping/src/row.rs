@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
+use super::streams::{self, with_own_stream};
 use super::{
     Downlink, Impairment, Link, OwnTable, Protocol, Selector, Service, TableError, Tables,
 };
@@ -174,6 +175,7 @@ impl Row {
                     .flat_map(|service| selectors_for(&prefixes, service)),
             );
         }
+        streams::renumber_duplicates(&mut row.paths);
         let networks: Vec<IpNet> = row
             .paths
             .iter()
@@ -403,41 +405,6 @@ impl NetworkIntent {
     }
 }
 
-/// Gives an impairment with random effects or a rate limit its own random number stream and seed,
-/// derived from the path and the service's index.
-pub(super) fn with_own_stream(
-    impairment: Impairment,
-    [from, to]: [NodeIndex; 2],
-    service: u64,
-    node_count: usize,
-) -> Impairment {
-    if !impairment.has_memory() {
-        return Impairment {
-            seed: None,
-            stream: 0,
-            ..impairment
-        };
-    }
-    let path = service << 60 | (service >> 4) << 46 | (from as u64) << 32 | (to as u64 + 1);
-    // The top three bits of `stream` tell eight services apart. Further services use the numbers of
-    // nodes that do not exist.
-    let receiver = to as u64 + 1 + service / 8 * node_count as u64;
-    let stream = u16::try_from(receiver + ((service % 8) << 13)).unwrap_or(u16::MAX);
-    Impairment {
-        seed: impairment.seed.map(|seed| mixed(seed ^ mixed(path))),
-        stream,
-        ..impairment
-    }
-}
-
-/// Mixes all bits (the `SplitMix64` finaliser), so that neighbouring paths get unrelated seeds.
-fn mixed(number: u64) -> u64 {
-    let number = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
-    let number = (number ^ number >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    let number = (number ^ number >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
-    number ^ number >> 31
-}
-
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
@@ -476,7 +443,7 @@ mod tests {
     }
 
     #[test]
-    fn readdressing_updates_row_selectors() {
+    fn rules_follow_changed_node_addresses() {
         let before = nodes(3);
         let mut now = before.clone();
         // Nodes 2 and 3 swap IPv4 addresses, and node 3 loses its IPv6 address.
@@ -561,6 +528,49 @@ mod tests {
         let streams: HashSet<_> = impairments.clone().map(|each| each.stream).collect();
         let seeds: HashSet<_> = impairments.map(|each| each.seed).collect();
         assert_eq!((streams.len(), seeds.len()), (3 * 41, 3 * 41));
+    }
+
+    #[test]
+    fn streams_stay_distinct_with_many_nodes_and_services() {
+        let nodes = nodes(200);
+        let services = (1..=1_000).map(|port| (format!("tcp:{port}").parse().unwrap(), lossy()));
+        let intent = PathIntent {
+            services: services.collect(),
+            ..PathIntent::default()
+        };
+        let built = Row::from_intents(&nodes, 0, |to| match to {
+            1 => intent.clone(),
+            _ => PathIntent::all(lossy()),
+        });
+        let mut edited = Row::from_paths(&nodes, 0, |_| lossy());
+        edited.set_to_node(&nodes, (0, 1), &intent);
+        for row in [built, edited] {
+            let streams: HashSet<_> = row
+                .paths
+                .iter()
+                .map(|path| path.impairment.stream)
+                .collect();
+            assert_eq!((row.paths.len(), streams.len()), (1_198, 1_198));
+        }
+    }
+
+    #[test]
+    fn added_service_does_not_share_stream_with_existing_one() {
+        let nodes = nodes(2);
+        let intent = PathIntent {
+            services: vec![("tcp:443".parse().unwrap(), lossy())],
+            ..PathIntent::default()
+        };
+        let mut row = Row::from_intents(&nodes, 0, |_| intent.clone());
+        let mut intent = row.to_node(&nodes[1]);
+        let existing = intent.services[0].1;
+        intent
+            .services
+            .insert(0, ("tcp:80".parse().unwrap(), lossy()));
+        row.set_to_node(&nodes, (0, 1), &intent);
+        let services = row.to_node(&nodes[1]).services;
+        assert_eq!(services[1].1, existing);
+        assert_ne!(services[0].1.stream, existing.stream);
     }
 
     #[test]

@@ -3,7 +3,8 @@
 
 use ipnet::IpNet;
 
-use super::row::{selectors_for, with_own_stream};
+use super::row::selectors_for;
+use super::streams::{self, with_own_stream};
 use super::{Impairment, PathIntent, Row, RowPath, Selector, Service};
 use longhaul_core::topology::{Node, NodeIndex};
 
@@ -36,7 +37,9 @@ impl Row {
         for ((service, impairment), number) in [all].iter().chain(&new.services).zip(0..) {
             // A path that already has its own stream keeps it.
             let impairment = if impairment.stream == 0 || !impairment.has_memory() {
-                with_own_stream(*impairment, [from, to], number, nodes.len())
+                let mut own = with_own_stream(*impairment, [from, to], number, nodes.len());
+                own.stream = self.unshared_stream(own.stream, node, *service);
+                own
             } else {
                 *impairment
             };
@@ -47,6 +50,25 @@ impl Row {
                 service == Service::All || new.services.iter().any(|(known, _)| *known == service)
             })
         });
+    }
+
+    /// Returns `stream`, unless a path other than that of `service` to `node` has it. In that case
+    /// the service keeps its current number, or gets an unused one.
+    fn unshared_stream(&self, stream: u16, node: &Node, service: Service) -> u16 {
+        let is_shared = stream != 0
+            && self.paths.iter().any(|path| {
+                path.impairment.stream == stream && service_to(path, node) != Some(service)
+            });
+        if !is_shared {
+            return stream;
+        }
+        self.paths
+            .iter()
+            .find(|path| service_to(path, node) == Some(service))
+            .map(|path| path.impairment.stream)
+            .filter(|current| ![0, stream].contains(current))
+            .or_else(|| streams::unused(&self.paths).next())
+            .unwrap_or(stream)
     }
 
     /// Returns `true` if `prefix` lies strictly within the prefix of some path.
