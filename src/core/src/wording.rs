@@ -38,6 +38,19 @@ pub fn short(text: &str, max_chars: usize) -> String {
         .collect()
 }
 
+/// Escapes `text` and truncates it to `max_bytes` bytes of UTF-8, which includes the ellipsis.
+#[doc(hidden)]
+pub fn within_bytes(text: &str, max_bytes: usize) -> String {
+    let mut shown = sanitize(&text, usize::MAX);
+    if shown.len() > max_bytes {
+        while !shown.is_empty() && shown.len() + '…'.len_utf8() > max_bytes {
+            shown.pop();
+        }
+        shown.push('…');
+    }
+    shown
+}
+
 /// Escapes a path for a message. A long path is truncated at the front, since its end is most
 /// informative.
 pub fn shown_path(path: &Path) -> String {
@@ -175,6 +188,13 @@ mod tests {
     fn escapes_control_characters() {
         let found = excerpt("a\x1b[31m\r\n\tb\u{202e}c\u{85}é");
         assert_eq!(found, "a\\u{1b}[31m\\r\\n\\tb\\u{202e}c\\u{85}é");
+    }
+
+    #[test]
+    fn byte_limit_holds_for_wide_characters() {
+        assert_eq!(within_bytes(&"🌍".repeat(3), 12), "🌍🌍🌍");
+        assert_eq!(within_bytes(&"🌍".repeat(4), 12), "🌍🌍…");
+        assert_eq!(within_bytes("abcdef", 5), "ab…");
     }
 
     #[test]

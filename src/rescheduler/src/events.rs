@@ -4,14 +4,14 @@ use std::time::SystemTime;
 
 use serde_json::json;
 
-use longhaul_core::wording::short;
+use longhaul_core::wording::within_bytes;
 
 use crate::api::{Api, EVENTS};
 use crate::cluster::Metadata;
 use crate::time::Timestamp;
 
-/// Maximum length of an event's note in characters. The API server accepts up to 1,024 bytes.
-const MAX_NOTE_CHARS: usize = 340;
+/// Maximum length of an event's note that the API server accepts.
+const MAX_NOTE_BYTES: usize = 1_024;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Event {
@@ -40,7 +40,7 @@ pub(crate) fn publish(api: &dyn Api, kind: &str, object: &Metadata, event: &Even
         "type": if event.is_warning { "Warning" } else { "Normal" },
         "reason": event.reason,
         "action": "Move",
-        "note": short(&event.note, MAX_NOTE_CHARS),
+        "note": within_bytes(&event.note, MAX_NOTE_BYTES),
         "eventTime": Timestamp(SystemTime::now()).micro_time(),
         "reportingController": "longhaul.dev/rescheduler",
         "reportingInstance": "longhaul-rescheduler",

@@ -9,9 +9,10 @@ use kube::{Api, Client};
 use serde_json::json;
 
 use crate::instances::Fault;
+use longhaul_core::wording::within_bytes;
 
-/// Maximum length of an event's note, in characters.
-const MAX_NOTE_CHARS: usize = 1_000;
+/// Maximum length of an event's note that the API server accepts.
+const MAX_NOTE_BYTES: usize = 1_024;
 
 /// Records a label error as a Kubernetes event on its Service. The proxies of all nodes find the
 /// same error, so the event is named by a hash of `fault` to prevent duplicates.
@@ -31,7 +32,7 @@ pub(super) async fn write_fault(client: Client, fault: Fault) {
         "type": "Warning",
         "reason": "InvalidLabel",
         "action": "Configure",
-        "note": fault.note.chars().take(MAX_NOTE_CHARS).collect::<String>(),
+        "note": within_bytes(&fault.note, MAX_NOTE_BYTES),
         "eventTime": humantime::format_rfc3339_micros(SystemTime::now()).to_string(),
         "reportingController": "longhaul.dev/proxy",
         "reportingInstance": std::env::var("HOSTNAME").unwrap_or_else(|_| "longhaul-proxy".to_owned()),
