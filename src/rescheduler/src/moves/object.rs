@@ -75,7 +75,8 @@ pub enum Phase {
     Done,
     /// The move was refused, and nothing was changed.
     Refused,
-    /// The move was rolled back, and the old pod is back in its `ReplicaSet`.
+    /// The move was rolled back. The old pod is back in its `ReplicaSet`, unless the message says
+    /// that it was deleted meanwhile, as by a rollout.
     Undone,
     /// The move failed and was not rolled back: the old pod is gone, or is not back in its
     /// `ReplicaSet`.

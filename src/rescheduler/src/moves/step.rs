@@ -238,6 +238,10 @@ impl<'a> Step<'a> {
         let action = old.filter(|pod| pod.is_released()).map(|_| Action::Restore);
         let message = &self.status.message;
         if is_settled || (self.has_timed_out() && action.is_none()) {
+            let message = match old {
+                Some(_) => message.clone(),
+                None => format!("{message}; {} has since been deleted", self.subject.pod),
+            };
             (self.enter(Phase::Undone, message), None)
         } else if self.has_timed_out() {
             // The executor keeps trying to restore the pod, as it does for every released pod

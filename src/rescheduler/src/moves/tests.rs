@@ -119,6 +119,20 @@ fn eviction_pauses_when_replacement_fails() {
 }
 
 #[test]
+fn undone_move_reports_deleted_old_pod() {
+    let mut running = Running::replaced_on("n3");
+    assert_eq!(running.step(102), (Phase::Undoing, Some(Action::Restore)));
+    let old = running.view.pods.remove(1).metadata.name;
+    assert_eq!(running.step(103), (Phase::Undone, None));
+    assert_eq!(
+        running.status.message,
+        format!(
+            "the scheduler put the replacement on n3 instead of n1; {old} has since been deleted"
+        )
+    );
+}
+
+#[test]
 fn replacement_on_wrong_node_undoes_move() {
     let mut running = Running::replaced_on("n3");
     assert_eq!(running.step(102), (Phase::Undoing, Some(Action::Restore)));
