@@ -14,6 +14,7 @@ use crate::formats;
 use crate::shaping::{Abilities, Ability, Backend, BackendChoice, choose};
 use crate::tc::abilities;
 use crate::testbed::{TestbedError, lab};
+use longhaul_uml::Kernel;
 
 /// Check what works on this machine, and suggest fixes.
 #[derive(Debug, Args)]
@@ -33,6 +34,7 @@ pub(super) fn run(args: &DoctorArgs, out: &mut dyn Write) -> anyhow::Result<Exit
     let lab_error = lab::preflight().err();
     let abilities = abilities::probe();
     let choice = choose(BackendChoice::Auto, &abilities);
+    let kernel = Kernel::find();
     if !json_instead(&args.json, out, formats::DOCTOR, || {
         serde_json::json!({
             "backend": choice.as_ref().ok().map(|(backend, _)| backend),
@@ -41,10 +43,21 @@ pub(super) fn run(args: &DoctorArgs, out: &mut dyn Write) -> anyhow::Result<Exit
             "root": Uid::effective().is_root(),
             "abilities": abilities,
             "labError": lab_error.as_ref().map(ToString::to_string),
+            "virtualTimeError": kernel.as_ref().err().map(ToString::to_string),
         })
     })? {
         let columns = terminal::columns(io::stdout()).unwrap_or(100);
-        let text = describe(&abilities, lab_error.as_ref(), Uid::effective(), columns);
+        let virtual_time = match &kernel {
+            Ok(kernel) => format!("virtual time uses Linux {}", kernel.release()),
+            Err(error) => error.to_string(),
+        };
+        let text = describe(
+            &abilities,
+            lab_error.as_ref(),
+            &virtual_time,
+            Uid::effective(),
+            columns,
+        );
         out.write_all(text.as_bytes())?;
     }
     Ok(yes_or_no(choice.is_ok() && lab_error.is_none()))
@@ -53,6 +66,7 @@ pub(super) fn run(args: &DoctorArgs, out: &mut dyn Write) -> anyhow::Result<Exit
 fn describe(
     abilities: &Abilities,
     lab_error: Option<&TestbedError>,
+    virtual_time: &str,
     user: Uid,
     columns: usize,
 ) -> String {
@@ -61,7 +75,8 @@ fn describe(
     } else {
         format!("an ordinary user (uid {user})")
     };
-    let heading = format!("kernel {}, as {who}\n\n", abilities.kernel);
+    let virtual_time = hanging("", virtual_time, 0, columns);
+    let heading = format!("kernel {}, as {who}\n{virtual_time}\n\n", abilities.kernel);
     let Some(error) = lab_error else {
         let mut text = heading + &features(abilities, columns);
         if !user.is_root() {
@@ -183,7 +198,7 @@ mod tests {
         abilities.netem = Ability::missing("CONFIG_NET_SCH_NETEM is not set", "modprobe sch_netem");
         abilities.large_buffers = Ability::missing("refused", "run as root");
         abilities.tcx = Ability::missing("not permitted", "run as root");
-        let text = describe(&abilities, None, Uid::from_raw(1000), 60);
+        let text = describe(&abilities, None, "", Uid::from_raw(1000), 60);
         for expected in [
             "kernel 6.18.0, as an ordinary user (uid 1000)",
             "  netem                   no  CONFIG_NET_SCH_NETEM is not\n                              set\n",
@@ -204,6 +219,7 @@ mod tests {
         let text = describe(
             &Abilities::none("everything is forbidden", "run as root"),
             None,
+            "",
             Uid::from_raw(0),
             100,
         );

@@ -395,6 +395,26 @@ fn rare_failure_is_found_and_replayed() {
 }
 
 #[test]
+fn doctor_reports_kernel() {
+    let user = users().pop().unwrap();
+    let [found, _] = run(&user, &["doctor"], 0);
+    assert!(found.contains("\nvirtual time uses Linux "), "{found}");
+    let output = user
+        .command(&["doctor", "--json"])
+        .env("LONGHAUL_KERNEL", "/bin/true")
+        .output()
+        .unwrap();
+    // Labs in real time do not need the kernel.
+    assert!(output.status.success(), "{}", describe(&output));
+    let report: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let error = report["virtualTimeError"].as_str().unwrap();
+    assert!(
+        error.contains("is not a kernel for this longhaul"),
+        "{error}"
+    );
+}
+
+#[test]
 fn reports_bad_kernel_and_misplaced_options() {
     let user = users().pop().unwrap();
     let without = user
