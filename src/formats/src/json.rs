@@ -18,6 +18,7 @@ use super::error::{FormatProblem, Kind, Place, Problem, ReadError};
 use super::graph::GraphProblem;
 use super::options::{ReadOptions, RowEnds};
 use super::reader::Format;
+use super::syntax::is_json;
 use crate::generate::Pairs;
 use longhaul_core::formats;
 use longhaul_core::topology::NodeName;
@@ -80,16 +81,6 @@ pub fn to_json(matrix: &DelayMatrix) -> String {
 
 fn field<T: Serialize + ?Sized>(key: &str, value: &T) -> String {
     format!("  \"{key}\": {}", serde_json::json!(value))
-}
-
-/// Returns `true` if a text starts like JSON. An opening bracket is not enough, since a table may
-/// start with a unit in brackets.
-pub(super) fn is_json(text: &str) -> bool {
-    let text = text.trim_start();
-    let inside = text.strip_prefix('[').map(str::trim_start);
-    // Some tables end with a caption in `{: … }`.
-    text.starts_with('{') && !text.starts_with("{:")
-        || inside.is_some_and(|inside| inside.starts_with(['[', '{', ']']))
 }
 
 pub(super) const FORMAT: Format = Format {

@@ -18,6 +18,7 @@ mod place;
 mod read;
 mod reader;
 mod region_table;
+mod syntax;
 mod tcconfig;
 pub mod topology;
 mod workbook;

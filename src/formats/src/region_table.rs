@@ -13,7 +13,7 @@ use super::csv::rows::column_names;
 use super::error::{FormatProblem, Kind, Place, Problem, ReadError};
 use super::options::ReadOptions;
 use super::reader::{FormatReader, NamedFormat};
-use super::{json, notes};
+use super::{notes, syntax};
 use longhaul_core::sheet::{Numbers, Row, Sheet, SheetProblem, is_missing_value, text};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::{Delay, Rtt};
@@ -113,7 +113,7 @@ impl RegionTable {
     pub fn parse(file: &str, bytes: &[u8], options: ReadOptions) -> Result<Self, ReadError> {
         let text =
             text::decode(bytes).map_err(|problem| ReadError::new(file, Place::File, problem))?;
-        if json::is_json(&text) {
+        if syntax::is_json(&text) {
             return Err(ReadError::new(file, Place::File, JsonTable));
         }
         let (sheet, mut notes) = arrange(Sheet::from_text(file, text)?);

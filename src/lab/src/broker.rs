@@ -13,7 +13,7 @@ use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd, RawFd};
 use std::os::unix::fs::MetadataExt;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
-use std::process::{Child, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use nix::errno::Errno;
@@ -23,7 +23,6 @@ use nix::sys::socket::MsgFlags;
 use nix::unistd::Pid;
 use socket2::{Domain, Socket, Type};
 
-use crate::entry;
 use longhaul_agent::process::{Process, close_all_but, receive_files, send_files};
 use longhaul_core::processes;
 
@@ -49,10 +48,10 @@ pub(crate) struct Broker {
 }
 
 impl Broker {
-    /// Starts a broker in the lab's user namespace, if it has one.
-    pub(crate) fn start(user: Option<&OwnedFd>) -> io::Result<Self> {
+    /// Starts a broker in the lab's user namespace, if it has one. `command` must run [`main`].
+    pub(crate) fn start(mut command: Command, user: Option<&OwnedFd>) -> io::Result<Self> {
         let (stream, remote) = UnixStream::pair()?;
-        let child = entry::command(COMMAND)
+        let child = command
             .stdin(OwnedFd::from(remote))
             .stdout(Stdio::null())
             .current_dir("/")

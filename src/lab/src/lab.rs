@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::{fmt, io, process};
 
-use crate::broker::Broker;
+use crate::broker::{self, Broker};
 use crate::network::Network;
 use crate::verification::{self, Settings};
 use crate::{Builder, Error, Impairment, Node, Verification, entry};
@@ -203,7 +203,10 @@ impl Lab {
             .map_err(io::Error::other)?;
         let broker = match &mut access.broker {
             Some(broker) => broker,
-            empty => empty.insert(Broker::start(namespaces.user.as_ref())?),
+            empty => {
+                let command = entry::command(broker::COMMAND);
+                empty.insert(Broker::start(command, namespaces.user.as_ref())?)
+            }
         };
         request(broker, namespaces)
     }

@@ -1,14 +1,17 @@
 //! Computes a plan's metrics as statistics of the values that programs output. Performs no I/O.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use serde::Deserialize;
 
-use super::lab::LOAD_GRACE;
 use crate::outcome::{Metric, MetricUnit, percentile};
 use crate::table::Table;
 use longhaul_core::units::Span;
 use longhaul_core::wording::excerpt;
+
+/// Grace period for a load to exit after the plan's duration.
+pub(super) const LOAD_GRACE: Duration = Duration::from_secs(60);
 
 /// A series of values that programs output, and the statistics of it that are reported as metrics.
 #[derive(Debug, Clone, PartialEq)]

@@ -9,7 +9,7 @@ use crate::csv::cell;
 use crate::csv::meaning::{Meaning, Scale};
 use crate::error::SheetErrors;
 use crate::reader::{FormatReader, NamedFormat};
-use crate::{Grid, Kind, Place, Problem, ReadError, ReadOptions, json, notes};
+use crate::{Grid, Kind, Place, Problem, ReadError, ReadOptions, json, notes, syntax};
 use longhaul_core::sheet::{
     Columns, Field, Numbers, Roster, Row, Sheet, SheetProblem, is_missing_value, is_number,
     stated_unit, text,
@@ -35,7 +35,7 @@ pub(crate) const PAIRS: NamedFormat = NamedFormat {
 /// median. Lines without a value and pairs of a node with itself are dropped.
 pub fn parse_pairs(file: &str, bytes: &[u8], options: ReadOptions) -> Result<Pairs, ReadError> {
     let text = text::decode(bytes).map_err(|problem| ReadError::new(file, Place::File, problem))?;
-    if json::is_json(&text) {
+    if syntax::is_json(&text) {
         return json::parse_pairs(file, &text, options);
     }
     read_list(&Sheet::from_text(file, text)?, options)
@@ -114,7 +114,10 @@ pub fn parse_with_jitter(
         Err(error) if matches!(*error.problem, Problem::ListColumn(_)) => error,
         other => return Ok((other?, None)),
     };
-    let Some(text) = text::decode(bytes).ok().filter(|text| !json::is_json(text)) else {
+    let Some(text) = text::decode(bytes)
+        .ok()
+        .filter(|text| !syntax::is_json(text))
+    else {
         return Err(error);
     };
     let sheet = Sheet::from_text(file, text)?;

@@ -2,9 +2,10 @@
 
 use std::collections::HashMap;
 
+use super::parse_values;
 use super::tree::Json;
-use super::{is_json, parse_values};
 use crate::error::{FormatProblem, Place, Problem, ReadError};
+use crate::syntax::is_json;
 use crate::workbook::decimal;
 use longhaul_core::sheet::{Column, Field, Note, Sheet, is_number};
 use longhaul_core::units::{DelayUnit, Unit};

@@ -20,6 +20,7 @@ use self::site::Site;
 use super::Programs;
 use super::command::{TRIAL_NAMES, Test};
 use super::events::{Action, Change, Verb};
+use super::measure::LOAD_GRACE;
 use crate::lab::programs::LEAD;
 use crate::lab::trial::LabTrial;
 use crate::lab::{Interrupted, Live};
@@ -32,9 +33,6 @@ use longhaul_core::host::monotonic_ns;
 use longhaul_core::random::below;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Moment, Span};
-
-/// Grace period for a load to exit after the plan's duration.
-pub(super) const LOAD_GRACE: Duration = Duration::from_secs(60);
 
 /// Additional grace period for commands started by events.
 const EVENT_GRACE: Duration = Duration::from_secs(5);
