@@ -69,7 +69,7 @@ fn programs_reproduce_documented_transcripts() {
 }
 
 #[test]
-fn programs_pass_policy_try_without_warnings() {
+fn documented_policies_run_without_warnings() {
     let folder = folder();
     let kinds = ["balancing", "placement", "chains"];
     for (kind, program) in kinds.iter().zip(PROGRAMS) {

@@ -44,8 +44,8 @@ enum Phase {
     /// Delays are off as a test. Holds the test's start time and the number of earlier tests in
     /// which the server responded.
     Trial(Moment, u32),
-    /// Delays are back on after the server responded without them. Holds the start time and the
-    /// number of tests in which the server responded.
+    /// The server responded while the delays were off, so they are on again to see whether they
+    /// silence it. Holds the time since when, and how often it has responded with the delays off.
     Proof(Moment, u32),
     /// The server was silent even without delays. Holds the time of the next test with the delays
     /// off.

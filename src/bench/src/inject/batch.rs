@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn root_layout_has_objects_per_destination() {
+    fn root_qdisc_script_has_class_and_filter_per_destination() {
         insta::assert_snapshot!(root(&few()[..1], true), @r"
         qdisc add dev eth0 root handle 1: htb
         class add dev eth0 parent 1: classid 1:1 htb rate 100gbit ceil 100gbit burst 1250000b cburst 1250000b quantum 60000

@@ -270,8 +270,8 @@ impl Column {
         Ok(())
     }
 
-    /// Returns the priority of a source or destination column as the provider of node names: `from`
-    /// is preferred to `source_id`.
+    /// Ranks a column that names the source or destination of a path; the lowest rank is preferred,
+    /// so `from` wins over `source_id`. Returns `None` for any other column.
     pub fn naming(&self) -> Option<usize> {
         vocabulary::end(&lower(&self.text)).map(|(_, rank)| rank)
     }

@@ -361,8 +361,8 @@ fn trim_trailing_separators(value: &str) -> &str {
     }
 }
 
-/// Returns `true` if a note only describes the table's values and their unit. In such a note, a
-/// unit is recognized at any position.
+/// Returns `true` if a title or comment has only words that describe a table's values, and at most
+/// one unit. In such a text, the unit may stand anywhere.
 fn is_of_values(words: &[String], text: &str) -> bool {
     let is_unit = |word: &String| {
         word.chars().count() > 1 && Unit::from_name(word).is_some() || is_country(word, text)

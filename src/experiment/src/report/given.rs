@@ -14,7 +14,7 @@ pub struct Given<'a> {
     pub trials: &'a [TrialTables],
     /// The delay matrix of the plan's first topology.
     pub matrix: &'a DelayMatrix,
-    /// Text that describes the sample on which confidence intervals over all topologies are based.
+    /// The sample behind the confidence intervals, as in `3 topologies × 5 repetitions`.
     pub over: &'a str,
 }
 

@@ -17,7 +17,7 @@ const PROGRAMS: [&str; 8] = [
 const PROMPT_ENDS: [char; 7] = ['$', '#', '%', '>', '❯', '➜', '»'];
 
 /// Returns the text without escape sequences, indentation, `^C` and Markdown's quotes and
-/// backticks. Line numbers are preserved.
+/// backticks. Line numbers are preserved, except that a lone carriage return starts a new line.
 pub(crate) fn clean(text: &str) -> String {
     let mut cleaned = String::with_capacity(text.len());
     for line in text.lines() {

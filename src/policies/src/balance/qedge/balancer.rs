@@ -417,7 +417,7 @@ mod tests {
 
     /// Instance 1 serves during its cooldown, as the only one within reach is in cooldown too.
     #[test]
-    fn removal_replaces_instance_in_cooldown() {
+    fn removing_an_instance_reselects_the_fallback() {
         let mut driven = driven(&[], &[5.0, 10.0, 150.0]);
         (0..12).for_each(|_| _ = driven.served_in(second_is_late));
         driven.measured(1, 200.0);

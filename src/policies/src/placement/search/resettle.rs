@@ -16,7 +16,7 @@ use super::tables::{Evolution, Graph, Sites, evolve};
 use crate::placement::{IGNORE_PROGRESS, Placement};
 use longhaul_core::topology::NodeIndex;
 
-/// Trials per service and node for re-solving a region once.
+/// Search budget for one region, in candidate moves per service and node.
 const REGION_TRIALS: u64 = 200;
 /// Initial population size of the evolutionary search, which shrinks to `MIN_POPULATION`.
 const POPULATION: usize = 4;

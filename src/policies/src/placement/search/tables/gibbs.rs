@@ -43,7 +43,7 @@ static GUMBEL: LazyLock<Vec<f32>> = LazyLock::new(|| {
 /// the largest node's capacity.
 #[derive(Debug, Clone)]
 pub(super) struct Prices {
-    /// Prices by resource and node.
+    /// Lagrange multipliers by resource and node.
     values: Vec<f32>,
     /// For each resource, the reciprocal of the largest node's capacity.
     scale: Vec<f32>,
