@@ -99,7 +99,15 @@ fn drop_kills_descendants() {
     assert_eq!(process.ask("a"), Ok("started".to_owned()));
     let pid = fs::read_to_string(&file).expect("its number");
     let status = format!("/proc/{}/environ", pid.trim());
-    assert!(fs::read(&status).is_ok_and(|text| !text.is_empty()));
+    // The environment reads as empty during `exec`, so wait until `sleep` runs.
+    let name = format!("/proc/{}/comm", pid.trim());
+    let deadline = Instant::now() + REPLY_TIMEOUT;
+    while fs::read(&name).expect("a name") != b"sleep\n"
+        || fs::read(&status).expect("an environment").is_empty()
+    {
+        assert!(Instant::now() < deadline, "`sleep` did not start");
+        std::thread::sleep(Duration::from_millis(1));
+    }
     assert_eq!(process.end(), Ok(()));
     drop(process);
     // A killed process may remain as a zombie, which has no environment.
