@@ -45,7 +45,7 @@ enum Phase {
     /// which the server responded.
     Trial(Moment, u32),
     /// The server responded while the delays were off, so they are on again to see whether they
-    /// silence it. Holds the time since when, and how often it has responded with the delays off.
+    /// silence it. Holds this phase's start time and the number of responses with the delays off.
     Proof(Moment, u32),
     /// The server was silent even without delays. Holds the time of the next test with the delays
     /// off.
