@@ -10,8 +10,8 @@ mod bridged_nodes;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use bridged_nodes::{Bridged, enter_own_namespaces, order, v4};
-use longhaul::measure::{ProbeReport, collect};
 use longhaul::units::Span;
+use longhaul_measure::{ProbeReport, collect};
 
 const PROBES: u32 = 10;
 

@@ -43,9 +43,9 @@ pub use {
     longhaul_core::{formats, host, input, program, sheet, storage, terminal, wording, yaml},
     longhaul_dataplane::{proxy, serving, workload},
     longhaul_experiment as experiment, longhaul_kubernetes as kubernetes,
-    longhaul_measure as measure, longhaul_report as report,
-    longhaul_shaping::{self as shaping, intended, timeline},
-    longhaul_sim as sim,
+    longhaul_measure as measure,
+    longhaul_network::{intended, timeline},
+    longhaul_report as report, longhaul_shaping as shaping, longhaul_sim as sim,
     longhaul_tc::{self as tc, netlink},
     longhaul_testbed::{self as testbed, inventory},
 };

@@ -12,10 +12,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use bridged_nodes::{Bridged, in_own_namespaces, order, probe, v4, v6};
-use longhaul::measure::{
+use longhaul::units::{Delay, Rtt, Span};
+use longhaul_measure::{
     IcmpProber, ProbeError, ProbeOrder, ProbeReport, Prober, Sample, Stamps, StopSignal, collect,
 };
-use longhaul::units::{Delay, Rtt, Span};
 
 /// An upper bound for the delay of paths that are not slowed on purpose.
 const MAX_DELAY: Delay = Delay::from_millis(50);

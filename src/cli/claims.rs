@@ -10,11 +10,11 @@ use std::process::ExitCode;
 use anyhow::{Context, ensure};
 use clap::Args;
 
-use crate::experiment::claims::{JudgedRun, MARK, page_with_intro};
-use crate::experiment::report;
-use crate::experiment::run::RunDirectory;
 use crate::matrix::read_bytes;
 use crate::storage;
+use longhaul_experiment::claims::{JudgedRun, MARK, page_with_intro};
+use longhaul_experiment::report;
+use longhaul_experiment::run::RunDirectory;
 
 /// Collect the claims of many runs on one page.
 #[derive(Debug, Clone, Args)]

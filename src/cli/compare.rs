@@ -10,10 +10,10 @@ use serde_json::json;
 use super::json::JsonText;
 use super::outputs::write_picture;
 use super::print::{self, json_instead};
-use crate::experiment::report::comparison::{Change, Comparison, Tolerance, compare};
 use crate::formats;
-use crate::report::plot::{Paper, stacked};
 use crate::wording::OneLine;
+use longhaul_experiment::report::comparison::{Change, Comparison, Tolerance, compare};
+use longhaul_report::plot::{Paper, stacked};
 
 /// Compare two runs trial by trial, and find regressions.
 #[derive(Debug, Args)]

@@ -10,9 +10,9 @@ use clap_complete::engine::{
 use clap_complete::{CompleteEnv, Shell};
 
 use super::Cli;
-use crate::testbed::Testbed;
-use crate::testbed::lab::{Lab, living};
 use crate::{experiment, placement};
+use longhaul_testbed::Testbed;
+use longhaul_testbed::lab::{Lab, living};
 
 /// Environment variable that a shell sets to request completions.
 const VARIABLE: &str = "LONGHAUL_COMPLETE";

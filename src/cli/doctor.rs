@@ -11,9 +11,9 @@ use super::json::JsonText;
 use super::print::json_instead;
 use super::terminal::{self, hanging};
 use crate::formats;
-use crate::shaping::{Abilities, Ability, Backend, BackendChoice, choose};
-use crate::tc::abilities;
-use crate::testbed::{TestbedError, lab};
+use longhaul_shaping::{Abilities, Ability, Backend, BackendChoice, choose};
+use longhaul_tc::abilities;
+use longhaul_testbed::{TestbedError, lab};
 use longhaul_uml::Kernel;
 
 /// Check what works on this machine, and suggest fixes.

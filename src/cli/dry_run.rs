@@ -7,11 +7,11 @@ use serde_json::{Value, json};
 
 use super::json::JsonText;
 use super::print::{self, json_instead};
-use crate::agent::protocol::Compared;
 use crate::formats;
-use crate::intended::Intended;
-use crate::shaping::{BackendChoice, Row};
-use crate::testbed::port::Target;
+use longhaul_agent::protocol::Compared;
+use longhaul_network::intended::Intended;
+use longhaul_shaping::{BackendChoice, Row};
+use longhaul_testbed::port::Target;
 
 /// Compares the state of every node with `intended`, and prints the differences.
 pub(super) fn run(

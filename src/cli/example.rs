@@ -8,9 +8,9 @@ use std::process::ExitCode;
 use anyhow::{Context, ensure};
 use clap::Args;
 
-use crate::experiment::KINDS;
 use crate::storage;
 use crate::wording::shown_path;
+use longhaul_experiment::KINDS;
 
 /// Write the files used in the examples to a folder.
 #[derive(Debug, Args)]

@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use crate::measure::Verdict;
+use longhaul_measure::Verdict;
 
 /// Returns the exit code for a verdict. An inconclusive measurement counts as an error, not as a
 /// failure.

@@ -13,8 +13,8 @@ use anyhow::Context;
 use clap::Args;
 
 use crate::terminal;
-use crate::testbed::Testbed;
-use crate::testbed::lab::{self, Lab};
+use longhaul_testbed::Testbed;
+use longhaul_testbed::lab::{self, Lab};
 
 /// Timeout for connecting to a port of a node. The emulated delays do not apply to this connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);

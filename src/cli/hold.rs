@@ -9,8 +9,8 @@ use clap::Args;
 use super::signals::Signals;
 use super::terminal;
 use crate::program::time;
-use crate::testbed::port::{Event, Report, Target};
 use crate::units::Span;
+use longhaul_testbed::port::{Event, Report, Target};
 
 /// Maximum number of periods without delays that the final report lists.
 const SHOWN_GAPS: usize = 10;

@@ -10,17 +10,17 @@ use longhaul_console::backend::BackendArgs;
 
 use super::matrix::MatrixSource;
 use crate::input;
-use crate::intended::{Intended, Member, SideFiles};
 use crate::matrix::DelayMatrix;
 use crate::matrix::internal::{SheetChoice, read_table_file};
-use crate::measure::Tolerance;
 use crate::program::time;
-use crate::shaping::{BackendChoice, ChoiceError};
 use crate::sheet::text::decode;
-use crate::testbed::MeasureOptions;
-use crate::testbed::port::Backends;
 use crate::topology::Node;
 use crate::units::Span;
+use longhaul_measure::Tolerance;
+use longhaul_network::intended::{Intended, Member, SideFiles};
+use longhaul_shaping::{BackendChoice, ChoiceError};
+use longhaul_testbed::MeasureOptions;
+use longhaul_testbed::port::Backends;
 
 /// Reads a file as text, in any of the encodings supported for tables.
 pub(super) fn read_text(path: &Path) -> anyhow::Result<String> {

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use super::signals::{FirstSignal, Signals};
 use super::terminal;
-use crate::testbed::port::Connector;
+use longhaul_testbed::port::Connector;
 
 /// Interval between requests to stop a measurement. The request is repeated because the measurement
 /// may not have started yet.

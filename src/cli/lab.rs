@@ -18,11 +18,11 @@ use super::lab_programs::{self, ProgramsArgs};
 use super::lab_setup::{LabSetupArgs, bring_up, prepare};
 use super::print::{self, json_instead};
 use crate::formats;
-use crate::testbed::Testbed;
-use crate::testbed::lab::addressing::{host_names, known_names};
-use crate::testbed::lab::program::Account;
-use crate::testbed::lab::{self, Lab, LabInfo};
 use crate::topology::{Node, NodeIndex};
+use longhaul_testbed::Testbed;
+use longhaul_testbed::lab::addressing::{host_names, known_names};
+use longhaul_testbed::lab::program::Account;
+use longhaul_testbed::lab::{self, Lab, LabInfo};
 
 /// Bring up nodes on this machine, and run programs in them.
 #[derive(Debug, Args)]

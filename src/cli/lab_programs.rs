@@ -14,13 +14,13 @@ use super::input::{MatrixInput, read_text};
 use super::json::JsonText;
 use super::lab_name::NameArgs;
 use super::print::{self, json_instead};
-use crate::agent::process::leave_starter;
-use crate::experiment::programs::{LIST, LabProgramList, LabPrograms};
 use crate::formats;
 use crate::storage::folder;
-use crate::testbed::Testbed;
-use crate::testbed::lab::{self, Lab, NodeNamespaces};
 use crate::topology::{NodeIndex, NodeName};
+use longhaul_agent::process::leave_starter;
+use longhaul_experiment::programs::{LIST, LabProgramList, LabPrograms};
+use longhaul_testbed::Testbed;
+use longhaul_testbed::lab::{self, Lab, NodeNamespaces};
 
 /// Hidden subcommand that supervises the programs of a lab file. It reads a [`Request`] from
 /// standard input.

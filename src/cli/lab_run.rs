@@ -16,12 +16,12 @@ use super::lab_setup::{LabSetupArgs, bring_up, prepare};
 use super::signals::{Signals, unblocked};
 use super::terminal;
 use super::virtual_time::{DEFAULT_LIMIT, KernelArgs, time_line};
-use crate::agent::process::Process;
 use crate::program::time;
 use crate::storage::folder;
-use crate::testbed::lab::LAB_VARIABLE;
-use crate::testbed::port::Target;
 use crate::units::Span;
+use longhaul_agent::process::Process;
+use longhaul_testbed::lab::LAB_VARIABLE;
+use longhaul_testbed::port::Target;
 use longhaul_uml::{OUT, copy_tree, is_inside};
 
 /// Environment variable that tells the command where to write its results.

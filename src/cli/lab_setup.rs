@@ -9,14 +9,14 @@ use nix::sys::signal::{SigHandler, Signal, signal};
 
 use super::input::{MatrixInput, NodeBackendArgs};
 use super::lab_programs::ProgramsSection;
-use crate::agent::awake;
-use crate::agent::command::lab_environment;
-use crate::intended::{Intended, Mtu};
-use crate::testbed::judgement::queue_note;
-use crate::testbed::lab::program::Account;
-use crate::testbed::lab::{self, Lab, LabOptions, Outside};
-use crate::testbed::verification::apply_intended;
-use crate::testbed::{Testbed, backends_in_words};
+use longhaul_agent::awake;
+use longhaul_agent::command::lab_environment;
+use longhaul_network::intended::{Intended, Mtu};
+use longhaul_testbed::judgement::queue_note;
+use longhaul_testbed::lab::program::Account;
+use longhaul_testbed::lab::{self, Lab, LabOptions, Outside};
+use longhaul_testbed::verification::apply_intended;
+use longhaul_testbed::{Testbed, backends_in_words};
 
 /// The options that describe a new lab.
 #[derive(Debug, Args)]

@@ -15,17 +15,17 @@ use super::json::JsonFile;
 use super::progress::Progress;
 use super::target::TargetArgs;
 use super::unproved::with_unproved;
-use crate::agent::protocol::NodeStatus;
 use crate::formats;
 use crate::matrix::DelayMatrix;
 use crate::matrix::csv::{CsvOptions, to_csv};
-use crate::measure::Comparison;
-use crate::report::beyond::{beyond_lines, beyond_table};
-use crate::report::files::{measured_csv, measured_matrix, missing_words, result_json};
-use crate::report::table;
-use crate::report::verdict::{cause_lines, summary_line};
 use crate::storage;
-use crate::testbed::verification::{InForce, Listener, measure_in_force};
+use longhaul_agent::protocol::NodeStatus;
+use longhaul_measure::Comparison;
+use longhaul_report::beyond::{beyond_lines, beyond_table};
+use longhaul_report::files::{measured_csv, measured_matrix, missing_words, result_json};
+use longhaul_report::table;
+use longhaul_report::verdict::{cause_lines, summary_line};
+use longhaul_testbed::verification::{InForce, Listener, measure_in_force};
 
 /// Default of `--tolerance`.
 const TOLERANCE: &str = "5%,1ms";
@@ -108,7 +108,7 @@ fn measure_now(args: &MeasureArgs, out: &mut dyn Write) -> anyhow::Result<ExitCo
             .iter()
             .all(|status| status.backend.is_none())
     {
-        result.comparison.verdict = crate::measure::Verdict::Fail;
+        result.comparison.verdict = longhaul_measure::Verdict::Fail;
     }
     print(&result, out)?;
     args.json.write(|| json(&result))?;

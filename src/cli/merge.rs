@@ -6,10 +6,10 @@ use std::process::ExitCode;
 
 use clap::Args;
 
-use crate::experiment::campaign::{self, Merged};
-use crate::experiment::report::quoted;
-use crate::experiment::run::{RunDirectory, RunLock};
-use crate::report::plot::Paper;
+use longhaul_experiment::campaign::{self, Merged};
+use longhaul_experiment::report::quoted;
+use longhaul_experiment::run::{RunDirectory, RunLock};
+use longhaul_report::plot::Paper;
 
 /// Join runs of one plan, such as its shards, and write their report.
 #[derive(Debug, Args)]

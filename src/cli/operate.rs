@@ -14,13 +14,13 @@ use super::kube::KubeMatrixArgs;
 use super::signals::Signals;
 use super::target::TargetArgs;
 use super::terminal;
-use crate::intended::Intended;
-use crate::testbed::backends_in_words;
-use crate::testbed::judgement::queue_note;
-use crate::testbed::port::{
+use longhaul_network::intended::Intended;
+use longhaul_testbed::backends_in_words;
+use longhaul_testbed::judgement::queue_note;
+use longhaul_testbed::port::{
     Delays, Event, Lifetime, Purpose, Selection, Target, this_command, writes,
 };
-use crate::testbed::verification::apply_intended;
+use longhaul_testbed::verification::apply_intended;
 
 /// Size in bytes at which an object no longer fits into the annotation where `kubectl apply` stores
 /// it.

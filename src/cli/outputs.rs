@@ -10,9 +10,9 @@ use std::path::{Path, PathBuf};
 use anyhow::ensure;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 
-use crate::report::plot::{ENDINGS, converted, png};
 use crate::storage::{self, own};
 use crate::wording::shown_path;
+use longhaul_report::plot::{ENDINGS, converted, png};
 use own::Content;
 
 /// Options that name an output file, as `(command, option, content)`. An entry also applies to the

@@ -8,8 +8,8 @@ use clap::Args;
 
 use super::kube::KubeMatrixArgs;
 use super::target::HostsArgs;
-use crate::agent::panic::{PanicArgs, run};
-use crate::testbed::hosts::Cleanup;
+use longhaul_agent::panic::{PanicArgs, run};
+use longhaul_testbed::hosts::Cleanup;
 
 /// Remove all longhaul state from this host, or from other hosts.
 #[derive(Debug, Args)]

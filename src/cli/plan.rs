@@ -10,14 +10,14 @@ use clap::builder::PossibleValuesParser;
 use clap::{Args, Subcommand};
 
 use super::complete;
-use crate::experiment::KINDS;
-use crate::experiment::plan::{Plan, Setting, Trial};
-use crate::experiment::run::{Inputs, RunDirectory, Sources};
-use crate::intended::Intended;
 use crate::matrix;
 use crate::storage;
 use crate::terminal;
 use crate::wording::{OneLine, shown_path};
+use longhaul_experiment::KINDS;
+use longhaul_experiment::plan::{Plan, Setting, Trial};
+use longhaul_experiment::run::{Inputs, RunDirectory, Sources};
+use longhaul_network::intended::Intended;
 
 /// Create and check experiment plans.
 #[derive(Debug, Args)]

@@ -9,9 +9,9 @@ use serde_json::json;
 use super::complete;
 use super::json::JsonText;
 use super::print;
-use crate::experiment::kind::Policy;
-use crate::experiment::{KINDS, policies};
 use crate::formats;
+use longhaul_experiment::kind::Policy;
+use longhaul_experiment::{KINDS, policies};
 
 /// List the available policies and their parameters.
 #[derive(Debug, Args)]
@@ -117,7 +117,7 @@ mod tests {
         let list: Vec<serde_json::Value> =
             serde_json::from_str(&printed(None, true).expect("JSON")).expect("a list");
         let chains = longhaul_policies::chains::POLICIES;
-        let domains = crate::experiment::domains::POLICIES;
+        let domains = longhaul_experiment::domains::POLICIES;
         let shared = crate::balance::POLICIES.len() + crate::placement::POLICIES.len();
         assert_eq!(list.len(), shared + chains.len() + domains.len());
         let search = list

@@ -11,7 +11,7 @@ use super::json::JsonText;
 use super::terminal::hanging;
 use crate::formats::Named;
 use crate::parameters::Definition;
-use crate::shaping::Backend;
+use longhaul_shaping::Backend;
 
 /// Creates a table without borders.
 pub(super) fn table(header: impl Into<Row>) -> Table {

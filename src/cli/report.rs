@@ -6,11 +6,11 @@ use std::process::ExitCode;
 
 use clap::Args;
 
-use crate::experiment::report;
-use crate::experiment::run::{Description, RunDirectory};
-use crate::report::plot::Paper;
 use crate::storage::folder::{self, Maker};
 use crate::terminal;
+use longhaul_experiment::report;
+use longhaul_experiment::run::{Description, RunDirectory};
+use longhaul_report::plot::Paper;
 
 /// Write the report of a run: verdicts, tables, figures.
 #[derive(Debug, Clone, Args)]

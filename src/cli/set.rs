@@ -13,15 +13,15 @@ use super::json::JsonText;
 use super::print::json_instead;
 use super::target::TargetArgs;
 use crate::formats;
-use crate::intended::{
+use crate::matrix::{ReadOptions, read_bytes};
+use crate::topology::{Node, NodeName};
+use longhaul_network::intended::{
     Intended, LinkChange, PathChanges, PathRule, RULE_FIELDS, RateOrNone, Regions, RuleField,
     SetPath,
 };
-use crate::matrix::{ReadOptions, read_bytes};
-use crate::shaping::{PathIntent, Queue, Row};
-use crate::testbed::judgement::queue_note_of;
-use crate::testbed::port::{Changed, Target, writes};
-use crate::topology::{Node, NodeName};
+use longhaul_shaping::{PathIntent, Queue, Row};
+use longhaul_testbed::judgement::queue_note_of;
+use longhaul_testbed::port::{Changed, Target, writes};
 
 /// Maximum number of paths printed individually.
 const SHOWN_PATHS: usize = 12;
@@ -198,7 +198,9 @@ pub(super) fn run(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
     lines.extend(downlinks.iter().map(SetDownlink::line));
     if args.fields.get("rate").is_some() {
         let names: Vec<_> = nodes.iter().map(|node| node.name.clone()).collect();
-        let paths = paths.iter().map(|path| (path.from, path.to, path.now.all));
+        let paths = paths
+            .iter()
+            .map(|path| (path.from, path.to, path.now.all.clone()));
         lines.extend(queue_note_of(&names, paths));
     }
     for line in lines {

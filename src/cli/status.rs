@@ -12,15 +12,15 @@ use super::kube::{KubeMatrixArgs, without_address};
 use super::print::{self, json_instead};
 use super::target::TargetArgs;
 use super::{hold, set};
-use crate::agent::protocol::{NodeStatus, ReplayPhase, ReplayProgress};
 use crate::formats;
-use crate::intended::SetPath;
-use crate::report::replay::{gap_text, rfc3339};
-use crate::shaping::{RowPath, beyond_delay};
-use crate::testbed::judgement::{drops_note, link_lines};
-use crate::testbed::port::{Listing, Purpose};
 use crate::topology::Node;
 use crate::wording::OneLine;
+use longhaul_agent::protocol::{NodeStatus, ReplayPhase, ReplayProgress};
+use longhaul_network::intended::SetPath;
+use longhaul_report::replay::{gap_text, rfc3339};
+use longhaul_shaping::{RowPath, beyond_delay};
+use longhaul_testbed::judgement::{drops_note, link_lines};
+use longhaul_testbed::port::{Listing, Purpose};
 
 /// Maximum number of differences per node in the table. The output of `--json` lists all of them.
 const SHOWN_DIFFERENCES: usize = 2;
@@ -269,7 +269,7 @@ fn replay_text(replay: &ReplayProgress) -> String {
 fn path_document(path: &RowPath, nodes: &[Node]) -> Value {
     let receiver = nodes
         .iter()
-        .find(|node| RowPath::to(&node.prefixes(), path.impairment) == *path)
+        .find(|node| RowPath::to(&node.prefixes(), path.impairment.clone()) == *path)
         .map(|node| node.name.to_string());
     json!({
         "to": receiver,
@@ -315,7 +315,7 @@ fn cells(status: &NodeStatus) -> [String; 7] {
         _ => "-".to_owned(),
     };
     let backend = status.backend.map(|backend| backend.to_string());
-    let beyond = beyond_delay(status.row.paths.iter().map(|path| path.impairment));
+    let beyond = beyond_delay(status.row.paths.iter().map(|path| path.impairment.clone()));
     let traffic = status.traffic.unwrap_or_default();
     [
         backend.unwrap_or_else(|| "-".to_owned()),
@@ -359,8 +359,8 @@ fn differences(all: &[String]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::timeline::SwitchStamp;
     use crate::topology::NodeName;
+    use longhaul_network::timeline::SwitchStamp;
 
     #[test]
     fn shows_last_restart_and_first_differences() {
@@ -424,8 +424,9 @@ mod tests {
         ] {
             let statuses = replays.map(|replay| {
                 Ok(NodeStatus {
+                    is_backend_automatic: false,
                     backend: None,
-                    row: crate::shaping::Row::default(),
+                    row: longhaul_shaping::Row::default(),
                     differences: vec![],
                     traffic: None,
                     restarts: vec![],

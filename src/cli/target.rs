@@ -9,17 +9,17 @@ use clap::Args;
 use super::complete;
 use super::input::read_text;
 use super::kube::{KubeArgs, KubeMatrixArgs};
-use crate::experiment::lab::RemoteNodes;
-use crate::experiment::plan::Testbed as PlanTestbed;
-use crate::experiment::report::quoted;
 use crate::inventory::{self, Host, Reach as HostReach};
-use crate::kubernetes::kubectl::Kubectl;
 use crate::matrix::DelayMatrix;
-use crate::testbed::containers::{ComposeFiles, Project, compose};
-use crate::testbed::hosts::{HostList, Hosts, MARK, starts};
-use crate::testbed::lab::{RunningLab, living};
-use crate::testbed::port::{Purpose, Selection, Target};
 use crate::topology::NodeName;
+use longhaul_experiment::lab::RemoteNodes;
+use longhaul_experiment::plan::Testbed as PlanTestbed;
+use longhaul_experiment::report::quoted;
+use longhaul_kubernetes::kubectl::Kubectl;
+use longhaul_testbed::containers::{ComposeFiles, Project, compose};
+use longhaul_testbed::hosts::{HostList, Hosts, MARK, starts};
+use longhaul_testbed::lab::{RunningLab, living};
+use longhaul_testbed::port::{Purpose, Selection, Target};
 
 /// Environment variable through which `ci` passes its project name to the test command.
 pub(super) const CI_PROJECT_VARIABLE: &str = "LONGHAUL_PROJECT";

@@ -17,8 +17,8 @@ use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{Pid, getpid, getppid, getsid};
 
 use super::signals::{Signals, unblocked};
-use crate::agent::process::set_name;
 use crate::program::report;
+use longhaul_agent::process::set_name;
 use longhaul_core::processes::descendants;
 
 /// Hidden subcommand that runs the intermediate process.

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::formats::Named;
-use crate::testbed::judgement::Unproved;
+use longhaul_testbed::judgement::Unproved;
 
 /// Appends `unproved` to `summary.not_judged` in the JSON text `result`.
 pub(super) fn with_unproved(format: &'static str, result: String, unproved: &[Unproved]) -> String {

@@ -11,9 +11,9 @@ use clap::{Args, Subcommand};
 
 use super::signals::Signals;
 use super::terminal;
-use crate::experiment::report::quoted;
 use crate::program::time;
 use crate::units::Span;
+use longhaul_experiment::report::quoted;
 use longhaul_uml::{
     Finished, Job, Kernel, Machine, Settings, UmlError, base_environment, can_hide_rdrand,
 };

@@ -517,8 +517,8 @@ fn many(count: usize, line: &dyn Fn(usize) -> String) -> String {
 /// Files at the limits in `docs/limits.md` are accepted, and files of twice that size are rejected.
 #[test]
 fn yaml_limits_match_docs() {
-    use longhaul::experiment::plan::Plan;
     use longhaul::workload::load::Mix;
+    use longhaul_experiment::plan::Plan;
 
     let page = page_of_limits();
     let head = "apiVersion: longhaul/v1\n";
@@ -526,7 +526,7 @@ fn yaml_limits_match_docs() {
         let steps = many(count, &|step| {
             format!("  - {{at: {step}s, matrix: a.csv}}\n")
         });
-        longhaul::timeline::parse_schedule("x", &format!("{head}timeline:\n{steps}"))
+        longhaul_network::timeline::parse_schedule("x", &format!("{head}timeline:\n{steps}"))
             .map(drop)
             .map_err(|e| e.to_string())
     };

@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use longhaul::experiment::KINDS;
-use longhaul::experiment::plan::Plan;
 use longhaul::matrix::{ReadError, read_bytes};
+use longhaul_experiment::KINDS;
+use longhaul_experiment::plan::Plan;
 
 fn root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))
@@ -18,7 +18,7 @@ fn check_page_of_claims(plan: &Plan, page: &str) {
         let (Some(id), None) = (&claim.id, claim.expectation.reason()) else {
             continue;
         };
-        let says = longhaul::experiment::claims::cell(&claim.says);
+        let says = longhaul_experiment::claims::cell(&claim.says);
         assert!(
             page.contains(&format!("\n| {id} | {says} ")),
             "{}: `{id}` is not in experiments/claims.md as it is now; CONTRIBUTING.md says how to make the page again",

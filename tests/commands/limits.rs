@@ -1,9 +1,9 @@
 //! Checks that the table in `docs/limits.md` matches the constants in the code.
 
 use longhaul::chains::milp;
-use longhaul::experiment::{chains, domains, plan, report};
 use longhaul::matrix::internal;
 use longhaul::{input, inventory, matrix, placement, proxy, testbed, timeline, yaml};
+use longhaul_experiment::{chains, domains, plan, report};
 
 const PAGE: &str = include_str!("../../docs/limits.md");
 

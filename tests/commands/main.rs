@@ -14,7 +14,6 @@ mod cli_help;
 mod example_files;
 mod experiment_docs;
 mod impairment_docs;
-mod jitter_tables;
 mod limits;
 mod log;
 mod matrix_cli;

@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Command;
 
-use longhaul::intended::RULE_FIELDS;
+use longhaul_network::intended::RULE_FIELDS;
 
 const TWO: &str = "a,b\n0,20\n20,0\n";
 

@@ -5,8 +5,8 @@ use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Child, Stdio};
 
-use longhaul::experiment::placement::ServiceGraph;
 use longhaul::units::Span;
+use longhaul_experiment::placement::ServiceGraph;
 
 use super::user::User;
 

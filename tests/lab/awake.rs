@@ -73,7 +73,7 @@ fn lab_keeps_cpus_awake_only_during_traffic() {
     for user in User::all() {
         user.write("net.csv", "0,5\n5,0\n");
         let up = user.succeed(&["lab", "up", "net.csv", "--detach", "--keep-awake"]);
-        if longhaul::agent::awake::has_quota() {
+        if longhaul_agent::awake::has_quota() {
             assert!(
                 up.contains("CPU quota") && spinners(&user).is_empty(),
                 "{up}"
@@ -120,7 +120,7 @@ fn killed_measurement_leaves_no_spinning_thread() {
         .stdout(Stdio::null())
         .spawn()
         .unwrap();
-    let expects_spinners = !longhaul::agent::awake::has_quota();
+    let expects_spinners = !longhaul_agent::awake::has_quota();
     wait_until("it spins", || {
         spinners(&user).is_empty() != expects_spinners
     });

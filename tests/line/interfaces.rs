@@ -7,10 +7,10 @@ use std::net::{TcpListener, TcpStream, UdpSocket};
 use std::os::fd::AsRawFd;
 use std::time::{Duration, Instant};
 
-use longhaul::shaping::{Abilities, Ability, Backend, Impairment, Row, RowPath};
-use longhaul::tc::{KernelTc, impair};
 use longhaul::units::Delay;
 use longhaul_harness::programs;
+use longhaul_shaping::{Abilities, Ability, Backend, Impairment, Row, RowPath};
+use longhaul_tc::{KernelTc, impair};
 use nix::sys::socket::{setsockopt, sockopt};
 
 use super::lab::{Lab, line, run, table, until};
@@ -167,7 +167,7 @@ pub(crate) fn tunnelled_traffic_is_delayed() {
         lab.run_far(far);
     }
     let mut tc = KernelTc::open("eth0").unwrap();
-    let abilities = longhaul::tc::abilities::probe();
+    let abilities = longhaul_tc::abilities::probe();
     impair(
         &mut tc,
         &row("10.77.0.2/32", 2),
@@ -196,7 +196,7 @@ pub(crate) fn large_segments_are_delayed_once() {
     run("tc qdisc delete dev eth0 clsact");
     run("ethtool -K eth0 tso off tx-udp-segmentation off");
     let mut tc = KernelTc::open("eth0").unwrap();
-    let mut abilities = longhaul::tc::abilities::probe();
+    let mut abilities = longhaul_tc::abilities::probe();
     for _capture in ["program, where there is one", "filters"] {
         let row = row("10.77.0.2/32", 2);
         impair(&mut tc, &row, Backend::Userspace, &abilities).unwrap();
@@ -239,7 +239,7 @@ fn tun() -> File {
 pub(crate) fn packets_without_link_headers_are_delayed() {
     const DELAY: Duration = Duration::from_millis(30);
     let mut device = tun();
-    let abilities = longhaul::tc::abilities::probe();
+    let abilities = longhaul_tc::abilities::probe();
     let filters = Abilities {
         tcx: Ability::missing("test", "none"),
         ..abilities.clone()
@@ -279,7 +279,7 @@ pub(crate) fn external_tunnel_is_rejected() {
     run("ip link set vx0 up");
     let before = run("ip -o link");
     let mut tc = KernelTc::open("vx0").unwrap();
-    let abilities = longhaul::tc::abilities::probe();
+    let abilities = longhaul_tc::abilities::probe();
     let refused = impair(
         &mut tc,
         &row("10.78.0.2/32", 30),

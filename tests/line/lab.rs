@@ -9,10 +9,10 @@ use std::net::UdpSocket;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use longhaul::shaping::{Impairment, Selector};
-use longhaul::tc::line::{Line, LineConfig};
 use longhaul::units::Delay;
 use longhaul_harness::{Holder, namespaces, root_or_skip};
+use longhaul_shaping::{Impairment, Selector};
+use longhaul_tc::line::{Line, LineConfig};
 use nix::sched::{CloneFlags, setns};
 
 /// Timeout for any wait in a test.

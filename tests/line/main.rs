@@ -17,8 +17,8 @@ use interfaces::{
     tunnelled_traffic_is_delayed,
 };
 use lab::{Lab, User, line, run, table, until};
-use longhaul::tc::line::{Line, LineConfig, LineCounters, LineError, THREAD_NAME};
 use longhaul_harness::{accuracy, programs};
+use longhaul_tc::line::{Line, LineConfig, LineCounters, LineError, THREAD_NAME};
 
 /// Waits until the line holds no packets, and returns its counters. A packet may arrive before it
 /// is counted as emitted.

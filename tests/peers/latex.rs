@@ -3,9 +3,9 @@
 use std::fs;
 use std::process::Command;
 
-use longhaul::report::latex;
-use longhaul::report::page::{Cell, PageTable, Tone};
 use longhaul_harness::programs;
+use longhaul_report::latex;
+use longhaul_report::page::{Cell, PageTable, Tone};
 
 /// Returns a table with a column of text and `numbers` numeric columns.
 fn table(text: &str, numbers: usize) -> PageTable {

@@ -13,9 +13,9 @@ use std::sync::mpsc::{Sender, channel};
 use std::thread::JoinHandle;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use longhaul::measure::{IcmpProber, ProbeError, ProbeOrder, ProbeReport, Prober, StopSignal};
 use longhaul::units::Span;
 use longhaul_harness::{namespaces, programs};
+use longhaul_measure::{IcmpProber, ProbeError, ProbeOrder, ProbeReport, Prober, StopSignal};
 use nix::sched::{CloneFlags, unshare};
 
 /// Environment variable that is set in the process that runs inside the namespaces.
@@ -234,7 +234,7 @@ pub fn order(
         probes,
         warm_up: 1,
         interval,
-        pattern: longhaul::measure::Pattern::Rounds,
+        pattern: longhaul_measure::Pattern::Rounds,
         start_realtime_ns: u64::try_from(now).unwrap()
             + 200_000_000
             + nodes.min(60) as u64 * 5_000_000,

@@ -4,12 +4,12 @@
 use std::io::{self, Write};
 use std::sync::{Arc, Mutex};
 
-use longhaul::agent::failure::Failure;
-use longhaul::agent::protocol::{
+use longhaul_agent::failure::Failure;
+use longhaul_agent::protocol::{
     Applied, Compared, NodeStatus, Place, ReplayOrder, ReplayPhase, ReplayState, Response, TakeUp,
 };
-use longhaul::agent::session::NodeControl;
-use longhaul::shaping::{Abilities, BackendChoice, Row};
+use longhaul_agent::session::NodeControl;
+use longhaul_shaping::{Abilities, BackendChoice, Row};
 
 /// A node that only supports `clear`, which reports 7 operations.
 #[derive(Default)]

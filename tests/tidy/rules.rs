@@ -52,6 +52,7 @@ pub(crate) const PURE: &[&str] = &[
     "src/experiment/src/report/verdict.rs",
     "src/experiment/src/report/verdict/",
     "src/shaping/src/",
+    "src/network/src/",
     "src/report/src/",
     "src/line/src/fate.rs",
     "src/line/src/frame.rs",

@@ -7,7 +7,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
 use longhaul_core::topology::NodeIndex;
-use longhaul_shaping::{Impairment, Row, RowPath, Selector};
+use longhaul_shaping::{Row, Selector};
 use longhaul_tc::line::Neighbour;
 
 /// The IPv4 network of every lab.
@@ -59,6 +59,7 @@ impl LabLink {
             exclusions: row.exclusions.clone(),
             downlink: row.downlink.clone(),
             applied: None,
+            local: row.local.clone(),
         };
         let everything = [IpNet::V4(Ipv4Net::default()), IpNet::V6(Ipv6Net::default())];
         if let Some(downlink) = &mut extended.downlink {
@@ -90,14 +91,11 @@ impl LabLink {
             .chain(REPORTS)
             .map(|address| Selector::all(IpNet::from(address)));
         extended.exclusions.extend(left_alone.filter(is_free));
-        extended.paths.push(RowPath {
-            selectors: everything
-                .into_iter()
-                .map(Selector::all)
-                .filter(is_free)
-                .collect(),
-            impairment: Impairment::by_receiver(),
-        });
+        extended.local.by_receiver = everything
+            .into_iter()
+            .map(Selector::all)
+            .filter(is_free)
+            .collect();
         extended
     }
 }
@@ -105,7 +103,7 @@ impl LabLink {
 #[cfg(test)]
 mod tests {
     use longhaul_core::units::Delay;
-    use longhaul_shaping::{Downlink, Link, Queue};
+    use longhaul_shaping::{Downlink, Impairment, Link, Queue, RowPath};
 
     use super::*;
 

@@ -4,10 +4,7 @@
 //! client process (the front) connects each session to it.
 
 #[cfg(test)]
-extern crate self as longhaul;
-// Shared test code refers to crates by their module paths in the `longhaul` library.
-#[cfg(test)]
-use {crate as agent, longhaul_shaping as shaping};
+extern crate self as longhaul_agent;
 
 #[doc(hidden)]
 pub mod awake;

@@ -262,6 +262,9 @@ pub struct Applied {
 pub struct NodeStatus {
     /// The back-end that delays packets; `None` when nothing is applied.
     pub backend: Option<Backend>,
+    /// True if the agent chose the back-end, and may therefore change it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_backend_automatic: bool,
     pub row: Row,
     /// Descriptions of missing and unexpected kernel objects; empty if the kernel has the desired
     /// state.
@@ -288,9 +291,15 @@ pub struct Traffic {
     /// is then 0.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub drops_unknown: bool,
-    /// Packets dropped because an emulated link's queue was full. These losses are intended.
+    /// Packets dropped by an emulated link's queue. These losses are intended.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub queue_drops: u64,
+    /// The part of `queue_drops` that a queue discipline dropped before its queue was full.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub early_drops: u64,
+    /// Packets that a queue discipline marked with ECN.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub ecn_marks: u64,
     /// The time that a packet would wait for the uplink now, in nanoseconds; `None` without an
     /// uplink.
     #[serde(default, skip_serializing_if = "Option::is_none")]

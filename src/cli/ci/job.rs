@@ -18,11 +18,11 @@ use crate::cli::signals::{Signals, unblocked};
 use crate::cli::target::CI_PROJECT_VARIABLE;
 use crate::cli::{hold, measure, terminal, tree};
 use crate::matrix::DelayMatrix;
-use crate::measure::Verdict;
-use crate::testbed::containers::{Compose, Project, Readiness, Snapshot};
-use crate::testbed::port::{Delays, Event, HOLDER_VARIABLE, Holder, Target, is_positional};
-use crate::testbed::verification::{Listener, measure_in_force};
-use crate::timeline::{Tables, write_moment};
+use longhaul_measure::Verdict;
+use longhaul_network::timeline::{Tables, write_moment};
+use longhaul_testbed::containers::{Compose, Project, Readiness, Snapshot};
+use longhaul_testbed::port::{Delays, Event, HOLDER_VARIABLE, Holder, Target, is_positional};
+use longhaul_testbed::verification::{Listener, measure_in_force};
 
 const TICK: Duration = Duration::from_millis(20);
 
@@ -431,7 +431,10 @@ impl Job<'_> {
 }
 
 /// Returns the delays of one step of the timeline.
-fn step_delays(first: &Delays, (place, table): (String, crate::intended::Intended)) -> Delays {
+fn step_delays(
+    first: &Delays,
+    (place, table): (String, longhaul_network::intended::Intended),
+) -> Delays {
     Delays {
         table,
         place,

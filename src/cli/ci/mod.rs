@@ -20,11 +20,11 @@ use super::matrix::{MatrixSource, SplitRtt};
 use super::replay::load::TimelineArgs;
 use super::signals::Signals;
 use super::terminal;
-use crate::intended::Member;
 use crate::storage::folder;
-use crate::testbed::containers::{Compose, ComposeFiles, Project, Snapshot};
-use crate::testbed::port::{Backends, Delays, this_command};
-use crate::timeline::Tables;
+use longhaul_network::intended::Member;
+use longhaul_network::timeline::Tables;
+use longhaul_testbed::containers::{Compose, ComposeFiles, Project, Snapshot};
+use longhaul_testbed::port::{Backends, Delays, this_command};
 
 /// Run a test against a compose project with delays.
 #[derive(Debug, Args)]

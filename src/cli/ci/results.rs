@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::formats::{self, Named};
 use crate::storage;
-use crate::testbed::port::Gap;
+use longhaul_testbed::port::Gap;
 
 const SUMMARY: &str = "ci.json";
 const JUNIT: &str = "junit.xml";

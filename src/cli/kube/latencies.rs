@@ -13,11 +13,11 @@ use crate::cli::exit::yes_or_no;
 use crate::cli::json::JsonFile;
 use crate::cli::print::{self, to_json};
 use crate::formats;
-use crate::kubernetes::{Latencies, Round, latencies};
 use crate::matrix::DelayMatrix;
 use crate::matrix::csv::{CsvOptions, to_csv};
 use crate::storage;
 use crate::units::Rtt;
+use longhaul_kubernetes::{Latencies, Round, latencies};
 
 /// Maximum number of paths in the table. If there are more, the longest round trips are shown.
 const SHOWN_PATHS: usize = 72;

@@ -7,13 +7,13 @@ use clap::{Args, Subcommand};
 use longhaul_rescheduler::api::parse_name;
 use longhaul_rescheduler::traffic::prometheus::Endpoint;
 
-use crate::kubernetes::workloads::{rescheduler_manifests, traffic_manifests};
-use crate::kubernetes::{
-    DEFAULT_IMAGE, DEFAULT_SCHEDULER_IMAGE, ManifestOptions, Release, Set, manifests, parse_image,
-};
 use crate::placement::plugins::PLUGINS;
 use crate::program::time;
 use crate::units::Span;
+use longhaul_kubernetes::workloads::{rescheduler_manifests, traffic_manifests};
+use longhaul_kubernetes::{
+    DEFAULT_IMAGE, DEFAULT_SCHEDULER_IMAGE, ManifestOptions, Release, Set, manifests, parse_image,
+};
 
 /// Print the Kubernetes manifests of longhaul.
 #[derive(Debug, Args)]

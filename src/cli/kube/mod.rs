@@ -11,12 +11,12 @@ use clap::Args;
 
 pub(super) use self::manifests::{ManifestsArgs, run as run_manifests};
 
-use crate::experiment::lab::{Reach, RemoteNodes};
-use crate::kubernetes::kubectl::Kubectl;
-use crate::kubernetes::testbeds::{NodeMap, NodeSelection, PodSelection};
-use crate::testbed::hosts::{Caller, Hosts};
-use crate::testbed::port::Selection;
 use crate::units::Delay;
+use longhaul_experiment::lab::{Reach, RemoteNodes};
+use longhaul_kubernetes::kubectl::Kubectl;
+use longhaul_kubernetes::testbeds::{NodeMap, NodeSelection, PodSelection};
+use longhaul_testbed::hosts::{Caller, Hosts};
+use longhaul_testbed::port::Selection;
 
 /// Directory inside a pod that holds a trial's files.
 const TRIAL_FOLDER: &str = "/tmp/longhaul-trial";

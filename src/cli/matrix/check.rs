@@ -10,9 +10,9 @@ use super::MatrixSource;
 use crate::cli::json::JsonText;
 use crate::cli::print::json_instead;
 use crate::formats;
-use crate::intended::SideFiles;
 use crate::matrix::DelayUnit;
 use crate::matrix::statistics::asymmetry;
+use longhaul_network::intended::SideFiles;
 
 /// Validate a file: print a one-line summary, or the error and its position
 #[derive(Debug, Clone, Args)]

@@ -11,13 +11,13 @@ use super::notes::{noted, print_note};
 use super::sheet::SheetArg;
 use crate::cli::print::stem;
 use crate::cli::terminal::Shown;
-use crate::intended::{Intended, IntendedError, Member, SideFiles, is_impairment_file};
 use crate::matrix::csv::{CsvOptions, Delimiter, to_csv};
 use crate::matrix::{
     self, DelayMatrix, DelayUnit, Problem, ReadError, ReadOptions, RegionTable, RowEnds, RttSplit,
     parse_table,
 };
 use crate::storage;
+use longhaul_network::intended::{Intended, IntendedError, Member, SideFiles, is_impairment_file};
 
 /// The built-in example matrix.
 const EXAMPLE: &str = include_str!("../../../matrices/trade.csv");

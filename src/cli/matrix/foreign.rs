@@ -12,8 +12,8 @@ use crate::matrix::{
     Problem, ReadError, ReadOptions, read_bytes, to_tcconfig,
 };
 use crate::sheet::TextProblem;
-use crate::testbed::lab::addressing;
 use crate::topology::NodeName;
+use longhaul_testbed::lab::addressing;
 
 /// Returns the value parser of `--from`.
 pub(super) fn format() -> impl TypedValueParser<Value = &'static NamedFormat> {

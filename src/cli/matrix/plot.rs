@@ -8,9 +8,9 @@ use clap::Args;
 
 use super::files::MatrixSource;
 use crate::cli::outputs::write_picture;
-use crate::report::HeatMap;
-use crate::report::plot::heat_map;
 use crate::wording::shown_path;
+use longhaul_report::HeatMap;
+use longhaul_report::plot::heat_map;
 
 /// Draw a delay matrix as a heat map into an SVG, PNG or PDF file.
 #[derive(Debug, Clone, Args)]

@@ -2,8 +2,8 @@
 
 use std::fmt::Write;
 
-use crate::intended::Intended;
-use crate::shaping::PathIntent;
+use longhaul_network::intended::Intended;
+use longhaul_shaping::PathIntent;
 
 /// Formats one line per path, such as `a → b  10ms loss 1%`, plus one line for each service that
 /// has a separate impairment or is exempt.

@@ -7,9 +7,9 @@ use clap::{Args, ValueEnum};
 
 use super::files::MatrixSource;
 use crate::cli::terminal::{Shown, columns};
-use crate::intended::SideFiles;
-use crate::report::HeatMap;
-use crate::report::terminal::{Colour, heat_map};
+use longhaul_network::intended::SideFiles;
+use longhaul_report::HeatMap;
+use longhaul_report::terminal::{Colour, heat_map};
 
 /// Draw a delay matrix as a heat map in the terminal, with any other impairments.
 #[derive(Debug, Clone, Args)]

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::answer::Answer;
 use crate::placement::{Loads, Problem};
-use crate::report::plot::{Topology, TopologyLink, TopologyNode, topology};
+use longhaul_report::plot::{Topology, TopologyLink, TopologyNode, topology};
 
 /// Maximum number of links for which the picture labels every link.
 const MAX_LABELS: usize = 12;

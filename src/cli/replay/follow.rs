@@ -7,18 +7,18 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::agent::protocol::{ReplayPhase, ReplayState};
 use crate::cli::hold;
 use crate::cli::signals::Signals;
-use crate::report::replay::{
-    Lost, Replayed, replay_json, replay_lines, switch_line, switch_summary,
-};
-use crate::testbed::port::Target;
-use crate::testbed::{Begun, NodeFailure, OperationError, Testbed};
-use crate::timeline::{Switch, Timeline, write_moment};
 use crate::topology::NodeIndex;
 use crate::units::Span;
 use crate::wording::OneLine;
+use longhaul_agent::protocol::{ReplayPhase, ReplayState};
+use longhaul_network::timeline::{Switch, Timeline, write_moment};
+use longhaul_report::replay::{
+    Lost, Replayed, replay_json, replay_lines, switch_line, switch_summary,
+};
+use longhaul_testbed::port::Target;
+use longhaul_testbed::{Begun, NodeFailure, OperationError, Testbed};
 
 /// Time from a scheduled step change until the nodes are first polled about it, and between further
 /// polls.

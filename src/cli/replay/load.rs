@@ -9,18 +9,18 @@ use clap::Args;
 use super::rate_trace::{self, RateTrace};
 use crate::cli::matrix::{SplitRtt, noted};
 use crate::cli::print::stem;
-use crate::intended::{Intended, Member, Mtu, SideFiles, is_impairment_file};
 use crate::matrix::topology::{
     TopologySchedule, is_containerlab, parse_schedule as parse_topology_schedule,
 };
 use crate::sheet::text::decode;
-use crate::testbed::port::in_order;
-use crate::timeline::{
+use crate::topology::NodeName;
+use crate::units::Span;
+use longhaul_network::intended::{Intended, Member, Mtu, SideFiles, is_impairment_file};
+use longhaul_network::timeline::{
     MAX_SWITCHES, Pace, Repeat, Schedule, Tables, Timeline, TimelineBuilder, Trace, TraceBase,
     parse_deliveries, parse_moment, parse_schedule, parse_trace,
 };
-use crate::topology::NodeName;
-use crate::units::Span;
+use longhaul_testbed::port::in_order;
 
 /// Source of the timeline.
 #[derive(Debug, Clone, Args)]

@@ -14,23 +14,23 @@ use crate::cli::input::ToleranceText;
 use crate::cli::print::to_json;
 use crate::formats;
 use crate::host;
-use crate::measure::{Basis, Missing, Pattern, Plan, ProbeReport, Verdict};
 use crate::program::time;
-use crate::report::files::missing_words;
-use crate::report::plot::{Course, CoursePath, CoursePoint, ENDINGS, converted, course};
-use crate::report::replay::{
+use crate::storage;
+use crate::storage::folder::{self, Maker};
+use crate::topology::{NodeIndex, NodeName};
+use crate::units::{Delay, Span};
+use longhaul_measure::{Basis, Missing, Pattern, Plan, ProbeReport, Verdict};
+use longhaul_network::timeline::{Timeline, write_moment};
+use longhaul_report::files::missing_words;
+use longhaul_report::plot::{Course, CoursePath, CoursePoint, ENDINGS, converted, course};
+use longhaul_report::replay::{
     Circumstances, Labelled, StepResult, judge, label, results_json, results_lines, results_table,
     samples_csv,
 };
-use crate::report::table::missing_lines;
-use crate::shaping::Impairment;
-use crate::storage;
-use crate::storage::folder::{self, Maker};
-use crate::testbed::judgement::{Faults, caveats, lost_as_intended_note};
-use crate::testbed::{MeasureOptions, Measured, OperationError, Testbed};
-use crate::timeline::{Timeline, write_moment};
-use crate::topology::{NodeIndex, NodeName};
-use crate::units::{Delay, Span};
+use longhaul_report::table::missing_lines;
+use longhaul_shaping::Impairment;
+use longhaul_testbed::judgement::{Faults, caveats, lost_as_intended_note};
+use longhaul_testbed::{MeasureOptions, Measured, OperationError, Testbed};
 
 /// Default time between two probes of a path, unless that would exceed [`MAX_PROBES`].
 const INTERVAL: Span = Span::from_millis(20);
@@ -123,7 +123,7 @@ impl MeasureArgs {
             interval,
             grace: Span::from_nanos(2 * longest.as_nanos() + GRACE.as_nanos()),
             ipv6: self.ipv6,
-            run: crate::agent::replay::now_ns() | 2,
+            run: longhaul_agent::replay::now_ns() | 2,
         };
         let start_ns = testbed.common_start()?;
         let thread =

@@ -26,17 +26,17 @@ use super::operate::claim;
 use super::print::backends;
 use super::signals::Signals;
 use super::target::TargetArgs;
-use crate::agent::command::lab_environment;
-use crate::measure::Verdict;
-use crate::report::replay::plan_line;
-use crate::shaping::{BackendChoice, Row};
 use crate::storage::folder::{self, Maker};
-use crate::testbed::Begun;
-use crate::testbed::judgement::Known;
-use crate::testbed::lab::{Lab, LabOptions};
-use crate::testbed::port::{Purpose, Selection, Target};
-use crate::testbed::verification::applied_matrix;
-use crate::timeline::Timeline;
+use longhaul_agent::command::lab_environment;
+use longhaul_measure::Verdict;
+use longhaul_network::timeline::Timeline;
+use longhaul_report::replay::plan_line;
+use longhaul_shaping::{BackendChoice, Row};
+use longhaul_testbed::Begun;
+use longhaul_testbed::judgement::Known;
+use longhaul_testbed::lab::{Lab, LabOptions};
+use longhaul_testbed::port::{Purpose, Selection, Target};
+use longhaul_testbed::verification::applied_matrix;
 
 /// Change delays over time, from a series of matrices or a trace.
 #[derive(Debug, Args)]

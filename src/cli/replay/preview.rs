@@ -8,13 +8,13 @@ use anyhow::Context;
 
 use super::ReplayArgs;
 use super::load::Loaded;
-use crate::agent::protocol::Compared;
-use crate::report::replay::{plan_line, plan_table, plan_table_from};
-use crate::shaping::{BackendChoice, Impairment, Row};
-use crate::testbed::port::{Purpose, Selection, Target};
-use crate::timeline::{Timeline, write_moment};
 use crate::topology::Node;
 use crate::units::Delay;
+use longhaul_agent::protocol::Compared;
+use longhaul_network::timeline::{Timeline, write_moment};
+use longhaul_report::replay::{plan_line, plan_table, plan_table_from};
+use longhaul_shaping::{BackendChoice, Impairment, Row};
+use longhaul_testbed::port::{Purpose, Selection, Target};
 
 /// Prints the timeline as its files define it, without a testbed.
 pub(super) fn from_files(loaded: Loaded, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
@@ -71,13 +71,13 @@ fn compare_steps(
         for (row, changes) in rows.iter_mut().zip(&changes) {
             *row = changes[index].on(row);
         }
-        let beyond_delay = step.paths.values().map(|impairment| Impairment {
-            delay: Delay::ZERO,
-            ..*impairment
-        });
+        let beyond_delay = step
+            .paths
+            .values()
+            .map(|impairment| impairment.clone().with_delay(Delay::ZERO));
         // Traces can have hundreds of thousands of steps, so skip those that only change delays.
         let is_new = beyond_delay
-            .filter(|impairment| seen.insert(*impairment))
+            .filter(|impairment| seen.insert(impairment.clone()))
             .count()
             > 0;
         let downlinks = timeline.downlinks_at(index);

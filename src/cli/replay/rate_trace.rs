@@ -5,16 +5,16 @@ use std::str::FromStr;
 
 use anyhow::{Context, ensure};
 
-use crate::agent::replay::now_ns;
 use crate::cli::input::read_text;
 use crate::cli::matrix::print_note;
-use crate::intended::Intended;
-use crate::shaping::{DeliveryTimes, Impairment};
-use crate::timeline::{
-    Deliveries, MAX_TRACE_RATIO, RatedPath, Trace, TraceEntry, parse_delivery_instants,
-};
 use crate::topology::{NameError, NodeName};
 use crate::units::Span;
+use longhaul_agent::replay::now_ns;
+use longhaul_network::intended::Intended;
+use longhaul_network::timeline::{
+    Deliveries, MAX_TRACE_RATIO, RatedPath, Trace, TraceEntry, parse_delivery_instants,
+};
+use longhaul_shaping::{DeliveryTimes, Impairment};
 
 /// Time between the last switch of a pass, which only marks its end, and the start of the next
 /// pass.
@@ -80,7 +80,7 @@ impl RateTrace {
         );
         let mut impairment = intended.path(from, to);
         impairment.queue = impairment
-            .sized_queue()
+            .queue
             .or(intended.default_queue())
             .or(impairment.queue);
         Ok(TracedPath {

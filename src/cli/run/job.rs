@@ -16,12 +16,12 @@ use super::RunArgs;
 use crate::cli::merge::{report, resume_command};
 use crate::cli::progress::Trials;
 use crate::cli::terminal;
-use crate::experiment::campaign::engine::{ENGINES, Engine, Job, Request, first_error};
-use crate::experiment::campaign::{Merged, Shard, history};
-use crate::experiment::plan::{Plan, Testbed, Trial};
-use crate::experiment::report::quoted;
-use crate::experiment::run::RunDirectory;
-use crate::kubernetes::parse_image;
+use longhaul_experiment::campaign::engine::{ENGINES, Engine, Job, Request, first_error};
+use longhaul_experiment::campaign::{Merged, Shard, history};
+use longhaul_experiment::plan::{Plan, Testbed, Trial};
+use longhaul_experiment::report::quoted;
+use longhaul_experiment::run::RunDirectory;
+use longhaul_kubernetes::parse_image;
 
 const DEFAULT_SHARDS: usize = 20;
 

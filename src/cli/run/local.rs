@@ -8,12 +8,12 @@ use serde_json::json;
 
 use super::RunArgs;
 use crate::cli::progress::Trials;
-use crate::experiment::campaign::{self, history};
-use crate::experiment::lab::virtual_time::{Record, VirtualExecutor};
-use crate::experiment::lab::{self, BringUp, LabExecutor};
-use crate::experiment::plan::{Plan, Trial};
-use crate::experiment::run::{self, Ended, Executor, Inputs, RunDirectory, Simulation};
 use crate::{formats, host};
+use longhaul_experiment::campaign::{self, history};
+use longhaul_experiment::lab::virtual_time::{Record, VirtualExecutor};
+use longhaul_experiment::lab::{self, BringUp, LabExecutor};
+use longhaul_experiment::plan::{Plan, Trial};
+use longhaul_experiment::run::{self, Ended, Executor, Inputs, RunDirectory, Simulation};
 use longhaul_uml::Machine;
 
 pub(super) fn run_all(

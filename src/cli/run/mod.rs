@@ -21,14 +21,14 @@ use super::plan::SettingArgs;
 use super::signals::Signals;
 use super::target::HostsArgs;
 use super::virtual_time::KernelArgs;
-use crate::experiment::campaign::{self, Shard};
-use crate::experiment::lab;
-use crate::experiment::lab::virtual_time::Recording;
-use crate::experiment::plan::{Plan, Testbed, Trial};
-use crate::experiment::report::quoted;
-use crate::experiment::run::{Description, Ended, FailedTrial, RunDirectory, RunLock};
-use crate::report::plot::Paper;
 use crate::storage::folder;
+use longhaul_experiment::campaign::{self, Shard};
+use longhaul_experiment::lab;
+use longhaul_experiment::lab::virtual_time::Recording;
+use longhaul_experiment::plan::{Plan, Testbed, Trial};
+use longhaul_experiment::report::quoted;
+use longhaul_experiment::run::{Description, Ended, FailedTrial, RunDirectory, RunLock};
+use longhaul_report::plot::Paper;
 use longhaul_uml::Machine;
 
 /// Run the trials of a plan and write their report.

@@ -12,14 +12,14 @@ use crate::formats::{self, Named};
 use crate::host;
 use crate::matrix::DelayMatrix;
 use crate::matrix::csv::{CsvOptions, to_csv};
-use crate::measure::Basis;
-use crate::report::HeatMap;
-use crate::report::files::{measured_csv, missing_words, result_json, samples_csv};
-use crate::report::plot;
-use crate::report::{MatrixSource, NodeBackend, RunRecord};
-use crate::shaping::Ability;
 use crate::storage;
 use crate::storage::folder::{self, Maker};
+use longhaul_measure::Basis;
+use longhaul_report::HeatMap;
+use longhaul_report::files::{measured_csv, missing_words, result_json, samples_csv};
+use longhaul_report::plot;
+use longhaul_report::{MatrixSource, NodeBackend, RunRecord};
+use longhaul_shaping::Ability;
 
 /// Pixels per SVG unit in PNG files, enough for a sharp image at print size.
 const PNG_SCALE: f32 = 2.0;

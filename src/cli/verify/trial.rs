@@ -5,27 +5,27 @@ use std::num::NonZero;
 use std::time::{Duration, SystemTime};
 
 use super::VerifyArgs;
-use crate::agent::command::lab_environment;
-use crate::agent::protocol::Applied;
 use crate::cli::interrupt::Interrupt;
 use crate::cli::lab_programs::ProgramsSection;
 use crate::cli::progress::Progress;
 use crate::cli::terminal;
 use crate::host::NoiseMeter;
-use crate::intended::Intended;
 use crate::matrix::DelayMatrix;
-use crate::measure::{Beyond, Comparison, Sample};
-use crate::report::{HostNoise, Probing};
-use crate::shaping::Abilities;
-use crate::testbed::Measured;
-use crate::testbed::judgement::{Faults, Unproved, caveats, drops_note};
-use crate::testbed::lab::{Lab, LabOptions};
-use crate::testbed::port::{Target, this_command};
-use crate::testbed::verification::{
-    Listener, Outcome, Settings, Verified, expected_duration, require_untouched, verify,
-};
 use crate::topology::NodeIndex;
 use crate::units::Span;
+use longhaul_agent::command::lab_environment;
+use longhaul_agent::protocol::Applied;
+use longhaul_measure::{Beyond, Comparison, Sample};
+use longhaul_network::intended::Intended;
+use longhaul_report::{HostNoise, Probing};
+use longhaul_shaping::Abilities;
+use longhaul_testbed::Measured;
+use longhaul_testbed::judgement::{Faults, Unproved, caveats, drops_note};
+use longhaul_testbed::lab::{Lab, LabOptions};
+use longhaul_testbed::port::{Target, this_command};
+use longhaul_testbed::verification::{
+    Listener, Outcome, Settings, Verified, expected_duration, require_untouched, verify,
+};
 
 pub(super) struct Trial {
     /// Result of applying the matrix, per node in index order.

@@ -7,15 +7,15 @@ use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::anyhow;
 
-use crate::measure::{Tolerance, Verdict};
-use crate::report::beyond::beyond_lines;
-use crate::report::rounds::Round;
-use crate::report::verdict::cause_lines;
-use crate::testbed::MeasureOptions;
-use crate::testbed::judgement::{Known, caveats, link_lines};
-use crate::testbed::port::Target;
-use crate::testbed::verification::{applied_matrix, expectation};
 use crate::units::Span;
+use longhaul_measure::{Tolerance, Verdict};
+use longhaul_report::beyond::beyond_lines;
+use longhaul_report::rounds::Round;
+use longhaul_report::verdict::cause_lines;
+use longhaul_testbed::MeasureOptions;
+use longhaul_testbed::judgement::{Known, caveats, link_lines};
+use longhaul_testbed::port::Target;
+use longhaul_testbed::verification::{applied_matrix, expectation};
 
 /// Minimum and maximum time between two probes of a path.
 const PROBE_INTERVALS: (Span, Span) = (Span::from_millis(8), Span::from_millis(100));

@@ -19,8 +19,8 @@ use super::json::JsonText;
 use super::signals::Signals;
 use super::target::TargetArgs;
 use crate::program::time;
-use crate::report::rounds::{round_json, round_lines};
 use crate::units::Span;
+use longhaul_report::rounds::{round_json, round_lines};
 
 /// Measure continuously and show a live heat map.
 #[derive(Debug, Args)]

@@ -8,12 +8,12 @@ use ratatui::style::{Color, Style, Stylize};
 use ratatui::text::{Line, Span, Text};
 
 use super::screen::{Screen, Totals};
-use crate::measure::{PathResult, Verdict};
-use crate::report::Rgb;
-use crate::report::rounds::{Round, path_name, round_totals, worst_paths};
-use crate::report::terminal::{Colour, nearest_256};
-use crate::report::tiles::{Board, Tile, Window, board, legend, name_width};
 use crate::units::Deviation;
+use longhaul_measure::{PathResult, Verdict};
+use longhaul_report::Rgb;
+use longhaul_report::rounds::{Round, path_name, round_totals, worst_paths};
+use longhaul_report::terminal::{Colour, nearest_256};
+use longhaul_report::tiles::{Board, Tile, Window, board, legend, name_width};
 
 /// Minimum width of the list of the worst paths, in columns.
 const LIST_WIDTH: u16 = 38;
@@ -275,9 +275,9 @@ mod tests {
     use super::super::screen::{Effect, Key};
     use super::*;
     use crate::matrix::DelayMatrix;
-    use crate::measure::{Sample, Tolerance, compare};
     use crate::topology::NodeName;
     use crate::units::{Delay, Span as Time};
+    use longhaul_measure::{Sample, Tolerance, compare};
 
     /// Returns a screen of `n` nodes whose paths should take 10 ms. The first takes 45 ms, the last
     /// loses all probes, and the others take 10.05 ms.

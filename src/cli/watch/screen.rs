@@ -1,10 +1,10 @@
 //! State of the live view, and how key presses and measurement rounds update it. Pure: no terminal,
 //! no clock.
 
-use crate::measure::Verdict;
-use crate::report::rounds::Round;
-use crate::report::tiles::Quantity;
 use crate::topology::NodeName;
+use longhaul_measure::Verdict;
+use longhaul_report::rounds::Round;
+use longhaul_report::tiles::Quantity;
 
 /// A key press that the view reacts to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -24,7 +24,7 @@ use super::paint::{Drawn, paint};
 use super::screen::{Effect, Key, Screen};
 use crate::cli::matrix::terminal_colour;
 use crate::cli::signals::Signals;
-use crate::measure::Verdict;
+use longhaul_measure::Verdict;
 
 /// Maximum latency between a key press or a finished round and the redraw.
 const TICK: Duration = Duration::from_millis(50);

@@ -18,9 +18,9 @@ use crate::cli::json::JsonFile;
 use crate::cli::matrix::SplitRtt;
 use crate::cli::{complete, place, print};
 use crate::formats;
-use crate::kubernetes::kubectl::Kubectl;
 use crate::program::{YEAR, time};
 use crate::units::Span;
+use longhaul_kubernetes::kubectl::Kubectl;
 
 /// Move pods of Deployments to other nodes without losing requests
 #[derive(Debug, Args)]

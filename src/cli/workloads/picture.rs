@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use longhaul_rescheduler::locations::Locations;
 use longhaul_rescheduler::traffic::{Peer, Traffic};
 
-use crate::report::plot::{Arc, ArcRow, Arcs, arcs};
+use longhaul_report::plot::{Arc, ArcRow, Arcs, arcs};
 
 /// Maximum number of arcs to draw. Those with the most traffic are chosen.
 const MAX_ARCS: usize = 100;

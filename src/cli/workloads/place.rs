@@ -21,13 +21,13 @@ use crate::cli::json::JsonText;
 use crate::cli::matrix::print_note;
 use crate::cli::terminal::hanging;
 use crate::cli::{outputs, print};
-use crate::kubernetes::kubectl::Kubectl;
-use crate::kubernetes::workloads::measured_delays;
 use crate::matrix::DelayMatrix;
 use crate::placement::Placer;
 use crate::units::Span;
 use crate::wording::shown_path;
 use crate::{formats, storage};
+use longhaul_kubernetes::kubectl::Kubectl;
+use longhaul_kubernetes::workloads::measured_delays;
 
 /// Default time limit of the placement policy. `--within` overrides it.
 const SEARCH_TIME: Duration = Duration::from_secs(1);

@@ -17,9 +17,9 @@ use crate::cli::exit::yes_or_no;
 use crate::cli::json::JsonText;
 use crate::cli::matrix::print_note;
 use crate::cli::{outputs, print};
-use crate::kubernetes::workloads::measured_delays;
 use crate::wording::OneLine;
 use crate::{formats, storage};
+use longhaul_kubernetes::workloads::measured_delays;
 
 /// Show who talks to whom in a Kubernetes namespace
 #[derive(Debug, Args)]

@@ -15,8 +15,8 @@ use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::yaml::Spot;
 use longhaul_formats::ReadError;
 use longhaul_matrix::{DelayMatrix, MAX_DELAY};
+use longhaul_network::intended::{FileProblem, Intended, IntendedError, PathRule};
 use longhaul_shaping::PathIntent;
-use longhaul_shaping::intended::{FileProblem, Intended, IntendedError, PathRule};
 use longhaul_sim::{Streams, unit_interval};
 
 /// A path and its new impairments, in plan time.
@@ -92,8 +92,8 @@ impl Link {
         for (_, intent) in self.changed.iter().flat_map(|changed| changed.iter()) {
             let services = intent.services.iter().map(|(_, impairment)| impairment);
             for impairment in services.chain([&intent.all]) {
-                let scaled = scale.impairment_on_testbed(*impairment);
-                let what = match scaled.checked() {
+                let scaled = scale.impairment_on_testbed(impairment.clone());
+                let what = match scaled.clone().checked() {
                     Err(error) => error.to_string(),
                     Ok(_) if scaled.delay > MAX_DELAY => {
                         format!("a delay of {} is more than {MAX_DELAY}", scaled.delay)

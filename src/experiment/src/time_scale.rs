@@ -9,7 +9,7 @@ use longhaul_core::units::{Delay, Moment, Rate, Span};
 use longhaul_matrix::{DelayMatrix, MatrixError};
 use longhaul_policies::balance::Qos;
 use longhaul_policies::parameters::{Given, ParameterError, Parameters, Value};
-use longhaul_shaping::{Discipline, Impairment, Jitter, Link, Queue, QueueSettings};
+use longhaul_shaping::{Impairment, Jitter, Link, Queue};
 
 /// A time dilation factor: seconds of plan time per second on the testbed. With 0.25, every
 /// duration in the plan takes four times as long on the testbed.
@@ -88,19 +88,7 @@ impl TimeScale {
     }
 
     fn queue_on_testbed(self, queue: Queue) -> Queue {
-        let mut settings = queue.settings();
-        if let Queue::Time(span) = settings.limit {
-            settings.limit = Queue::Time(self.on_testbed(span));
-        }
-        if settings.kind != Discipline::TailDrop {
-            for time in [&mut settings.target, &mut settings.interval] {
-                *time = self
-                    .on_testbed(*time)
-                    .clamp(QueueSettings::MIN_TIME, QueueSettings::MAX_TIME);
-            }
-        }
-        // This fails only if there are thousands of distinct queues.
-        settings.into_queue().unwrap_or(queue)
+        queue.map_times(|time| self.on_testbed(time))
     }
 
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // saturates, and rates are positive
@@ -110,20 +98,21 @@ impl TimeScale {
 
     /// Converts an impairment to testbed time, scaling both durations and rates.
     pub fn impairment_on_testbed(self, impairment: Impairment) -> Impairment {
-        Impairment {
-            delay: Delay::from_nanos(self.on_testbed(impairment.delay.into()).as_nanos()),
-            jitter: Jitter {
+        impairment
+            .clone()
+            .with_delay(Delay::from_nanos(
+                self.on_testbed(impairment.delay.into()).as_nanos(),
+            ))
+            .with_jitter(Jitter {
                 span: self.on_testbed(impairment.jitter.span),
                 ..impairment.jitter
-            },
-            rate: impairment.rate.map(|rate| self.rate_on_testbed(rate)),
-            queue: impairment.queue.map(|queue| self.queue_on_testbed(queue)),
-            uplink: impairment.uplink.map(|link| Link {
+            })
+            .with_rate(impairment.rate.map(|rate| self.rate_on_testbed(rate)))
+            .with_queue(impairment.queue.map(|queue| self.queue_on_testbed(queue)))
+            .with_uplink(impairment.uplink.map(|link| Link {
                 rate: self.rate_on_testbed(link.rate),
                 queue: self.queue_on_testbed(link.queue),
-            }),
-            ..impairment
-        }
+            }))
     }
 
     /// Converts a policy's duration parameters to testbed time. Fails if a converted value is

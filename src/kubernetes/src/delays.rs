@@ -164,7 +164,7 @@ impl NodeDelaysSpec {
             .paths
             .iter()
             .map(|path| {
-                let impairment = path.impairment;
+                let impairment = path.impairment.clone();
                 let is_plain = !impairment.has_memory()
                     && impairment.seed.is_none()
                     && impairment.uplink.is_none();
@@ -345,19 +345,14 @@ mod tests {
     #[test]
     fn node_impairments_round_trip_through_spec() {
         let plain = Impairment::delay(Delay::from_millis(8));
-        let lossy = Impairment {
-            loss: Loss::Random(Share::new("1%".parse().unwrap())),
-            stream: 7,
-            ..plain
-        };
+        let lossy = plain
+            .with_loss(Loss::Random(Share::new("1%".parse().unwrap())))
+            .with_stream(7);
         let link = Link {
             rate: "1mbit".parse().unwrap(),
-            queue: Queue::Packets(9),
+            queue: Queue::packets(9),
         };
-        let shared = Impairment {
-            uplink: Some(link),
-            ..plain
-        };
+        let shared = plain.with_uplink(Some(link));
         let downlink = Downlink {
             link,
             senders: vec!["10.0.0.2/32".parse().unwrap()],

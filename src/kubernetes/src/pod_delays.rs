@@ -14,7 +14,7 @@ use super::region_pod::{RegionPod, region_of};
 use super::spec::SpecError;
 use longhaul_core::topology::{Node, NodeName};
 use longhaul_core::units::{Delay, Probability, Rate, Span};
-use longhaul_shaping::intended::Intended;
+use longhaul_network::intended::Intended;
 use longhaul_shaping::{BackendChoice, Impairment, NetworkIntent, PathIntent, Row};
 
 /// Kind of the objects that declare delays between pods.
@@ -186,7 +186,7 @@ impl RegionPath {
         &self,
         number: u16,
     ) -> Result<Impairment, longhaul_shaping::ImpairmentError> {
-        match self.impairment {
+        match self.impairment.clone() {
             Some(impairment) => impairment.checked(),
             None => path_impairment(self.delay, self.jitter, self.loss, self.rate, number),
         }
@@ -229,7 +229,7 @@ impl RegionDelays {
             let [from, to] = [index / pods.len(), index % pods.len()];
             let ends = homes[from].zip(homes[to]).filter(|_| from != to);
             let impairment = ends.and_then(|ends| self.paths.get(&<[usize; 2]>::from(ends)));
-            PathIntent::all(impairment.copied().unwrap_or_default())
+            PathIntent::all(impairment.cloned().unwrap_or_default())
         });
         NetworkIntent {
             paths: paths.collect(),
@@ -307,12 +307,9 @@ mod tests {
         let names = ["eu", "us"].map(|name| name.parse().unwrap());
         let delays = [0, 20, 30, 0].map(Delay::from_millis);
         let matrix = longhaul_matrix::DelayMatrix::new(names.to_vec(), delays.to_vec()).unwrap();
-        let lossy = Impairment {
-            loss: longhaul_shaping::Loss::Random(longhaul_shaping::Share::new(
-                "1%".parse().unwrap(),
-            )),
-            ..Impairment::default()
-        };
+        let lossy = Impairment::default().with_loss(longhaul_shaping::Loss::Random(
+            longhaul_shaping::Share::new("1%".parse().unwrap()),
+        ));
         let between = Intended::everywhere(matrix, lossy).unwrap();
         let mut spec =
             PodDelaysSpec::from_table("app=geth", &between, Delay::from_millis(2)).unwrap();

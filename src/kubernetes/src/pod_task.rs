@@ -120,7 +120,7 @@ impl PodTask {
             let [senders, receivers] = ends.each_ref().map(|end| matching(end, pods));
             for from in &senders {
                 for to in receivers.iter().filter(|to| *to != from) {
-                    network.paths[from * pods.len() + to] = PathIntent::all(*impairment);
+                    network.paths[from * pods.len() + to] = PathIntent::all(impairment.clone());
                 }
             }
         }

@@ -23,5 +23,5 @@ pub struct RegionPod {
 /// Returns the index of the region that a pod's or node's label names. Labels cannot contain
 /// spaces, so `washington-dc` matches `Washington DC`.
 pub fn region_of<N: ToString>(regions: &[N], label: &str) -> Option<usize> {
-    longhaul_shaping::intended::find_region(regions, label)
+    longhaul_network::intended::find_region(regions, label)
 }

@@ -120,15 +120,21 @@ pub(crate) fn route(
                 {
                     partial.insert(&frontend.name);
                 } else if !plain[request].all.is_nothing() {
-                    let (direct, whole) = split(plain[request].all, plain[reply].all);
+                    let (direct, whole) =
+                        split(plain[request].all.clone(), plain[reply].all.clone());
                     for port in ports {
                         set_port(
                             &mut network.paths[request],
                             *port,
                             Side::Destination,
-                            direct,
+                            direct.clone(),
                         );
-                        set_port(&mut network.paths[reply], *port, Side::Source, whole);
+                        set_port(
+                            &mut network.paths[reply],
+                            *port,
+                            Side::Source,
+                            whole.clone(),
+                        );
                     }
                 }
             }
@@ -201,7 +207,7 @@ fn classify<'a>(
 /// Returns the impairments for a request sent straight to a backend pod and for its reply, with the
 /// whole round-trip delay moved onto the reply.
 fn split(request: Impairment, reply: Impairment) -> (Impairment, Impairment) {
-    let (whole, mut direct) = reply.absorb(request);
+    let (whole, mut direct) = reply.absorb(request.clone());
     // A path with 100 % loss must drop direct requests as well.
     if request.loss == Loss::from(Probability::ONE) {
         direct.loss = request.loss;
@@ -243,10 +249,10 @@ pub(crate) fn reroute(nodes: &[Node], rows: &mut [Row]) {
                 continue;
             }
             let mut request = rows[client].to_node(&nodes[server]);
-            let (direct, whole) = split(request.all, reply.all);
+            let (direct, whole) = split(request.all.clone(), reply.all.clone());
             for port in ports {
-                set_port(&mut request, port, Side::Destination, direct);
-                set_port(&mut reply, port, Side::Source, whole);
+                set_port(&mut request, port, Side::Destination, direct.clone());
+                set_port(&mut reply, port, Side::Source, whole.clone());
             }
             rows[client].set_to_node(nodes, (client, server), &request);
             rows[server].set_to_node(nodes, (server, client), &reply);

@@ -10,7 +10,7 @@ use longhaul_core::topology::NodeName;
 use longhaul_core::units::Delay;
 use longhaul_formats::{ReadOptions, read_bytes};
 use longhaul_matrix::DelayMatrix;
-use longhaul_shaping::intended::Intended;
+use longhaul_network::intended::Intended;
 use longhaul_testbed::lab::addressing::MAX_LAB_NODES;
 
 /// The file name that error messages show for the text passed to [`Builder::yaml`].

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::Error;
-use longhaul_shaping::intended::{PathChanges, PathRule, RULE_FIELDS};
+use longhaul_network::intended::{PathChanges, PathRule, RULE_FIELDS};
 
 /// A change to what a path does to packets. Properties that it does not name stay as they are.
 ///

@@ -9,7 +9,7 @@ use crate::network::Network;
 use crate::verification::{self, Settings};
 use crate::{Builder, Error, Impairment, Node, Verification, entry};
 use longhaul_core::topology::{self, NodeIndex};
-use longhaul_shaping::intended::Intended;
+use longhaul_network::intended::Intended;
 use longhaul_testbed::Testbed;
 use longhaul_testbed::lab::{Lab as Connection, LabOptions, NodeNamespaces, addressing};
 use longhaul_testbed::verification::apply_intended;

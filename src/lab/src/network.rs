@@ -6,7 +6,7 @@ use crate::Error;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::yaml::Spot;
 use longhaul_formats::read_bytes;
-use longhaul_shaping::intended::{Intended, IntendedError, PathRule};
+use longhaul_network::intended::{Intended, IntendedError, PathRule};
 
 #[derive(Debug, Clone)]
 pub(crate) struct Network {

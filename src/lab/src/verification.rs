@@ -8,7 +8,7 @@ use crate::Error;
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::Span;
 use longhaul_measure::{self as measure, Beyond, Cause, Judgement, PathResult, Tolerance};
-use longhaul_shaping::intended::Intended;
+use longhaul_network::intended::Intended;
 use longhaul_testbed::judgement::caveats;
 use longhaul_testbed::verification::{self, Listener, Outcome, verify_applied};
 use longhaul_testbed::{MeasureOptions, Measured, Testbed, lab};

@@ -5,7 +5,7 @@
 //! caller must remove all packets that depart up to that time.
 
 use longhaul_core::units::Rate;
-use longhaul_shaping::{Queue, QueueSettings};
+use longhaul_shaping::{DeliveryTimes, Queue, QueueLimit};
 
 use super::frame::Medium;
 use super::moment::Moment;
@@ -14,7 +14,7 @@ use super::server::{Server, Transmission};
 
 #[derive(Debug)]
 pub(crate) struct Bottleneck<T> {
-    settings: QueueSettings,
+    settings: Queue,
     seed: u64,
     queue: Box<dyn Discipline<T>>,
     server: Server,
@@ -30,12 +30,13 @@ impl<T: Item> Bottleneck<T> {
         now: Moment,
         rate: Rate,
         queue: Option<Queue>,
+        deliveries: Option<DeliveryTimes>,
         medium: Medium,
         seed: u64,
     ) -> Self {
         let settings = settings(queue);
         let mut server = Server::new(rate, medium);
-        server.set(now, rate, settings.deliveries.clone(), None);
+        server.set(now, rate, deliveries, None);
         Self {
             queue: queues::build(&settings, seed),
             settings,
@@ -48,12 +49,16 @@ impl<T: Item> Bottleneck<T> {
 
     /// Changes the rate and the queue settings. Waiting packets are kept, even if they exceed the
     /// new limit.
-    pub(crate) fn set(&mut self, now: Moment, rate: Rate, queue: Option<Queue>) {
+    pub(crate) fn set(
+        &mut self,
+        now: Moment,
+        rate: Rate,
+        queue: Option<Queue>,
+        deliveries: Option<DeliveryTimes>,
+    ) {
         let old = std::mem::replace(&mut self.settings, settings(queue));
         let new = &self.settings;
-        if (old.kind, old.ecn, old.target, old.interval)
-            != (new.kind, new.ecn, new.target, new.interval)
-        {
+        if old.with_limit(new.limit()) != *new {
             let entries = self.queue.drain();
             self.queue = queues::build(new, self.seed);
             for entry in entries {
@@ -63,7 +68,7 @@ impl<T: Item> Bottleneck<T> {
             }
         }
         let current = self.current.as_mut().map(|(transmission, _)| transmission);
-        self.server.set(now, rate, new.deliveries.clone(), current);
+        self.server.set(now, rate, deliveries, current);
     }
 
     /// Adds a packet that arrives at `now`, or returns it if the queue refuses it.
@@ -86,12 +91,12 @@ impl<T: Item> Bottleneck<T> {
             return false;
         };
         let backlog = self.queue.backlog();
-        match self.settings.limit {
-            Queue::Time(longest) => self.busy_until().since(now) > longest,
-            Queue::Bytes(limit) => {
+        match self.settings.limit() {
+            QueueLimit::Time(longest) => self.busy_until().since(now) > longest,
+            QueueLimit::Bytes(limit) => {
                 (self.server.bytes_left(transmission, now) + backlog.bytes + length) as u64 > limit
             }
-            Queue::Packets(limit) => backlog.packets >= limit as usize,
+            QueueLimit::Packets(limit) => backlog.packets >= limit as usize,
         }
     }
 
@@ -142,6 +147,6 @@ impl<T: Item> Bottleneck<T> {
     }
 }
 
-fn settings(queue: Option<Queue>) -> QueueSettings {
-    queue.unwrap_or(Queue::Packets(u32::MAX)).settings()
+fn settings(queue: Option<Queue>) -> Queue {
+    queue.unwrap_or(Queue::packets(u32::MAX))
 }

@@ -78,7 +78,7 @@ impl Fates {
 
     fn hold(&mut self) -> Fate {
         let damage = self.rng.damages(&self.netem);
-        if self.impairment.sized_queue().is_none()
+        if self.impairment.queue.is_none()
             && Arc::strong_count(&self.held) > self.netem.limit as usize
         {
             return Fate::Overflow;

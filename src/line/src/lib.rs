@@ -29,6 +29,8 @@ mod frame;
 mod intake;
 mod moment;
 mod neighbours;
+#[doc(hidden)]
+pub mod offline;
 mod offload;
 #[doc(hidden)]
 pub mod outside;

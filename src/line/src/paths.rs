@@ -144,13 +144,13 @@ impl Paths {
     pub(crate) fn new(paths: &BTreeMap<Selector, Impairment>) -> Self {
         let paths: BTreeMap<Selector, Impairment> = paths
             .iter()
-            .map(|(selector, path)| (selector.canonical(), *path))
+            .map(|(selector, path)| (selector.canonical(), path.clone()))
             .collect();
         let mut table = Self::default();
         for (path, (selector, impairment)) in paths.into_iter().enumerate() {
             table.impaired.push(Path {
                 selector,
-                impairment,
+                impairment: impairment.clone(),
                 is_exempt: impairment.is_nothing(),
             });
             let length = selector.prefix.prefix_len();
@@ -196,7 +196,7 @@ impl Paths {
     }
 
     pub(crate) fn impairment(&self, path: PathIndex) -> Option<Impairment> {
-        self.impaired.get(path).map(|path| path.impairment)
+        self.impaired.get(path).map(|path| path.impairment.clone())
     }
 
     pub(crate) fn uplink(&self, path: PathIndex) -> Option<Link> {
@@ -218,7 +218,7 @@ impl Paths {
 
     pub(crate) fn is_behind_queue(&self, path: PathIndex) -> bool {
         let path = self.impaired.get(path).map(|path| &path.impairment);
-        path.is_some_and(|path| path.queue.is_some() || path.uplink.is_some())
+        path.is_some_and(Impairment::is_per_packet)
     }
 
     /// Returns the shortest delay that any impaired packet can get, or `None` if no path impairs

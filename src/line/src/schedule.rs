@@ -286,7 +286,7 @@ impl<T: Payload> Schedule<T> {
     fn enqueue(&mut self, now: Moment, lane: usize, mut packet: Waiting<T>) -> Offered {
         self.advance_lane(lane, now);
         let mut since = now;
-        if self.lanes[lane].fates.impairment().sized_queue().is_none() {
+        if self.lanes[lane].fates.impairment().queue.is_none() {
             since = now.after(std::mem::take(&mut packet.delay));
         }
         let size = packet.arrival.size;

@@ -31,6 +31,10 @@ pub struct LineCounters {
     pub duplicated: u64,
     /// Captured packets dropped by the configured queue of a link.
     pub dropped_queue: u64,
+    /// The part of `dropped_queue` that a queue discipline dropped before its queue was full.
+    pub dropped_early: u64,
+    /// Packets that a queue discipline marked with ECN.
+    pub marked: u64,
     /// Current queueing delay of the uplink, or `None` if there is no uplink.
     pub uplink_wait: Option<Span>,
     /// Captured packets dropped because of the memory limit, or because of the packet limit of a
@@ -70,6 +74,8 @@ pub(crate) struct AtomicCounters {
     pub(crate) lost: AtomicU64,
     pub(crate) duplicated: AtomicU64,
     pub(crate) dropped_queue: AtomicU64,
+    pub(crate) dropped_early: AtomicU64,
+    pub(crate) marked: AtomicU64,
     /// The time at which the uplink's backlog will have been sent, on the monotonic clock.
     pub(crate) uplink_free: AtomicU64,
     pub(crate) dropped_memory: AtomicU64,
@@ -219,6 +225,8 @@ impl Shared {
             lost: read(&numbers.lost),
             duplicated: read(&numbers.duplicated),
             dropped_queue: read(&numbers.dropped_queue),
+            dropped_early: read(&numbers.dropped_early),
+            marked: read(&numbers.marked),
             uplink_wait: has_uplink.then(|| free.since(clock::now())),
             dropped_memory: read(&numbers.dropped_memory),
             dropped_emit: read(&numbers.dropped_emit),

@@ -586,11 +586,9 @@ mod tests {
             distribution: Distribution::Uniform,
             ..Jitter::default()
         };
-        let lossy = Impairment {
-            loss: Loss::Random(Share::new("20%".parse().unwrap())),
-            jitter: uniform,
-            ..Impairment::delay(Delay::from_millis(50))
-        };
+        let lossy = Impairment::delay(Delay::from_millis(50))
+            .with_loss(Loss::Random(Share::new("20%".parse().unwrap())))
+            .with_jitter(uniform);
         let mut run = |loss: f64, width: f64| {
             let all = samples(1_000, || {
                 (rng.random::<f64>() >= loss).then(|| 50.0 + width * (rng.random::<f64>() - 0.5))
@@ -619,7 +617,7 @@ mod tests {
         for distribution in [Distribution::Uniform, Distribution::Normal] {
             let jitter = Jitter {
                 span: Span::from_millis(5),
-                distribution,
+                distribution: distribution.clone(),
                 ..Jitter::default()
             };
             let mut offset = || match distribution {
@@ -627,7 +625,7 @@ mod tests {
                 _ => 5.0 * ((0..12).map(|_| rng.random::<f64>()).sum::<f64>() - 6.0),
             };
             for count in [2, 3, 10, 40] {
-                let path = Impairment { jitter, ..delay };
+                let path = delay.clone().with_jitter(jitter.clone());
                 let expected = [((0, 1), path.expected(74))].into();
                 let mut narrower = 0;
                 for _ in 0..2_000 {
@@ -655,10 +653,7 @@ mod tests {
             bad_loss,
             good_loss,
         };
-        let bursty = Impairment {
-            loss: Loss::Gilbert(chain),
-            ..Impairment::delay(Delay::from_millis(1))
-        };
+        let bursty = Impairment::delay(Delay::from_millis(1)).with_loss(Loss::Gilbert(chain));
         let share = bursty.expected_loss();
         let mut rng = ChaCha8Rng::seed_from_u64(5);
         let mut missed = 0;

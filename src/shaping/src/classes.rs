@@ -75,7 +75,7 @@ impl ClassShape {
 /// Idle classes are kept for later reuse, because deleting one would drop its queued packets.
 /// Returns `None` if there are more distinct impairments than classes.
 pub(super) fn number(wanted: &BTreeMap<Pattern, Impairment>, current: &State) -> Option<Numbering> {
-    let impairments: BTreeSet<Impairment> = wanted.values().copied().collect();
+    let impairments: BTreeSet<Impairment> = wanted.values().cloned().collect();
     let mut leaves = leaves_of(current);
     let now = class_of_pattern(current);
     let mut classes = unchanged(&impairments, &leaves, &now);
@@ -85,13 +85,16 @@ pub(super) fn number(wanted: &BTreeMap<Pattern, Impairment>, current: &State) ->
             continue;
         };
         if !classes.contains_key(impairment) && taken.insert(*class) {
-            classes.insert(*impairment, *class);
+            classes.insert(impairment.clone(), *class);
         }
     }
     let mut free = (1..=MAX_CLASSES).filter_map(ClassId::nth);
     for impairment in &impairments {
         if !classes.contains_key(impairment) {
-            classes.insert(*impairment, free.find(|class| !taken.contains(class))?);
+            classes.insert(
+                impairment.clone(),
+                free.find(|class| !taken.contains(class))?,
+            );
         }
     }
     for (impairment, class) in &classes {
@@ -115,18 +118,18 @@ fn unchanged(
 ) -> BTreeMap<Impairment, ClassId> {
     let mut by_netem: HashMap<Netem, ClassId> = leaves
         .iter()
-        .map(|(class, netem)| (*netem, *class))
+        .map(|(class, netem)| (netem.clone(), *class))
         .collect();
     let in_use: BTreeSet<&ClassId> = now.values().collect();
     for class in in_use {
         if let Some(netem) = leaves.get(class) {
-            by_netem.insert(*netem, *class);
+            by_netem.insert(netem.clone(), *class);
         }
     }
     let mut classes = BTreeMap::new();
     for impairment in impairments {
         if let Some(class) = by_netem.get(&impairment.netem()) {
-            classes.insert(*impairment, *class);
+            classes.insert(impairment.clone(), *class);
         }
     }
     classes
@@ -136,7 +139,7 @@ fn leaves_of(state: &State) -> BTreeMap<ClassId, Netem> {
     let mut leaves = BTreeMap::new();
     for (key, setting) in state.iter() {
         if let (Key::Leaf(class), Setting::Leaf(netem)) = (key, setting) {
-            leaves.insert(*class, *netem);
+            leaves.insert(*class, netem.clone());
         }
     }
     leaves

@@ -153,7 +153,7 @@ pub fn desired(
     }
     let mut state = match backend {
         Backend::Netem => {
-            let state = netem(&outcomes, current)?;
+            let state = netem(&outcomes, &row.local.by_receiver, current)?;
             check_supported(&outcomes, &state, abilities)?;
             state
         }
@@ -189,9 +189,12 @@ fn outcomes(row: &Row) -> Result<Outcomes, ShapingError> {
     for path in &row.paths {
         for selector in path.selectors.iter().map(|selector| selector.canonical()) {
             path.impairment
-                .checked()
+                .clone()
+                .checked_with_outage()
                 .map_err(|cause| ShapingError::Nonsense { selector, cause })?;
-            let previous = outcomes.insert(selector, Some(path.impairment)).flatten();
+            let previous = outcomes
+                .insert(selector, Some(path.impairment.clone()))
+                .flatten();
             if let Some(previous) = previous.filter(|previous| *previous != path.impairment) {
                 return Err(ShapingError::Ambiguous {
                     selector,
@@ -208,6 +211,9 @@ fn outcomes(row: &Row) -> Result<Outcomes, ShapingError> {
                 impairment: impairment.to_string(),
             });
         }
+    }
+    for selector in &row.local.by_receiver {
+        outcomes.insert(*selector, Some(Impairment::default()));
     }
     check_overlaps(&outcomes)?;
     check_single_uplink(&outcomes)?;
@@ -289,11 +295,11 @@ fn check_supported(
         ),
         (
             "a queue",
-            find_selector(outcomes, |impairment| impairment.sized_queue().is_some()),
+            find_selector(outcomes, |impairment| impairment.queue.is_some()),
         ),
         (
             "`perPacket`",
-            find_selector(outcomes, Impairment::asks_per_packet),
+            find_selector(outcomes, |path| path.per_packet),
         ),
     ] {
         if let Some(selector) = selector {
@@ -324,15 +330,19 @@ fn kernel_version(kernel: &str) -> Option<(u32, u32)> {
     Some((major.parse().ok()?, minor.parse().ok()?))
 }
 
-fn netem(outcomes: &Outcomes, current: &State) -> Result<State, ShapingError> {
+fn netem(
+    outcomes: &Outcomes,
+    by_receiver: &[Selector],
+    current: &State,
+) -> Result<State, ShapingError> {
     let patterns = patterns(outcomes.keys());
     let mut wanted: BTreeMap<Pattern, Impairment> = BTreeMap::new();
     // An HTB class cannot copy a packet for each receiver, so such packets are sent to a delay line
     // that runs alongside netem.
     let mut rules = Rules::new();
     for (pattern, selector) in &patterns {
-        match outcomes.get(selector).copied().flatten() {
-            Some(impairment) if impairment == Impairment::by_receiver() => {
+        match outcomes.get(selector).cloned().flatten() {
+            Some(_) if by_receiver.contains(selector) => {
                 rules.insert(*pattern, Some(Target::Detour(None)));
             }
             Some(impairment) => _ = wanted.insert(*pattern, impairment),
@@ -391,7 +401,7 @@ fn line(state: &mut State, outcomes: &Outcomes) {
     for (selector, outcome) in outcomes {
         state.insert(
             Key::Line(*selector),
-            Setting::Line(outcome.unwrap_or_default()),
+            Setting::Line(outcome.clone().unwrap_or_default()),
         );
     }
 }
@@ -404,7 +414,7 @@ fn capture(
 ) -> Result<(), ShapingError> {
     let mut rules = Rules::new();
     for (pattern, selector) in patterns {
-        let outcome = outcomes.get(selector).copied().flatten();
+        let outcome = outcomes.get(selector).cloned().flatten();
         rules.insert(*pattern, outcome.map(|_| Target::Detour(None)));
     }
     state.insert(Key::Clsact, Setting::Present);
@@ -425,7 +435,10 @@ mod tests {
         (1..)
             .zip(impairments)
             .map(|(host, impairment): (usize, _)| {
-                RowPath::to(&[format!("10.0.0.{host}/32").parse().unwrap()], *impairment)
+                RowPath::to(
+                    &[format!("10.0.0.{host}/32").parse().unwrap()],
+                    impairment.clone(),
+                )
             })
             .collect()
     }
@@ -487,7 +500,7 @@ mod tests {
             seed: Some(1),
             ..duplicating()
         };
-        let old = refusal(&[seeded], &on_kernel("5.15.0-107-generic")).unwrap();
+        let old = refusal(&[seeded.clone()], &on_kernel("5.15.0-107-generic")).unwrap();
         assert!(
             old.contains("from kernel 6.6 on and this is 5.15.0-107-generic"),
             "{old}"
@@ -502,12 +515,12 @@ mod tests {
             impairment.seed = Some(7);
             change(&mut impairment);
             let reason = |choice| {
-                let chosen = choose_for(choice, &Abilities::all(), &row(&[impairment]));
+                let chosen = choose_for(choice, &Abilities::all(), &row(&[impairment.clone()]));
                 chosen.unwrap().1
             };
             assert_eq!(reason(BackendChoice::Userspace), "asked for");
             let warns = [BackendChoice::Auto, BackendChoice::Netem]
-                .map(|choice| reason(choice).contains("does not repeat correlated draws"));
+                .map(|choice| reason.clone()(choice).contains("does not repeat correlated draws"));
             assert_eq!(warns[0], warns[1], "{impairment}");
             warns[0]
         };
@@ -576,7 +589,7 @@ mod tests {
             ..plain()
         };
         for (impairment, what) in [(with_uplink("1mbit"), "an uplink"), (queued, "a queue")] {
-            let row = row(&[impairment, plain()]);
+            let row = row(&[impairment.clone(), plain()]);
             let chosen = choose_for(BackendChoice::Auto, &Abilities::all(), &row).unwrap();
             let reason = format!("netem does not take this row: it has {what}");
             assert_eq!(chosen, (Backend::Userspace, reason));
@@ -615,7 +628,12 @@ mod tests {
             ..plain()
         };
         let leaves = |streams: [u16; 3]| {
-            let row = row(&streams.map(|stream| Impairment { stream, ..limited }));
+            let row = row(&streams.map(|stream| Impairment {
+                stream,
+                jitter: limited.jitter.clone(),
+                deliveries: limited.deliveries.clone(),
+                ..limited
+            }));
             let state =
                 desired(&row, Backend::Netem, &Abilities::all(), &State::default()).unwrap();
             state

@@ -5,7 +5,7 @@ use std::fmt;
 use super::{Key, Setting, State};
 
 /// One change of a kernel's state.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Operation {
     /// Create a new object.
     Add(Key, Setting),
@@ -56,9 +56,9 @@ pub fn diff(current: &State, wanted: &State) -> Vec<Operation> {
     let mut operations = Vec::new();
     for (key, setting) in wanted.iter() {
         match current.get(key) {
-            None => operations.push(Operation::Add(*key, *setting)),
+            None => operations.push(Operation::Add(*key, setting.clone())),
             Some(now) if now == setting => {}
-            Some(_) => operations.push(Operation::Change(*key, *setting)),
+            Some(_) => operations.push(Operation::Change(*key, setting.clone())),
         }
     }
     for (key, _) in current.iter().rev() {

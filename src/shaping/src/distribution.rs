@@ -33,7 +33,7 @@ const SLICES: u32 = 100_000;
 /// No table reaches beyond four times the jitter, because the kernel's entries have 16 bits. That
 /// cuts the tail of the Pareto distribution at its highest 1.1 %, so that its mean lies 3.3 % of
 /// the jitter below the delay.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub enum Distribution {
     /// Uniform between mean − jitter and mean + jitter.
     #[default]
@@ -63,7 +63,7 @@ impl Distribution {
 
     /// Returns the 4,096 ascending quantiles in units of 1/[`TABLE_SCALE`], or the entries of a
     /// custom table.
-    pub fn table(self) -> Arc<[i16]> {
+    pub fn table(&self) -> Arc<[i16]> {
         static TABLES: [OnceLock<Arc<[i16]>>; 4] = [const { OnceLock::new() }; 4];
         let make: fn() -> Vec<i16> = match self {
             Self::Own(table) => return table.entries(),
@@ -76,7 +76,7 @@ impl Distribution {
     }
 
     /// Returns the distribution's numeric code. Custom tables are identified by a separate tag.
-    pub(super) const fn code(self) -> u8 {
+    pub(super) const fn code(&self) -> u8 {
         match self {
             Self::Uniform | Self::Own(_) => 0,
             Self::Normal => 1,
@@ -218,7 +218,7 @@ mod tests {
             (Distribution::Pareto, -0.0335, 0.8197, 0.0001),
             (Distribution::ParetoNormal, -0.0253, 0.8339, 0.0001),
         ] {
-            let found = moments(distribution);
+            let found = moments(distribution.clone());
             let errors = [found.0 - mean, found.1 - deviation];
             assert!(
                 errors.iter().all(|error| error.abs() < within),

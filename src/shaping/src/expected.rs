@@ -61,7 +61,7 @@ impl Impairment {
         let delays = self.expected_delays(length);
         let held_from = delays.held_from();
         let ahead = self.expected_ahead(&delays);
-        let least = self.overtaking().map_or(Delay::ZERO, |_| held_from);
+        let least = self.reorder.map_or(Delay::ZERO, |_| held_from);
         let (deviation, kurtosis) = delays.spread_from(least);
         Expected {
             deviation,
@@ -105,7 +105,7 @@ impl Impairment {
     /// Returns the fraction of packets that arrive so early that they count as reordered; zero
     /// without reordering.
     pub fn expected_ahead(&self, delays: &Delays) -> SeenShare {
-        let Some(reorder) = self.overtaking() else {
+        let Some(reorder) = self.reorder else {
             return SeenShare::default();
         };
         let short = 1.0 - delays.share_from(delays.held_from());
@@ -148,7 +148,7 @@ impl Impairment {
 
     /// Returns the fraction of packets that are reordered by being sent without delay.
     fn ahead(&self) -> f64 {
-        let Some(reorder) = self.overtaking() else {
+        let Some(reorder) = self.reorder else {
             return 0.0;
         };
         let (share, _) = reorder.share.statistics();

@@ -3,17 +3,19 @@
 //! Loss, duplication, corruption, reordering and rate apply to the buffers that the sender passes
 //! to its interface. With segmentation offload those hold up to 64 KiB of a TCP stream, unless the
 //! impairment [is per packet](Impairment::is_per_packet). Jitter reorders packets, unless there is
-//! a rate or the impairment [keeps the order](Impairment::keeps_order).
+//! a rate or the impairment [keeps the order](Impairment::keep_order).
 
-mod options;
+mod setters;
+mod written;
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use super::netem::default_queue_length;
 use super::{
-    Distribution, Link, Loss, LossChain, LossShare, Netem, OwnTable, Queue, RateShape, limit_at,
-    limit_for,
+    DeliveryTimes, Distribution, Link, Loss, LossChain, LossShare, Netem, OwnTable, Queue,
+    RateShape, TABLE_SCALE, limit_at, limit_for,
 };
 use longhaul_core::units::{Delay, Probability, Rate, Span};
 
@@ -22,53 +24,49 @@ const MAX_JITTER: Span = Span::from_nanos(i32::MAX as u64);
 /// Minimum rate: the kernel counts whole bytes per second.
 pub(super) const MIN_RATE: Rate = Rate::from_bits_per_second(8);
 
-#[derive(
-    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
+/// A rate so high that it adds no delay. netem keeps packets in order only if it has a rate.
+const ORDERING_RATE: Rate = Rate::from_gigabits(1_000_000);
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
+#[serde(
+    try_from = "written::WrittenImpairment",
+    into = "written::WrittenImpairment"
 )]
-#[serde(deny_unknown_fields)]
+#[non_exhaustive]
 pub struct Impairment {
-    /// Delay of each packet, serialized in nanoseconds.
     pub delay: Delay,
-    #[serde(default, skip_serializing_if = "is_default")]
     pub jitter: Jitter,
-    #[serde(default, skip_serializing_if = "is_default")]
     pub loss: Loss,
     /// Fraction of packets that are duplicated. Each copy is lost, corrupted and delayed
     /// independently.
-    #[serde(default, skip_serializing_if = "is_default")]
     pub duplicate: Share,
     /// Fraction of packets in which one bit is flipped.
-    #[serde(default, skip_serializing_if = "is_default")]
     pub corrupt: Share,
-    /// Reordering: some packets skip the delay and thus overtake others. This field also encodes
-    /// another option, so read it with [`overtaking`](Self::overtaking).
-    #[serde(default, skip_serializing_if = "is_default")]
+    /// Reordering: some packets skip the delay and thus overtake others.
     pub reorder: Option<Reorder>,
-    /// Rate limit: consecutive packets are spaced by their transmission time at this rate.
-    #[serde(default, skip_serializing_if = "is_default")]
+    /// True if packets keep their order despite jitter, even without a rate. Excludes `reorder`.
+    pub keep_order: bool,
+    /// True if offloaded segments are split into wire packets even without a queue or an uplink.
+    pub per_packet: bool,
+    /// Rate limit: consecutive packets are spaced by their transmission time at this rate. A rate
+    /// of 0 is an outage, during which packets wait.
     pub rate: Option<Rate>,
-    /// Queue of the rate limit. Without one, packets wait as in netem, up to the
-    /// [`limit`](Self::limit). This field also encodes another option, so read it with
-    /// [`sized_queue`](Self::sized_queue).
-    #[serde(default, skip_serializing_if = "is_default")]
+    /// Queue of the rate limit, or `None` for [the default](Self::effective_queue).
     pub queue: Option<Queue>,
+    /// The times at which packets leave the queue. If set, `rate` is only their mean rate.
+    pub deliveries: Option<DeliveryTimes>,
     /// The sender's uplink, which all its paths share. Packets pass it before the path's other
     /// impairments.
-    #[serde(default, skip_serializing_if = "is_default")]
     pub uplink: Option<Link>,
     /// Seed for reproducible random decisions, or `None` for a random seed. netem honours it only
     /// partly; see [`escapes_seed_in_netem`](Self::escapes_seed_in_netem).
-    #[serde(default, skip_serializing_if = "is_default")]
     pub seed: Option<u64>,
-    /// ID that keeps otherwise equal impairments apart. Paths with equal impairments, including
-    /// this ID, share one random number stream and one rate limiter.
-    #[serde(default, skip_serializing_if = "is_default")]
+    /// ID that keeps otherwise equal impairments apart. Selectors with equal impairments, including
+    /// this ID, share their random state and their rate limiter.
     pub stream: u16,
 }
 
-#[derive(
-    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
-)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct Jitter {
     /// Scale of the distribution.
     pub span: Span,
@@ -189,7 +187,7 @@ impl Impairment {
     }
 
     /// Returns the per-packet probabilities, each with the name of its effect.
-    pub(super) fn shares(&self) -> [(&'static str, Share); 4] {
+    pub fn shares(&self) -> [(&'static str, Share); 4] {
         let reorder = self.reorder.map(|reorder| reorder.share);
         [
             ("loss", self.loss.share()),
@@ -199,24 +197,53 @@ impl Impairment {
         ]
     }
 
-    /// Validates the impairment and returns it unchanged.
+    /// Returns `true` if offloaded segments are split, so that each wire packet is impaired
+    /// separately.
+    pub fn is_per_packet(&self) -> bool {
+        self.per_packet || self.queue.is_some() || self.uplink.is_some()
+    }
+
+    /// Returns `true` if the rate of the path or of its uplink is 0.
+    pub fn has_outage(&self) -> bool {
+        self.rates().any(is_outage)
+    }
+
+    /// Returns the rates of the path and of its uplink.
+    fn rates(&self) -> impl Iterator<Item = Rate> {
+        self.rate
+            .into_iter()
+            .chain(self.uplink.map(|link| link.rate))
+    }
+
+    /// Validates the impairment and returns it unchanged. A rate of 0 is refused, as it means "no
+    /// limit" in other tools.
     pub fn checked(self) -> Result<Self, ImpairmentError> {
+        if let Some(rate) = self.rates().find(|rate| is_outage(*rate)) {
+            return Err(ImpairmentError::TooSlow { rate });
+        }
+        self.checked_with_outage()
+    }
+
+    /// Like [`checked`](Self::checked), but accepts a rate of 0 as an outage.
+    pub fn checked_with_outage(self) -> Result<Self, ImpairmentError> {
         let span = self.jitter.span;
         if span > MAX_JITTER {
             return Err(ImpairmentError::JitterTooWide { jitter: span });
         }
-        if span.as_nanos() > self.delay.as_nanos() {
+        if self.jitter.least_delay() > self.delay {
             return Err(ImpairmentError::JitterAboveDelay {
                 jitter: span,
                 delay: self.delay,
             });
         }
-        if let Some(rate) = self.rate.filter(|rate| *rate < MIN_RATE) {
+        if let Some(rate) = self
+            .rates()
+            .find(|rate| *rate < MIN_RATE && !is_outage(*rate))
+        {
             return Err(ImpairmentError::TooSlow { rate });
         }
-        self.uplink
-            .map_or(Ok(()), |link| link.checked().map(drop))?;
-        if self.sized_queue().is_some() && self.rate.is_none() {
+
+        if self.queue.is_some() && self.rate.is_none() {
             return Err(needs(Aspect::Rate, "a queue", "a rate to wait for"));
         }
         if let Loss::States(states) = self.loss {
@@ -241,7 +268,7 @@ impl Impairment {
             .check(Aspect::Duplicate, "a correlation of duplicates")?;
         self.corrupt
             .check(Aspect::Corrupt, "a correlation of corruption")?;
-        if let Some(reorder) = self.overtaking() {
+        if let Some(reorder) = self.reorder {
             let needed = if self.delay == Delay::ZERO {
                 "a delay, or there is nothing to overtake"
             } else if reorder.gap == 0 {
@@ -257,8 +284,8 @@ impl Impairment {
     }
 
     /// Returns the custom jitter table, if there is one.
-    pub fn own_table(&self) -> Option<OwnTable> {
-        if let Distribution::Own(table) = self.jitter.distribution {
+    pub fn own_table(&self) -> Option<&OwnTable> {
+        if let Distribution::Own(table) = &self.jitter.distribution {
             Some(table)
         } else {
             None
@@ -278,7 +305,7 @@ impl Impairment {
         Netem {
             delay: self.delay,
             jitter: self.jitter.span,
-            distribution: self.jitter.distribution,
+            distribution: self.jitter.distribution.clone(),
             delay_correlation: self.jitter.correlation.to_kernel_u32(),
             limit: self.limit(),
             loss: self.loss.share().in_kernel(),
@@ -287,10 +314,20 @@ impl Impairment {
             reorder,
             gap,
             corrupt: self.corrupt.in_kernel(),
-            rate: self.serving_rate().map(RateShape::plain),
+            rate: self
+                .rate
+                .or(self.keep_order.then_some(ORDERING_RATE))
+                .map(RateShape::plain),
             seed: self.seed,
             stream: self.stream,
         }
+    }
+
+    /// Returns the queue of the rate limit. The default holds 1,000 packets, or a quarter of the
+    /// full packets in flight if that is more.
+    pub fn effective_queue(&self) -> Queue {
+        self.queue
+            .unwrap_or_else(|| Queue::packets(default_queue_length(self.rate, self.delay)))
     }
 
     /// Returns the maximum number of queued packets; further ones are dropped.
@@ -310,12 +347,44 @@ impl Impairment {
 
     /// Returns the minimum delay of a packet.
     pub fn shortest_delay(&self) -> Delay {
-        if self.overtaking().is_some() {
+        if self.reorder.is_some() {
             return Delay::ZERO;
         }
         let spread = self.jitter.span.as_nanos().saturating_mul(4);
         Delay::from_nanos(self.delay.as_nanos().saturating_sub(spread))
     }
+}
+
+impl Jitter {
+    /// Returns the shortest delay that this jitter may be combined with.
+    fn least_delay(&self) -> Delay {
+        let span = self.span.as_nanos();
+        let Distribution::Own(table) = &self.distribution else {
+            return Delay::from_nanos(span);
+        };
+        // A long tail widens the scale of a table, but makes no packet earlier.
+        let below = table.lowest().clamp(-TABLE_SCALE, 0).unsigned_abs();
+        Delay::from_nanos(span * u64::from(below) / u64::from(TABLE_SCALE.unsigned_abs()))
+    }
+}
+
+impl fmt::Display for Jitter {
+    /// Writes the standard deviation first if it is far from the scale of a custom table.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.distribution {
+            Distribution::Own(table) if table.is_stretched() => {
+                let millis = (self.span.as_millis_f64() * table.deviation() * 1e3).round() / 1e3;
+                let deviation = Span::from_millis_f64(millis).unwrap_or(self.span);
+                write!(f, "{deviation} {} (scale {})", table.name(), self.span)?;
+            }
+            distribution => write!(f, "{} {distribution}", self.span)?,
+        }
+        write_correlation(f, self.correlation)
+    }
+}
+
+pub(crate) fn is_outage(rate: Rate) -> bool {
+    rate.bits_per_second() == 0
 }
 
 fn needs(aspect: Aspect, what: &'static str, needed: &'static str) -> ImpairmentError {
@@ -359,10 +428,8 @@ impl fmt::Display for Impairment {
     /// Writes the delay and all non-default fields: `10ms jitter 1ms normal loss 0.5%`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.delay)?;
-        let jitter = self.jitter;
-        if jitter.span != Span::ZERO {
-            write!(f, " jitter {} {}", jitter.span, jitter.distribution)?;
-            write_correlation(f, jitter.correlation)?;
+        if self.jitter.span != Span::ZERO {
+            write!(f, " jitter {}", self.jitter)?;
         }
         match self.loss {
             Loss::None => {}
@@ -371,21 +438,24 @@ impl fmt::Display for Impairment {
         }
         write_share(f, "duplicate", self.duplicate)?;
         write_share(f, "corrupt", self.corrupt)?;
-        if let Some(Reorder { share, gap }) = self.overtaking() {
+        if let Some(Reorder { share, gap }) = self.reorder {
             write_share(f, "reorder", share)?;
             write!(f, " gap {gap}")?;
         }
-        if self.keeps_order() {
+        if self.keep_order {
             f.write_str(" in order")?;
         }
-        if self.asks_per_packet() {
+        if self.per_packet {
             f.write_str(" per packet")?;
         }
         if let Some(rate) = self.rate {
             write!(f, " rate {rate}")?;
         }
-        if let Some(queue) = self.sized_queue() {
+        if let Some(queue) = self.queue {
             write!(f, " queue {queue}")?;
+        }
+        if let Some(times) = &self.deliveries {
+            write!(f, " by a trace of {}", times.length())?;
         }
         self.uplink
             .map_or(Ok(()), |link| write!(f, " uplink {link}"))
@@ -409,10 +479,6 @@ pub(super) fn write_correlation(
     } else {
         write!(f, " correlation {correlation}")
     }
-}
-
-fn is_default<T: Default + PartialEq>(value: &T) -> bool {
-    *value == T::default()
 }
 
 #[cfg(test)]
@@ -466,7 +532,7 @@ mod tests {
             stream: 3,
             ..ten()
         };
-        assert_eq!(all.checked(), Ok(all));
+        assert_eq!(all.clone().checked(), Ok(all.clone()));
         let text = serde_json::to_string(&all).unwrap();
         assert_eq!(serde_json::from_str::<Impairment>(&text).unwrap(), all);
         assert_eq!(

@@ -4,21 +4,19 @@
 //! row + back-end + abilities + current state ──desired──► wanted state
 //! current state + wanted state ──diff──► operations, in an order that never drops a packet
 //! ```
-//!
-//! [`intended`] turns a matrix or impairment file into per-path impairments; [`timeline`] describes
-//! changes over time.
 
 mod ability;
 mod catch;
 mod chain;
 mod classes;
+mod deliveries;
 mod desired;
 mod diff;
 mod distribution;
 mod expected;
 mod filters;
 mod impairment;
-pub mod intended;
+
 mod key;
 mod link;
 mod loss;
@@ -41,6 +39,7 @@ pub mod timeline;
 pub use ability::{Abilities, Ability, Backend, BackendChoice, CaptureKind, ChoiceError, choose};
 pub use catch::{Block, Catch, Caught, Profile, Verdict, Verdicts};
 pub use classes::{ClassId, ClassShape};
+pub use deliveries::{DeliveryTimes, MAX_DELIVERIES};
 pub use desired::{ShapingError, choose_for, desired};
 pub use diff::{Operation, diff};
 pub use distribution::{Distribution, TABLE_SCALE, UnknownDistribution};
@@ -48,14 +47,16 @@ pub use expected::{Delays, Expected, SeenShare};
 pub use filters::{MAX_IN_BUCKET, Rank};
 pub use impairment::{Aspect, Impairment, ImpairmentError, Jitter, Reorder, Share};
 pub use key::{DeviceKind, Exempt, Family, FilterKey, Key, Treatment};
-pub use link::{Bucket, Downlink, Link, Queue, QueueError};
+pub use link::{Bucket, Downlink, Link, MIN_DOWNLINK_RATE};
 pub use loss::{FourState, GilbertElliott, Loss};
 pub use netem::{LossChain, LossShare, Netem, RateShape, limit_at, limit_for};
 pub use own_table::{OwnTable, TableError, Tables};
 pub use pattern::{Pattern, PortBlock, Portion, Side};
-pub use queue::{DeliveryTimes, Discipline, MAX_DELIVERIES, QueueSettings, QueueSettingsError};
+pub use queue::{
+    AqmSettings, Queue, QueueDocument, QueueError, QueueLimit, QueueSettingsError, is_discipline,
+};
 pub use random::{Damage, PathDice};
-pub use row::{NetworkIntent, PathIntent, Row, RowPath};
+pub use row::{LocalRules, NetworkIntent, PathIntent, Row, RowPath, SetPath};
 pub use row_change::RowChange;
 pub use selector::{PortRange, Protocol, Selector, SelectorError, Service, Transport};
 pub use state::{Setting, State, Target};

@@ -59,7 +59,7 @@ pub struct FourState {
 
 impl Loss {
     /// Returns the probability and correlation of random loss, or zero for the Markov models.
-    pub(super) fn share(self) -> Share {
+    pub fn share(self) -> Share {
         match self {
             Self::Random(share) => share,
             _ => Share::default(),

@@ -20,7 +20,7 @@ const MIN_LIMIT_AT_RATE: u128 = 1_000;
 /// The options of a netem qdisc.
 ///
 /// As in the kernel, probabilities and correlations are fractions of 2^32 − 1.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct Netem {
     pub delay: Delay,
     pub jitter: Span,
@@ -92,7 +92,7 @@ impl Netem {
     /// They are the jitter distribution, the presence of a seed, the `stream` number, and the tag
     /// of a custom distribution table.
     pub fn mark(&self) -> u32 {
-        let tag = match self.distribution {
+        let tag = match &self.distribution {
             Distribution::Own(table) => table.tag(),
             _ => 0,
         };
@@ -108,7 +108,7 @@ impl Netem {
     #[allow(clippy::cast_possible_truncation)] // the mark has 16 bits of stream
     pub fn marked(self, mark: u32) -> Self {
         let distribution = match (mark >> 19) as u16 {
-            0 => Distribution::ALL[(mark & 3) as usize],
+            0 => Distribution::ALL[(mark & 3) as usize].clone(),
             tag => Distribution::Own(OwnTable::from_tag(tag)),
         };
         Self {
@@ -144,8 +144,18 @@ pub fn limit_at(rate: Rate, delay: Delay) -> u32 {
     packets(rate, delay, MIN_LIMIT_AT_RATE)
 }
 
+/// Returns the number of packets that may wait for a rate without an explicit queue.
+pub(crate) fn default_queue_length(rate: Option<Rate>, delay: Delay) -> u32 {
+    let in_flight = rate.map_or(0, |rate| bits_in_flight(rate, delay)) / PACKET_BITS;
+    u32::try_from((in_flight / 4).clamp(MIN_LIMIT_AT_RATE, MAX_LIMIT)).unwrap_or(u32::MAX)
+}
+
+fn bits_in_flight(rate: Rate, delay: Delay) -> u128 {
+    u128::from(rate.bits_per_second()) * u128::from(delay.as_nanos()) / 1_000_000_000
+}
+
 fn packets(rate: Rate, delay: Delay, min: u128) -> u32 {
-    let bits = u128::from(rate.bits_per_second()) * u128::from(delay.as_nanos()) / 1_000_000_000;
+    let bits = bits_in_flight(rate, delay);
     let packets = (bits * 5 / 4).div_ceil(PACKET_BITS).clamp(min, MAX_LIMIT);
     u32::try_from(packets).unwrap_or(u32::MAX)
 }

@@ -1,16 +1,17 @@
 //! [`OwnTable`]: a custom jitter distribution, as a quantile table for both back-ends.
 //!
-//! Tables are interned per process and identified by a content hash, which keeps impairments small
-//! and cheap to compare. A serialized [`Row`](super::Row) contains each table once. Long-running
-//! processes free unused tables with [`OwnTable::keep_only`].
+//! A table is identified by a content hash, which keeps impairments cheap to compare. A serialized
+//! impairment has only that hash; the enclosing document lists the [`Tables`] once.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::cmp::Ordering;
+use std::collections::BTreeSet;
 use std::fmt;
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
+use std::hash::{Hash, Hasher};
+use std::sync::Arc;
 
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Serialize};
 
-use super::TABLE_SCALE;
+use super::{Distribution, TABLE_SCALE};
 use longhaul_core::random::fnv1a;
 use longhaul_core::units::Span;
 
@@ -18,29 +19,22 @@ use longhaul_core::units::Span;
 const MIN_ENTRIES: usize = 64;
 /// Maximum number of entries that netem accepts.
 const MAX_ENTRIES: usize = 16_384;
-/// Maximum number of tables per process; each takes up to 32 KiB.
-const MAX_TABLES: usize = 4_096;
 
-/// The distribution tables interned in this process, keyed by content hash.
-static TABLES: RwLock<BTreeMap<u64, Entries>> = RwLock::new(BTreeMap::new());
+/// A quantile table in units of 1/[`TABLE_SCALE`]. Each packet's delay is offset by a uniformly
+/// drawn entry times the jitter. Clones share their memory.
+#[derive(Clone)]
+pub struct OwnTable(Arc<Table>);
 
-/// Placeholder for a table in the kernel that this process does not know.
-const UNKNOWN: OwnTable = OwnTable { digest: 0 };
-
-/// Handle of a quantile table in units of 1/[`TABLE_SCALE`]. Each packet's delay is offset by a
-/// uniformly drawn entry times the jitter.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct OwnTable {
+struct Table {
     digest: u64,
+    /// `None` for a reference that has not been resolved.
+    content: Option<Content>,
 }
 
-struct Entries {
+struct Content {
     name: Arc<str>,
-    offsets: Arc<[i16]>,
-}
-
-fn tables() -> RwLockReadGuard<'static, BTreeMap<u64, Entries>> {
-    TABLES.read().unwrap_or_else(PoisonError::into_inner)
+    entries: Arc<[i16]>,
+    lowest: i16,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -53,35 +47,26 @@ pub enum TableError {
     Still,
     #[error("the table {0} is used and not given")]
     Unknown(String),
-    #[error("more than {MAX_TABLES} tables in one process")]
+    #[error("more than 4096 tables in one process")]
     TooMany,
 }
 
 impl OwnTable {
-    /// Interns a table. `name` appears in messages and is part of the table's identity.
+    /// Creates a table. `name` appears in messages and is part of the table's identity.
     pub fn new(name: &str, entries: Vec<i16>) -> Result<Self, TableError> {
         if !(MIN_ENTRIES..=MAX_ENTRIES).contains(&entries.len()) {
             return Err(TableError::Length {
                 count: entries.len(),
             });
         }
-        let digest = digest(name, &entries);
-        let mut tables = TABLES.write().unwrap_or_else(PoisonError::into_inner);
-        if tables.len() == MAX_TABLES && !tables.contains_key(&digest) {
-            return Err(TableError::TooMany);
-        }
-        tables.entry(digest).or_insert_with(|| Entries {
-            name: name.into(),
-            offsets: entries.into(),
-        });
-        Ok(Self { digest })
-    }
-
-    /// Frees all tables of this process except `used`. A freed table has no name and yields no
-    /// jitter until it is created again.
-    pub fn keep_only(used: &BTreeSet<Self>) {
-        let mut tables = TABLES.write().unwrap_or_else(PoisonError::into_inner);
-        tables.retain(|digest, _| used.contains(&Self { digest: *digest }));
+        Ok(Self(Arc::new(Table {
+            digest: digest(name, &entries),
+            content: Some(Content {
+                name: name.into(),
+                lowest: entries.iter().copied().min().unwrap_or_default(),
+                entries: entries.into(),
+            }),
+        })))
     }
 
     /// Builds a table from `samples`, and returns it with the jitter that scales it.
@@ -132,64 +117,106 @@ impl OwnTable {
         Ok((Self::new(name, entries)?, jitter.unwrap_or(own)))
     }
 
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `from_samples`")]
-    pub fn of_samples(
-        name: &str,
-        samples: &[f64],
-        jitter: Option<Span>,
-    ) -> Result<(Self, Span), TableError> {
-        Self::from_samples(name, samples, jitter)
+    /// Returns the entries. An unresolved reference has the single entry 0.
+    pub fn entries(&self) -> Arc<[i16]> {
+        let content = self.0.content.as_ref();
+        content.map_or_else(|| [0].into(), |content| Arc::clone(&content.entries))
     }
 
-    pub fn entries(self) -> Arc<[i16]> {
-        tables()
-            .get(&self.digest)
-            .map_or_else(|| [0].into(), |entries| Arc::clone(&entries.offsets))
+    pub fn name(&self) -> Arc<str> {
+        let content = self.0.content.as_ref();
+        content.map_or_else(|| "".into(), |content| Arc::clone(&content.name))
     }
 
-    pub fn name(self) -> Arc<str> {
-        tables()
-            .get(&self.digest)
-            .map_or_else(|| "".into(), |entries| Arc::clone(&entries.name))
+    pub(super) fn lowest(&self) -> i16 {
+        self.0.content.as_ref().map_or(0, |content| content.lowest)
+    }
+
+    /// Returns the standard deviation in units of the jitter.
+    pub(super) fn deviation(&self) -> f64 {
+        let entries = self.entries();
+        let count = entries.len() as f64;
+        let values = entries.iter().copied().map(f64::from);
+        let mean = values.clone().sum::<f64>() / count;
+        let variance = values.map(|value| (value - mean).powi(2)).sum::<f64>() / count;
+        variance.sqrt() / f64::from(TABLE_SCALE)
+    }
+
+    /// Returns `true` if an outlier, and not the standard deviation, determines the table's scale.
+    pub(super) fn is_stretched(&self) -> bool {
+        let entries = self.entries();
+        let at_limit = entries
+            .iter()
+            .filter(|entry| entry.unsigned_abs() >= i16::MAX.unsigned_abs());
+        at_limit.count() == 1 && self.deviation() < 0.95
+    }
+
+    /// Returns the content hash, which is the same in every process.
+    pub fn digest(&self) -> u64 {
+        self.0.digest
+    }
+
+    /// Returns an unresolved reference to the table with this content hash.
+    pub fn from_digest(digest: u64) -> Self {
+        Self(Arc::new(Table {
+            digest,
+            content: None,
+        }))
+    }
+
+    /// Returns `true` unless this is an unresolved reference.
+    pub fn is_known(&self) -> bool {
+        self.0.content.is_some()
     }
 
     /// Returns a non-zero 13-bit tag that identifies the table in a qdisc read back from the
     /// kernel.
     #[allow(clippy::cast_possible_truncation)] // below 2^13
-    pub(super) const fn tag(self) -> u16 {
-        (self.digest % 0x1fff) as u16 + 1
+    pub fn tag(&self) -> u16 {
+        (self.digest() % 0x1fff) as u16 + 1
     }
 
-    /// Looks up a table by tag. Returns a placeholder if no table or more than one has the tag.
+    /// Returns an unresolved reference to a table of which only the tag is known.
     pub(super) fn from_tag(tag: u16) -> Self {
-        let tables = tables();
-        let mut known = tables
-            .keys()
-            .map(|digest| Self { digest: *digest })
-            .filter(|table| table.tag() == tag);
-        match (known.next(), known.next()) {
-            (Some(table), None) => table,
-            _ => UNKNOWN,
-        }
+        Self::from_digest(tag.saturating_sub(1).into())
     }
 
     /// Returns the 16 hexadecimal digits that refer to the table in serialized form.
-    pub(super) fn reference(self) -> String {
-        format!("{:016x}", self.digest)
+    pub(super) fn reference(&self) -> String {
+        format!("{:016x}", self.digest())
     }
 
-    /// Parses the hexadecimal ID of a table. The table's content may follow later in the same
-    /// document, so the caller must check [`is_known`](Self::is_known) at the end.
+    /// Parses the hexadecimal ID of a table, for [`Tables::resolve`].
     pub(super) fn from_reference(text: &str) -> Result<Self, TableError> {
-        let digest =
-            u64::from_str_radix(text, 16).map_err(|_| TableError::Unknown(text.to_owned()))?;
-        Ok(Self { digest })
+        u64::from_str_radix(text, 16)
+            .map(Self::from_digest)
+            .map_err(|_| TableError::Unknown(text.to_owned()))
     }
+}
 
-    /// Returns `true` if the table is interned in this process.
-    pub(super) fn is_known(self) -> bool {
-        tables().contains_key(&self.digest)
+impl PartialEq for OwnTable {
+    fn eq(&self, other: &Self) -> bool {
+        self.digest() == other.digest()
+    }
+}
+
+impl Eq for OwnTable {}
+
+impl PartialOrd for OwnTable {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Ord for OwnTable {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.digest().cmp(&other.digest())
+    }
+}
+
+impl Hash for OwnTable {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.digest().hash(state);
     }
 }
 
@@ -210,13 +237,18 @@ impl fmt::Debug for OwnTable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let name = self.name();
         let count = self.entries().len();
-        write!(f, "OwnTable({name} {:016x}, {count} entries)", self.digest)
+        write!(
+            f,
+            "OwnTable({name} {:016x}, {count} entries)",
+            self.digest()
+        )
     }
 }
 
-/// Serialized custom tables. Deserializing interns them.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
-pub struct Tables(Vec<Written>);
+/// The custom tables that the impairments of a serialized document refer to.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "Vec<Written>", into = "Vec<Written>")]
+pub struct Tables(BTreeSet<OwnTable>);
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -227,33 +259,46 @@ struct Written {
 
 impl Tables {
     /// Collects the distinct `tables`.
-    pub fn new(tables: impl Iterator<Item = OwnTable>) -> Self {
-        let distinct: BTreeSet<OwnTable> = tables.collect();
-        let written = distinct.into_iter().map(|table| Written {
-            name: table.name().to_string(),
-            entries: table.entries().to_vec(),
-        });
-        Self(written.collect())
-    }
-
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `new`")]
-    pub fn of(tables: impl Iterator<Item = OwnTable>) -> Self {
-        Self::new(tables)
+    pub fn new<'a>(tables: impl Iterator<Item = &'a OwnTable>) -> Self {
+        Self(tables.cloned().collect())
     }
 
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
+
+    /// Replaces a deserialized reference to a custom table by the table.
+    pub fn resolve(&self, distribution: &mut Distribution) -> Result<(), TableError> {
+        if let Distribution::Own(table) = distribution {
+            let known = self.0.get(table).cloned();
+            *table = known.ok_or_else(|| TableError::Unknown(table.reference()))?;
+        }
+        Ok(())
+    }
 }
 
-impl<'de> Deserialize<'de> for Tables {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let written = Vec::<Written>::deserialize(deserializer)?;
-        for table in &written {
-            OwnTable::new(&table.name, table.entries.clone()).map_err(serde::de::Error::custom)?;
-        }
-        Ok(Self(written))
+impl From<Tables> for Vec<Written> {
+    fn from(tables: Tables) -> Self {
+        tables
+            .0
+            .iter()
+            .map(|table| Written {
+                name: table.name().to_string(),
+                entries: table.entries().to_vec(),
+            })
+            .collect()
+    }
+}
+
+impl TryFrom<Vec<Written>> for Tables {
+    type Error = TableError;
+
+    fn try_from(written: Vec<Written>) -> Result<Self, TableError> {
+        written
+            .into_iter()
+            .map(|table| OwnTable::new(&table.name, table.entries))
+            .collect::<Result<_, _>>()
+            .map(Self)
     }
 }
 
@@ -272,11 +317,14 @@ mod tests {
     fn tables_compare_by_name_and_entries() {
         let table = ramp("equal-a", 0);
         let same = ramp("equal-a", 0);
-        assert!(Arc::ptr_eq(&table.entries(), &same.entries()));
+
         assert_eq!(table, same);
         assert_ne!(table, ramp("equal-a", 1));
         assert_ne!(table, ramp("equal-b", 0));
-        assert_eq!(OwnTable::from_reference(&table.reference()), Ok(table));
+        assert_eq!(
+            OwnTable::from_reference(&table.reference()),
+            Ok(table.clone())
+        );
         assert!(table.is_known() && !OwnTable::from_reference("0123").unwrap().is_known());
         let unknown = TableError::Unknown("table".to_owned());
         assert_eq!(OwnTable::from_reference("table"), Err(unknown));
@@ -296,7 +344,10 @@ mod tests {
         };
         let error = row("other").unwrap_err().to_string();
         assert!(error.contains("is used and not given"), "{error}");
-        let table = row("late").unwrap().paths[0].impairment.own_table();
+        let table = row("late").unwrap().paths[0]
+            .impairment
+            .own_table()
+            .cloned();
         assert_eq!(*table.unwrap().entries(), entries);
     }
 
@@ -308,21 +359,33 @@ mod tests {
         }
     }
 
-    fn constant_entries(n: i16) -> Vec<i16> {
-        vec![n; 64 + usize::from(n.unsigned_abs() % 3)]
+    #[test]
+    fn tag_alone_does_not_identify_a_table() {
+        let table = ramp("tag", 0);
+        let read_back = OwnTable::from_tag(table.tag());
+        assert_eq!(read_back.tag(), table.tag());
+        assert_ne!(read_back, table);
     }
 
     #[test]
-    fn tag_collision_yields_placeholder_table() {
-        let first = OwnTable::new("tag", vec![7; 64]).unwrap();
-        assert_eq!(OwnTable::from_tag(first.tag()), first);
-        let twin = (i16::MIN..=i16::MAX)
-            .find(|n| digest("twin", &constant_entries(*n)) % 0x1fff + 1 == u64::from(first.tag()))
+    fn outlier_does_not_count_as_jitter_below_the_delay() {
+        let mut samples = vec![32e6; 99];
+        samples.push(232e6);
+        let (table, span) = OwnTable::from_samples("pings", &samples, None).unwrap();
+        let jitter = crate::Jitter {
+            span,
+            distribution: Distribution::Own(table),
+            ..Default::default()
+        };
+        let path = crate::Impairment::delay("34ms".parse().unwrap())
+            .with_jitter(jitter)
+            .checked()
             .unwrap();
-        OwnTable::new("twin", constant_entries(twin)).unwrap();
-        assert_ne!(OwnTable::from_tag(first.tag()), first);
-        // No table has the tag 0.
-        assert_eq!(*OwnTable::from_tag(0).entries(), [0]);
+        assert!(
+            path.to_string().starts_with("34ms jitter 19.9ms pings"),
+            "{path}"
+        );
+        assert!(path.with_delay("1ms".parse().unwrap()).checked().is_err());
     }
 
     proptest! {

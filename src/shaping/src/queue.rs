@@ -1,71 +1,66 @@
-//! Queues with settings beyond a size: a queue discipline, or delivery times.
-//!
-//! [`Queue`] was released as an exhaustive enum, and the types that contain it have only public
-//! fields, so extending any of them would be a breaking change. [`QueueSettings`] are therefore
-//! interned, and byte counts of 2^63 and above, which no real queue has, serve as their handles.
-//! Handles never leave the process: text and JSON contain the full settings.
+//! [`Queue`]: the size and the discipline of the queue in front of a rate limit.
 
 mod syntax;
 #[cfg(test)]
 mod tests;
+mod written;
 
-use std::sync::{Arc, PoisonError, RwLock};
+use std::fmt;
+use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use super::Queue;
-use longhaul_core::units::{Rate, Span};
-pub(crate) use syntax::{QueueDocument, is_discipline, parse};
-
-const FIRST_HANDLE: u64 = 1 << 63;
-
-/// Per-process limits on the number of interned queue settings and on the delivery times that they
-/// contain.
-const MAX_INTERNED: usize = 4_096;
-const MAX_INTERNED_DELIVERIES: usize = 64_000_000;
-
-/// Maximum number of entries in a packet-delivery trace. Each takes a few bytes in the messages to
-/// an agent.
-pub const MAX_DELIVERIES: usize = 2_000_000;
-
-/// Bytes of IP traffic that may be sent at each entry of a packet-delivery trace.
-const DELIVERY_BYTES: u64 = 1_500;
-
-static INTERNED: RwLock<Vec<QueueSettings>> = RwLock::new(Vec::new());
+use crate::MAX_DELIVERIES;
+use longhaul_core::units::{Span, Unit, scaled_decimal};
+pub use syntax::{QueueDocument, is_discipline};
+pub(crate) use written::WrittenQueue;
 
 /// The rule by which a queue drops, marks and orders packets.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(try_from = "WrittenQueue", into = "WrittenQueue")]
 #[non_exhaustive]
-pub enum Discipline {
+pub enum Queue {
     /// First in, first out; drops only when it is full.
-    #[serde(rename = "fifo")]
-    TailDrop,
+    TailDrop(QueueLimit),
     /// Controlled Delay, RFC 8289.
-    Codel,
+    Codel(AqmSettings),
     /// Fair queuing with Controlled Delay in each flow, RFC 8290.
-    FqCodel,
+    FqCodel(AqmSettings),
     /// Proportional Integral controller Enhanced, RFC 8033.
-    Pie,
+    Pie(AqmSettings),
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+/// The capacity of a queue.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum QueueLimit {
+    /// Maximum waiting time of a packet.
+    Time(Span),
+    /// Maximum number of waiting packets, counted as they appear on the wire.
+    Packets(u32),
+    /// Maximum number of unsent bytes.
+    Bytes(u64),
+}
+
+/// Settings of active queue management.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
-pub struct QueueSettings {
-    pub kind: Discipline,
-    /// Queue capacity, beyond which packets are dropped regardless of the discipline.
-    pub limit: Queue,
+pub struct AqmSettings {
+    /// Capacity, beyond which packets are dropped regardless of the discipline.
+    pub limit: QueueLimit,
     /// True if ECN-capable packets are marked instead of dropped.
     pub ecn: bool,
-    /// The target queueing delay of the discipline.
+    /// The target queueing delay.
     pub target: Span,
     /// For `CoDel`, how long the queueing delay may exceed the target; for PIE, the update
     /// interval.
     pub interval: Span,
-    /// The times at which packets may leave the queue. If set, they replace the link's rate limit.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub deliveries: Option<DeliveryTimes>,
+}
+
+impl AqmSettings {
+    /// The bounds of `target` and `interval`.
+    const MIN_TIME: Span = Span::from_micros(100);
+    const MAX_TIME: Span = Span::from_millis(60_000);
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -81,8 +76,8 @@ pub enum QueueSettingsError {
     InvalidValue(&'static str, &'static str),
     #[error(
         "a queue's target and interval are from {} to {}",
-        QueueSettings::MIN_TIME,
-        QueueSettings::MAX_TIME
+        AqmSettings::MIN_TIME,
+        AqmSettings::MAX_TIME
     )]
     TimeOutOfRange,
     #[error("a fifo queue has only a limit; ecn, target and interval need codel, fq_codel or pie")]
@@ -91,242 +86,142 @@ pub enum QueueSettingsError {
         "a trace has 1 to {MAX_DELIVERIES} deliveries in ascending order, and lasts from 1 ms to 49 days"
     )]
     InvalidDeliveries,
-    #[error("too many different queues or traces in one process")]
-    TooMany,
 }
 
-impl QueueSettings {
-    /// The bounds of `target` and `interval`.
-    pub const MIN_TIME: Span = Span::from_micros(100);
-    pub const MAX_TIME: Span = Span::from_millis(60_000);
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error(transparent)]
+pub struct QueueError(QueueErrorKind);
 
-    /// Returns the Linux defaults for `kind`, except that every discipline gets a limit of 1,000
-    /// packets.
-    pub fn new(kind: Discipline) -> Self {
-        let (target, interval) = if kind == Discipline::Pie {
-            (15, 15)
-        } else {
-            (5, 100)
-        };
-        Self {
-            kind,
-            limit: Queue::Packets(1_000),
-            ecn: kind == Discipline::FqCodel,
-            target: Span::from_millis(target),
-            interval: Span::from_millis(interval),
-            deliveries: None,
-        }
-    }
-
-    fn tail_drop(limit: Queue) -> Self {
-        Self {
-            limit,
-            ..Self::new(Discipline::TailDrop)
-        }
-    }
-
-    /// Returns the queue with these settings.
-    pub fn into_queue(mut self) -> Result<Queue, QueueSettingsError> {
-        self.limit = self.limit.size();
-        if ![self.target, self.interval]
-            .iter()
-            .all(|time| (Self::MIN_TIME..=Self::MAX_TIME).contains(time))
-        {
-            return Err(QueueSettingsError::TimeOutOfRange);
-        }
-        if self.kind == Discipline::TailDrop {
-            let plain = Self::tail_drop(self.limit);
-            if (self.ecn, self.target, self.interval) != (plain.ecn, plain.target, plain.interval) {
-                return Err(QueueSettingsError::NotManaged);
-            }
-            if self.deliveries.is_none() {
-                return Ok(self.limit);
-            }
-        }
-        let mut interned = INTERNED.write().unwrap_or_else(PoisonError::into_inner);
-        if let Some(index) = interned.iter().position(|known| *known == self) {
-            return Ok(Queue::Bytes(FIRST_HANDLE + index as u64));
-        }
-        let deliveries: usize = interned
-            .iter()
-            .filter_map(|known| known.deliveries.as_ref())
-            .map(|trace| trace.millis.len())
-            .sum();
-        if interned.len() == MAX_INTERNED || deliveries > MAX_INTERNED_DELIVERIES {
-            return Err(QueueSettingsError::TooMany);
-        }
-        let handle = FIRST_HANDLE + interned.len() as u64;
-        interned.push(self);
-        Ok(Queue::Bytes(handle))
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+enum QueueErrorKind {
+    #[error(
+        "`{0}` is not a queue; write a time such as 50ms, packets such as 100, bytes such as 150kB, or codel, fq_codel or pie"
+    )]
+    Size(String),
+    #[error(transparent)]
+    Settings(QueueSettingsError),
+    #[error("{0}")]
+    Field(String),
+}
+impl QueueError {
+    /// Wraps an error in a rule field other than the queue. Adding a variant to the public
+    /// `TraceProblem` enum would be a breaking change, and this is the only extensible type that it
+    /// contains.
+    pub fn from_field_error(message: String) -> Self {
+        Self(QueueErrorKind::Field(message))
     }
 }
 
 impl Queue {
-    /// Returns the queue's full settings. A queue that has only a size uses tail drop.
-    pub fn settings(self) -> QueueSettings {
-        self.interned()
-            .unwrap_or_else(|| QueueSettings::tail_drop(self))
+    /// Default queue of an access link.
+    pub const DEFAULT: Self = Self::time(Span::from_millis(100));
+
+    /// Returns a tail-drop queue in which no packet waits longer than `wait`.
+    pub const fn time(wait: Span) -> Self {
+        Self::TailDrop(QueueLimit::Time(wait))
     }
 
-    /// Returns the tail-drop queue of the same size.
+    /// Returns a tail-drop queue for `count` packets.
+    pub const fn packets(count: u32) -> Self {
+        Self::TailDrop(QueueLimit::Packets(count))
+    }
+
+    /// Returns a tail-drop queue for `count` bytes.
+    pub const fn bytes(count: u64) -> Self {
+        Self::TailDrop(QueueLimit::Bytes(count))
+    }
+
+    pub const fn limit(self) -> QueueLimit {
+        match self {
+            Self::TailDrop(limit) => limit,
+            Self::Codel(aqm) | Self::FqCodel(aqm) | Self::Pie(aqm) => aqm.limit,
+        }
+    }
+
     #[must_use]
-    pub fn size(self) -> Self {
-        self.interned().map_or(self, |settings| settings.limit)
+    pub const fn with_limit(mut self, limit: QueueLimit) -> Self {
+        match &mut self {
+            Self::TailDrop(old) => *old = limit,
+            Self::Codel(aqm) | Self::FqCodel(aqm) | Self::Pie(aqm) => aqm.limit = limit,
+        }
+        self
     }
 
-    pub(crate) fn without_deliveries(self) -> Self {
-        let settings = QueueSettings {
-            deliveries: None,
-            ..self.settings()
+    /// Returns `true` if the queue drops or marks packets before it is full.
+    pub const fn is_managed(self) -> bool {
+        !matches!(self, Self::TailDrop(_))
+    }
+
+    /// Returns `true` if the queue has zero capacity, so packets are dropped while the link is
+    /// busy.
+    pub fn is_empty(self) -> bool {
+        matches!(
+            self.limit(),
+            QueueLimit::Time(Span::ZERO) | QueueLimit::Packets(0) | QueueLimit::Bytes(0)
+        )
+    }
+
+    /// Returns the queue with `convert` applied to each of its times.
+    #[must_use]
+    pub fn map_times(mut self, convert: impl Fn(Span) -> Span) -> Self {
+        if let Self::Codel(aqm) | Self::FqCodel(aqm) | Self::Pie(aqm) = &mut self {
+            for time in [&mut aqm.target, &mut aqm.interval] {
+                *time = convert(*time).clamp(AqmSettings::MIN_TIME, AqmSettings::MAX_TIME);
+            }
+        }
+        match self.limit() {
+            QueueLimit::Time(wait) => self.with_limit(QueueLimit::Time(convert(wait))),
+            _ => self,
+        }
+    }
+}
+
+impl QueueLimit {
+    fn parse(text: &str) -> Option<Self> {
+        let Some(end) = text.find(char::is_alphabetic) else {
+            return text.parse().ok().map(Self::Packets);
         };
-        settings.into_queue().unwrap_or(self.size())
+        match Unit::from_name(&text[end..]) {
+            Some(Unit::Bytes(scale)) => scaled_decimal(text[..end].trim_end(), scale)
+                .and_then(|bytes| u64::try_from(bytes).ok())
+                .map(Self::Bytes),
+            _ => text.parse().ok().map(Self::Time),
+        }
     }
+}
 
-    pub(super) fn interned(self) -> Option<QueueSettings> {
-        let Self::Bytes(bytes) = self else {
-            return None;
+impl fmt::Display for QueueLimit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Time(span) => write!(f, "{span}"),
+            Self::Packets(packets) => write!(f, "{packets}"),
+            Self::Bytes(bytes) if bytes.is_multiple_of(1_000) => write!(f, "{}kB", bytes / 1_000),
+            Self::Bytes(bytes) => write!(f, "{bytes}B"),
+        }
+    }
+}
+
+impl fmt::Display for Queue {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::TailDrop(limit) => write!(f, "{limit}"),
+            _ => write!(f, "{}", written::QueueSettings::from(*self)),
+        }
+    }
+}
+
+impl FromStr for Queue {
+    type Err = QueueError;
+
+    fn from_str(text: &str) -> Result<Self, QueueError> {
+        let text = text.trim();
+        let queue = if syntax::is_discipline(text) {
+            syntax::parse(text).map_err(QueueErrorKind::Settings)
+        } else {
+            QueueLimit::parse(text)
+                .map(Self::TailDrop)
+                .ok_or_else(|| QueueErrorKind::Size(text.to_owned()))
         };
-        let index = usize::try_from(bytes.checked_sub(FIRST_HANDLE)?).ok()?;
-        INTERNED
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .get(index)
-            .cloned()
-    }
-}
-
-/// Serialized form of a [`Queue`].
-#[derive(Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(super) enum WrittenQueue {
-    Time(Span),
-    Packets(u32),
-    Bytes(u64),
-    Managed(QueueSettings),
-}
-
-impl From<Queue> for WrittenQueue {
-    fn from(queue: Queue) -> Self {
-        match queue {
-            Queue::Time(span) => Self::Time(span),
-            Queue::Packets(packets) => Self::Packets(packets),
-            Queue::Bytes(bytes) => queue.interned().map_or(Self::Bytes(bytes), Self::Managed),
-        }
-    }
-}
-
-impl TryFrom<WrittenQueue> for Queue {
-    type Error = QueueSettingsError;
-
-    fn try_from(written: WrittenQueue) -> Result<Self, Self::Error> {
-        match written {
-            WrittenQueue::Time(span) => Ok(Self::Time(span)),
-            WrittenQueue::Packets(packets) => Ok(Self::Packets(packets)),
-            WrittenQueue::Bytes(bytes) => Ok(Self::from_bytes(bytes)),
-            WrittenQueue::Managed(settings) => settings.into_queue(),
-        }
-    }
-}
-
-impl Queue {
-    /// Returns a queue of `bytes` bytes that cannot be mistaken for a handle of interned settings.
-    pub(super) fn from_bytes(bytes: u64) -> Self {
-        Self::Bytes(bytes.min(FIRST_HANDLE - 1))
-    }
-}
-
-/// A packet-delivery trace. It starts when its queue is installed, and repeats.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "WrittenDeliveries", into = "WrittenDeliveries")]
-pub struct DeliveryTimes {
-    run: u64,
-    millis: Arc<[u32]>,
-}
-
-#[derive(Serialize, Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "camelCase")]
-struct WrittenDeliveries {
-    run: u64,
-    /// Gap before each delivery, which is more compact than absolute times.
-    gaps_ms: Vec<u32>,
-}
-
-impl DeliveryTimes {
-    /// Creates a trace from delivery times in milliseconds; the last one is the trace's length.
-    /// Installing an otherwise equal trace restarts it only if `run` differs.
-    pub fn new(millis: &[u64], run: u64) -> Result<Self, QueueSettingsError> {
-        let has_length = millis.last().is_some_and(|last| *last > 0);
-        if !has_length || millis.len() > MAX_DELIVERIES || !millis.is_sorted() {
-            return Err(QueueSettingsError::InvalidDeliveries);
-        }
-        let millis = millis
-            .iter()
-            .map(|instant| u32::try_from(*instant))
-            .collect::<Result<_, _>>();
-        Ok(Self {
-            run,
-            millis: millis.map_err(|_| QueueSettingsError::InvalidDeliveries)?,
-        })
-    }
-
-    fn period_ms(&self) -> u64 {
-        self.millis.last().map_or(1, |last| u64::from(*last))
-    }
-
-    pub fn length(&self) -> Span {
-        Span::from_millis(self.period_ms())
-    }
-
-    pub fn mean_rate(&self) -> Rate {
-        let bits = self.millis.len() as u64 * DELIVERY_BYTES * 8;
-        Rate::from_bits_per_second((bits * 1_000 / self.period_ms()).max(8))
-    }
-
-    /// Returns the time of the delivery at `index`, which keeps counting when the trace repeats.
-    pub fn time(&self, index: u64) -> Span {
-        let count = self.millis.len() as u64;
-        let within = self.millis[usize::try_from(index % count).unwrap_or(0)];
-        let millis = (index / count)
-            .saturating_mul(self.period_ms())
-            .saturating_add(within.into());
-        Span::from_nanos(millis.saturating_mul(1_000_000))
-    }
-
-    /// Returns the index of the first delivery after `time`.
-    pub fn first_after(&self, time: Span) -> u64 {
-        let millis = time.as_nanos() / 1_000_000;
-        let within = millis % self.period_ms();
-        let earlier = self
-            .millis
-            .partition_point(|instant| u64::from(*instant) <= within);
-        millis / self.period_ms() * self.millis.len() as u64 + earlier as u64
-    }
-}
-
-impl From<DeliveryTimes> for WrittenDeliveries {
-    fn from(times: DeliveryTimes) -> Self {
-        let previous = std::iter::once(&0).chain(times.millis.iter());
-        let gaps_ms = times
-            .millis
-            .iter()
-            .zip(previous)
-            .map(|(time, previous)| time - previous)
-            .collect();
-        Self {
-            run: times.run,
-            gaps_ms,
-        }
-    }
-}
-
-impl TryFrom<WrittenDeliveries> for DeliveryTimes {
-    type Error = QueueSettingsError;
-
-    fn try_from(written: WrittenDeliveries) -> Result<Self, Self::Error> {
-        let instants = written.gaps_ms.iter().scan(0, |time, gap| {
-            *time += u64::from(*gap);
-            Some(*time)
-        });
-        Self::new(&instants.collect::<Vec<_>>(), written.run)
+        queue.map_err(QueueError)
     }
 }

@@ -13,7 +13,7 @@ impl Impairment {
     pub fn absorb(self, opposite: Self) -> (Self, Self) {
         let mut both = Self {
             delay: Delay::from_nanos(self.delay.as_nanos() + opposite.delay.as_nanos()),
-            jitter: combined_jitter(self.jitter, opposite.jitter),
+            jitter: combined_jitter(self.jitter.clone(), opposite.jitter.clone()),
             ..self
         };
         let mut rest = Self {
@@ -21,6 +21,7 @@ impl Impairment {
             jitter: Jitter::default(),
             // Without a delay no packet can overtake another.
             reorder: None,
+            keep_order: false,
             ..opposite
         };
         if let Some(loss) = combined_loss(self.loss, opposite.loss) {
@@ -81,7 +82,7 @@ mod tests {
     fn rate_is_not_merged_across_directions() {
         let mut opposite = path(30, 0, "0%");
         opposite.rate = Some("1mbit".parse().unwrap());
-        let (both, rest) = path(40, 0, "0%").absorb(opposite);
+        let (both, rest) = path(40, 0, "0%").absorb(opposite.clone());
         assert_eq!((both.rate, rest.rate), (None, opposite.rate));
     }
 }

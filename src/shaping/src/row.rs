@@ -14,6 +14,9 @@ use longhaul_core::units::Delay;
 use longhaul_matrix::{DelayMatrix, MatrixError};
 
 mod readdress;
+mod set_paths;
+
+pub use set_paths::SetPath;
 
 /// One path of a row: the packets that it selects and their impairment.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,6 +37,18 @@ pub struct Row {
     pub downlink: Option<Downlink>,
     /// The originally applied row, if paths have been changed manually since.
     pub applied: Option<Box<Self>>,
+    /// Additions by the node's agent, which are never serialized.
+    pub local: LocalRules,
+}
+
+/// Settings that a node's agent adds to the row that it has received.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[non_exhaustive]
+pub struct LocalRules {
+    /// Packets that take the path to the neighbour that their frame is addressed to.
+    pub by_receiver: Vec<Selector>,
+    /// True if the delay line keeps running without paths, as between the steps of a timeline.
+    pub keeps_line: bool,
 }
 
 impl RowPath {
@@ -63,13 +78,13 @@ struct WrittenRow {
 impl TryFrom<WrittenRow> for Row {
     type Error = TableError;
 
-    fn try_from(row: WrittenRow) -> Result<Self, TableError> {
-        for table in own_tables(&row.paths) {
-            if !table.is_known() {
-                return Err(TableError::Unknown(table.reference()));
-            }
+    fn try_from(mut row: WrittenRow) -> Result<Self, TableError> {
+        for path in &mut row.paths {
+            row.tables
+                .resolve(&mut path.impairment.jitter.distribution)?;
         }
         Ok(Self {
+            local: LocalRules::default(),
             paths: row.paths,
             exclusions: row.exclusions,
             downlink: row.downlink,
@@ -90,13 +105,13 @@ impl From<Row> for WrittenRow {
     }
 }
 
-fn own_tables(paths: &[RowPath]) -> impl Iterator<Item = OwnTable> {
+fn own_tables(paths: &[RowPath]) -> impl Iterator<Item = &OwnTable> {
     paths.iter().filter_map(|path| path.impairment.own_table())
 }
 
 impl Row {
     /// Returns the custom distributions that the row refers to.
-    pub fn own_tables(&self) -> impl Iterator<Item = OwnTable> {
+    pub fn own_tables(&self) -> impl Iterator<Item = &OwnTable> {
         own_tables(&self.paths).chain(own_tables(&self.as_applied().paths))
     }
 
@@ -241,7 +256,7 @@ impl Row {
                 .iter()
                 .find(|path| contains_canonical(&path.selectors, &selector))
             {
-                return path.impairment;
+                return path.impairment.clone();
             }
         }
         Impairment::default()
@@ -330,14 +345,14 @@ impl PathIntent {
 
     /// Adds a separate entry for a service, starting from the impairment of the narrowest service
     /// that covers it.
-    pub(super) fn set_apart(&mut self, new: Service) {
+    pub fn set_apart(&mut self, new: Service) {
         if new == Service::All || self.services.iter().any(|(service, _)| *service == new) {
             return;
         }
-        let mut wider = (Service::All, self.all);
+        let mut wider = (Service::All, self.all.clone());
         for (service, impairment) in &self.services {
             if service.covers(&new) && wider.0.covers(service) {
-                wider = (*service, *impairment);
+                wider = (*service, impairment.clone());
             }
         }
         self.services.push((new, wider.1));
@@ -352,7 +367,7 @@ impl PathIntent {
         self.services
             .iter()
             .find(|(service, _)| *service == ping)
-            .map_or(self.all, |(_, impairment)| *impairment)
+            .map_or(self.all.clone(), |(_, impairment)| impairment.clone())
     }
 }
 
@@ -450,6 +465,7 @@ mod tests {
         (now[1].ipv4, now[2].ipv4) = (before[2].ipv4, before[1].ipv4);
         now[2].ipv6 = None;
         let row = Row {
+            local: crate::LocalRules::default(),
             paths: vec![
                 delayed_path(&["10.0.0.2", "fd00::2"], 2),
                 delayed_path(&["10.0.0.3", "fd00::3"], 3),
@@ -459,6 +475,7 @@ mod tests {
             applied: Some(Box::new(Row::from_iter([delayed_path(&["fd00::3"], 9)]))),
         };
         let expected = Row {
+            local: crate::LocalRules::default(),
             paths: vec![
                 delayed_path(&["10.0.0.3", "fd00::2"], 2),
                 delayed_path(&["10.0.0.2"], 3),
@@ -518,13 +535,14 @@ mod tests {
             seed: Some(1),
             ..lossy()
         };
-        let services = (1..=40).map(|port| (format!("tcp:{port}").parse().unwrap(), seeded));
+        let services =
+            (1..=40).map(|port| (format!("tcp:{port}").parse().unwrap(), seeded.clone()));
         let intent = PathIntent {
             services: services.collect(),
             ..PathIntent::all(seeded)
         };
         let row = Row::from_intents(&nodes(4), 0, |_| intent.clone());
-        let impairments = row.paths.iter().map(|path| path.impairment);
+        let impairments = row.paths.iter().map(|path| path.impairment.clone());
         let streams: HashSet<_> = impairments.clone().map(|each| each.stream).collect();
         let seeds: HashSet<_> = impairments.map(|each| each.seed).collect();
         assert_eq!((streams.len(), seeds.len()), (3 * 41, 3 * 41));
@@ -563,7 +581,7 @@ mod tests {
         };
         let mut row = Row::from_intents(&nodes, 0, |_| intent.clone());
         let mut intent = row.to_node(&nodes[1]);
-        let existing = intent.services[0].1;
+        let existing = intent.services[0].1.clone();
         intent
             .services
             .insert(0, ("tcp:80".parse().unwrap(), lossy()));
@@ -579,7 +597,7 @@ mod tests {
         let [web, ssh, dns, icmp] =
             ["tcp:443", "tcp:22", "udp:53", "icmp"].map(|text| text.parse::<Service>().unwrap());
         let intent = PathIntent {
-            all: slow,
+            all: slow.clone(),
             services: vec![(web, lossy()), (dns, Impairment::default())],
             except: vec![ssh],
         };
@@ -617,7 +635,7 @@ mod tests {
             ..Default::default()
         };
         let row = Row::from_paths(&nodes(3), 0, |_| Impairment {
-            jitter,
+            jitter: jitter.clone(),
             ..Impairment::delay(Delay::from_millis(5))
         });
         let text = serde_json::to_string(&row).unwrap();
@@ -655,17 +673,19 @@ mod tests {
             seed: Some(7),
             ..lossy()
         };
-        let row = Row::from_paths(&nodes, 0, |_| seeded);
+        let row = Row::from_paths(&nodes, 0, |_| seeded.clone());
         assert_eq!(row.paths.len(), 2, "a path without delay can be impaired");
-        let [second, third] = [0, 1].map(|path: usize| row.paths[path].impairment);
+        let [second, third] = [0, 1].map(|path: usize| row.paths[path].impairment.clone());
         assert_eq!((second.stream, third.stream), (2, 3));
         assert!(second.seed.is_some() && second.seed != third.seed);
-        assert_eq!(row, Row::from_paths(&nodes, 0, |_| seeded));
-        let other = Row::from_paths(&nodes, 1, |_| seeded);
+        assert_eq!(row, Row::from_paths(&nodes, 0, |_| seeded.clone()));
+        let other = Row::from_paths(&nodes, 1, |_| seeded.clone());
         assert_ne!(third.seed, other.paths[1].impairment.seed);
         let plain = Impairment::delay(Delay::from_millis(1));
         let row = Row::from_paths(&nodes, 0, |_| Impairment {
             seed: Some(7),
+            jitter: plain.jitter.clone(),
+            deliveries: plain.deliveries.clone(),
             ..plain
         });
         assert!(row.paths.iter().all(|path| path.impairment == plain));

@@ -73,7 +73,7 @@ impl RowChange {
         }
         for path in &mut changed.paths {
             if let Some(new) = set.remove(&path.selectors[..]) {
-                path.impairment = new.impairment;
+                path.impairment = new.impairment.clone();
             }
         }
         changed.paths.extend(set.into_values().cloned());

@@ -15,8 +15,8 @@ impl Row {
         for path in &self.paths {
             match service_to(path, node) {
                 None => {}
-                Some(Service::All) => intent.all = path.impairment,
-                Some(service) => intent.services.push((service, path.impairment)),
+                Some(Service::All) => intent.all = path.impairment.clone(),
+                Some(service) => intent.services.push((service, path.impairment.clone())),
             }
         }
         intent
@@ -33,15 +33,15 @@ impl Row {
         new: &PathIntent,
     ) {
         let node = &nodes[to];
-        let all = (Service::All, new.all);
+        let all = (Service::All, new.all.clone());
         for ((service, impairment), number) in [all].iter().chain(&new.services).zip(0..) {
             // A path that already has its own stream keeps it.
             let impairment = if impairment.stream == 0 || !impairment.has_memory() {
-                let mut own = with_own_stream(*impairment, [from, to], number, nodes.len());
+                let mut own = with_own_stream(impairment.clone(), [from, to], number, nodes.len());
                 own.stream = self.unshared_stream(own.stream, node, *service);
                 own
             } else {
-                *impairment
+                impairment.clone()
             };
             self.set_service(node, *service, impairment);
         }
@@ -118,7 +118,7 @@ impl Row {
         self.paths
             .iter()
             .chain(applied)
-            .any(|path| path.impairment.queue.is_some() || path.impairment.uplink.is_some())
+            .any(|path| path.impairment.is_per_packet())
     }
 
     /// Returns the originally applied row, without later manual changes.

@@ -2,13 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use super::{Bucket, Catch, ClassId, ClassShape, DeviceKind, Impairment, Key, Netem, Verdicts};
+use super::{
+    Bucket, Catch, ClassId, ClassShape, DeviceKind, Impairment, Key, Link, Netem, Verdicts,
+};
 
 /// The longhaul objects in one node's kernel, each with its setting.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct State(BTreeMap<Key, Setting>);
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Setting {
     /// An object without parameters.
     Present,
@@ -16,8 +19,10 @@ pub enum Setting {
     Leaf(Netem),
     Rule(Target),
     Line(Impairment),
-    /// Token bucket parameters of the downlink's ingress queue.
+    /// Token bucket parameters of the downlink's ingress queue, which `Downlink` supersedes.
     Bucket(Bucket),
+    /// The rate and queue of the downlink.
+    Downlink(Link),
     /// The BPF capture program's action for a destination prefix.
     Caught(Catch),
     /// The BPF capture program's verdicts for a protocol and port rule.

@@ -13,11 +13,11 @@ pub fn beyond_delay(impairments: impl IntoIterator<Item = Impairment>) -> Option
         ("loss", |path| path.loss != Loss::None),
         ("duplicates", |path| path.duplicate != Share::default()),
         ("corruption", |path| path.corrupt != Share::default()),
-        ("reordering", |path| path.overtaking().is_some()),
-        ("kept order", Impairment::keeps_order),
-        ("split segments", Impairment::asks_per_packet),
+        ("reordering", |path| path.reorder.is_some()),
+        ("kept order", |path| path.keep_order),
+        ("split segments", |path| path.per_packet),
         ("a rate", |path| path.rate.is_some()),
-        ("a queue", |path| path.sized_queue().is_some()),
+        ("a queue", |path| path.queue.is_some()),
         ("an uplink", |path| path.uplink.is_some()),
     ];
     let mut counts = [0; 10];
@@ -54,15 +54,18 @@ mod tests {
         let plain = Impairment::delay(Delay::from_millis(10));
         let lossy = Impairment {
             loss: Loss::Random(Share::new("1%".parse().unwrap())),
-            ..plain
+            ..plain.clone()
         };
         let slow = Impairment {
             rate: Some("1mbit".parse().unwrap()),
-            ..lossy
+            ..lossy.clone()
         };
-        assert_eq!(beyond_delay([plain]), None);
-        assert_eq!(beyond_delay([lossy, plain]).unwrap(), "loss on 1 path");
-        let found = beyond_delay([lossy, slow, slow]).unwrap();
+        assert_eq!(beyond_delay([plain.clone()]), None);
+        assert_eq!(
+            beyond_delay([lossy.clone(), plain]).unwrap(),
+            "loss on 1 path"
+        );
+        let found = beyond_delay([lossy, slow.clone(), slow]).unwrap();
         assert_eq!(found, "loss on 3 paths, a rate on 2");
     }
 }

@@ -39,7 +39,7 @@ impl Disturbances {
                 if from == to || kind.is_nothing() {
                     return None;
                 }
-                let number = known.entry(kind).or_insert_with(|| {
+                let number = known.entry(kind.clone()).or_insert_with(|| {
                     kinds.push(kind.netem());
                     kinds.len() - 1
                 });
@@ -138,11 +138,9 @@ impl Disturbances {
 
 /// Extracts the jitter and loss of an impairment; [`Network`](super::Network) handles the delay.
 fn beyond_delay(impairment: &Impairment) -> Impairment {
-    Impairment {
-        jitter: impairment.jitter,
-        loss: impairment.loss,
-        ..Impairment::default()
-    }
+    Impairment::default()
+        .with_jitter(impairment.jitter.clone())
+        .with_loss(impairment.loss)
 }
 
 #[cfg(test)]
@@ -159,11 +157,9 @@ mod tests {
             ..Jitter::default()
         };
         let loss = Loss::Random(Share::new("10%".parse::<Probability>().unwrap()));
-        Impairment {
-            jitter,
-            loss,
-            ..Impairment::delay(Delay::from_millis(10))
-        }
+        Impairment::delay(Delay::from_millis(10))
+            .with_jitter(jitter)
+            .with_loss(loss)
     }
 
     fn drawn(
@@ -240,33 +236,12 @@ mod tests {
         let reorder = Some(Reorder { share, gap: 1 });
         for (asked, aspect) in [
             (
-                Impairment {
-                    rate: Some("1mbit".parse().unwrap()),
-                    ..jittery()
-                },
+                jittery().with_rate(Some("1mbit".parse().unwrap())),
                 Aspect::Rate,
             ),
-            (
-                Impairment {
-                    duplicate: share,
-                    ..jittery()
-                },
-                Aspect::Duplicate,
-            ),
-            (
-                Impairment {
-                    corrupt: share,
-                    ..jittery()
-                },
-                Aspect::Corrupt,
-            ),
-            (
-                Impairment {
-                    reorder,
-                    ..jittery()
-                },
-                Aspect::Reorder,
-            ),
+            (jittery().with_duplicate(share), Aspect::Duplicate),
+            (jittery().with_corrupt(share), Aspect::Corrupt),
+            (jittery().with_reorder(reorder), Aspect::Reorder),
         ] {
             assert_eq!(Disturbances::beyond(&asked), Some(aspect));
         }

@@ -240,11 +240,9 @@ mod tests {
             } else {
                 random_loss("100%")
             };
-            Impairment {
-                jitter,
-                loss,
-                ..Impairment::delay(Delay::from_millis(10))
-            }
+            Impairment::delay(Delay::from_millis(10))
+                .with_jitter(jitter.clone())
+                .with_loss(loss)
         };
         let mut network = network().disturbed(Disturbances::new(2, path, Streams::new(1)));
         let passages: Vec<Passage> = (0..1_000).map(|_| network.pass(0, 1)).collect();

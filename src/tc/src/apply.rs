@@ -80,7 +80,7 @@ pub fn prepare_device(
     let passive: State = wanted
         .iter()
         .filter(|(key, _)| !key.takes_packets() && **key != Key::Clsact)
-        .map(|(key, setting)| (*key, *setting))
+        .map(|(key, setting)| (*key, setting.clone()))
         .collect();
     transition(tc, &before, &passive).map(|_| passive)
 }

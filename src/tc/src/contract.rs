@@ -271,7 +271,7 @@ fn without_delays(state: &State) -> Vec<(Key, Setting)> {
     state
         .iter()
         .filter(|(key, _)| !matches!(key, Key::Leaf(_) | Key::Line(_)))
-        .map(|(key, setting)| (*key, *setting))
+        .map(|(key, setting)| (*key, setting.clone()))
         .collect()
 }
 
@@ -314,7 +314,11 @@ fn all_kinds() -> Vec<Impairment> {
     });
     let distributions = Distribution::ALL.into_iter().chain([custom_table(0)]);
     let mut impairments: Vec<Impairment> = distributions
-        .map(|distribution| modified(delay, &|path| path.jitter = jitter(distribution)))
+        .map(|distribution| {
+            modified(delay.clone(), &|path| {
+                path.jitter = jitter(distribution.clone())
+            })
+        })
         .collect();
     let reorder = Some(Reorder {
         share: share("5%"),
@@ -322,19 +326,18 @@ fn all_kinds() -> Vec<Impairment> {
     });
     let rate = Some("10mbit".parse().unwrap());
     impairments.extend([
-        Impairment {
-            loss: Loss::Random(share("0.5%")),
-            ..Impairment::default()
-        },
-        modified(delay, &|path| path.loss = gilbert),
-        modified(delay, &|path| path.loss = states),
-        modified(delay, &|path| {
+        Impairment::default().with_loss(Loss::Random(share("0.5%"))),
+        modified(delay.clone(), &|path| path.loss = gilbert),
+        modified(delay.clone(), &|path| path.loss = states),
+        modified(delay.clone(), &|path| {
             (path.jitter, path.loss) = (jitter(custom_table(1)), states);
         }),
-        modified(delay, &|path| path.corrupt = share("0.1%")),
-        modified(delay, &|path| path.reorder = reorder),
-        modified(delay, &|path| path.rate = rate),
-        modified(delay, &|path| (path.rate, path.stream) = (rate, 4095)),
+        modified(delay.clone(), &|path| path.corrupt = share("0.1%")),
+        modified(delay.clone(), &|path| path.reorder = reorder),
+        modified(delay.clone(), &|path| path.rate = rate),
+        modified(delay.clone(), &|path| {
+            (path.rate, path.stream) = (rate, 4095)
+        }),
         delay,
     ]);
     impairments
@@ -351,7 +354,10 @@ fn row_with(impairments: &[Impairment]) -> Row {
     (1..)
         .zip(impairments)
         .map(|(host, impairment): (usize, _)| {
-            RowPath::to(&[format!("10.3.0.{host}/32").parse().unwrap()], *impairment)
+            RowPath::to(
+                &[format!("10.3.0.{host}/32").parse().unwrap()],
+                impairment.clone(),
+            )
         })
         .collect()
 }
@@ -364,22 +370,14 @@ fn round_trips_all_impairments(bench: &mut Bench<'_>) {
     // Everything reads back as it was written.
     bench.impair_twice(&row_with(&impairments));
     for impairment in &impairments {
-        bench.impair_twice(&row_with(&[*impairment]));
+        bench.impair_twice(&row_with(&[impairment.clone()]));
     }
-    let seeded = |seed| {
-        row_with(&[Impairment {
-            seed: Some(seed),
-            ..impairments[0]
-        }])
-    };
+    let seeded = |seed| row_with(&[impairments[0].clone().with_seed(Some(seed))]);
     if bench.desired(&seeded(1)).is_ok() {
         bench.impair_twice(&seeded(1));
         assert_eq!(bench.impair(&seeded(2)), 1, "another seed is another netem");
     }
-    let double = Impairment {
-        duplicate: share("1%"),
-        ..delay
-    };
+    let double = delay.clone().with_duplicate(share("1%"));
     let double = row_with(&[double, delay]);
     if bench.desired(&double).is_ok() {
         clear(bench.tc).unwrap();

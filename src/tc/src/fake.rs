@@ -36,8 +36,8 @@ impl FakeTc {
             None => {}
         }
         match operation {
-            Operation::Add(key, setting) => self.add(operation, *key, *setting),
-            Operation::Change(key, setting) => self.change(operation, *key, *setting),
+            Operation::Add(key, setting) => self.add(operation, *key, setting.clone()),
+            Operation::Change(key, setting) => self.change(operation, *key, setting.clone()),
             Operation::Delete(key) => self.delete(operation, key),
         }?;
         self.writes += 1;

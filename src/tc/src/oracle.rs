@@ -131,7 +131,7 @@ impl Probe {
         let paths = row.paths.iter().flat_map(|path| {
             path.selectors
                 .iter()
-                .map(|selector| (selector, Some(path.impairment)))
+                .map(|selector| (selector, Some(path.impairment.clone())))
         });
         paths
             .chain(row.exclusions.iter().map(|selector| (selector, None)))
@@ -264,7 +264,7 @@ proptest! {
     fn delay_line_matches_oracle(row in any_row(), probes in prop::collection::vec(any_probe(), 40)) {
         let state = desired(&row, Backend::Userspace, &Abilities::all(), &State::default()).unwrap();
         let paths = state.iter().filter_map(|(key, setting)| match (key, setting) {
-            (Key::Line(selector), Setting::Line(impairment)) => Some((*selector, *impairment)),
+            (Key::Line(selector), Setting::Line(impairment)) => Some((*selector, impairment.clone())),
             _ => None,
 }).collect();
         for probe in probes {

@@ -18,7 +18,7 @@ pub fn netem(bytes: &[u8]) -> Result<(), String> {
     {
         return Ok(());
     }
-    same(&Ok(read), &netem::parse(&netem::options(&read)))
+    same(&Ok(read.clone()), &netem::parse(&netem::options(&read)))
 }
 
 pub fn htb_class(bytes: &[u8]) -> Result<(), String> {

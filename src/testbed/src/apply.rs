@@ -123,9 +123,10 @@ fn restore_request(status: &NodeStatus) -> Request {
     }
 }
 
-/// Returns the back-end choice that keeps a node on its current back-end.
+/// Returns the back-end choice that a node's impairments were applied with.
 pub(crate) fn same_backend(status: &NodeStatus) -> BackendChoice {
     match status.backend {
+        Some(_) if status.is_backend_automatic => BackendChoice::Auto,
         None => BackendChoice::Auto,
         Some(Backend::Netem) => BackendChoice::Netem,
         Some(Backend::Userspace) => BackendChoice::Userspace,

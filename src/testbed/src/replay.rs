@@ -7,7 +7,7 @@ use super::{OperationError, Testbed, TestbedError, nanos};
 use longhaul_agent::protocol::{ReplayOrder, ReplayState, ReplayStep, Request, Response};
 use longhaul_core::topology::NodeIndex;
 use longhaul_measure::Clocks;
-use longhaul_shaping::timeline::Timeline;
+use longhaul_network::timeline::Timeline;
 use longhaul_shaping::{Backend, BackendChoice};
 
 /// Maximum number of attempts to start a replay, in case nodes miss the start time.

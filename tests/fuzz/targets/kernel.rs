@@ -1,8 +1,8 @@
 //! Fuzz targets for input from kernels, other tools and networks: netlink messages, packets, frames
 //! and the lab's control protocol.
 
-use longhaul::testbed::lab;
 use longhaul::{measure, netlink, tc};
+use longhaul_testbed::lab;
 
 pub(crate) const BYTES: &[&str] = &[
     "\0\0\0\0",

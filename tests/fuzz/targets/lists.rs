@@ -185,7 +185,7 @@ pub(crate) fn deliveries(bytes: &[u8]) {
     let Ok(text) = std::str::from_utf8(bytes) else {
         return;
     };
-    match longhaul::timeline::parse_deliveries("up.trace", text) {
+    match longhaul_network::timeline::parse_deliveries("up.trace", text) {
         Err(error) => claims::message(&error),
         Ok(deliveries) => {
             let ats = || deliveries.rates.iter().map(|(at, _)| *at);
@@ -279,7 +279,7 @@ pub(crate) fn trace(bytes: &[u8]) {
     let Ok(text) = std::str::from_utf8(bytes) else {
         return;
     };
-    match longhaul::timeline::parse_trace("trace.csv", text) {
+    match longhaul_network::timeline::parse_trace("trace.csv", text) {
         Err(error) => {
             claims::message(&error);
             assert!(

@@ -6,8 +6,8 @@ use longhaul::consensus::affinity::Rules;
 use longhaul::consensus::manager::{Input, Manager, Output, Settings};
 use longhaul::consensus::rounds::Rotation;
 use longhaul::consensus::{Domains, Homes};
-use longhaul::sim::{Queue, Streams};
 use longhaul::units::{Moment, Span};
+use longhaul_sim::{Queue, Streams};
 
 use crate::claims;
 

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use longhaul::experiment::placement::ServiceGraph;
-use longhaul::experiment::plan::{MAX_TRIALS, Plan, PlanError};
 use longhaul::proxy;
 use longhaul::serving::{Framing, Refusal};
 use longhaul::yaml::{MAX_ERRORS, Spot};
+use longhaul_experiment::placement::ServiceGraph;
+use longhaul_experiment::plan::{MAX_TRIALS, Plan, PlanError};
 
 use crate::claims;
 

@@ -2,13 +2,13 @@
 
 use std::io::Cursor;
 
-use longhaul::agent::failure::Failure;
-use longhaul::agent::protocol::{
+use longhaul_agent::failure::Failure;
+use longhaul_agent::protocol::{
     BeatLine, CancelLine, Request, RequestLine, Response, ResponseLine,
 };
-use longhaul::agent::session::{Measuring, serve};
-use longhaul::measure::{ProbeOrder, ProbeReport};
-use longhaul::shaping::{Abilities, Backend, State, desired};
+use longhaul_agent::session::{Measuring, serve};
+use longhaul_measure::{ProbeOrder, ProbeReport};
+use longhaul_shaping::{Abilities, Backend, State, desired};
 
 use crate::claims;
 use crate::idle_node::{IdleNode, SharedOutput};

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use longhaul::intended::Intended;
 use longhaul::inventory;
 use longhaul::matrix::ReadOptions;
-use longhaul::shaping::{Impairment, Selector};
-use longhaul::timeline::parse_schedule;
+use longhaul_network::intended::Intended;
+use longhaul_network::timeline::parse_schedule;
+use longhaul_shaping::{Impairment, Selector};
 
 use crate::claims;
 
@@ -114,7 +114,7 @@ pub(crate) fn impairments(bytes: &[u8]) {
         Ok(intended) => {
             for (from, to) in intended.matrix().paths() {
                 let impairment = intended.path(from, to);
-                assert_eq!(impairment.checked(), Ok(impairment));
+                assert_eq!(impairment.clone().checked(), Ok(impairment.clone()));
                 claims::message(&impairment);
                 let json = serde_json::to_string(&impairment).unwrap();
                 assert_eq!(

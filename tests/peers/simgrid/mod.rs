@@ -6,8 +6,8 @@
 use std::path::Path;
 use std::process::Command;
 
-use longhaul::experiment::kind::Reading;
-use longhaul::experiment::plan::Plan;
+use longhaul_experiment::kind::Reading;
+use longhaul_experiment::plan::Plan;
 use longhaul_harness::programs;
 
 const PLAN: &str = "\

@@ -1,7 +1,6 @@
 //! Maintains the desired state, reapplying it after a worker is lost or other programs change the
 //! node.
 
-use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
 use serde_json::{Value, json};
@@ -14,7 +13,6 @@ use crate::keeper::guardian::Guardian;
 use crate::protocol::ALL_INTERFACES;
 use crate::replay::now_ns;
 use crate::restarts;
-use longhaul_shaping::OwnTable;
 
 /// Maximum number of attempts to apply impairments that crash the worker process.
 const ATTEMPTS: u32 = 3;
@@ -121,8 +119,6 @@ impl Upkeep {
             self.wanted = None;
             self.retry_at = None;
         }
-        // Free the jitter tables that parsing the timeline has loaded. The row is kept as JSON.
-        OwnTable::keep_only(&BTreeSet::new());
     }
 
     fn timeline(&mut self) -> Option<&mut SavedReplay> {

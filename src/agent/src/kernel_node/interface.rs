@@ -60,7 +60,7 @@ fn by_selector(row: &Row) -> BTreeMap<Selector, Impairment> {
         impairments.extend(
             path.selectors
                 .iter()
-                .map(|selector| (*selector, path.impairment)),
+                .map(|selector| (*selector, path.impairment.clone())),
         );
     }
     impairments
@@ -148,12 +148,6 @@ impl Interface {
     /// Returns `true` if no impairments are applied or prepared for a replay.
     pub(super) fn is_unused(&self) -> bool {
         self.applied.is_none() && self.device.is_empty()
-    }
-
-    /// Returns the applied impairments and those prepared for the next replay step.
-    pub(super) fn rows(&self) -> impl Iterator<Item = &Row> {
-        let applied = self.applied.iter().map(|last| &last.row);
-        applied.chain(self.prepared.iter().map(|(row, _)| row))
     }
 
     pub(super) fn abilities(&mut self) -> Abilities {
@@ -249,6 +243,8 @@ impl Interface {
                 drops_unknown,
                 late: traffic.late,
                 queue_drops: traffic.queue_drops,
+                early_drops: traffic.early_drops,
+                ecn_marks: traffic.ecn_marks,
                 uplink_wait_ns: traffic.uplink_wait.map(Span::as_nanos),
                 downlink_wait_ns: traffic.downlink_wait.map(Span::as_nanos),
             });

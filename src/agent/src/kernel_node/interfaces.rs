@@ -76,10 +76,6 @@ impl Interfaces {
         }
     }
 
-    pub(super) fn rows(&self) -> impl Iterator<Item = &Row> {
-        self.all.iter().flat_map(Interface::rows)
-    }
-
     /// Looks up a container's interfaces again, unless delays are applied. In that case the agent's
     /// daemon replaces this process when the interfaces change.
     fn refresh(&mut self) -> Result<(), NodeError> {

@@ -16,7 +16,7 @@ use crate::protocol::{
 };
 use crate::replay::{Replay, lock};
 use crate::session::NodeControl;
-use longhaul_shaping::{Abilities, BackendChoice, OwnTable, Row};
+use longhaul_shaping::{Abilities, BackendChoice, Row};
 use longhaul_tc as tc;
 use longhaul_tc::netlink::{Connection, link};
 
@@ -73,14 +73,6 @@ impl KernelNode {
         lock(&self.kernel)
     }
 
-    /// Frees the jitter distribution tables that neither the applied impairments nor a timeline
-    /// uses, as they would accumulate otherwise.
-    fn forget_tables(&self) {
-        let kernel = self.kernel();
-        let rows = kernel.rows().chain(self.replay.rows());
-        OwnTable::keep_only(&rows.flat_map(Row::own_tables).collect());
-    }
-
     fn accept_timeline(&mut self, order: ReplayOrder) -> Result<Response, NodeError> {
         let response = self.kernel().accept(&order)?;
         self.replay.accept(order);
@@ -104,14 +96,12 @@ impl NodeControl for KernelNode {
         if applied.is_ok() {
             self.replay.forget();
         }
-        self.forget_tables();
         Ok(applied?)
     }
 
     fn clear(&mut self) -> Result<usize, Failure> {
         self.replay.forget();
         let operations = self.kernel().clear(!self.expects_link)?;
-        self.forget_tables();
         Ok(operations)
     }
 
@@ -133,14 +123,12 @@ impl NodeControl for KernelNode {
 
     fn compare(&mut self, row: &Row, backend: BackendChoice) -> Result<Compared, Failure> {
         let compared = self.kernel().compare(row, backend);
-        self.forget_tables();
         Ok(compared?)
     }
 
     fn replay(&mut self, order: ReplayOrder) -> Result<Response, Failure> {
         self.replay.stop();
         let response = self.accept_timeline(order);
-        self.forget_tables();
         Ok(response?)
     }
 

@@ -4,8 +4,8 @@ use longhaul_core::topology::NodeName;
 use longhaul_core::units::{Rtt, Span};
 use longhaul_core::yaml::{At, OneOrMany, Spot};
 use longhaul_dataplane::workload::load::Trace;
+use longhaul_network::intended::is_impairment_file;
 use longhaul_policies::balance::Qos;
-use longhaul_shaping::intended::is_impairment_file;
 
 use super::document::{
     BalancingDocument, ClientsDocument, CrowdDocument, EventDocument, InstancesDocument,

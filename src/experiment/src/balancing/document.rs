@@ -13,7 +13,7 @@ use crate::plan::EntryDocument;
 use longhaul_core::units::{Probability, Rtt, Span};
 use longhaul_core::yaml::{At, OneOrMany, Ordered, Text};
 use longhaul_dataplane::workload::Pace;
-use longhaul_shaping::intended::PathRule;
+use longhaul_network::intended::PathRule;
 
 #[derive(Deserialize)]
 pub(super) struct Sections {

@@ -7,7 +7,7 @@ use crate::plan::EntryDocument;
 use longhaul_core::units::{Probability, Rate, Span};
 use longhaul_core::yaml::{At, Text};
 use longhaul_dataplane::workload::Pace;
-use longhaul_shaping::intended::PathRule;
+use longhaul_network::intended::PathRule;
 
 #[derive(Deserialize)]
 pub(super) struct Sections {

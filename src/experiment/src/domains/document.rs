@@ -9,7 +9,7 @@ use super::Generated;
 use crate::plan::EntryDocument;
 use longhaul_core::units::Span;
 use longhaul_core::yaml::{At, Text};
-use longhaul_shaping::intended::PathRule;
+use longhaul_network::intended::PathRule;
 
 #[derive(Deserialize)]
 pub(super) struct Sections {

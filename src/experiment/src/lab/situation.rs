@@ -8,7 +8,7 @@ use crate::time_scale::TimeScale;
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_core::units::Probability;
 use longhaul_matrix::{DelayMatrix, MatrixError};
-use longhaul_shaping::intended::Intended;
+use longhaul_network::intended::Intended;
 use longhaul_shaping::{Downlink, Impairment, Loss, PathIntent, Row, Share};
 
 /// The desired state of the network.
@@ -48,7 +48,7 @@ impl Situation {
         let nodes = self.matrix.len();
         let mut delays = self.matrix.delays().to_vec();
         for ((from, to), intent) in paths {
-            let delay = self.scale.impairment_on_testbed(intent.all).delay;
+            let delay = self.scale.impairment_on_testbed(intent.all.clone()).delay;
             delays[from * nodes + to] = delay;
             self.changed.insert((*from, *to), intent.clone());
         }
@@ -72,10 +72,9 @@ impl Situation {
             .beyond
             .as_ref()
             .and_then(|beyond| beyond.downlink(from));
-        let scaled = self.scale.impairment_on_testbed(Impairment {
-            uplink: downlink,
-            ..Impairment::default()
-        });
+        let scaled = self
+            .scale
+            .impairment_on_testbed(Impairment::default().with_uplink(downlink));
         let row = Row::from_intents(nodes, from, |to| self.path(from, to));
         Row {
             downlink: scaled.uplink.map(|link| Downlink::new(link, nodes, from)),
@@ -90,10 +89,7 @@ impl Situation {
                 probability: Probability::ONE,
                 ..Share::default()
             };
-            return PathIntent::all(Impairment {
-                loss: Loss::Random(all),
-                ..Impairment::default()
-            });
+            return PathIntent::all(Impairment::default().with_loss(Loss::Random(all)));
         }
         let mut path = match (self.changed.get(&(from, to)), &self.beyond) {
             (Some(changed), _) => changed.clone(),
@@ -102,7 +98,7 @@ impl Situation {
         };
         path.all = self.scale.impairment_on_testbed(path.all);
         for (_, impairment) in &mut path.services {
-            *impairment = self.scale.impairment_on_testbed(*impairment);
+            *impairment = self.scale.impairment_on_testbed(impairment.clone());
         }
         path.all.delay = self.matrix.delay(from, to);
         path

@@ -10,7 +10,7 @@ use crate::time_scale::TimeScale;
 use longhaul_core::units::Delay;
 use longhaul_core::yaml::{self, At, MAX_ERRORS, Spot};
 use longhaul_matrix::DelayMatrix;
-use longhaul_shaping::intended::Regions;
+use longhaul_network::intended::Regions;
 
 use super::bounds::Varied;
 use super::document::{Document, Overrides};

@@ -10,9 +10,9 @@ use longhaul_dataplane::workload::load::TraceError;
 use longhaul_formats::ReadError;
 use longhaul_formats::generate::GenerateError;
 use longhaul_matrix::MatrixError;
+use longhaul_network::intended::{FileProblem, IntendedError};
 use longhaul_policies::parameters::ParameterError;
 use longhaul_policies::placement::files::FileError;
-use longhaul_shaping::intended::{FileProblem, IntendedError};
 
 /// An error that prevents a plan from being run.
 #[derive(Debug, thiserror::Error)]

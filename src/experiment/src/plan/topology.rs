@@ -8,7 +8,7 @@ use longhaul_core::yaml::{self, At, Spot, Text};
 use longhaul_formats::generate::{Cities, Random, Regions, parse_cities};
 use longhaul_formats::{ReadError, ReadOptions};
 use longhaul_matrix::DelayMatrix;
-use longhaul_shaping::intended::{self, Intended, PathRule};
+use longhaul_network::intended::{self, Intended, PathRule};
 use longhaul_shaping::{Aspect, Impairment, Jitter, Loss, Share};
 use longhaul_sim::Disturbances;
 use serde_json::{Map, Value};
@@ -289,8 +289,8 @@ fn multiplied(matrix: &DelayMatrix, at: &At<usize>) -> Result<DelayMatrix, Locat
 
 /// Applies a topology entry's jitter, loss and rate to every path.
 fn disturbed(document: &TopologyDocument, matrix: DelayMatrix) -> Result<Intended, LocatedProblem> {
-    fn text<T: Copy + Default>(at: Option<&At<Text<T>>>) -> T {
-        at.map_or_else(T::default, |at| at.value.0)
+    fn text<T: Clone + Default>(at: Option<&At<Text<T>>>) -> T {
+        at.map_or_else(T::default, |at| at.value.0.clone())
     }
     let spots = [
         spot(&document.jitter),
@@ -317,11 +317,7 @@ fn disturbed(document: &TopologyDocument, matrix: DelayMatrix) -> Result<Intende
     } else {
         Loss::Random(share)
     };
-    let mut impairment = Impairment {
-        jitter,
-        loss,
-        ..Impairment::default()
-    };
+    let mut impairment = Impairment::default().with_jitter(jitter).with_loss(loss);
     if let Some(spot) = rule_spot {
         let mut fields: Map<String, Value> = document
             .rule_fields()

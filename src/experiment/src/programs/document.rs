@@ -10,7 +10,7 @@ use serde::{Deserialize, de};
 use crate::plan::EntryDocument;
 use longhaul_core::units::Span;
 use longhaul_core::yaml::{At, Ordered, Text};
-use longhaul_shaping::intended::PathRule;
+use longhaul_network::intended::PathRule;
 
 #[derive(Deserialize)]
 pub(super) struct Sections {

@@ -18,7 +18,7 @@ use longhaul_core::topology::NodeName;
 use longhaul_core::units::Delay;
 use longhaul_core::yaml::At;
 use longhaul_matrix::DelayMatrix;
-use longhaul_shaping::intended::Regions;
+use longhaul_network::intended::Regions;
 use longhaul_testbed::lab::{Lab, NodeNamespaces};
 
 /// Name of the program list in a lab's folder.

@@ -14,7 +14,7 @@ use crate::plan::{EntryDocument, Tree};
 use longhaul_core::units::{Probability, Rtt, Span};
 use longhaul_core::yaml::{At, Ordered, Spot, Text};
 use longhaul_dataplane::workload::Pace;
-use longhaul_shaping::intended::PathRule;
+use longhaul_network::intended::PathRule;
 
 #[derive(Deserialize)]
 pub(super) struct Sections {

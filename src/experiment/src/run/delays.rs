@@ -6,7 +6,7 @@ use super::description::{later_file, matrix_file};
 use crate::plan::Plan;
 use crate::table::{Table, TableRow};
 use longhaul_formats::csv::{CsvOptions, to_csv};
-use longhaul_shaping::intended::Intended;
+use longhaul_network::intended::Intended;
 
 /// Returns the name and content of each delay and impairment file.
 pub(super) fn matrices(plan: &Plan) -> Vec<(String, String)> {

@@ -7,7 +7,7 @@ use crate::kind::Facts;
 use crate::outcome::{Better, MetricUnit};
 use crate::plan::{Bound, Claim, Plan, Point, TrialId};
 use longhaul_core::formats::{self, Named};
-use longhaul_shaping::intended::Intended;
+use longhaul_network::intended::Intended;
 
 /// A resolved plan, as stored in `plan.json`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

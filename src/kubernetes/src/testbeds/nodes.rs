@@ -16,8 +16,8 @@ use super::{
 use crate::kubectl::{Kubectl, KubectlError, TESTBED, TestbedNode, node_name, text};
 use crate::{DELAYS_KIND, PodNetworks};
 use longhaul_core::topology::NodeName;
+use longhaul_network::intended::{PathRule, Regions};
 use longhaul_rescheduler::moves;
-use longhaul_shaping::intended::{PathRule, Regions};
 use longhaul_shaping::{Row, Selector, Service};
 use longhaul_testbed::hosts::{Caller, connect_target, sweep_hosts};
 use longhaul_testbed::inventory::{Host, Inventory};

@@ -7,8 +7,8 @@ use crate::pod_task::PodTask;
 use crate::pods::Selected;
 use crate::{PodError, RegionPod, services};
 use longhaul_core::topology::NodeName;
+use longhaul_network::intended::{Intended, Member, PathRule, Regions};
 use longhaul_shaping::Row;
-use longhaul_shaping::intended::{Intended, Member, PathRule, Regions};
 use longhaul_testbed::hosts::Hosts;
 use longhaul_testbed::port::{
     Adapter, Changed, Event, Holder, Identity, Purpose, Survey, change_rows, in_order, mismatch,

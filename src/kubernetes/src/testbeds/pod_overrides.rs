@@ -11,7 +11,7 @@ use crate::pod_delays::{RegionPath, node};
 use crate::pod_task::{PodTask, pod_end};
 use crate::{RegionPod, region_of};
 use longhaul_core::topology::{Node, NodeName};
-use longhaul_shaping::intended::{PathRule, Regions, SetPath};
+use longhaul_network::intended::{PathRule, Regions, SetPath};
 use longhaul_shaping::{Impairment, Row};
 use longhaul_testbed::port::mismatch;
 use longhaul_testbed::{ErrorKind, TestbedError};
@@ -72,8 +72,14 @@ pub(super) fn overrides_after(
         for (to, receiver) in regions.iter().enumerate() {
             let [sender_pod, receiver_pod] = [pods.len() + 2 * from, pods.len() + 2 * to + 1];
             let now = path(sender_pod, receiver_pod);
-            by_region.insert((from, to), now);
-            if now != portable(applied.paths[sender_pod * all.len() + receiver_pod].all) {
+            by_region.insert((from, to), now.clone());
+            if now
+                != portable(
+                    applied.paths[sender_pod * all.len() + receiver_pod]
+                        .all
+                        .clone(),
+                )
+            {
                 overrides.push(RegionPath::new(sender, receiver, now));
             }
         }
@@ -111,12 +117,8 @@ fn imaginary(number: u32, region: &str) -> RegionPod {
 }
 
 /// Clears an impairment's random seed and stream number, which depend on the pods' indices.
-const fn portable(impairment: Impairment) -> Impairment {
-    Impairment {
-        seed: None,
-        stream: 0,
-        ..impairment
-    }
+fn portable(impairment: Impairment) -> Impairment {
+    impairment.with_seed(None).with_stream(0)
 }
 
 #[cfg(test)]
@@ -126,7 +128,7 @@ mod tests {
 
     use super::*;
     use crate::pod_task::tests::{object, pod};
-    use longhaul_shaping::intended::PathChanges;
+    use longhaul_network::intended::PathChanges;
 
     /// Applies `rules` in order and returns the resulting path overrides as text.
     fn after(rules: &[([&str; 2], Option<&str>)]) -> Vec<String> {

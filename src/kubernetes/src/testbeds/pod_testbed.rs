@@ -10,7 +10,7 @@ use super::{host, identity, inventory};
 use crate::pod_task::PodTask;
 use crate::pods::Selected;
 use crate::{PODS, PodError, RegionPod, services};
-use longhaul_shaping::intended::Member;
+use longhaul_network::intended::Member;
 use longhaul_testbed::hosts::{Caller, Cleanup, connect_target, sweep_hosts};
 use longhaul_testbed::inventory::{Host, Inventory};
 use longhaul_testbed::port::{Delays, Lifetime, Purpose, Report, Selection, Sweep, Target};

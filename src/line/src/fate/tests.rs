@@ -18,10 +18,7 @@ fn percent(text: &str) -> Probability {
 }
 
 fn base() -> Impairment {
-    Impairment {
-        seed: Some(7),
-        ..Impairment::delay(Delay::from_millis(10))
-    }
+    Impairment::delay(Delay::from_millis(10)).with_seed(Some(7))
 }
 
 fn delay(fate: &Fate) -> Option<u64> {
@@ -32,7 +29,7 @@ fn delay(fate: &Fate) -> Option<u64> {
 }
 
 fn fates(impairment: Impairment) -> Fates {
-    Fates::new(impairment, impairment.seed.unwrap())
+    Fates::new(impairment.clone(), impairment.seed.unwrap())
 }
 
 /// Returns the delays of packets in nanoseconds, `None` for lost ones.
@@ -43,7 +40,7 @@ fn delays(impairment: Impairment, count: usize) -> Vec<Option<u64>> {
 
 /// Returns for each of `count` packets whether it is lost.
 fn losses(loss: Loss, count: usize) -> Vec<bool> {
-    let delays = delays(Impairment { loss, ..base() }, count);
+    let delays = delays(base().with_loss(loss), count);
     delays.iter().map(Option::is_none).collect()
 }
 
@@ -84,7 +81,7 @@ fn gilbert_loss_matches_rate_and_burst_length() {
     };
     let loss = Loss::Gilbert(chain);
     let (losses, pairs) = counted(&losses(loss, PACKETS));
-    let share = Impairment { loss, ..base() }.expected_loss();
+    let share = base().with_loss(loss).expected_loss();
     assert!((losses / PACKETS as f64 - share).abs() < 0.006, "{losses}");
     let length = losses / (losses - pairs);
     assert!(
@@ -105,7 +102,7 @@ fn four_state_loss_matches_closed_form() {
     };
     let loss = Loss::States(states);
     let (losses, pairs) = counted(&losses(loss, PACKETS));
-    let share = Impairment { loss, ..base() }.expected_loss();
+    let share = base().with_loss(loss).expected_loss();
     assert!(
         (losses / PACKETS as f64 - share).abs() < 0.01,
         "{losses} {share}"
@@ -144,7 +141,7 @@ fn custom_table_is_sampled_uniformly() {
         distribution: Distribution::Own(table),
         ..Jitter::default()
     };
-    let all = delays(Impairment { jitter, ..base() }, PACKETS);
+    let all = delays(base().with_jitter(jitter), PACKETS);
     let [early, late] = [8, 11].map(|ms| {
         all.iter()
             .filter(|delay| **delay == Some(ms * 1_000_000))
@@ -217,10 +214,10 @@ fn jitter_follows_its_distribution() {
     for (distribution, cdf) in cases {
         let jitter = Jitter {
             span: Span::from_millis(1),
-            distribution,
+            distribution: distribution.clone(),
             ..Jitter::default()
         };
-        let values: Vec<f64> = delays(Impairment { jitter, ..base() }, count)
+        let values: Vec<f64> = delays(base().with_jitter(jitter), count)
             .into_iter()
             .map(|delay| (delay.unwrap() as f64 - 10e6) / 1e6)
             .filter(|value| *value < 3.99)
@@ -240,7 +237,7 @@ fn jitter_follows_its_distribution() {
 #[test]
 fn packet_limit_drops_until_a_packet_leaves() {
     let rate = Some("10mbit".parse().unwrap());
-    let mut fates = fates(Impairment { rate, ..base() });
+    let mut fates = fates(base().with_rate(rate));
     let mut held: Vec<Fate> = (0..1_000).map(|_| fates.decide().0).collect();
     assert!(held.iter().all(|fate| delay(fate).is_some()));
     assert_eq!(fates.decide().0, Fate::Overflow);
@@ -254,7 +251,7 @@ fn reordering_follows_configured_gap() {
         share: Share::new(Probability::ONE),
         gap: 5,
     });
-    let ahead: Vec<bool> = delays(Impairment { reorder, ..base() }, 20)
+    let ahead: Vec<bool> = delays(base().with_reorder(reorder), 20)
         .iter()
         .map(|delay| *delay == Some(0))
         .collect();
@@ -264,11 +261,9 @@ fn reordering_follows_configured_gap() {
 
 #[test]
 fn duplication_and_corruption_match_probabilities() {
-    let impairment = Impairment {
-        duplicate: Share::new(percent("10%")),
-        corrupt: Share::new(percent("3%")),
-        ..base()
-    };
+    let impairment = base()
+        .with_duplicate(Share::new(percent("10%")))
+        .with_corrupt(Share::new(percent("3%")));
     let mut source = fates(impairment);
     let fates: Vec<_> = (0..PACKETS).map(|_| source.decide()).collect();
     let copies = fates.iter().filter(|(_, copy)| copy.is_some()).count();
@@ -285,19 +280,12 @@ fn duplication_and_corruption_match_probabilities() {
 proptest! {
     #[test]
     fn same_seed_gives_same_decisions(seed in any::<u64>()) {
-        let impairment = Impairment {
-            seed: Some(seed),
-            jitter: Jitter { span: Span::from_millis(5), distribution: Distribution::Normal, ..Jitter::default() },
-            loss: Loss::Random(Share { probability: percent("30%"), correlation: percent("10%") }),
-            duplicate: Share::new(percent("10%")),
-            corrupt: Share::new(percent("10%")),
-            ..base()
-        };
-        let [mut first, mut second] = [fates(impairment), fates(impairment)];
+        let impairment = base().with_seed(Some(seed)).with_jitter(Jitter { span: Span::from_millis(5), distribution: Distribution::Normal, ..Jitter::default() }).with_loss(Loss::Random(Share { probability: percent("30%"), correlation: percent("10%") })).with_duplicate(Share::new(percent("10%"))).with_corrupt(Share::new(percent("10%")));
+        let [mut first, mut second] = [fates(impairment.clone()), fates(impairment.clone())];
         for _ in 0..100 {
             prop_assert_eq!(first.decide(), second.decide());
         }
-        let other = delays(Impairment { seed: Some(!seed), ..impairment }, 100);
+        let other = delays(impairment.clone().with_seed(Some(!seed)), 100);
         prop_assert_ne!(delays(impairment, 100), other);
     }
 }

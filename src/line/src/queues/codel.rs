@@ -2,7 +2,7 @@
 //! I/O.
 
 use longhaul_core::units::Span;
-use longhaul_shaping::QueueSettings;
+use longhaul_shaping::AqmSettings;
 
 use super::{Backlog, Discipline, Entry, FULL_FRAME, Fifo, Item};
 use crate::moment::Moment;
@@ -27,7 +27,7 @@ pub(super) struct Codel<T> {
 }
 
 impl<T: Item> Codel<T> {
-    pub(super) fn new(settings: &QueueSettings) -> Self {
+    pub(super) fn new(settings: &AqmSettings) -> Self {
         Self {
             fifo: Fifo::default(),
             target: settings.target,

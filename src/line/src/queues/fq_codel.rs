@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use longhaul_shaping::QueueSettings;
+use longhaul_shaping::AqmSettings;
 
 use super::codel::Codel;
 use super::{Backlog, Discipline, Entry, Item};
@@ -28,7 +28,7 @@ struct Flow<T> {
 
 #[derive(Debug)]
 pub(super) struct FqCodel<T> {
-    settings: QueueSettings,
+    settings: AqmSettings,
     flows: BTreeMap<u64, Flow<T>>,
     new: VecDeque<u64>,
     old: VecDeque<u64>,
@@ -36,9 +36,9 @@ pub(super) struct FqCodel<T> {
 }
 
 impl<T: Item> FqCodel<T> {
-    pub(super) fn new(settings: &QueueSettings) -> Self {
+    pub(super) fn new(settings: &AqmSettings) -> Self {
         Self {
-            settings: settings.clone(),
+            settings: *settings,
             flows: BTreeMap::new(),
             new: VecDeque::new(),
             old: VecDeque::new(),

@@ -11,7 +11,7 @@ mod tests;
 use std::collections::VecDeque;
 use std::fmt::Debug;
 
-use longhaul_shaping::{Discipline as Kind, QueueSettings};
+use longhaul_shaping::Queue;
 
 use crate::moment::Moment;
 
@@ -64,11 +64,11 @@ pub(crate) trait Discipline<T>: Debug + Send {
 }
 
 /// Returns an empty queue, whose random numbers are seeded with `seed`.
-pub(crate) fn build<T: Item>(settings: &QueueSettings, seed: u64) -> Box<dyn Discipline<T>> {
-    match settings.kind {
-        Kind::Codel => Box::new(codel::Codel::new(settings)),
-        Kind::FqCodel => Box::new(fq_codel::FqCodel::new(settings)),
-        Kind::Pie => Box::new(pie::Pie::new(settings, seed)),
+pub(crate) fn build<T: Item>(queue: &Queue, seed: u64) -> Box<dyn Discipline<T>> {
+    match queue {
+        Queue::Codel(settings) => Box::new(codel::Codel::new(settings)),
+        Queue::FqCodel(settings) => Box::new(fq_codel::FqCodel::new(settings)),
+        Queue::Pie(settings) => Box::new(pie::Pie::new(settings, seed)),
         _ => Box::new(tail_drop::TailDrop::default()),
     }
 }

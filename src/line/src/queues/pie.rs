@@ -3,7 +3,7 @@
 
 use longhaul_core::random::{ChaCha8Rng, Streams, unit_interval};
 use longhaul_core::units::Span;
-use longhaul_shaping::QueueSettings;
+use longhaul_shaping::AqmSettings;
 
 use super::{Backlog, Discipline, Entry, FULL_FRAME, Fifo, Item};
 use crate::moment::Moment;
@@ -40,7 +40,7 @@ pub(super) struct Pie<T> {
 }
 
 impl<T> Pie<T> {
-    pub(super) fn new(settings: &QueueSettings, seed: u64) -> Self {
+    pub(super) fn new(settings: &AqmSettings, seed: u64) -> Self {
         Self {
             fifo: Fifo::default(),
             target: settings.target,

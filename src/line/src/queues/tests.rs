@@ -52,9 +52,24 @@ fn stream(flow: u64, gap_us: u64, count: u64) -> Vec<Packet> {
 }
 
 /// Returns the packets that are delivered, with their departure times in microseconds.
-fn run(rate: &str, queue: Queue, mut packets: Vec<Packet>) -> Vec<(u64, Packet)> {
-    let mut bottleneck =
-        Bottleneck::new(at(0), rate.parse().unwrap(), Some(queue), Medium::Bare, 1);
+fn run(rate: &str, queue: Queue, packets: Vec<Packet>) -> Vec<(u64, Packet)> {
+    run_with(rate, queue, None, packets)
+}
+
+fn run_with(
+    rate: &str,
+    queue: Queue,
+    deliveries: Option<DeliveryTimes>,
+    mut packets: Vec<Packet>,
+) -> Vec<(u64, Packet)> {
+    let mut bottleneck = Bottleneck::new(
+        at(0),
+        rate.parse().unwrap(),
+        Some(queue),
+        deliveries,
+        Medium::Bare,
+        1,
+    );
     let mut left = Vec::new();
     let mut dropped = Vec::new();
     packets.sort_by_key(|packet| packet.sent_us);
@@ -112,7 +127,8 @@ fn flood_is_limited_by_queue_size() {
 
 #[test]
 fn rate_change_affects_packet_in_transmission() {
-    let mut bottleneck = Bottleneck::new(at(0), "1mbit".parse().unwrap(), None, Medium::Bare, 1);
+    let mut bottleneck =
+        Bottleneck::new(at(0), "1mbit".parse().unwrap(), None, None, Medium::Bare, 1);
     for item in stream(0, 0, 2) {
         bottleneck
             .offer(
@@ -126,7 +142,7 @@ fn rate_change_affects_packet_in_transmission() {
             )
             .unwrap();
     }
-    bottleneck.set(at(5_000), "10mbit".parse().unwrap(), None);
+    bottleneck.set(at(5_000), "10mbit".parse().unwrap(), None, None);
     let departures = std::iter::from_fn(|| bottleneck.depart(Moment::END, &mut Vec::new()));
     assert!(
         departures
@@ -257,9 +273,8 @@ proptest! {
         sends.sort_unstable();
         let packets: Vec<Packet> =
             sends.iter().map(|(sent_us, length)| Packet { sent_us: *sent_us, length: *length, ..stream(0, 0, 1)[0] }).collect();
-        let mut settings = Queue::Time(Span::from_millis(1 << 30)).settings();
-        settings.deliveries = Some(DeliveryTimes::new(&millis, 0).unwrap());
-        let left = run("1mbit", settings.into_queue().unwrap(), packets.clone());
+        let queue = Queue::time(Span::from_millis(1 << 30));
+        let left = run_with("1mbit", queue, DeliveryTimes::new(&millis, 0).ok(), packets.clone());
         let departures: Vec<u64> = left.iter().map(|(departure, _)| departure / 1_000).collect();
         prop_assert_eq!(departures, by_deliveries(&millis, &packets));
     }

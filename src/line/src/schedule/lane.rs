@@ -53,10 +53,17 @@ impl<T: Payload> Lane<T> {
     ) -> Self {
         let seed = impairment.seed.unwrap_or(fallback_seed);
         Self {
-            fates: Fates::new(impairment, seed),
-            bottleneck: impairment
-                .serving_rate()
-                .map(|rate| Bottleneck::new(now, rate, impairment.sized_queue(), medium, seed)),
+            fates: Fates::new(impairment.clone(), seed),
+            bottleneck: impairment.netem().rate.map(|shape| shape.rate).map(|rate| {
+                Bottleneck::new(
+                    now,
+                    rate,
+                    impairment.queue,
+                    impairment.deliveries.clone(),
+                    medium,
+                    seed,
+                )
+            }),
             last_due: Moment::START,
         }
     }
@@ -64,12 +71,14 @@ impl<T: Payload> Lane<T> {
     /// Takes over the queued packets of `previous`, which served the same paths in the old table.
     /// `self` must have a rate limit.
     pub(super) fn take_over(&mut self, now: Moment, previous: Self) {
-        let impairment = *self.fates.impairment();
+        let impairment = self.fates.impairment().clone();
         self.fates.take_over(previous.fates);
         self.last_due = previous.last_due;
-        if let (Some(rate), Some(mut bottleneck)) = (impairment.serving_rate(), previous.bottleneck)
-        {
-            bottleneck.set(now, rate, impairment.sized_queue());
+        if let (Some(rate), Some(mut bottleneck)) = (
+            impairment.netem().rate.map(|shape| shape.rate),
+            previous.bottleneck,
+        ) {
+            bottleneck.set(now, rate, impairment.queue, impairment.deliveries.clone());
             self.bottleneck = Some(bottleneck);
         }
     }

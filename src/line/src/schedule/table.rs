@@ -52,7 +52,7 @@ impl<T: Payload> Schedule<T> {
         let mut unused: HashMap<Impairment, usize> = self
             .lanes
             .iter()
-            .map(|lane| *lane.fates.impairment())
+            .map(|lane| lane.fates.impairment().clone())
             .zip(0..)
             .collect();
         let mut planned = Vec::new();
@@ -64,9 +64,9 @@ impl<T: Payload> Schedule<T> {
             };
             // The uplink has a separate bottleneck.
             impairment.uplink = None;
-            *lane = Some(*indices.entry(impairment).or_insert_with(|| {
+            *lane = Some(*indices.entry(impairment.clone()).or_insert_with(|| {
                 planned.push(Planned {
-                    impairment,
+                    impairment: impairment.clone(),
                     previous: unused.remove(&impairment),
                 });
                 planned.len() - 1
@@ -88,7 +88,7 @@ impl<T: Payload> Schedule<T> {
         let mut is_kept = vec![false; self.lanes.len()];
         for previous in planned
             .iter()
-            .filter_map(|lane| lane.impairment.serving_rate().and(lane.previous))
+            .filter_map(|lane| lane.impairment.netem().rate.and(lane.previous))
         {
             is_kept[previous] = true;
         }
@@ -131,7 +131,7 @@ impl<T: Payload> Schedule<T> {
     fn set_uplink(&mut self, now: Moment) {
         match (self.paths.shared_uplink(), self.uplink.take()) {
             (Some(link), Some(mut uplink)) => {
-                uplink.set(now, link.rate, Some(link.queue));
+                uplink.set(now, link.rate, Some(link.queue), None);
                 self.uplink = Some(uplink);
             }
             (Some(link), None) => {
@@ -140,6 +140,7 @@ impl<T: Payload> Schedule<T> {
                     now,
                     link.rate,
                     Some(link.queue),
+                    None,
                     self.medium,
                     seed,
                 ));

@@ -164,23 +164,14 @@ fn impaired(impairment: Impairment) -> Schedule<u32> {
 fn loss_duplication_and_corruption_are_applied() {
     let always = Share::new("100%".parse().unwrap());
     let base = Impairment::delay(Delay::from_micros(500));
-    let mut lossy = impaired(Impairment {
-        loss: Loss::Random(always),
-        ..base
-    });
+    let mut lossy = impaired(base.clone().with_loss(Loss::Random(always)));
     assert_eq!(lossy.offer(arrival(0, "10.0.0.1", 1)), Offered::Lost);
     assert_eq!((lossy.len(), lossy.bytes), (0, 0));
-    let mut double = impaired(Impairment {
-        duplicate: always,
-        ..base
-    });
+    let mut double = impaired(base.clone().with_duplicate(always));
     assert_eq!(double.offer(arrival(0, "10.0.0.1", 1)), Offered::Duplicated);
     assert_eq!(leave(&mut double, at(500)), [(500, 1), (500, 1)]);
     assert_eq!(double.bytes, 0);
-    let mut damaged = impaired(Impairment {
-        corrupt: always,
-        ..base
-    });
+    let mut damaged = impaired(base.with_corrupt(always));
     damaged.offer(arrival(0, "10.0.0.1", 1));
     assert_ne!(leave(&mut damaged, at(500)), [(500, 1)]);
 }
@@ -197,20 +188,18 @@ fn unchanged_impairment_keeps_rng_state() {
         span: Span::from_micros(400),
         ..Jitter::default()
     };
-    let path = Impairment {
-        jitter,
-        seed: Some(1),
-        ..Impairment::delay(Delay::from_micros(500))
-    };
-    let mut still = impaired(path);
-    let mut replaced = impaired(path);
+    let path = Impairment::delay(Delay::from_micros(500))
+        .with_jitter(jitter)
+        .with_seed(Some(1));
+    let mut still = impaired(path.clone());
+    let mut replaced = impaired(path.clone());
     let expected: Vec<u64> = (0..20).map(|number| send(&mut still, number)).collect();
     let found: Vec<u64> = (0..20)
         .map(|number| {
             let other = Impairment::delay(Delay::from_micros(u64::from(number)));
             replaced.replace(
                 Paths::new(&BTreeMap::from([
-                    ("10.0.0.1/32".parse().unwrap(), path),
+                    ("10.0.0.1/32".parse().unwrap(), path.clone()),
                     ("10.0.0.2/32".parse().unwrap(), other),
                 ])),
                 Moment::START,
@@ -277,10 +266,7 @@ fn behind_uplink(queue: &str) -> Paths {
     };
     let path = |net: &str, us| {
         let delay = Impairment::delay(Delay::from_micros(us));
-        let impairment = Impairment {
-            uplink: Some(uplink),
-            ..delay
-        };
+        let impairment = delay.with_uplink(Some(uplink));
         (net.parse().unwrap(), impairment)
     };
     Paths::new(&BTreeMap::from([
@@ -322,11 +308,9 @@ fn rate_change_keeps_backlog() {
         let mut schedule = Schedule::new(usize::MAX, 0, Medium::Ethernet);
         let mut in_a_second = 0;
         for step in 0..100 {
-            let impairment = Impairment {
-                rate: Some(["1000kbit", "1001kbit"][step % 2].parse().unwrap()),
-                queue: queue.map(|queue| queue.parse().unwrap()),
-                ..Impairment::delay(Delay::from_millis(5))
-            };
+            let impairment = Impairment::delay(Delay::from_millis(5))
+                .with_rate(Some(["1000kbit", "1001kbit"][step % 2].parse().unwrap()))
+                .with_queue(queue.map(|queue| queue.parse().unwrap()));
             let path = ("10.0.0.1/32".parse().unwrap(), impairment);
             schedule.replace(
                 Paths::new(&BTreeMap::from([path])),
@@ -347,11 +331,9 @@ fn rate_change_keeps_backlog() {
 /// Returns a table with one path that has a delay of 10 ms. An empty `rate` or `queue` is left
 /// unset.
 fn with_rate(rate: &str, queue: &str) -> Paths {
-    let impairment = Impairment {
-        rate: rate.parse().ok(),
-        queue: queue.parse().ok(),
-        ..Impairment::delay(Delay::from_millis(10))
-    };
+    let impairment = Impairment::delay(Delay::from_millis(10))
+        .with_rate(rate.parse().ok())
+        .with_queue(queue.parse().ok());
     Paths::new(&BTreeMap::from([(
         "10.0.0.1/32".parse().unwrap(),
         impairment,
@@ -406,14 +388,14 @@ fn backlog_leaves_at_the_new_rate() {
 
 #[test]
 fn loss_after_uplink_is_counted_later() {
-    let mut schedule = impaired(Impairment {
-        uplink: Some(Link {
-            rate: "1mbit".parse().unwrap(),
-            queue: "10".parse().unwrap(),
-        }),
-        loss: Loss::Random(Share::new("100%".parse().unwrap())),
-        ..Impairment::default()
-    });
+    let mut schedule = impaired(
+        Impairment::default()
+            .with_uplink(Some(Link {
+                rate: "1mbit".parse().unwrap(),
+                queue: "10".parse().unwrap(),
+            }))
+            .with_loss(Loss::Random(Share::new("100%".parse().unwrap()))),
+    );
     assert_eq!(schedule.offer(arrival(0, "10.0.0.1", 1)), Offered::Held);
     assert_eq!((schedule.len(), schedule.next_due()), (1, Some(at(800))));
     assert_eq!(leave(&mut schedule, at(800)), []);
@@ -457,7 +439,7 @@ proptest! {
                 let queue = QUEUES[queue].parse().ok().filter(|_| rate.is_some());
                 let jitter = Jitter { span: Span::from_micros(level * 100), distribution: Distribution::Uniform, ..Jitter::default() };
                 let uplink = rate.zip(queue).filter(|_| has_uplink).map(|(rate, queue)| Link { rate, queue });
-                let impairment = Impairment { jitter, rate, queue, uplink, ..Impairment::delay(Delay::from_micros(500)) };
+                let impairment = Impairment::delay(Delay::from_micros(500)).with_jitter(jitter).with_rate(rate).with_queue(queue).with_uplink(uplink);
                 schedule.replace(Paths::new(&BTreeMap::from([("10.0.0.1/32".parse().unwrap(), impairment)])), at(now));
             }
             stamps.push(now);

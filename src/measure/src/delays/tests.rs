@@ -34,13 +34,11 @@ fn path(delay: f64, jitter: f64, distribution: Distribution, ahead: f64) -> Impa
         share: percent(ahead),
         gap: 1,
     });
-    Impairment {
-        jitter,
-        reorder,
-        ..Impairment::delay(Delay::from_millis_f64(delay).unwrap())
-    }
-    .checked()
-    .unwrap()
+    Impairment::delay(Delay::from_millis_f64(delay).unwrap())
+        .with_jitter(jitter)
+        .with_reorder(reorder)
+        .checked()
+        .unwrap()
 }
 
 fn judge(path: &Impairment, arrived: &[f64]) -> Finding {
@@ -142,24 +140,18 @@ fn paths() -> Vec<Impairment> {
         paths.push(path(40.0, 10.0, Normal, ahead));
     }
     for distribution in [Uniform, Normal, Pareto, ParetoNormal] {
-        paths.push(path(40.0, 40.0, distribution, 0.0));
+        paths.push(path(40.0, 40.0, distribution.clone(), 0.0));
         paths.push(path(8.0, 8.0, distribution, 25.0));
     }
-    let copied = Impairment {
-        duplicate: percent(50.0),
-        ..path(40.0, 20.0, Normal, 5.0)
-    };
+    let copied = path(40.0, 20.0, Normal, 5.0).with_duplicate(percent(50.0));
     let correlated_share = Share {
         correlation: "50%".parse().unwrap(),
         ..percent(25.0)
     };
-    let correlated = Impairment {
-        reorder: Some(Reorder {
-            share: correlated_share,
-            gap: 1,
-        }),
-        ..path(40.0, 5.0, Normal, 0.0)
-    };
+    let correlated = path(40.0, 5.0, Normal, 0.0).with_reorder(Some(Reorder {
+        share: correlated_share,
+        gap: 1,
+    }));
     paths.extend([copied, correlated]);
     paths
 }

@@ -11,8 +11,8 @@ use longhaul_measure::{
     Basis, Clocks, Comparison, Missing, PathExpectation, Sample, Tolerance, Verdict,
     compare_expected, overtaken,
 };
+use longhaul_network::timeline::{Force, SwitchStamp, Timeline};
 use longhaul_shaping::Impairment;
-use longhaul_shaping::timeline::{Force, SwitchStamp, Timeline};
 
 /// A probe, labelled with the timeline step that was active on its sender when it was sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -564,11 +564,14 @@ mod tests {
 
     #[test]
     fn configured_packet_loss_does_not_fail_a_step() {
-        let lossy = Impairment {
-            loss: Loss::Random(Share::new("70%".parse().unwrap())),
-            ..Impairment::delay(Delay::from_millis(50))
-        };
-        let network = vec![Impairment::default(), lossy, lossy, Impairment::default()];
+        let lossy = Impairment::delay(Delay::from_millis(50))
+            .with_loss(Loss::Random(Share::new("70%".parse().unwrap())));
+        let network = vec![
+            Impairment::default(),
+            lossy.clone(),
+            lossy,
+            Impairment::default(),
+        ];
         let names = vec![NodeName::numbered(1), NodeName::numbered(2)];
         let timeline =
             Timeline::from_networks(names, [(Span::ZERO, "lossy.yaml".to_owned(), network)])

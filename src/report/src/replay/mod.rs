@@ -18,10 +18,10 @@ pub use results::{results_json, results_lines, results_table, samples_csv};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::Span;
 use longhaul_core::wording::OneLine;
-use longhaul_shaping::Impairment;
-use longhaul_shaping::timeline::{
+use longhaul_network::timeline::{
     ReplayGap, StepChange, Switch, SwitchStamp, Timeline, changes, changes_from, write_moment,
 };
+use longhaul_shaping::Impairment;
 
 /// Target for the maximum time between the first and the last node switching to a step. A note is
 /// printed if it is exceeded.
@@ -406,7 +406,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use longhaul_core::units::Delay;
-    use longhaul_shaping::timeline::{Pace, Repeat};
+    use longhaul_network::timeline::{Pace, Repeat};
 
     fn network(delays: [u64; 4]) -> Vec<Impairment> {
         delays

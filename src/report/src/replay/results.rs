@@ -12,7 +12,7 @@ use crate::heat::{counted, number, thousands};
 use crate::table::{align, empty_table};
 use longhaul_core::topology::NodeName;
 use longhaul_measure::Verdict;
-use longhaul_shaping::timeline::{Timeline, write_moment};
+use longhaul_network::timeline::{Timeline, write_moment};
 
 /// Formats the samples as CSV. The columns are those of `verify`'s `samples.csv`, then the number
 /// of the last step switch (0 before the first), the step, and two flags (1 or 0): whether the

@@ -245,7 +245,7 @@ proptest! {
         let [from, to] = [&state, &wanted].map(|state| packets.iter().map(|packet| taken_by(state, packet)).collect::<Vec<_>>());
         for operation in crate::diff(&state.clone(), &wanted) {
             match operation.setting() {
-                Some(setting) => state.insert(*operation.key(), *setting),
+                Some(setting) => state.insert(*operation.key(), setting.clone()),
                 None => state.remove(operation.key()),
             };
             for (packet, (from, to)) in packets.iter().zip(from.iter().zip(&to)) {

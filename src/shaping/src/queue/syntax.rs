@@ -7,8 +7,8 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
-use super::{Discipline, QueueSettings, QueueSettingsError};
-use crate::Queue;
+use super::written::{Discipline, QueueSettings};
+use super::{Queue, QueueLimit, QueueSettingsError};
 use longhaul_core::units::Span;
 use longhaul_core::wording::excerpt;
 use longhaul_core::yaml::Text;
@@ -29,7 +29,7 @@ fn discipline(name: &str) -> Result<Discipline, QueueSettingsError> {
 }
 
 /// Returns `true` if `text` starts with the name of a queue discipline.
-pub(crate) fn is_discipline(text: &str) -> bool {
+pub fn is_discipline(text: &str) -> bool {
     text.split_whitespace()
         .next()
         .is_some_and(|name| discipline(name).is_ok())
@@ -52,8 +52,8 @@ pub(crate) fn parse(text: &str) -> Result<Queue, QueueSettingsError> {
     settings.into_queue()
 }
 
-fn parse_limit(text: &str) -> Result<Queue, QueueSettingsError> {
-    Queue::parse_size(text).ok_or(QueueSettingsError::InvalidValue(
+fn parse_limit(text: &str) -> Result<QueueLimit, QueueSettingsError> {
+    QueueLimit::parse(text).ok_or(QueueSettingsError::InvalidValue(
         "limit",
         "1000, 150kB or 50ms",
     ))
@@ -82,16 +82,13 @@ impl fmt::Display for QueueSettings {
         if self.ecn != defaults.ecn {
             f.write_str(if self.ecn { " ecn" } else { " noecn" })?;
         }
-        match &self.deliveries {
-            Some(times) => write!(f, " by a trace of {}", times.length()),
-            None => Ok(()),
-        }
+        Ok(())
     }
 }
 
 /// The `queue` field of a YAML file: a size, a `tc`-style string, or a map of settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct QueueDocument(pub(crate) Queue);
+pub struct QueueDocument(pub Queue);
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]

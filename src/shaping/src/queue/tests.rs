@@ -4,6 +4,7 @@
 use proptest::prelude::*;
 
 use super::*;
+use crate::DeliveryTimes;
 use longhaul_core::yaml;
 
 #[test]
@@ -36,18 +37,33 @@ fn text_yaml_and_json_agree() {
 }
 
 #[test]
-fn byte_sizes_never_collide_with_settings_handles() {
-    let managed: Queue = "codel".parse().unwrap();
-    let Queue::Bytes(handle) = managed else {
-        panic!("{managed:?}")
-    };
-    assert_eq!(managed.size(), Queue::Packets(1_000));
-    assert_eq!(
-        serde_json::to_string(&Queue::Bytes(9)).unwrap(),
-        r#"{"bytes":9}"#
-    );
-    let from_json: Queue = serde_json::from_str(&format!(r#"{{"bytes":{handle}}}"#)).unwrap();
-    assert_eq!(from_json.settings().kind, Discipline::TailDrop);
+fn json_of_protocol_6_keeps_its_meaning() {
+    let path = crate::Impairment::default();
+    let traced = path
+        .clone()
+        .with_queue(Some(Queue::bytes(9)))
+        .with_deliveries(DeliveryTimes::new(&[1, 3], 7).ok());
+    for (path, field) in [
+        (
+            path.clone().with_kept_order(true),
+            r#""reorder":{"share":{"probability":0,"correlation":0},"gap":0}"#,
+        ),
+        (
+            path.with_per_packet(true),
+            r#""queue":{"packets":4294967295}"#,
+        ),
+        (
+            traced,
+            concat!(
+                r#""queue":{"managed":{"kind":"fifo","limit":{"bytes":9},"ecn":false,"#,
+                r#""target":5000000,"interval":100000000,"deliveries":{"run":7,"gapsMs":[1,2]}}}"#
+            ),
+        ),
+    ] {
+        let json = format!(r#"{{"delay":0,{field}}}"#);
+        assert_eq!(serde_json::to_string(&path).unwrap(), json);
+        assert_eq!(path, serde_json::from_str(&json).unwrap());
+    }
 }
 
 #[test]
@@ -70,20 +86,31 @@ fn invalid_queues_give_specific_errors() {
 }
 
 proptest! {
-    #[test]
-    fn delivery_times_repeat_and_round_trip(gaps_ms in prop::collection::vec(0u32..4, 1..20), micros in 0u64..200_000) {
-        let Ok(times) = DeliveryTimes::try_from(WrittenDeliveries { run: 7, gaps_ms }) else { return Ok(()) };
-        let json = serde_json::to_string(&times).unwrap();
-        prop_assert_eq!(&serde_json::from_str::<DeliveryTimes>(&json).unwrap(), &times);
-        let time = Span::from_micros(micros);
-        let expected = (0..10_000).find(|index| times.time(*index) > time);
-        prop_assert_eq!(Some(times.first_after(time)), expected);
-    }
 
     #[test]
     fn parsed_queues_round_trip(text in "(fifo|codel|pie|x)( (ecn|noecn|limit|target|interval|5|5ms|1e99s|-1)){0,3}") {
         if let Ok(queue) = text.parse::<Queue>() {
             prop_assert_eq!(queue.to_string().parse(), Ok(queue));
         }
+    }
+}
+
+#[test]
+fn parses_queue_sizes() {
+    for (text, queue, shown) in [
+        ("50ms", Queue::time(Span::from_millis(50)), "50ms"),
+        ("0.5s", Queue::time(Span::from_millis(500)), "500ms"),
+        ("100", Queue::packets(100), "100"),
+        ("150kB", Queue::bytes(150_000), "150kB"),
+        ("1.5 MB", Queue::bytes(1_500_000), "1500kB"),
+        ("1514B", Queue::bytes(1_514), "1514B"),
+    ] {
+        let read: Queue = text.parse().unwrap();
+        assert_eq!((read, read.to_string().as_str()), (queue, shown));
+        assert_eq!(read.to_string().parse(), Ok(queue));
+    }
+    for text in ["", "-5", "1.5", "100 packets", "150kbit", "kB", "-1ms"] {
+        let error = text.parse::<Queue>().unwrap_err().to_string();
+        assert!(error.contains("is not a queue; write a time"), "{error}");
     }
 }

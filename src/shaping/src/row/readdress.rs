@@ -40,7 +40,7 @@ impl Row {
             let selectors = moved_selectors(&moves, &path.selectors);
             (!selectors.is_empty()).then_some(RowPath {
                 selectors,
-                impairment: path.impairment,
+                impairment: path.impairment.clone(),
             })
         });
         let downlink = self.downlink.as_ref().map(|downlink| Downlink {
@@ -52,6 +52,7 @@ impl Row {
             ..*downlink
         });
         Self {
+            local: self.local.clone(),
             downlink,
             paths: paths.collect(),
             exclusions: moved_selectors(&moves, &self.exclusions),

@@ -1,38 +1,10 @@
-//! Timelines: path impairments that change over time. Pure: no file or clock access.
-//!
-//! ```text
-//! YAML schedule ─parse_schedule─► matrices by name, instants ─┐
-//! --every 10m a.csv b.csv ────────────────────────────────────┼─► Timeline ─rows_of─► one change of the row per step and node
-//! trace CSV ──────────────parse_trace─► values of single paths ┘
-//! ```
-//!
-//! Packet-delivery traces of Mahimahi become a trace whose values are rates.
+//! The parts of a timeline that agents need: when its steps are due, and when they took effect.
 
-mod base;
-mod build;
-mod change;
-mod changed_paths;
-mod clock;
-mod deliveries;
+mod error;
 mod force;
-mod moment;
 mod pace;
-mod schedule;
-mod tables;
-mod trace;
-mod trace_error;
 
-pub use base::TraceBase;
-pub use build::{Timeline, TimelineBuilder, TimelineError, TimelineStep};
-pub use change::{StepChange, changes, changes_from};
-pub use changed_paths::ChangedPaths;
-pub use deliveries::{Deliveries, RatedPath, parse_deliveries, parse_delivery_instants};
+pub use error::TimelineError;
 pub use force::{Force, InForce, ReplayGap, SwitchStamp};
 pub use longhaul_core::units::write_moment;
-pub use moment::{LATEST, MomentError, parse_moment};
 pub use pace::{MAX_SWITCHES, MAX_TRACE_RATIO, Pace, Repeat, Switch};
-pub use schedule::{PaceError, Schedule, ScheduleError, ScheduleStep, parse_schedule};
-#[doc(hidden)]
-pub use tables::Tables;
-pub use trace::{Trace, TraceEntry, parse_trace};
-pub use trace_error::{TraceError, TraceProblem};

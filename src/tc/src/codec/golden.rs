@@ -100,8 +100,8 @@ fn assert_same_netem(captured: &str, netem: &Netem) {
         assert_eq!(found, Some(value), "attribute {kind}");
     }
     let found = netem::parse(&captured);
-    assert_eq!(found, Ok(*netem), "iproute2's bytes mean the same");
-    assert_eq!(netem::parse(&encoded), Ok(*netem));
+    assert_eq!(found, Ok(netem.clone()), "iproute2's bytes mean the same");
+    assert_eq!(netem::parse(&encoded), Ok(netem.clone()));
 }
 
 /// `tc qdisc add dev lh0 parent 10:10 handle 1001: netem delay 10ms limit 10417`

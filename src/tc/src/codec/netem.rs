@@ -234,7 +234,8 @@ mod tests {
     }
 
     fn any_distribution() -> impl Strategy<Value = Distribution> {
-        let own = Distribution::Own(OwnTable::new("codec", (0..500).collect()).unwrap());
+        // The kernel reports only the tag of a table.
+        let own = Distribution::Own(OwnTable::from_digest(500));
         prop::sample::select([Distribution::ALL.as_slice(), &[own]].concat())
     }
 

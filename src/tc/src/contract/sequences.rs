@@ -136,7 +136,7 @@ proptest! {
         let wanted = desired(&after, Backend::Userspace, &abilities(tcx[1]), &state).unwrap();
         let meets = |probe: &Probe| [&before, &after].map(|row| probe.meets(row).is_some());
         for operation in diff(&state, &wanted) {
-            tc.execute(&[operation]).unwrap();
+            tc.execute(&[operation.clone()]).unwrap();
             let now = tc.current().unwrap();
             let rules = rules(&now);
             for probe in &probes {

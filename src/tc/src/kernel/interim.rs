@@ -211,7 +211,9 @@ fn paths(row: &Row) -> Result<BTreeMap<Selector, Impairment>, TcError> {
     let lines = state
         .iter()
         .filter_map(|(key, setting)| match (key, setting) {
-            (Key::Line(selector), Setting::Line(impairment)) => Some((*selector, *impairment)),
+            (Key::Line(selector), Setting::Line(impairment)) => {
+                Some((*selector, impairment.clone()))
+            }
             _ => None,
         });
     let exclusions = row

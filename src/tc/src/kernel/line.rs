@@ -82,7 +82,7 @@ impl KernelTc {
         for operation in operations {
             match (operation.key(), operation.setting()) {
                 (Key::Line(selector), Some(Setting::Line(impairment))) => {
-                    paths.insert(*selector, *impairment);
+                    paths.insert(*selector, impairment.clone());
                 }
                 (Key::Line(selector), None) => {
                     paths.remove(selector);

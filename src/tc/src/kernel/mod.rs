@@ -18,6 +18,7 @@ mod sweep;
 mod traffic;
 mod write;
 
+use std::collections::BTreeMap;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -38,7 +39,9 @@ use super::codec::{Handle, Object, htb};
 use super::{TcError, TrafficControl};
 use crate::netlink::{Connection, NetlinkError, Request, link};
 use longhaul_line::Neighbour;
-use longhaul_shaping::{DeviceKind, Family, FilterKey, Key, Operation, Setting, State};
+use longhaul_shaping::{
+    DeviceKind, Distribution, Family, FilterKey, Key, Operation, OwnTable, Setting, State,
+};
 
 /// Name of the device that exists while packets are delayed.
 pub const DEVICE: &str = device::NAME;
@@ -92,6 +95,9 @@ pub struct KernelTc {
     kernel_segments: bool,
     /// Kernel state that was read in advance for the next call to `execute`.
     ready: Option<Snapshot>,
+    /// The custom jitter table that was last written to each netem qdisc. The kernel reports only
+    /// its tag.
+    tables: BTreeMap<Key, OwnTable>,
 }
 
 impl KernelTc {
@@ -121,6 +127,7 @@ impl KernelTc {
             capture: None,
             kernel_segments: false,
             ready: None,
+            tables: BTreeMap::new(),
         })
     }
 
@@ -138,6 +145,22 @@ impl KernelTc {
 
     fn snapshot(&mut self) -> Result<Snapshot, TcError> {
         Snapshot::read(&mut self.connection, &self.names, &self.interface)
+    }
+
+    /// Replaces the tags of custom jitter tables in `state` by the tables, and frees the others.
+    fn resolve_tables(&mut self, state: &mut State) {
+        self.tables.retain(|key, table| {
+            let Some(Setting::Leaf(mut netem)) = state.get(key).cloned() else {
+                return false;
+            };
+            let is_installed =
+                matches!(&netem.distribution, Distribution::Own(read) if read.tag() == table.tag());
+            if is_installed {
+                netem.distribution = Distribution::Own(table.clone());
+                state.insert(*key, Setting::Leaf(netem));
+            }
+            is_installed
+        });
     }
 
     fn stage(
@@ -347,6 +370,7 @@ impl TrafficControl for KernelTc {
             let paths = line.line.paths().into_iter();
             state.extend(paths.map(|(prefix, path)| (Key::Line(prefix), Setting::Line(path))));
         }
+        self.resolve_tables(&mut state);
         self.add_program(&snapshot, &mut state)?;
         self.read = Some((begun, snapshot));
         Ok(state)
@@ -363,6 +387,13 @@ impl TrafficControl for KernelTc {
             Some(snapshot) => snapshot,
             None => self.snapshot()?,
         };
+        for operation in operations {
+            if let Some(Setting::Leaf(netem)) = operation.setting()
+                && let Distribution::Own(table) = &netem.distribution
+            {
+                self.tables.insert(*operation.key(), table.clone());
+            }
+        }
         let covered = Covered::new(operations, &snapshot);
         for run in operations
             .chunk_by(|previous, next| Stage::for_operation(previous) == Stage::for_operation(next))

@@ -184,7 +184,10 @@ impl Snapshot {
     /// Converts the snapshot into a state, without the delay line's paths.
     pub(super) fn state(&self) -> State {
         // Chained in key order, which makes building a large state fast.
-        let tree = self.tree.iter().map(|(key, setting)| (*key, *setting));
+        let tree = self
+            .tree
+            .iter()
+            .map(|(key, setting)| (*key, setting.clone()));
         let classify = self.classify.state(Key::Classify);
         let capture = self.capture.state(Key::Capture);
         let inbound = self.inbound.state();
@@ -281,7 +284,7 @@ impl FilterBook {
     fn state(&self, key: fn(FilterKey) -> Key) -> impl Iterator<Item = (Key, Setting)> {
         self.settings
             .iter()
-            .map(move |(filter, setting)| (key(*filter), *setting))
+            .map(move |(filter, setting)| (key(*filter), setting.clone()))
     }
 
     /// Removes an object and returns its handle.

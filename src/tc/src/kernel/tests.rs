@@ -213,7 +213,7 @@ impl TrafficControl for Leafless {
         if let Some(leaves) = &self.leaves
             && state.contains(&Key::Root)
         {
-            state.extend(leaves.iter().map(|(key, setting)| (*key, *setting)));
+            state.extend(leaves.iter().map(|(key, setting)| (*key, setting.clone())));
         }
         Ok(state)
     }
@@ -234,7 +234,7 @@ impl TrafficControl for Leafless {
             match operation {
                 Operation::Add(key @ Key::Leaf(_), setting)
                 | Operation::Change(key @ Key::Leaf(_), setting) => {
-                    leaves.insert(*key, *setting);
+                    leaves.insert(*key, setting.clone());
                 }
                 Operation::Delete(key @ Key::Leaf(_)) => {
                     leaves.remove(key);
@@ -245,7 +245,7 @@ impl TrafficControl for Leafless {
         let rest = operations
             .iter()
             .filter(|operation| !matches!(operation.key(), Key::Leaf(_)));
-        self.kernel.execute(&rest.copied().collect::<Vec<_>>())
+        self.kernel.execute(&rest.cloned().collect::<Vec<_>>())
     }
 }
 

@@ -17,6 +17,10 @@ pub struct Traffic {
     pub late: u64,
     /// Packets dropped by a link's configured queue.
     pub queue_drops: u64,
+    /// The part of `queue_drops` that a queue discipline dropped before its queue was full.
+    pub early_drops: u64,
+    /// Packets that a queue discipline marked with ECN.
+    pub ecn_marks: u64,
     /// Current queueing delay of the uplink, or `None` without one.
     pub uplink_wait: Option<Span>,
     /// Current queueing delay of the downlink, or `None` without one.
@@ -48,6 +52,8 @@ impl KernelTc {
                 dropped: counters.dropped() + device_drops,
                 late: counters.late,
                 queue_drops: counters.dropped_queue,
+                early_drops: counters.dropped_early,
+                ecn_marks: counters.marked,
                 uplink_wait: counters.uplink_wait,
                 downlink_wait: None,
             };

@@ -173,7 +173,7 @@ fn filter_object(
         .copied()
         .ok_or_else(|| TcError::missing(operation, *operation.key()));
     let handle = match operation {
-        Operation::Add(_, setting) => book.allocate(key, *setting).ok_or_else(|| {
+        Operation::Add(_, setting) => book.allocate(key, setting.clone()).ok_or_else(|| {
             let why = "what it belongs under is not there, or the kernel has no number left for it";
             TcError::conflict(operation, why)
         })?,

@@ -16,7 +16,7 @@ use crate::port::{
     mismatch, missing_entry, regions_of, wait_for_hold,
 };
 use crate::{ErrorKind, Testbed, TestbedError};
-use longhaul_shaping::intended::{Intended, Member, PathRule, Regions, find_region};
+use longhaul_network::intended::{Intended, Member, PathRule, Regions, find_region};
 
 /// The testbed kind under which Compose projects are locked.
 const KIND: &str = "project";

@@ -13,7 +13,7 @@ use super::compose::{self, Labels, NO_REGION};
 use crate::process::{self, Input};
 use crate::{ErrorKind, TestbedError};
 use longhaul_core::yaml;
-use longhaul_shaping::intended::Member;
+use longhaul_network::intended::Member;
 
 /// Environment variable that overrides `docker compose`; it may include arguments.
 const PROGRAM_VARIABLE: &str = "LONGHAUL_COMPOSE";

@@ -14,7 +14,7 @@ use crate::parallel;
 use longhaul_core::topology::NodeName;
 use longhaul_core::wording::OneLine;
 use longhaul_core::yaml;
-use longhaul_shaping::intended::Member;
+use longhaul_network::intended::Member;
 
 pub(super) const PROJECT: &str = "com.docker.compose.project";
 pub(super) const SERVICE: &str = "com.docker.compose.service";

@@ -19,8 +19,8 @@ use crate::port::{Backends, Delays, mismatch};
 use crate::{Testbed, TestbedError};
 use longhaul_agent::process::{leave_starter, set_name};
 use longhaul_core::program::version;
+use longhaul_network::intended::EncodedTable;
 use longhaul_shaping::BackendChoice;
-use longhaul_shaping::intended::EncodedTable;
 
 /// The hidden subcommand that runs this program as the background process that watches containers.
 pub const COMMAND: &str = "follow-containers";

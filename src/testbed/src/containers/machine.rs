@@ -14,7 +14,7 @@ use crate::port::mismatch;
 use ipnet::IpNet;
 use longhaul_core::topology::{Node, NodeIndex, NodeName};
 use longhaul_core::units::Delay;
-use longhaul_shaping::intended::{FileProblem, Intended, Member, SetRows};
+use longhaul_network::intended::{FileProblem, Intended, Member, SetRows};
 use longhaul_shaping::{Impairment, PathIntent, Row};
 
 /// The local machine as a node of a Compose project, with its region and addresses.
@@ -108,7 +108,7 @@ pub(super) fn fold(intended: Intended, machine: NodeIndex) -> Result<Intended, T
 /// Merges the return path into the path toward the machine. Returns the merged path and the
 /// remainder that cannot be merged.
 fn round_trip(there: &PathIntent, back: &PathIntent) -> (PathIntent, PathIntent) {
-    let (all, rest) = there.all.absorb(back.all);
+    let (all, rest) = there.all.clone().absorb(back.all.clone());
     let mut both = PathIntent {
         all,
         ..there.clone()
@@ -119,8 +119,8 @@ fn round_trip(there: &PathIntent, back: &PathIntent) -> (PathIntent, PathIntent)
     };
     for (service, impairment) in &mut both.services {
         let own = rest.services.iter().position(|(other, _)| other == service);
-        let opposite = own.map_or(back.all, |own| rest.services.remove(own).1);
-        *impairment = impairment.absorb(opposite).0;
+        let opposite = own.map_or(back.all.clone(), |own| rest.services.remove(own).1);
+        *impairment = impairment.clone().absorb(opposite).0;
     }
     rest.except.retain(|service| !both.except.contains(service));
     (both, rest)

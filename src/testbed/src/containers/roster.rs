@@ -11,7 +11,7 @@ use crate::TestbedError;
 use crate::inventory::{Engine, Inventory};
 use crate::port::{fit_members, mismatch};
 use longhaul_core::topology::NodeIndex;
-use longhaul_shaping::intended::{Intended, Member};
+use longhaul_network::intended::{Intended, Member};
 
 /// The nodes of a project: its running containers that have their own network namespace, followed
 /// by this machine if it has a region.

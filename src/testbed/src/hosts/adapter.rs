@@ -13,7 +13,7 @@ use crate::port::{
 };
 use crate::{Testbed, TestbedError};
 use longhaul_core::program::version;
-use longhaul_shaping::intended::{Intended, Member, Regions};
+use longhaul_network::intended::{Intended, Member, Regions};
 
 /// Environment variable that overrides the `ssh` program.
 const SSH_VARIABLE: &str = "LONGHAUL_SSH";

@@ -63,11 +63,11 @@ impl Expectation {
             }
             all.rates += usize::from(impairment.rate.is_some());
             all.corrupted += usize::from(impairment.corrupt.probability != Probability::ZERO);
-            all.impaired.insert(path, impairment);
+            all.impaired.insert(path, impairment.clone());
             let mut expected = impairment.expected(length);
             // On a rate-limited path, a packet never overtakes the previous one, which reduces the
             // jitter.
-            if impairment.serving_rate().is_some()
+            if (impairment.rate.is_some() || impairment.keep_order)
                 && probes.interval.as_nanos() < INDEPENDENT * expected.deviation.as_nanos()
             {
                 expected.deviation = Span::ZERO;
@@ -283,17 +283,15 @@ mod tests {
             distribution: Distribution::Pareto,
             ..Jitter::default()
         };
-        let impairment = Impairment {
-            jitter,
-            rate: Some("100kbit".parse().unwrap()),
-            ..Impairment::delay(delay)
-        };
+        let impairment = Impairment::delay(delay)
+            .with_jitter(jitter)
+            .with_rate(Some("100kbit".parse().unwrap()));
         let notes = |count| {
             let probes = MeasureOptions {
                 interval: Span::from_millis(8),
                 ..MeasureOptions::default()
             };
-            let expectation = Expectation::new(&matrix, |_, _| impairment, probes);
+            let expectation = Expectation::new(&matrix, |_, _| impairment.clone(), probes);
             let nothing = Measured::from_report(ProbeReport::default());
             let tolerance = Tolerance {
                 relative: 0.05,
@@ -348,7 +346,8 @@ mod tests {
                 interval: Span::from_millis(interval_ms),
                 ..MeasureOptions::default()
             };
-            Expectation::new(&matrix, |_, _| path, options).beyond[&(0, 1)].deviation > Span::ZERO
+            Expectation::new(&matrix, |_, _| path.clone(), options).beyond[&(0, 1)].deviation
+                > Span::ZERO
         };
         assert!(judged(None, 2));
         assert!(!judged(Some("100mbit"), 2));

@@ -3,8 +3,8 @@
 use longhaul_agent::protocol::NodeStatus;
 use longhaul_core::topology::{Node, NodeIndex, NodeName};
 use longhaul_core::units::Span;
-use longhaul_shaping::intended::Intended;
-use longhaul_shaping::{Impairment, Link, Queue};
+use longhaul_network::intended::Intended;
+use longhaul_shaping::{Impairment, Link};
 
 /// Threshold above which a path's maximum queueing delay is reported in a note.
 const LONG: Span = Span::from_millis(1_000);
@@ -27,9 +27,18 @@ pub fn link_lines<'a>(
             let waiting = wait.unwrap_or_default() / 1_000_000;
             parts.extend(link.map(|link| format!("{name} {link} ({waiting}ms waiting)")));
         }
-        let drops = traffic.queue_drops;
+        let drops = traffic.queue_drops.saturating_sub(traffic.early_drops);
         if drops > 0 || !parts.is_empty() {
             parts.push(format!("{drops} packets dropped by full queues"));
+        }
+        if traffic.early_drops > 0 {
+            parts.push(format!(
+                "{} dropped early by queue disciplines",
+                traffic.early_drops
+            ));
+        }
+        if traffic.ecn_marks > 0 {
+            parts.push(format!("{} marked with ECN", traffic.ecn_marks));
         }
         (!parts.is_empty()).then(|| format!("{}: {}", node.name, parts.join(", ")))
     });
@@ -53,8 +62,8 @@ pub fn queue_note_of(
 ) -> Option<String> {
     let waits: Vec<_> = paths
         .filter_map(|(from, to, path)| {
-            let rate = path.rate.filter(|_| path.sized_queue().is_none())?;
-            let queue = Queue::Packets(path.limit());
+            let rate = path.rate.filter(|_| path.queue.is_none())?;
+            let queue = path.effective_queue();
             let wait = Link { rate, queue }.longest_wait();
             (wait > LONG).then_some((wait, rate, from, to))
         })
@@ -80,11 +89,9 @@ mod tests {
 
     fn note(rate: &str, queue: Option<Queue>) -> Option<String> {
         let matrix = parse("m", b",a,b\na,0,10\nb,10,0\n", ReadOptions::default()).unwrap();
-        let beyond = Impairment {
-            rate: Some(rate.parse().unwrap()),
-            queue,
-            ..Impairment::default()
-        };
+        let beyond = Impairment::default()
+            .with_rate(Some(rate.parse().unwrap()))
+            .with_queue(queue);
         queue_note(&Intended::everywhere(matrix, beyond).unwrap())
     }
 

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use longhaul_agent::version::Program;
 use longhaul_core::topology::{Node, NodeIndex};
-use longhaul_shaping::intended::Mtu;
+use longhaul_network::intended::Mtu;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct ClientLine {

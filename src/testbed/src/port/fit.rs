@@ -5,7 +5,7 @@ use std::fmt::Display;
 use crate::containers::compose::{NO_REGION, REGION};
 use crate::{ErrorKind, TestbedError};
 use longhaul_core::topology::{NodeIndex, NodeName};
-use longhaul_shaping::intended::{Intended, Member, Regions, find_region};
+use longhaul_network::intended::{Intended, Member, Regions, find_region};
 
 /// Maximum number of entries listed in an error message.
 const SHOWN_ENTRIES: usize = 20;

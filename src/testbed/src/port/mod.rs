@@ -35,7 +35,7 @@ pub use longhaul_agent::hold::Holder;
 use crate::hosts::Cleanup;
 use crate::{ErrorKind, Testbed, TestbedError};
 use longhaul_core::topology::{Node, NodeName};
-use longhaul_shaping::intended::{Intended, Member, PathRule, Regions};
+use longhaul_network::intended::{Intended, Member, PathRule, Regions};
 use longhaul_shaping::{BackendChoice, Row, Selector};
 
 /// Opens another connection to the nodes of a [`Target`].

@@ -13,7 +13,7 @@ use longhaul_agent::awake::Awake;
 use longhaul_agent::protocol::{Applied, NodeStatus, Request, Response};
 use longhaul_core::topology::{Node, NodeIndex, NodeName};
 use longhaul_core::wording::OneLine;
-use longhaul_shaping::intended::{FileProblem, Intended, PathRule, Regions, SetPath, SetRows};
+use longhaul_network::intended::{FileProblem, Intended, PathRule, Regions, SetPath, SetRows};
 use longhaul_shaping::{Row, Selector};
 
 /// Minimum interval between checks that the applied delays are still in place.

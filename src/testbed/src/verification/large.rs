@@ -4,8 +4,8 @@ use crate::{OperationError, Testbed};
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Rate;
 use longhaul_measure::LargePath;
+use longhaul_network::intended::Intended;
 use longhaul_shaping::Link;
-use longhaul_shaping::intended::Intended;
 
 /// Maximum loss fraction of a path for the large-packet check. Lossier paths are skipped.
 const MAX_LOSS: f64 = 0.5;
@@ -48,7 +48,7 @@ fn carries(intended: &Intended, from: NodeIndex, to: NodeIndex) -> bool {
     let path = intended.path(from, to);
     let own = path
         .rate
-        .zip(path.sized_queue())
+        .zip(path.queue)
         .map(|(rate, queue)| Link { rate, queue });
     let mut links = [own, path.uplink, intended.downlink(to)]
         .into_iter()

@@ -15,8 +15,8 @@ use crate::{MeasureOptions, Measured, OperationError, Testbed};
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Span;
 use longhaul_measure::{BaseMatrix, Beyond, Comparison, Sample, Tolerance, subtract_base};
+use longhaul_network::intended::Intended;
 use longhaul_shaping::PathIntent;
-use longhaul_shaping::intended::Intended;
 
 /// Maximum number of measurements per verification.
 const ATTEMPTS: u32 = 3;

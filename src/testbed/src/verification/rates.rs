@@ -8,7 +8,7 @@ use crate::{OperationError, Testbed};
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Rate;
 use longhaul_measure::{RatePath, StreamOrder};
-use longhaul_shaping::intended::Intended;
+use longhaul_network::intended::Intended;
 use longhaul_shaping::{Link, Loss, Queue, Share};
 
 /// The highest traffic rate that a machine can generate and measure alongside other work.
@@ -91,14 +91,14 @@ fn order(link: Link) -> StreamOrder {
 /// link to test, or if other impairments would distort the throughput.
 fn narrowest(intended: &Intended, (from, to): Path) -> Option<(Link, End)> {
     let intent = intended.intent(from, to);
-    let path = intent.all;
+    let path = intent.all.clone();
     let loses = path.loss != Loss::None || path.corrupt != Share::default();
     if loses || path.duplicate != Share::default() || intent.has_rules_for_services() {
         return None;
     }
     let own = path.rate.map(|rate| Link {
         rate,
-        queue: path.sized_queue().unwrap_or(Queue::DEFAULT),
+        queue: path.queue.unwrap_or(Queue::DEFAULT),
     });
     let narrowest = own
         .into_iter()

@@ -11,7 +11,7 @@ use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Delay;
 use longhaul_matrix::DelayMatrix;
 use longhaul_measure::{Comparison, Tolerance, Verdict, compare_by};
-use longhaul_shaping::intended::Intended;
+use longhaul_network::intended::Intended;
 use longhaul_shaping::{Abilities, BackendChoice, Row};
 
 /// Number of probes per path in the unimpaired baseline measurement. Few are needed, as it only

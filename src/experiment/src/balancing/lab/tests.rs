@@ -210,10 +210,8 @@ fn delays_follow_time_scale_and_cut_off_nodes_lose_all_packets() {
     let path = situation.path(0, 1).all;
     assert_eq!(path.delay.as_nanos(), 4 * delay.as_nanos());
     assert_eq!(path.jitter.span, Span::from_millis(4));
-    let slower = Impairment {
-        loss: Loss::Random(Share::new(Probability::ONE)),
-        ..Impairment::delay(Delay::from_millis(30))
-    };
+    let slower = Impairment::delay(Delay::from_millis(30))
+        .with_loss(Loss::Random(Share::new(Probability::ONE)));
     let changed = [((0, 3), PathIntent::all(slower))];
     situation.set_paths(&changed).expect("delays");
     assert_eq!(situation.path(0, 3).all.to_string(), "120ms loss 100%");

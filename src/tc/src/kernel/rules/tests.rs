@@ -117,7 +117,7 @@ fn lists(state: &State, select: Select) -> (FilterBook, [List; 2]) {
         let Some(filter) = select(key) else {
             continue;
         };
-        let handle = book.allocate(filter, *setting).unwrap();
+        let handle = book.allocate(filter, setting.clone()).unwrap();
         let target = if let Setting::Rule(target) = setting {
             Some(*target)
         } else {
@@ -184,7 +184,7 @@ proptest! {
                 prop_assert!(matches!(in_other_family, Found::Foreign | Found::Ours(FilterKey::Stray(..), _) | Found::Unused));
             }
         }
-        let made: BTreeMap<Key, Setting> = state.iter().map(|(key, setting)| (*key, *setting))
+        let made: BTreeMap<Key, Setting> = state.iter().map(|(key, setting)| (*key, setting.clone()))
             .filter(|(key, _)| matches!(key, Key::Capture(filter) if !matches!(filter, FilterKey::Chain(_)))).collect();
         prop_assert_eq!(found, made);
     }

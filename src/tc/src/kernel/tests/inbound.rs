@@ -7,7 +7,7 @@ use longhaul_shaping::{Downlink, Link, Queue};
 fn with_downlink(rate: &str, row: Row) -> Row {
     let link = Link {
         rate: rate.parse().unwrap(),
-        queue: Queue::Time(Span::from_millis(1_000)),
+        queue: Queue::time(Span::from_millis(1_000)),
     };
     let senders = ["10.77.0.2/32", "10.77.0.3/32", "fd77::2/128"]
         .map(|sender| sender.parse().unwrap())

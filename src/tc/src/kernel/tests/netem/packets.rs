@@ -129,7 +129,7 @@ fn measure<const N: usize>(
             lab.there(&format!("ip address replace 10.77.0.{host}/24 dev eth0"));
             RowPath::to(
                 &[format!("10.77.0.{host}/32").parse().unwrap()],
-                *impairment,
+                impairment.clone(),
             )
         })
         .collect();
@@ -200,16 +200,24 @@ fn every_impairment_shows_in_pings() {
     let reorder = Some(Reorder { share: all, gap: 5 });
     for (backend, mut tc) in real_backends() {
         let cases = [
-            (with(base, |path| path.loss = random), MANY),
+            (with(base.clone(), |path| path.loss = random), MANY),
             (with(Impairment::default(), |path| path.loss = random), MANY),
-            (with(base, |path| path.loss = bursts_of_losses()), MANY),
-            (with(base, |path| path.duplicate = half), MANY),
-            (with(base, |path| path.corrupt = half), MANY),
             (
-                with(longer, |path| path.jitter.span = Span::from_millis(20)),
+                with(base.clone(), |path| path.loss = bursts_of_losses()),
+                MANY,
+            ),
+            (with(base.clone(), |path| path.duplicate = half), MANY),
+            (with(base.clone(), |path| path.corrupt = half), MANY),
+            (
+                with(longer.clone(), |path| {
+                    path.jitter.span = Span::from_millis(20)
+                }),
                 "-c 200 -l 30",
             ),
-            (with(long, |path| path.reorder = reorder), "-c 100 -l 30"),
+            (
+                with(long.clone(), |path| path.reorder = reorder),
+                "-c 100 -l 30",
+            ),
         ];
         let found = measure(&lab, (&mut tc, backend), cases);
         println!("{backend}: {found:#?}");
@@ -231,7 +239,9 @@ fn every_impairment_shows_in_pings() {
         );
         // 1,000 bytes take 8 ms. The last of twenty pings sent at once waits for the others, minus
         // the time to send them.
-        let slow = with(base, |path| path.rate = Some("1mbit".parse().unwrap()));
+        let slow = with(base.clone(), |path| {
+            path.rate = Some("1mbit".parse().unwrap())
+        });
         let [slow] = measure(&lab, (&mut tc, backend), [(slow, "-c 20 -l 20 -s 958")]);
         assert_within(
             backend,
@@ -278,13 +288,22 @@ fn loss_models_and_jitter_tables_affect_pings() {
     let [third, most] = ["30%", "90%"].map(correlated);
     for (backend, mut tc) in real_backends() {
         let cases = [
-            (with(base, |path| path.loss = Loss::States(states)), MANY),
             (
-                with(base, |path| path.loss = Loss::States(alone)),
+                with(base.clone(), |path| path.loss = Loss::States(states)),
+                MANY,
+            ),
+            (
+                with(base.clone(), |path| path.loss = Loss::States(alone)),
                 "-c 100 -l 30",
             ),
-            (with(base, |path| path.loss = Loss::Random(third)), MANY),
-            (with(base, |path| path.duplicate = most), "-c 200 -l 30"),
+            (
+                with(base.clone(), |path| path.loss = Loss::Random(third)),
+                MANY,
+            ),
+            (
+                with(base.clone(), |path| path.duplicate = most),
+                "-c 200 -l 30",
+            ),
         ];
         let found = measure(&lab, (&mut tc, backend), cases);
         println!("{backend}: {found:#?}");

@@ -1,0 +1,188 @@
+//! Syntax of the impairment file: its fields with their source locations, before names are
+//! resolved.
+
+use std::path::PathBuf;
+use std::str::FromStr;
+
+use ipnet::IpNet;
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+
+use super::error::{FileProblem, IntendedError, LocatedProblem};
+use super::fields::Rule;
+use super::mtu::Mtu;
+use longhaul_core::units::{Delay, Rate};
+use longhaul_core::yaml::{self, At, Ordered, Spot, Text};
+use longhaul_shaping::MIN_DOWNLINK_RATE;
+use longhaul_shaping::QueueDocument;
+use longhaul_shaping::{Link, Queue, Selector, SelectorError};
+
+const VERSION: &str = "longhaul/v1";
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub(super) struct Document {
+    api_version: At<String>,
+    /// Path of the delay matrix, relative to the file.
+    pub(super) matrix: Option<At<PathBuf>>,
+    /// Separate matrices for delay, jitter, loss and rate.
+    #[serde(default)]
+    pub(super) matrices: Matrices,
+    #[serde(default)]
+    pub(super) regions: Ordered<At<Vec<At<String>>>>,
+    pub(super) delays: Option<At<RegionDelays>>,
+    /// Per-node settings.
+    #[serde(default)]
+    pub(super) nodes: Ordered<NodeExtras>,
+    pub(super) seed: Option<Text<Seed>>,
+    pub(super) mtu: Option<Text<Mtu>>,
+    #[serde(default)]
+    pub(super) defaults: Rule,
+    /// Path rules; later rules override earlier ones field by field.
+    #[serde(default)]
+    pub(super) paths: Vec<Rule>,
+    /// Programs that a lab starts. This parser ignores them; the experiment code parses them.
+    pub(super) programs: Option<IgnoredAny>,
+}
+
+pub(super) type RegionDelays = Ordered<Ordered<At<Text<Delay>>>>;
+
+/// File paths of the delay, jitter, loss and rate matrices, relative to the impairment file.
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase", default)]
+pub(super) struct Matrices {
+    pub(super) delay: Option<At<PathBuf>>,
+    pub(super) jitter: Option<At<PathBuf>>,
+    pub(super) loss: Option<At<PathBuf>>,
+    pub(super) rate: Option<At<PathBuf>>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub(super) struct NodeExtras {
+    /// Networks that are reached through the node.
+    #[serde(default)]
+    pub(super) networks: Vec<Text<Network>>,
+    /// Rate of the uplink, shared by all paths from the node.
+    pub(super) up: Option<At<Text<Rate>>>,
+    /// Rate of the downlink, shared by all paths to the node.
+    pub(super) down: Option<At<Text<Rate>>>,
+    /// Queue setting for both the uplink and the downlink.
+    pub(super) queue: Option<At<QueueDocument>>,
+    /// Queue of the uplink, in place of `queue`.
+    up_queue: Option<At<QueueDocument>>,
+    /// Queue of the downlink, in place of `queue`.
+    down_queue: Option<At<QueueDocument>>,
+}
+
+impl NodeExtras {
+    /// Returns the node's uplink and downlink.
+    pub(super) fn links(&self) -> Result<[Option<Link>; 2], LocatedProblem> {
+        if let (Some(queue), None, None) = (&self.queue, &self.up, &self.down) {
+            return Err((queue.spot, FileProblem::QueueAlone));
+        }
+        if let (Some(queue), None) = (self.up_queue, self.up) {
+            return Err((queue.spot, FileProblem::Alone("upQueue", "up")));
+        }
+        if let (Some(queue), None) = (self.down_queue, self.down) {
+            return Err((queue.spot, FileProblem::Alone("downQueue", "down")));
+        }
+        if let Some(down) = self.down.filter(|down| down.value.0 < MIN_DOWNLINK_RATE) {
+            return Err((down.spot, FileProblem::SlowDownlink(down.value.0)));
+        }
+        Ok([
+            self.up
+                .map(|rate| link(rate, self.up_queue.or(self.queue)))
+                .transpose()?,
+            self.down
+                .map(|rate| link(rate, self.down_queue.or(self.queue)))
+                .transpose()?,
+        ])
+    }
+}
+
+fn link(rate: At<Text<Rate>>, queue: Option<At<QueueDocument>>) -> Result<Link, LocatedProblem> {
+    Link {
+        rate: rate.value.0,
+        queue: queue.map_or(Queue::DEFAULT, |queue| queue.value.0),
+    }
+    .checked()
+    .map_err(|cause| (rate.spot, FileProblem::Link(cause)))
+}
+
+/// An IP address with an optional prefix length.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Network(pub(super) IpNet);
+
+impl FromStr for Network {
+    type Err = SelectorError;
+
+    fn from_str(text: &str) -> Result<Self, SelectorError> {
+        Ok(Self(text.parse::<Selector>()?.prefix))
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Seed(pub(super) u64);
+
+#[derive(Debug, thiserror::Error)]
+#[error("`{0}` is not a seed; write a whole number from 0 to {max}", max = u64::MAX)]
+pub(super) struct InvalidSeed(String);
+
+impl FromStr for Seed {
+    type Err = InvalidSeed;
+
+    fn from_str(text: &str) -> Result<Self, InvalidSeed> {
+        text.parse()
+            .map(Self)
+            .map_err(|_| InvalidSeed(text.to_owned()))
+    }
+}
+
+impl Document {
+    /// Returns a document without settings, used when the input is only a delay matrix.
+    pub(super) fn empty() -> Self {
+        Self {
+            api_version: At {
+                value: VERSION.to_owned(),
+                spot: Spot::File,
+            },
+            matrix: None,
+            matrices: Matrices::default(),
+            regions: Ordered::default(),
+            delays: None,
+            nodes: Ordered::default(),
+            seed: None,
+            mtu: None,
+            defaults: Rule::default(),
+            paths: Vec::new(),
+            programs: None,
+        }
+    }
+
+    /// Parses an impairment file; `name` is used in error messages.
+    pub(super) fn parse(name: &str, bytes: &[u8]) -> Result<Self, IntendedError> {
+        let document: Self = yaml::parse(bytes).map_err(|error| {
+            IntendedError::new(name, error.spot, FileProblem::Form(error.words))
+        })?;
+        document
+            .check()
+            .map_err(|(spot, problem)| IntendedError::new(name, spot, problem))?;
+        Ok(document)
+    }
+
+    fn check(&self) -> Result<(), LocatedProblem> {
+        let version = &self.api_version;
+        if version.value != VERSION {
+            return Err((version.spot, FileProblem::Version(version.value.clone())));
+        }
+        let defaults = &self.defaults;
+        if let Some(end) = defaults.from.as_ref().or(defaults.to.as_ref()) {
+            return Err((end.spot, FileProblem::DefaultsWithEnds));
+        }
+        if let Some(between) = &defaults.between {
+            return Err((between.spot, FileProblem::DefaultsBetween));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,232 @@
+//! The single definition of the fields that an impairment rule can set.
+//!
+//! The keys of impairment files and plans, the options of `longhaul set` and the columns of traces
+//! are generated from this list. Kubernetes objects store the resulting impairments as a whole, so
+//! they need no per-field code. To add a field, add a line here and implement it in `rule.rs`.
+
+use std::fmt::Display;
+use std::str::FromStr;
+
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+
+use super::burst_length::BurstLength;
+use super::change::DelayChange;
+use super::links::LinkChange;
+use super::values::{Between, Bursts, Ends, RateOrNone, Shape, ShapeFile, States};
+use longhaul_core::units::{Probability, Span};
+use longhaul_core::yaml::{self, At, Spot, Text};
+use longhaul_shaping::QueueDocument;
+use longhaul_shaping::{Aspect, Loss, Service};
+
+/// The name and help text of an impairment rule's field, such as `loss`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RuleField {
+    /// Name in snake case. Files use camel case, and options use hyphens.
+    pub name: &'static str,
+    /// Help text: one line, optionally followed by a blank line and details.
+    pub help: &'static str,
+}
+
+impl RuleField {
+    /// Finds a field by any of the spellings of its name.
+    pub(crate) fn named(text: &str) -> Option<Self> {
+        RULE_FIELDS
+            .iter()
+            .copied()
+            .find(|field| normalized(field.name) == normalized(text))
+    }
+}
+
+fn normalized(name: &str) -> String {
+    name.replace(['_', '-', ' '], "").to_lowercase()
+}
+
+/// Defines the rule fields, each as `name: type, aspect, label in messages, help;`. The aspect is
+/// the [`Aspect`] that validation errors refer to. If several fields share one, errors point to the
+/// first field that is set.
+macro_rules! rule_fields {
+    ($($name:ident: $type:ty, $aspect:ident, $label:literal, $help:literal;)*) => {
+        pub const RULE_FIELDS: &[RuleField] = &[$(RuleField { name: stringify!($name), help: $help }),*];
+
+        #[derive(Debug, Clone, PartialEq, Eq, Default, Deserialize)]
+        #[serde(deny_unknown_fields, rename_all = "camelCase", default)]
+        pub(super) struct Rule {
+            pub(super) from: Option<At<Ends>>,
+            pub(super) to: Option<At<Ends>>,
+            pub(super) between: Option<At<Between>>,
+            pub(super) service: Option<At<Service>>,
+            pub(super) except: Vec<At<Service>>,
+            $(pub(super) $name: Option<At<$type>>,)*
+            /// Change of the sender's uplink. Files set it under `nodes`.
+            #[serde(skip)]
+            pub(super) uplink: Option<LinkChange>,
+            /// Change of the sender's downlink.
+            #[serde(skip)]
+            pub(super) downlink: Option<LinkChange>,
+        }
+
+        impl Rule {
+            /// Sets a field of [`RULE_FIELDS`] from a command-line argument or a table cell.
+            pub(super) fn set(&mut self, field: RuleField, text: &str) -> Result<(), String> {
+                match field.name {
+                    $(stringify!($name) => {
+                        self.$name = Some(At { value: Value::parse(text)?, spot: Spot::File });
+                    })*
+                    name => return Err(format!("a rule has no field `{name}`")),
+                }
+                Ok(())
+            }
+
+            /// Returns the [`Aspect`] and source location of each field that is set.
+            pub(super) fn spots(&self) -> impl DoubleEndedIterator<Item = (Aspect, Spot)> {
+                [$(self.$name.as_ref().map(|at| (Aspect::$aspect, at.spot))),*].into_iter().flatten()
+            }
+
+            /// Describes each field that is given, as in `loss 1%`.
+            pub(super) fn given(&self) -> impl Iterator<Item = String> {
+                [$(self.$name.as_ref().map(|at| format!("{} {}", $label, at.value.describe()))),*]
+                    .into_iter()
+                    .flatten()
+            }
+        }
+    };
+}
+
+rule_fields! {
+    delay: Text<DelayChange>, Delay, "delay",
+        "One-way delay, such as 60ms; +5ms or -5ms adjusts the current one";
+    jitter: Text<Span>, Jitter, "jitter", "Variation of the delay, such as 2ms";
+    distribution: Shape, Jitter, "distribution",
+        "Distribution of the delays: uniform, normal, pareto or paretonormal";
+    jitter_correlation: Text<Probability>, Jitter, "jitter correlation",
+        "Correlation of each delay with the previous one";
+    keep_order: bool, Reorder, "keep order", "Keep jitter from reordering packets: true or false";
+    loss: Text<Probability>, Loss, "loss", "Share of packets that are lost, such as 1%";
+    burst_length: Text<BurstLength>, Loss, "burst length",
+        "Mean number of packets that are lost in a row, such as 3";
+    loss_correlation: Text<Probability>, Loss, "loss correlation",
+        "Correlation of each draw for loss with the previous one";
+    bursts: Bursts, Loss, "loss",
+        "Gilbert-Elliott loss, such as '{toBad: 1%, toGood: 30%, badLoss: 80%}'";
+    states: States, Loss, "loss", "Loss by netem's four states, such as '{p13: 1%, p31: 20%}'";
+    per_packet: bool, Loss, "per packet",
+        "Impair each packet on the wire, not whole segments: true or false";
+    duplicate: Text<Probability>, Duplicate, "duplicates", "Share of packets that arrive twice";
+    duplicate_correlation: Text<Probability>, Duplicate, "correlation of duplicates",
+        "Correlation of each draw for duplicates with the previous one";
+    corrupt: Text<Probability>, Corrupt, "corruption", "Share of packets with a flipped bit";
+    corrupt_correlation: Text<Probability>, Corrupt, "correlation of corruption",
+        "Correlation of each draw for corruption with the previous one";
+    reorder: Text<Probability>, Reorder, "reordering", "Share of packets that are not delayed";
+    reorder_correlation: Text<Probability>, Reorder, "correlation of reordering",
+        "Correlation of each draw for reordering with the previous one";
+    gap: u32, Reorder, "gap", "Only every so many packets one is a candidate for reordering";
+    rate: RateOrNone, Rate, "rate", "Bandwidth, such as 10mbit, or none";
+    queue: QueueDocument, Rate, "queue",
+        "Queue size of the rate limit, such as 50ms, 100 (packets) or 150kB\n\n\
+         It may also be a discipline with options, such as `fq_codel` or `pie ecn limit 200`. \
+         Without TO it is that of `--up` and `--down`, or else of both links of FROM.";
+}
+
+/// A field value that can be parsed from and shown as plain text.
+trait Value: Sized {
+    fn parse(text: &str) -> Result<Self, String>;
+
+    fn describe(&self) -> String;
+}
+
+fn from_str<T: FromStr<Err: Display>>(text: &str) -> Result<T, String> {
+    text.parse().map_err(|error: T::Err| error.to_string())
+}
+
+fn from_yaml<T: DeserializeOwned>(text: &str) -> Result<T, String> {
+    yaml::parse(text.as_bytes()).map_err(|error| error.words)
+}
+
+impl<T: FromStr<Err: Display> + Display> Value for Text<T> {
+    fn parse(text: &str) -> Result<Self, String> {
+        from_str(text).map(Self)
+    }
+
+    fn describe(&self) -> String {
+        self.0.to_string()
+    }
+}
+
+impl Value for bool {
+    fn parse(text: &str) -> Result<Self, String> {
+        // Spreadsheets write booleans in upper case.
+        from_str(&text.to_lowercase()).map_err(|_| "write true or false".to_owned())
+    }
+
+    fn describe(&self) -> String {
+        self.to_string()
+    }
+}
+
+impl Value for u32 {
+    fn parse(text: &str) -> Result<Self, String> {
+        from_str(text).map_err(|_| "write a whole number".to_owned())
+    }
+
+    fn describe(&self) -> String {
+        self.to_string()
+    }
+}
+
+impl Value for Shape {
+    fn parse(text: &str) -> Result<Self, String> {
+        from_str(text).map(Self::Named)
+    }
+
+    fn describe(&self) -> String {
+        match self {
+            Self::Named(distribution) => distribution.to_string(),
+            Self::File(ShapeFile::Table(path) | ShapeFile::Samples(path)) => {
+                path.display().to_string()
+            }
+        }
+    }
+}
+
+impl Value for Bursts {
+    fn parse(text: &str) -> Result<Self, String> {
+        from_yaml(text)
+    }
+
+    fn describe(&self) -> String {
+        Loss::Gilbert(self.model()).to_string()
+    }
+}
+
+impl Value for States {
+    fn parse(text: &str) -> Result<Self, String> {
+        from_yaml(text)
+    }
+
+    fn describe(&self) -> String {
+        Loss::States(self.model()).to_string()
+    }
+}
+
+impl Value for RateOrNone {
+    fn parse(text: &str) -> Result<Self, String> {
+        from_str(text)
+    }
+
+    fn describe(&self) -> String {
+        self.0
+            .map_or_else(|| "none".to_owned(), |rate| rate.to_string())
+    }
+}
+
+impl Value for QueueDocument {
+    fn parse(text: &str) -> Result<Self, String> {
+        from_str(text).map(Self)
+    }
+
+    fn describe(&self) -> String {
+        self.0.to_string()
+    }
+}

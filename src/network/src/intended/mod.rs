@@ -1,0 +1,393 @@
+//! [`Intended`]: the desired network of a testbed, parsed from a matrix or impairment file.
+//!
+//! Parsing is pure: the caller supplies the function that reads files.
+//!
+//! ```text
+//! file ──document──► located fields ──resolve──► impairment per path, or a located error
+//!         matrices, tables, samples ──load──┘
+//! ```
+
+mod burst_length;
+mod by_region;
+mod change;
+mod document;
+mod error;
+mod fields;
+mod in_force;
+mod links;
+mod load;
+mod mtu;
+mod notes;
+mod path_rule;
+mod regions;
+mod resolve;
+mod rule;
+mod shapes;
+mod spread;
+mod step;
+mod table;
+mod topology;
+mod values;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use ipnet::IpNet;
+
+pub use error::{FileProblem, IntendedError};
+#[doc(hidden)]
+pub use fields::{RULE_FIELDS, RuleField};
+pub use in_force::SetRows;
+pub use links::LinkChange;
+pub use longhaul_shaping::SetPath;
+pub use mtu::{InvalidMtu, Mtu};
+pub use path_rule::{DelayChange, PathChanges, PathRule, RateOrNone};
+pub use regions::Regions;
+#[doc(hidden)]
+pub use table::{EncodedTable, Member, find_region};
+
+use load::Loader;
+use longhaul_core::topology::{Node, NodeIndex};
+use longhaul_core::units::{Delay, Probability};
+use longhaul_formats::{ReadError, ReadOptions};
+use longhaul_matrix::{DelayMatrix, MatrixError};
+use longhaul_shaping::{
+    Impairment, Link, Loss, NetworkIntent, PathIntent, Queue, Row, Selector, Share, beyond_delay,
+};
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Intended {
+    matrix: DelayMatrix,
+    /// Impairments other than delay, by path. Paths that are not listed only have a delay.
+    paths: BTreeMap<(NodeIndex, NodeIndex), PathIntent>,
+    /// Networks that are reached through each node, in addition to its addresses.
+    networks: BTreeMap<NodeIndex, Vec<IpNet>>,
+    /// Downlink of each node that has one.
+    downlinks: BTreeMap<NodeIndex, Link>,
+    /// The `queue` setting in the file's `defaults` section. It also applies to paths that get
+    /// their rate from a trace.
+    default_queue: Option<Queue>,
+    /// For each node, the incoming traffic that is excluded from impairment on every path.
+    protected: Vec<Vec<Selector>>,
+    regions: Regions,
+    /// Delay within each region, if the matrix entries are regions.
+    within: Vec<Option<Delay>>,
+    /// Number of leading matrix entries that are regions, if the matrix also has entries for the
+    /// services in those regions.
+    region_entries: usize,
+    /// True if the file lists programs for a lab to start.
+    has_programs: bool,
+    mtu: Option<Mtu>,
+}
+
+/// File paths of the jitter, loss and rate tables that accompany the delay matrix.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct SideFiles {
+    pub jitter: Option<PathBuf>,
+    pub loss: Option<PathBuf>,
+    pub rate: Option<PathBuf>,
+}
+
+impl Intended {
+    /// Creates a network with delays only.
+    pub fn plain(matrix: DelayMatrix) -> Self {
+        Self {
+            matrix,
+            paths: BTreeMap::new(),
+            networks: BTreeMap::new(),
+            downlinks: BTreeMap::new(),
+            default_queue: None,
+            protected: Vec::new(),
+            regions: Regions::default(),
+            within: Vec::new(),
+            region_entries: 0,
+            has_programs: false,
+            mtu: None,
+        }
+    }
+
+    /// Returns `true` if the file lists programs for a lab to start.
+    pub const fn has_programs(&self) -> bool {
+        self.has_programs
+    }
+
+    /// Returns the MTU of a lab that is started for this file.
+    pub const fn mtu(&self) -> Option<Mtu> {
+        self.mtu
+    }
+
+    /// Creates a network with the delays of `matrix` and the other impairments of `beyond` on every
+    /// path.
+    pub fn everywhere(matrix: DelayMatrix, beyond: Impairment) -> Result<Self, FileProblem> {
+        let mut paths = BTreeMap::new();
+        for path in matrix.paths() {
+            paths.insert(
+                path,
+                PathIntent::all(with_delay(beyond.clone(), &matrix, path)?),
+            );
+        }
+        Ok(Self {
+            paths,
+            ..Self::plain(matrix)
+        })
+    }
+
+    /// Replaces the delays with those of a matrix for the same nodes. Fails if an impairment
+    /// becomes invalid.
+    pub fn with_delays(mut self, delays: &DelayMatrix) -> Result<Self, FileProblem> {
+        for (path, intent) in &mut self.paths {
+            intent.all = with_delay(intent.all.clone(), delays, *path)?;
+        }
+        self.matrix = delays.clone();
+        Ok(self)
+    }
+
+    /// Reads a matrix, a topology, or an impairment file when the name ends in .yaml or .yml.
+    ///
+    /// `read` returns the bytes of a file; `-` is standard input. Paths in an impairment file are
+    /// relative to it.
+    pub fn load(
+        path: &Path,
+        options: ReadOptions,
+        read: impl Fn(&Path) -> Result<Vec<u8>, ReadError>,
+    ) -> Result<Self, IntendedError> {
+        Self::load_beside(path, &SideFiles::default(), options, read)
+    }
+
+    /// Like [`load`](Self::load), with jitter, loss and rate tables that override those named in
+    /// the file.
+    pub fn load_beside(
+        path: &Path,
+        beside: &SideFiles,
+        options: ReadOptions,
+        read: impl Fn(&Path) -> Result<Vec<u8>, ReadError>,
+    ) -> Result<Self, IntendedError> {
+        Loader { options, read }.load(path, beside)
+    }
+
+    /// Excludes each node's `protected` traffic from impairment, unless a path has an explicit rule
+    /// for that traffic.
+    #[must_use]
+    pub fn protecting(self, protected: Vec<Vec<Selector>>) -> Self {
+        Self { protected, ..self }
+    }
+
+    /// Adapts the delays for nodes that cannot delay what they send: packets to them get the whole
+    /// round-trip delay.
+    pub fn with_far_ends(mut self, ends: &[NodeIndex]) -> Result<Self, FileProblem> {
+        let n = self.matrix.len();
+        let mut delays = self.matrix.delays().to_vec();
+        for end in ends {
+            if self.downlinks.contains_key(end) {
+                return Err(FileProblem::FarDownlink(self.matrix.names()[*end].clone()));
+            }
+            for other in (0..n).filter(|other| other != end) {
+                let back = std::mem::take(&mut delays[end * n + other]);
+                let is_plain = self
+                    .paths
+                    .remove(&(*end, other))
+                    .is_none_or(|intent| intent == PathIntent::all(Impairment::delay(back)));
+                if !is_plain {
+                    let [end, other] = [*end, other].map(|node| self.matrix.names()[node].clone());
+                    return Err(FileProblem::FarEnd(end, other));
+                }
+                if !ends.contains(&other) {
+                    let there = &mut delays[other * n + end];
+                    *there = Delay::from_nanos(there.as_nanos() + back.as_nanos());
+                }
+            }
+        }
+        let mut matrix = DelayMatrix::new(self.matrix.names().to_vec(), delays)?;
+        matrix.metadata = self.matrix.metadata.clone();
+        self.with_delays(&matrix)
+    }
+
+    /// Makes these paths lose every packet, including those of services and exceptions.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn cutting(mut self, paths: impl IntoIterator<Item = (NodeIndex, NodeIndex)>) -> Self {
+        for (from, to) in paths {
+            let cut = Impairment::delay(self.matrix.delay(from, to))
+                .with_loss(Loss::Random(Share {
+                    probability: Probability::ONE,
+                    ..Share::default()
+                }))
+                // All paths of a node must name the same uplink.
+                .with_uplink(self.path(from, to).uplink);
+            self.paths.insert((from, to), PathIntent::all(cut));
+        }
+        self
+    }
+
+    pub fn matrix(&self) -> &DelayMatrix {
+        &self.matrix
+    }
+
+    pub fn into_matrix(self) -> DelayMatrix {
+        self.matrix
+    }
+
+    /// Returns the groups of nodes that rules may refer to.
+    pub fn regions(&self) -> &Regions {
+        &self.regions
+    }
+
+    /// Replaces the regions.
+    #[must_use]
+    pub fn with_regions(self, regions: Regions) -> Self {
+        Self { regions, ..self }
+    }
+
+    /// Reorders the nodes: new node `i` is old node `order[i]`.
+    pub fn in_order(&self, order: &[NodeIndex]) -> Result<Self, MatrixError> {
+        let names = order.iter().map(|old| self.matrix.names()[*old].clone());
+        let mut delays = Vec::new();
+        for from in order {
+            delays.extend(order.iter().map(|to| self.matrix.delay(*from, *to)));
+        }
+        let mut new = Self::plain(DelayMatrix::new(names.collect(), delays)?);
+        let mut new_index = vec![None; self.matrix.len()];
+        for (index, old) in order.iter().enumerate().rev() {
+            new_index[*old] = Some(index);
+        }
+        for ((from, to), intent) in &self.paths {
+            if let (Some(from), Some(to)) = (new_index[*from], new_index[*to]) {
+                new.paths.insert((from, to), intent.clone());
+            }
+        }
+        for (node, networks) in &self.networks {
+            if let Some(node) = new_index[*node] {
+                new.networks.insert(node, networks.clone());
+            }
+        }
+        new.downlinks = self
+            .downlinks
+            .iter()
+            .filter_map(|(node, link)| Some((new_index[*node]?, *link)))
+            .collect();
+        new.protected = order
+            .iter()
+            .filter_map(|old| self.protected.get(*old))
+            .cloned()
+            .collect();
+        new.default_queue = self.default_queue;
+        new.mtu = self.mtu;
+        new.regions = self.regions.in_order(order);
+        Ok(new)
+    }
+
+    /// Returns the impairment of a path for packets without a service rule.
+    pub fn path(&self, from: NodeIndex, to: NodeIndex) -> Impairment {
+        self.intent(from, to).all
+    }
+
+    /// Returns the node's downlink, if it has one.
+    pub fn downlink(&self, node: NodeIndex) -> Option<Link> {
+        self.downlinks.get(&node).copied()
+    }
+
+    /// Returns the queue for paths that have a rate limit but no queue setting of their own.
+    pub const fn default_queue(&self) -> Option<Queue> {
+        self.default_queue
+    }
+
+    /// Returns the impairments of a path, including services and exceptions.
+    pub fn intent(&self, from: NodeIndex, to: NodeIndex) -> PathIntent {
+        self.paths
+            .get(&(from, to))
+            .cloned()
+            .unwrap_or_else(|| PathIntent::all(Impairment::delay(self.matrix.delay(from, to))))
+    }
+
+    /// Returns the impairments of all paths, with the nodes' networks and downlinks.
+    pub fn network(&self) -> NetworkIntent {
+        let n = self.matrix.len();
+        let paths = (0..n * n)
+            .map(|index| match (index / n, index % n) {
+                (from, to) if from == to => PathIntent::default(),
+                (from, to) => self.intent(from, to),
+            })
+            .collect();
+        NetworkIntent {
+            paths,
+            networks: self.networks.clone(),
+            downlinks: self.downlinks.clone(),
+        }
+    }
+
+    /// Summarises the impairments other than delay in one line, or returns `None` if there are
+    /// none.
+    pub fn beyond_delay(&self) -> Option<String> {
+        let mut parts: Vec<String> = Vec::new();
+        parts.extend(beyond_delay(
+            self.paths.values().map(|intent| intent.all.clone()),
+        ));
+        let services = self
+            .paths
+            .values()
+            .filter(|intent| !intent.services.is_empty());
+        let except = self
+            .paths
+            .values()
+            .filter(|intent| !intent.except.is_empty());
+        for (what, count) in [
+            ("services apart", services.count()),
+            ("exceptions", except.count()),
+        ] {
+            match count {
+                0 => {}
+                1 => parts.push(format!("{what} on 1 path")),
+                _ => parts.push(format!("{what} on {count} paths")),
+            }
+        }
+        match self.downlinks.len() {
+            0 => {}
+            1 => parts.push("a downlink on 1 node".to_owned()),
+            count => parts.push(format!("a downlink on {count} nodes")),
+        }
+        (!parts.is_empty()).then(|| parts.join(", "))
+    }
+
+    /// Returns the outgoing impairments and the downlink of each of `nodes`, which must be in the
+    /// matrix's order.
+    pub fn rows(&self, nodes: &[Node]) -> Vec<Row> {
+        let network = self.network();
+        (0..nodes.len())
+            .map(|from| network.row(nodes, from).protecting(&self.protected, from))
+            .collect()
+    }
+}
+
+/// Sets the impairment's delay to that of a path in `matrix`, and validates the result.
+fn with_delay(
+    impairment: Impairment,
+    matrix: &DelayMatrix,
+    (from, to): (NodeIndex, NodeIndex),
+) -> Result<Impairment, FileProblem> {
+    let delay = matrix.delay(from, to);
+    impairment
+        .with_delay(delay)
+        .checked()
+        .map_err(|cause| FileProblem::Nonsense {
+            from: matrix.names()[from].clone(),
+            to: matrix.names()[to].clone(),
+            cause,
+        })
+}
+
+/// Returns `true` if a file name is that of an impairment file; other files are matrices.
+pub fn is_impairment_file(path: &Path) -> bool {
+    let extension = path.extension().unwrap_or_default();
+    extension.eq_ignore_ascii_case("yaml") || extension.eq_ignore_ascii_case("yml")
+}
+
+fn display_name(path: &Path) -> String {
+    if path == Path::new("-") {
+        "<stdin>".to_owned()
+    } else {
+        path.display().to_string()
+    }
+}
+
+#[cfg(test)]
+mod tests;

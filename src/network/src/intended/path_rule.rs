@@ -1,0 +1,333 @@
+//! [`PathRule`]: a runtime change of some paths, in the rule syntax of impairment files.
+
+use std::fmt;
+use std::path::Path;
+
+use serde::Deserialize;
+
+use super::Intended;
+pub use super::change::DelayChange;
+use super::error::{FileProblem, IntendedError};
+use super::fields::{Rule, RuleField};
+use super::links::LinkChange;
+use super::regions::{Nodes, Regions};
+use super::rule::{Layer, Origin};
+use super::shapes::Shapes;
+use super::step::Step;
+pub use super::values::RateOrNone;
+use super::values::{Between, Ends, Shape};
+use longhaul_core::topology::{Node, NodeIndex, NodeName};
+use longhaul_core::units::{Delay, Probability, Span};
+use longhaul_core::yaml::{At, Spot, Text};
+use longhaul_formats::ReadError;
+use longhaul_matrix::{DelayMatrix, MatrixError};
+use longhaul_shaping::MIN_DOWNLINK_RATE;
+use longhaul_shaping::QueueDocument;
+use longhaul_shaping::{Distribution, Downlink, Impairment, Link, Queue, Row};
+
+/// A rule that changes paths at run time. A rule that has nothing but endpoints resets its paths.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(transparent)]
+pub struct PathRule(Rule);
+
+impl PathRule {
+    /// Returns `true` if the rule resets its paths to the applied state.
+    pub fn puts_back(&self) -> bool {
+        let ends = Rule {
+            from: self.0.from.clone(),
+            to: self.0.to.clone(),
+            between: self.0.between.clone(),
+            ..Rule::default()
+        };
+        self.0 == ends
+    }
+
+    /// Creates a rule that applies `changes` between two comma-separated lists of nodes, in one or
+    /// both directions.
+    pub fn new([from, to]: [&str; 2], both_ways: bool, changes: &PathChanges) -> Self {
+        let mut rule = Rule {
+            delay: changes.delay.map(|delay| at(Text(delay))),
+            jitter: changes.jitter.map(|jitter| at(Text(jitter))),
+            distribution: changes
+                .distribution
+                .clone()
+                .map(|shape| at(Shape::Named(shape))),
+            loss: changes.loss.map(|loss| at(Text(loss))),
+            duplicate: changes.duplicate.map(|share| at(Text(share))),
+            corrupt: changes.corrupt.map(|share| at(Text(share))),
+            reorder: changes.reorder.map(|share| at(Text(share))),
+            rate: changes.rate.map(at),
+            queue: changes.queue.map(|queue| at(QueueDocument(queue))),
+            uplink: changes.uplink,
+            downlink: changes.downlink,
+            ..Rule::default()
+        };
+        if both_ways {
+            rule.between = Some(at(Between::Ends(parse_ends(from), parse_ends(to))));
+        } else {
+            rule.from = Some(parse_ends(from));
+            rule.to = Some(parse_ends(to));
+        }
+        Self(rule)
+    }
+
+    /// Returns a rule that matches all paths and sets nothing yet.
+    #[doc(hidden)]
+    pub fn everywhere() -> Self {
+        Self(Rule::default())
+    }
+
+    /// Sets a field from text.
+    #[doc(hidden)]
+    pub fn set(&mut self, field: RuleField, text: &str) -> Result<(), FileProblem> {
+        self.0.set(field, text).map_err(FileProblem::Form)
+    }
+
+    /// Applies the rule's fields, except the delay, to `impairment`, ignoring the rule's endpoints.
+    #[doc(hidden)]
+    pub fn on(&self, impairment: Impairment) -> Result<Impairment, FileProblem> {
+        self.0.check().map_err(|(_, problem)| problem)?;
+        let shape = match self.0.distribution.as_ref().map(|at| &at.value) {
+            Some(Shape::Named(distribution)) => Some((distribution.clone(), None)),
+            _ => None,
+        };
+        let mut layer = Layer::new(
+            impairment,
+            Origin {
+                file: "",
+                spot: Spot::File,
+            },
+        );
+        self.0
+            .apply("", shape, &mut layer)
+            .map_err(|(_, problem)| problem)?;
+        layer
+            .finish()
+            .map_err(|error| FileProblem::Form(error.to_string()))
+    }
+
+    /// Returns `true` if both endpoints are chosen at random.
+    pub fn is_random(&self) -> bool {
+        self.0
+            .between
+            .as_ref()
+            .is_some_and(|between| between.value == Between::Random)
+    }
+
+    /// Returns a copy of the rule that applies between two given nodes.
+    #[must_use]
+    pub fn between(&self, first: &NodeName, second: &NodeName) -> Self {
+        let [first, second] = [first, second].map(|name| at(Ends::One(name.to_string())));
+        Self(Rule {
+            between: Some(at(Between::Ends(first, second))),
+            ..self.0.clone()
+        })
+    }
+
+    fn check(&self) -> Result<(), FileProblem> {
+        let bare = Self(Rule {
+            service: None,
+            ..self.0.clone()
+        });
+        if self.0.service.is_some() && bare.puts_back() {
+            return Err(FileProblem::ServiceAlone);
+        }
+        Ok(())
+    }
+}
+
+/// Path changes from the command line; fields that are `None` keep their value.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct PathChanges {
+    pub delay: Option<DelayChange>,
+    pub jitter: Option<Span>,
+    pub distribution: Option<Distribution>,
+    pub loss: Option<Probability>,
+    pub duplicate: Option<Probability>,
+    pub corrupt: Option<Probability>,
+    pub reorder: Option<Probability>,
+    pub rate: Option<RateOrNone>,
+    /// Queue of the rate limit.
+    pub queue: Option<Queue>,
+    /// Change to the sending node's uplink, which all of its outgoing paths share.
+    pub uplink: Option<LinkChange>,
+    /// Change to the sending node's downlink, which all of its incoming paths share.
+    pub downlink: Option<LinkChange>,
+}
+
+fn at<T>(value: T) -> At<T> {
+    let spot = Spot::File;
+    At { value, spot }
+}
+
+/// Parses a comma-separated list of nodes.
+fn parse_ends(names: &str) -> At<Ends> {
+    at(Ends::Several(
+        names
+            .split(',')
+            .map(|name| at(name.trim().to_owned()))
+            .collect(),
+    ))
+}
+
+/// Formats the rule like `between a and b, c: delay +5ms, loss 100%`.
+impl fmt::Display for PathRule {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let rule = &self.0;
+        match (&rule.between, &rule.from, &rule.to) {
+            (Some(between), ..) => match &between.value {
+                Between::Ends(first, second) => {
+                    write!(f, "between {} and {}", first.value, second.value)?;
+                }
+                Between::Random => f.write_str("between random nodes")?,
+            },
+            (None, Some(from), Some(to)) => write!(f, "from {} to {}", from.value, to.value)?,
+            (None, Some(from), None) => write!(f, "from {}", from.value)?,
+            (None, None, Some(to)) => write!(f, "to {}", to.value)?,
+            (None, None, None) => f.write_str("everywhere")?,
+        }
+        if self.puts_back() {
+            return f.write_str(": as at first");
+        }
+        write!(f, ": {}", rule.changes().join(", "))
+    }
+}
+
+impl fmt::Display for Ends {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::One(name) => f.write_str(name),
+            Self::Several(names) => {
+                let names: Vec<&str> = names.iter().map(|name| name.value.as_str()).collect();
+                f.write_str(&names.join(", "))
+            }
+        }
+    }
+}
+
+impl Rule {
+    /// Describes each field that affects packets, with its value.
+    fn changes(&self) -> Vec<String> {
+        let service = self.service.map(|at| format!("for {}", at.value));
+        let except: Vec<String> = self.except.iter().map(|at| at.value.to_string()).collect();
+        let except = (!except.is_empty()).then(|| format!("except {}", except.join(" ")));
+        service
+            .into_iter()
+            .chain(self.given())
+            .chain(except)
+            .collect()
+    }
+}
+
+impl PathRule {
+    /// Returns `true` if the rule changes the access links of nodes.
+    pub(super) fn changes_links(&self) -> bool {
+        self.0.uplink.is_some() || self.0.downlink.is_some()
+    }
+
+    /// Updates the downlinks of the rule's source nodes. A reset rule restores a node's downlink
+    /// from `applied` if it covers all paths of that node.
+    pub(super) fn set_downlinks(
+        &self,
+        (nodes, regions): (&[Node], &Regions),
+        rows: &mut [Row],
+        applied: &[Row],
+    ) -> Result<(), FileProblem> {
+        if !self.changes_links() && !self.puts_back() {
+            return Ok(());
+        }
+        let names: Vec<NodeName> = nodes.iter().map(|node| node.name.clone()).collect();
+        let known = Nodes::in_regions(&names, regions.clone());
+        let (from, to) = self.0.ends();
+        let from = known.select(from).map_err(|(_, problem)| problem)?;
+        let to = known.select(to).map_err(|(_, problem)| problem)?;
+        let mut has_link = false;
+        for (node, row) in rows.iter_mut().enumerate().filter(|(node, _)| from[*node]) {
+            if let Some(change) = self.0.downlink {
+                let link = change.on(row.downlink.as_ref().map(|downlink| downlink.link));
+                if let Some(link) = link.filter(|link| link.rate < MIN_DOWNLINK_RATE) {
+                    return Err(FileProblem::SlowDownlink(link.rate));
+                }
+                let link = link
+                    .map(Link::checked)
+                    .transpose()
+                    .map_err(FileProblem::Link)?;
+                row.downlink = link.map(|link| Downlink::new(link, nodes, node));
+            } else if self.puts_back() && (0..nodes.len()).all(|other| other == node || to[other]) {
+                row.downlink.clone_from(&applied[node].downlink);
+            }
+            has_link |= row.downlink.is_some();
+            has_link |= row
+                .paths
+                .iter()
+                .any(|path| path.impairment.uplink.is_some());
+        }
+        let mut changes = [self.0.uplink, self.0.downlink].into_iter().flatten();
+        if !has_link && changes.any(|change| change.queue.is_some()) {
+            return Err(FileProblem::QueueAlone);
+        }
+        Ok(())
+    }
+}
+
+impl Intended {
+    fn set_matrix(&mut self, delays: Vec<Delay>) -> Result<(), MatrixError> {
+        let mut matrix = DelayMatrix::new(self.matrix.names().to_vec(), delays)?;
+        matrix.keep_origin_of(&self.matrix);
+        self.matrix = matrix;
+        Ok(())
+    }
+
+    /// Applies `rule` and returns the paths that it matches.
+    ///
+    /// Fields that the rule does not set are kept; a rule without fields restores the paths from
+    /// `applied`. Errors have an empty file name and point to the offending field, or else to
+    /// `spot`.
+    pub fn change(
+        &mut self,
+        rule: &PathRule,
+        spot: Spot,
+        applied: &Self,
+        read: impl Fn(&Path) -> Result<Vec<u8>, ReadError>,
+    ) -> Result<Vec<(NodeIndex, NodeIndex)>, IntendedError> {
+        let at_rule = |problem| IntendedError::new("", spot, problem);
+        rule.check().map_err(at_rule)?;
+        let names = self.matrix.names().to_vec();
+        let nodes = Nodes::in_regions(&names, self.regions.clone());
+        let shapes = Shapes::load([&rule.0], Path::new(""), read)?;
+        let step = Step::new("", &rule.0, &nodes, &shapes)?;
+        let mut delays = self.matrix.delays().to_vec();
+        let paths: Vec<(NodeIndex, NodeIndex)> = self
+            .matrix
+            .paths()
+            .filter(|path| step.matches(*path))
+            .collect();
+        let mut covers_all_paths = vec![true; names.len()];
+        for (from, _) in self.matrix.paths().filter(|path| !step.matches(*path)) {
+            covers_all_paths[from] = false;
+        }
+        for path in &paths {
+            let intent = if rule.puts_back() {
+                let mut intent = applied.intent(path.0, path.1);
+                // All paths of a node share its uplink, so it is only reset together with all of
+                // them.
+                if !covers_all_paths[path.0] {
+                    let uplink = self.intent(path.0, path.1).all.uplink;
+                    intent.all.uplink = uplink;
+                    for (_, impairment) in &mut intent.services {
+                        impairment.uplink = uplink;
+                    }
+                }
+                intent
+            } else {
+                let before = self.intent(path.0, path.1);
+                step.changed(&names, *path, before, spot)?
+            };
+            delays[path.0 * names.len() + path.1] = intent.all.delay;
+            self.paths.insert(*path, intent);
+        }
+        self.set_matrix(delays)
+            .map_err(|error| at_rule(error.into()))?;
+        Ok(paths)
+    }
+}

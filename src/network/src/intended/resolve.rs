@@ -1,0 +1,299 @@
+//! Combines delays, tables and rules into the impairment of each path.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::document::Document;
+use super::error::{IntendedError, LocatedProblem};
+use super::fields::Rule;
+use super::regions::{Nodes, Regional, Regions};
+use super::rule::{Layer, Origin};
+use super::shapes::Shapes;
+use super::step::Step;
+use longhaul_core::topology::NodeIndex;
+use longhaul_core::units::{Delay, Probability, Rate, Span};
+use longhaul_core::yaml::Spot;
+use longhaul_formats::Grid;
+use longhaul_matrix::DelayMatrix;
+use longhaul_shaping::{Aspect, Impairment, Link, PathIntent, Queue, Service};
+
+/// A region-to-region delay matrix, expanded with extra entries for services and nodes.
+pub(super) struct Expansion<'a> {
+    /// The original delay matrix. Its regions are the first entries of the expanded one.
+    pub(super) regions: &'a DelayMatrix,
+    /// The region index of each entry in the expanded matrix.
+    pub(super) homes: Vec<NodeIndex>,
+    /// Each region and service, with the matrix entries that belong to it.
+    pub(super) groups: Regions,
+}
+
+/// A jitter, loss or rate table, with its file name and node order.
+#[derive(Debug)]
+pub(super) struct Side<T> {
+    pub(super) file: String,
+    /// Position of each matrix node in the table.
+    pub(super) order: Vec<NodeIndex>,
+    pub(super) grid: Grid<T>,
+}
+
+impl<T: longhaul_formats::Quantity> Side<T> {
+    fn get(&self, from: NodeIndex, to: NodeIndex) -> Option<T> {
+        self.grid.get(self.order[from], self.order[to])
+    }
+
+    fn origin(&self) -> Origin<'_> {
+        Origin {
+            file: &self.file,
+            spot: Spot::File,
+        }
+    }
+}
+
+/// The jitter, loss and rate tables that accompany the delay matrix.
+#[derive(Debug, Default)]
+pub(super) struct Sides {
+    pub(super) jitter: Option<Side<Span>>,
+    /// True if the jitter values are standard deviations.
+    pub(super) is_jitter_deviation: bool,
+    pub(super) loss: Option<Side<Probability>>,
+    pub(super) rate: Option<Side<Rate>>,
+}
+
+impl Rule {
+    fn names_both_ends(&self) -> bool {
+        self.between.is_some() || (self.from.is_some() && self.to.is_some())
+    }
+}
+
+/// The paths that have impairments other than delay.
+pub(super) type Intents = BTreeMap<(NodeIndex, NodeIndex), PathIntent>;
+
+/// Resolves each path's impairment from the matrix, tables and rules.
+pub(super) struct Resolver<'a> {
+    file: &'a str,
+    document: &'a Document,
+    nodes: Nodes,
+    matrix: &'a DelayMatrix,
+    sides: &'a Sides,
+    defaults: Step<'a>,
+    steps: Vec<Step<'a>>,
+    /// Delays between regions, with their source location.
+    regional: Option<(Regional, Spot)>,
+    /// The region of each node, if the matrix was expanded from a table of regions.
+    homes: Option<&'a [NodeIndex]>,
+    /// Each node's uplink, which all of its outgoing paths share.
+    uplinks: BTreeMap<NodeIndex, Link>,
+    /// Each node's downlink, which all of its incoming paths share.
+    pub(super) downlinks: BTreeMap<NodeIndex, Link>,
+}
+
+impl<'a> Resolver<'a> {
+    /// Resolves the names in all rules. `file` is the name used in error messages.
+    pub(super) fn new(
+        file: &'a str,
+        document: &'a Document,
+        matrix: &'a DelayMatrix,
+        sides: &'a Sides,
+        shapes: &Shapes,
+        expansion: Option<&'a Expansion<'_>>,
+    ) -> Result<Self, IntendedError> {
+        let groups = expansion.map(|expansion| expansion.groups.clone());
+        let nodes = Nodes::in_groups(matrix.names(), groups, document)
+            .map_err(IntendedError::in_file(file))?;
+        let steps = document
+            .paths
+            .iter()
+            .map(|rule| Step::new(file, rule, &nodes, shapes))
+            .collect::<Result<_, _>>()?;
+        let defaults = Step::new(file, &document.defaults, &nodes, shapes)?;
+        let regional = match &document.delays {
+            Some(delays) => Some((
+                nodes.delays(delays).map_err(IntendedError::in_file(file))?,
+                delays.spot,
+            )),
+            None => None,
+        };
+        let mut uplinks = BTreeMap::new();
+        let mut downlinks = BTreeMap::new();
+        for (name, extras) in &document.nodes.0 {
+            let node = nodes.named(name).map_err(IntendedError::in_file(file))?;
+            let [up, down] = extras.links().map_err(IntendedError::in_file(file))?;
+            uplinks.extend(up.map(|link| (node, link)));
+            downlinks.extend(down.map(|link| (node, link)));
+        }
+        Ok(Self {
+            file,
+            document,
+            nodes,
+            matrix,
+            sides,
+            defaults,
+            steps,
+            regional,
+            homes: expansion.map(|expansion| expansion.homes.as_slice()),
+            uplinks,
+            downlinks,
+        })
+    }
+
+    /// Returns the row-major delays of all paths, and the impairments of those paths that have more
+    /// than a delay.
+    pub(super) fn paths(&self) -> Result<(Vec<Delay>, Intents), IntendedError> {
+        let n = self.matrix.len();
+        let mut delays = vec![Delay::ZERO; n * n];
+        let mut intents = Intents::new();
+        for from in 0..n {
+            let steps: Vec<&Step<'_>> = self
+                .steps
+                .iter()
+                .filter(|step| step.matches_from(from))
+                .collect();
+            for to in (0..n).filter(|to| *to != from) {
+                let intent = self.path((from, to), &steps)?;
+                delays[from * n + to] = intent.all.delay;
+                if intent != PathIntent::all(Impairment::delay(intent.all.delay)) {
+                    intents.insert((from, to), intent);
+                }
+            }
+        }
+        Ok((delays, intents))
+    }
+
+    /// Returns the IP networks that are reached through each node, in addition to its own
+    /// addresses.
+    pub(super) fn networks(&self) -> Result<BTreeMap<NodeIndex, Vec<ipnet::IpNet>>, IntendedError> {
+        let mut all = BTreeMap::new();
+        for (name, extras) in &self.document.nodes.0 {
+            let node = self
+                .nodes
+                .named(name)
+                .map_err(|problem| self.error(problem))?;
+            if extras.networks.is_empty() {
+                continue;
+            }
+            let networks = extras.networks.iter().map(|network| network.0.0);
+            all.insert(node, networks.collect());
+        }
+        Ok(all)
+    }
+
+    pub(super) fn default_queue(&self) -> Option<Queue> {
+        self.defaults
+            .rule
+            .queue
+            .map(|queue| queue.value.0)
+            .filter(|_| self.defaults.is_for(Service::All))
+    }
+
+    pub(super) fn regions(&self) -> Regions {
+        self.nodes.regions.clone()
+    }
+
+    fn error(&self, (spot, problem): LocatedProblem) -> IntendedError {
+        IntendedError::new(self.file, spot, problem)
+    }
+
+    /// Returns `true` if the matrix was expanded from regions and both ends of the path are in the
+    /// same one. Only rules that name both ends apply to such a path.
+    fn is_local(&self, (from, to): (NodeIndex, NodeIndex)) -> bool {
+        self.homes.is_some_and(|homes| homes[from] == homes[to])
+    }
+
+    /// Resolves one path. `steps` are the rules that match any path of its sender.
+    fn path(
+        &self,
+        (from, to): (NodeIndex, NodeIndex),
+        steps: &[&Step<'_>],
+    ) -> Result<PathIntent, IntendedError> {
+        let is_local = self.is_local((from, to));
+        let steps: Vec<&Step<'_>> = steps
+            .iter()
+            .filter(|step| step.matches((from, to)) && (!is_local || step.rule.names_both_ends()))
+            .copied()
+            .collect();
+        let mut services = BTreeSet::new();
+        let mut except = BTreeSet::new();
+        for step in steps
+            .iter()
+            .copied()
+            .chain((!is_local).then_some(&self.defaults))
+        {
+            services.extend(step.rule.service.map(|service| service.value));
+            except.extend(step.rule.except.iter().map(|service| service.value));
+        }
+        let mut intent = PathIntent::all(self.impairment((from, to), &steps, Service::All)?);
+        for service in services {
+            let impairment = self.impairment((from, to), &steps, service)?;
+            intent.services.push((service, impairment));
+        }
+        intent.except.extend(except);
+        Ok(intent)
+    }
+
+    /// Resolves the impairment of a service by applying, in file order, the general rules and those
+    /// that cover the service.
+    fn impairment(
+        &self,
+        path: (NodeIndex, NodeIndex),
+        steps: &[&Step<'_>],
+        service: Service,
+    ) -> Result<Impairment, IntendedError> {
+        let names = self.matrix.names();
+        let mut layer = self.base(path);
+        if !self.is_local(path) {
+            if self.defaults.is_for(service) {
+                self.defaults.apply(names, path, &mut layer)?;
+            }
+            self.apply_sides(path, &mut layer);
+        }
+        for step in steps.iter().filter(|step| step.is_for(service)) {
+            step.apply(names, path, &mut layer)?;
+        }
+        // A default queue only applies to paths that have a rate.
+        let names_queue = steps.iter().any(|step| step.rule.queue.is_some());
+        if layer.impairment.rate.is_none() && !names_queue {
+            layer.impairment.queue = None;
+        }
+        layer.impairment.uplink = self.uplinks.get(&path.0).copied();
+        layer.checked(names, path)
+    }
+
+    fn base(&self, (from, to): (NodeIndex, NodeIndex)) -> Layer<'a> {
+        let mut delay = self.matrix.delay(from, to);
+        let mut spot = Spot::File;
+        if let Some((delays, at)) = &self.regional
+            && let Some(regional) = delays.delay(from, to)
+        {
+            delay = regional;
+            spot = *at;
+        }
+        let base = Impairment::delay(delay).with_seed(self.document.seed.map(|seed| seed.0.0));
+        let file = self.file;
+        Layer::new(base, Origin { file, spot })
+    }
+
+    fn apply_sides(&self, (from, to): (NodeIndex, NodeIndex), layer: &mut Layer<'a>) {
+        if let Some(side) = &self.sides.jitter
+            && let Some(jitter) = side.get(from, to)
+        {
+            if jitter == Span::ZERO {
+                layer.impairment.jitter = longhaul_shaping::Jitter::default();
+            } else if self.sides.is_jitter_deviation && self.defaults.rule.distribution.is_none() {
+                layer.impairment.jitter.distribution = longhaul_shaping::Distribution::Normal;
+            }
+            layer.impairment.jitter.span = jitter;
+            layer.note(Aspect::Jitter, side.origin());
+        }
+        if let Some(side) = &self.sides.loss
+            && let Some(loss) = side.get(from, to)
+        {
+            layer.impairment.loss = loss.into();
+            layer.note(Aspect::Loss, side.origin());
+        }
+        if let Some(side) = &self.sides.rate
+            && let Some(rate) = side.get(from, to)
+        {
+            layer.impairment.rate = Some(rate);
+            layer.note(Aspect::Rate, side.origin());
+        }
+    }
+}

@@ -1,0 +1,173 @@
+//! [`Step`]: a rule with its nodes and files resolved, ready to apply to paths.
+
+use super::error::{FileProblem, IntendedError};
+use super::fields::Rule;
+use super::regions::Nodes;
+use super::rule::{Layer, Origin};
+use super::shapes::{Prepared, Shapes};
+use super::values::{Between, Ends};
+use longhaul_core::topology::{NodeIndex, NodeName};
+use longhaul_core::yaml::{At, Spot};
+use longhaul_matrix::MAX_DELAY;
+use longhaul_shaping::{Aspect, Impairment, PathIntent, Service};
+
+pub(super) type Path = (NodeIndex, NodeIndex);
+
+pub(super) struct Step<'a> {
+    /// Name of the rule's file, for error messages.
+    file: &'a str,
+    pub(super) rule: &'a Rule,
+    from: Vec<bool>,
+    to: Vec<bool>,
+    /// True if the rule also applies in the reverse direction.
+    both_ways: bool,
+    shape: Option<Prepared>,
+}
+
+impl<'a> Step<'a> {
+    pub(super) fn new(
+        file: &'a str,
+        rule: &'a Rule,
+        nodes: &Nodes,
+        shapes: &Shapes,
+    ) -> Result<Self, IntendedError> {
+        rule.check().map_err(IntendedError::in_file(file))?;
+        let jitter = rule.jitter.as_ref().map(|jitter| jitter.value.0);
+        let shape = match &rule.distribution {
+            Some(shape) => shapes.prepared(&shape.value, jitter)?,
+            None => None,
+        };
+        let (first, second) = rule.ends();
+        let from = nodes.select(first).map_err(IntendedError::in_file(file))?;
+        let to = nodes.select(second).map_err(IntendedError::in_file(file))?;
+        let is_single_node = from.iter().filter(|selected| **selected).count() == 1;
+        if is_single_node && from == to {
+            let spot = second.map_or(Spot::File, |ends| ends.spot);
+            let problem = if rule.between.is_some() {
+                FileProblem::NoPathBetween
+            } else {
+                FileProblem::NoPath
+            };
+            return Err(IntendedError::new(file, spot, problem));
+        }
+        Ok(Self {
+            file,
+            rule,
+            from,
+            to,
+            both_ways: rule.between.is_some(),
+            shape,
+        })
+    }
+
+    pub(super) fn matches(&self, (from, to): Path) -> bool {
+        self.from[from] && self.to[to] || self.both_ways && self.from[to] && self.to[from]
+    }
+
+    /// Returns `true` if the rule matches any path from this node.
+    pub(super) fn matches_from(&self, from: NodeIndex) -> bool {
+        self.from[from] || self.both_ways && self.to[from]
+    }
+
+    /// Returns `true` if the rule covers all packets of a service.
+    pub(super) fn is_for(&self, service: Service) -> bool {
+        self.rule
+            .service
+            .is_none_or(|wider| wider.value.covers(&service))
+    }
+
+    /// Applies the rule to `layer`, the impairment that earlier rules have built up for the path.
+    pub(super) fn apply(
+        &self,
+        names: &[NodeName],
+        path: Path,
+        layer: &mut Layer<'a>,
+    ) -> Result<(), IntendedError> {
+        let file = self.file;
+        if let Some(change) = &self.rule.delay {
+            let spot = change.spot;
+            let delay = layer.impairment.delay;
+            layer.impairment.delay = change.value.0.applied(delay).map_err(|less| {
+                let problem = FileProblem::BelowZero {
+                    from: names[path.0].clone(),
+                    to: names[path.1].clone(),
+                    delay,
+                    less,
+                };
+                IntendedError::new(file, spot, problem)
+            })?;
+            layer.note(Aspect::Delay, Origin { file, spot });
+        }
+        self.rule
+            .apply(file, self.shape.clone(), layer)
+            .map_err(IntendedError::in_file(file))
+    }
+
+    /// Applies the rule on top of the impairments `before`. Errors in fields that the rule does not
+    /// set are reported at the source location `spot`.
+    pub(super) fn changed(
+        &self,
+        names: &[NodeName],
+        path: Path,
+        before: PathIntent,
+        spot: Spot,
+    ) -> Result<PathIntent, IntendedError> {
+        let file = self.file;
+        let apply = |service: Service, impairment: Impairment| {
+            if !self.is_for(service) {
+                return Ok(impairment);
+            }
+            let mut layer = Layer::new(impairment, Origin { file, spot });
+            self.apply(names, path, &mut layer)?;
+            layer.checked(names, path)
+        };
+        let mut after = before;
+        if let Some(new) = &self.rule.service {
+            after.set_apart(new.value);
+        }
+        after.all = apply(Service::All, after.all)?;
+        for (service, impairment) in &mut after.services {
+            *impairment = apply(*service, impairment.clone())?;
+        }
+        for service in &self.rule.except {
+            if !after.except.contains(&service.value) {
+                after.except.push(service.value);
+            }
+        }
+        after.except.sort_unstable();
+        Ok(after)
+    }
+}
+
+impl Rule {
+    /// Returns the rule's two endpoints; `None` means all nodes.
+    pub(super) fn ends(&self) -> (Option<&At<Ends>>, Option<&At<Ends>>) {
+        match self.between.as_ref().map(|between| &between.value) {
+            Some(Between::Ends(first, second)) => (Some(first), Some(second)),
+            _ => (self.from.as_ref(), self.to.as_ref()),
+        }
+    }
+}
+
+impl Layer<'_> {
+    /// Returns the validated impairment of a path.
+    pub(super) fn checked(
+        &self,
+        names: &[NodeName],
+        path: Path,
+    ) -> Result<Impairment, IntendedError> {
+        let ends = || (names[path.0].clone(), names[path.1].clone());
+        let delay = self.impairment.delay;
+        if delay > MAX_DELAY {
+            let Origin { file, spot } = self.origin(Aspect::Delay);
+            let (from, to) = ends();
+            let problem = FileProblem::TooLong { from, to, delay };
+            return Err(IntendedError::new(file, spot, problem));
+        }
+        self.finish().map_err(|cause| {
+            let Origin { file, spot } = self.origin(cause.aspect());
+            let (from, to) = ends();
+            IntendedError::new(file, spot, FileProblem::Nonsense { from, to, cause })
+        })
+    }
+}

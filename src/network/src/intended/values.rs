@@ -1,0 +1,230 @@
+//! Value types of rule fields that have their own YAML syntax.
+
+use std::fmt;
+use std::path::PathBuf;
+use std::str::FromStr;
+
+use serde::de::value::MapAccessDeserializer;
+use serde::de::{IgnoredAny, MapAccess, SeqAccess, Unexpected, Visitor};
+use serde::{Deserialize, Deserializer};
+
+use longhaul_core::units::{Probability, Rate, UnitError};
+use longhaul_core::yaml::{At, Text};
+use longhaul_shaping::{Distribution, FourState, GilbertElliott};
+
+/// The nodes at one end of a rule: a name, a pattern with one `*`, a region, or a list of these.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Ends {
+    One(String),
+    Several(Vec<At<String>>),
+}
+
+impl<'de> Deserialize<'de> for Ends {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(EndsVisitor)
+    }
+}
+
+struct EndsVisitor;
+
+impl<'de> Visitor<'de> for EndsVisitor {
+    type Value = Ends;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a node, a pattern such as `a*`, a region, or a list of them")
+    }
+
+    fn visit_str<E>(self, text: &str) -> Result<Ends, E> {
+        Ok(Ends::One(text.to_owned()))
+    }
+
+    // Names may be numbers.
+    fn visit_u64<E>(self, number: u64) -> Result<Ends, E> {
+        Ok(Ends::One(number.to_string()))
+    }
+
+    fn visit_i64<E>(self, number: i64) -> Result<Ends, E> {
+        Ok(Ends::One(number.to_string()))
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Ends, A::Error> {
+        let mut ends = Vec::new();
+        while let Some(end) = list.next_element()? {
+            ends.push(end);
+        }
+        Ok(Ends::Several(ends))
+    }
+}
+
+/// The endpoints of a rule that applies in both directions.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Between {
+    Ends(At<Ends>, At<Ends>),
+    /// Two randomly chosen nodes.
+    Random,
+}
+
+impl<'de> Deserialize<'de> for Between {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(BetweenVisitor)
+    }
+}
+
+struct BetweenVisitor;
+
+impl<'de> Visitor<'de> for BetweenVisitor {
+    type Value = Between;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("two ends, as in [a, [b, c]]")
+    }
+
+    fn visit_str<E: serde::de::Error>(self, text: &str) -> Result<Between, E> {
+        if text == "random" {
+            return Ok(Between::Random);
+        }
+        Err(E::invalid_value(Unexpected::Str(text), &self))
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Between, A::Error> {
+        let ends = (list.next_element()?, list.next_element()?);
+        match (ends, list.next_element::<IgnoredAny>()?) {
+            ((Some(first), Some(second)), None) => Ok(Between::Ends(first, second)),
+            _ => Err(serde::de::Error::custom(
+                "expected two ends, as in [a, [b, c]]",
+            )),
+        }
+    }
+}
+
+/// A jitter distribution, given by name or by file.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Shape {
+    Named(Distribution),
+    File(ShapeFile),
+}
+
+/// A file of quantiles, or of samples.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum ShapeFile {
+    /// Quantiles in the format of `tc`'s `.dist` files.
+    Table(PathBuf),
+    Samples(PathBuf),
+}
+
+/// The YAML map form of a jitter distribution ([`Shape`]); exactly one field must be set.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ShapeFields {
+    table: Option<PathBuf>,
+    samples: Option<PathBuf>,
+}
+
+impl<'de> Deserialize<'de> for Shape {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(ShapeVisitor)
+    }
+}
+
+struct ShapeVisitor;
+
+impl<'de> Visitor<'de> for ShapeVisitor {
+    type Value = Shape;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("uniform, normal, pareto or paretonormal, or a file as {table: FILE} or {samples: FILE}")
+    }
+
+    fn visit_str<E: serde::de::Error>(self, text: &str) -> Result<Shape, E> {
+        text.parse().map(Shape::Named).map_err(E::custom)
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Shape, A::Error> {
+        let fields = ShapeFields::deserialize(MapAccessDeserializer::new(map))?;
+        match (fields.table, fields.samples) {
+            (Some(table), None) => Ok(Shape::File(ShapeFile::Table(table))),
+            (None, Some(samples)) => Ok(Shape::File(ShapeFile::Samples(samples))),
+            _ => Err(serde::de::Error::custom(
+                "write either {table: FILE} or {samples: FILE}",
+            )),
+        }
+    }
+}
+
+/// A rate, or `none` for no limit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RateOrNone(pub Option<Rate>);
+
+impl<'de> Deserialize<'de> for RateOrNone {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let text = String::deserialize(deserializer)?;
+        text.parse().map_err(serde::de::Error::custom)
+    }
+}
+
+impl FromStr for RateOrNone {
+    type Err = UnitError;
+
+    fn from_str(text: &str) -> Result<Self, UnitError> {
+        match text {
+            "none" => Ok(Self(None)),
+            rate => rate.parse().map(|rate| Self(Some(rate))),
+        }
+    }
+}
+
+/// Loss by the Gilbert–Elliott model.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub(super) struct Bursts {
+    to_bad: Text<Probability>,
+    to_good: Text<Probability>,
+    bad_loss: Text<Probability>,
+    #[serde(default = "never")]
+    good_loss: Text<Probability>,
+}
+
+impl Bursts {
+    pub(super) fn model(self) -> GilbertElliott {
+        GilbertElliott {
+            to_bad: self.to_bad.0,
+            to_good: self.to_good.0,
+            bad_loss: self.bad_loss.0,
+            good_loss: self.good_loss.0,
+        }
+    }
+}
+
+/// Loss by the four-state model, with netem's parameter names and `tc`'s defaults.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct States {
+    p13: Text<Probability>,
+    p31: Option<Text<Probability>>,
+    #[serde(default = "never")]
+    p32: Text<Probability>,
+    #[serde(default = "always")]
+    p23: Text<Probability>,
+    #[serde(default = "never")]
+    p14: Text<Probability>,
+}
+
+impl States {
+    pub(super) fn model(self) -> FourState {
+        FourState {
+            p13: self.p13.0,
+            p31: self.p31.map_or(self.p13.0.complement(), |p31| p31.0),
+            p32: self.p32.0,
+            p23: self.p23.0,
+            p14: self.p14.0,
+        }
+    }
+}
+
+fn never() -> Text<Probability> {
+    Text(Probability::ZERO)
+}
+
+fn always() -> Text<Probability> {
+    Text(Probability::ONE)
+}

@@ -1,0 +1,7 @@
+//! The network that a user's files describe. Pure: the caller supplies the files' contents.
+//!
+//! [`intended`] turns a matrix or impairment file into per-path impairments; [`timeline`] describes
+//! changes over time.
+
+pub mod intended;
+pub mod timeline;

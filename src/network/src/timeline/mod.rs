@@ -1,0 +1,38 @@
+//! Timelines: path impairments that change over time. Pure: no file or clock access.
+//!
+//! ```text
+//! YAML schedule ─parse_schedule─► matrices by name, instants ─┐
+//! --every 10m a.csv b.csv ────────────────────────────────────┼─► Timeline ─rows_of─► one change of the row per step and node
+//! trace CSV ──────────────parse_trace─► values of single paths ┘
+//! ```
+//!
+//! Packet-delivery traces of Mahimahi become a trace whose values are rates.
+
+mod base;
+mod build;
+mod change;
+mod changed_paths;
+mod clock;
+mod deliveries;
+mod moment;
+mod schedule;
+mod tables;
+mod trace;
+mod trace_error;
+
+pub use base::TraceBase;
+pub use build::{Timeline, TimelineBuilder, TimelineStep};
+pub use change::{StepChange, changes, changes_from};
+pub use changed_paths::ChangedPaths;
+pub use deliveries::{Deliveries, RatedPath, parse_deliveries, parse_delivery_instants};
+pub use longhaul_core::units::write_moment;
+pub use longhaul_shaping::timeline::{
+    Force, InForce, MAX_SWITCHES, MAX_TRACE_RATIO, Pace, Repeat, ReplayGap, Switch, SwitchStamp,
+    TimelineError,
+};
+pub use moment::{LATEST, MomentError, parse_moment};
+pub use schedule::{PaceError, Schedule, ScheduleError, ScheduleStep, parse_schedule};
+#[doc(hidden)]
+pub use tables::Tables;
+pub use trace::{Trace, TraceEntry, parse_trace};
+pub use trace_error::{TraceError, TraceProblem};

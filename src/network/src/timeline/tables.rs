@@ -1,0 +1,98 @@
+//! A timeline stored as one complete impairment table per step, for testbeds whose nodes change
+//! during the replay. Performs no I/O.
+
+use super::{Pace, Switch, Timeline, TimelineBuilder, TimelineError};
+use crate::intended::Intended;
+use longhaul_core::topology::NodeName;
+use longhaul_core::units::Span;
+use longhaul_matrix::MatrixError;
+use longhaul_shaping::{Impairment, PathIntent};
+
+/// The steps of a timeline, each as an impairment table keyed by region, service or node.
+#[derive(Debug)]
+pub struct Tables {
+    timeline: Timeline,
+    /// The tables that steps refer to, each with the name of its file.
+    files: Vec<(String, Intended)>,
+    /// Index into `files` for each step, or `None` if the timeline modifies a single file.
+    file_of_step: Option<Vec<usize>>,
+}
+
+impl Tables {
+    /// Creates the tables from steps, each an instant and an index into `files`.
+    pub fn from_files(
+        steps: Vec<(Span, usize)>,
+        files: Vec<(String, Intended)>,
+        pace: Pace,
+    ) -> Result<Self, TimelineError> {
+        // Only the timeline's instants are used, since the files may have different entries.
+        let mut builder = TimelineBuilder::new(vec![NodeName::numbered(1), NodeName::numbered(2)]);
+        for (at, file) in &steps {
+            builder.add_network(*at, files[*file].0.clone(), vec![Impairment::default(); 4])?;
+        }
+        Ok(Self {
+            timeline: builder.finish()?.paced(pace)?,
+            files,
+            file_of_step: Some(steps.into_iter().map(|(_, file)| file).collect()),
+        })
+    }
+
+    #[doc(hidden)]
+    #[deprecated(since = "0.3.0", note = "renamed to `from_files`")]
+    pub fn of_files(
+        steps: Vec<(Span, usize)>,
+        files: Vec<(String, Intended)>,
+        pace: Pace,
+    ) -> Result<Self, TimelineError> {
+        Self::from_files(steps, files, pace)
+    }
+
+    /// Creates the per-step tables from a `base` table, its file name, and a timeline of changes to
+    /// it.
+    pub fn from_changes(base: Intended, file: String, timeline: Timeline) -> Self {
+        Self {
+            timeline,
+            files: vec![(file, base)],
+            file_of_step: None,
+        }
+    }
+
+    #[doc(hidden)]
+    #[deprecated(since = "0.3.0", note = "renamed to `from_changes`")]
+    pub fn of_changes(base: Intended, file: String, timeline: Timeline) -> Self {
+        Self::from_changes(base, file, timeline)
+    }
+
+    pub fn switches(&self) -> impl Iterator<Item = Switch> + use<> {
+        let instants = self.timeline.steps().iter().map(|step| step.at).collect();
+        self.timeline.pace().switches(instants)
+    }
+
+    /// Returns the tables that the steps are based on, each with its file name.
+    pub fn files(&self) -> &[(String, Intended)] {
+        &self.files
+    }
+
+    /// Returns the file name and the table of a step.
+    pub fn table(&self, step: usize) -> Result<(String, Intended), MatrixError> {
+        if let Some(files) = &self.file_of_step {
+            return Ok(self.files[files[step]].clone());
+        }
+        let (file, base) = &self.files[0];
+        let size = base.matrix().len();
+        let mut network = base.network();
+        let mut paths = vec![Impairment::default(); size * size];
+        for earlier in &self.timeline.steps()[..=step] {
+            for ((from, to), impairment) in &earlier.paths {
+                paths[from * size + to] = impairment.clone();
+            }
+        }
+        for (path, all) in network.paths.iter_mut().zip(paths) {
+            *path = PathIntent {
+                all,
+                ..path.clone()
+            };
+        }
+        Ok((file.clone(), base.clone().with_network(network)?))
+    }
+}

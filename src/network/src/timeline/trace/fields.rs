@@ -1,0 +1,72 @@
+//! Parses trace columns that set additional impairment fields, such as `duplicate` or
+//! `burstLength`.
+
+use longhaul_core::sheet::{Columns, Numbers, Row, SheetProblem, is_missing_value};
+
+use super::super::trace_error::TraceProblem;
+use super::links::CellProblem;
+use crate::intended::{FileProblem, PathRule, RuleField};
+use longhaul_shaping::QueueError;
+
+/// Fields that are parsed elsewhere, because their headers may carry units.
+const READ_ELSEWHERE: [&str; 5] = ["delay", "jitter", "loss", "rate", "queue"];
+
+/// The trace's additional columns, each as its index and the rule field that it sets.
+#[derive(Debug, Default)]
+pub(super) struct FieldColumns(Vec<(usize, RuleField)>);
+
+impl FieldColumns {
+    /// Finds the columns in a header. Errors carry the column's index.
+    pub(super) fn find(columns: &Columns) -> Result<Self, (usize, TraceProblem)> {
+        let mut found: Vec<(usize, RuleField)> = Vec::new();
+        for header in columns.all() {
+            let Some(field) = RuleField::named(&header.text)
+                .filter(|field| !READ_ELSEWHERE.contains(&field.name))
+            else {
+                continue;
+            };
+            if let Some((first, _)) = found.iter().find(|(_, known)| *known == field) {
+                let twice = SheetProblem::ColumnTwice {
+                    column: header.text.clone(),
+                    first: first + 1,
+                };
+                return Err((header.place, twice.into()));
+            }
+            found.push((header.place, field));
+        }
+        Ok(Self(found))
+    }
+
+    pub(super) fn indices(&self) -> impl Iterator<Item = usize> {
+        self.0.iter().map(|(index, _)| *index)
+    }
+
+    /// Returns the fields of a line as a rule; `None` if all their cells are empty.
+    pub(super) fn rule(
+        &self,
+        row: &Row,
+        numbers: Numbers,
+    ) -> Result<Option<PathRule>, CellProblem> {
+        let mut rule = None;
+        for (index, field) in &self.0 {
+            let cell = row.get(*index);
+            if is_missing_value(cell) {
+                continue;
+            }
+            // Only numbers follow the sheet's locale, such as a decimal comma.
+            let plain = numbers
+                .plain(cell)
+                .ok()
+                .flatten()
+                .filter(|_| cell.starts_with(|first: char| first.is_ascii_digit()));
+            rule.get_or_insert_with(PathRule::everywhere)
+                .set(*field, plain.as_deref().unwrap_or(cell))
+                .map_err(|problem| (Some((*index, field.name)), trace_problem(&problem)))?;
+        }
+        Ok(rule)
+    }
+}
+
+pub(super) fn trace_problem(problem: &FileProblem) -> TraceProblem {
+    QueueError::from_field_error(problem.to_string()).into()
+}

@@ -1,0 +1,153 @@
+//! The columns of a trace for access links and queues: `node`, `up`, `down` and `queue`.
+
+use longhaul_core::sheet::{Columns, Numbers, Row, SheetProblem};
+use longhaul_core::units::{Rate, Unit};
+use longhaul_formats::Quantity;
+
+use super::super::trace_error::TraceProblem;
+use crate::intended::RateOrNone;
+use longhaul_shaping::MIN_DOWNLINK_RATE;
+use longhaul_shaping::is_discipline;
+use longhaul_shaping::{Link, Queue};
+
+/// The header names, for error messages.
+pub(super) const NAMES: &str = "queue, node, up, down";
+
+/// A parse error, with the index and name of the offending column, if any.
+pub(super) type CellProblem = (Option<(usize, &'static str)>, TraceProblem);
+
+#[derive(Debug)]
+pub(super) struct LinkColumn {
+    pub(super) index: usize,
+    name: &'static str,
+    /// Unit of plain numbers, as written in the header.
+    unit: String,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct LinkColumns(Vec<LinkColumn>);
+
+impl LinkColumn {
+    /// Reads a header such as `up`, `down_mbit` or `queue (ms)`; `None` for other headers.
+    fn from_header(header: &str, index: usize) -> Option<Self> {
+        let end = header.find(|c: char| !c.is_alphabetic());
+        let (word, unit) = header.split_at(end.unwrap_or(header.len()));
+        let name = match word.to_lowercase().as_str() {
+            "node" => "node",
+            "up" | "uplink" => "up",
+            "down" | "downlink" => "down",
+            "queue" => "queue",
+            _ => return None,
+        };
+        let unit = match unit.trim_matches(['_', ' ', '(', ')', '[', ']']) {
+            "packets" if name == "queue" => "",
+            unit => unit,
+        };
+        let fits = match Unit::from_name(unit) {
+            Some(Unit::Rate(_)) => matches!(name, "up" | "down"),
+            Some(Unit::Time(_) | Unit::Bytes(_)) => name == "queue",
+            _ => false,
+        };
+        (fits || unit.is_empty()).then(|| Self {
+            index,
+            name,
+            unit: unit.to_owned(),
+        })
+    }
+
+    pub(super) fn error(&self, problem: impl Into<TraceProblem>) -> CellProblem {
+        (Some((self.index, self.name)), problem.into())
+    }
+
+    fn rate(&self, row: &Row, numbers: Numbers) -> Result<Option<Rate>, TraceProblem> {
+        let Some(text) = numbers.plain(row.get(self.index))? else {
+            return Ok(None);
+        };
+        let rate = match Rate::plain(&text, Unit::from_name(&self.unit)) {
+            Some(rate) => rate,
+            None => text.parse()?,
+        };
+        if self.name == "down" && rate < MIN_DOWNLINK_RATE {
+            return Err(TraceProblem::SlowDownlink(rate));
+        }
+        let queue = Queue::DEFAULT;
+        Ok(Some(Link { rate, queue }.checked()?.rate))
+    }
+
+    fn queue(&self, row: &Row, numbers: Numbers) -> Result<Option<Queue>, TraceProblem> {
+        if is_discipline(row.get(self.index)) {
+            return Ok(Some(row.get(self.index).parse()?));
+        }
+        let Some(text) = numbers.plain(row.get(self.index))? else {
+            return Ok(None);
+        };
+        let has_unit = text.ends_with(char::is_alphabetic);
+        let unit = if has_unit { "" } else { &self.unit };
+        Ok(Some(format!("{text}{unit}").parse()?))
+    }
+}
+
+impl LinkColumns {
+    /// Finds the columns in a header. Errors carry the column's index.
+    pub(super) fn from_header(columns: &Columns) -> Result<Self, (usize, TraceProblem)> {
+        let mut found = Self::default();
+        for header in columns.all() {
+            let Some(column) = LinkColumn::from_header(&header.text, header.place) else {
+                continue;
+            };
+            if let Some(first) = found.find(column.name) {
+                let twice = SheetProblem::ColumnTwice {
+                    column: header.text.clone(),
+                    first: first.index + 1,
+                };
+                return Err((column.index, twice.into()));
+            }
+            found.0.push(column);
+        }
+        let lone = match found.node() {
+            Some(node) => Some(node).filter(|_| found.0.len() == 1),
+            None => found.find("up").or(found.find("down")),
+        };
+        if let Some(column) = lone {
+            return Err((column.index, TraceProblem::LinkColumns));
+        }
+        Ok(found)
+    }
+
+    fn find(&self, name: &str) -> Option<&LinkColumn> {
+        self.0.iter().find(|column| column.name == name)
+    }
+
+    pub(super) fn node(&self) -> Option<&LinkColumn> {
+        self.find("node")
+    }
+
+    pub(super) fn indices(&self) -> Vec<usize> {
+        self.0.iter().map(|column| column.index).collect()
+    }
+
+    /// Parses the `up` or `down` cell. Returns `None` if the trace has no such column.
+    pub(super) fn rate(
+        &self,
+        name: &str,
+        row: &Row,
+        numbers: Numbers,
+    ) -> Result<Option<RateOrNone>, CellProblem> {
+        let Some(column) = self.find(name) else {
+            return Ok(None);
+        };
+        let rate = column
+            .rate(row, numbers)
+            .map_err(|problem| column.error(problem))?;
+        Ok(Some(RateOrNone(rate)))
+    }
+
+    pub(super) fn queue(&self, row: &Row, numbers: Numbers) -> Result<Option<Queue>, CellProblem> {
+        let Some(column) = self.find("queue") else {
+            return Ok(None);
+        };
+        column
+            .queue(row, numbers)
+            .map_err(|problem| column.error(problem))
+    }
+}

@@ -1,0 +1,170 @@
+//! Errors in traces, with their location and a suggested fix.
+
+use super::{MomentError, TimelineError};
+use longhaul_core::sheet::{SheetError, SheetProblem};
+use longhaul_core::units::{Rate, UnitError};
+use longhaul_core::wording::{OneLine, excerpt};
+use longhaul_formats::UnknownUnit;
+use longhaul_matrix::MAX_DELAY;
+use longhaul_shaping::MIN_DOWNLINK_RATE;
+use longhaul_shaping::{ImpairmentError, QueueError};
+
+#[derive(Debug, thiserror::Error)]
+#[error("{file}{}: {}", location(*.line, *.column), OneLine(.problem))]
+pub struct TraceError {
+    pub file: String,
+    /// One-based line number, or 0 for the whole file.
+    pub line: u64,
+    /// One-based column number and column name.
+    pub column: Option<(usize, &'static str)>,
+    pub problem: Box<TraceProblem>,
+}
+
+impl TraceError {
+    pub(super) fn in_file(file: &str, problem: impl Into<TraceProblem>) -> Self {
+        Self::at_line(file, 0, problem)
+    }
+
+    pub(super) fn at_line(file: &str, line: u64, problem: impl Into<TraceProblem>) -> Self {
+        Self {
+            file: file.to_owned(),
+            line,
+            column: None,
+            problem: Box::new(problem.into()),
+        }
+    }
+
+    /// Returns `true` if the file lacks a time column, and thus is not a trace at all.
+    pub fn is_no_trace(&self) -> bool {
+        matches!(*self.problem, TraceProblem::NoHeader("time"))
+    }
+}
+
+impl From<SheetError> for TraceError {
+    fn from(
+        SheetError {
+            file,
+            line,
+            problem,
+            ..
+        }: SheetError,
+    ) -> Self {
+        Self::at_line(&file, line, problem)
+    }
+}
+
+fn location(line: u64, column: Option<(usize, &'static str)>) -> String {
+    match column {
+        _ if line == 0 => String::new(),
+        Some((number, name)) => format!(":{line}: column {number} ({name})"),
+        None => format!(":{line}"),
+    }
+}
+
+fn counting(is_clock: bool) -> &'static str {
+    if is_clock {
+        "is one of a clock"
+    } else {
+        "counts from the start"
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum TraceProblem {
+    #[error(
+        "`{}` is not a line of a packet-delivery trace; each is a whole number of milliseconds, not before the last one",
+        excerpt(.0)
+    )]
+    Delivery(String),
+    #[error(
+        "has no delivery after its start; write a line for each 1,500 bytes that the link delivers"
+    )]
+    NoDeliveries,
+    #[error("there is no line after the header; write lines of time,from,to,delay")]
+    Empty,
+    #[error(
+        "the first line must name the columns: time,from,to,delay and, where needed, jitter,loss,rate; it lacks `{0}`"
+    )]
+    NoHeader(&'static str),
+    #[error("{found} fields, but the header has {wanted}")]
+    Fields { found: usize, wanted: usize },
+    #[error(transparent)]
+    Sheet(#[from] SheetProblem),
+    #[error(
+        "`{0}` has round-trip times, and a trace one-way delays; write the delay of each way in a column `delay`"
+    )]
+    RoundTripColumn(String),
+    #[error(
+        "`{0}` indicates round-trip times, but a trace has one-way delays; write the delay of each way, and replace this \
+         line with `# kind: one-way`"
+    )]
+    RoundTrips(String),
+    #[error("`{}` gives the times a unit; write it into the header, as in `time_ms`, and leave this line out", excerpt(.0))]
+    UnitOfTimes(String),
+    #[error("`{}` comes after the last line of data; move it to the top of the file", excerpt(.0))]
+    TooLow(String),
+    #[error(transparent)]
+    Time(#[from] MomentError),
+    #[error("`{}` is not a time; write seconds from the start, or date and time such as 2026-11-21T10:00:00Z", excerpt(.0))]
+    Clock(String),
+    #[error("this time {}, and the one in line {first} {}; use one format for all", counting(*.is_clock), counting(!is_clock))]
+    TwoClocks {
+        first: u64,
+        /// True if this line's timestamp is absolute while the one in line `first` is relative.
+        is_clock: bool,
+    },
+    #[error("`{time}` is before the start at `{start}`")]
+    BeforeStart { time: String, start: String },
+    #[error(transparent)]
+    Unit(#[from] UnknownUnit),
+    #[error(
+        "`{0}` is not a duration; write a number in the unit of the column, or a number and a unit such as 20ms"
+    )]
+    Duration(String),
+    #[error("`{0}` is not a delay; remove the line, and the path keeps its previous values")]
+    NoValue(String),
+    #[error("`{0}` is negative; a packet cannot arrive before it is sent")]
+    Negative(String),
+    #[error("`{0}` is more than {MAX_DELAY}, the longest delay of a path")]
+    TooLong(String),
+    #[error(transparent)]
+    Quantity(#[from] UnitError),
+    #[error(transparent)]
+    Impairment(#[from] ImpairmentError),
+    #[error(
+        "with the values of the base, {0}; change this line or the base, or add a column that replaces the value"
+    )]
+    WithBase(ImpairmentError),
+    #[error(transparent)]
+    Queue(#[from] QueueError),
+    #[error("`queue` has no effect without `up` or `down`; add the rate that packets wait for")]
+    QueueAlone,
+    #[error("a downlink of {0} is less than {MIN_DOWNLINK_RATE}; write a higher rate")]
+    SlowDownlink(Rate),
+    #[error(
+        "access links need the column `node` together with `up`, `down` or `queue`; add the missing column"
+    )]
+    LinkColumns,
+    #[error(
+        "this line has values of both a path and a node; write from,to,delay on one line, and node,up,down on another"
+    )]
+    PathAndNode,
+    #[error(
+        "the node `{node}` has other values for this instant in line {first}; keep one of the two"
+    )]
+    NodeTwice { node: String, first: u64 },
+    #[error("the path from `{0}` to itself cannot be impaired")]
+    Itself(String),
+    #[error(
+        "the path from `{from}` to `{to}` has another value for this instant in line {first}; keep one of the two"
+    )]
+    Twice {
+        from: String,
+        to: String,
+        first: u64,
+    },
+    #[error("there is no node `{name}`; there are {nodes}")]
+    UnknownNode { name: String, nodes: String },
+    #[error(transparent)]
+    Timeline(#[from] TimelineError),
+}

@@ -1,0 +1,86 @@
+//! Builder-style setters of an [`Impairment`].
+
+use super::{Impairment, Jitter, Reorder, Share};
+use crate::{DeliveryTimes, Link, Loss, Queue};
+use longhaul_core::units::{Delay, Rate};
+
+impl Impairment {
+    #[must_use]
+    pub fn with_delay(self, delay: Delay) -> Self {
+        Self { delay, ..self }
+    }
+
+    #[must_use]
+    pub fn with_jitter(self, jitter: Jitter) -> Self {
+        Self { jitter, ..self }
+    }
+
+    #[must_use]
+    pub fn with_loss(self, loss: Loss) -> Self {
+        Self { loss, ..self }
+    }
+
+    #[must_use]
+    pub fn with_duplicate(self, duplicate: Share) -> Self {
+        Self { duplicate, ..self }
+    }
+
+    #[must_use]
+    pub fn with_corrupt(self, corrupt: Share) -> Self {
+        Self { corrupt, ..self }
+    }
+
+    #[must_use]
+    pub fn with_reorder(self, reorder: Option<Reorder>) -> Self {
+        Self { reorder, ..self }
+    }
+
+    #[must_use]
+    pub fn with_rate(self, rate: Option<Rate>) -> Self {
+        Self { rate, ..self }
+    }
+
+    #[must_use]
+    pub fn with_queue(self, queue: Option<Queue>) -> Self {
+        Self { queue, ..self }
+    }
+
+    #[must_use]
+    pub fn with_deliveries(self, deliveries: Option<DeliveryTimes>) -> Self {
+        Self { deliveries, ..self }
+    }
+
+    #[must_use]
+    pub fn with_uplink(self, uplink: Option<Link>) -> Self {
+        Self { uplink, ..self }
+    }
+
+    #[must_use]
+    pub fn with_seed(self, seed: Option<u64>) -> Self {
+        Self { seed, ..self }
+    }
+
+    #[must_use]
+    pub fn with_stream(self, stream: u16) -> Self {
+        Self { stream, ..self }
+    }
+
+    /// Sets [`keep_order`](Self::keep_order), which replaces any reordering.
+    #[must_use]
+    pub fn with_kept_order(self, keep_order: bool) -> Self {
+        Self {
+            keep_order,
+            reorder: self.reorder.filter(|_| !keep_order),
+            ..self
+        }
+    }
+
+    /// Sets [`per_packet`](Self::per_packet), unless a queue implies it.
+    #[must_use]
+    pub fn with_per_packet(self, per_packet: bool) -> Self {
+        Self {
+            per_packet: per_packet && self.queue.is_none(),
+            ..self
+        }
+    }
+}
