@@ -86,6 +86,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use longhaul_formats::{ReadOptions, parse};
+    use longhaul_shaping::Queue;
 
     fn note(rate: &str, queue: Option<Queue>) -> Option<String> {
         let matrix = parse("m", b",a,b\na,0,10\nb,10,0\n", ReadOptions::default()).unwrap();
