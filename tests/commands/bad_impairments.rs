@@ -55,7 +55,7 @@ fn rejects_bad_documents() {
         ("longhaul/v1", "longhaul/v2", "net.yaml:1:13: apiVersion is `longhaul/v2`; this longhaul reads longhaul/v1"),
         ("net.csv", "net.csv\npath: []",
          "net.yaml:3:1: unknown field `path`, expected one of apiVersion, matrix, matrices, regions, delays, nodes, \
-          seed, mtu, defaults, paths, programs"),
+          seed, mtu, tcp, defaults, paths, programs"),
         ("net.csv", "net.csv\nseed: -1",
          "net.yaml:3:7: `-1` is not a seed; write a whole number from 0 to 18446744073709551615"),
         ("matrix: net.csv\n", "",

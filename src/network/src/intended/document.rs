@@ -11,6 +11,7 @@ use serde::de::IgnoredAny;
 use super::error::{FileProblem, IntendedError, LocatedProblem};
 use super::fields::Rule;
 use super::mtu::Mtu;
+use super::tcp::TcpSettings;
 use longhaul_core::units::{Delay, Rate};
 use longhaul_core::yaml::{self, At, Ordered, Spot, Text};
 use longhaul_shaping::MIN_DOWNLINK_RATE;
@@ -36,6 +37,8 @@ pub(super) struct Document {
     pub(super) nodes: Ordered<NodeExtras>,
     pub(super) seed: Option<Text<Seed>>,
     pub(super) mtu: Option<Text<Mtu>>,
+    #[serde(default)]
+    pub(super) tcp: TcpSettings,
     #[serde(default)]
     pub(super) defaults: Rule,
     /// Path rules; later rules override earlier ones field by field.
@@ -154,6 +157,7 @@ impl Document {
             nodes: Ordered::default(),
             seed: None,
             mtu: None,
+            tcp: TcpSettings::default(),
             defaults: Rule::default(),
             paths: Vec::new(),
             programs: None,

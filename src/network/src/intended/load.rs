@@ -168,6 +168,7 @@ impl<R: Fn(&Path) -> Result<Vec<u8>, ReadError>> Loader<R> {
             downlinks: resolver.downlinks,
             has_programs: document.programs.is_some(),
             mtu: document.mtu.map(|mtu| mtu.0),
+            tcp: document.tcp.clone(),
             ..Intended::plain(effective)
         })
     }

@@ -26,6 +26,7 @@ mod shapes;
 mod spread;
 mod step;
 mod table;
+mod tcp;
 mod topology;
 mod values;
 
@@ -45,6 +46,8 @@ pub use path_rule::{DelayChange, PathChanges, PathRule, RateOrNone};
 pub use regions::Regions;
 #[doc(hidden)]
 pub use table::{EncodedTable, Member, find_region};
+#[doc(hidden)]
+pub use tcp::{BufferSize, Congestion, InvalidTcpSetting, TcpSettings};
 
 use load::Loader;
 use longhaul_core::topology::{Node, NodeIndex};
@@ -78,6 +81,7 @@ pub struct Intended {
     /// True if the file lists programs for a lab to start.
     has_programs: bool,
     mtu: Option<Mtu>,
+    tcp: TcpSettings,
 }
 
 /// File paths of the jitter, loss and rate tables that accompany the delay matrix.
@@ -103,6 +107,7 @@ impl Intended {
             region_entries: 0,
             has_programs: false,
             mtu: None,
+            tcp: TcpSettings::default(),
         }
     }
 
@@ -114,6 +119,20 @@ impl Intended {
     /// Returns the MTU of a lab that is started for this file.
     pub const fn mtu(&self) -> Option<Mtu> {
         self.mtu
+    }
+
+    /// Returns the TCP settings of a lab that is started for this file.
+    #[doc(hidden)]
+    pub const fn tcp(&self) -> &TcpSettings {
+        &self.tcp
+    }
+
+    /// Overrides the file's TCP settings with the fields that `tcp` sets.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_tcp(mut self, tcp: TcpSettings) -> Self {
+        self.tcp = tcp.or(&self.tcp);
+        self
     }
 
     /// Creates a network with the delays of `matrix` and the other impairments of `beyond` on every
@@ -272,6 +291,7 @@ impl Intended {
             .collect();
         new.default_queue = self.default_queue;
         new.mtu = self.mtu;
+        new.tcp = self.tcp.clone();
         new.regions = self.regions.in_order(order);
         Ok(new)
     }

@@ -35,6 +35,18 @@ impl Intended {
         notes
     }
 
+    /// Returns the remarks of the file's reader and the [`notes`](Self::notes), without a prefix.
+    #[doc(hidden)]
+    pub fn input_notes(&self) -> Vec<String> {
+        let mut all = self.matrix.remarks().to_vec();
+        all.extend(
+            self.notes()
+                .iter()
+                .map(|note| note.trim_start_matches("note: ").to_owned()),
+        );
+        all
+    }
+
     fn correlated_shares(&self) -> CorrelatedShares {
         let mut shares = CorrelatedShares::new();
         for (path, intent) in &self.paths {

@@ -44,6 +44,8 @@ impl Intended {
         Ok(Self {
             paths,
             default_queue: self.default_queue,
+            mtu: self.mtu,
+            tcp: self.tcp.clone(),
             ..Self::plain(matrix).with_regions(regions)
         })
     }

@@ -74,6 +74,28 @@ impl Timeline {
         !self.whole.is_empty()
     }
 
+    /// Iterates over the network of each step, with its service rules and downlinks.
+    #[doc(hidden)]
+    pub fn intents(&self) -> impl Iterator<Item = NetworkIntent> {
+        let n = self.names.len();
+        let mut now = NetworkIntent {
+            paths: vec![PathIntent::default(); n * n],
+            ..NetworkIntent::default()
+        };
+        self.steps.iter().enumerate().map(move |(index, step)| {
+            for ((from, to), impairment) in &step.paths {
+                now.paths[from * n + to].all = impairment.clone();
+            }
+            for ((_, node), link) in self.downlinks.range((index, 0)..(index + 1, 0)) {
+                match link {
+                    Some(link) => now.downlinks.insert(*node, *link),
+                    None => now.downlinks.remove(node),
+                };
+            }
+            self.whole.get(&index).unwrap_or(&now).clone()
+        })
+    }
+
     /// Returns the downlinks that a step of a trace sets.
     pub fn downlinks_at(&self, step: usize) -> impl Iterator<Item = Link> {
         self.downlinks
