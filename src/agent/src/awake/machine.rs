@@ -25,8 +25,10 @@ pub fn setting() -> Result<Option<bool>, InvalidSetting> {
 
 /// Returns `true` if measurements on this machine should keep its CPUs awake.
 pub fn is_wanted() -> Result<bool, InvalidSetting> {
-    let is_enabled = setting()?
-        .unwrap_or_else(|| is_guest(&std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default()));
+    let is_enabled = setting()?.unwrap_or_else(|| {
+        is_guest(&std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default())
+            && quota() != Quota::Unknown
+    });
     Ok(is_enabled && !has_quota())
 }
 
@@ -41,28 +43,68 @@ fn is_guest(cpuinfo: &str) -> bool {
 /// Returns `true` if a cgroup limits the CPU time of this process. Spinning threads would use up
 /// the quota.
 pub fn has_quota() -> bool {
-    let groups = std::fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-    has_quota_in(&groups, |file| std::fs::read_to_string(file).ok())
+    quota() == Quota::Present
 }
 
-fn has_quota_in(groups: &str, read: impl Fn(&Path) -> Option<String>) -> bool {
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Quota {
+    /// There is none, or it will be detected as soon as it throttles this process.
+    Absent,
+    /// Some cgroups above this process are hidden, and the kernel does not report their throttling.
+    Unknown,
+    Present,
+}
+
+fn quota() -> Quota {
+    let groups = std::fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+    quota_in(&groups, |file| std::fs::read_to_string(file).ok())
+}
+
+fn quota_in(groups: &str, read: impl Fn(&Path) -> Option<String>) -> Quota {
+    let (root, group, limit, is_subtree);
+    if let Some(own) = group_of(groups, "cpu") {
+        root = Path::new("/sys/fs/cgroup/cpu");
+        group = own;
+        limit = "cpu.cfs_quota_us";
+        is_subtree =
+            read(&root.join(limit)).is_some() && read(&root.join("release_agent")).is_none();
+    } else {
+        root = Path::new("/sys/fs/cgroup");
+        group = group_of(groups, "").unwrap_or_default();
+        limit = "cpu.max";
+        is_subtree = read(&root.join("cgroup.type")).is_some();
+    }
+    // Without a quota the files start with `max` or `-1`.
+    let is_limited = Path::new(group)
+        .ancestors()
+        .filter_map(|group| read(&root.join(group).join(limit)))
+        .any(|text| text.starts_with(|first: char| first.is_ascii_digit()));
+    if is_limited {
+        return Quota::Present;
+    }
+    if !is_subtree {
+        return Quota::Absent;
+    }
+    // Since Linux 6.6 this file has the time for which any ancestor has throttled the cgroup.
+    let statistics = read(&root.join("cpu.stat.local")).unwrap_or_default();
+    let throttled = statistics
+        .lines()
+        .find_map(|line| line.strip_prefix("throttled_")?.split_once(' '));
+    match throttled {
+        None => Quota::Unknown,
+        Some((_, "0")) => Quota::Absent,
+        Some(_) => Quota::Present,
+    }
+}
+
+/// Returns the cgroup of `controller` in the text of `/proc/self/cgroup`. The unified hierarchy has
+/// an empty name.
+fn group_of<'a>(groups: &'a str, controller: &str) -> Option<&'a str> {
     groups
         .lines()
         .filter_map(|line| line.split_once(':')?.1.split_once(':'))
-        .any(|(controllers, group)| {
-            let (root, file) = match controllers {
-                "" => ("/sys/fs/cgroup", "cpu.max"),
-                _ if controllers.split(',').any(|name| name == "cpu") => {
-                    ("/sys/fs/cgroup/cpu", "cpu.cfs_quota_us")
-                }
-                _ => return false,
-            };
-            // Without a quota the files start with `max` or `-1`.
-            Path::new(group.trim_start_matches('/'))
-                .ancestors()
-                .filter_map(|group| read(&Path::new(root).join(group).join(file)))
-                .any(|text| text.starts_with(|first: char| first.is_ascii_digit()))
-        })
+        .find(|(names, _)| names.split(',').any(|name| name == controller))
+        .map(|(_, group)| group.trim_start_matches('/'))
 }
 
 #[cfg(test)]
@@ -120,11 +162,42 @@ mod tests {
             ),
         ] {
             assert_eq!(
-                has_quota_in(groups, |path| (path == Path::new(file))
-                    .then(|| text.to_owned())),
+                Quota::Present
+                    == quota_in(groups, |path| (path == Path::new(file))
+                        .then(|| text.to_owned())),
                 expected,
                 "{groups} {file} {text}"
             );
+        }
+    }
+
+    #[test]
+    fn detects_quota_above_the_cgroup_namespace() {
+        for (groups, marker, statistics, expected) in [
+            (
+                "0::/",
+                "cgroup.type",
+                "throttled_usec 512\n",
+                Quota::Present,
+            ),
+            ("0::/", "cgroup.type", "throttled_usec 0\n", Quota::Absent),
+            ("0::/", "cgroup.type", "", Quota::Unknown),
+            ("0::/", "cgroup.procs", "", Quota::Absent),
+            (
+                "1:cpu:/\n0::/",
+                "cpu.cfs_quota_us",
+                "throttled_time 7\n",
+                Quota::Present,
+            ),
+        ] {
+            let quota = quota_in(groups, |file| {
+                if file.ends_with("cpu.stat.local") {
+                    Some(statistics.to_owned())
+                } else {
+                    file.ends_with(marker).then(String::new)
+                }
+            });
+            assert_eq!(quota, expected, "{marker} {statistics}");
         }
     }
 }

@@ -15,6 +15,12 @@ use nix::sched::{CpuSet, sched_getaffinity, sched_setaffinity};
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::unistd::Pid;
 
+use super::machine::has_quota;
+
+/// Interval between checks for a CPU quota. One above the cgroup namespace shows only once it has
+/// throttled this process.
+const QUOTA_INTERVAL: Duration = Duration::from_millis(100);
+
 /// A preemption of at least this length means that another thread needs the CPU.
 const CONTENDED: Duration = Duration::from_millis(1);
 const MAX_PAUSE: Duration = Duration::from_millis(64);
@@ -22,7 +28,8 @@ const MAX_PAUSE: Duration = Duration::from_millis(64);
 /// The PID that refers to the calling thread in scheduler system calls.
 const THIS_THREAD: Pid = Pid::from_raw(0);
 
-/// One spinning thread per CPU that this process may use. The threads run until the process exits.
+/// One spinning thread per CPU that this process may use. The threads run until the process exits
+/// or meets a CPU quota.
 pub(super) struct Spinners {
     is_active: Arc<AtomicBool>,
     threads: Vec<Thread>,
@@ -74,8 +81,8 @@ fn lower_session_weight() {
     }
 }
 
-/// Spins on `cpu` while active. Returns only if the thread cannot be pinned or given idle priority,
-/// or cannot read its statistics.
+/// Spins on `cpu` while active. Returns under a CPU quota, and fails if the thread cannot be pinned
+/// or given idle priority, or cannot read its statistics.
 fn spin(cpu: usize, is_active: &AtomicBool) -> nix::Result<()> {
     let mut only = CpuSet::new();
     only.set(cpu)?;
@@ -92,9 +99,16 @@ fn spin(cpu: usize, is_active: &AtomicBool) -> nix::Result<()> {
         )
     })?;
     let mut backoff = Backoff::default();
+    let mut checked = Instant::now();
     loop {
         while !is_active.load(Ordering::Relaxed) {
             thread::park();
+        }
+        if checked.elapsed() >= QUOTA_INTERVAL {
+            if has_quota() {
+                return Ok(());
+            }
+            checked = Instant::now();
         }
         let start = Instant::now();
         let switches = preemptions()?;
