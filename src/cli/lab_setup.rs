@@ -11,10 +11,10 @@ use super::input::{MatrixInput, NodeBackendArgs};
 use super::lab_programs::ProgramsSection;
 use longhaul_agent::awake;
 use longhaul_agent::command::lab_environment;
-use longhaul_network::intended::{Intended, Mtu};
+use longhaul_network::intended::{Intended, Mtu, TcpSettings};
 use longhaul_testbed::judgement::queue_note;
 use longhaul_testbed::lab::program::Account;
-use longhaul_testbed::lab::{self, Lab, LabOptions, Outside};
+use longhaul_testbed::lab::{self, Lab, LabOptions, Outside, TcpState};
 use longhaul_testbed::verification::apply_intended;
 use longhaul_testbed::{Testbed, backends_in_words};
 
@@ -61,12 +61,14 @@ pub(super) fn bring_up(
             outside,
             mtu: args.mtu.or(intended.mtu()),
             keep_awake,
+            ..LabOptions::from_intended(intended)
         },
     )?;
     let choices = args.backend.choices(lab.nodes())?;
     let outcome = backends_in_words(&apply_intended(&mut lab, intended, &choices)?);
     let beyond = intended.beyond_delay();
     let mut notes = Vec::from_iter(beyond.map(|beyond| format!("beyond delay: {beyond}")));
+    notes.extend(TcpState::from_lab(name).map(|tcp| format!("TCP: {tcp}")));
     notes.extend(intended.notes());
     notes.extend(queue_note(intended));
     if wants_awake && !keep_awake {
@@ -89,6 +91,17 @@ pub(super) fn bring_up(
         ));
     }
     Ok((lab, outcome, notes))
+}
+
+/// Returns a note if nodes that were running already may lack the TCP settings of a file.
+pub(super) fn unapplied_tcp_note(
+    wanted: &TcpSettings,
+    in_force: Option<&TcpState>,
+) -> Option<String> {
+    match in_force {
+Some(state) if !state.satisfies(wanted) => Some(format!("note: `tcp:` is for the start of a lab and was not applied; this lab started with {state}")),
+None if !wanted.is_empty() => Some("note: `tcp:` is for the start of a lab and was not applied; set it with sysctl on these nodes".to_owned()),
+_ => None, }
 }
 
 /// Configures the child to run as `account` and to handle Ctrl-C as usual. The child gets `SIGTERM`

@@ -14,7 +14,7 @@ use super::interrupt::Interrupt;
 use super::json::JsonFile;
 use super::progress::Progress;
 use super::target::TargetArgs;
-use super::unproved::with_unproved;
+use super::unjudged::with_unjudged;
 use crate::formats;
 use crate::matrix::DelayMatrix;
 use crate::matrix::csv::{CsvOptions, to_csv};
@@ -145,10 +145,11 @@ pub(super) fn json(result: &InForce) -> String {
         comparison,
         beyond,
     );
-    with_unproved(
+    with_unjudged(
         formats::MEASURE,
         json,
-        &result.expectation.unproved(comparison),
+        &result.expectation.unjudged(comparison, beyond),
+        &[],
     )
 }
 

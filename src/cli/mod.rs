@@ -42,7 +42,7 @@ mod signals;
 mod status;
 mod target;
 mod tree;
-mod unproved;
+mod unjudged;
 mod verify;
 mod virtual_time;
 mod watch;

@@ -11,6 +11,7 @@ use super::hold::{self, StayArgs};
 use super::input::{MatrixInput, NodeBackendArgs};
 use super::json::JsonText;
 use super::kube::KubeMatrixArgs;
+use super::lab_setup::unapplied_tcp_note;
 use super::signals::Signals;
 use super::target::TargetArgs;
 use super::terminal;
@@ -97,9 +98,11 @@ pub(super) fn run_apply(args: &ApplyArgs, out: &mut dyn Write) -> anyhow::Result
     };
     if let Some(stay) = args.stay.time().filter(|_| !args.dry_run) {
         if args.objects {
+            note_ignored(&delays.table, None, false)?;
             return print_objects(args, &*selection, &delays, stay, out);
         }
         if let Some(report) = selection.declare(&delays, stay)? {
+            note_ignored(&delays.table, None, false)?;
             return Ok(yes_or_no(hold::print(&report, out)?));
         }
     }
@@ -117,7 +120,11 @@ pub(super) fn run_apply(args: &ApplyArgs, out: &mut dyn Write) -> anyhow::Result
     let backends = backends_in_words(&applied);
     writeln!(out, "applied to {target}: {operations}, {backends}")?;
     print_notes(&target, &intended, out)?;
-    note_ignored(&delays.table, keeps_delays && args.stay.time().is_some())?;
+    note_ignored(
+        &delays.table,
+        Some(&target),
+        keeps_delays && args.stay.time().is_some(),
+    )?;
     if keeps_delays {
         return Ok(ExitCode::SUCCESS);
     }
@@ -171,13 +178,20 @@ fn print_notes(target: &Target, intended: &Intended, out: &mut dyn Write) -> any
 
 /// Prints a note for each part of the input that has no effect on this testbed. Such parts are not
 /// errors, because existing scripts contain them.
-fn note_ignored(table: &Intended, has_time_limit: bool) -> anyhow::Result<()> {
+pub(super) fn note_ignored(
+    table: &Intended,
+    target: Option<&Target>,
+    has_time_limit: bool,
+) -> anyhow::Result<()> {
     let mut errors = terminal::errors();
     if table.mtu().is_some() {
         writeln!(
             errors,
             "note: `mtu:` is for the start of a lab; here no interface was changed"
         )?;
+    }
+    if let Some(note) = unapplied_tcp_note(table.tcp(), target.and_then(Target::tcp).as_ref()) {
+        writeln!(errors, "{note}")?;
     }
     if table.has_programs() {
         writeln!(

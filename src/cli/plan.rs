@@ -203,6 +203,9 @@ pub(super) fn overview(plan: &Plan, trials: &[Trial]) -> String {
         if let Some(impairments) = topology.impaired.as_ref().and_then(Intended::beyond_delay) {
             line(&format!("paths of {}", topology.name), &impairments);
         }
+        if let Some(tcp) = topology.tcp() {
+            line(&format!("tcp of {}", topology.name), &tcp.to_string());
+        }
     }
     for strategy in &point.strategies {
         let mut parts = Vec::new();
@@ -253,5 +256,14 @@ pub(super) fn overview(plan: &Plan, trials: &[Trial]) -> String {
         plan.repetitions,
         plan.seed
     );
+    text + &notes(plan)
+}
+
+/// Formats the notes on the plan's networks, one per line.
+pub(super) fn notes(plan: &Plan) -> String {
+    let mut text = String::new();
+    for note in plan.notes() {
+        let _ = writeln!(text, "note: {}", OneLine(note));
+    }
     text
 }

@@ -8,6 +8,7 @@
 mod accuracy;
 mod addresses;
 mod contract;
+mod coverage;
 mod host;
 mod impaired;
 mod life;
@@ -17,6 +18,7 @@ mod replay;
 mod results;
 mod run;
 mod set;
+mod tcp;
 #[allow(dead_code)] // `system.rs` uses the rest.
 mod user;
 mod verify;

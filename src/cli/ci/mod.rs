@@ -172,6 +172,7 @@ fn read_delays(args: &CiArgs, compose: &Compose) -> anyhow::Result<(Delays, Opti
         place: matrix.source_name(),
         backends: Backends::default(),
     };
+    super::operate::note_ignored(&delays.table, None, false)?;
     let timeline = args.timeline.clone().map(|file| {
         TimelineArgs::from_file(file, args.split.clone())
             .load(members)?

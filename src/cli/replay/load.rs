@@ -7,6 +7,7 @@ use anyhow::{Context, bail, ensure};
 use clap::Args;
 
 use super::rate_trace::{self, RateTrace};
+use super::settings::FileSettings;
 use crate::cli::matrix::{SplitRtt, noted};
 use crate::cli::print::stem;
 use crate::matrix::topology::{
@@ -15,7 +16,7 @@ use crate::matrix::topology::{
 use crate::sheet::text::decode;
 use crate::topology::NodeName;
 use crate::units::Span;
-use longhaul_network::intended::{Intended, Member, Mtu, SideFiles, is_impairment_file};
+use longhaul_network::intended::{Intended, Member, SideFiles, is_impairment_file};
 use longhaul_network::timeline::{
     MAX_SWITCHES, Pace, Repeat, Schedule, Tables, Timeline, TimelineBuilder, Trace, TraceBase,
     parse_deliveries, parse_moment, parse_schedule, parse_trace,
@@ -320,14 +321,11 @@ impl Loaded {
         Ok(self)
     }
 
-    /// Returns the MTU for a temporary lab, taken from the first file that sets one.
-    pub(super) fn mtu(&self) -> Option<Mtu> {
+    /// Returns the settings that do not change over time.
+    pub(super) fn settings(&self) -> FileSettings {
         match &self.source {
-            Source::Trace(_, base) => base.as_ref()?.1.mtu(),
-            Source::Matrices(matrices) => matrices
-                .files
-                .iter()
-                .find_map(|(_, intended)| intended.mtu()),
+            Source::Trace(_, base) => FileSettings::new(base.as_deref()),
+            Source::Matrices(matrices) => FileSettings::new(&matrices.files),
         }
     }
 

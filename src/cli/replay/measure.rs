@@ -2,6 +2,7 @@
 //! probes sent during it.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
@@ -10,8 +11,10 @@ use clap::Args;
 use serde_json::{Value, json};
 
 use super::follow::Follow;
+use super::settings::FileSettings;
 use crate::cli::input::ToleranceText;
 use crate::cli::print::to_json;
+use crate::cli::unjudged::with_unjudged;
 use crate::formats;
 use crate::host;
 use crate::program::time;
@@ -24,12 +27,15 @@ use longhaul_network::timeline::{Timeline, write_moment};
 use longhaul_report::files::missing_words;
 use longhaul_report::plot::{Course, CoursePath, CoursePoint, ENDINGS, converted, course};
 use longhaul_report::replay::{
-    Circumstances, Labelled, StepResult, judge, label, results_json, results_lines, results_table,
-    samples_csv,
+    Circumstances, Labelled, StepResult, exclude_queued, judge, label, results_json, results_lines,
+    results_table, samples_csv,
 };
 use longhaul_report::table::missing_lines;
 use longhaul_shaping::Impairment;
-use longhaul_testbed::judgement::{Faults, caveats, lost_as_intended_note};
+use longhaul_testbed::judgement::{
+    Coverage, Faults, Property, Unjudged, caveats, lost_as_intended_note,
+};
+use longhaul_testbed::lab::TcpState;
 use longhaul_testbed::{MeasureOptions, Measured, OperationError, Testbed};
 
 /// Default time between two probes of a path, unless that would exceed [`MAX_PROBES`].
@@ -200,6 +206,9 @@ pub(super) struct Evidence<'a> {
     /// File names of the timeline.
     pub(super) source: String,
     pub(super) backends: String,
+    pub(super) settings: &'a FileSettings,
+    /// The TCP settings in force, if the nodes are a lab.
+    pub(super) tcp: Option<TcpState>,
 }
 
 impl Evidence<'_> {
@@ -215,7 +224,9 @@ impl Evidence<'_> {
         let missing = self.missing();
         let mut samples = self.measured.collected.samples.clone();
         samples.retain(|sample| !missing.concerns(sample.from, sample.to));
-        let all = label(timeline, clocks, &known.stamps, self.before, &samples);
+        let mut all = label(timeline, clocks, &known.stamps, self.before, &samples);
+        let MeasureOptions { interval, ipv6, .. } = self.options;
+        let queued = exclude_queued(timeline, clocks, &known.stamps, interval, ipv6, &mut all);
         let duration = timeline.end().map_or(u64::MAX, Span::as_nanos);
         let end_ns = self.start_ns().saturating_add(duration);
         // Ignore probes sent after the end: the last step still applies, but on a busy machine they
@@ -245,7 +256,15 @@ impl Evidence<'_> {
                 format!("cut short at +{at}: the results cover the time until then"),
             );
         }
-        lines.extend(self.unproved(&results));
+        let silent = results
+            .iter()
+            .map(|result| result.comparison.lost_as_intended());
+        lines.extend(lost_as_intended_note(silent.max().unwrap_or_default()));
+        let unjudged = self.unjudged(&results, &queued);
+        lines.extend(Unjudged::line(&unjudged));
+        if !queued.is_empty() {
+            lines.push("note: probes that met an outage or a very low rate count for no switch; for low rates, raise --interval".to_owned());
+        }
         let late_ns = end_ns.saturating_add(LATE_THRESHOLD.as_nanos());
         let after = all
             .iter()
@@ -261,24 +280,34 @@ impl Evidence<'_> {
         for line in lines {
             writeln!(out, "{line}")?;
         }
-        let moved = self.write(folder, &all, &labelled, &results)?;
+        let moved = self.write(folder, &all, &labelled, &results, &unjudged)?;
         write!(out, "{}", folder::moved_line(moved.as_deref()))?;
         writeln!(out, "files: {}", folder.display())?;
         Ok(verdict)
     }
 
-    /// Returns notes on configured impairments that the measurement cannot verify.
-    fn unproved(&self, results: &[StepResult]) -> Vec<String> {
-        let silent = results
-            .iter()
-            .map(|result| result.comparison.lost_as_intended());
-        let mut notes = Vec::from_iter(lost_as_intended_note(silent.max().unwrap_or_default()));
-        if impairments(self.timeline).any(Impairment::has_memory)
-            || self.timeline.has_more_than_paths()
-        {
-            notes.push("not judged: what paths do beyond delay".to_owned());
+    /// Returns everything that the files ask for except the delays that were judged.
+    fn unjudged(
+        &self,
+        results: &[StepResult],
+        queued: &BTreeSet<(NodeIndex, NodeIndex)>,
+    ) -> Vec<Unjudged> {
+        let mut coverage = Coverage::default();
+        for network in self.timeline.intents() {
+            coverage.ask_network(&network);
         }
-        notes
+        for result in results {
+            coverage.ask_cut_delays(&result.comparison);
+        }
+        coverage.ask_paths(Property::QueuedDelay, queued.iter().copied());
+        let nodes = self.timeline.names().len();
+        if self.settings.lab_options().mtu.is_some() {
+            coverage.ask_nodes(Property::Mtu, nodes);
+        }
+        if self.settings.tcp_note(self.tcp.as_ref()).is_some() {
+            coverage.ask_nodes(Property::Tcp, nodes);
+        }
+        coverage.unjudged()
     }
 
     /// Returns the nodes that did not complete the measurement.
@@ -299,6 +328,7 @@ impl Evidence<'_> {
         all: &[Labelled],
         judged: &[Labelled],
         results: &[StepResult],
+        unjudged: &[Unjudged],
     ) -> anyhow::Result<Option<PathBuf>> {
         let moved = folder::begin(folder, Maker::Replay)?;
         // Write this first: it marks the folder as longhaul's even if the disk fills up afterwards.
@@ -307,6 +337,7 @@ impl Evidence<'_> {
         let names = self.timeline.names();
         storage::write(&folder.join("samples.csv"), samples_csv(names, all))?;
         let replay = self.follow.json(Some(&results_json(names, results)));
+        let replay = with_unjudged(formats::REPLAY, replay, unjudged, &self.settings.notes);
         storage::write(&folder.join("replay.json"), replay)?;
         let svg = course(&self.course(judged));
         for ending in ENDINGS {
@@ -328,6 +359,8 @@ impl Evidence<'_> {
             "machine": host::machine(),
             "timeline": self.source,
             "backends": self.backends,
+            "tcp": self.tcp,
+            "notes": self.settings.notes,
             "probes": self.options.probes,
             "interval": self.options.interval.to_string(),
             "tolerance": self.args.tolerance.to_string(),

@@ -6,6 +6,7 @@ pub(super) mod load;
 mod measure;
 mod preview;
 mod rate_trace;
+mod settings;
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -17,6 +18,7 @@ use clap::Args;
 use self::follow::{Ending, Follow};
 use self::load::{Loaded, TimelineArgs};
 use self::measure::{Evidence, MeasureArgs, Measurement};
+use self::settings::FileSettings;
 use super::exit::{exit_code, yes_or_no};
 use super::hold;
 use super::input::NodeBackendArgs;
@@ -34,7 +36,7 @@ use longhaul_report::replay::plan_line;
 use longhaul_shaping::{BackendChoice, Row};
 use longhaul_testbed::Begun;
 use longhaul_testbed::judgement::Known;
-use longhaul_testbed::lab::{Lab, LabOptions};
+use longhaul_testbed::lab::Lab;
 use longhaul_testbed::port::{Purpose, Selection, Target};
 use longhaul_testbed::verification::applied_matrix;
 
@@ -128,6 +130,7 @@ pub(super) fn run(args: &ReplayArgs, out: &mut dyn Write) -> anyhow::Result<Exit
         Some(selection) => selection.connect(Purpose::Apply)?,
         None => args.temporary_lab(&loaded)?,
     };
+    let settings = loaded.settings();
     let timeline = timeline_for(loaded, &target)?;
     hold::print_events(claim(&mut target, "replay", false)?);
     let protected = Row {
@@ -140,6 +143,7 @@ pub(super) fn run(args: &ReplayArgs, out: &mut dyn Write) -> anyhow::Result<Exit
     let code = Run {
         args,
         timeline: &timeline,
+        settings: &settings,
     }
     .execute(&mut target, out)?;
     if args.lab {
@@ -181,10 +185,7 @@ impl ReplayArgs {
             names,
             &self.timeline.source_name(),
             lab_environment(names.len()),
-            LabOptions {
-                mtu: loaded.mtu(),
-                ..LabOptions::default()
-            },
+            loaded.settings().lab_options(),
         )?))
     }
 }
@@ -193,6 +194,7 @@ impl ReplayArgs {
 struct Run<'a> {
     args: &'a ReplayArgs,
     timeline: &'a Timeline,
+    settings: &'a FileSettings,
 }
 
 impl Run<'_> {
@@ -219,6 +221,17 @@ impl Run<'_> {
         let (backends, measurement, begun) = begun?;
         let plan = plan_line(timeline);
         writeln!(out, "replay on {target}: {plan}, back-end {backends}")?;
+        let tcp = target.tcp();
+        let shown = tcp
+            .as_ref()
+            .filter(|_| args.lab)
+            .map(|tcp| format!("TCP: {tcp}"));
+        for line in shown
+            .into_iter()
+            .chain(self.settings.tcp_note(tcp.as_ref()))
+        {
+            writeln!(out, "{line}")?;
+        }
         out.flush()?;
         if args.detach || args.stay.is_some() {
             return self.detach(target, out);
@@ -258,6 +271,8 @@ impl Run<'_> {
                 started,
                 source: args.timeline.source_name(),
                 backends,
+                settings: self.settings,
+                tcp,
             };
             verdict = verdict.max(evidence.conclude(folder, out)?);
         }

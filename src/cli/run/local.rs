@@ -103,6 +103,10 @@ pub(super) fn run_all(
         record["files"] = json!(inputs.files);
     }
     campaign::complete(directory)?;
+    if !plan.testbed.is_virtual() {
+        let states = directory.tcp_states(&directory.records()?)?;
+        record["tcp"] = states.iter().map(|(state, _)| json!(state)).collect();
+    }
     history::add(directory, vec![record], ended.left)?;
     Ok(ended)
 }

@@ -189,6 +189,10 @@ pub(super) fn run(args: &RunArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
         }
         return Ok(ExitCode::SUCCESS);
     }
+    // The summary has the notes too, but it comes late for real programs, and a shard has none.
+    if !plan.testbed.is_virtual() || args.shard.is_some() {
+        write!(super::terminal::errors(), "{}", super::plan::notes(&plan))?;
+    }
     let folder = folder::given_or_new(args.output.as_deref(), &plan.name, SystemTime::now())?;
     let _lock = RunLock::acquire(&folder)?;
     // Block signals before any thread starts, so that none of them receives one.

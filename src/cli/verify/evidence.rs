@@ -3,11 +3,13 @@
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use serde_json::json;
+
 use super::VerifyArgs;
 use super::trial::Trial;
 use crate::cli::measure::missing_suffix;
 use crate::cli::print::backends;
-use crate::cli::unproved::with_unproved;
+use crate::cli::unjudged::with_unjudged;
 use crate::formats::{self, Named};
 use crate::host;
 use crate::matrix::DelayMatrix;
@@ -28,6 +30,8 @@ pub(super) struct Evidence<'a> {
     pub(super) args: &'a VerifyArgs,
     pub(super) matrix: &'a DelayMatrix,
     pub(super) trial: &'a Trial,
+    /// Notes on how the input was read.
+    pub(super) notes: &'a [String],
     pub(super) started: SystemTime,
 }
 
@@ -36,10 +40,13 @@ impl Evidence<'_> {
     /// measurement was moved to, if there was one.
     pub(super) fn write(&self, folder: &Path) -> anyhow::Result<Option<PathBuf>> {
         let moved = folder::begin(folder, Maker::Verify)?;
+        let mut document = json!(self.record());
+        document["tcp"] = json!(self.trial.tcp);
+        document["notes"] = json!(self.notes);
         // Write this first: it marks the folder as longhaul's even if the disk fills up afterwards.
         let record = Named {
             format: formats::VERIFY_RUN,
-            document: self.record(),
+            document,
         };
         storage::write(&folder.join("run.json"), record.to_json())?;
         let intended = to_csv(self.matrix, CsvOptions::default());
@@ -70,7 +77,7 @@ impl Evidence<'_> {
         let Trial {
             comparison,
             beyond,
-            unproved,
+            unjudged,
             ..
         } = self.trial;
         let result = result_json(
@@ -80,7 +87,7 @@ impl Evidence<'_> {
             comparison,
             beyond,
         );
-        with_unproved(formats::VERIFY, result, unproved)
+        with_unjudged(formats::VERIFY, result, unjudged, self.notes)
     }
 
     fn backend(&self) -> String {

@@ -139,6 +139,7 @@ pub(super) fn run(args: &VerifyArgs, out: &mut dyn Write) -> anyhow::Result<Exit
         .transpose()?
         .flatten();
     let mut intended = args.matrix.table_for(members.as_deref())?;
+    let notes = intended.input_notes();
     let started = SystemTime::now();
     folder::check_given(args.out.as_deref(), Maker::Verify)?;
     args.json.check()?;
@@ -161,6 +162,7 @@ pub(super) fn run(args: &VerifyArgs, out: &mut dyn Write) -> anyhow::Result<Exit
         args,
         matrix,
         trial: &trial,
+        notes: &notes,
         started,
     };
     if args.is_virtual {

@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime};
 use super::VerifyArgs;
 use crate::cli::interrupt::Interrupt;
 use crate::cli::lab_programs::ProgramsSection;
+use crate::cli::lab_setup::unapplied_tcp_note;
 use crate::cli::progress::Progress;
 use crate::cli::terminal;
 use crate::host::NoiseMeter;
@@ -20,8 +21,8 @@ use longhaul_network::intended::Intended;
 use longhaul_report::{HostNoise, Probing};
 use longhaul_shaping::Abilities;
 use longhaul_testbed::Measured;
-use longhaul_testbed::judgement::{Faults, Unproved, caveats, drops_note};
-use longhaul_testbed::lab::{Lab, LabOptions};
+use longhaul_testbed::judgement::{Faults, Unjudged, caveats, drops_note};
+use longhaul_testbed::lab::{Lab, LabOptions, TcpState};
 use longhaul_testbed::port::{Target, this_command};
 use longhaul_testbed::verification::{
     Listener, Outcome, Settings, Verified, expected_duration, require_untouched, verify,
@@ -36,8 +37,8 @@ pub(super) struct Trial {
     pub(super) samples: Vec<Sample>,
     /// Time between two probes of a path in the final measurement.
     pub(super) interval: Span,
-    /// Duration of the measurement if the probe interval had to be increased for a slow machine,
-    /// and `None` otherwise.
+    /// Duration of the measurement if the probe interval had to be increased for a slow machine
+    /// or link, and `None` otherwise.
     slowed: Option<Duration>,
     /// True if the baseline median is subtracted in `comparison`.
     subtracted: bool,
@@ -48,7 +49,7 @@ pub(super) struct Trial {
     /// logs.
     expectation: Vec<String>,
     /// Configured properties that the measurement could not verify.
-    pub(super) unproved: Vec<Unproved>,
+    pub(super) unjudged: Vec<Unjudged>,
     /// Baseline delays, measured without impairments.
     pub(super) base: Comparison,
     /// Emulation errors that the back-ends reported.
@@ -57,6 +58,8 @@ pub(super) struct Trial {
     pub(super) measured: Measured,
     /// Load of the host during the measurement.
     pub(super) noise: Option<HostNoise>,
+    /// The TCP settings in force, if the nodes were a lab.
+    pub(super) tcp: Option<TcpState>,
 }
 
 impl Trial {
@@ -87,7 +90,7 @@ impl Trial {
         let slowed = self.slowed.map(|took| {
             let interval = self.interval;
             let took = took.as_secs();
-            format!("note: the probes of a path are {interval} apart, as fast as this machine keeps up with: {took} s in all")
+            format!("note: the probes of a path are {interval} apart, as fast as this machine and the rates allow: {took} s in all")
         });
         let tolerance = self.comparison.tolerance.absolute;
         let count = self
@@ -156,7 +159,8 @@ pub(super) fn run(
     let matrix = intended.matrix();
     let progress = Progress::new();
     announce_duration(args, matrix);
-    let programs = programs(args, matrix, hosts.is_some())?;
+    let is_own_lab = hosts.is_none();
+    let programs = programs(args, matrix, !is_own_lab)?;
     let mut target = match hosts {
         Some(mut hosts) => {
             // Check before taking the lock, which stops the process that maintains detached delays.
@@ -184,6 +188,7 @@ pub(super) fn run(
     };
     let name = target.identity.name.clone();
     let mut logs = None;
+    let tcp = target.tcp();
     let verified = verify(&mut target, intended, &settings, || {
         logs = programs.map(|programs| programs.start(&name)).transpose()?;
         anyhow::Ok(())
@@ -197,13 +202,18 @@ pub(super) fn run(
         applied,
         abilities,
         base,
-        outcome,
+        mut outcome,
         notes: left_out,
     }) = verified
     else {
         return Ok((None, interrupt));
     };
+    if is_own_lab {
+        outcome.expectation.confirm_lab(intended, &outcome.beyond);
+    }
     let mut expectation = notes(&outcome, intended);
+    expectation.extend(tcp.as_ref().map(|tcp| format!("TCP: {tcp}")));
+    expectation.extend(unapplied_tcp_note(intended.tcp(), tcp.as_ref()));
     expectation.extend(left_out);
     expectation.extend(logs.map(|logs| format!("output of the programs: {}", logs.display())));
     let trial = Trial {
@@ -214,7 +224,9 @@ pub(super) fn run(
         applied,
         abilities,
         samples: outcome.samples,
-        unproved: outcome.expectation.unproved(&outcome.comparison),
+        unjudged: outcome
+            .expectation
+            .unjudged(&outcome.comparison, &outcome.beyond),
         expectation,
         comparison: outcome.comparison,
         beyond: outcome.beyond,
@@ -222,6 +234,7 @@ pub(super) fn run(
         faults: outcome.measurement.faults,
         measured: outcome.measurement.measured,
         noise,
+        tcp,
     };
     Ok((Some(trial), interrupt))
 }
@@ -262,9 +275,6 @@ fn bring_up(args: &VerifyArgs, intended: &Intended, progress: &Progress) -> anyh
         matrix.names(),
         &args.matrix.source_name(),
         lab_environment(matrix.len()),
-        LabOptions {
-            mtu: intended.mtu(),
-            ..LabOptions::default()
-        },
+        LabOptions::from_intended(intended),
     )?))
 }

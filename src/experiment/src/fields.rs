@@ -242,7 +242,7 @@ pub(crate) fn delays_only(part: &Part) -> Result<(), Failure> {
     if part
         .topologies
         .iter()
-        .all(|topology| topology.impaired.is_none())
+        .all(|topology| !topology.has_impairments())
     {
         return Ok(());
     }

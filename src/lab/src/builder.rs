@@ -60,7 +60,7 @@ impl Builder {
     }
 
     /// Reads the nodes and paths from the text of an impairment file. That format also has uplinks
-    /// and downlinks, rules for single ports, the MTU, and a seed for random loss.
+    /// and downlinks, rules for single ports, the MTU, TCP settings, and a seed for random loss.
     ///
     /// ```
     /// let lab = longhaul_lab::Lab::builder()

@@ -58,10 +58,7 @@ impl Lab {
             COUNT.fetch_add(1, Ordering::Relaxed)
         );
         let names = intended.matrix().names();
-        let options = LabOptions {
-            mtu: intended.mtu(),
-            ..LabOptions::default()
-        };
+        let options = LabOptions::from_intended(&intended);
         let environment = entry::agent_environment(names.len())?;
         let mut connection =
             Connection::start_with_options(&name, names, "longhaul-lab", environment, options)

@@ -7,11 +7,13 @@ use std::time::Duration;
 use crate::Error;
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::Span;
-use longhaul_measure::{self as measure, Beyond, Cause, Judgement, PathResult, Tolerance};
+use longhaul_measure::{
+    self as measure, Beyond, Cause, Judgement, NotJudged, PathResult, Tolerance,
+};
 use longhaul_network::intended::Intended;
 use longhaul_testbed::judgement::caveats;
 use longhaul_testbed::verification::{self, Listener, Outcome, verify_applied};
-use longhaul_testbed::{MeasureOptions, Measured, Testbed, lab};
+use longhaul_testbed::{MeasureOptions, Measured, lab};
 
 const PROBE_INTERVAL: Span = Span::from_millis(8);
 const MAX_PROBES: u32 = 100_000;
@@ -249,6 +251,11 @@ impl Verification {
             .collect();
         notes.extend(caveats(&measurement.measured, measurement.faults));
         notes.extend(outcome.expectation.notes(comparison, beyond));
+        for NotJudged { what, probes } in beyond.not_judged() {
+            notes.push(format!(
+                "not judged: {what}; raise `Builder::probes` to {probes}"
+            ));
+        }
         Self {
             verdict: Verdict::from_measured(comparison.verdict),
             paths: comparison
@@ -277,7 +284,7 @@ impl fmt::Display for Verification {
 }
 
 pub(crate) fn run(
-    testbed: &mut dyn Testbed,
+    testbed: &mut lab::Lab,
     intended: &Intended,
     settings: Settings,
 ) -> Result<Verification, Error> {
@@ -305,7 +312,18 @@ pub(crate) fn run(
         },
     };
     let _awake = lab::keep_awake().map_err(Error::testbed)?;
-    let outcome =
+    let mut outcome =
         verify_applied(testbed, &verification, options, &|_| ()).map_err(Error::testbed)?;
-    Ok(Verification::new(intended.matrix().names(), &outcome))
+    outcome.expectation.confirm_lab(intended, &outcome.beyond);
+    let mut verification = Verification::new(intended.matrix().names(), &outcome);
+    let tcp = lab::TcpState::from_lab(&testbed.info().name);
+    verification.notes.extend(
+        tcp.filter(|_| !intended.tcp().is_empty())
+            .map(|tcp| format!("TCP: {tcp}")),
+    );
+    let remarks = intended.matrix().remarks().iter();
+    verification
+        .notes
+        .extend(remarks.map(|remark| format!("note: {remark}")));
+    Ok(verification)
 }

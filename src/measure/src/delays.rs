@@ -89,7 +89,7 @@ impl PathExpectation {
     }
 
     pub fn impaired(impairment: &Impairment, ipv6: bool) -> Self {
-        if !impairment.has_memory() {
+        if !impairment.has_memory() && impairment.uplink.is_none() {
             return Self::constant(impairment.delay);
         }
         let length = probe_length(ipv6);

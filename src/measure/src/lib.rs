@@ -22,6 +22,7 @@ pub mod outside;
 mod partial;
 mod priority;
 mod probe;
+mod probed;
 mod rank;
 mod raw_socket;
 mod sample;
@@ -46,6 +47,8 @@ pub use probe::{
     Lateness, MAX_PROBES, MAX_RUN, ProbeError, ProbeOrder, ProbeReport, Prober, ReceivedProbe,
     SentProbe, Stamps,
 };
+#[doc(hidden)]
+pub use probed::ProbedPath;
 pub use rank::{median_interval, percentile};
 pub use sample::{
     Cause, Comparison, DelaySummary, ErrorSummary, PathResult, RttSummary, Sample, Tolerance,

@@ -1,8 +1,10 @@
 //! Formats, as text and JSON, the results of checking whether large packets get through each path.
 
+use std::collections::BTreeSet;
+
 use serde::Serialize;
 
-use super::heat::{name_or_empty, node_name, thousands};
+use super::heat::{counted, name_or_empty, node_name, thousands};
 use longhaul_core::topology::NodeName;
 use longhaul_core::wording::OneLine;
 use longhaul_measure::{LargePath, Sent};
@@ -18,6 +20,7 @@ pub fn large_lines(names: &[NodeName], large: &[LargePath]) -> Vec<String> {
     }
     let mut dropped = Vec::new();
     let mut untried = Vec::new();
+    let mut senders = BTreeSet::new();
     for path in large {
         let [from, to] = [path.from, path.to].map(|node| OneLine(node_name(names, node)));
         let kinds: Vec<String> = path
@@ -28,18 +31,20 @@ pub fn large_lines(names: &[NodeName], large: &[LargePath]) -> Vec<String> {
         if !kinds.is_empty() {
             dropped.push(format!("{from} → {to}: {}", kinds.join(", ")));
         }
-        if !path.tried {
+        if path.tried && path.problems.is_empty() {
+            senders.insert(path.from);
+        } else {
             let why = path.problems.first().map_or("no answer", String::as_str);
             untried.push(format!("{from} → {to}: {}", OneLine(why)));
         }
     }
-    if dropped.is_empty() && untried.is_empty() {
-        return vec![format!(
-            "large packets: get through from {} nodes, over TCP and UDP",
-            thousands(large.len())
-        )];
-    }
     let mut lines = Vec::new();
+    if dropped.is_empty() && !senders.is_empty() {
+        lines.push(format!(
+            "large packets: get through from {}, over TCP and UDP",
+            counted(senders.len(), "node")
+        ));
+    }
     if !dropped.is_empty() {
         lines.push(listed("large packets do not get through", &dropped));
         lines.push(
@@ -126,7 +131,14 @@ mod tests {
         let names = numbered(3);
         assert_eq!(large_lines(&names, &[]), Vec::<String>::new());
         let fine = "large packets: get through from 2 nodes, over TCP and UDP";
-        assert_eq!(large_lines(&names, &[good.clone(), good.clone()]), [fine]);
+        let other = LargePath {
+            from: 2,
+            ..good.clone()
+        };
+        assert_eq!(
+            large_lines(&names, &[good.clone(), good.clone(), other]),
+            [fine]
+        );
         let lines = large_lines(&names, &[good, bad, shut]);
         assert_eq!(
             lines[0],

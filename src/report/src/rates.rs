@@ -11,7 +11,7 @@ use longhaul_measure::RatePath;
 /// Maximum number of paths listed per line.
 const MAX_LISTED: usize = 5;
 
-/// Describes which links reach their intended rate, which miss it, and which could not be
+/// Describes which paths reach their intended rate, which miss it, and which could not be
 /// saturated. Empty if no rates were measured.
 pub fn rate_lines(names: &[NodeName], rates: &[RatePath]) -> Vec<String> {
     let mut matching = 0;
@@ -32,9 +32,9 @@ pub fn rate_lines(names: &[NodeName], rates: &[RatePath]) -> Vec<String> {
     let mut lines = Vec::new();
     if matching > 0 {
         let subject = if matching == 1 {
-            "1 full link carries its"
+            "1 full path carries its"
         } else {
-            &format!("{matching} full links carry their")
+            &format!("{matching} full paths carry their")
         };
         lines.push(format!("rates: {subject} rate within 10 %"));
     }
@@ -122,7 +122,7 @@ mod tests {
         assert_eq!(
             lines,
             [
-                "rates: 2 full links carry their rate within 10 %",
+                "rates: 2 full paths carry their rate within 10 %",
                 "rates are outside: n1 → n2 carries 6.23mbit of 10mbit",
                 "note: rates were not judged: n1 → n2: no answer",
             ]

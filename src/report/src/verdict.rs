@@ -101,7 +101,7 @@ fn verdict_text(comparison: &Comparison, beyond: &Beyond) -> String {
             format!("FAIL: large packets do not get through{besides}")
         }
         Verdict::Fail if beyond.misses_rates() => {
-            format!("FAIL: full links miss their rates{besides}")
+            format!("FAIL: full paths miss their rates{besides}")
         }
         Verdict::Fail => format!("FAIL in what paths do beyond delay{besides}"),
     }

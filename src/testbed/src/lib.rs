@@ -10,6 +10,8 @@ pub mod containers;
 mod error;
 #[cfg(test)]
 mod fake;
+#[cfg(test)]
+mod fixtures;
 pub mod hosts;
 pub mod inventory;
 pub mod judgement;

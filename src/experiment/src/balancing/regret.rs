@@ -28,7 +28,7 @@ const MAX_WEIGHTS: usize = 10_000;
 /// Returns `None` if the model does not apply: with events, jitter, loss, shared or multiple cores,
 /// no clients, or more than [`MAX_WEIGHTS`] weights.
 fn oracle_share(plan: &Balancing, trial: &Trial) -> Option<f64> {
-    let steady = plan.events.is_empty() && trial.topology.impaired.is_none();
+    let steady = plan.events.is_empty() && !trial.topology.has_impairments();
     let simple = steady && plan.service.discipline == Discipline::Fifo;
     let instances = layout::instances(plan, &trial.topology.matrix, trial.layout);
     let simple = simple && (0..instances.len()).all(|number| plan.service_of(number).cores == 1);

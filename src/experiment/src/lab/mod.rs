@@ -156,6 +156,9 @@ impl LabExecutor {
             Err(error) => return Err(self.keep_logs(trial, &work, error)),
         };
         self.directory.adopt(trial.id, &work.join(KEPT))?;
+        if let Some(tcp) = &setup.tcp {
+            self.directory.keep_tcp(trial.id, tcp)?;
+        }
         // Files of a failed trial are kept for inspection.
         let _ = remove_all(&work);
         if self.simulates {

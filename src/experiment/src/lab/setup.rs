@@ -1,8 +1,6 @@
 //! Sets up the testbed for one topology: starts it, measures its paths without emulation, then
 //! applies and verifies the delays.
 
-use std::io;
-use std::process::{Command, Stdio};
 use std::time::SystemTime;
 
 use anyhow::Context;
@@ -20,11 +18,11 @@ use longhaul_core::units::{Delay, Span};
 use longhaul_formats::csv::{CsvOptions, to_csv};
 use longhaul_matrix::DelayMatrix;
 use longhaul_measure::{Beyond, Comparison, DelaySummary, Tolerance, Verdict, compare_by};
-use longhaul_network::intended::Intended;
+use longhaul_network::intended::{Intended, TcpSettings};
 use longhaul_report::files::measured_matrix;
 use longhaul_report::verdict::summary_line;
 use longhaul_shaping::{BackendChoice, Impairment};
-use longhaul_testbed::lab::{Lab, LabOptions, NodeNamespaces, keep_awake, place_in};
+use longhaul_testbed::lab::{Lab, LabOptions, NodeNamespaces, TcpState, keep_awake};
 use longhaul_testbed::{MeasureOptions, Testbed};
 
 /// Number of probes per path before and after the delays are applied, and the interval between
@@ -37,9 +35,6 @@ const TOLERANCE: Tolerance = Tolerance {
     relative: 0.05,
     absolute: Span::from_millis(1),
 };
-
-/// Caveat for a lab whose nodes keep the host's congestion control.
-const PACED: &str = "The lab has the congestion control of this machine. With BBR longer messages take more time than their delay.";
 
 const SEGMENT_LOSS: &str = "Loss takes whole segments of up to 64 KiB, so long messages lose fewer and larger pieces than on a wire. \
     Set `perPacket: true` to lose single packets.";
@@ -54,6 +49,8 @@ pub(super) struct LabSetup {
     pub(super) nodes: Vec<Node>,
     /// A caveat if the measured delays are not as intended.
     pub(super) caveat: Option<String>,
+    /// The TCP settings in force, if the nodes are a lab that was started for the trials.
+    pub(super) tcp: Option<TcpState>,
     /// True if delays or other impairments have been changed since the topology was last applied.
     changed: bool,
     /// True if a path has had random loss that applies to segments rather than packets since the
@@ -75,7 +72,7 @@ impl LabSetup {
     ) -> anyhow::Result<Self> {
         let matrix = &situation.matrix;
         progress(&format!("bring up {} nodes", matrix.len()));
-        let mut has_plain_tcp = true;
+        let mut tcp = None;
         let mut awake = None;
         let mut stage = if let Some(bring_up) = remote {
             Stage::Remote(reserved(bring_up(matrix)?)?)
@@ -85,18 +82,13 @@ impl LabSetup {
                 matrix.names(),
                 "longhaul run",
                 lab_environment(matrix.len()),
-                LabOptions {
-                    mtu: situation.beyond.as_ref().and_then(Intended::mtu),
-                    ..LabOptions::default()
-                },
+                lab_options(situation),
             )?;
             awake = keep_awake()?;
             let namespaces: Vec<NodeNamespaces> = (0..lab.nodes().len())
                 .map(|node| lab.namespaces(node))
                 .collect::<Result<_, _>>()?;
-            has_plain_tcp = namespaces
-                .iter()
-                .all(|node| make_tcp_plain(node).unwrap_or(false));
+            tcp = TcpState::from_lab(&lab.info().name);
             Stage::Lab(lab, namespaces)
         };
         let nodes = stage.testbed().nodes().to_vec();
@@ -105,6 +97,7 @@ impl LabSetup {
             stage,
             nodes,
             caveat: None,
+            tcp,
             changed: false,
             loses_segments: false,
             _awake: awake,
@@ -122,10 +115,14 @@ impl LabSetup {
         let caveat = setup.measure(matrix, MEASURING.0.1, "measured", scale, directory)?;
         // With jitter or loss, the median of a few probes is expected to deviate, so omit the
         // caveat.
-        setup.caveat = caveat.filter(|_| situation.beyond.is_none());
-        if !has_plain_tcp {
-            setup.caveat.get_or_insert_with(|| PACED.to_owned());
-        }
+        setup.caveat = caveat.filter(|_| {
+            situation
+                .beyond
+                .as_ref()
+                .and_then(Intended::beyond_delay)
+                .is_none()
+        });
+
         Ok(setup)
     }
 
@@ -136,6 +133,7 @@ impl LabSetup {
             nodes: lab.nodes().to_vec(),
             stage: Stage::Lab(lab, namespaces),
             caveat: None,
+            tcp: None,
             changed: false,
             loses_segments: false,
             _awake: None,
@@ -274,19 +272,16 @@ fn reserved(mut remote: RemoteNodes) -> anyhow::Result<RemoteNodes> {
     Ok(remote)
 }
 
-/// Switches a node to TCP Reno, which every kernel has, and returns `true` if that worked.
-///
-/// BBR, the default on some machines, paces multi-packet messages and so adds unplanned delay.
-fn make_tcp_plain(node: &NodeNamespaces) -> io::Result<bool> {
-    let mut command = Command::new("sh");
-    command
-        .args([
-            "-c",
-            "echo reno > /proc/sys/net/ipv4/tcp_congestion_control",
-        ])
-        .stderr(Stdio::null());
-    place_in(&mut command, node)?;
-    Ok(command.status()?.success())
+/// Returns the options of a trial's lab. The congestion control defaults to Reno: BBR, the default
+/// on some machines, paces multi-packet messages and so adds unplanned delay.
+fn lab_options(situation: &Situation) -> LabOptions {
+    let mut options = situation
+        .beyond
+        .as_ref()
+        .map(LabOptions::from_intended)
+        .unwrap_or_default();
+    options.tcp = options.tcp.or(&TcpSettings::reno());
+    options
 }
 
 fn emulation(status: &NodeStatus) -> Emulation {

@@ -216,11 +216,14 @@ impl<'a> Written<'a> {
             errors.add((*spot, PlanProblem::NoneOf("topology")));
         }
         let simulated = self.is_simulated();
+        if let Ok(Some(testbed)) = self.document.testbed() {
+            errors.take(lab::check_tcp(&self.document, testbed));
+        }
         let built = value
             .iter()
             .enumerate()
             .map(|(number, entry)| {
-                let built = topology(entry, number, simulated, read);
+                let built = topology(entry, number, simulated, self.document.tcp.as_ref(), read);
                 errors.take_near(entry.spot().unwrap_or(*spot), built)
             })
             .collect();

@@ -11,11 +11,12 @@ use super::value::plain_text;
 use longhaul_core::units::{Delay, Probability, Rtt, Span};
 use longhaul_core::wording::excerpt;
 use longhaul_core::yaml::{At, Ordered, Spot, Text};
+use longhaul_network::intended::TcpSettings;
 use longhaul_shaping::Distribution;
 
 /// A plan's top-level fields, in the order in which error messages list them. The sections of the
 /// experiment kinds are listed before [`TIMELINE`].
-pub(super) const FIELDS: [&str; 14] = [
+pub(super) const FIELDS: [&str; 15] = [
     "apiVersion",
     "name",
     "question",
@@ -23,6 +24,7 @@ pub(super) const FIELDS: [&str; 14] = [
     "seed",
     "repetitions",
     "timeScale",
+    "tcp",
     "topologies",
     "strategies",
     TIMELINE,
@@ -63,6 +65,8 @@ pub(super) struct Document {
     pub(super) repetitions: Option<At<u32>>,
     /// Plan seconds per testbed second, for testbeds that have their own clock.
     pub(super) time_scale: Option<At<f64>>,
+    /// TCP settings of all topologies, which override those of their impairment files.
+    pub(super) tcp: Option<At<TcpSettings>>,
     #[serde(default, deserialize_with = "present")]
     pub(super) topologies: Option<At<Vec<TopologyDocument>>>,
     #[serde(default, deserialize_with = "present")]
@@ -138,6 +142,8 @@ pub(super) struct TopologyDocument {
     pub(super) per_packet: Option<At<serde_json::Value>>,
     pub(super) rate: Option<At<serde_json::Value>>,
     pub(super) queue: Option<At<serde_json::Value>>,
+    /// TCP settings, which override those of the plan.
+    pub(super) tcp: Option<At<TcpSettings>>,
     /// Overrides for values in the impairment file, keyed by their path in that file.
     pub(super) set: Option<At<Ordered<serde_json::Value>>>,
 }

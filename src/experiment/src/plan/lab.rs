@@ -32,6 +32,23 @@ pub(super) fn check_clock(
     .map(|_| ())
 }
 
+/// Rejects `tcp` on testbeds that cannot apply it.
+pub(super) fn check_tcp(document: &Document, testbed: Testbed) -> Result<(), LocatedProblem> {
+    let topologies = document.topologies.iter().flat_map(|list| &list.value);
+    let mut all = document
+        .tcp
+        .iter()
+        .chain(topologies.filter_map(|topology| topology.tcp.as_ref()));
+    match all.find(|tcp| !tcp.value.is_empty()) {
+        Some(tcp) if !testbed.is_lab() => {
+            let to =
+                "the testbeds lab and virtual; remove it, or set it with sysctl on real machines";
+            Err((tcp.spot, PlanProblem::Belongs { field: "tcp", to }))
+        }
+        _ => Ok(()),
+    }
+}
+
 fn reject_in_simulation(field: &'static str, spot: Option<Spot>) -> Result<(), LocatedProblem> {
     match spot {
         Some(spot) => Err((spot, PlanProblem::VirtualTime { field })),

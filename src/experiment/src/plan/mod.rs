@@ -17,6 +17,7 @@ mod figure;
 mod lab;
 mod mistakes;
 mod name;
+mod notes;
 mod outline;
 mod part;
 mod setting;

@@ -1,6 +1,5 @@
-//! Derives trial input digests and figure definitions from a plan's text.
-//!
-//! They cannot be stored in [`Plan`] or its description, whose fields are all public API.
+//! The content of `campaign.json`: the digests, figures and notes that a run derives from its plan,
+//! and the state of `--until-decided`.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -39,6 +38,9 @@ pub(crate) struct Outline {
     /// The bounds on claimed differences, keyed by claim index.
     pub(crate) margins: BTreeMap<usize, Margin>,
     pub(crate) figures: Vec<Figure>,
+    /// The notes on the plan's networks, which are caveats of the report.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) notes: Vec<String>,
     /// Number of times that `--until-decided` has evaluated the claims; 0 without that option.
     pub(crate) look: u32,
 }
@@ -101,6 +103,7 @@ impl Outline {
                 .iter()
                 .map(FigureDocument::figure)
                 .collect(),
+            notes: plan.notes(),
             look: 0,
         })
     }

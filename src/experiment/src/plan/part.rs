@@ -41,10 +41,7 @@ impl Part<'_> {
     /// instead of simulating traffic.
     pub fn undisturbed(&self) -> Result<(), Failure> {
         let timeline: Timeline = self.parse()?;
-        let impaired = self
-            .topologies
-            .iter()
-            .any(|topology| topology.impaired.is_some());
+        let impaired = self.topologies.iter().any(Topology::has_impairments);
         let (spot, field) = match timeline.timeline.first() {
             Some(entry) => (entry.spot, "timeline"),
             None if impaired => (self.spot("topologies"), "jitter or loss"),
@@ -181,11 +178,14 @@ impl Fields {
         match found.as_slice() {
             [(kind, _)] => Ok(*kind),
             [] => {
-                let names = KINDS.map(|kind| format!("`{}:`", kind.name()));
+                let names: Vec<_> = KINDS
+                    .iter()
+                    .map(|kind| format!("`{}:`", kind.name()))
+                    .collect();
                 Err((name, PlanProblem::NoKind(listed(&names, "or"))))
             }
             [.., (_, spot)] => {
-                let names = KINDS.map(|kind| kind.name().to_owned());
+                let names: Vec<_> = KINDS.iter().map(|kind| kind.name().to_owned()).collect();
                 Err((*spot, PlanProblem::Kinds(listed(&names, "and"))))
             }
         }

@@ -17,7 +17,8 @@ use longhaul_core::wording::excerpt;
 use longhaul_core::yaml::{self, Spot};
 
 /// Top-level fields that can be set even if the plan omits them.
-const OPTIONAL: [&str; 8] = [
+const OPTIONAL: [&str; 9] = [
+    "tcp",
     "seed",
     "repetitions",
     "timeScale",
@@ -77,6 +78,9 @@ impl Setting {
         if matches!(tree, Tree::Fields(_)) && OPTIONAL.contains(&self.path.as_str()) {
             tree.insert(&self.path, self.value.clone());
             return Ok(());
+        }
+        if self.path.starts_with("tcp.") && tree.part_mut("tcp").is_none() {
+            tree.insert("tcp", Value::Object(serde_json::Map::new()));
         }
         // Omitted fields are added and validated with the plan. Parameter names are not validated,
         // so a typo there would go unnoticed.

@@ -80,4 +80,9 @@ impl Testbed {
     pub fn is_elsewhere(self) -> bool {
         [Self::HOSTS, Self::KUBERNETES].contains(&self)
     }
+
+    /// Returns `true` if the nodes are network namespaces that the run creates.
+    pub(crate) fn is_lab(self) -> bool {
+        !self.is_virtual() && !self.is_elsewhere()
+    }
 }

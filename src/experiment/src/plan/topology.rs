@@ -8,7 +8,7 @@ use longhaul_core::yaml::{self, At, Spot, Text};
 use longhaul_formats::generate::{Cities, Random, Regions, parse_cities};
 use longhaul_formats::{ReadError, ReadOptions};
 use longhaul_matrix::DelayMatrix;
-use longhaul_network::intended::{self, Intended, PathRule};
+use longhaul_network::intended::{self, Intended, PathRule, TcpSettings};
 use longhaul_shaping::{Aspect, Impairment, Jitter, Loss, Share};
 use longhaul_sim::Disturbances;
 use serde_json::{Map, Value};
@@ -22,10 +22,29 @@ use super::tree::Tree;
 pub struct Topology {
     pub name: String,
     pub matrix: DelayMatrix,
-    /// Impairments other than delay, if there are any.
+    /// The whole network, if it has more than delays: other impairments, an MTU or TCP settings.
     pub impaired: Option<Intended>,
     /// Groups of nodes that events may name.
     pub regions: intended::Regions,
+}
+
+impl Topology {
+    /// Returns `true` if a path does more than delay its packets.
+    pub(crate) fn has_impairments(&self) -> bool {
+        self.impaired
+            .as_ref()
+            .and_then(Intended::beyond_delay)
+            .is_some()
+    }
+
+    /// Returns the TCP settings that the plan or the topology's file asks for.
+    #[doc(hidden)]
+    pub fn tcp(&self) -> Option<&TcpSettings> {
+        self.impaired
+            .as_ref()
+            .map(Intended::tcp)
+            .filter(|tcp| !tcp.is_empty())
+    }
 }
 
 /// A function that reads a file named in a plan.
@@ -37,11 +56,12 @@ pub(super) fn topology(
     document: &TopologyDocument,
     number: usize,
     simulated: bool,
+    tcp: Option<&At<TcpSettings>>,
     read: Reader,
 ) -> Result<Topology, PlanError> {
     let name = document.name(number);
     check_source(document)?;
-    let (intended, spot) = match &document.impairments {
+    let (mut intended, spot) = match &document.impairments {
         Some(file) => (
             impairment_file(document, &file.value, read)?,
             Some(file.spot),
@@ -55,13 +75,18 @@ pub(super) fn topology(
         let paths: Vec<_> = intended.matrix().paths().collect();
         can_be_simulated(&intended, &paths).map_err(|problem| (spot, problem))?;
     }
+    for tcp in tcp.into_iter().chain(&document.tcp) {
+        intended = intended.with_tcp(tcp.value.clone());
+    }
     let matrix = intended.matrix().clone();
     Ok(Topology {
         name,
         matrix,
         regions: intended.regions().clone(),
-        impaired: (intended.beyond_delay().is_some() || intended.mtu().is_some())
-            .then_some(intended),
+        impaired: (intended.beyond_delay().is_some()
+            || intended.mtu().is_some()
+            || !intended.tcp().is_empty())
+        .then_some(intended),
     })
 }
 
@@ -201,7 +226,13 @@ fn source(document: &TopologyDocument, read: Reader) -> Result<DelayMatrix, Plan
         let name = file.display().to_string();
         let matrix = longhaul_formats::parse(&name, &read(file)?, ReadOptions::default())?;
         return match &document.each {
-            Some(each) => Ok(multiplied(&matrix, each)?),
+            Some(each) => {
+                let mut copies = multiplied(&matrix, each)?;
+                for remark in matrix.remarks() {
+                    copies.remark(remark.clone());
+                }
+                Ok(copies)
+            }
             None => Ok(matrix),
         };
     } else if let Some(At { value: file, spot }) = &document.cities {
@@ -381,6 +412,6 @@ fn scaled(document: &TopologyDocument, matrix: DelayMatrix) -> Result<DelayMatri
     });
     let mut changed = DelayMatrix::new(matrix.names().to_vec(), delays.collect())
         .map_err(|error| (spot, error.into()))?;
-    changed.metadata = matrix.metadata;
+    changed.keep_origin_of(&matrix);
     Ok(changed)
 }

@@ -2,8 +2,9 @@
 
 use serde_json::Value;
 
+use super::caveats::{caveats, is_dilated, progress};
 use crate::plan::{Testbed, plain_text};
-use crate::run::{self, Description, MetricDescription, PointDescription};
+use crate::run::{self, MetricDescription, PointDescription};
 use longhaul_report::number;
 use longhaul_report::page::{Block, Cell, Page, PageTable, Section};
 
@@ -118,7 +119,7 @@ fn outcome(material: &Material) -> Vec<Section> {
         blocks.extend(swept);
         sections.push(section("Sweep", blocks));
     }
-    sections.push(setting(material.results.description, point));
+    sections.push(setting(material.results, point));
     sections
 }
 
@@ -129,33 +130,6 @@ pub(super) fn versions(results: &Results) -> Option<String> {
         .iter()
         .map(|(version, count)| format!("longhaul {version} ({})", counted(*count, "trial")));
     (all.len() > 1).then(|| text.collect::<Vec<_>>().join(" and "))
-}
-
-/// Describes the progress of a run, or returns `None` if it has finished.
-pub(super) fn progress(results: &Results) -> Option<String> {
-    let done = results.records.len();
-    let planned = results.planned();
-    // A run restricted to some strategies is finished once all trials of those strategies are done.
-    let is_whole_part = results.conditions.left == Some(0) && done == results.planned_of_begun();
-    (done < planned && !is_whole_part).then(|| {
-        format!("{done} of {planned} trials have finished; all numbers are based on those")
-    })
-}
-
-/// Lists the strategies that were skipped in a finished run, if any.
-fn left_out(results: &Results) -> Option<String> {
-    if results.conditions.left != Some(0) {
-        return None;
-    }
-    let names: Vec<&str> = results
-        .written()
-        .strategies
-        .iter()
-        .enumerate()
-        .filter(|(number, _)| results.records_for(0, *number).next().is_none())
-        .map(|(_, strategy)| strategy.name.as_str())
-        .collect();
-    (!names.is_empty()).then(|| format!("Not run: {}.", names.join(", ")))
 }
 
 /// Returns the headline metrics.
@@ -226,7 +200,8 @@ fn details(material: &Material, drawn: &Drawn) -> Vec<Block> {
     })
 }
 
-fn setting(description: &Description, point: &PointDescription) -> Section {
+fn setting(results: &Results, point: &PointDescription) -> Section {
+    let description = results.description;
     let mut rows: Vec<(String, String)> = point.setting.clone();
     rows.truncate(MAX_SETTINGS);
     if point.setting.len() > MAX_SETTINGS {
@@ -243,6 +218,12 @@ fn setting(description: &Description, point: &PointDescription) -> Section {
             .settings
             .iter()
             .map(|(path, value)| (format!("set for this run: {path}"), value.clone())),
+    );
+    rows.extend(
+        results
+            .tcp()
+            .into_iter()
+            .map(|tcp| ("TCP in force".to_owned(), tcp)),
     );
     let repetitions = description.repetitions.to_string();
     rows.push(("repetitions".to_owned(), repetitions));
@@ -278,63 +259,6 @@ fn setting(description: &Description, point: &PointDescription) -> Section {
         "Setting",
         vec![Block::Table(settings), Block::Table(strategies)],
     )
-}
-
-fn is_dilated(description: &Description) -> bool {
-    (description.time_scale - 1.0).abs() > 1e-12
-}
-
-fn caveats(results: &Results) -> Vec<String> {
-    let description = results.description;
-    let testbed = Testbed::named(&description.testbed);
-    let mut points: Vec<String> = Vec::new();
-    if let Some(text) = progress(results) {
-        points.push(format!("The run is not finished: {text}."));
-    }
-    points.extend(left_out(results));
-    points.extend(results.conditions.busy.clone());
-    let written = results.written();
-    if let Some(caveat) = written.facts.shown().caveat() {
-        points.push(caveat.to_owned());
-    } else if testbed.is_some_and(Testbed::is_virtual) {
-        let beyond = written
-            .topologies
-            .iter()
-            .any(|topology| topology.beyond.is_some());
-        let ways = if beyond {
-            "messages take their path's delay and jitter, lost ones are sent again after the round trip and 200 ms"
-        } else {
-            "messages take exactly their path's delay, nothing is lost unless the plan says so"
-        };
-        points.push(format!(
-            "Time is virtual: {ways}, and programs cost nothing. Differences between strategies are theirs; absolute numbers \
-             are those of the model."
-        ));
-    }
-    if let Some(nodes) = testbed.and_then(|testbed| testbed.nodes) {
-        points.push(format!(
-            "{nodes} a node's own instance is as far as the loopback is. For the delays measured before the trials, see Delays; for \
-             late requests, CPU steal time and packets dropped by the emulation, see How the lab behaved."
-        ));
-        if is_dilated(description) {
-            points.push(format!(
-                "Time was dilated: {} plan seconds a second. Delays, service times, rates and all times of policies were scaled and \
-                 the results scaled back; the overhead of programs and TCP was not, and counts {0} times as much.",
-                description.time_scale
-            ));
-        }
-    }
-    points.push(format!(
-        "Intervals are Student's t, 95 %, over {}, taken as independent draws. They say nothing of what all trials share, \
-         such as the kind of topology or the distribution of service times.",
-        results.interval_words()
-    ));
-    if description.points.len() == 1 {
-        let text = "Nothing was varied: the plan has no sweep, so this may be a favourable point.";
-        points.push(text.to_owned());
-    }
-    points.extend(results.caveats());
-    points
 }
 
 fn repeat(material: &Material) -> Section {

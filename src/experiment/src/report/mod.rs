@@ -13,6 +13,7 @@
 
 mod bimodal;
 mod blocks;
+mod caveats;
 mod claim_pictures;
 mod claims;
 #[doc(hidden)]
@@ -132,10 +133,11 @@ fn results<'a>(
     description.points[0].facts.shown().compare(&mut records);
     add_metrics_by_request(directory, description, &mut records)?;
     let is_timed = records.iter().any(|record| directory.is_timed(record));
+    let tcp = directory.tcp_states(&records)?;
     Ok(Results {
         description,
         records,
-        conditions: Conditions::new(record, is_timed, directory.outline().clone()),
+        conditions: Conditions::new(record, is_timed, directory.outline().clone(), tcp),
         simulated: directory.simulated()?,
     })
 }

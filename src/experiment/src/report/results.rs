@@ -6,11 +6,13 @@ use std::fmt;
 use serde_json::Value;
 
 use crate::outcome::{Better, MetricUnit, Table, limits};
+use crate::plan::Testbed;
 use crate::plan::{Claim, Outline};
 use crate::run::{Description, MetricDescription, PointDescription, TrialRecord, occurrences};
 use crate::table::TableRow;
 use longhaul_report::number;
 use longhaul_report::statistics::{Cells, Estimate, Printed, interval_words};
+use longhaul_testbed::lab::TcpState;
 
 use super::bimodal::{Mode, modes};
 use super::blocks::counted;
@@ -35,14 +37,22 @@ pub struct Conditions {
     /// A caveat if computing times were measured on a busy machine.
     pub(super) busy: Option<String>,
     pub(super) outline: Outline,
+    /// The TCP settings in force, each with its number of trials.
+    pub(super) tcp: Vec<(TcpState, usize)>,
 }
 
 impl Conditions {
-    pub(super) fn new(record: Option<&Value>, is_timed: bool, outline: Outline) -> Self {
+    pub(super) fn new(
+        record: Option<&Value>,
+        is_timed: bool,
+        outline: Outline,
+        tcp: Vec<(TcpState, usize)>,
+    ) -> Self {
         Self {
             left: record.and_then(|record| record["left"].as_u64()),
             busy: record.filter(|_| is_timed).and_then(busy),
             outline,
+            tcp,
         }
     }
 }
@@ -263,6 +273,21 @@ impl Results<'_> {
         occurrences(caveats.map(String::as_str))
             .into_iter()
             .map(|(caveat, count)| format!("{caveat} ({})", counted(count, "trial")))
+            .chain(self.conditions.outline.notes.iter().cloned())
+    }
+
+    /// Describes the TCP settings with which the trials ran.
+    pub(super) fn tcp(&self) -> Vec<String> {
+        if Testbed::named(&self.description.testbed).is_some_and(Testbed::is_elsewhere) {
+            return vec![
+                "the nodes' own settings, which were neither changed nor recorded".to_owned(),
+            ];
+        }
+        self.conditions
+            .tcp
+            .iter()
+            .map(|(state, count)| format!("{state} ({})", counted(*count, "trial")))
+            .collect()
     }
 
     /// Describes the sample on which confidence intervals are based.

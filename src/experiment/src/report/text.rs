@@ -7,8 +7,9 @@ use crate::campaign;
 use crate::run::{PointDescription, TrialRecord};
 use longhaul_core::wording::OneLine;
 
+use super::caveats::progress;
 use super::cross_check;
-use super::document::{progress, versions};
+use super::document::versions;
 use super::fewer::MAX_PICTURED;
 use super::results::Results;
 use super::verdict::Judged;
@@ -133,6 +134,9 @@ pub(super) fn summary(results: &Results, judged: &[Judged]) -> Summary {
     );
     if let Some(line) = cross_check::line(results) {
         let _ = writeln!(text, "{line}");
+    }
+    for tcp in results.tcp() {
+        let _ = writeln!(text, "TCP: {}", OneLine(tcp));
     }
     for caveat in results.caveats() {
         let _ = writeln!(text, "note: {}", OneLine(&caveat));

@@ -249,12 +249,18 @@ impl PointDescription {
                 program: strategy.program.clone(),
             }
         });
+        let tcp = point.topologies.iter().filter_map(|topology| {
+            Some((
+                format!("tcp of {}", topology.name),
+                topology.tcp()?.to_string(),
+            ))
+        });
         Self {
             varied: point.varied.clone(),
             topologies: topologies.collect(),
             later: later.collect(),
             strategies: strategies.collect(),
-            setting: point.scenario.words(),
+            setting: tcp.chain(point.scenario.words()).collect(),
             facts: point.scenario.facts(),
         }
     }

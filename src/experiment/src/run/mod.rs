@@ -14,6 +14,7 @@ mod resume;
 mod runner;
 mod simulation;
 mod sources;
+mod tcp;
 mod transfer;
 
 pub use description::{

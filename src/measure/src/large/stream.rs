@@ -22,8 +22,8 @@ const QUEUES: u32 = 10;
 const MIN_COUNT_TIME: Duration = Duration::from_secs(1);
 const MAX_COUNT_TIME: Duration = Duration::from_secs(5);
 /// Datagram size in bytes. Links slower than [`SLOW`] use [`SMALL`] datagrams instead, so that
-/// enough arrive in time.
-const FULL: usize = 1_400;
+/// enough arrive in time. Neither is fragmented at the smallest MTU.
+const FULL: usize = 1_232;
 const SMALL: usize = 200;
 const SLOW: Rate = Rate::from_bits_per_second(1_000_000);
 /// Maximum sleep between two sends.

@@ -8,11 +8,10 @@ use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Delay, Span};
 use longhaul_matrix::{DelayMatrix, MatrixError};
 use longhaul_measure::{
-    Basis, Clocks, Comparison, Missing, PathExpectation, Sample, Tolerance, Verdict,
+    Basis, Clocks, Comparison, Missing, PathExpectation, ProbedPath, Sample, Tolerance, Verdict,
     compare_expected, overtaken,
 };
 use longhaul_network::timeline::{Force, SwitchStamp, Timeline};
-use longhaul_shaping::Impairment;
 
 /// A probe, labelled with the timeline step that was active on its sender when it was sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -70,7 +69,7 @@ impl PathDelays {
 }
 
 /// Converts the times at which a node switched steps to the clock that the samples use.
-fn force(clocks: &Clocks, node: NodeIndex, stamps: &[SwitchStamp]) -> Force {
+pub(super) fn force(clocks: &Clocks, node: NodeIndex, stamps: &[SwitchStamp]) -> Force {
     let corrected: Vec<SwitchStamp> = stamps
         .iter()
         .map(|stamp| {
@@ -221,11 +220,7 @@ pub fn judge(
         ipv6,
         ..
     } = *circumstances;
-    let is_impaired = timeline
-        .steps()
-        .iter()
-        .flat_map(|step| step.paths.values())
-        .any(Impairment::has_memory);
+    let mut networks = timeline.intents().enumerate();
     // Each late packet explains at most one late probe, across all switches.
     let mut late = circumstances.late.to_vec();
     let steps = timeline.steps().len().max(1) as u64;
@@ -244,12 +239,18 @@ pub fn judge(
             .filter(|probe| !probe.straddles)
             .map(|probe| probe.sample)
             .collect();
-        let network = is_impaired.then(|| timeline.network(step));
-        let expected = |from: NodeIndex, to: NodeIndex| match &network {
-            Some(network) => {
-                PathExpectation::impaired(&network[from * timeline.names().len() + to], ipv6)
-            }
-            None => PathExpectation::constant(matrix.delay(from, to)),
+        let Some((_, network)) = networks.find(|(index, _)| *index == step).or_else(|| {
+            // The timeline has begun again.
+            networks = timeline.intents().enumerate();
+            networks.nth(step)
+        }) else {
+            continue;
+        };
+        let expected = |from: NodeIndex, to: NodeIndex| {
+            PathExpectation::impaired(
+                &ProbedPath::from_network(&network, from, to).impairment(),
+                ipv6,
+            )
         };
         let comparison =
             compare_expected(clocks, matrix, expected, &clear, tolerance).without_paths(apart);
@@ -320,6 +321,7 @@ mod tests {
     use crate::replay::{results_lines, samples_csv};
     use longhaul_core::topology::NodeName;
     use longhaul_measure::clock::{Clock, HostClock, Reading};
+    use longhaul_shaping::Impairment;
     use longhaul_shaping::{Loss, Share};
 
     const MS: u64 = 1_000_000;

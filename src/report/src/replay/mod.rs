@@ -2,6 +2,7 @@
 //! and a summary.
 
 mod judge;
+mod queued;
 mod results;
 
 use std::collections::BTreeMap;
@@ -13,6 +14,8 @@ use super::files::json;
 use super::heat::{counted, thousands};
 use super::table::{align, empty_table};
 pub use judge::{Circumstances, Labelled, StepResult, judge, label};
+#[doc(hidden)]
+pub use queued::exclude_queued;
 pub use results::{results_json, results_lines, results_table, samples_csv};
 
 use longhaul_core::topology::{NodeIndex, NodeName};

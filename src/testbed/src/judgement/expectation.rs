@@ -3,21 +3,26 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::bounds::bounds_notes;
+use super::coverage::{Coverage, Place, Property, Unjudged};
 use super::pluralize;
-use super::unproved::{Unproved, bounds_notes, unproved_line};
 use crate::{MeasureOptions, Measured};
 use longhaul_core::topology::NodeIndex;
-use longhaul_core::units::{Probability, Span};
+use longhaul_core::units::Span;
 use longhaul_matrix::DelayMatrix;
 use longhaul_measure::{
-    Basis, Beyond, Clocks, Comparison, Missing, PathExpectation, RatePath, Sample, Tolerance,
+    Basis, Beyond, Clocks, Comparison, Missing, PathExpectation, ProbedPath, Sample, Tolerance,
     Verdict, beyond, compare_expected, probe_length,
 };
-use longhaul_shaping::{Expected, Impairment, SeenShare};
+use longhaul_network::intended::Intended;
+use longhaul_shaping::{Expected, Impairment, NetworkIntent, PathIntent, SeenShare};
 
 /// Probe spacing, in standard deviations of the jitter, above which probes rarely catch up with
 /// each other.
 const INDEPENDENT: u64 = 8;
+
+/// The largest MTU that the check of large packets fills.
+const MAX_CHECKED_MTU: u32 = 9_000;
 
 #[derive(Debug, Default)]
 pub struct Expectation {
@@ -28,12 +33,9 @@ pub struct Expectation {
     crowded: usize,
     /// Number of paths whose jitter cannot be verified at this probe interval, because they keep
     /// packets in order.
-    ordered: usize,
-    /// Numbers of paths with a rate, with corruption and with per-service rules. Pings cannot
-    /// verify these.
-    rates: usize,
-    corrupted: usize,
-    with_services: usize,
+    pub(super) ordered: usize,
+    network: NetworkIntent,
+    pub(super) coverage: Coverage,
     ipv6: bool,
     /// Planned time to probe each path once.
     each_probe: Span,
@@ -49,6 +51,35 @@ impl Expectation {
         pings: impl Fn(NodeIndex, NodeIndex) -> Impairment,
         probes: MeasureOptions,
     ) -> Self {
+        let nodes = matrix.len();
+        let mut network = NetworkIntent {
+            paths: vec![PathIntent::default(); nodes * nodes],
+            ..NetworkIntent::default()
+        };
+        for (from, to) in matrix.paths() {
+            network.paths[from * nodes + to].all = pings(from, to);
+        }
+        Self::from_network(matrix, network, probes)
+    }
+
+    /// Creates the expected results for everything that a file asks for.
+    pub(crate) fn from_intended(intended: &Intended, probes: MeasureOptions) -> Self {
+        let matrix = intended.matrix();
+        let mut all = Self::from_network(matrix, intended.network(), probes);
+        if intended.mtu().is_some() {
+            all.coverage.ask_nodes(Property::Mtu, matrix.len());
+        }
+        if !intended.tcp().is_empty() {
+            all.coverage.ask_nodes(Property::Tcp, matrix.len());
+        }
+        all
+    }
+
+    pub(crate) fn from_network(
+        matrix: &DelayMatrix,
+        network: NetworkIntent,
+        probes: MeasureOptions,
+    ) -> Self {
         let length = probe_length(probes.ipv6);
         let mut all = Self {
             ipv6: probes.ipv6,
@@ -56,13 +87,13 @@ impl Expectation {
             ..Self::default()
         };
         for path in matrix.paths() {
-            let impairment = pings(path.0, path.1);
+            let probed = ProbedPath::from_network(&network, path.0, path.1);
+            let impairment = probed.impairment();
             let is_plain = !impairment.has_memory() && impairment.uplink.is_none();
             if is_plain && impairment.delay == matrix.delay(path.0, path.1) {
                 continue;
             }
-            all.rates += usize::from(impairment.rate.is_some());
-            all.corrupted += usize::from(impairment.corrupt.probability != Probability::ZERO);
+
             all.impaired.insert(path, impairment.clone());
             let mut expected = impairment.expected(length);
             // On a rate-limited path, a packet never overtakes the previous one, which reduces the
@@ -74,14 +105,10 @@ impl Expectation {
                 all.ordered += 1;
             }
             all.beyond.insert(path, expected);
-            let rates = [impairment.rate, impairment.uplink.map(|link| link.rate)];
-            if let Some(rate) = rates.into_iter().flatten().min() {
-                // A path carries its own probes and the replies to those of the reverse path.
-                let bits = 2.0 * 8.0 * length as f64;
-                let needed_ns = bits * 1e9 / rate.bits_per_second().max(1) as f64;
-                all.crowded += usize::from(needed_ns > probes.interval.as_nanos() as f64);
-            }
+            all.crowded += usize::from(probed.is_saturated(probes.interval, 1, probes.ipv6));
         }
+        all.coverage.ask_network(&network);
+        all.network = network;
         all
     }
 
@@ -93,13 +120,6 @@ impl Expectation {
         probes: MeasureOptions,
     ) -> Self {
         Self::new(matrix, pings, probes)
-    }
-
-    /// Sets the number of paths that have per-service rules.
-    #[must_use]
-    pub fn with_services(mut self, paths: usize) -> Self {
-        self.with_services = paths;
-        self
     }
 
     /// Declares that each path's median delay without impairments is subtracted from its samples.
@@ -159,30 +179,34 @@ impl Expectation {
         (comparison, beyond)
     }
 
-    /// Marks the rate limits that a throughput test has measured as verified.
-    #[must_use]
-    pub fn with_rates(mut self, found: &[RatePath]) -> Self {
-        let measured = found.iter().filter(|path| {
-            let impairment = self.impaired.get(&(path.from, path.to));
-            path.found.is_ok() && impairment.is_some_and(|impairment| impairment.rate.is_some())
-        });
-        self.rates -= measured.count().min(self.rates);
-        self
+    /// Declares that the nodes are a lab that was started for `intended`. Its TCP settings were read
+    /// back then, and its large packets have the size of the file's MTU.
+    #[doc(hidden)]
+    pub fn confirm_lab(&mut self, intended: &Intended, beyond: &Beyond) {
+        self.coverage.cover_all(Property::Tcp);
+        if intended
+            .mtu()
+            .is_some_and(|mtu| mtu.bytes() <= MAX_CHECKED_MTU)
+        {
+            for path in beyond.large.iter().filter(|path| path.problems.is_empty()) {
+                self.coverage.cover(Property::Mtu, Place::Node(path.from));
+            }
+        }
     }
 
-    /// Returns the configured path properties that the measurement does not verify.
-    pub fn unproved(&self, comparison: &Comparison) -> Vec<Unproved> {
-        let all = [
-            ("delay", comparison.lost_as_intended()),
-            ("rate", self.rates),
-            ("jitter", self.ordered),
-            ("corruption", self.corrupted),
-            ("rules for services", self.with_services),
-        ];
-        all.into_iter()
-            .filter(|(_, paths)| *paths > 0)
-            .map(|(what, paths)| Unproved { what, paths })
-            .collect()
+    /// Returns the properties that the network asks for and these results do not cover.
+    #[doc(hidden)]
+    pub fn unjudged(&self, comparison: &Comparison, beyond: &Beyond) -> Vec<Unjudged> {
+        let mut coverage = self.coverage.clone();
+        let skipped = beyond.large.iter().filter(|path| !path.tried);
+        coverage.ask_paths(
+            Property::LargePackets,
+            skipped.map(|path| (path.from, path.to)),
+        );
+        coverage.ask_cut_delays(comparison);
+        coverage.cover_probed(&self.network, beyond);
+        coverage.cover_rates(&self.network, &beyond.rates);
+        coverage.unjudged()
     }
 
     /// Returns notes on the path properties that were not verified, and caveats on the measured
@@ -203,7 +227,7 @@ impl Expectation {
                 (!tolerance.allows(path.intended_median, chance)).then_some(chance)
             })
             .collect();
-        let mut notes = Vec::from_iter(unproved_line(&self.unproved(comparison)));
+        let mut notes = Vec::from_iter(Unjudged::line(&self.unjudged(comparison, beyond)));
         notes.extend(lost_as_intended_note(comparison.lost_as_intended()));
         notes.extend(bounds_notes(&self.beyond, beyond));
         if shifted > 0 {
@@ -322,7 +346,7 @@ mod tests {
         assert_eq!(
             notes(10_000),
             [
-                "not judged: rate on 2 paths, jitter on 2 paths",
+                "not judged: rate on 2 paths, jitter on 2 paths, distribution of jitter on 2 paths",
                 "note: 2 paths are judged by the median of their impairment, which differs from the delay",
                 "note: a rate keeps packets in order, which narrows the jitter of close probes; raise --interval to 8 times the jitter to judge it",
                 "note: on 2 paths the rate is too low for so many probes, which queue up; raise --interval (twice the interval takes about twice as long)",

@@ -1,17 +1,21 @@
 //! Evaluates a measurement by comparing each path's expected and measured behaviour, and reports
 //! caveats.
 
+mod bounds;
 mod caveats;
+mod compat;
+mod coverage;
 mod expectation;
 mod known;
 mod links;
-mod unproved;
 
 pub use caveats::{Faults, caveats, drops_note};
+pub use compat::Unproved;
+#[doc(hidden)]
+pub use coverage::{Coverage, Property, Unjudged};
 pub use expectation::{Expectation, lost_as_intended_note};
 pub use known::Known;
 pub use links::{link_lines, queue_note, queue_note_of};
-pub use unproved::Unproved;
 
 /// Formats a count with the right grammatical number, as in `3 packets were lost` and `1 packet was
 /// lost`. `what` must begin with a plural noun.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use super::{Lab, find_running, folder};
+use super::{Lab, TcpState, find_running, folder};
 use crate::port::{Adapter, Holder, Identity, Lock, Purpose, Selection, Survey, Target};
 use crate::{Testbed, TestbedError};
 
@@ -55,6 +55,10 @@ struct LabAdapter {
 impl Adapter for LabAdapter {
     fn is_local(&self) -> bool {
         true
+    }
+
+    fn tcp(&self) -> Option<TcpState> {
+        TcpState::from_lab(&self.name)
     }
 
     fn delays_all_addresses(&self) -> bool {

@@ -10,6 +10,7 @@ use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::os::unix::process::CommandExt;
+use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
@@ -29,7 +30,7 @@ use super::namespaces::{
 use super::protocol::{LabConfig, LabInfo, StartResult};
 use super::registry::{Entry, Watch, in_folder};
 use super::relay::{LabHost, Relay};
-use super::{addressing, holder_error, network, system};
+use super::{addressing, holder_error, network, system, tcp};
 use crate::{ErrorKind, TestbedError};
 use longhaul_agent::awake::{Awake, When};
 use longhaul_agent::lines::{read_only_line, write_json};
@@ -128,6 +129,7 @@ fn hold(client: &UnixStream, rescue: &Rescue, facts: &Facts) -> Result<i32, Test
         mount_lab_files(&hosts, resolver.as_deref());
         let process = Inner {
             config: &config,
+            folder: entry.folder(),
             outer: &outer,
             own_user_namespace,
             rescue,
@@ -210,6 +212,7 @@ pub(super) fn die_with(parent: &Process, signal: Signal) -> io::Result<()> {
 
 struct Inner<'a> {
     config: &'a LabConfig,
+    folder: &'a Path,
     outer: &'a Process,
     own_user_namespace: bool,
     rescue: &'a Rescue,
@@ -225,6 +228,11 @@ impl Inner<'_> {
         die_with(self.outer, Signal::SIGKILL).map_err(system("die with the outer process"))?;
         let nodes = &self.config.info.nodes;
         let networks = network::build(nodes, &self.config.options)?;
+        tcp::configure(
+            &networks[..nodes.len()],
+            &self.config.options.tcp,
+            self.folder,
+        )?;
         let agents = networks
             .iter()
             .take(nodes.len())

@@ -27,6 +27,7 @@ mod protocol;
 pub(crate) mod registry;
 mod relay;
 mod resolver;
+mod tcp;
 mod turns;
 mod uplink;
 mod uplink_main;
@@ -54,6 +55,8 @@ pub use protocol::LabInfo;
 #[doc(hidden)]
 pub use protocol::LabOptions;
 pub use registry::{MOUNT_POINT, check_name, folder, living};
+#[doc(hidden)]
+pub use tcp::TcpState;
 pub use uplink::UPLINK_COMMAND;
 #[doc(hidden)]
 pub use uplink::firewall_warning;

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use longhaul_agent::version::Program;
 use longhaul_core::topology::{Node, NodeIndex};
-use longhaul_network::intended::Mtu;
+use longhaul_network::intended::{Intended, Mtu, TcpSettings};
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct ClientLine {
@@ -116,6 +116,18 @@ pub struct LabOptions {
     pub mtu: Option<Mtu>,
     /// True if the CPUs should be kept awake while the nodes exchange packets.
     pub keep_awake: bool,
+    pub tcp: TcpSettings,
+}
+
+impl LabOptions {
+    /// Returns the options that a network file sets.
+    pub fn from_intended(intended: &Intended) -> Self {
+        Self {
+            mtu: intended.mtu(),
+            tcp: intended.tcp().clone(),
+            ..Self::default()
+        }
+    }
 }
 
 /// Settings for a lab's access to the host's network.

@@ -33,6 +33,7 @@ pub use self::target::{Changed, Listing, Target, change_rows, keep_for, writes};
 pub use longhaul_agent::hold::Holder;
 
 use crate::hosts::Cleanup;
+use crate::lab::TcpState;
 use crate::{ErrorKind, Testbed, TestbedError};
 use longhaul_core::topology::{Node, NodeName};
 use longhaul_network::intended::{Intended, Member, PathRule, Regions};
@@ -139,6 +140,11 @@ pub trait Adapter: Send {
     /// Returns `true` if all nodes are on this machine.
     fn is_local(&self) -> bool {
         false
+    }
+
+    /// Returns the nodes' TCP settings, if the testbed controls them.
+    fn tcp(&self) -> Option<TcpState> {
+        None
     }
 
     /// Returns `true` if delays also apply to multicast, broadcast, and addresses that nodes add

@@ -8,6 +8,7 @@ use super::monitor::{Monitor, has_delays};
 use super::{
     Adapter, Connector, Delays, Event, Gap, Holder, Identity, Report, Survey, in_order, mismatch,
 };
+use crate::lab::TcpState;
 use crate::{EndWaiter, ErrorKind, NodeFailure, OperationError, Testbed, TestbedError};
 use longhaul_agent::awake::Awake;
 use longhaul_agent::protocol::{Applied, NodeStatus, Request, Response};
@@ -165,6 +166,11 @@ impl Target {
                 .map_err(|error| mismatch(format!("{source}: {error}")))?,
         };
         Ok(ordered.protecting(self.protected()))
+    }
+
+    /// Returns the nodes' TCP settings, if the testbed controls them.
+    pub fn tcp(&self) -> Option<TcpState> {
+        self.adapter.tcp()
     }
 
     /// Claims the nodes for exclusive use by this command, until the target is dropped.

@@ -1,5 +1,9 @@
 //! Measures a testbed against the delays that its nodes report.
 
+use std::net::IpAddr;
+
+use ipnet::IpNet;
+
 use super::{Listener, in_turns};
 use crate::judgement::{Expectation, Known, caveats, drops_note};
 use crate::port::Target;
@@ -8,7 +12,7 @@ use longhaul_agent::protocol::NodeStatus;
 use longhaul_core::topology::Node;
 use longhaul_matrix::DelayMatrix;
 use longhaul_measure::{Beyond, Comparison, Tolerance, Verdict};
-use longhaul_shaping::{Impairment, Row};
+use longhaul_shaping::{Impairment, NetworkIntent, PathIntent, Row, Service};
 
 /// A measurement of the currently applied delays.
 pub struct InForce {
@@ -104,23 +108,49 @@ pub fn expectation(
     statuses: &[NodeStatus],
     options: MeasureOptions,
 ) -> Expectation {
-    let lookup = |from: usize, to: usize| {
-        let address = nodes.get(to).and_then(|node| node.address(options.ipv6));
-        address.zip(statuses.get(from).map(|status| &status.row))
+    let count = applied.len();
+    let mut network = NetworkIntent {
+        paths: vec![PathIntent::default(); count * count],
+        ..NetworkIntent::default()
     };
-    let with_services = applied
-        .paths()
-        .filter(|(from, to)| {
-            lookup(*from, *to).is_some_and(|(to, row)| row.has_rules_for_services_to(to))
-        })
-        .count();
-    Expectation::new(
-        applied,
-        |from, to| match lookup(from, to) {
-            Some((address, row)) => row.pings_to(address),
-            None => Impairment::delay(applied.delay(from, to)),
-        },
-        options,
-    )
-    .with_services(with_services)
+    for (from, to) in applied.paths() {
+        let address = nodes.get(to).and_then(|node| node.address(options.ipv6));
+        network.paths[from * count + to] = match address.zip(statuses.get(from)) {
+            Some((address, status)) => intent_toward(&status.row, address),
+            None => PathIntent::all(Impairment::delay(applied.delay(from, to))),
+        };
+    }
+    for (node, status) in statuses.iter().enumerate() {
+        if let Some(downlink) = &status.row.downlink {
+            network.downlinks.insert(node, downlink.link);
+        }
+    }
+    Expectation::from_network(applied, network, options)
+}
+
+/// Collects the rules of `row` for one address.
+fn intent_toward(row: &Row, address: IpAddr) -> PathIntent {
+    let mut intent = PathIntent::all(row.pings_to(address));
+    if !row.has_rules_for_services_to(address) {
+        return intent;
+    }
+    let prefix = IpNet::from(address);
+    for path in &row.paths {
+        for selector in path
+            .selectors
+            .iter()
+            .filter(|selector| selector.canonical().prefix == prefix)
+        {
+            match selector.service {
+                Service::All => intent.all = path.impairment.clone(),
+                service => intent.services.push((service, path.impairment.clone())),
+            }
+        }
+    }
+    let exclusions = row
+        .exclusions
+        .iter()
+        .filter(|selector| selector.canonical().prefix == prefix);
+    intent.except = exclusions.map(|selector| selector.service).collect();
+    intent
 }

@@ -14,9 +14,10 @@ use crate::judgement::{Expectation, Faults, Known};
 use crate::{MeasureOptions, Measured, OperationError, Testbed};
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Span;
-use longhaul_measure::{BaseMatrix, Beyond, Comparison, Sample, Tolerance, subtract_base};
+use longhaul_measure::{
+    BaseMatrix, Beyond, Comparison, ProbedPath, Sample, Tolerance, subtract_base,
+};
 use longhaul_network::intended::Intended;
-use longhaul_shaping::PathIntent;
 
 /// Maximum number of measurements per verification.
 const ATTEMPTS: u32 = 3;
@@ -86,6 +87,7 @@ impl Verification<'_> {
         mut options: MeasureOptions,
     ) -> Result<Outcome, OperationError> {
         let nodes = self.intended.matrix().len();
+        options = self.allow_for_slow_links(options);
         let all = (0..nodes).collect();
         let before = Known::query(testbed)?;
         let measurement = if nodes > MANY_NODES && !self.is_interval_fixed {
@@ -128,6 +130,32 @@ impl Verification<'_> {
             outcome.comparison = outcome.comparison.cut_short();
         }
         Ok(outcome)
+    }
+
+    /// Spaces the probes so that none waits behind a reply where that would exceed the tolerance,
+    /// and waits longer for the last ones.
+    fn allow_for_slow_links(&self, mut options: MeasureOptions) -> MeasureOptions {
+        let matrix = self.intended.matrix();
+        let mut interval = Span::ZERO;
+        let mut slowest = Span::ZERO;
+        for (from, to) in matrix.paths() {
+            let path = ProbedPath::new(&self.intended.intent(from, to), self.intended.downlink(to));
+            let time = path.transmission(options.ipv6).unwrap_or_default();
+            slowest = slowest.max(time);
+            let delay = matrix.delay(from, to);
+            if !self.tolerance.allows(delay, time)
+                || path.is_saturated(options.interval, 1, options.ipv6)
+            {
+                let nanos = matrix.delay(to, from).as_nanos() + 3 * time.as_nanos();
+                interval = interval.max(Span::from_millis(nanos.div_ceil(1_000_000)));
+            }
+        }
+        if !self.is_interval_fixed {
+            let longest = interval_for(MAX_DURATION[0], options, matrix.len());
+            options.interval = interval.min(longest).max(options.interval);
+        }
+        options.grace = options.grace + slowest + slowest;
+        options
     }
 
     /// Measures the paths `among` these nodes once. `before` is the last known status of all nodes.
@@ -223,17 +251,7 @@ impl Verification<'_> {
             let base = BaseMatrix::from_samples(matrix.len(), &self.base.collected.samples);
             samples = subtract_base(&samples, &base);
         }
-        let with_services = matrix
-            .paths()
-            .map(|(from, to)| self.intended.intent(from, to))
-            .filter(PathIntent::has_rules_for_services)
-            .count();
-        let mut expectation = Expectation::new(
-            matrix,
-            |from, to| self.intended.intent(from, to).pings(),
-            options,
-        )
-        .with_services(with_services);
+        let mut expectation = Expectation::from_intended(self.intended, options);
         if self.subtract_base {
             expectation = expectation.with_subtracted_base();
         }

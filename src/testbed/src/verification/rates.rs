@@ -6,21 +6,31 @@ use std::time::Duration;
 use crate::judgement::{Faults, Known};
 use crate::{OperationError, Testbed};
 use longhaul_core::topology::NodeIndex;
-use longhaul_core::units::Rate;
+use longhaul_core::units::{Rate, Span};
 use longhaul_measure::{RatePath, StreamOrder};
 use longhaul_network::intended::Intended;
-use longhaul_shaping::{Link, Loss, Queue, Share};
+use longhaul_shaping::{Impairment, Link, Loss, Queue, Share};
 
 /// The highest traffic rate that a machine can generate and measure alongside other work.
 const MAX_RATE: Rate = Rate::from_gigabits(1);
 
-type Path = (NodeIndex, NodeIndex);
+/// Longest queueing delay that a stream allows for. A link is saturated long before a larger queue
+/// is full.
+const MAX_QUEUE: Span = Span::from_millis(500);
+/// Smallest queue that keeps a link busy between the bursts of a stream, in time and in bytes.
+const MIN_QUEUE: Span = Span::from_millis(1);
+const MIN_QUEUE_BYTES: u64 = 1_500;
+/// Largest difference between the delays of packets that the longest stream averages out.
+const MAX_SPREAD: Span = Span::from_millis(300);
 
-/// The end of a path that a link belongs to.
+pub(super) type Path = (NodeIndex, NodeIndex);
+
+/// The position of a rate limiter on a path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum End {
-    Sender,
-    Receiver,
+pub(super) enum Limiter {
+    Uplink,
+    Path,
+    Downlink,
 }
 
 /// Saturates enough paths to test each node's rate-limited links, and compares the throughput with
@@ -42,15 +52,23 @@ pub fn check_rates(
     let mut found = Vec::new();
     for round in rounds(streams) {
         let paths: Vec<Path> = round.iter().map(|(path, _)| *path).collect();
-        let orders: Vec<StreamOrder> = round.iter().map(|(_, link)| order(*link)).collect();
+        let orders: Vec<StreamOrder> = round
+            .iter()
+            .map(|(path, link)| order(intended, (indices[path.0], indices[path.1]), *link))
+            .collect();
         let before = Known::query(present.testbed())?;
         let reports = present.testbed().send_large(ipv6, &paths, &orders)?;
         let after = Known::query(present.testbed())?;
         for (((from, to), link), report) in round.into_iter().zip(reports) {
             let path = (indices[from], indices[to]);
             let problem = report.problems.first();
-            let faults = Faults::from_status(&after.statuses[from])
-                .since(Faults::from_status(&before.statuses[from]));
+            let faults = [from, to]
+                .into_iter()
+                .map(|node| {
+                    Faults::from_status(&after.statuses[node])
+                        .since(Faults::from_status(&before.statuses[node]))
+                })
+                .sum();
             let measured = RatePath::judge(path, link.rate, report.stream, problem);
             found.push(unless_overloaded(measured, faults));
         }
@@ -75,61 +93,102 @@ pub fn rates_take(intended: &Intended) -> Option<Duration> {
     let streams = streams(&nodes, |from, to| narrowest(intended, (from, to)));
     let sum: Duration = rounds(streams)
         .into_iter()
-        .filter_map(|round| round.iter().map(|(_, link)| order(*link).takes()).max())
+        .filter_map(|round| {
+            round
+                .iter()
+                .map(|(path, link)| order(intended, *path, *link).takes())
+                .max()
+        })
         .sum();
     (!sum.is_zero()).then_some(sum)
 }
 
-fn order(link: Link) -> StreamOrder {
+fn order(intended: &Intended, (from, to): Path, link: Link) -> StreamOrder {
+    // A discipline keeps the queue far below its limit.
+    let queue = if link.queue.is_managed() {
+        Queue::DEFAULT
+    } else {
+        link.queue
+    };
+    let wait = Link { queue, ..link }.longest_wait();
+    // The stream lasts ten times this long, so early packets shift its rate by about 3 %.
+    let spread = Span::from_nanos(3 * spread(&intended.path(from, to)).as_nanos());
     StreamOrder {
         rate: link.rate,
-        queue: link.longest_wait(),
+        queue: wait.max(spread).min(MAX_QUEUE),
     }
 }
 
-/// Returns the slowest link of a path and the end that it belongs to. Returns `None` if there is no
+/// Returns how much earlier than others some packets of a path arrive.
+fn spread(path: &Impairment) -> Span {
+    let skipped = path.reorder.map_or(0, |_| path.delay.as_nanos());
+    Span::from_nanos(skipped + 4 * path.jitter.span.as_nanos())
+}
+
+/// Returns the rate limiters of a path.
+pub(super) fn limiters(
+    intended: &Intended,
+    (from, to): Path,
+) -> impl Iterator<Item = (Link, Limiter)> + use<> {
+    let path = intended.path(from, to);
+    let own = path.rate.map(|rate| Link {
+        rate,
+        queue: path.queue.unwrap_or(Queue::packets(path.limit())),
+    });
+    [
+        (own, Limiter::Path),
+        (path.uplink, Limiter::Uplink),
+        (intended.downlink(to), Limiter::Downlink),
+    ]
+    .into_iter()
+    .filter_map(|(link, limiter)| Some((link?, limiter)))
+}
+
+/// Returns the slowest link of a path and its position. Returns `None` if there is no
 /// link to test, or if other impairments would distort the throughput.
-fn narrowest(intended: &Intended, (from, to): Path) -> Option<(Link, End)> {
+fn narrowest(intended: &Intended, (from, to): Path) -> Option<(Link, Limiter)> {
     let intent = intended.intent(from, to);
     let path = intent.all.clone();
     let loses = path.loss != Loss::None || path.corrupt != Share::default();
     if loses || path.duplicate != Share::default() || intent.has_rules_for_services() {
         return None;
     }
-    let own = path.rate.map(|rate| Link {
-        rate,
-        queue: path.queue.unwrap_or(Queue::DEFAULT),
-    });
-    let narrowest = own
-        .into_iter()
-        .chain(path.uplink)
-        .map(|link| (link, End::Sender))
-        .chain(intended.downlink(to).map(|link| (link, End::Receiver)))
-        .min_by_key(|(link, _)| link.rate)?;
-    (narrowest.0.rate <= MAX_RATE).then_some(narrowest)
+    let (mut link, limiter) = limiters(intended, (from, to)).min_by_key(|(link, _)| link.rate)?;
+    // Slow links are measured with small datagrams, for which the default queue suffices.
+    let runs_dry = link.longest_wait() < MIN_QUEUE
+        || (link.room() < MIN_QUEUE_BYTES && link.queue != Queue::DEFAULT);
+    if runs_dry
+        || link.rate.bytes_per_second() == 0
+        || link.rate > MAX_RATE
+        || spread(&path) > MAX_SPREAD
+    {
+        return None;
+    }
+    if limiter == Limiter::Path {
+        link.queue = path.queue.unwrap_or(Queue::DEFAULT);
+    }
+    Some((link, limiter))
 }
 
-/// Selects one stream from each node with a rate-limited path, and one to each node with a
-/// downlink.
+/// Selects one stream from each node with a rate-limited path, one through each uplink, and one
+/// through each downlink.
 fn streams(
     nodes: &[NodeIndex],
-    narrowest: impl Fn(NodeIndex, NodeIndex) -> Option<(Link, End)>,
+    narrowest: impl Fn(NodeIndex, NodeIndex) -> Option<(Link, Limiter)>,
 ) -> Vec<(Path, Link)> {
-    let stream = |path: Path, wanted: End| {
-        let (link, end) = narrowest(path.0, path.1).filter(|_| path.0 != path.1)?;
-        (end == wanted).then_some((path, link))
+    let stream = |path: Path, wanted: Limiter| {
+        let (link, limiter) = narrowest(path.0, path.1).filter(|_| path.0 != path.1)?;
+        (limiter == wanted).then_some((path, link))
     };
     let mut streams: Vec<(Path, Link)> = Vec::new();
     for node in nodes {
+        for limiter in [Limiter::Path, Limiter::Uplink] {
+            streams.extend(nodes.iter().find_map(|to| stream((*node, *to), limiter)));
+        }
         streams.extend(
             nodes
                 .iter()
-                .find_map(|to| stream((*node, *to), End::Sender)),
-        );
-        streams.extend(
-            nodes
-                .iter()
-                .find_map(|from| stream((*from, *node), End::Receiver)),
+                .find_map(|from| stream((*from, *node), Limiter::Downlink)),
         );
     }
     streams
@@ -176,7 +235,7 @@ mod tests {
     }
 
     /// Returns the paths of each round, for three nodes whose links are given by `link_end`.
-    fn paths(link_end: fn(NodeIndex, NodeIndex) -> Option<End>) -> Vec<Vec<Path>> {
+    fn paths(link_end: fn(NodeIndex, NodeIndex) -> Option<Limiter>) -> Vec<Vec<Path>> {
         let link = Link {
             rate: Rate::from_gigabits(1),
             queue: Queue::DEFAULT,
@@ -192,14 +251,33 @@ mod tests {
     fn rounds_cover_all_links_with_one_stream_per_node() {
         assert_eq!(paths(|_, _| None), Vec::<Vec<Path>>::new());
         assert_eq!(
-            paths(|from, _| (from == 1).then_some(End::Sender)),
+            paths(|from, _| (from == 1).then_some(Limiter::Uplink)),
             [[(1, 0)]]
         );
         let both = |from, to| match (from, to) {
-            (_, 2) => Some(End::Receiver),
-            (1, _) => Some(End::Sender),
+            (_, 2) => Some(Limiter::Downlink),
+            (1, _) => Some(Limiter::Uplink),
             _ => None,
         };
         assert_eq!(paths(both), [[(1, 0)], [(0, 2)]]);
+    }
+
+    #[test]
+    fn stream_length_suits_the_queue_and_the_spread_of_delays() {
+        for (fields, seconds) in [
+            ("rate: 5mbit", Some(1)),
+            ("rate: 5mbit, queue: fq_codel", Some(1)),
+            ("rate: 5mbit, queue: 60s", Some(6)),
+            ("rate: 5mbit, delay: 100ms, reorder: 25%", Some(3)),
+            ("rate: 5mbit, delay: 1s, reorder: 25%", None),
+            ("rate: 5mbit, queue: 0", None),
+        ] {
+            let intended = crate::fixtures::intended(&format!("paths: [{{from: a, {fields}}}]"));
+            assert_eq!(
+                rates_take(&intended).map(|time| time.as_secs()),
+                seconds,
+                "{fields}"
+            );
+        }
     }
 }

@@ -191,7 +191,6 @@ pub fn verify_applied(
             let seconds = takes.as_secs().max(1);
             progress(&format!("fill the links, which takes about {seconds} s"));
             outcome.beyond.rates = check_rates(testbed, intended, options.ipv6)?;
-            outcome.expectation = outcome.expectation.with_rates(&outcome.beyond.rates);
         }
     }
     outcome.comparison.verdict = outcome.comparison.verdict.max(outcome.beyond.verdict());

@@ -1,40 +1,10 @@
-//! Reports what a measurement cannot verify: properties that probes cannot observe, and results
-//! with wide statistical bounds.
+//! Notes on results with wide statistical bounds.
 
 use std::collections::BTreeMap;
 
-use serde::Serialize;
-
-use super::pluralize;
 use longhaul_core::topology::NodeIndex;
 use longhaul_measure::{Beyond, BeyondPath, ShareFound};
 use longhaul_shaping::{Expected, SeenShare};
-
-/// A configured path property that a measurement does not verify.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-pub struct Unproved {
-    /// The property: `delay` (if all probes are lost as intended), `rate`, `jitter`, `corruption`
-    /// or `rules for services`.
-    pub what: &'static str,
-    /// Number of paths on which the property is configured but not verified.
-    pub paths: usize,
-}
-
-/// Formats a line such as `not judged: rate on 1 path, rules for services on 2 paths`. Returns
-/// `None` if everything is judged.
-pub(super) fn unproved_line(unproved: &[Unproved]) -> Option<String> {
-    let parts: Vec<String> = unproved
-        .iter()
-        .map(|property| {
-            format!(
-                "{} on {}",
-                property.what,
-                pluralize(property.paths as u64, "paths")
-            )
-        })
-        .collect();
-    (!parts.is_empty()).then(|| format!("not judged: {}", parts.join(", ")))
-}
 
 /// A kind of packet ratio, such as loss: its name, its total, and accessors for its measured and
 /// expected value on a path.

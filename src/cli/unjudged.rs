@@ -3,11 +3,17 @@
 use serde_json::{Value, json};
 
 use crate::formats::Named;
-use longhaul_testbed::judgement::Unproved;
+use longhaul_testbed::judgement::Unjudged;
 
-/// Appends `unproved` to `summary.not_judged` in the JSON text `result`.
-pub(super) fn with_unproved(format: &'static str, result: String, unproved: &[Unproved]) -> String {
-    if unproved.is_empty() {
+/// Appends `unjudged` to `summary.not_judged` in the JSON text `result`, and adds the `notes` on
+/// the input.
+pub(super) fn with_unjudged(
+    format: &'static str,
+    result: String,
+    unjudged: &[Unjudged],
+    notes: &[String],
+) -> String {
+    if unjudged.is_empty() && notes.is_empty() {
         return result;
     }
     // The text was just serialised, so parsing should not fail.
@@ -21,8 +27,11 @@ pub(super) fn with_unproved(format: &'static str, result: String, unproved: &[Un
         .unwrap_or_default();
     summary["not_judged"] = known
         .into_iter()
-        .chain(unproved.iter().map(|property| json!(property)))
+        .chain(unjudged.iter().map(|property| json!(property)))
         .collect();
+    if !notes.is_empty() {
+        document["notes"] = json!(notes);
+    }
     if let Some(fields) = document.as_object_mut() {
         // `Named` adds this field back as the first one.
         fields.remove("format");

@@ -1,0 +1,44 @@
+//! The parts of a replay's network files that do not change over time.
+
+use crate::cli::lab_setup::unapplied_tcp_note;
+use longhaul_network::intended::Intended;
+use longhaul_testbed::lab::{LabOptions, TcpState};
+
+#[derive(Default)]
+pub(super) struct FileSettings {
+    /// The lab options of each file.
+    files: Vec<LabOptions>,
+    /// Notes on how the files were read.
+    pub(super) notes: Vec<String>,
+}
+
+impl FileSettings {
+    pub(super) fn new<'a>(files: impl IntoIterator<Item = &'a (String, Intended)>) -> Self {
+        let mut settings = Self::default();
+        for (name, intended) in files {
+            settings.files.push(LabOptions::from_intended(intended));
+            let notes = intended.input_notes().into_iter();
+            settings
+                .notes
+                .extend(notes.map(|note| format!("{name}: {note}")));
+        }
+        settings
+    }
+
+    /// Returns the options of a temporary lab, each from the first file that sets it.
+    pub(super) fn lab_options(&self) -> LabOptions {
+        let mut options = LabOptions::default();
+        for file in &self.files {
+            options.mtu = options.mtu.or(file.mtu);
+            options.tcp = options.tcp.or(&file.tcp);
+        }
+        options
+    }
+
+    /// Returns a note if the TCP settings of any file are not in force.
+    pub(super) fn tcp_note(&self, in_force: Option<&TcpState>) -> Option<String> {
+        self.files
+            .iter()
+            .find_map(|file| unapplied_tcp_note(&file.tcp, in_force))
+    }
+}

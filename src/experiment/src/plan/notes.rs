@@ -1,0 +1,46 @@
+//! Notes on the networks of a plan: how their files were read, and what has no effect.
+
+use std::collections::BTreeSet;
+
+use super::{Plan, Topology};
+
+impl Plan {
+    /// Returns the distinct notes on the topologies and timeline matrices of all sweep points.
+    #[doc(hidden)]
+    pub fn notes(&self) -> Vec<String> {
+        let mut notes = Vec::new();
+        for point in &self.points {
+            for topology in &point.topologies {
+                let own = self.topology_notes(topology).into_iter();
+                notes.extend(own.map(|note| format!("topology {}: {note}", topology.name)));
+            }
+            // A periodic event repeats its matrix under many labels.
+            let mut seen = BTreeSet::new();
+            for (label, matrix) in point.scenario.later_delays() {
+                let new = matrix.remarks().iter().filter(|note| seen.insert(*note));
+                notes.extend(new.map(|note| format!("{label}: {note}")));
+            }
+        }
+        let mut seen = BTreeSet::new();
+        notes.retain(|note| seen.insert(note.clone()));
+        notes
+    }
+
+    fn topology_notes(&self, topology: &Topology) -> Vec<String> {
+        let Some(intended) = &topology.impaired else {
+            return topology.matrix.remarks().to_vec();
+        };
+        let mut notes = intended.input_notes();
+        for (field, is_set) in [
+            ("mtu", intended.mtu().is_some()),
+            ("tcp", topology.tcp().is_some()),
+        ] {
+            if is_set && !self.testbed.is_lab() {
+                notes.push(format!(
+                    "`{field}:` applies only to labs, and has no effect on this testbed"
+                ));
+            }
+        }
+        notes
+    }
+}

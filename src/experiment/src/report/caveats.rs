@@ -1,0 +1,94 @@
+//! The caveats of a report.
+
+use super::results::Results;
+use crate::plan::Testbed;
+use crate::run::Description;
+
+pub(super) fn caveats(results: &Results) -> Vec<String> {
+    let description = results.description;
+    let testbed = Testbed::named(&description.testbed);
+    let mut points: Vec<String> = Vec::new();
+    if let Some(text) = progress(results) {
+        points.push(format!("The run is not finished: {text}."));
+    }
+    points.extend(left_out(results));
+    points.extend(results.conditions.busy.clone());
+    let written = results.written();
+    if let Some(caveat) = written.facts.shown().caveat() {
+        points.push(caveat.to_owned());
+    } else if testbed.is_some_and(Testbed::is_virtual) {
+        let beyond = written
+            .topologies
+            .iter()
+            .any(|topology| topology.beyond.is_some());
+        let ways = if beyond {
+            "messages take their path's delay and jitter, lost ones are sent again after the round trip and 200 ms"
+        } else {
+            "messages take exactly their path's delay, nothing is lost unless the plan says so"
+        };
+        points.push(format!(
+            "Time is virtual: {ways}, and programs cost nothing. Differences between strategies are theirs; absolute numbers \
+             are those of the model."
+        ));
+    }
+    if let Some(nodes) = testbed.and_then(|testbed| testbed.nodes) {
+        points.push(format!(
+            "{nodes} a node's own instance is as far as the loopback is. For the delays measured before the trials, see Delays; for \
+             late requests, CPU steal time and packets dropped by the emulation, see How the lab behaved."
+        ));
+        for topology in &written.topologies {
+            if let Some(beyond) = &topology.beyond {
+                points.push(format!("Only delays were measured before the trials. Not judged on {}: {beyond}. `longhaul verify` checks more.", topology.name));
+            }
+        }
+        if is_dilated(description) {
+            points.push(format!(
+                "Time was dilated: {} plan seconds a second. Delays, service times, rates and all times of policies were scaled and \
+                 the results scaled back; the overhead of programs and TCP was not, and counts {0} times as much.",
+                description.time_scale
+            ));
+        }
+    }
+    points.push(format!(
+        "Intervals are Student's t, 95 %, over {}, taken as independent draws. They say nothing of what all trials share, \
+         such as the kind of topology or the distribution of service times.",
+        results.interval_words()
+    ));
+    if description.points.len() == 1 {
+        let text = "Nothing was varied: the plan has no sweep, so this may be a favourable point.";
+        points.push(text.to_owned());
+    }
+    points.extend(results.caveats());
+    points
+}
+
+/// Describes the progress of a run, or returns `None` if it has finished.
+pub(super) fn progress(results: &Results) -> Option<String> {
+    let done = results.records.len();
+    let planned = results.planned();
+    // A run restricted to some strategies is finished once all trials of those strategies are done.
+    let is_whole_part = results.conditions.left == Some(0) && done == results.planned_of_begun();
+    (done < planned && !is_whole_part).then(|| {
+        format!("{done} of {planned} trials have finished; all numbers are based on those")
+    })
+}
+
+/// Lists the strategies that were skipped in a finished run, if any.
+fn left_out(results: &Results) -> Option<String> {
+    if results.conditions.left != Some(0) {
+        return None;
+    }
+    let names: Vec<&str> = results
+        .written()
+        .strategies
+        .iter()
+        .enumerate()
+        .filter(|(number, _)| results.records_for(0, *number).next().is_none())
+        .map(|(_, strategy)| strategy.name.as_str())
+        .collect();
+    (!names.is_empty()).then(|| format!("Not run: {}.", names.join(", ")))
+}
+
+pub(super) fn is_dilated(description: &Description) -> bool {
+    (description.time_scale - 1.0).abs() > 1e-12
+}

@@ -1,0 +1,147 @@
+//! The part of a network that acts on the probes of one path. Performs no I/O.
+
+use super::delays::probe_length;
+use longhaul_core::topology::NodeIndex;
+use longhaul_core::units::{Rate, Span};
+use longhaul_shaping::{Impairment, Link, NetworkIntent, PathIntent, Protocol, Queue, Service};
+
+/// The impairment of a path's probes, and all rate limiters that they pass.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ProbedPath {
+    pings: Impairment,
+    /// The path's rate, if a rule for ICMP puts a limiter of its own before it.
+    path_rate: Option<Rate>,
+    downlink: Option<Link>,
+}
+
+impl ProbedPath {
+    pub fn new(intent: &PathIntent, downlink: Option<Link>) -> Self {
+        let pings = intent.pings();
+        let is_exempt = intent.except.contains(&Service::Protocol(Protocol::Icmp));
+        let is_separate = (pings.rate, pings.queue) != (intent.all.rate, intent.all.queue);
+        Self {
+            path_rate: intent.all.rate.filter(|_| is_separate && !is_exempt),
+            pings,
+            downlink,
+        }
+    }
+
+    pub fn from_network(network: &NetworkIntent, from: NodeIndex, to: NodeIndex) -> Self {
+        let nodes = network.paths.len().isqrt();
+        Self::new(
+            &network.paths[from * nodes + to],
+            network.downlinks.get(&to).copied(),
+        )
+    }
+
+    /// Returns a single impairment that delays probes as the whole path does.
+    pub fn impairment(&self) -> Impairment {
+        let mut impairment = self.pings.clone();
+        impairment.uplink = self
+            .shared_rates()
+            .chain(self.path_rate)
+            .reduce(in_series)
+            .map(|rate| Link {
+                rate,
+                queue: Queue::DEFAULT,
+            });
+        impairment
+    }
+
+    /// Returns the time that idle limiters take to send a probe, or `None` in an outage.
+    pub fn transmission(&self, ipv6: bool) -> Option<Span> {
+        self.own_rates()
+            .chain(self.shared_rates())
+            .try_fold(Span::ZERO, |sum, rate| {
+                Some(sum + sending_time(rate, 1, ipv6)?)
+            })
+    }
+
+    /// Returns `true` if probes and replies arrive faster than a limiter sends them, when each node
+    /// probes `peers` others once per `interval`.
+    pub fn is_saturated(&self, interval: Span, peers: usize, ipv6: bool) -> bool {
+        self.own_rates()
+            .map(|rate| sending_time(rate, 2, ipv6))
+            .chain(
+                self.shared_rates()
+                    .map(|rate| sending_time(rate, 2 * peers, ipv6)),
+            )
+            .any(|time| time.is_none_or(|time| time > interval))
+    }
+
+    fn own_rates(&self) -> impl Iterator<Item = Rate> {
+        self.pings.rate.into_iter().chain(self.path_rate)
+    }
+
+    fn shared_rates(&self) -> impl Iterator<Item = Rate> {
+        self.pings
+            .uplink
+            .into_iter()
+            .chain(self.downlink)
+            .map(|link| link.rate)
+    }
+}
+
+fn sending_time(rate: Rate, probes: usize, ipv6: bool) -> Option<Span> {
+    let bytes = (probes * probe_length(ipv6)) as u64;
+    (bytes * 1_000_000_000)
+        .checked_div(rate.bytes_per_second())
+        .map(Span::from_nanos)
+}
+
+/// Returns the rate at which a packet takes as long as it does through both rates in turn.
+fn in_series(first: Rate, second: Rate) -> Rate {
+    let [first, second] = [first, second].map(|rate| u128::from(rate.bits_per_second()));
+    let bits = (first * second).checked_div(first + second).unwrap_or(0);
+    Rate::from_bits_per_second(bits.try_into().unwrap_or(u64::MAX))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::PathExpectation;
+    use longhaul_core::units::Delay;
+
+    /// Returns a link that sends this many probes per second.
+    fn link(probes: u64) -> Link {
+        Link {
+            rate: Rate::from_bits_per_second(probes * 8 * probe_length(false) as u64),
+            queue: Queue::DEFAULT,
+        }
+    }
+
+    fn median(intent: &PathIntent, downlink: Option<Link>) -> Delay {
+        let impairment = ProbedPath::new(intent, downlink).impairment();
+        PathExpectation::impaired(&impairment, false)
+            .delays
+            .quantile(0.5)
+    }
+
+    #[test]
+    fn every_limiter_adds_its_transmission_time() {
+        let icmp = Service::Protocol(Protocol::Icmp);
+        let down = Some(link(250));
+        let mut intent = PathIntent::all(Impairment::delay(Delay::from_millis(20)));
+        assert_eq!(median(&intent, down), Delay::from_millis(24));
+        intent.all.uplink = Some(link(1_000));
+        assert_eq!(median(&intent, None), Delay::from_millis(21));
+        intent.all.rate = Some(link(200).rate);
+        intent.set_apart(icmp);
+        assert_eq!(median(&intent, down), Delay::from_millis(30));
+        intent.services[0].1.rate = Some(link(100).rate);
+        assert_eq!(median(&intent, down), Delay::from_millis(40));
+        intent.except.push(icmp);
+        assert_eq!(median(&intent, down), Delay::from_millis(4));
+    }
+
+    #[test]
+    fn outages_and_many_peers_saturate_a_link() {
+        let interval = Span::from_millis(20);
+        let slow = ProbedPath::new(&PathIntent::default(), Some(link(250)));
+        assert!(!slow.is_saturated(interval, 2, false));
+        assert!(slow.is_saturated(interval, 3, false));
+        let outage = ProbedPath::new(&PathIntent::default(), Some(link(0)));
+        assert!(outage.is_saturated(interval, 1, false));
+        assert_eq!(outage.transmission(false), None);
+    }
+}

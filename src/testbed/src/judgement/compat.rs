@@ -1,0 +1,57 @@
+//! Released forms of the list of properties that were not judged.
+
+use serde::Serialize;
+
+use super::coverage::{Place, Property};
+use super::expectation::Expectation;
+use longhaul_measure::{Beyond, Comparison, RatePath};
+
+/// A configured path property that a measurement does not verify.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+pub struct Unproved {
+    /// The property: `delay` (if all probes are lost as intended), `rate`, `jitter`, `corruption`
+    /// or `rules for services`.
+    pub what: &'static str,
+    /// Number of paths on which the property is configured but not verified.
+    pub paths: usize,
+}
+
+impl Expectation {
+    /// Sets the number of paths that have per-service rules.
+    #[must_use]
+    pub fn with_services(mut self, paths: usize) -> Self {
+        // Only the number of paths is reported, so any distinct ones do.
+        self.coverage.cover_all(Property::Services);
+        self.coverage
+            .ask_paths(Property::Services, (0..paths).map(|to| (0, to)));
+        self
+    }
+
+    /// Marks the rate limits that a throughput test has measured as verified.
+    #[must_use]
+    pub fn with_rates(mut self, found: &[RatePath]) -> Self {
+        for path in found.iter().filter(|path| path.found.is_ok()) {
+            self.coverage
+                .cover(Property::Rate, Place::Path(path.from, path.to));
+        }
+        self
+    }
+
+    /// Returns the configured path properties that the measurement does not verify.
+    pub fn unproved(&self, comparison: &Comparison) -> Vec<Unproved> {
+        self.unjudged(comparison, &Beyond::default())
+            .into_iter()
+            .filter_map(|entry| {
+                let paths = match entry.what {
+                    "jitter" => self.ordered,
+                    "delay" | "rate" | "corruption" | "rules for services" => entry.paths,
+                    _ => 0,
+                };
+                (paths > 0).then_some(Unproved {
+                    what: entry.what,
+                    paths,
+                })
+            })
+            .collect()
+    }
+}

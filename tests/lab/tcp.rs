@@ -1,0 +1,148 @@
+//! The TCP settings of labs, as programs in the nodes see them and as runs record them.
+
+use std::fs;
+
+use longhaul_harness::accuracy;
+use serde_json::Value;
+
+use super::user::{User, describe};
+
+/// Prints the congestion control of the routes or else of the namespace, and the buffer sizes.
+const SHOW: &str = "cd /proc/sys/net/ipv4; \
+    for family in -4 -6; do ip $family route | grep -om1 'congctl [a-z_]*' || cat tcp_congestion_control; done; \
+    cut -f3 tcp_wmem tcp_rmem";
+
+fn write_network(user: &User, tcp: &str) {
+    let head = "apiVersion: longhaul/v1\nregions: {all: [a, b]}\ndelays: {all: {all: 20ms}}";
+    user.write("net.yaml", &format!("{head}\ntcp: {{{tcp}}}\n"));
+}
+
+fn read(user: &User, file: &str) -> String {
+    fs::read_to_string(user.folder().join(file)).unwrap()
+}
+
+fn json(user: &User, file: &str) -> Value {
+    serde_json::from_str(&read(user, file)).unwrap()
+}
+
+fn refusal(user: &User, arguments: &[&str]) -> String {
+    let output = user.run(arguments);
+    assert_eq!(output.status.code(), Some(2), "{}", describe(&output));
+    String::from_utf8(output.stderr).unwrap()
+}
+
+#[test]
+fn nodes_get_every_available_algorithm_and_the_buffers() {
+    let available =
+        fs::read_to_string("/proc/sys/net/ipv4/tcp_available_congestion_control").unwrap();
+    for user in User::all() {
+        for name in available.split_whitespace() {
+            write_network(
+                &user,
+                &format!("congestion: {name}, sendBuffer: 200MB, receiveBuffer: 64KiB"),
+            );
+            let up = user.succeed(&["lab", "up", "net.yaml", "--detach"]);
+            assert!(up.contains(&format!("TCP: {name}")), "{up}");
+            let seen = user.succeed(&["lab", "exec", "b", "--", "sh", "-c", SHOW]);
+            assert_eq!(
+                seen.replace("congctl ", ""),
+                format!("{name}\n{name}\n200000000\n65536\n")
+            );
+            user.succeed(&["lab", "down"]);
+        }
+    }
+}
+
+#[test]
+fn settings_that_cannot_be_applied_are_named() {
+    let user = User::all().pop().unwrap();
+    write_network(&user, "congestion: nonesuch");
+    let error = refusal(&user, &["lab", "run", "net.yaml", "--", "true"]);
+    assert!(
+        error.contains("no TCP congestion control `nonesuch`; choose one of reno"),
+        "{error}"
+    );
+    write_network(&user, "sendBuffer: 1MB");
+    user.succeed(&["lab", "up", "net.yaml", "--detach"]);
+    for (size, is_noted) in [("1MB", false), ("2MB", true)] {
+        write_network(&user, &format!("sendBuffer: {size}"));
+        let printed = describe(&user.run(&["apply", "net.yaml"]));
+        assert_eq!(printed.contains("was not applied"), is_noted, "{printed}");
+    }
+    user.succeed(&["lab", "down"]);
+}
+
+#[test]
+fn measurements_record_the_settings() {
+    let user = User::all().pop().unwrap();
+    write_network(&user, "congestion: reno, sendBuffer: 3MB");
+    for command in [
+        &["verify"][..],
+        &["replay", "--lab", "--measure", "--every", "1s", "net.yaml"],
+    ] {
+        let options = [
+            "net.yaml",
+            "--tolerance",
+            accuracy::tolerance(),
+            "--out",
+            command[0],
+        ];
+        let printed = user.succeed(&[command, &options].concat());
+        assert!(
+            printed.contains("TCP: reno, send buffer up to 3MB"),
+            "{printed}"
+        );
+        let record = json(&user, &format!("{}/run.json", command[0]));
+        assert_eq!(record["tcp"]["sendBuffer"], 3_000_000);
+    }
+}
+
+#[test]
+fn plan_overrides_its_file_and_defaults_to_reno() {
+    let user = User::all().pop().unwrap();
+    write_network(&user, "sendBuffer: 1MB, receiveBuffer: 2MB");
+    user.write(
+        "plan.yaml",
+        r#"apiVersion: longhaul/v1
+name: tcp
+question: Which TCP do programs get?
+testbed: lab
+tcp: {sendBuffer: 3MB}
+topologies: [{name: two, impairments: net.yaml}]
+strategies: [{name: one}]
+programs:
+  duration: 1s
+  load:
+    - on: a
+      shell: true
+      run: |
+        (cd /proc/sys/net/ipv4; cut -f3 tcp_congestion_control tcp_wmem tcp_rmem) > "$results/seen"
+        echo '{"metric": "done", "value": 1}'
+  metrics: [{name: done, what: runs}]
+"#,
+    );
+    let run = ["run", "plan.yaml", "--output", "out"];
+    let printed = user.succeed(&run);
+    assert_eq!(
+        read(&user, "out/trials/p0-t0-r0-s0/results/a/seen"),
+        "reno\n3000000\n2000000\n"
+    );
+    for text in [printed, read(&user, "out/report.html")] {
+        assert!(
+            text.contains("reno, send buffer up to 3MB, receive buffer up to 2MB (1 trial)"),
+            "{text}"
+        );
+    }
+    assert_eq!(json(&user, "out/run.json")["tcp"][0]["congestion"], "reno");
+    let error = refusal(
+        &user,
+        &["plan", "check", "plan.yaml", "--set", "testbed=hosts"],
+    );
+    assert!(
+        error.contains("tcp belongs to the testbeds lab and virtual"),
+        "{error}"
+    );
+    user.write("plan.yaml", &read(&user, "plan.yaml").replace("3MB", "4MB"));
+    let error = refusal(&user, &[&run[..], &["--resume"]].concat());
+    assert!(error.contains("another plan"), "{error}");
+}
