@@ -21,7 +21,7 @@ Examples:
 
 Works on the current network namespace. Labs have their own; stop them with `longhaul lab down --all`.
 
-Removes longhaul's tc filters, the devices lh0, lh1 and lhin0, and the clsact qdisc if
+Removes longhaul's tc filters, its devices (lh0 and the like), and the clsact qdisc if
 longhaul created it and nothing else uses it. Other programs' configuration is never touched.
 
 Exit code: 0 all longhaul state is removed, 2 something could not be removed, or a host could not be reached.")]

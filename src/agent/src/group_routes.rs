@@ -25,7 +25,7 @@ const DESTINATIONS: [(Ipv4Addr, u8); 2] =
 const METRIC: u32 = 1_024;
 
 /// Adds the multicast and broadcast routes, and starts a thread that adds them again whenever the
-/// interface changes.
+/// interface changes. That thread also adapts a downlink to a new hardware address.
 pub(crate) fn keep(interface: &str) -> anyhow::Result<()> {
     let mut monitor = LinkMonitor::open()?;
     add(interface)?;
@@ -46,6 +46,8 @@ pub(crate) fn keep(interface: &str) -> anyhow::Result<()> {
                     // This fails if the interface went down again, in which case another change
                     // follows.
                     let _ = add(&interface);
+                    // A failure shows as a difference in the status.
+                    let _ = longhaul_tc::follow_hardware_address(&interface);
                 }
             }
         })?;

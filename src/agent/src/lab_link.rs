@@ -34,6 +34,8 @@ pub fn addresses(node: NodeIndex) -> Neighbour {
 /// The lab's shared link, from the point of view of one node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct LabLink {
+    /// The address by which the other nodes know this one.
+    pub(crate) hardware: [u8; 6],
     pub(crate) neighbours: Vec<Neighbour>,
     /// True if IPv4 packets may come from outside the lab.
     has_gateway: bool,
@@ -46,6 +48,7 @@ impl LabLink {
             .map(addresses)
             .collect();
         Self {
+            hardware: addresses(node).hardware,
             neighbours,
             has_gateway,
         }
@@ -137,7 +140,7 @@ mod tests {
     fn extension_matches_all_addresses_except_unimpaired_nodes() {
         let extended = LabLink::new(0, 3, false).extend(&row(&["10.77.0.2/32", "fd4c:48::2/128"]));
         assert_eq!(
-            prefixes(&extended.paths[1].selectors),
+            prefixes(&extended.local.by_receiver),
             networks(&["0.0.0.0/0", "::/0"])
         );
         assert_eq!(
@@ -154,7 +157,7 @@ mod tests {
     #[test]
     fn existing_default_route_is_kept() {
         let extended = LabLink::new(0, 2, false).extend(&row(&["10.77.0.2/32", "0.0.0.0/0"]));
-        assert_eq!(prefixes(&extended.paths[1].selectors), networks(&["::/0"]));
+        assert_eq!(prefixes(&extended.local.by_receiver), networks(&["::/0"]));
     }
 
     #[test]

@@ -41,6 +41,7 @@ mod renewal;
 pub mod replay;
 #[doc(hidden)]
 pub mod restarts;
+mod row_protocol;
 pub mod session;
 pub mod supervised;
 pub mod version;

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::failure::Failure;
 use super::protocol_range::Protocols;
+use super::row_protocol::row_protocol;
 use longhaul_core::units::Span;
 use longhaul_measure::{LargeOrder, LargeReport, ProbeOrder, ProbeReport, SinkPorts};
 use longhaul_shaping::timeline::{Pace, ReplayGap, SwitchStamp};
@@ -162,10 +163,16 @@ impl Request {
             | Self::Clear
             | Self::Reserve { .. }
             | Self::Release => None,
-            Self::Apply { row, .. } | Self::Compare { row, .. } if row.has_queues() => Some(5),
-            Self::Replay(order) if order.has_queues() => Some(5),
             // Older agents would not remember the row's `applied` field.
-            Self::Apply { row, .. } if row.applied.is_some() => Some(3),
+            Self::Apply { row, .. } if row.applied.is_some() => Some(row_protocol(row).max(3)),
+            Self::Apply { row, .. } | Self::Compare { row, .. } => Some(row_protocol(row)),
+            Self::Replay(order) => Some(
+                order
+                    .steps
+                    .iter()
+                    .map(|step| row_protocol(step.change.row()))
+                    .fold(1, u32::max),
+            ),
             Self::HandOver => Some(4),
             Self::Handshake { .. } | Self::OpenSink { .. } | Self::SendLarge(_) => Some(2),
             _ => Some(1),
@@ -344,12 +351,6 @@ pub struct ReplayOrder {
     pub steps: Vec<ReplayStep>,
     pub pace: Pace,
     pub backend: BackendChoice,
-}
-
-impl ReplayOrder {
-    fn has_queues(&self) -> bool {
-        self.steps.iter().any(|step| step.change.row().has_queues())
-    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

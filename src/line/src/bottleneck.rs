@@ -4,18 +4,67 @@
 //! A bottleneck has no clock. Before adding a packet or changing the settings at a given time, the
 //! caller must remove all packets that depart up to that time.
 
-use longhaul_core::units::Rate;
-use longhaul_shaping::{DeliveryTimes, Queue, QueueLimit};
+use longhaul_core::units::{Rate, Span};
+use longhaul_shaping::{DeliveryTimes, Impairment, Link, Queue, QueueLimit};
 
-use super::frame::Medium;
+use super::frame::Framing;
 use super::moment::Moment;
 use super::queues::{self, Discipline, Entry, Item};
 use super::server::{Server, Transmission};
+
+/// Capacity in packets of a queue with a time limit that has only ever had a rate of 0.
+const PACKETS_WITHOUT_RATE: usize = 1_000;
+
+/// The settings of a bottleneck.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Limit {
+    pub(crate) rate: Rate,
+    pub(crate) queue: Queue,
+    pub(crate) deliveries: Option<DeliveryTimes>,
+}
+
+impl Limit {
+    pub(crate) fn from_impairment(impairment: &Impairment) -> Option<Self> {
+        Some(Self {
+            rate: impairment.rate?,
+            queue: impairment.effective_queue(),
+            deliveries: impairment.deliveries.clone(),
+        })
+    }
+}
+
+impl From<Link> for Limit {
+    fn from(link: Link) -> Self {
+        Self {
+            rate: link.rate,
+            queue: link.queue,
+            deliveries: None,
+        }
+    }
+}
+
+/// Packets that queues have dropped.
+#[derive(Debug)]
+pub(crate) struct Drops<T> {
+    pub(crate) packets: Vec<T>,
+    /// How many of them a discipline dropped although its queue had room.
+    pub(crate) early: u64,
+}
+
+impl<T> Default for Drops<T> {
+    fn default() -> Self {
+        Self {
+            packets: Vec::new(),
+            early: 0,
+        }
+    }
+}
 
 #[derive(Debug)]
 pub(crate) struct Bottleneck<T> {
     settings: Queue,
     seed: u64,
+    full_frame: usize,
     queue: Box<dyn Discipline<T>>,
     server: Server,
     /// The packet that is being sent. If this is `None`, the queue is empty.
@@ -25,22 +74,14 @@ pub(crate) struct Bottleneck<T> {
 }
 
 impl<T: Item> Bottleneck<T> {
-    /// Creates an empty bottleneck at `now`. If `queue` is `None`, the queue length is unlimited.
-    pub(crate) fn new(
-        now: Moment,
-        rate: Rate,
-        queue: Option<Queue>,
-        deliveries: Option<DeliveryTimes>,
-        medium: Medium,
-        seed: u64,
-    ) -> Self {
-        let settings = settings(queue);
-        let mut server = Server::new(rate, medium);
-        server.set(now, rate, deliveries, None);
+    pub(crate) fn new(now: Moment, limit: Limit, framing: Framing, seed: u64) -> Self {
+        let mut server = Server::new(limit.rate, framing.medium);
+        server.set(now, limit.rate, limit.deliveries, None);
         Self {
-            queue: queues::build(&settings, seed),
-            settings,
+            queue: queues::build(&limit.queue, framing.full_frame(), seed),
+            settings: limit.queue,
             seed,
+            full_frame: framing.full_frame(),
             server,
             current: None,
             free: Moment::START,
@@ -49,18 +90,12 @@ impl<T: Item> Bottleneck<T> {
 
     /// Changes the rate and the queue settings. Waiting packets are kept, even if they exceed the
     /// new limit.
-    pub(crate) fn set(
-        &mut self,
-        now: Moment,
-        rate: Rate,
-        queue: Option<Queue>,
-        deliveries: Option<DeliveryTimes>,
-    ) {
-        let old = std::mem::replace(&mut self.settings, settings(queue));
+    pub(crate) fn set(&mut self, now: Moment, limit: Limit) {
+        let old = std::mem::replace(&mut self.settings, limit.queue);
         let new = &self.settings;
         if old.with_limit(new.limit()) != *new {
             let entries = self.queue.drain();
-            self.queue = queues::build(new, self.seed);
+            self.queue = queues::build(new, self.full_frame, self.seed);
             for entry in entries {
                 // No queue discipline drops a packet before it has sent one, unless the queue is
                 // full.
@@ -68,22 +103,21 @@ impl<T: Item> Bottleneck<T> {
             }
         }
         let current = self.current.as_mut().map(|(transmission, _)| transmission);
-        self.server.set(now, rate, deliveries, current);
+        self.server.set(now, limit.rate, limit.deliveries, current);
     }
 
-    /// Adds a packet that arrives at `now`, or returns it if the queue refuses it.
-    pub(crate) fn offer(
-        &mut self,
-        now: Moment,
-        entry: Entry<T>,
-        dropped: &mut Vec<T>,
-    ) -> Result<(), T> {
+    /// Adds a packet that arrives at `now`.
+    pub(crate) fn offer(&mut self, now: Moment, entry: Entry<T>, dropped: &mut Drops<T>) {
         let is_full = self.is_full(now, entry.length);
-        self.queue.enqueue(now, entry, is_full, dropped)?;
-        if self.current.is_none() {
+        if let Err(packet) = self
+            .queue
+            .enqueue(now, entry, is_full, &mut dropped.packets)
+        {
+            dropped.packets.push(packet);
+            dropped.early += u64::from(!is_full);
+        } else if self.current.is_none() {
             self.begin_next(now.max(self.free), dropped);
         }
-        Ok(())
     }
 
     fn is_full(&self, now: Moment, length: usize) -> bool {
@@ -92,7 +126,10 @@ impl<T: Item> Bottleneck<T> {
         };
         let backlog = self.queue.backlog();
         match self.settings.limit() {
-            QueueLimit::Time(longest) => self.busy_until().since(now) > longest,
+            QueueLimit::Time(longest) => match self.wait(now) {
+                Some(wait) => wait > longest,
+                None => backlog.packets >= PACKETS_WITHOUT_RATE,
+            },
             QueueLimit::Bytes(limit) => {
                 (self.server.bytes_left(transmission, now) + backlog.bytes + length) as u64 > limit
             }
@@ -100,8 +137,11 @@ impl<T: Item> Bottleneck<T> {
         }
     }
 
-    fn begin_next(&mut self, now: Moment, dropped: &mut Vec<T>) {
-        self.current = self.queue.dequeue(now, dropped).map(|entry| {
+    fn begin_next(&mut self, now: Moment, dropped: &mut Drops<T>) {
+        let before = dropped.packets.len();
+        let entry = self.queue.dequeue(now, &mut dropped.packets);
+        dropped.early += (dropped.packets.len() - before) as u64;
+        self.current = entry.map(|entry| {
             (
                 self.server
                     .begin(entry.since, entry.since.max(now), entry.length),
@@ -110,43 +150,41 @@ impl<T: Item> Bottleneck<T> {
         });
     }
 
-    /// Returns the packet that is being sent, and the time of its departure.
-    pub(crate) fn peek(&self) -> Option<(Moment, &T)> {
-        self.current
-            .as_ref()
-            .map(|(transmission, item)| (transmission.end, item))
+    /// Returns the time of the next departure, or `None` if the bottleneck is empty or in an outage.
+    pub(crate) fn next_departure(&self) -> Option<Moment> {
+        self.current.as_ref()?.0.end
     }
 
     /// Removes and returns the next packet if its departure time is at or before `until`.
-    pub(crate) fn depart(&mut self, until: Moment, dropped: &mut Vec<T>) -> Option<(Moment, T)> {
+    pub(crate) fn depart(&mut self, until: Moment, dropped: &mut Drops<T>) -> Option<(Moment, T)> {
         let (transmission, item) = self
             .current
-            .take_if(|(transmission, _)| transmission.end <= until)?;
-        self.free = transmission.end;
-        self.begin_next(transmission.end, dropped);
-        Some((transmission.end, item))
+            .take_if(|(transmission, _)| transmission.end.is_some_and(|end| end <= until))?;
+        self.free = transmission.end?;
+        self.begin_next(self.free, dropped);
+        Some((self.free, item))
     }
 
-    /// Returns the time at which all waiting packets will have left at the current rate.
-    pub(crate) fn busy_until(&self) -> Moment {
-        let end = self.peek().map_or(self.free, |(end, _)| end);
-        end.plus(self.server.duration(self.queue.backlog().bytes))
+    /// Returns the time needed to send all packets at the last rate above 0, if there was one.
+    pub(crate) fn wait(&self, now: Moment) -> Option<Span> {
+        let Some((transmission, _)) = self.current else {
+            return Some(Span::ZERO);
+        };
+        let waiting = self.queue.backlog().bytes;
+        match transmission.end {
+            Some(end) => Some(end.plus(self.server.duration(waiting)?).since(now)),
+            None => self
+                .server
+                .duration(waiting + self.server.bytes_left(transmission, now)),
+        }
     }
 
-    /// Removes the rate limit at `now`. Returns all packets with their departure times.
-    pub(crate) fn release(mut self, now: Moment) -> Vec<(Moment, T)> {
-        let current = self
-            .current
-            .map(|(transmission, item)| (transmission.start.max(now), item));
-        let waiting = self
-            .queue
-            .drain()
+    /// Removes all packets.
+    pub(crate) fn release(mut self) -> impl Iterator<Item = T> {
+        let waiting = self.queue.drain().into_iter().map(|entry| entry.item);
+        self.current
+            .map(|(_, item)| item)
             .into_iter()
-            .map(|entry| (entry.since.max(now), entry.item));
-        current.into_iter().chain(waiting).collect()
+            .chain(waiting)
     }
-}
-
-fn settings(queue: Option<Queue>) -> Queue {
-    queue.unwrap_or(Queue::packets(u32::MAX))
 }

@@ -17,7 +17,8 @@ use std::ptr;
 use super::EMITTED_PRIORITY;
 use super::buffer::{Packet, Pool};
 use super::error::LineError;
-use super::frame::Medium;
+use super::frame::{Framing, Medium};
+use super::ingress;
 use super::moment::Moment;
 use super::offload::{Offload, SegmentKind};
 use super::packet_socket as socket;
@@ -45,6 +46,8 @@ pub(crate) struct Emit {
     /// True if large segments may be sent through the interface's egress path for the kernel to
     /// split.
     pub(crate) kernel_segments: bool,
+    /// For a downlink, the medium of the interface that its packets return to.
+    pub(crate) returns_to: Option<Medium>,
     queue: VecDeque<Outgoing>,
     medium: Medium,
     /// Socket addresses for IPv4 and IPv6, which specify the protocol of packets that have no
@@ -96,6 +99,7 @@ impl Emit {
             socket: fd,
             egress: None,
             kernel_segments: false,
+            returns_to: None,
             queue: VecDeque::new(),
             medium,
             protocols: [libc::ETH_P_IP as u16, libc::ETH_P_IPV6 as u16]
@@ -107,12 +111,23 @@ impl Emit {
         })
     }
 
-    pub(crate) fn medium(&self) -> Medium {
-        self.medium
+    pub(crate) fn framing(&self) -> Result<Framing, LineError> {
+        let mtu = socket::mtu(self.socket.as_fd(), &self.interface)
+            .map_err(|source| LineError::kernel("read the MTU of", &self.interface, source))?;
+        Ok(Framing {
+            medium: self.medium,
+            mtu,
+        })
     }
 
     /// Appends a packet to the send queue.
-    pub(crate) fn push(&mut self, packet: Packet, now: Moment, pool: &mut Pool) {
+    pub(crate) fn push(&mut self, mut packet: Packet, now: Moment, pool: &mut Pool) {
+        if let Some(tagged) = self
+            .returns_to
+            .and_then(|medium| ingress::tagged(packet.bytes(), medium))
+        {
+            pool.recycle(mem::replace(&mut packet, Packet::Copied(tagged.into())));
+        }
         let is_refused = large(&packet).is_some_and(|kind| now < self.split_until[kind as usize]);
         let by_egress = is_refused && self.kernel_segments && self.open_egress();
         if is_refused

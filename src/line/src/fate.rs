@@ -1,107 +1,150 @@
-//! Decides at random what happens to a packet, in the same order as netem. Performs no I/O.
+//! Decides at random what happens to a packet, with netem's algorithms. Performs no I/O.
 //!
-//! A packet may be duplicated, lost, corrupted or reordered; otherwise it gets its delay with
-//! jitter. A duplicate has its own loss, corruption and delay, but is not duplicated again. All
-//! random draws happen on arrival, so with a seed they do not depend on queueing times.
+//! Each effect has its own random sequence, from which every packet draws when it enters its path.
+//! With a seed, a change of one effect therefore leaves the others' decisions as they were.
 
-use std::sync::Arc;
-
-use longhaul_core::units::Delay;
 use longhaul_shaping::{Damage, Impairment, Netem, PathDice};
 
-/// State of the random impairment decisions, shared by all paths with the same impairment.
-#[derive(Debug)]
-pub(crate) struct Fates {
-    impairment: Impairment,
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Effect {
+    Loss,
+    Jitter,
+    Duplicate,
+    Corrupt,
+    Reorder,
+}
+
+impl Effect {
+    pub(crate) const ALL: [Self; 5] = [
+        Self::Loss,
+        Self::Jitter,
+        Self::Duplicate,
+        Self::Corrupt,
+        Self::Reorder,
+    ];
+
+    /// Returns `true` if both impairments have the same settings for this effect.
+    pub(crate) fn is_equal(self, a: &Impairment, b: &Impairment) -> bool {
+        match self {
+            Self::Loss => a.loss == b.loss,
+            Self::Jitter => a.jitter == b.jitter,
+            Self::Duplicate => a.duplicate == b.duplicate,
+            Self::Corrupt => a.corrupt == b.corrupt,
+            Self::Reorder => a.reorder == b.reorder,
+        }
+    }
+}
+
+/// The random state of a path or service. It outlives changes of the impairment.
+#[derive(Debug, Default)]
+pub(crate) struct RandomState {
+    seed: u64,
     netem: Netem,
-    rng: PathDice,
+    /// The generators of each effect, for original packets and for duplicates. They are created on
+    /// first use.
+    generators: [[Option<Box<PathDice>>; 2]; Effect::ALL.len()],
     /// Number of packets since the last reordered one.
-    counter: u32,
-    /// Cloned for each held packet, so that the reference count tracks their number.
-    held: Arc<()>,
+    in_order: u32,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Fate {
-    Leaves {
-        /// The packet's delay, or `None` for a reordered packet, which bypasses the delay and the
-        /// rate limit.
-        delay: Option<Delay>,
-        damage: Option<Damage>,
-        permit: Arc<()>,
-    },
-    Lost,
-    /// The packet is dropped because the packet limit is exceeded, not because of configured loss.
-    Overflow,
-}
-
-impl Fates {
-    /// Creates the state for `impairment`, seeding its random numbers with `seed`.
-    pub(crate) fn new(impairment: Impairment, seed: u64) -> Self {
-        let netem = impairment.netem();
+impl RandomState {
+    pub(crate) fn new(seed: u64) -> Self {
         Self {
-            rng: PathDice::seeded(&netem, seed),
-            counter: 0,
-            held: Arc::new(()),
-            impairment,
-            netem,
+            seed,
+            ..Self::default()
         }
     }
 
-    /// Makes the packets held under the previous impairment count towards this one's limit.
-    pub(crate) fn take_over(&mut self, previous: Self) {
-        self.held = previous.held;
-    }
-
-    pub(crate) fn impairment(&self) -> &Impairment {
-        &self.impairment
-    }
-
-    /// Decides what happens to the next packet, and to its duplicate if it is duplicated.
-    pub(crate) fn decide(&mut self) -> (Fate, Option<Fate>) {
-        let duplicated = self.rng.doubles(&self.netem);
-        let lost = self.rng.loses(&self.netem);
-        match (duplicated, lost) {
-            (false, true) => (Fate::Lost, None),
-            // As in netem, if a packet is both duplicated and lost, only the duplicate is lost.
-            (true, true) | (false, false) => (self.hold(), None),
-            (true, false) => {
-                let copy = if self.rng.loses(&self.netem) {
-                    Fate::Lost
-                } else {
-                    self.hold()
-                };
-                (self.hold(), Some(copy))
-            }
+    /// Adopts the parameters of `impairment`. The sequences restart only if it has another seed.
+    pub(crate) fn update(&mut self, impairment: &Impairment) {
+        if let Some(seed) = impairment.seed.filter(|seed| *seed != self.seed) {
+            *self = Self::new(seed);
+        }
+        self.netem = impairment.netem();
+        for generator in self.generators.iter_mut().flatten().flatten() {
+            generator.update(&self.netem);
         }
     }
 
-    fn hold(&mut self) -> Fate {
-        let damage = self.rng.damages(&self.netem);
-        if self.impairment.queue.is_none()
-            && Arc::strong_count(&self.held) > self.netem.limit as usize
-        {
-            return Fate::Overflow;
+    pub(crate) fn is_used(&self) -> bool {
+        self.generators.iter().flatten().any(Option::is_some)
+    }
+
+    fn draw<R>(&mut self, effect: Effect, of: Instance, draw: fn(&mut PathDice, &Netem) -> R) -> R {
+        let generator = self.generators[effect as usize][of as usize].get_or_insert_with(|| {
+            let sequence = (effect as u64) << 1 | of as u64;
+            Box::new(PathDice::seeded(&self.netem, self.seed ^ sequence << 60))
+        });
+        draw(generator, &self.netem)
+    }
+
+    fn overtakes(&mut self, of: Instance) -> bool {
+        self.in_order = self.in_order.saturating_add(1);
+        let overtakes = self.in_order >= self.netem.gap
+            && self.draw(Effect::Reorder, of, PathDice::sends_ahead);
+        if overtakes {
+            self.in_order = 0;
         }
-        let delay = if self.goes_ahead() {
-            self.counter = 0;
-            None
-        } else {
-            self.counter = self.counter.saturating_add(1);
-            Some(Delay::from_nanos(
-                u64::try_from(self.rng.delays(&self.netem)).unwrap_or(0),
-            ))
-        };
-        Fate::Leaves {
-            delay,
-            damage,
-            permit: Arc::clone(&self.held),
+        overtakes
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Instance {
+    Original,
+    Duplicate,
+}
+
+/// How a packet's delay differs from that of its path.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Timing {
+    /// The packet's jitter, in nanoseconds.
+    pub(crate) offset: i64,
+    /// True if the packet skips the delay.
+    pub(crate) overtakes: bool,
+}
+
+/// The random states that decide about the packets of one path or service.
+pub(crate) struct Fates<'a> {
+    pub(crate) states: &'a mut [RandomState],
+    /// For each effect that is in use, the index of its state.
+    pub(crate) owners: [Option<usize>; Effect::ALL.len()],
+}
+
+impl Fates<'_> {
+    fn draw<R: Default>(
+        &mut self,
+        effect: Effect,
+        of: Instance,
+        draw: fn(&mut PathDice, &Netem) -> R,
+    ) -> R {
+        self.owners[effect as usize].map_or_else(R::default, |owner| {
+            self.states[owner].draw(effect, of, draw)
+        })
+    }
+
+    /// Returns how many instances of the next packet survive: 0, 1 or 2.
+    pub(crate) fn survivors(&mut self) -> u8 {
+        let is_duplicated = self.draw(Effect::Duplicate, Instance::Original, PathDice::doubles);
+        let is_lost = self.draw(Effect::Loss, Instance::Original, PathDice::loses);
+        match (is_duplicated, is_lost) {
+            (false, true) => 0,
+            (true, false) if !self.draw(Effect::Loss, Instance::Duplicate, PathDice::loses) => 2,
+            // As in netem, one instance arrives of a packet that is both duplicated and lost.
+            _ => 1,
         }
     }
 
-    fn goes_ahead(&mut self) -> bool {
-        let gap = self.netem.gap;
-        gap != 0 && self.counter >= gap - 1 && self.rng.sends_ahead(&self.netem)
+    pub(crate) fn damage(&mut self, of: Instance) -> Option<Damage> {
+        self.draw(Effect::Corrupt, of, PathDice::damages)
+    }
+
+    pub(crate) fn timing(&mut self, of: Instance) -> Timing {
+        Timing {
+            offset: self.draw(Effect::Jitter, of, PathDice::strays),
+            overtakes: self.owners[Effect::Reorder as usize]
+                .is_some_and(|owner| self.states[owner].overtakes(of)),
+        }
     }
 }
 

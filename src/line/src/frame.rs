@@ -14,6 +14,13 @@ const ETHERTYPE_SERVICE_VLAN: u16 = 0x88a8;
 const ETHERTYPE_OFFSET: usize = 12;
 const VLAN_TAG: usize = 4;
 const FRAGMENT_OFFSET: u16 = 0x1fff;
+const MORE_FRAGMENTS: u16 = 0x2000;
+const IPV6_HEADER: usize = 40;
+/// The IPv6 next-header number of a fragment header, and that header's length.
+const IPV6_FRAGMENT: u8 = 44;
+const IPV6_FRAGMENT_HEADER: usize = 8;
+const IGMP: u8 = 2;
+const ICMP6: u8 = 58;
 const WORDS_WITHOUT_OPTIONS: u8 = 5;
 /// IP protocol numbers of TCP, UDP, DCCP, SCTP and UDP-Lite.
 const PROTOCOLS_WITH_PORTS: [u8; 5] = [6, 17, 33, 132, 136];
@@ -36,12 +43,40 @@ impl Medium {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Flow {
+    pub(crate) source: IpAddr,
     pub(crate) destination: IpAddr,
     pub(crate) protocol: u8,
     /// The 32 bits at the offset of the TCP and UDP ports, read regardless of the protocol. They
-    /// are only read directly after an IPv6 header, or after an IPv4 header without options in a
-    /// first fragment.
+    /// are not read from later fragments, nor behind IPv4 options or other IPv6 extension headers.
     pub(crate) ports: Option<Ports>,
+    pub(crate) fragment: Option<Fragment>,
+}
+
+/// The position of a packet in a fragmented datagram.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Fragment {
+    pub(crate) datagram: u32,
+    pub(crate) is_first: bool,
+}
+
+/// The framing of the link that a line serves.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Framing {
+    pub(crate) medium: Medium,
+    pub(crate) mtu: usize,
+}
+
+impl Framing {
+    #[cfg(test)]
+    pub(crate) const ETHERNET: Self = Self {
+        medium: Medium::Ethernet,
+        mtu: 1_500,
+    };
+
+    /// Returns the length of a full frame.
+    pub(crate) fn full_frame(self) -> usize {
+        self.mtu + self.medium.header_length()
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,17 +86,40 @@ pub(crate) struct Ports {
 }
 
 impl Flow {
+    #[cfg(test)]
+    pub(crate) fn to(destination: IpAddr, protocol: u8, ports: Option<Ports>) -> Self {
+        Self {
+            source: Ipv4Addr::UNSPECIFIED.into(),
+            destination,
+            protocol,
+            ports,
+            fragment: None,
+        }
+    }
+
+    /// Returns `true` for Neighbour Discovery and for reports of multicast membership.
+    pub(crate) fn is_link_control(&self) -> bool {
+        match self.destination {
+            IpAddr::V4(_) => self.protocol == IGMP,
+            IpAddr::V6(address) if address.segments() == [0xff02, 0, 0, 0, 0, 0, 0, 0x16] => true,
+            IpAddr::V6(_) => {
+                let kind = self.ports.map(|ports| ports.source >> 8);
+                self.protocol == ICMP6 && matches!(kind, Some(133..=137))
+            }
+        }
+    }
+
     /// Returns a hash that is the same for all packets of a connection.
     pub(crate) fn hash(&self) -> u64 {
-        let address = match self.destination {
-            IpAddr::V4(address) => address.to_ipv6_mapped(),
-            IpAddr::V6(address) => address,
-        };
+        let addresses = [self.source, self.destination].map(|address| match address {
+            IpAddr::V4(address) => address.to_ipv6_mapped().octets(),
+            IpAddr::V6(address) => address.octets(),
+        });
         let ports = self
             .ports
             .filter(|_| PROTOCOLS_WITH_PORTS.contains(&self.protocol))
             .map_or([0; 2], |ports| [ports.source, ports.destination]);
-        let bytes = address.octets().into_iter().chain([self.protocol]);
+        let bytes = addresses.into_iter().flatten().chain([self.protocol]);
         // The low bits of this hash depend only on the low bits of its input.
         fnv1a(ports.into_iter().flat_map(u16::to_be_bytes).chain(bytes)) >> 24
     }
@@ -95,21 +153,44 @@ pub(crate) fn flow(frame: &[u8], medium: Medium) -> Option<Flow> {
     let first = packet.first()?;
     if first >> 4 == 4 {
         let destination = IpAddr::V4(Ipv4Addr::from(field::<4>(packet, 16)?));
-        let fragment = u16::from_be_bytes(field(packet, 6)?) & FRAGMENT_OFFSET;
-        let has_ports = first & 0x0f == WORDS_WITHOUT_OPTIONS && fragment == 0;
+        let flags = u16::from_be_bytes(field(packet, 6)?);
+        let is_first = flags & FRAGMENT_OFFSET == 0;
+        let has_ports = first & 0x0f == WORDS_WITHOUT_OPTIONS && is_first;
+        let datagram = u16::from_be_bytes(field(packet, 4)?).into();
+        let is_fragment = flags & (MORE_FRAGMENTS | FRAGMENT_OFFSET) != 0;
         Some(Flow {
+            source: field::<4>(packet, 12)?.into(),
             destination,
             protocol: packet[9],
             ports: ports(packet, 20).filter(|_| has_ports),
+            fragment: is_fragment.then_some(Fragment { datagram, is_first }),
         })
     } else {
-        let destination = IpAddr::V6(Ipv6Addr::from(field::<16>(packet, 24)?));
-        Some(Flow {
-            destination,
-            protocol: packet[6],
-            ports: ports(packet, 40),
-        })
+        ipv6_flow(packet)
     }
+}
+
+fn ipv6_flow(packet: &[u8]) -> Option<Flow> {
+    let mut flow = Flow {
+        source: field::<16>(packet, 8)?.into(),
+        destination: Ipv6Addr::from(field::<16>(packet, 24)?).into(),
+        protocol: packet[6],
+        ports: ports(packet, IPV6_HEADER),
+        fragment: None,
+    };
+    if flow.protocol == IPV6_FRAGMENT
+        && let Some([protocol, _, high, low, id @ ..]) =
+            field::<IPV6_FRAGMENT_HEADER>(packet, IPV6_HEADER)
+    {
+        let is_first = u16::from_be_bytes([high, low]) >> 3 == 0;
+        flow.protocol = protocol;
+        flow.ports = ports(packet, IPV6_HEADER + IPV6_FRAGMENT_HEADER).filter(|_| is_first);
+        flow.fragment = Some(Fragment {
+            datagram: u32::from_be_bytes(id),
+            is_first,
+        });
+    }
+    Some(flow)
 }
 
 /// Returns the offset of the IP header, behind at most one VLAN tag, or `None` if there is none.
@@ -250,12 +331,7 @@ mod tests {
             source,
             destination: 80,
         });
-        Flow {
-            destination: "10.0.0.1".parse().unwrap(),
-            protocol,
-            ports,
-        }
-        .hash()
+        Flow::to("10.0.0.1".parse().unwrap(), protocol, ports).hash()
     }
 
     #[test]

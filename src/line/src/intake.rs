@@ -1,105 +1,98 @@
-//! Prepares captured packets for the delay schedule.
+//! Prepares captured packets for the schedule. Performs no I/O.
 //!
-//! Multicast and broadcast packets are copied once per receiver. Large (GSO) segments are split on
-//! paths whose queues count individual packets.
+//! Later fragments get the ports of the first, and packets to a neighbour's other addresses get its
+//! path. Large (GSO) segments are split on paths whose queues count individual packets.
 
-use super::buffer::{OFFLOAD_HEADER, Packet, Pool};
-use super::frame::{Flow, Medium};
-use super::neighbours::{Neighbours, Receivers};
-use super::schedule::{Arrival, Offered, Payload, Schedule};
+use longhaul_shaping::{Link, Queue, QueueLimit};
+
+use super::buffer::{Packet, Pool};
+use super::fragments::Datagrams;
+use super::frame::{self, Ports};
+use super::moment::Moment;
+use super::neighbours::Receivers;
+use super::schedule::{Arrival, Payload, Schedule};
 use super::segments;
 
-/// Outcome counters for the packets captured in one iteration of the event loop.
+/// Size in bytes above which a downlink's queue hardly notices whether segments are split.
+const LONG_QUEUE: u64 = 4 << 20;
+/// Longest transmission time, in milliseconds, of a segment that such a downlink keeps whole.
+const WHOLE_SEGMENT_MS: u64 = 2;
+
 #[derive(Debug, Default)]
-pub(crate) struct IntakeCounts {
-    pub(crate) held: u64,
-    pub(crate) unmatched: u64,
-    pub(crate) dropped: u64,
-    pub(crate) lost: u64,
-    pub(crate) queue_full: u64,
-    pub(crate) duplicated: u64,
-    pub(crate) refused: u64,
-    pub(crate) more: bool,
+pub(crate) struct Intake {
+    /// True if the line receives the packets that come in by an interface.
+    pub(crate) is_downlink: bool,
+    ports: Datagrams<Option<Ports>>,
 }
 
-impl IntakeCounts {
-    fn count(&mut self, offered: Offered) {
-        match offered {
-            Offered::Held => self.held += 1,
-            Offered::Unmatched => self.unmatched += 1,
-            Offered::Dropped => self.dropped += 1,
-            Offered::Lost => self.lost += 1,
-            Offered::QueueFull => self.queue_full += 1,
-            Offered::Duplicated => {
-                self.held += 1;
-                self.duplicated += 1;
-            }
-        }
-    }
-
-    pub(crate) fn captured(&self) -> u64 {
-        self.held + self.unmatched + self.dropped + self.lost + self.queue_full
-    }
-}
-
-pub(crate) struct Intake<'a> {
-    pub(crate) schedule: &'a mut Schedule<Packet>,
-    pub(crate) pool: &'a mut Pool,
-    pub(crate) medium: Medium,
-    pub(crate) counts: &'a mut IntakeCounts,
-}
-
-impl Intake<'_> {
-    pub(crate) fn offer(&mut self, mut arrival: Arrival<Packet>, neighbours: &Neighbours) {
-        let Some(flow) = arrival.flow else {
-            return self.offer_segments(arrival);
-        };
-        match neighbours.receivers(arrival.packet.frame()) {
-            Receivers::Unknown => self.offer_segments(arrival),
-            Receivers::One(receiver) => {
-                let destination = receiver.address_like(flow.destination);
-                if destination != flow.destination && !self.schedule.has_path(&flow) {
-                    arrival.flow = Some(Flow {
-                        destination,
-                        ..flow
-                    });
-                }
-                self.offer_segments(arrival);
-            }
-            Receivers::All(receivers) => {
-                for receiver in receivers {
-                    let mut packet = arrival.packet.copy();
-                    receiver.address_frame(&mut packet.bytes_mut()[OFFLOAD_HEADER..]);
-                    let destination = receiver.address_like(flow.destination);
-                    self.offer_segments(Arrival {
-                        stamp: arrival.stamp,
-                        flow: Some(Flow {
-                            destination,
-                            ..flow
-                        }),
-                        size: packet.size(),
-                        packet,
-                    });
-                }
-                self.pool.recycle(arrival.packet);
-            }
-        }
-    }
-
-    fn offer_segments(&mut self, arrival: Arrival<Packet>) {
-        let is_split = self.schedule.counts_segments(arrival.flow.as_ref());
+impl Intake {
+    pub(crate) fn offer(
+        &mut self,
+        stamp: Moment,
+        packet: Packet,
+        schedule: &mut Schedule<Packet>,
+        pool: &mut Pool,
+    ) {
+        let arrival = self.classify(stamp, packet, schedule);
+        let is_whole = self.is_downlink
+            && schedule
+                .shared_link()
+                .is_some_and(|link| keeps_whole(link, arrival.packet.length()));
+        let is_split = !is_whole && schedule.counts_segments(&arrival);
         let bytes = is_split.then(|| arrival.packet.bytes());
-        let Some(frames) = bytes.and_then(|bytes| segments::split(bytes, self.medium)) else {
-            return self.counts.count(self.schedule.offer(arrival));
+        let Some(frames) = bytes.and_then(|bytes| segments::split(bytes, schedule.framing.medium))
+        else {
+            return schedule.offer(arrival);
         };
         for frame in frames {
             let packet = Packet::Copied(frame);
-            self.counts.count(self.schedule.offer(Arrival {
+            schedule.offer(Arrival {
                 size: packet.size(),
                 packet,
                 ..arrival
-            }));
+            });
         }
-        self.pool.recycle(arrival.packet);
+        pool.recycle(arrival.packet);
     }
+
+    fn classify(
+        &mut self,
+        stamp: Moment,
+        packet: Packet,
+        schedule: &Schedule<Packet>,
+    ) -> Arrival<Packet> {
+        let mut flow = frame::flow(packet.frame(), schedule.framing.medium)
+            .filter(|flow| !(self.is_downlink && flow.is_link_control()));
+        let mut is_multicast = false;
+        if let Some(flow) = &mut flow {
+            flow.ports = self.ports.value(flow, || flow.ports);
+            match schedule.neighbours.receivers(packet.frame()) {
+                Receivers::Unknown => {}
+                Receivers::All => is_multicast = true,
+                Receivers::One(receiver) => {
+                    let addressed = receiver.address_flow(*flow);
+                    if addressed.destination != flow.destination && !schedule.has_path(flow) {
+                        *flow = addressed;
+                    }
+                }
+            }
+        }
+        Arrival {
+            stamp,
+            flow,
+            is_multicast,
+            size: packet.size(),
+            packet,
+        }
+    }
+}
+
+/// Returns `true` if splitting a segment of `length` bytes would only limit a downlink's
+/// throughput.
+fn keeps_whole(link: Link, length: usize) -> bool {
+    matches!(
+        link.queue,
+        Queue::TailDrop(QueueLimit::Time(_) | QueueLimit::Bytes(_))
+    ) && length as u64 <= link.rate.bytes_per_second() / 1_000 * WHOLE_SEGMENT_MS
+        && link.room() > LONG_QUEUE
 }

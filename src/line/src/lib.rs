@@ -25,7 +25,9 @@ mod clock;
 mod emit;
 mod error;
 mod fate;
+mod fragments;
 mod frame;
+mod ingress;
 mod intake;
 mod moment;
 mod neighbours;
@@ -46,20 +48,25 @@ mod thread;
 mod wakeup;
 
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher, Hasher, RandomState};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::thread::JoinHandle;
 
-use longhaul_shaping::{Impairment, Selector};
+use longhaul_shaping::{Impairment, Link, Selector};
 
 pub use self::alarm::raise_priority;
-use self::buffer::Pool;
+use self::buffer::{Packet, Pool};
 use self::capture::Capture;
 use self::emit::Emit;
 pub use self::error::LineError;
+use self::frame::Framing;
+#[doc(hidden)]
+pub use self::ingress::BARE_RETURN_ADDRESS;
 #[doc(hidden)]
 pub use self::neighbours::Neighbour;
-use self::neighbours::Neighbours;
+use self::paths::Paths;
+use self::schedule::Schedule;
 pub use self::shared::LineCounters;
 use self::shared::Shared;
 use self::thread::Worker;
@@ -123,17 +130,38 @@ impl Line {
         let mut pool = Pool::default();
         let capture = Capture::open(&config.capture, config.receive_buffer, &mut pool)?;
         let emit = Emit::open(&config.emit)?;
+        let schedule = schedule(config, emit.framing()?, neighbours);
+        Self::spawn(capture, emit, pool, schedule)
+    }
+
+    /// Starts a line for packets that have come in by `config.emit`. It sends them back out of
+    /// `config.capture` with a VLAN tag of ID 0; the caller leads them to the interface's ingress.
+    #[doc(hidden)]
+    pub fn start_downlink(config: &LineConfig) -> Result<Self, LineError> {
+        let mut pool = Pool::default();
+        let capture = Capture::open(&config.capture, config.receive_buffer, &mut pool)?;
+        let framing = Emit::open(&config.emit)?.framing()?;
+        let mut emit = Emit::open(&config.capture)?;
+        emit.returns_to = Some(framing.medium);
+        Self::spawn(capture, emit, pool, schedule(config, framing, &[]))
+    }
+
+    /// Makes all packets pass `link`, in place of any paths.
+    #[doc(hidden)]
+    pub fn set_downlink(&self, link: Link) -> Result<(), LineError> {
+        self.set_paths(&Paths::downlink(link))
+    }
+
+    fn spawn(
+        capture: Capture,
+        emit: Emit,
+        pool: Pool,
+        schedule: Schedule<Packet>,
+    ) -> Result<Self, LineError> {
         let shared = Shared::new(capture.sockets(), capture.receive_buffer())
             .map_err(|source| LineError::kernel("make an event for", "the line", source))?;
         let shared = Arc::new(shared);
-        let worker = Worker::new(
-            capture,
-            emit,
-            pool,
-            config.memory,
-            Neighbours::new(neighbours),
-            Arc::clone(&shared),
-        )?;
+        let worker = Worker::new(capture, emit, pool, schedule, Arc::clone(&shared))?;
         let thread = std::thread::Builder::new()
             .name(THREAD_NAME.to_owned())
             .spawn(move || worker.run())
@@ -172,6 +200,11 @@ impl Line {
     pub fn counters(&self) -> LineCounters {
         self.shared.counters()
     }
+}
+
+fn schedule(config: &LineConfig, framing: Framing, neighbours: &[Neighbour]) -> Schedule<Packet> {
+    let seed = RandomState::new().build_hasher().finish();
+    Schedule::new(config.memory, seed, framing, neighbours)
 }
 
 impl Drop for Line {

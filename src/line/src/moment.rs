@@ -25,6 +25,10 @@ impl Moment {
         Self(self.0.saturating_add(delay.as_nanos()))
     }
 
+    pub(crate) const fn before(self, delay: Delay) -> Self {
+        Self(self.0.saturating_sub(delay.as_nanos()))
+    }
+
     pub(crate) const fn plus(self, span: Span) -> Self {
         Self(self.0.saturating_add(span.as_nanos()))
     }

@@ -5,6 +5,9 @@
 //! unicast frame per neighbour.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::sync::Arc;
+
+use crate::frame::Flow;
 
 /// Length of an Ethernet address. A frame begins with the destination address.
 const ADDRESS_LEN: usize = 6;
@@ -20,12 +23,15 @@ pub struct Neighbour {
 }
 
 impl Neighbour {
-    /// Returns the neighbour's address in the same family as `other`.
-    pub(crate) fn address_like(&self, other: IpAddr) -> IpAddr {
-        if other.is_ipv4() {
-            self.ipv4.into()
-        } else {
-            self.ipv6.into()
+    /// Returns `flow` with the neighbour's address of the same family as its destination.
+    pub(crate) fn address_flow(&self, flow: Flow) -> Flow {
+        let destination = match flow.destination {
+            IpAddr::V4(_) => self.ipv4.into(),
+            IpAddr::V6(_) => self.ipv6.into(),
+        };
+        Flow {
+            destination,
+            ..flow
         }
     }
 
@@ -41,25 +47,27 @@ impl Neighbour {
 pub(crate) enum Receivers<'a> {
     Unknown,
     One(&'a Neighbour),
-    All(&'a [Neighbour]),
+    All,
 }
 
 /// The neighbours, sorted by hardware address.
-#[derive(Debug, Default)]
-pub(crate) struct Neighbours(Vec<Neighbour>);
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Neighbours(Arc<[Neighbour]>);
 
 impl Neighbours {
     pub(crate) fn new(neighbours: &[Neighbour]) -> Self {
         let mut sorted = neighbours.to_vec();
         sorted.sort_unstable_by_key(|neighbour| neighbour.hardware);
-        Self(sorted)
+        Self(sorted.into())
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Neighbour> {
+        self.0.iter()
     }
 
     pub(crate) fn receivers(&self, frame: &[u8]) -> Receivers<'_> {
         match frame.first_chunk::<ADDRESS_LEN>() {
-            Some(destination) if destination[0] & 1 == 1 && !self.0.is_empty() => {
-                Receivers::All(&self.0)
-            }
+            Some(destination) if destination[0] & 1 == 1 && !self.0.is_empty() => Receivers::All,
             Some(destination) => self
                 .0
                 .binary_search_by_key(destination, |neighbour| neighbour.hardware)
@@ -88,9 +96,9 @@ mod tests {
         let cases: [(&[u8], _); 6] = [
             (&[2, 0, 0, 0, 0, 3, 9], Receivers::One(&sorted[1])),
             (&[2, 0, 0, 0, 0, 2], Receivers::Unknown),
-            (&[0xff; 6], Receivers::All(&sorted)),
-            (&[0x01, 0, 0x5e, 1, 1, 1], Receivers::All(&sorted)),
-            (&[0x33, 0x33, 0, 0, 0, 1], Receivers::All(&sorted)),
+            (&[0xff; 6], Receivers::All),
+            (&[0x01, 0, 0x5e, 1, 1, 1], Receivers::All),
+            (&[0x33, 0x33, 0, 0, 0, 1], Receivers::All),
             (&[0xff; 5], Receivers::Unknown),
         ];
         for (frame, expected) in cases {

@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 
 use longhaul_core::units::Span;
-use longhaul_shaping::{Impairment, Link, Row, Selector};
+use longhaul_shaping::{Impairment, Link, Row};
 
 use crate::buffer::{OFFLOAD_HEADER, Packet, Pool};
-use crate::frame::{self, Medium};
-use crate::intake::{Intake, IntakeCounts};
+use crate::frame::{Framing, Medium};
+use crate::intake::Intake;
 use crate::moment::Moment;
-use crate::neighbours::Neighbours;
+
 use crate::paths::Paths;
-use crate::schedule::{Arrival, Schedule};
+use crate::schedule::Schedule;
 use crate::{LineConfig, LineCounters, Neighbour};
 
 /// The logic of a [`Line`](crate::Line) on an Ethernet link. Times count from any origin, and must
@@ -19,19 +19,27 @@ use crate::{LineConfig, LineCounters, Neighbour};
 #[derive(Debug)]
 pub struct OfflineLine {
     schedule: Schedule<Packet>,
-    neighbours: Neighbours,
+    intake: Intake,
     pool: Pool,
-    counters: LineCounters,
+    emitted: u64,
 }
 
 impl OfflineLine {
     /// Creates a line without paths. `seed` is used for paths that have none.
-    pub fn new(_mtu: usize, seed: u64, neighbours: &[Neighbour]) -> Self {
+    pub fn new(mtu: usize, seed: u64, neighbours: &[Neighbour]) -> Self {
         Self {
-            schedule: Schedule::new(LineConfig::default().memory, seed, Medium::Ethernet),
-            neighbours: Neighbours::new(neighbours),
+            schedule: Schedule::new(
+                LineConfig::default().memory,
+                seed,
+                Framing {
+                    medium: Medium::Ethernet,
+                    mtu,
+                },
+                neighbours,
+            ),
+            intake: Intake::default(),
             pool: Pool::default(),
-            counters: LineCounters::default(),
+            emitted: 0,
         }
     }
 
@@ -51,42 +59,16 @@ impl OfflineLine {
 
     /// Makes this the line of a receiver with the given downlink.
     pub fn set_downlink(&mut self, now: Span, link: Option<Link>) {
-        let paths = [
-            ipnet::Ipv4Net::default().into(),
-            ipnet::Ipv6Net::default().into(),
-        ]
-        .map(|prefix| {
-            (
-                Selector::all(prefix),
-                Impairment::default().with_uplink(link),
-            )
-        });
-        self.schedule
-            .replace(Paths::new(&paths.into()), moment(now));
+        self.intake.is_downlink = true;
+        let paths = link.map(Paths::downlink).unwrap_or_default();
+        self.schedule.replace(Paths::new(&paths), moment(now));
     }
 
     /// Passes an Ethernet frame to the line.
     pub fn send(&mut self, now: Span, frame: &[u8]) {
         let packet = Packet::Copied([&[0; OFFLOAD_HEADER], frame].concat().into());
-        let arrival = Arrival {
-            stamp: moment(now),
-            flow: frame::flow(frame, Medium::Ethernet),
-            size: packet.size(),
-            packet,
-        };
-        let mut counts = IntakeCounts::default();
-        let mut intake = Intake {
-            schedule: &mut self.schedule,
-            pool: &mut self.pool,
-            medium: Medium::Ethernet,
-            counts: &mut counts,
-        };
-        intake.offer(arrival, &self.neighbours);
-        self.counters.captured += counts.captured();
-        self.counters.lost += counts.lost;
-        self.counters.duplicated += counts.duplicated;
-        self.counters.dropped_queue += counts.queue_full;
-        self.counters.dropped_memory += counts.dropped;
+        self.intake
+            .offer(moment(now), packet, &mut self.schedule, &mut self.pool);
     }
 
     /// Removes the frames that leave up to `until`, each with the time at which a line that wakes
@@ -101,19 +83,26 @@ impl OfflineLine {
                 ));
             }
         }
-        self.counters.emitted += frames.len() as u64;
+        self.emitted += frames.len() as u64;
         frames
     }
 
     /// Returns the counters, in which each copy of a multicast is a captured packet.
     pub fn counters(&mut self) -> LineCounters {
-        let deferred = self.schedule.take_deferred();
-        self.counters.lost += deferred.lost;
-        self.counters.duplicated += deferred.duplicated;
-        self.counters.dropped_queue += deferred.queue_full;
-        self.counters.dropped_memory += deferred.dropped;
-        self.counters.held = self.schedule.len() as u64;
-        self.counters.clone()
+        let counts = self.schedule.counts;
+        LineCounters {
+            emitted: self.emitted,
+            held: self.schedule.len() as u64,
+            captured: counts.captured,
+            unmatched: counts.unmatched,
+            lost: counts.lost,
+            duplicated: counts.duplicated,
+            dropped_memory: counts.dropped_memory,
+            dropped_queue: counts.dropped_queue,
+            dropped_early: counts.dropped_early,
+            marked: counts.marked,
+            ..LineCounters::default()
+        }
     }
 }
 

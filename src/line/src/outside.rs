@@ -13,7 +13,8 @@ use super::segments;
 /// Returns the impairment that applies to an Ethernet frame, if any.
 pub fn impairment_of(frame: &[u8], paths: &BTreeMap<Selector, Impairment>) -> Option<Impairment> {
     let paths = Paths::new(paths);
-    paths.impairment(paths.lookup(&frame::flow(frame, Medium::Ethernet)?)?)
+    let path = paths.lookup(&frame::flow(frame, Medium::Ethernet)?)?;
+    Some(paths.impairment(path).clone())
 }
 
 /// Checks invariants on arbitrary bytes with an offload header: parsing stays in bounds, the length

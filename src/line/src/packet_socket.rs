@@ -70,6 +70,22 @@ pub(crate) fn bind(socket: BorrowedFd, index: c_int, protocol: u16) -> io::Resul
     check(result)
 }
 
+/// Returns the MTU of an interface in the socket's network namespace.
+pub(crate) fn mtu(socket: BorrowedFd, interface: &str) -> io::Result<usize> {
+    // SAFETY: all-zero is a valid value of this plain structure.
+    let mut request: libc::ifreq = unsafe { mem::zeroed() };
+    for (to, from) in request.ifr_name[..libc::IFNAMSIZ - 1]
+        .iter_mut()
+        .zip(interface.bytes())
+    {
+        *to = libc::c_char::from_ne_bytes([from]);
+    }
+    // SAFETY: the request is a complete `ifreq` whose name ends in a zero byte.
+    check(unsafe { libc::ioctl(socket.as_raw_fd(), libc::SIOCGIFMTU as _, &raw mut request) })?;
+    // SAFETY: the kernel has written this field of the union.
+    usize::try_from(unsafe { request.ifr_ifru.ifru_mtu }).map_err(io::Error::other)
+}
+
 pub(crate) fn is_bound(socket: BorrowedFd) -> bool {
     bound_to(socket).is_ok_and(|address| address.sll_ifindex > 0)
 }

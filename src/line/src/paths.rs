@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::hash::Hash;
 use std::net::IpAddr;
 
-use ipnet::IpNet;
+use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
 use super::frame::{Flow, Ports};
 use longhaul_core::units::Delay;
@@ -23,6 +23,8 @@ pub(crate) struct Paths {
     shortest: Option<Delay>,
     /// True if any path has an explicit queue size or uses the shared uplink.
     has_queues: bool,
+    /// True if unimpaired packets are captured, because they may be fragments of impaired ones.
+    forwards_unimpaired: bool,
 }
 
 #[derive(Debug)]
@@ -31,6 +33,8 @@ struct Path {
     impairment: Impairment,
     /// True if the impairment is empty, so that matching packets pass unimpaired.
     is_exempt: bool,
+    /// The narrowest impaired selector of the same prefix that covers this one.
+    parent: Option<PathIndex>,
 }
 
 /// All IP prefixes of one length, keyed by network address. The table holds one level per prefix
@@ -152,6 +156,7 @@ impl Paths {
                 selector,
                 impairment: impairment.clone(),
                 is_exempt: impairment.is_nothing(),
+                parent: None,
             });
             let length = selector.prefix.prefix_len();
             let group = match selector.prefix {
@@ -170,8 +175,51 @@ impl Paths {
         table.ipv6.sort_by_key(|level| Reverse(level.length));
         let held = table.impaired.iter().filter(|path| !path.is_exempt);
         table.shortest = held.map(|path| path.impairment.shortest_delay()).min();
+        for path in 0..table.len() {
+            table.impaired[path].parent = table.find_parent(path);
+        }
+        table.forwards_unimpaired = table.impaired.iter().any(|path| {
+            path.selector.misses_fragments() && (path.is_exempt || path.parent.is_none())
+        });
         table.has_queues = (0..table.len()).any(|path| table.is_behind_queue(path));
         table
+    }
+
+    /// Returns the table of a downlink, which all packets share.
+    pub(crate) fn downlink(link: Link) -> BTreeMap<Selector, Impairment> {
+        let everything = [IpNet::V4(Ipv4Net::default()), IpNet::V6(Ipv6Net::default())];
+        let shared = Impairment::default().with_uplink(Some(link));
+        everything
+            .map(|prefix| (Selector::all(prefix), shared.clone()))
+            .into()
+    }
+
+    fn find_parent(&self, path: PathIndex) -> Option<PathIndex> {
+        let path = &self.impaired[path];
+        if path.selector.service == Service::All {
+            return None;
+        }
+        let wider = self
+            .covering(path)
+            .filter(|wider| self.impaired[*wider].selector.prefix == path.selector.prefix)?;
+        if self.impaired[wider].is_exempt {
+            self.find_parent(wider)
+        } else {
+            Some(wider)
+        }
+    }
+
+    /// Returns the path or wider service that a service belongs to.
+    pub(crate) fn parent(&self, path: PathIndex) -> Option<PathIndex> {
+        self.impaired[path].parent
+    }
+
+    pub(crate) fn selector(&self, path: PathIndex) -> Selector {
+        self.impaired[path].selector
+    }
+
+    pub(crate) fn forwards_unimpaired(&self) -> bool {
+        self.forwards_unimpaired
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -189,14 +237,8 @@ impl Paths {
         found.filter(|path| !self.impaired[*path].is_exempt)
     }
 
-    pub(crate) fn delay(&self, path: PathIndex) -> Delay {
-        self.impaired
-            .get(path)
-            .map_or(Delay::ZERO, |path| path.impairment.delay)
-    }
-
-    pub(crate) fn impairment(&self, path: PathIndex) -> Option<Impairment> {
-        self.impaired.get(path).map(|path| path.impairment.clone())
+    pub(crate) fn impairment(&self, path: PathIndex) -> &Impairment {
+        &self.impaired[path].impairment
     }
 
     pub(crate) fn uplink(&self, path: PathIndex) -> Option<Link> {
@@ -208,17 +250,15 @@ impl Paths {
         self.impaired.iter().find_map(|path| path.impairment.uplink)
     }
 
-    pub(crate) fn first_seed(&self) -> Option<u64> {
-        self.impaired.iter().find_map(|path| path.impairment.seed)
-    }
-
     pub(crate) fn has_queues(&self) -> bool {
         self.has_queues
     }
 
     pub(crate) fn is_behind_queue(&self, path: PathIndex) -> bool {
-        let path = self.impaired.get(path).map(|path| &path.impairment);
-        path.is_some_and(Impairment::is_per_packet)
+        self.impairment(path).is_per_packet()
+            || self
+                .parent(path)
+                .is_some_and(|parent| self.is_behind_queue(parent))
     }
 
     /// Returns the shortest delay that any impaired packet can get, or `None` if no path impairs
@@ -322,18 +362,14 @@ mod tests {
     }
 
     fn delay_to(paths: &Paths, address: &str) -> Option<u64> {
-        let flow = Flow {
-            destination: address.parse().unwrap(),
-            protocol: 1,
-            ports: None,
-        };
+        let flow = Flow::to(address.parse().unwrap(), 1, None);
         delay_of(paths, &flow)
     }
 
     fn delay_of(paths: &Paths, flow: &Flow) -> Option<u64> {
         paths
             .lookup(flow)
-            .map(|path| paths.delay(path).as_nanos() / 1_000_000)
+            .map(|path| paths.impairment(path).delay.as_nanos() / 1_000_000)
     }
 
     #[test]
@@ -387,11 +423,7 @@ mod tests {
                 source,
                 destination,
             });
-            let flow = Flow {
-                destination: "10.0.0.1".parse().unwrap(),
-                protocol,
-                ports,
-            };
+            let flow = Flow::to("10.0.0.1".parse().unwrap(), protocol, ports);
             assert_eq!(delay_of(&paths, &flow), delay, "{flow:?}");
         }
         assert_eq!(paths.shortest(), Some(Delay::from_millis(1)));
@@ -474,7 +506,7 @@ mod tests {
             let paths = Paths::new(&nets);
             let holding = nets.keys().map(|selector| selector.prefix).filter(|net| net.contains(&probe.addr()));
             let longest = holding.max_by_key(IpNet::prefix_len);
-            let flow = Flow { destination: probe.addr(), protocol: 6, ports: None };
+            let flow = Flow::to(probe.addr(), 6, None);
             let found = paths.lookup(&flow).map(|path| paths.impaired[path].selector.prefix);
             prop_assert_eq!(found, longest.map(|net| net.trunc()));
         }

@@ -4,6 +4,7 @@
 use super::buffer::{OFFLOAD_HEADER, Packet};
 use super::checksum::fold;
 use super::frame::{self, Medium};
+use super::neighbours::Neighbour;
 use super::offload::{self, Offload};
 use super::schedule::Payload;
 use longhaul_shaping::Damage;
@@ -121,6 +122,12 @@ impl Payload for Packet {
     fn mark(&mut self, medium: Medium) -> bool {
         let frame = self.bytes_mut().get_mut(OFFLOAD_HEADER..);
         frame.is_some_and(|frame| frame::mark_congestion(frame, medium))
+    }
+
+    fn copy_for(&self, receiver: &Neighbour) -> Self {
+        let mut copy = self.copy();
+        receiver.address_frame(&mut copy.bytes_mut()[OFFLOAD_HEADER..]);
+        copy
     }
 
     fn damaged(self, damage: Damage) -> Option<Self> {

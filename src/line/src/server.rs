@@ -17,7 +17,8 @@ const DELIVERY: usize = 1_500 + TUN_HEADER;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Transmission {
     pub(crate) start: Moment,
-    pub(crate) end: Moment,
+    /// `None` during an outage.
+    pub(crate) end: Option<Moment>,
     /// The data left to send at `start`, in billionths of a byte.
     work: u128,
 }
@@ -26,6 +27,8 @@ pub(crate) struct Transmission {
 pub(crate) struct Server {
     /// The link rate, or the mean rate if the link follows a trace.
     rate: Rate,
+    /// The last rate above 0, or 0 if there was none.
+    working_rate: Rate,
     trace: Option<Cursor>,
     medium: Medium,
 }
@@ -59,21 +62,15 @@ impl Server {
     pub(crate) fn new(rate: Rate, medium: Medium) -> Self {
         Self {
             rate,
+            working_rate: rate,
             trace: None,
             medium,
         }
     }
 
-    /// Returns the time needed to send `bytes` at the rate.
-    pub(crate) fn duration(&self, bytes: usize) -> Span {
-        self.time_for(bytes as u128 * NS_PER_SECOND)
-    }
-
-    /// Returns the time needed to send `work` billionths of a byte. The rate is rounded to whole
-    /// bytes per second, as in the kernel.
-    fn time_for(&self, work: u128) -> Span {
-        let nanos = work / u128::from(self.rate.bytes_per_second().max(1));
-        Span::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
+    /// Returns the time needed to send `bytes` at the last rate above 0.
+    pub(crate) fn duration(&self, bytes: usize) -> Option<Span> {
+        time_for(bytes as u128 * NS_PER_SECOND, self.working_rate)
     }
 
     fn work_left(&self, transmission: Transmission, now: Moment) -> u128 {
@@ -100,9 +97,9 @@ impl Server {
             Some(cursor) => {
                 let length = usize::try_from(work / NS_PER_SECOND).unwrap_or(0);
                 let bytes = length.saturating_sub(self.medium.header_length()) + TUN_HEADER;
-                cursor.deliver(arrival, bytes).max(start)
+                Some(cursor.deliver(arrival, bytes).max(start))
             }
-            None => start.plus(self.time_for(work)),
+            None => time_for(work, self.rate).map(|time| start.plus(time)),
         };
         Transmission { start, end, work }
     }
@@ -122,6 +119,9 @@ impl Server {
         let current =
             current.map(|transmission| (self.work_left(*transmission, now), transmission));
         self.rate = rate;
+        if rate.bytes_per_second() > 0 {
+            self.working_rate = rate;
+        }
         self.trace = times.map(|times| Cursor {
             times,
             origin: now,
@@ -133,4 +133,11 @@ impl Server {
             *transmission = self.send(start, start, work);
         }
     }
+}
+
+/// Returns the time needed to send `work` billionths of a byte, or `None` at a rate of 0. The rate
+/// is rounded to whole bytes per second, as in the kernel.
+fn time_for(work: u128, rate: Rate) -> Option<Span> {
+    let nanos = work.checked_div(rate.bytes_per_second().into())?;
+    Some(Span::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX)))
 }

@@ -37,8 +37,7 @@ pub struct LineCounters {
     pub marked: u64,
     /// Current queueing delay of the uplink, or `None` if there is no uplink.
     pub uplink_wait: Option<Span>,
-    /// Captured packets dropped because of the memory limit, or because of the packet limit of a
-    /// path that has no explicit queue size.
+    /// Captured packets dropped because of the memory limit.
     pub dropped_memory: u64,
     /// Captured packets lost because the real interface did not accept them.
     pub dropped_emit: u64,
@@ -58,7 +57,7 @@ pub struct LineCounters {
 }
 
 impl LineCounters {
-    /// Returns the number of unintended drops, including those at the packet limit of a path.
+    /// Returns the number of unintended drops.
     pub fn dropped(&self) -> u64 {
         self.dropped_memory + self.dropped_emit + self.dropped_capture + self.dropped_unsupported
     }

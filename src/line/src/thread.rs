@@ -1,7 +1,6 @@
 //! The delay line's event loop, which captures packets, holds them and sends them when they are
 //! due.
 
-use std::hash::{BuildHasher, Hasher, RandomState};
 use std::os::fd::AsFd;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -12,13 +11,13 @@ use super::capture::Capture;
 use super::clock::{self, Converter};
 use super::emit::Emit;
 use super::error::LineError;
-use super::frame;
-use super::intake::{Intake, IntakeCounts};
+
+use super::intake::Intake;
 use super::moment::Moment;
-use super::neighbours::Neighbours;
+
 use super::paths::Paths;
 use super::payload;
-use super::schedule::{Arrival, Schedule};
+use super::schedule::Schedule;
 use super::shared::{Command, Shared, add};
 use super::wakeup::{self, Emission, Lead, Round, Wait};
 use longhaul_core::units::Span;
@@ -47,7 +46,7 @@ pub(crate) struct Worker {
     capture: Capture,
     emit: Emit,
     schedule: Schedule<Packet>,
-    neighbours: Neighbours,
+    intake: Intake,
     pool: Pool,
     converter: Converter,
     alarm: Alarm,
@@ -57,7 +56,7 @@ pub(crate) struct Worker {
     lead: Lead,
     ready: Vec<usize>,
     /// Packets that were captured but not yet offered to the schedule.
-    arrivals: Vec<Arrival<Packet>>,
+    arrivals: Vec<(Moment, Packet)>,
     /// Time at which the capture sockets were last drained.
     emptied: Moment,
     /// All packets captured up to this time are in the schedule, so they can leave in order.
@@ -80,21 +79,18 @@ impl Worker {
         capture: Capture,
         emit: Emit,
         pool: Pool,
-        memory: usize,
-        neighbours: Neighbours,
+        schedule: Schedule<Packet>,
         shared: Arc<Shared>,
     ) -> Result<Self, LineError> {
         let alarm = Alarm::new()
             .map_err(|source| LineError::kernel("make a timer for", "the line", source))?;
+        let mut intake = Intake::default();
+        intake.is_downlink = emit.returns_to.is_some();
         Ok(Self {
-            schedule: Schedule::new(
-                memory,
-                RandomState::new().build_hasher().finish(),
-                emit.medium(),
-            ),
+            schedule,
             capture,
             emit,
-            neighbours,
+            intake,
             pool,
             converter: Converter::new(clock::read()),
             alarm,
@@ -209,6 +205,8 @@ impl Worker {
     fn handle_command(&mut self) -> Result<bool, LineError> {
         match self.shared.next_command() {
             Some(Command::Replace(paths)) => {
+                // Packets that were sent before the change still get the old impairments.
+                self.drain_capture()?;
                 self.schedule.replace(paths, clock::now());
                 self.count_held();
                 self.shared.done();
@@ -227,52 +225,41 @@ impl Worker {
         self.capture
             .ready(&mut ready)
             .map_err(|source| LineError::kernel("watch", "the capture", source))?;
-        let mut counts = IntakeCounts::default();
+        let mut more = false;
         for position in &ready {
-            self.receive_from(*position, &mut counts)?;
+            more |= self.receive_from(*position)?;
         }
         self.ready = ready;
         // With several sockets, packets arrive out of order, but links must see them in order.
-        self.arrivals.sort_by_key(|arrival| arrival.stamp);
-        self.offer(&mut counts);
+        self.arrivals.sort_by_key(|(stamp, _)| *stamp);
+        self.offer();
         self.needs_shrink |= self.schedule.len() > MANY_PACKETS;
         self.complete = if self.capture.is_single() {
             Moment::END
         } else {
             self.emptied
         };
-        self.down &= counts.captured() == counts.dropped;
-        self.flowing = counts.held >= MIN_FLOW && counts.unmatched == 0;
-        let numbers = &self.shared.numbers;
-        add(&numbers.captured, counts.captured());
-        add(&numbers.lost, counts.lost);
-        add(&numbers.dropped_queue, counts.queue_full);
-        add(&numbers.duplicated, counts.duplicated);
-        add(&numbers.unmatched, counts.unmatched);
-        add(&numbers.dropped_memory, counts.dropped);
-        add(&numbers.dropped_unsupported, counts.refused);
+        let counts = self.schedule.counts;
+        self.down &= counts.captured == counts.dropped_memory;
+        self.flowing = counts.captured >= MIN_FLOW && counts.unmatched == 0;
         self.count_held();
-        Ok(counts.more)
+        Ok(more)
     }
 
-    /// Receives the pending packets of one capture socket.
+    /// Receives the pending packets of one capture socket. Returns `true` if more are waiting.
     ///
     /// If there is only one socket, packets arrive in order and reading can stop at
     /// [`RECEIVE_BUDGET`]. With several, everything captured before this loop iteration must be
     /// read, because the other sockets may hold older packets.
-    fn receive_from(
-        &mut self,
-        position: usize,
-        counts: &mut IntakeCounts,
-    ) -> Result<(), LineError> {
+    fn receive_from(&mut self, position: usize) -> Result<bool, LineError> {
         let budget = if self.capture.is_single() {
             RECEIVE_BUDGET
         } else {
             u64::MAX
         };
         let mut last = Moment::START;
-        let medium = self.emit.medium();
-        while counts.captured() < budget {
+        let medium = self.schedule.framing.medium;
+        while self.schedule.counts.captured < budget {
             let converter = &mut self.converter;
             let arrivals = &mut self.arrivals;
             let needs_shrink = &mut self.needs_shrink;
@@ -282,44 +269,33 @@ impl Worker {
                         last = converter.moment(stamp, clock::now());
                         payload::complete_inner(packet.bytes_mut(), medium);
                         *needs_shrink |= packet.bytes().len() > LARGE_PACKET;
-                        arrivals.push(Arrival {
-                            stamp: last,
-                            flow: frame::flow(packet.frame(), medium),
-                            size: packet.size(),
-                            packet,
-                        });
+                        arrivals.push((last, packet));
                     });
             if self.capture.is_single() {
-                self.offer(counts);
+                self.offer();
             }
             match batch {
                 Ok(batch) => {
-                    counts.refused += batch.refused;
+                    add(&self.shared.numbers.dropped_unsupported, batch.refused);
                     if !batch.more || last > self.emptied && !self.capture.is_single() {
-                        return Ok(());
+                        return Ok(false);
                     }
                 }
                 Err(source) => {
                     self.check_alive(source)?;
                     self.down = true;
-                    return Ok(());
+                    return Ok(false);
                 }
             }
         }
-        counts.more = true;
-        Ok(())
+        Ok(true)
     }
 
     /// Passes the captured packets to the schedule.
-    fn offer(&mut self, counts: &mut IntakeCounts) {
-        let mut intake = Intake {
-            schedule: &mut self.schedule,
-            pool: &mut self.pool,
-            medium: self.emit.medium(),
-            counts,
-        };
-        for arrival in self.arrivals.drain(..) {
-            intake.offer(arrival, &self.neighbours);
+    fn offer(&mut self) {
+        for (stamp, packet) in self.arrivals.drain(..) {
+            self.intake
+                .offer(stamp, packet, &mut self.schedule, &mut self.pool);
         }
     }
 
@@ -381,14 +357,19 @@ impl Worker {
     /// Updates the shared counters with the schedule's state and the outcomes of delayed packets.
     fn count_held(&mut self) {
         let numbers = &self.shared.numbers;
-        let deferred = self.schedule.take_deferred();
-        add(&numbers.dropped_memory, deferred.dropped);
-        add(&numbers.dropped_queue, deferred.queue_full);
-        add(&numbers.lost, deferred.lost);
-        add(&numbers.duplicated, deferred.duplicated);
-        numbers
-            .uplink_free
-            .store(self.schedule.uplink_free().as_nanos(), Ordering::Relaxed);
+        let counts = std::mem::take(&mut self.schedule.counts);
+        add(&numbers.captured, counts.captured);
+        add(&numbers.unmatched, counts.unmatched);
+        add(&numbers.lost, counts.lost);
+        add(&numbers.duplicated, counts.duplicated);
+        add(&numbers.dropped_memory, counts.dropped_memory);
+        add(&numbers.dropped_queue, counts.dropped_queue);
+        add(&numbers.dropped_early, counts.dropped_early);
+        add(&numbers.marked, counts.marked);
+        numbers.uplink_free.store(
+            self.schedule.uplink_free(self.emptied).as_nanos(),
+            Ordering::Relaxed,
+        );
         let held = self.schedule.len() + self.emit.len();
         numbers.held.store(held as u64, Ordering::Release);
     }

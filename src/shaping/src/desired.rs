@@ -7,17 +7,16 @@ use ipnet::IpNet;
 use super::catch::catches;
 use super::classes::{MAX_CLASSES, number};
 use super::filters::{Rules, capture_list, list};
+use super::fragments::capture_fragments;
 use super::pattern::patterns;
 use super::{
-    Abilities, Ability, Backend, BackendChoice, Bucket, CaptureKind, ChoiceError, ClassShape,
-    DeviceKind, Downlink, Impairment, ImpairmentError, Key, Link, Pattern, PortRange, Row,
-    Selector, Service, Setting, Share, State, Target, Transport, choose,
+    Abilities, Ability, Backend, CaptureKind, ClassShape, DeviceKind, Downlink, Impairment,
+    ImpairmentError, Key, Link, Pattern, PortRange, Row, Selector, Service, Setting, Share, State,
+    Target, Transport,
 };
 
 /// First kernel version whose netem accepts a seed.
 const SEEDED_SINCE: (u32, u32) = (6, 6);
-/// Warning for seeded impairments that netem cannot reproduce exactly.
-const SEED_CAVEAT: &str = "its seed does not repeat correlated draws or flipped bits, which the user-space back-end repeats";
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ShapingError {
@@ -72,7 +71,7 @@ pub enum ShapingError {
         selector: Selector,
         link: &'static str,
     },
-    #[error("a downlink needs an intermediate functional block (ifb): {why}; leave `down` out")]
+    #[error("a downlink needs the user-space delay line: {why}; leave `down` out")]
     NoDownlink { why: String },
     #[error(
         "the path to {selector} has the uplink {second} and others {first}; all paths from a node share one"
@@ -84,53 +83,6 @@ pub enum ShapingError {
     },
     #[error("{count} different impairments from one node; there can be {MAX_CLASSES}")]
     TooMany { count: usize },
-}
-
-/// Selects the back-end for a node's impairments, and returns it with a human-readable reason.
-///
-/// Like [`choose`], but `auto` falls back to user space if netem cannot implement the impairments.
-pub fn choose_for(
-    choice: BackendChoice,
-    abilities: &Abilities,
-    row: &Row,
-) -> Result<(Backend, String), ChoiceError> {
-    let (backend, mut reason) = choose(choice, abilities)?;
-    if backend == Backend::Userspace {
-        return Ok((backend, reason));
-    }
-    if choice == BackendChoice::Auto && abilities.lacks(Backend::Userspace).is_empty() {
-        let refusal = desired(row, backend, abilities, &State::default()).err();
-        if let Some(why) = refusal.and_then(|error| error.netem_limitation()) {
-            let reason = format!("netem does not take this row: {why}");
-            return Ok((Backend::Userspace, reason));
-        }
-    }
-    if row
-        .paths
-        .iter()
-        .any(|path| path.impairment.escapes_seed_in_netem())
-    {
-        reason = format!("{reason}; {SEED_CAVEAT}");
-    }
-    Ok((backend, reason))
-}
-
-impl ShapingError {
-    /// Briefly describes a limitation specific to netem. Returns `None` for errors that apply to
-    /// both back-ends.
-    fn netem_limitation(&self) -> Option<String> {
-        Some(match self {
-            Self::NoDuplicate { .. } => {
-                "this kernel's netem duplicates only on a node with one path".to_owned()
-            }
-            Self::NoQueue { link, .. } => format!("it has {link}"),
-            Self::NoSeed { kernel, .. } => format!("seeds need kernel 6.6, this is {kernel}"),
-            Self::TooMany { count } => {
-                format!("{count} different impairments; the limit is {MAX_CLASSES}")
-            }
-            _ => return None,
-        })
-    }
 }
 
 /// Returns the kernel state that implements a node's impairments, `row`, with `backend`.
@@ -146,7 +98,7 @@ pub fn desired(
 ) -> Result<State, ShapingError> {
     let mut outcomes = outcomes(row)?;
     if outcomes.values().all(Option::is_none) {
-        if row.downlink.is_none() {
+        if row.downlink.is_none() && !row.local.keeps_line {
             return Ok(State::default());
         }
         outcomes.clear();
@@ -157,11 +109,18 @@ pub fn desired(
             check_supported(&outcomes, &state, abilities)?;
             state
         }
+        Backend::Userspace
+            if row.local.keeps_device && current.device_kind() == Some(DeviceKind::Ifb) =>
+        {
+            line_behind_netem(&outcomes, current)?
+        }
         Backend::Userspace => userspace(&outcomes, abilities.capture(), current)?,
     };
     if let Some(downlink) = &row.downlink {
-        if let Ability::Missing { why, .. } = &abilities.ifb {
-            return Err(ShapingError::NoDownlink { why: why.clone() });
+        if let Some((_, why, _)) = abilities.lacks(Backend::Userspace).first() {
+            return Err(ShapingError::NoDownlink {
+                why: (*why).to_owned(),
+            });
         }
         inbound(downlink, &mut state);
     }
@@ -171,8 +130,7 @@ pub fn desired(
 /// Adds the ingress queue, which is the same for both back-ends.
 fn inbound(downlink: &Downlink, state: &mut State) {
     state.insert(Key::Clsact, Setting::Present);
-    let bucket = Bucket::from_link(downlink.link);
-    state.insert(Key::Inbound, Setting::Bucket(bucket));
+    state.insert(Key::Inbound, Setting::Downlink(downlink.link));
     state.extend(
         downlink
             .senders
@@ -290,6 +248,10 @@ fn check_supported(
     }
     for (link, selector) in [
         (
+            "a rate of 0",
+            find_selector(outcomes, Impairment::has_outage),
+        ),
+        (
             "an uplink",
             find_selector(outcomes, |impairment| impairment.uplink.is_some()),
         ),
@@ -374,23 +336,55 @@ fn netem(
     for (key, setting) in list(&rules)? {
         state.insert(Key::Classify(key), setting);
     }
-    capture(&mut state, &patterns, outcomes)?;
+    capture(&mut state, &patterns, &captured(outcomes))?;
     Ok(state)
+}
+
+/// Returns the state in which netem's device passes all packets to a delay line. Its qdiscs stay,
+/// and send the packets that they still hold.
+fn line_behind_netem(outcomes: &Outcomes, current: &State) -> Result<State, ShapingError> {
+    let mut state: State = current
+        .iter()
+        .filter(|(key, _)| matches!(key, Key::Device(_) | Key::Class(_) | Key::Leaf(_)))
+        .map(|(key, setting)| (*key, setting.clone()))
+        .collect();
+    state.insert(Key::Root, Setting::Present);
+    line(&mut state, outcomes);
+    let mut captured = captured(outcomes);
+    capture_fragments(&mut captured);
+    let patterns = patterns(captured.keys());
+    let rules: Rules = patterns
+        .iter()
+        .filter(|(_, selector)| captured[selector])
+        .map(|(pattern, _)| (*pattern, Some(Target::Detour(None))))
+        .collect();
+    for (key, setting) in list(&rules)? {
+        state.insert(Key::Classify(key), setting);
+    }
+    capture(&mut state, &patterns, &captured)?;
+    Ok(state)
+}
+
+/// Returns for each selector whether its packets are impaired.
+fn captured(outcomes: &Outcomes) -> BTreeMap<Selector, bool> {
+    outcomes
+        .iter()
+        .map(|(selector, outcome)| (*selector, outcome.is_some()))
+        .collect()
 }
 
 fn userspace(outcomes: &Outcomes, by: CaptureKind, current: &State) -> Result<State, ShapingError> {
     let mut state = State::default();
     state.insert(Key::Device(DeviceKind::Veth), Setting::Present);
     line(&mut state, outcomes);
+    let mut captured = captured(outcomes);
+    capture_fragments(&mut captured);
     match by {
         CaptureKind::Program => {
-            let taken = outcomes
-                .iter()
-                .map(|(selector, outcome)| (*selector, outcome.is_some()));
-            state.extend(catches(&taken.collect(), current));
+            state.extend(catches(&captured, current));
             state.insert(Key::Program, Setting::Rule(Target::Detour(None)));
         }
-        CaptureKind::Filters => capture(&mut state, &patterns(outcomes.keys()), outcomes)?,
+        CaptureKind::Filters => capture(&mut state, &patterns(captured.keys()), &captured)?,
     }
     Ok(state)
 }
@@ -410,12 +404,11 @@ fn line(state: &mut State, outcomes: &Outcomes) {
 fn capture(
     state: &mut State,
     patterns: &BTreeMap<Pattern, Selector>,
-    outcomes: &Outcomes,
+    captured: &BTreeMap<Selector, bool>,
 ) -> Result<(), ShapingError> {
     let mut rules = Rules::new();
     for (pattern, selector) in patterns {
-        let outcome = outcomes.get(selector).cloned().flatten();
-        rules.insert(*pattern, outcome.map(|_| Target::Detour(None)));
+        rules.insert(*pattern, captured[selector].then_some(Target::Detour(None)));
     }
     state.insert(Key::Clsact, Setting::Present);
     for (key, setting) in capture_list(&rules)? {
@@ -428,7 +421,7 @@ fn capture(
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use crate::{Loss, Reorder, RowPath};
+    use crate::{BackendChoice, Loss, Reorder, RowPath, choose_for};
     use longhaul_core::units::{Delay, Span};
 
     fn row(impairments: &[Impairment]) -> Row {

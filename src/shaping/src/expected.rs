@@ -93,7 +93,7 @@ impl Impairment {
         let each = (1.0 - ahead) / table.len() as f64;
         let mut packets = Vec::with_capacity(table.len() + 1);
         if ahead > 0.0 {
-            packets.push((0.0, ahead));
+            packets.push((transmission, ahead));
         }
         for entry in table {
             let offset = jitter * f64::from(entry) / f64::from(TABLE_SCALE);

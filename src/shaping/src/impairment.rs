@@ -12,10 +12,10 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::netem::default_queue_length;
+use super::netem::{default_queue_length, limit_with_rate};
 use super::{
     DeliveryTimes, Distribution, Link, Loss, LossChain, LossShare, Netem, OwnTable, Queue,
-    RateShape, TABLE_SCALE, limit_at, limit_for,
+    RateShape, TABLE_SCALE, limit_for,
 };
 use longhaul_core::units::{Delay, Probability, Rate, Span};
 
@@ -330,10 +330,10 @@ impl Impairment {
             .unwrap_or_else(|| Queue::packets(default_queue_length(self.rate, self.delay)))
     }
 
-    /// Returns the maximum number of queued packets; further ones are dropped.
+    /// Returns the number of packets that netem may hold, queued or in flight; further ones are dropped.
     pub fn limit(&self) -> u32 {
         match self.rate {
-            Some(rate) => limit_at(rate, self.longest_delay()),
+            Some(rate) => limit_with_rate(rate, self.longest_delay()),
             None => limit_for(self.longest_delay()),
         }
     }
@@ -567,11 +567,11 @@ mod tests {
 
     #[test]
     fn queue_limit_covers_bandwidth_delay_product() {
-        assert_eq!(with_rate("10mbit").limit(), 1_000);
-        assert_eq!(with_rate("10gbit").limit(), 10_417);
+        assert_eq!(with_rate("10mbit").limit(), 298 + 1_000);
+        assert_eq!(with_rate("10gbit").limit(), 297_620 + 2_083);
         assert_eq!(ten().limit(), 100_000);
-        // Extreme values neither overflow nor yield an empty queue. 1 Gbit/s for a second is 83,334
-        // packets of 1,500 bytes, plus a quarter; jitter counts four times.
+        // Extreme values neither overflow nor yield an empty queue. 100 Mbit/s for a second is
+        // 297,620 frames of 42 bytes, or four times 2,083 full packets; jitter counts four times.
         for (rate, delay, span, limit) in [
             (Some(1), 0, 0, 1_000),
             (Some(1), u64::MAX, u64::MAX, 1_000_000),
@@ -579,8 +579,8 @@ mod tests {
             (Some(u64::MAX), 1, 0, 1_000_000),
             (None, 0, 0, 100_000),
             (None, u64::MAX, u64::MAX, 1_000_000),
-            (Some(1_000_000_000), 1_000_000_000, 0, 104_167),
-            (Some(1_000_000_000), 200_000_000, 200_000_000, 104_167),
+            (Some(100_000_000), 1_000_000_000, 0, 299_703),
+            (Some(100_000_000), 200_000_000, 200_000_000, 299_703),
         ] {
             let mut impairment = Impairment::delay(Delay::from_nanos(delay));
             impairment.rate = rate.map(Rate::from_bits_per_second);

@@ -8,13 +8,16 @@
 mod ability;
 mod catch;
 mod chain;
+mod choice;
 mod classes;
 mod deliveries;
 mod desired;
+mod deviation;
 mod diff;
 mod distribution;
 mod expected;
 mod filters;
+mod fragments;
 mod impairment;
 
 mod key;
@@ -38,16 +41,18 @@ pub mod timeline;
 
 pub use ability::{Abilities, Ability, Backend, BackendChoice, CaptureKind, ChoiceError, choose};
 pub use catch::{Block, Catch, Caught, Profile, Verdict, Verdicts};
+pub use choice::{choose_for, choose_with};
 pub use classes::{ClassId, ClassShape};
 pub use deliveries::{DeliveryTimes, MAX_DELIVERIES};
-pub use desired::{ShapingError, choose_for, desired};
+pub use desired::{ShapingError, desired};
+pub use deviation::Deviation;
 pub use diff::{Operation, diff};
 pub use distribution::{Distribution, TABLE_SCALE, UnknownDistribution};
 pub use expected::{Delays, Expected, SeenShare};
 pub use filters::{MAX_IN_BUCKET, Rank};
 pub use impairment::{Aspect, Impairment, ImpairmentError, Jitter, Reorder, Share};
 pub use key::{DeviceKind, Exempt, Family, FilterKey, Key, Treatment};
-pub use link::{Bucket, Downlink, Link, MIN_DOWNLINK_RATE};
+pub use link::{Downlink, Link, MIN_DOWNLINK_RATE};
 pub use loss::{FourState, GilbertElliott, Loss};
 pub use netem::{LossChain, LossShare, Netem, RateShape, limit_at, limit_for};
 pub use own_table::{OwnTable, TableError, Tables};

@@ -54,38 +54,6 @@ impl Downlink {
     }
 }
 
-/// Parameters of the kernel's token bucket for a link.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Bucket {
-    pub rate: Rate,
-    /// Queue size in bytes.
-    pub limit: u32,
-}
-
-impl Bucket {
-    /// Converts a link into a token bucket, which counts bytes.
-    ///
-    /// Packet limits assume full frames. Time limits get one extra frame, since they bound only the
-    /// wait before a packet is sent.
-    pub fn from_link(link: Link) -> Self {
-        let capacity = match link.queue.limit() {
-            QueueLimit::Time(_) => link.room().saturating_add(FRAME),
-            QueueLimit::Packets(packets) => u64::from(packets) * FRAME,
-            QueueLimit::Bytes(bytes) => bytes,
-        };
-        Self {
-            rate: Rate::from_bits_per_second(8 * link.rate.bytes_per_second()),
-            limit: u32::try_from(capacity.max(FRAME)).unwrap_or(u32::MAX),
-        }
-    }
-
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `from_link`")]
-    pub fn of(link: Link) -> Self {
-        Self::from_link(link)
-    }
-}
-
 impl Link {
     /// Validates the link's rate and returns the link unchanged.
     pub fn checked(self) -> Result<Self, ImpairmentError> {

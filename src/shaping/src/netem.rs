@@ -9,6 +9,8 @@ const LINE_RATE: Rate = Rate::from_gigabits(10);
 /// Packet size, in bits, assumed when sizing a queue. Offloaded packets are larger and need fewer
 /// slots.
 const PACKET_BITS: u128 = 1_500 * 8;
+/// Size, in bits, of an Ethernet frame with an empty UDP datagram.
+const SMALLEST_FRAME_BITS: u128 = 42 * 8;
 /// Minimum queue length: about 0.1 s at 10 Gbit/s. Unused slots cost nothing, and when a long delay
 /// is shortened, its queued packets must not fill the new queue.
 const MIN_LIMIT: u128 = 100_000;
@@ -148,6 +150,14 @@ pub fn limit_at(rate: Rate, delay: Delay) -> u32 {
 pub(crate) fn default_queue_length(rate: Option<Rate>, delay: Delay) -> u32 {
     let in_flight = rate.map_or(0, |rate| bits_in_flight(rate, delay)) / PACKET_BITS;
     u32::try_from((in_flight / 4).clamp(MIN_LIMIT_AT_RATE, MAX_LIMIT)).unwrap_or(u32::MAX)
+}
+
+/// Returns netem's limit at `rate`. It includes the packets in flight, so it must allow for the
+/// smallest ones.
+pub(crate) fn limit_with_rate(rate: Rate, delay: Delay) -> u32 {
+    let in_flight = bits_in_flight(rate, delay).div_ceil(SMALLEST_FRAME_BITS);
+    let packets = in_flight + u128::from(default_queue_length(Some(rate), delay));
+    u32::try_from(packets.min(MAX_LIMIT)).unwrap_or(u32::MAX)
 }
 
 fn bits_in_flight(rate: Rate, delay: Delay) -> u128 {

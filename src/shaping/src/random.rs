@@ -68,10 +68,30 @@ impl PathDice {
         }
     }
 
-    /// Switches to new parameters, continuing the same random stream.
+    /// Switches to new parameters, continuing the same random stream and a burst of losses.
     #[must_use]
     pub fn turned_to(self, netem: &Netem) -> Self {
-        Self::new(netem, self.rng)
+        let mut turned = Self {
+            state: self.state,
+            ..Self::new(netem, self.rng)
+        };
+        turned.update(netem);
+        turned
+    }
+
+    /// Switches to new parameters, keeping the generator, the correlated draws and a burst of losses.
+    pub fn update(&mut self, netem: &Netem) {
+        self.jitter.correlation = netem.delay_correlation;
+        self.loss.correlation = netem.loss.correlation;
+        self.duplicate.correlation = netem.duplicate.correlation;
+        self.corrupt.correlation = netem.corrupt.correlation;
+        self.reorder.correlation = netem.reorder.correlation;
+        self.jitter_table = (netem.jitter > Span::ZERO).then(|| netem.distribution.table());
+        if matches!(netem.chain, Some(LossChain::Gilbert(_)))
+            && self.state != LossState::LostInBurst
+        {
+            self.state = LossState::Good;
+        }
     }
 
     /// Returns `true` if the next packet is duplicated.

@@ -49,6 +49,9 @@ pub struct LocalRules {
     pub by_receiver: Vec<Selector>,
     /// True if the delay line keeps running without paths, as between the steps of a timeline.
     pub keeps_line: bool,
+    /// True if a delay line that replaces netem runs behind netem's device, so that no packet is
+    /// lost or early during the change.
+    pub keeps_device: bool,
 }
 
 impl RowPath {
@@ -168,7 +171,7 @@ impl Row {
             } else {
                 row.paths.push(RowPath::to(
                     &prefixes,
-                    with_own_stream(intent.all, [from, to], 0, nodes.len()),
+                    with_own_stream(intent.all, [from, to], (0, Service::All), nodes),
                 ));
             }
             for ((service, impairment), number) in intent.services.into_iter().zip(1..) {
@@ -176,7 +179,8 @@ impl Row {
                 if impairment.is_nothing() {
                     row.exclusions.extend(selectors);
                 } else {
-                    let impairment = with_own_stream(impairment, [from, to], number, nodes.len());
+                    let impairment =
+                        with_own_stream(impairment, [from, to], (number, service), nodes);
                     row.paths.push(RowPath {
                         selectors,
                         impairment,

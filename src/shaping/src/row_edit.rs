@@ -37,7 +37,8 @@ impl Row {
         for ((service, impairment), number) in [all].iter().chain(&new.services).zip(0..) {
             // A path that already has its own stream keeps it.
             let impairment = if impairment.stream == 0 || !impairment.has_memory() {
-                let mut own = with_own_stream(impairment.clone(), [from, to], number, nodes.len());
+                let mut own =
+                    with_own_stream(impairment.clone(), [from, to], (number, *service), nodes);
                 own.stream = self.unshared_stream(own.stream, node, *service);
                 own
             } else {
@@ -111,14 +112,9 @@ impl Row {
 
     /// Returns `true` if the row uses queues or access links, which older agents do not support.
     pub fn has_queues(&self) -> bool {
-        if self.downlink.is_some() || self.as_applied().downlink.is_some() {
-            return true;
-        }
-        let applied = self.applied.iter().flat_map(|row| &row.paths);
-        self.paths
-            .iter()
-            .chain(applied)
-            .any(|path| path.impairment.is_per_packet())
+        [self, self.as_applied()].iter().any(|row| {
+            row.downlink.is_some() || row.paths.iter().any(|path| path.impairment.is_per_packet())
+        })
     }
 
     /// Returns the originally applied row, without later manual changes.

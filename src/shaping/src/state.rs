@@ -2,9 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{
-    Bucket, Catch, ClassId, ClassShape, DeviceKind, Impairment, Key, Link, Netem, Verdicts,
-};
+use super::{Catch, ClassId, ClassShape, DeviceKind, Impairment, Key, Link, Netem, Verdicts};
 
 /// The longhaul objects in one node's kernel, each with its setting.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -19,8 +17,7 @@ pub enum Setting {
     Leaf(Netem),
     Rule(Target),
     Line(Impairment),
-    /// Token bucket parameters of the downlink's ingress queue, which `Downlink` supersedes.
-    Bucket(Bucket),
+
     /// The rate and queue of the downlink.
     Downlink(Link),
     /// The BPF capture program's action for a destination prefix.

@@ -3,16 +3,17 @@
 
 use std::collections::BTreeSet;
 
-use super::{Impairment, RowPath};
-use longhaul_core::topology::NodeIndex;
+use super::{Impairment, RowPath, Service};
+use longhaul_core::random::fnv1a;
+use longhaul_core::topology::{Node, NodeIndex};
 
-/// Gives an impairment with random effects or a rate limit its own random number stream and seed,
-/// derived from the path and the service's index.
+/// Gives an impairment with random effects or a rate limit its own random number stream and seed.
+/// The seed depends on names, and therefore not on the order of nodes or rules.
 pub(super) fn with_own_stream(
     impairment: Impairment,
     [from, to]: [NodeIndex; 2],
-    service: u64,
-    node_count: usize,
+    (index, service): (u64, Service),
+    nodes: &[Node],
 ) -> Impairment {
     if !impairment.has_memory() {
         return Impairment {
@@ -21,13 +22,16 @@ pub(super) fn with_own_stream(
             ..impairment
         };
     }
-    let path = service << 60 | (service >> 4) << 46 | (from as u64) << 32 | (to as u64 + 1);
+
     // The top three bits of `stream` tell eight services apart. Further services use the numbers of
     // nodes that do not exist, which can collide if there are many nodes.
-    let receiver = to as u64 + 1 + service / 8 * node_count as u64;
-    let stream = u16::try_from(receiver + ((service % 8) << 13)).unwrap_or(u16::MAX);
+    let receiver = to as u64 + 1 + index / 8 * nodes.len() as u64;
+    let stream = u16::try_from(receiver + ((index % 8) << 13)).unwrap_or(u16::MAX);
     Impairment {
-        seed: impairment.seed.map(|seed| mixed(seed ^ mixed(path))),
+        seed: impairment.seed.map(|seed| {
+            let name = format!("{}\0{}\0{service}", nodes[from].name, nodes[to].name);
+            mixed(seed ^ mixed(fnv1a(name.bytes())))
+        }),
         stream,
         ..impairment
     }

@@ -200,10 +200,7 @@ fn describe(setting: Option<&Setting>) -> Option<String> {
         None => Some("absent".to_owned()),
         Some(Setting::Present) => Some("present".to_owned()),
         Some(Setting::Line(impairment)) => Some(impairment.to_string()),
-        Some(Setting::Bucket(bucket)) => Some(format!(
-            "{} with room for {} bytes",
-            bucket.rate, bucket.limit
-        )),
+        Some(Setting::Downlink(link)) => Some(link.to_string()),
         Some(_) => None,
     }
 }
@@ -249,14 +246,11 @@ mod tests {
     }
 
     #[test]
-    fn describes_downlink_bucket() {
-        let bucket = Setting::Bucket(longhaul_shaping::Bucket {
+    fn describes_downlink() {
+        let link = Setting::Downlink(longhaul_shaping::Link {
             rate: "1mbit".parse().unwrap(),
-            limit: 26_514,
+            queue: "pie".parse().unwrap(),
         });
-        assert_eq!(
-            describe(Some(&bucket)).unwrap(),
-            "1mbit with room for 26514 bytes"
-        );
+        assert_eq!(describe(Some(&link)).unwrap(), "1mbit queue pie");
     }
 }

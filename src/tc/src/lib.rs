@@ -21,8 +21,8 @@ pub use bpf::BpfError;
 pub use error::TcError;
 pub use fake::FakeTc;
 pub use kernel::{
-    DEVICE, Interim, KernelTc, Removal, Traffic, beside_others, examine, examine_for_line, is_up,
-    remove_all, sweep, tidy,
+    DEVICE, Interim, KernelTc, Removal, Traffic, beside_others, examine, examine_for_line,
+    follow_hardware_address, is_up, remove_all, sweep, tidy,
 };
 pub use longhaul_line as line;
 

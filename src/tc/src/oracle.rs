@@ -127,6 +127,31 @@ impl Probe {
         carries && pattern.prefix.contains(&self.destination)
     }
 
+    /// Returns `true` if the delay line must get the packet: it is impaired, or it is UDP to an IPv4
+    /// prefix whose ports matter, and no longer prefix decides about it.
+    pub(super) fn reaches_line(&self, row: &Row) -> bool {
+        let mut selectors = row
+            .paths
+            .iter()
+            .flat_map(|path| &path.selectors)
+            .chain(&row.exclusions);
+        let longest = selectors
+            .clone()
+            .filter_map(|selector| Some(self.fit(selector)?.0.0))
+            .max()
+            .unwrap_or(0);
+        let has_udp_ports = selectors.any(|selector| {
+            matches!(selector.service, Service::Port(Transport::Udp, _))
+                && selector.prefix.contains(&self.destination)
+                && selector.prefix.prefix_len() >= longest
+        });
+        self.meets(row).is_some()
+            || has_udp_ports
+                && self.protocol == 17
+                && self.destination.is_ipv4()
+                && !row.paths.is_empty()
+    }
+
     pub(super) fn meets(&self, row: &Row) -> Option<Impairment> {
         let paths = row.paths.iter().flat_map(|path| {
             path.selectors

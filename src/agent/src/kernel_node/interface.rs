@@ -1,25 +1,33 @@
 //! Manages the traffic control state of one network interface.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use super::backend::{Chooser, Chosen};
 use super::error::NodeError;
 use crate::lab_link::LabLink;
 use crate::protocol::{
     Applied, Compared, Destinations, NodeStatus, ReplayOrder, Request, TakeUp, Traffic,
 };
 use crate::replay::now_ns;
-use longhaul_core::units::{Rate, Span};
+use longhaul_core::units::Span;
 use longhaul_shaping::timeline::Repeat;
 use longhaul_shaping::{
-    Abilities, Backend, BackendChoice, Impairment, Row, Selector, State, choose_for, desired, diff,
+    Abilities, Backend, BackendChoice, ChoiceError, Impairment, Row, Selector, State, desired, diff,
 };
 use longhaul_tc::netlink::{Connection, link};
 use longhaul_tc::{self as tc, KernelTc, Prepared, TcError, TrafficControl};
 
 struct AppliedRow {
     row: Row,
-    backend: Backend,
+    mode: Mode,
+}
+
+/// How rows are installed.
+#[derive(Clone)]
+struct Mode {
+    chosen: Chosen,
+    /// True for the steps of a timeline.
+    is_replayed: bool,
 }
 
 pub(super) type Open = fn(&str) -> Result<KernelTc, TcError>;
@@ -34,7 +42,7 @@ pub(super) struct Interface {
     applied: Option<AppliedRow>,
     /// Kernel objects prepared for a replay whose first step is not due yet.
     device: State,
-    replayed_by: Backend,
+    replay_mode: Option<Mode>,
     prepared: Option<(Row, Prepared)>,
 }
 
@@ -66,59 +74,22 @@ fn by_selector(row: &Row) -> BTreeMap<Selector, Impairment> {
     impairments
 }
 
-/// Chooses one back-end that supports every step of a timeline, and returns it with the reason for
-/// the choice. The reason comes from the first step that needs a different choice than an
-/// unimpaired node would.
-fn choose_for_all(
-    order: &ReplayOrder,
-    abilities: &Abilities,
-) -> Result<(Backend, String), NodeError> {
-    let mut row = Row::default();
-    let plain = choose_for(order.backend, abilities, &row)?;
-    let is_free =
-        order.backend == BackendChoice::Auto && abilities.lacks(Backend::Userspace).is_empty();
-    if plain.0 == Backend::Netem && is_free && changes_a_rate(order) {
-        let reason = "rates change, and netem would keep the old one for waiting packets";
-        return Ok((Backend::Userspace, reason.to_owned()));
+/// Describes the hardware addresses on a lab's link by which other nodes do not recognise this one.
+fn unknown_hardware(interface: &str, lab: &LabLink) -> Result<Vec<String>, NodeError> {
+    let mut kernel = Connection::open()?;
+    let mut found = Vec::new();
+    if link::hardware_address(&mut kernel, interface)?
+        .is_some_and(|address| address != lab.hardware)
+    {
+        let address = lab.hardware.map(|byte| format!("{byte:02x}")).join(":");
+        found.push(format!("{interface} has another MAC address, so it gets no multicast; restore it: ip link set {interface} address {address}"));
     }
-    let mut chosen = plain.clone();
-    for step in &order.steps {
-        row = step.change.on(&row);
-        let for_step = choose_for(order.backend, abilities, &row)?;
-        if for_step.0 != plain.0 {
-            return Ok(for_step);
-        }
-        if chosen == plain {
-            chosen = for_step;
+    for link in link::list(&mut kernel)? {
+        if link.up && link.kind.as_deref() == Some("macvlan") {
+            found.push(format!("the macvlan {} has its own MAC address, so packets to it are not impaired; add its addresses to {interface} instead", link.name));
         }
     }
-    Ok(chosen)
-}
-
-/// Returns `true` if a timeline changes or removes the rate of any path.
-fn changes_a_rate(order: &ReplayOrder) -> bool {
-    let mut row = Row::default();
-    let mut rates = BTreeMap::new();
-    let passes = 1 + usize::from(order.pace.repeat != Repeat::Times(1));
-    let steps = (0..passes).flat_map(|_| order.steps.iter().enumerate());
-    for (_, step) in steps.filter(|(index, step)| *index == 0 || !step.change.is_empty()) {
-        row = step.change.on(&row);
-        let with_rate = row
-            .paths
-            .iter()
-            .filter_map(|path| Some((&path.selectors, path.impairment.rate?)));
-        let current: BTreeMap<Selector, Rate> = with_rate
-            .flat_map(|(selectors, rate)| selectors.iter().map(move |selector| (*selector, rate)))
-            .collect();
-        if rates
-            .iter()
-            .any(|(selector, rate)| current.get(selector) != Some(rate))
-        {
-            return true;
-        }
-        rates = current;
-    }
-    false
+    Ok(found)
 }
 
 /// Describes the operations that turn `current` into `wanted`.
@@ -140,7 +111,7 @@ impl Interface {
             abilities,
             applied: None,
             device: State::default(),
-            replayed_by: Backend::Netem,
+            replay_mode: None,
             prepared: None,
         }
     }
@@ -159,19 +130,69 @@ impl Interface {
     /// Returns `true` if the drop counter includes intended losses, as netem's does. Such a counter
     /// cannot reveal emulation errors.
     fn counts_intended_loss(&self) -> bool {
-        let Some(AppliedRow { row, backend }) = &self.applied else {
+        let Some(AppliedRow { row, mode }) = &self.applied else {
             return false;
         };
         let mut paths = row.paths.iter();
-        *backend == Backend::Netem && paths.any(|path| path.impairment.expected_loss() > 0.0)
+        mode.chosen.backend == Backend::Netem
+            && paths.any(|path| path.impairment.expected_loss() > 0.0)
     }
 
     /// Returns the impairments to install in the kernel. In a lab, `row` is extended to cover all
     /// addresses.
-    fn extend<'a>(&self, row: &'a Row) -> Cow<'a, Row> {
-        self.link
+    fn extend(&self, row: &Row, mode: &Mode) -> Row {
+        let mut row = self
+            .link
             .as_ref()
-            .map_or(Cow::Borrowed(row), |link| Cow::Owned(link.extend(row)))
+            .map_or_else(|| row.clone(), |link| link.extend(row));
+        row.local.keeps_device = mode.chosen.is_automatic;
+        row.local.keeps_line = mode.is_replayed && mode.chosen.backend == Backend::Userspace;
+        row
+    }
+
+    /// Chooses a back-end with `choose`. `auto` keeps netem if the line cannot serve the interface.
+    fn choose(
+        &mut self,
+        choice: BackendChoice,
+        choose: impl Fn(&Chooser<'_>) -> Result<Chosen, ChoiceError>,
+    ) -> Result<Chosen, NodeError> {
+        let abilities = self.abilities();
+        let mut chooser = Chooser {
+            choice,
+            abilities: &abilities,
+            current: self
+                .applied
+                .as_ref()
+                .map(|last| (&last.row, &last.mode.chosen)),
+        };
+        let chosen = choose(&chooser)?;
+        if chosen.is_automatic
+            && chosen.backend == Backend::Userspace
+            && abilities.lacks(Backend::Netem).is_empty()
+            && tc::examine_for_line(&self.name).is_err()
+        {
+            chooser.choice = BackendChoice::Netem;
+            return Ok(choose(&chooser)?);
+        }
+        Ok(chosen)
+    }
+
+    fn mode_for_row(&mut self, row: &Row, choice: BackendChoice) -> Result<Mode, NodeError> {
+        Ok(Mode {
+            chosen: self.choose(choice, |chooser| chooser.for_row(row))?,
+            is_replayed: false,
+        })
+    }
+
+    fn mode_for_timeline(&mut self, order: &ReplayOrder) -> Result<Mode, NodeError> {
+        Ok(Mode {
+            chosen: self.choose(order.backend, |chooser| chooser.for_timeline(order))?,
+            is_replayed: true,
+        })
+    }
+
+    fn replay_mode(&self) -> Result<Mode, NodeError> {
+        self.replay_mode.clone().ok_or(NodeError::NotPrepared)
     }
 
     fn tc(&mut self) -> Result<&mut KernelTc, NodeError> {
@@ -218,8 +239,13 @@ impl Interface {
         let abilities = self.abilities();
         match &self.applied {
             Some(last) => {
-                let row = self.extend(&last.row);
-                Ok(desired(&row, last.backend, &abilities, current)?)
+                let row = self.extend(&last.row, &last.mode);
+                Ok(desired(
+                    &row,
+                    last.mode.chosen.backend,
+                    &abilities,
+                    current,
+                )?)
             }
             None => Ok(self.device.clone()),
         }
@@ -233,7 +259,13 @@ impl Interface {
             ..NodeStatus::default()
         };
         if let Some(last) = &self.applied {
-            status.backend = Some(last.backend);
+            status.backend = Some(last.mode.chosen.backend);
+            status.is_backend_automatic = last.mode.chosen.is_automatic;
+            if let Some(link) = &self.link {
+                status
+                    .differences
+                    .extend(unknown_hardware(&self.name, link)?);
+            }
             status.row = last.row.clone();
             let drops_unknown = self.counts_intended_loss();
             let traffic = self.tc()?.traffic()?;
@@ -259,12 +291,15 @@ impl Interface {
     ) -> Result<Applied, NodeError> {
         self.preflight()?;
         let abilities = self.abilities();
-        let (backend, reason) = choose_for(backend, &abilities, row)?;
-        let extended = self.extend(row);
+        let mode = self.mode_for_row(row, backend)?;
+        let Chosen {
+            backend, reason, ..
+        } = mode.chosen.clone();
+        let extended = self.extend(row, &mode);
         let applied = tc::impair(self.tc()?, &extended, backend, &abilities)?;
         self.applied = Some(AppliedRow {
             row: row.clone(),
-            backend,
+            mode,
         });
         Ok(Applied {
             backend,
@@ -279,10 +314,13 @@ impl Interface {
         backend: BackendChoice,
     ) -> Result<Compared, NodeError> {
         let abilities = self.abilities();
-        let (backend, reason) = choose_for(backend, &abilities, row)?;
+        let mode = self.mode_for_row(row, backend)?;
+        let Chosen {
+            backend, reason, ..
+        } = mode.chosen.clone();
         self.check_backend(backend)?;
         let current = self.tc()?.current()?;
-        let target = desired(&self.extend(row), backend, &abilities, &current)?;
+        let target = desired(&self.extend(row, &mode), backend, &abilities, &current)?;
         let wanted = self.wanted(&current)?;
         let before = self.applied.as_ref().map(|last| last.row.clone());
         let destinations = destinations(before.as_ref().unwrap_or(&Row::default()), row);
@@ -309,17 +347,18 @@ impl Interface {
         &mut self,
         order: &ReplayOrder,
     ) -> Result<(Backend, String, Vec<usize>), NodeError> {
-        let checked = self.dry_run(order)?;
-        self.replayed_by = checked.0;
+        self.preflight()?;
+        let mode = self.mode_for_timeline(order)?;
+        let operations = self.dry_run(order, &mode)?;
+        self.replay_mode = Some(mode.clone());
         self.prepare_device(order)?;
-        Ok(checked)
+        Ok((mode.chosen.backend, mode.chosen.reason, operations))
     }
 
     /// Prepares to resume a timeline that another agent started.
     pub(super) fn take_up(&mut self, taken: &TakeUp) -> Result<(), NodeError> {
         self.preflight()?;
-        let abilities = self.abilities();
-        self.replayed_by = choose_for_all(&taken.order, &abilities)?.0;
+        self.replay_mode = Some(self.mode_for_timeline(&taken.order)?);
         if taken.order.latest(taken.start_realtime_ns, now_ns()) > 0 {
             return Ok(());
         }
@@ -341,24 +380,24 @@ impl Interface {
     /// first step almost simultaneously.
     fn prepare_device(&mut self, order: &ReplayOrder) -> Result<(), NodeError> {
         let abilities = self.abilities();
-        let backend = self.replayed_by;
+        let mode = self.replay_mode()?;
+        let backend = mode.chosen.backend;
         if let Some(first) = order.steps.first().filter(|_| self.applied.is_none()) {
             let row = first.change.on(&Row::default());
-            let row = self.extend(&row);
+            let row = self.extend(&row, &mode);
             self.device = tc::prepare_device(self.tc()?, &row, backend, &abilities)?;
         }
         Ok(())
     }
 
-    /// Simulates a timeline from the current state, twice if it repeats. Returns the same as
-    /// [`accept`](Self::accept).
-    fn dry_run(&mut self, order: &ReplayOrder) -> Result<(Backend, String, Vec<usize>), NodeError> {
-        self.preflight()?;
+    /// Simulates a timeline from the current state, twice if it repeats. Returns the number of
+    /// kernel writes per step.
+    fn dry_run(&mut self, order: &ReplayOrder, mode: &Mode) -> Result<Vec<usize>, NodeError> {
         let abilities = self.abilities();
         if order.steps.is_empty() {
             return Err(NodeError::EmptyTimeline);
         }
-        let (backend, reason) = choose_for_all(order, &abilities)?;
+        let backend = mode.chosen.backend;
         self.check_backend(backend)?;
         let mut state = self.tc()?.current()?;
         let mut row = Row::default();
@@ -371,26 +410,26 @@ impl Interface {
                 continue;
             }
             row = step.change.on(&row);
-            let next =
-                desired(&self.extend(&row), backend, &abilities, &state).map_err(|cause| {
-                    NodeError::Step {
-                        number: index + 1,
-                        at: step.at,
-                        cause: Box::new(cause),
-                    }
-                })?;
+            let next = desired(&self.extend(&row, mode), backend, &abilities, &state).map_err(
+                |cause| NodeError::Step {
+                    number: index + 1,
+                    at: step.at,
+                    cause: Box::new(cause),
+                },
+            )?;
             operations.push(diff(&state, &next).len());
             state = next;
         }
         operations.truncate(order.steps.len());
-        Ok((backend, reason, operations))
+        Ok(operations)
     }
 
     /// Prepares to apply `row`, and returns the number of kernel writes that remain.
     pub(super) fn prepare(&mut self, row: &Row) -> Result<usize, NodeError> {
         let abilities = self.abilities();
-        let backend = self.replayed_by;
-        let extended = self.extend(row);
+        let mode = self.replay_mode()?;
+        let backend = mode.chosen.backend;
+        let extended = self.extend(row, &mode);
         let prepared = tc::prepare(self.tc()?, &extended, backend, &abilities)?;
         let operations = prepared.operations();
         self.prepared = Some((row.clone(), prepared));
@@ -404,7 +443,7 @@ impl Interface {
         prepared.carry_out(self.tc()?, &mut || done_ns = now_ns())?;
         self.applied = Some(AppliedRow {
             row,
-            backend: self.replayed_by,
+            mode: self.replay_mode()?,
         });
         Ok(done_ns)
     }

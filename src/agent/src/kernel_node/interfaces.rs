@@ -231,6 +231,8 @@ fn merge_statuses(mut first: NodeStatus, second: NodeStatus) -> NodeStatus {
             packets: a.packets + b.packets,
             dropped: a.dropped + b.dropped,
             queue_drops: a.queue_drops + b.queue_drops,
+            early_drops: a.early_drops + b.early_drops,
+            ecn_marks: a.ecn_marks + b.ecn_marks,
             late: a.late + b.late,
             ..a
         });

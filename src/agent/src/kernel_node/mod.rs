@@ -1,5 +1,6 @@
 //! Implements [`NodeControl`] on the local kernel.
 
+mod backend;
 mod error;
 mod interface;
 mod interfaces;
@@ -122,14 +123,12 @@ impl NodeControl for KernelNode {
     }
 
     fn compare(&mut self, row: &Row, backend: BackendChoice) -> Result<Compared, Failure> {
-        let compared = self.kernel().compare(row, backend);
-        Ok(compared?)
+        Ok(self.kernel().compare(row, backend)?)
     }
 
     fn replay(&mut self, order: ReplayOrder) -> Result<Response, Failure> {
         self.replay.stop();
-        let response = self.accept_timeline(order);
-        Ok(response?)
+        Ok(self.accept_timeline(order)?)
     }
 
     fn begin_replay(&mut self, start_realtime_ns: u64) -> Result<(), Failure> {

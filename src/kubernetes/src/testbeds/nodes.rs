@@ -464,7 +464,10 @@ impl Adapter for NodeAdapter {
         let statuses = testbed.status()?;
         let rows: Vec<_> = statuses
             .into_iter()
-            .map(|status| (status.row, node_objects::backend_choice(status.backend)))
+            .map(|status| {
+                let fixed = status.backend.filter(|_| !status.is_backend_automatic);
+                (status.row, node_objects::backend_choice(fixed))
+            })
             .collect();
         self.objects()
             .keep(testbed.nodes(), &rows, SystemTime::now() + stay)

@@ -6,7 +6,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use longhaul_core::units::{Probability, Span};
+use longhaul_core::units::{Delay, Probability, Span};
 use longhaul_shaping::{
     Distribution, FourState, GilbertElliott, Jitter, Loss, OwnTable, Reorder, Share,
 };
@@ -21,26 +21,42 @@ fn base() -> Impairment {
     Impairment::delay(Delay::from_millis(10)).with_seed(Some(7))
 }
 
-fn delay(fate: &Fate) -> Option<u64> {
-    match fate {
-        Fate::Leaves { delay, .. } => Some(delay.map_or(0, Delay::as_nanos)),
-        _ => None,
-    }
-}
-
-fn fates(impairment: Impairment) -> Fates {
-    Fates::new(impairment.clone(), impairment.seed.unwrap())
+/// Returns the number of surviving instances, the damage and the timing of `count` packets.
+fn fates(impairment: &Impairment, count: usize) -> Vec<(u8, Option<Damage>, Timing)> {
+    let mut state = RandomState::default();
+    state.update(impairment);
+    let mut fates = Fates {
+        states: &mut [state],
+        owners: [Some(0); 5],
+    };
+    (0..count)
+        .map(|_| {
+            (
+                fates.survivors(),
+                fates.damage(Instance::Original),
+                fates.timing(Instance::Original),
+            )
+        })
+        .collect()
 }
 
 /// Returns the delays of packets in nanoseconds, `None` for lost ones.
-fn delays(impairment: Impairment, count: usize) -> Vec<Option<u64>> {
-    let mut fates = fates(impairment);
-    (0..count).map(|_| delay(&fates.decide().0)).collect()
+fn delays(impairment: &Impairment, count: usize) -> Vec<Option<u64>> {
+    fates(impairment, count)
+        .into_iter()
+        .map(|(survivors, _, timing)| {
+            let delay = impairment
+                .delay
+                .as_nanos()
+                .saturating_add_signed(timing.offset);
+            (survivors > 0).then_some(if timing.overtakes { 0 } else { delay })
+        })
+        .collect()
 }
 
 /// Returns for each of `count` packets whether it is lost.
 fn losses(loss: Loss, count: usize) -> Vec<bool> {
-    let delays = delays(base().with_loss(loss), count);
+    let delays = delays(&base().with_loss(loss), count);
     delays.iter().map(Option::is_none).collect()
 }
 
@@ -141,7 +157,7 @@ fn custom_table_is_sampled_uniformly() {
         distribution: Distribution::Own(table),
         ..Jitter::default()
     };
-    let all = delays(base().with_jitter(jitter), PACKETS);
+    let all = delays(&base().with_jitter(jitter), PACKETS);
     let [early, late] = [8, 11].map(|ms| {
         all.iter()
             .filter(|delay| **delay == Some(ms * 1_000_000))
@@ -217,7 +233,7 @@ fn jitter_follows_its_distribution() {
             distribution: distribution.clone(),
             ..Jitter::default()
         };
-        let values: Vec<f64> = delays(base().with_jitter(jitter), count)
+        let values: Vec<f64> = delays(&base().with_jitter(jitter), count)
             .into_iter()
             .map(|delay| (delay.unwrap() as f64 - 10e6) / 1e6)
             .filter(|value| *value < 3.99)
@@ -235,23 +251,12 @@ fn jitter_follows_its_distribution() {
 }
 
 #[test]
-fn packet_limit_drops_until_a_packet_leaves() {
-    let rate = Some("10mbit".parse().unwrap());
-    let mut fates = fates(base().with_rate(rate));
-    let mut held: Vec<Fate> = (0..1_000).map(|_| fates.decide().0).collect();
-    assert!(held.iter().all(|fate| delay(fate).is_some()));
-    assert_eq!(fates.decide().0, Fate::Overflow);
-    held.pop();
-    assert!(delay(&fates.decide().0).is_some());
-}
-
-#[test]
 fn reordering_follows_configured_gap() {
     let reorder = Some(Reorder {
         share: Share::new(Probability::ONE),
         gap: 5,
     });
-    let ahead: Vec<bool> = delays(base().with_reorder(reorder), 20)
+    let ahead: Vec<bool> = delays(&base().with_reorder(reorder), 20)
         .iter()
         .map(|delay| *delay == Some(0))
         .collect();
@@ -264,15 +269,15 @@ fn duplication_and_corruption_match_probabilities() {
     let impairment = base()
         .with_duplicate(Share::new(percent("10%")))
         .with_corrupt(Share::new(percent("3%")));
-    let mut source = fates(impairment);
-    let fates: Vec<_> = (0..PACKETS).map(|_| source.decide()).collect();
-    let copies = fates.iter().filter(|(_, copy)| copy.is_some()).count();
+    let fates = fates(&impairment, PACKETS);
+    let copies = fates
+        .iter()
+        .filter(|(survivors, ..)| *survivors == 2)
+        .count();
     assert_share(copies, PACKETS, 0.1);
     let damaged = fates
         .iter()
-        .filter(
-            |(fate, _)| matches!(fate, Fate::Leaves { damage: Some(damage), .. } if damage.bit < 8),
-        )
+        .filter(|(_, damage, _)| damage.is_some_and(|damage| damage.bit < 8))
         .count();
     assert_share(damaged, PACKETS, 0.03);
 }
@@ -281,11 +286,8 @@ proptest! {
     #[test]
     fn same_seed_gives_same_decisions(seed in any::<u64>()) {
         let impairment = base().with_seed(Some(seed)).with_jitter(Jitter { span: Span::from_millis(5), distribution: Distribution::Normal, ..Jitter::default() }).with_loss(Loss::Random(Share { probability: percent("30%"), correlation: percent("10%") })).with_duplicate(Share::new(percent("10%"))).with_corrupt(Share::new(percent("10%")));
-        let [mut first, mut second] = [fates(impairment.clone()), fates(impairment.clone())];
-        for _ in 0..100 {
-            prop_assert_eq!(first.decide(), second.decide());
-        }
-        let other = delays(impairment.clone().with_seed(Some(!seed)), 100);
-        prop_assert_ne!(delays(impairment, 100), other);
+        prop_assert_eq!(fates(&impairment, 100), fates(&impairment, 100));
+        let other = delays(&impairment.clone().with_seed(Some(!seed)), 100);
+        prop_assert_ne!(delays(&impairment, 100), other);
     }
 }

@@ -4,7 +4,7 @@
 use longhaul_core::units::Span;
 use longhaul_shaping::AqmSettings;
 
-use super::{Backlog, Discipline, Entry, FULL_FRAME, Fifo, Item};
+use super::{Backlog, Discipline, Entry, Fifo, Item};
 use crate::moment::Moment;
 
 /// If congestion recurs within this many `CoDel` intervals, dropping resumes at the previous drop
@@ -17,6 +17,7 @@ pub(super) struct Codel<T> {
     target: Span,
     interval: Span,
     ecn: bool,
+    full_frame: usize,
     /// The time at which the queueing delay will have exceeded the target for a whole interval.
     tolerated_until: Option<Moment>,
     is_dropping: bool,
@@ -27,12 +28,13 @@ pub(super) struct Codel<T> {
 }
 
 impl<T: Item> Codel<T> {
-    pub(super) fn new(settings: &AqmSettings) -> Self {
+    pub(super) fn new(settings: &AqmSettings, full_frame: usize) -> Self {
         Self {
             fifo: Fifo::default(),
             target: settings.target,
             interval: settings.interval,
             ecn: settings.ecn,
+            full_frame,
             tolerated_until: None,
             is_dropping: false,
             next_drop: Moment::START,
@@ -86,7 +88,8 @@ impl<T: Item> Codel<T> {
             return None;
         };
         // Never drop the last frames, or the link would go idle.
-        if now.since(entry.since) < self.target || self.fifo.bytes + other_bytes <= FULL_FRAME {
+        if now.since(entry.since) < self.target || self.fifo.bytes + other_bytes <= self.full_frame
+        {
             self.tolerated_until = None;
             return Some((entry, false));
         }

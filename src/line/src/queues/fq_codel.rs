@@ -12,9 +12,6 @@ use crate::moment::Moment;
 /// The number of queues among which flows are hashed.
 const BUCKETS: u64 = 1_024;
 
-/// Number of bytes that a flow may send per turn.
-const QUANTUM: isize = 1_514;
-
 /// Maximum number of packets dropped per overflow.
 const MAX_BATCH: usize = 64;
 
@@ -29,6 +26,7 @@ struct Flow<T> {
 #[derive(Debug)]
 pub(super) struct FqCodel<T> {
     settings: AqmSettings,
+    full_frame: usize,
     flows: BTreeMap<u64, Flow<T>>,
     new: VecDeque<u64>,
     old: VecDeque<u64>,
@@ -36,9 +34,10 @@ pub(super) struct FqCodel<T> {
 }
 
 impl<T: Item> FqCodel<T> {
-    pub(super) fn new(settings: &AqmSettings) -> Self {
+    pub(super) fn new(settings: &AqmSettings, full_frame: usize) -> Self {
         Self {
             settings: *settings,
+            full_frame,
             flows: BTreeMap::new(),
             new: VecDeque::new(),
             old: VecDeque::new(),
@@ -76,7 +75,7 @@ impl<T: Item> Discipline<T> for FqCodel<T> {
     ) -> Result<(), T> {
         let bucket = entry.item.flow_hash() % BUCKETS;
         let flow = self.flows.entry(bucket).or_insert_with(|| Flow {
-            codel: Codel::new(&self.settings),
+            codel: Codel::new(&self.settings, self.full_frame),
             credit: 0,
             is_listed: false,
         });
@@ -85,7 +84,7 @@ impl<T: Item> Discipline<T> for FqCodel<T> {
         flow.codel.fifo.push(entry);
         if !flow.is_listed {
             flow.is_listed = true;
-            flow.credit = QUANTUM;
+            flow.credit = self.full_frame.cast_signed();
             self.new.push_back(bucket);
         }
         if is_full {
@@ -101,7 +100,7 @@ impl<T: Item> Discipline<T> for FqCodel<T> {
             let bucket = list.pop_front()?;
             let flow = self.flows.get_mut(&bucket)?;
             if flow.credit <= 0 {
-                flow.credit += QUANTUM;
+                flow.credit += self.full_frame.cast_signed();
                 self.old.push_back(bucket);
                 continue;
             }
@@ -132,7 +131,7 @@ impl<T: Item> Discipline<T> for FqCodel<T> {
     }
 
     fn drain(&mut self) -> Vec<Entry<T>> {
-        let flows = std::mem::replace(self, Self::new(&self.settings)).flows;
+        let flows = std::mem::replace(self, Self::new(&self.settings, self.full_frame)).flows;
         flows
             .into_values()
             .flat_map(|mut flow| flow.codel.drain())

@@ -15,9 +15,6 @@ use longhaul_shaping::Queue;
 
 use crate::moment::Moment;
 
-/// The length of a full Ethernet frame.
-const FULL_FRAME: usize = 1_514;
-
 /// A packet that can wait in a queue.
 pub(crate) trait Item: Debug + Send + 'static {
     /// Returns a hash of the header fields that identify the packet's flow.
@@ -63,12 +60,16 @@ pub(crate) trait Discipline<T>: Debug + Send {
     fn drain(&mut self) -> Vec<Entry<T>>;
 }
 
-/// Returns an empty queue, whose random numbers are seeded with `seed`.
-pub(crate) fn build<T: Item>(queue: &Queue, seed: u64) -> Box<dyn Discipline<T>> {
+/// Returns an empty queue for frames of up to `full_frame` bytes.
+pub(crate) fn build<T: Item>(
+    queue: &Queue,
+    full_frame: usize,
+    seed: u64,
+) -> Box<dyn Discipline<T>> {
     match queue {
-        Queue::Codel(settings) => Box::new(codel::Codel::new(settings)),
-        Queue::FqCodel(settings) => Box::new(fq_codel::FqCodel::new(settings)),
-        Queue::Pie(settings) => Box::new(pie::Pie::new(settings, seed)),
+        Queue::Codel(settings) => Box::new(codel::Codel::new(settings, full_frame)),
+        Queue::FqCodel(settings) => Box::new(fq_codel::FqCodel::new(settings, full_frame)),
+        Queue::Pie(settings) => Box::new(pie::Pie::new(settings, full_frame, seed)),
         _ => Box::new(tail_drop::TailDrop::default()),
     }
 }

@@ -5,7 +5,7 @@ use longhaul_core::random::{ChaCha8Rng, Streams, unit_interval};
 use longhaul_core::units::Span;
 use longhaul_shaping::AqmSettings;
 
-use super::{Backlog, Discipline, Entry, FULL_FRAME, Fifo, Item};
+use super::{Backlog, Discipline, Entry, Fifo, Item};
 use crate::moment::Moment;
 
 /// Change of the drop probability per second of queueing delay above the target.
@@ -27,6 +27,7 @@ pub(super) struct Pie<T> {
     target: Span,
     interval: Span,
     ecn: bool,
+    full_frame: usize,
     rng: ChaCha8Rng,
     probability: f64,
     /// Sum of the drop probabilities since the last drop, used to space drops evenly.
@@ -40,12 +41,13 @@ pub(super) struct Pie<T> {
 }
 
 impl<T> Pie<T> {
-    pub(super) fn new(settings: &AqmSettings, seed: u64) -> Self {
+    pub(super) fn new(settings: &AqmSettings, full_frame: usize, seed: u64) -> Self {
         Self {
             fifo: Fifo::default(),
             target: settings.target,
             interval: settings.interval,
             ecn: settings.ecn,
+            full_frame,
             rng: Streams::new(seed).stream("pie", 0),
             probability: 0.0,
             accumulated: 0.0,
@@ -105,7 +107,7 @@ impl<T> Pie<T> {
     /// Returns `true` if the next arriving packet should be dropped or marked.
     fn signals_congestion(&mut self) -> bool {
         let is_mild = self.is_short(self.wait) && self.probability < 0.2;
-        if self.allowance > Span::ZERO || is_mild || self.fifo.bytes < 2 * FULL_FRAME {
+        if self.allowance > Span::ZERO || is_mild || self.fifo.bytes < 2 * self.full_frame {
             return false;
         }
         self.accumulated = if self.probability == 0.0 {

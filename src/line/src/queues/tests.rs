@@ -9,8 +9,8 @@ use longhaul_core::units::Span;
 use longhaul_shaping::{DeliveryTimes, Queue};
 
 use super::{Entry, Item};
-use crate::bottleneck::Bottleneck;
-use crate::frame::Medium;
+use crate::bottleneck::{Bottleneck, Drops, Limit};
+use crate::frame::{Framing, Medium};
 use crate::moment::Moment;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,6 +30,19 @@ impl Item for Packet {
     fn mark(&mut self) -> bool {
         self.is_marked = self.supports_ecn;
         self.supports_ecn
+    }
+}
+
+const BARE: Framing = Framing {
+    medium: Medium::Bare,
+    mtu: 1_514,
+};
+
+fn limit(rate: &str) -> Limit {
+    Limit {
+        rate: rate.parse().unwrap(),
+        queue: Queue::packets(1_000),
+        deliveries: None,
     }
 }
 
@@ -64,37 +77,36 @@ fn run_with(
 ) -> Vec<(u64, Packet)> {
     let mut bottleneck = Bottleneck::new(
         at(0),
-        rate.parse().unwrap(),
-        Some(queue),
-        deliveries,
-        Medium::Bare,
+        Limit {
+            queue,
+            deliveries,
+            ..limit(rate)
+        },
+        BARE,
         1,
     );
     let mut left = Vec::new();
-    let mut dropped = Vec::new();
+    let mut dropped = Drops::default();
     packets.sort_by_key(|packet| packet.sent_us);
     for item in packets.iter().copied() {
         let since = at(item.sent_us);
         left.extend(std::iter::from_fn(|| {
             bottleneck.depart(since, &mut dropped)
         }));
-        let refused = bottleneck
-            .offer(
+        bottleneck.offer(
+            since,
+            Entry {
                 since,
-                Entry {
-                    since,
-                    length: item.length,
-                    item,
-                },
-                &mut dropped,
-            )
-            .err();
-        dropped.extend(refused);
+                length: item.length,
+                item,
+            },
+            &mut dropped,
+        );
     }
     left.extend(std::iter::from_fn(|| {
         bottleneck.depart(Moment::END, &mut dropped)
     }));
-    assert_eq!(left.len() + dropped.len(), packets.len());
+    assert_eq!(left.len() + dropped.packets.len(), packets.len());
     left.into_iter()
         .map(|(departure, packet)| (departure.as_nanos() / 1_000, packet))
         .collect()
@@ -127,23 +139,20 @@ fn flood_is_limited_by_queue_size() {
 
 #[test]
 fn rate_change_affects_packet_in_transmission() {
-    let mut bottleneck =
-        Bottleneck::new(at(0), "1mbit".parse().unwrap(), None, None, Medium::Bare, 1);
+    let mut bottleneck = Bottleneck::new(at(0), limit("1mbit"), BARE, 1);
     for item in stream(0, 0, 2) {
-        bottleneck
-            .offer(
-                at(0),
-                Entry {
-                    since: at(0),
-                    length: item.length,
-                    item,
-                },
-                &mut Vec::new(),
-            )
-            .unwrap();
+        bottleneck.offer(
+            at(0),
+            Entry {
+                since: at(0),
+                length: item.length,
+                item,
+            },
+            &mut Drops::default(),
+        );
     }
-    bottleneck.set(at(5_000), "10mbit".parse().unwrap(), None, None);
-    let departures = std::iter::from_fn(|| bottleneck.depart(Moment::END, &mut Vec::new()));
+    bottleneck.set(at(5_000), limit("10mbit"));
+    let departures = std::iter::from_fn(|| bottleneck.depart(Moment::END, &mut Drops::default()));
     assert!(
         departures
             .map(|(departure, _)| departure)

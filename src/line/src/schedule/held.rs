@@ -1,7 +1,6 @@
 //! A delayed packet, ordered by due time for use in a heap.
 
 use std::cmp::Ordering;
-use std::sync::Arc;
 
 use crate::moment::Moment;
 
@@ -11,8 +10,6 @@ pub(crate) struct Held<T> {
     pub(crate) due: Moment,
     pub(super) stamp: Moment,
     pub(super) sequence: u64,
-    /// Guard that counts the packet towards its impairment's packet limit until it is dropped.
-    pub(super) _permit: Option<Arc<()>>,
     pub(crate) size: usize,
     pub(crate) packet: T,
 }

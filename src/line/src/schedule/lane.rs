@@ -1,26 +1,29 @@
-//! A lane: the random number generator and bottleneck shared by all paths with the same impairment.
-
-use std::sync::Arc;
+//! A lane: the state of one path or service, shared by the selectors of all its addresses.
+//!
+//! A service's lane refers to the lane of its path for whatever it inherits.
 
 use longhaul_core::units::Delay;
-use longhaul_shaping::Impairment;
+use longhaul_shaping::{Impairment, Selector};
 
 use super::{Arrival, Payload};
 use crate::bottleneck::Bottleneck;
-use crate::fate::Fates;
+use crate::fate::{Effect, Timing};
 use crate::frame::Medium;
 use crate::moment::Moment;
 use crate::queues::Item;
+
+pub(super) type LaneIndex = usize;
 
 /// A packet in a bottleneck.
 #[derive(Debug)]
 pub(super) struct Waiting<T> {
     pub(super) arrival: Arrival<T>,
     pub(super) medium: Medium,
-    /// The delay to apply after the packet leaves the bottleneck.
-    pub(super) delay: Delay,
-    /// Guard that counts the packet towards its impairment's packet limit.
-    pub(super) permit: Option<Arc<()>>,
+    pub(super) timing: Timing,
+    /// True if the queue has set the packet's ECN mark.
+    pub(super) is_marked: bool,
+    /// For a multicast in the uplink, the neighbours that got their copy without it.
+    pub(super) served: Box<[usize]>,
 }
 
 impl<T: Payload> Item for Waiting<T> {
@@ -29,63 +32,90 @@ impl<T: Payload> Item for Waiting<T> {
     }
 
     fn mark(&mut self) -> bool {
-        self.arrival.packet.mark(self.medium)
+        self.is_marked = self.arrival.packet.mark(self.medium);
+        self.is_marked
     }
 }
 
 #[derive(Debug)]
 pub(super) struct Lane<T> {
-    pub(super) fates: Fates,
-    /// The rate limiter and its queue, or `None` if the impairment has no rate.
+    /// The lane's first selector, by which it is recognised in the next table.
+    pub(super) selector: Selector,
+    pub(super) impairment: Impairment,
+    /// For each effect that is in use, the lane whose random state decides.
+    pub(super) owners: [Option<LaneIndex>; Effect::ALL.len()],
+    /// The lane with the first bottleneck that packets pass.
+    pub(super) first_stage: Option<LaneIndex>,
+    /// The nearest wider lane that has a bottleneck.
+    pub(super) next_stage: Option<LaneIndex>,
     pub(super) bottleneck: Option<Bottleneck<Waiting<T>>>,
-    /// The due time of the last packet that left the bottleneck. Later packets must not overtake
-    /// it.
+    /// The shortest delay of the packets that pass the bottleneck.
+    pub(super) shortest: Delay,
+    /// The lane whose packets this lane's must not overtake, or `None` if jitter may reorder them.
+    pub(super) order: Option<LaneIndex>,
+    /// The due time of the last packet, if the order is kept.
     pub(super) last_due: Moment,
 }
 
 impl<T: Payload> Lane<T> {
-    /// Creates a lane at `now`. `fallback_seed` is used if the impairment has no seed.
+    /// Creates the lane that will follow `lanes`, without its bottleneck.
     pub(super) fn new(
-        now: Moment,
+        selector: Selector,
         impairment: Impairment,
-        medium: Medium,
-        fallback_seed: u64,
+        parent: Option<LaneIndex>,
+        lanes: &[Self],
     ) -> Self {
-        let seed = impairment.seed.unwrap_or(fallback_seed);
+        let index = lanes.len();
+        let parent = parent.map(|parent| &lanes[parent]);
+        let owners = Effect::ALL.map(|effect| match parent {
+            Some(parent) if effect.is_equal(&impairment, &parent.impairment) => {
+                parent.owners[effect as usize]
+            }
+            _ => (!effect.is_equal(&impairment, &Impairment::default())).then_some(index),
+        });
+        let next_stage = parent.and_then(|parent| parent.first_stage);
+        let inherits_limit = std::iter::successors(next_stage, |stage| lanes[*stage].next_stage)
+            .any(|stage| has_same_limit(&impairment, &lanes[stage].impairment));
+        let first_stage = if impairment.rate.is_none() || inherits_limit {
+            next_stage
+        } else {
+            Some(index)
+        };
+        let inherited_order = parent
+            .filter(|parent| {
+                parent.first_stage == first_stage
+                    && has_same_delays(&impairment, &parent.impairment)
+            })
+            .and_then(|parent| parent.order);
+        let keeps_order = impairment.keep_order || first_stage.is_some();
         Self {
-            fates: Fates::new(impairment.clone(), seed),
-            bottleneck: impairment.netem().rate.map(|shape| shape.rate).map(|rate| {
-                Bottleneck::new(
-                    now,
-                    rate,
-                    impairment.queue,
-                    impairment.deliveries.clone(),
-                    medium,
-                    seed,
-                )
-            }),
+            selector,
+            owners,
+            first_stage,
+            next_stage,
+            bottleneck: None,
+            shortest: impairment.shortest_delay(),
+            order: keeps_order.then_some(inherited_order.unwrap_or(index)),
             last_due: Moment::START,
+            impairment,
         }
     }
 
-    /// Takes over the queued packets of `previous`, which served the same paths in the old table.
-    /// `self` must have a rate limit.
-    pub(super) fn take_over(&mut self, now: Moment, previous: Self) {
-        let impairment = self.fates.impairment().clone();
-        self.fates.take_over(previous.fates);
-        self.last_due = previous.last_due;
-        if let (Some(rate), Some(mut bottleneck)) = (
-            impairment.netem().rate.map(|shape| shape.rate),
-            previous.bottleneck,
-        ) {
-            bottleneck.set(now, rate, impairment.queue, impairment.deliveries.clone());
-            self.bottleneck = Some(bottleneck);
-        }
+    /// Returns the time at which the packet that is being sent matters: its arrival at the next
+    /// bottleneck, or else the earliest time at which it can be due.
+    pub(super) fn next_event(&self) -> Option<Moment> {
+        let departure = self.bottleneck.as_ref()?.next_departure()?;
+        Some(match self.next_stage {
+            Some(_) => departure,
+            None => departure.after(self.shortest),
+        })
     }
+}
 
-    /// Returns the due time, including the delay, of the packet that is being sent.
-    pub(super) fn next_due(&self) -> Option<Moment> {
-        let (departure, waiting) = self.bottleneck.as_ref()?.peek()?;
-        Some(departure.after(waiting.delay))
-    }
+fn has_same_limit(a: &Impairment, b: &Impairment) -> bool {
+    (a.rate, a.queue, &a.deliveries) == (b.rate, b.queue, &b.deliveries)
+}
+
+fn has_same_delays(a: &Impairment, b: &Impairment) -> bool {
+    a.delay == b.delay && a.jitter == b.jitter
 }

@@ -1,156 +1,175 @@
 //! Replaces the path table of a schedule while it holds packets. Performs no I/O.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
+use std::mem::take;
 
-use longhaul_shaping::Impairment;
+use longhaul_shaping::{Impairment, Selector};
 
-use super::lane::Lane;
+use super::lane::{Lane, LaneIndex, Waiting};
+use super::order::Floors;
 use super::{Payload, Schedule};
-use crate::bottleneck::Bottleneck;
+use crate::bottleneck::{Bottleneck, Limit};
+use crate::fate::RandomState;
 use crate::moment::Moment;
 use crate::paths::{PathIndex, Paths};
 
-/// A planned lane (the state shared by paths with the same impairment) for the new path table.
-struct Planned {
-    impairment: Impairment,
-    /// Index of the old lane whose queued packets this one takes over.
-    previous: Option<usize>,
-}
+/// Maximum number of random states that are kept for selectors without a lane.
+const MAX_DORMANT: usize = 16_384;
+
+/// The seed of an access link's queue, which belongs to no path.
+const LINK_SEED: u64 = 0;
+
+/// The lanes of the new table, by their impairment and the lane of their path.
+type LaneIndices = HashMap<(Impairment, Option<LaneIndex>), LaneIndex>;
 
 impl<T: Payload> Schedule<T> {
     /// Replaces the path table at `now`. Packets in a bottleneck leave at its new rate, or
     /// immediately if the rate was removed. All other packets keep their due time.
     pub(crate) fn replace(&mut self, paths: Paths, now: Moment) {
-        self.advance_uplink(now);
+        self.advance_feeders(now);
         for lane in 0..self.lanes.len() {
-            self.advance_lane(lane, now);
+            while self.depart(lane, now) {}
         }
-        let inherited: Vec<(PathIndex, PathIndex)> = paths.inherited(&self.paths).collect();
-        let (planned, lane_of) = self.plan_lanes(&paths, &inherited);
-        self.release_bottlenecks(&planned, now);
-
-        let mut floors = vec![Moment::START; paths.len()];
-        for (old, new) in inherited {
-            floors[new] = floors[new].max(self.latest[old]).max(self.floors[old]);
+        let mut floors = vec![Floors::default(); paths.len()];
+        for (old, new) in paths.inherited(&self.paths) {
+            floors[new].inherit(self.floors[old]);
         }
-        self.latest = vec![Moment::START; floors.len()];
         self.floors = floors;
         self.paths = paths;
-        self.lane_of = lane_of;
-        self.set_lanes(planned, now);
+
+        let previous = take(&mut self.lanes);
+        self.lane_of = vec![None; self.paths.len()];
+        let mut indices = LaneIndices::new();
+        for path in 0..self.paths.len() {
+            self.assign_lane(path, &mut indices);
+        }
+        for bottleneck in self.inherit(previous, now) {
+            for packet in bottleneck.release() {
+                self.stop_waiting(&packet);
+                let lane = self
+                    .path_of(&packet.arrival)
+                    .and_then(|path| self.lane_of[path]);
+                self.pass_on(
+                    now,
+                    lane.and_then(|lane| self.lanes[lane].next_stage),
+                    packet,
+                );
+            }
+        }
         self.set_uplink(now);
     }
 
-    /// Returns the lanes (per-impairment state) for a new table, and each path's lane index. A lane
-    /// whose impairment is unchanged is kept. Any other lane takes over its path's old lane, unless
-    /// that is already taken.
-    fn plan_lanes(
-        &self,
-        paths: &Paths,
-        inherited: &[(PathIndex, PathIndex)],
-    ) -> (Vec<Planned>, Vec<Option<usize>>) {
-        let mut unused: HashMap<Impairment, usize> = self
-            .lanes
-            .iter()
-            .map(|lane| lane.fates.impairment().clone())
-            .zip(0..)
-            .collect();
-        let mut planned = Vec::new();
-        let mut indices = HashMap::new();
-        let mut lane_of = vec![None; paths.len()];
-        for (path, lane) in lane_of.iter_mut().enumerate() {
-            let Some(mut impairment) = paths.impairment(path).filter(Impairment::has_memory) else {
-                continue;
-            };
-            // The uplink has a separate bottleneck.
-            impairment.uplink = None;
-            *lane = Some(*indices.entry(impairment.clone()).or_insert_with(|| {
-                planned.push(Planned {
-                    impairment: impairment.clone(),
-                    previous: unused.remove(&impairment),
-                });
-                planned.len() - 1
-            }));
+    /// Returns the lane of a path, which is created if necessary. A plain delay needs none.
+    fn assign_lane(&mut self, path: PathIndex, indices: &mut LaneIndices) -> Option<LaneIndex> {
+        if self.lane_of[path].is_some() {
+            return self.lane_of[path];
         }
-        for (old, new) in inherited {
-            if let (Some(previous), Some(lane)) = (self.lane_of[*old], lane_of[*new])
-                && planned[lane].previous.is_none()
-            {
-                planned[lane].previous = unused.remove(self.lanes[previous].fates.impairment());
-            }
+        let parent = self
+            .paths
+            .parent(path)
+            .and_then(|parent| self.assign_lane(parent, indices));
+        let impairment = self.paths.impairment(path);
+        if impairment.is_nothing() || parent.is_none() && !impairment.has_memory() {
+            return None;
         }
-        (planned, lane_of)
-    }
-
-    /// Releases the packets queued in old bottlenecks that have no rate-limited successor in the
-    /// new table.
-    fn release_bottlenecks(&mut self, planned: &[Planned], now: Moment) {
-        let mut is_kept = vec![false; self.lanes.len()];
-        for previous in planned
-            .iter()
-            .filter_map(|lane| lane.impairment.netem().rate.and(lane.previous))
-        {
-            is_kept[previous] = true;
-        }
-        for lane in (0..is_kept.len()).filter(|lane| !is_kept[*lane]) {
-            let bottleneck = self.lanes[lane].bottleneck.take();
-            for (departure, packet) in bottleneck
-                .into_iter()
-                .flat_map(|bottleneck| bottleneck.release(now))
-            {
-                self.leave_lane(lane, departure, packet);
-            }
-        }
-    }
-
-    fn set_lanes(&mut self, planned: Vec<Planned>, now: Moment) {
-        let mut previous_lanes: Vec<Option<Lane<T>>> = self.lanes.drain(..).map(Some).collect();
-        self.busy_lanes.clear();
-        for Planned {
-            impairment,
-            previous,
-        } in planned
-        {
-            let lane = match previous.and_then(|index| previous_lanes[index].take()) {
-                Some(previous) if *previous.fates.impairment() == impairment => previous,
-                previous => {
-                    self.next_seed = self.next_seed.wrapping_add(1);
-                    let mut lane = Lane::new(now, impairment, self.medium, self.next_seed);
-                    if let Some(previous) = previous {
-                        lane.take_over(now, previous);
-                    }
-                    lane
+        let lane = *indices
+            .entry((impairment.clone(), parent))
+            .or_insert_with(|| {
+                let lane = Lane::new(
+                    self.paths.selector(path),
+                    impairment.clone(),
+                    parent,
+                    &self.lanes,
+                );
+                let mut stage = lane.next_stage;
+                while let Some(wider) = stage.map(|stage| &mut self.lanes[stage]) {
+                    wider.shortest = wider.shortest.min(lane.shortest);
+                    stage = wider.next_stage;
                 }
-            };
-            self.busy_lanes
-                .extend(lane.next_due().map(|due| (due, self.lanes.len())));
-            self.lanes.push(lane);
+                self.lanes.push(lane);
+                self.lanes.len() - 1
+            });
+        self.lane_of[path] = Some(lane);
+        Some(lane)
+    }
+
+    /// Moves the random states and bottlenecks of the `previous` lanes to the new ones. Returns the
+    /// bottlenecks that have no successor.
+    fn inherit(&mut self, mut previous: Vec<Lane<T>>, now: Moment) -> Vec<Bottleneck<Waiting<T>>> {
+        for (lane, state) in previous.iter().zip(take(&mut self.states)) {
+            if state.is_used() {
+                self.dormant.insert(lane.selector, state);
+            }
         }
+        self.feeders.clear();
+        self.last_stages.clear();
+        for (index, predecessor) in predecessors(&previous, &self.lanes).into_iter().enumerate() {
+            let lane = &mut self.lanes[index];
+            let predecessor = predecessor.map(|index| &mut previous[index]);
+            let selector = predecessor
+                .as_ref()
+                .map_or(lane.selector, |old| old.selector);
+            self.next_seed = self.next_seed.wrapping_add(1);
+            let seed = lane.impairment.seed.unwrap_or(self.next_seed);
+            let mut state = self
+                .dormant
+                .remove(&selector)
+                .unwrap_or_else(|| RandomState::new(seed));
+            state.update(&lane.impairment);
+            self.states.push(state);
+            lane.last_due = predecessor
+                .as_ref()
+                .map_or(Moment::START, |old| old.last_due);
+            if lane.first_stage == Some(index)
+                && let Some(limit) = Limit::from_impairment(&lane.impairment)
+            {
+                lane.bottleneck = predecessor.and_then(|old| old.bottleneck.take());
+                match &mut lane.bottleneck {
+                    Some(bottleneck) => bottleneck.set(now, limit),
+                    None => lane.bottleneck = Some(Bottleneck::new(now, limit, self.framing, seed)),
+                }
+                self.reschedule(index, None);
+            }
+        }
+        while self.dormant.len() > MAX_DORMANT {
+            self.dormant.pop_first();
+        }
+        previous
+            .into_iter()
+            .filter_map(|lane| lane.bottleneck)
+            .collect()
     }
 
     fn set_uplink(&mut self, now: Moment) {
-        match (self.paths.shared_uplink(), self.uplink.take()) {
-            (Some(link), Some(mut uplink)) => {
-                uplink.set(now, link.rate, Some(link.queue), None);
-                self.uplink = Some(uplink);
-            }
+        match (self.paths.shared_uplink(), &mut self.uplink) {
+            (Some(link), Some(uplink)) => uplink.set(now, link.into()),
             (Some(link), None) => {
-                let seed = self.paths.first_seed().unwrap_or(self.next_seed);
-                self.uplink = Some(Bottleneck::new(
-                    now,
-                    link.rate,
-                    Some(link.queue),
-                    None,
-                    self.medium,
-                    seed,
-                ));
+                self.uplink = Some(Bottleneck::new(now, link.into(), self.framing, LINK_SEED));
             }
-            (None, Some(uplink)) => {
-                for (departure, packet) in uplink.release(now) {
-                    self.leave_uplink(departure, packet);
+            (None, _) => {
+                for packet in self.uplink.take().into_iter().flat_map(Bottleneck::release) {
+                    self.leave_uplink(now, packet);
                 }
             }
-            (None, None) => {}
         }
     }
+}
+
+/// Returns for each new lane the old one with the same first selector. A lane whose receiver has
+/// got other addresses is recognised by its unchanged impairment.
+fn predecessors<T>(old: &[Lane<T>], new: &[Lane<T>]) -> Vec<Option<LaneIndex>> {
+    let mut by_selector: BTreeMap<Selector, LaneIndex> =
+        old.iter().map(|lane| lane.selector).zip(0..).collect();
+    let mut found: Vec<_> = new
+        .iter()
+        .map(|lane| by_selector.remove(&lane.selector))
+        .collect();
+    let mut by_impairment: HashMap<&Impairment, LaneIndex> = by_selector
+        .into_values()
+        .map(|index| (&old[index].impairment, index))
+        .collect();
+    for (predecessor, lane) in found.iter_mut().zip(new) {
+        *predecessor = predecessor.or_else(|| by_impairment.remove(&lane.impairment));
+    }
+    found
 }

@@ -21,6 +21,10 @@ impl Payload for u32 {
         *self
     }
 
+    fn copy_for(&self, _: &Neighbour) -> Self {
+        *self
+    }
+
     fn mark(&mut self, _: Medium) -> bool {
         false
     }
@@ -48,20 +52,17 @@ fn table(paths: &[(&str, u64)]) -> Paths {
 }
 
 fn schedule(paths: &[(&str, u64)]) -> Schedule<u32> {
-    let mut schedule = Schedule::new(MEMORY, 0, Medium::Ethernet);
+    let mut schedule = Schedule::new(MEMORY, 0, Framing::ETHERNET, &[]);
     schedule.replace(table(paths), Moment::START);
     schedule
 }
 
 fn arrival(stamp_us: u64, to: &str, packet: u32) -> Arrival<u32> {
-    let flow = Flow {
-        destination: to.parse().unwrap(),
-        protocol: 17,
-        ports: None,
-    };
+    let flow = Flow::to(to.parse().unwrap(), 17, None);
     Arrival {
         stamp: at(stamp_us),
         flow: Some(flow),
+        is_multicast: false,
         size: 100,
         packet,
     }
@@ -80,14 +81,14 @@ fn unmatched_packets_leave_immediately() {
     assert_eq!(schedule.next_due(), None);
     schedule.offer(arrival(1_000, "10.0.0.1", 1));
     assert_eq!(schedule.next_due(), Some(at(1_500)));
-    let found = schedule.offer(arrival(1_400, "10.0.0.9", 2));
-    assert_eq!(found, Offered::Unmatched);
+    schedule.offer(arrival(1_400, "10.0.0.9", 2));
+    assert_eq!(schedule.counts.unmatched, 1);
     assert_eq!(schedule.next_due(), Some(at(1_400)));
     let arp = Arrival {
         flow: None,
         ..arrival(1_401, "10.0.0.1", 3)
     };
-    assert_eq!(schedule.offer(arp), Offered::Unmatched);
+    schedule.offer(arp);
     assert_eq!(leave(&mut schedule, at(1_401)), [(1_400, 2), (1_401, 3)]);
 }
 
@@ -106,14 +107,14 @@ fn packets_wait_until_older_captures_are_read() {
 
 #[test]
 fn memory_limit_drops_until_packet_leaves() {
-    let mut schedule = Schedule::new(250, 0, Medium::Ethernet);
+    let mut schedule = Schedule::new(250, 0, Framing::ETHERNET, &[]);
     schedule.replace(table(&[("10.0.0.1/32", 500)]), Moment::START);
-    assert_eq!(schedule.offer(arrival(0, "10.0.0.1", 1)), Offered::Held);
-    assert_eq!(schedule.offer(arrival(1, "10.0.0.1", 2)), Offered::Held);
-    assert_eq!(schedule.offer(arrival(2, "10.0.0.1", 3)), Offered::Dropped);
+    schedule.offer(arrival(0, "10.0.0.1", 1));
+    schedule.offer(arrival(1, "10.0.0.1", 2));
+    schedule.offer(arrival(2, "10.0.0.1", 3));
     assert_eq!(leave(&mut schedule, at(500)), [(500, 1)]);
-    assert_eq!(schedule.offer(arrival(500, "10.0.0.1", 4)), Offered::Held);
-    assert_eq!(schedule.len(), 2);
+    schedule.offer(arrival(500, "10.0.0.1", 4));
+    assert_eq!((schedule.len(), schedule.counts.dropped_memory), (2, 1));
 }
 
 #[test]
@@ -149,7 +150,7 @@ fn order_survives_two_table_changes() {
 }
 
 fn impaired(impairment: Impairment) -> Schedule<u32> {
-    let mut schedule = Schedule::new(MEMORY, 0, Medium::Ethernet);
+    let mut schedule = Schedule::new(MEMORY, 0, Framing::ETHERNET, &[]);
     schedule.replace(
         Paths::new(&BTreeMap::from([(
             "10.0.0.1/32".parse().unwrap(),
@@ -165,12 +166,12 @@ fn loss_duplication_and_corruption_are_applied() {
     let always = Share::new("100%".parse().unwrap());
     let base = Impairment::delay(Delay::from_micros(500));
     let mut lossy = impaired(base.clone().with_loss(Loss::Random(always)));
-    assert_eq!(lossy.offer(arrival(0, "10.0.0.1", 1)), Offered::Lost);
-    assert_eq!((lossy.len(), lossy.bytes), (0, 0));
+    lossy.offer(arrival(0, "10.0.0.1", 1));
+    assert_eq!((lossy.len(), lossy.bytes, lossy.counts.lost), (0, 0, 1));
     let mut double = impaired(base.clone().with_duplicate(always));
-    assert_eq!(double.offer(arrival(0, "10.0.0.1", 1)), Offered::Duplicated);
+    double.offer(arrival(0, "10.0.0.1", 1));
     assert_eq!(leave(&mut double, at(500)), [(500, 1), (500, 1)]);
-    assert_eq!(double.bytes, 0);
+    assert_eq!((double.bytes, double.counts.duplicated), (0, 1));
     let mut damaged = impaired(base.with_corrupt(always));
     damaged.offer(arrival(0, "10.0.0.1", 1));
     assert_ne!(leave(&mut damaged, at(500)), [(500, 1)]);
@@ -277,20 +278,19 @@ fn behind_uplink(queue: &str) -> Paths {
 
 #[test]
 fn uplink_precedes_path_delay() {
-    let mut schedule = Schedule::new(MEMORY, 0, Medium::Ethernet);
+    let mut schedule = Schedule::new(MEMORY, 0, Framing::ETHERNET, &[]);
     schedule.replace(behind_uplink("2ms"), Moment::START);
-    let offered = [1, 2, 1, 2, 1].map(|host| {
+    let drops = [1, 2, 1, 2, 1].map(|host| {
         let to = format!("10.0.0.{host}");
-        schedule.offer(arrival(1_000, &to, host))
+        schedule.offer(arrival(1_000, &to, host));
+        schedule.counts.dropped_queue
     });
     // The third packet waits 1.6 ms; the fourth would have to wait 2.4 ms.
-    let full = Offered::QueueFull;
-    let held = Offered::Held;
-    assert_eq!(offered, [held, held, held, full, full]);
-    assert_eq!(schedule.uplink_free(), at(3_400));
+    assert_eq!(drops, [0, 0, 0, 1, 2]);
+    assert_eq!(schedule.uplink_free(at(1_000)), at(3_400));
     // Unmatched packets do not wait.
-    let alone = schedule.offer(arrival(1_000, "10.0.0.9", 9));
-    assert_eq!(alone, Offered::Unmatched);
+    schedule.offer(arrival(1_000, "10.0.0.9", 9));
+
     // Replacing the table does not clear the uplink's backlog.
     schedule.replace(behind_uplink("100ms"), at(1_000));
     schedule.offer(arrival(1_000, "10.0.0.1", 1));
@@ -305,7 +305,7 @@ fn uplink_precedes_path_delay() {
 #[test]
 fn rate_change_keeps_backlog() {
     for queue in [None, Some("20ms"), Some("25"), Some("2500B")] {
-        let mut schedule = Schedule::new(usize::MAX, 0, Medium::Ethernet);
+        let mut schedule = Schedule::new(usize::MAX, 0, Framing::ETHERNET, &[]);
         let mut in_a_second = 0;
         for step in 0..100 {
             let impairment = Impairment::delay(Delay::from_millis(5))
@@ -396,16 +396,58 @@ fn loss_after_uplink_is_counted_later() {
             }))
             .with_loss(Loss::Random(Share::new("100%".parse().unwrap()))),
     );
-    assert_eq!(schedule.offer(arrival(0, "10.0.0.1", 1)), Offered::Held);
+    schedule.offer(arrival(0, "10.0.0.1", 1));
     assert_eq!((schedule.len(), schedule.next_due()), (1, Some(at(800))));
     assert_eq!(leave(&mut schedule, at(800)), []);
     assert_eq!(
-        (
-            schedule.take_deferred().lost,
-            schedule.len(),
-            schedule.bytes
-        ),
+        (schedule.counts.lost, schedule.len(), schedule.bytes),
         (1, 0, 0)
+    );
+}
+
+#[test]
+fn packets_wait_during_an_outage() {
+    let mut schedule = schedule(&[]);
+    schedule.replace(with_rate("1mbit", "2ms"), at(0));
+    schedule.offer(arrival(0, "10.0.0.1", 0));
+    schedule.replace(with_rate("0bit", "2ms"), at(400));
+    for packet in 1..6 {
+        schedule.offer(arrival(500, "10.0.0.1", packet));
+    }
+    assert_eq!(
+        (schedule.next_due(), schedule.counts.dropped_queue),
+        (None, 2)
+    );
+    schedule.replace(with_rate("1mbit", "2ms"), at(90_000));
+    assert_eq!(
+        leave(&mut schedule, Moment::END),
+        [(100_400, 0), (101_200, 1), (102_000, 2), (102_800, 3)]
+    );
+}
+
+#[test]
+fn losses_continue_after_steps_without_loss() {
+    let plain = Impairment::delay(Delay::from_micros(500));
+    let lossy = plain
+        .clone()
+        .with_loss(Loss::Random(Share::new("30%".parse().unwrap())))
+        .with_seed(Some(1));
+    let mut steady = impaired(lossy.clone());
+    let mut switched = impaired(lossy.clone());
+    for packet in 0..100 {
+        steady.offer(arrival(0, "10.0.0.1", packet));
+        switched.offer(arrival(0, "10.0.0.1", packet));
+        for step in [&plain, &lossy] {
+            switched.replace(
+                Paths::new(&[("10.0.0.1".parse().unwrap(), step.clone())].into()),
+                at(0),
+            );
+        }
+    }
+    assert!((15..45).contains(&switched.counts.lost));
+    assert_eq!(
+        leave(&mut switched, Moment::END),
+        leave(&mut steady, Moment::END)
     );
 }
 
@@ -428,7 +470,6 @@ proptest! {
         let mut schedule = schedule(&[("10.0.0.1/32", 500)]);
         let mut left = Vec::new();
         let mut stamps = Vec::new();
-        let mut refused = 0;
         let mut now = 0;
         for ((gap, change), packet) in steps.into_iter().zip(0..) {
             now += gap;
@@ -443,20 +484,20 @@ proptest! {
                 schedule.replace(Paths::new(&BTreeMap::from([("10.0.0.1/32".parse().unwrap(), impairment)])), at(now));
             }
             stamps.push(now);
-            refused += u64::from(schedule.offer(arrival(now, "10.0.0.1", packet)) == Offered::QueueFull);
+            schedule.offer(arrival(now, "10.0.0.1", packet));
         }
         left.extend(leave(&mut schedule, Moment::END));
         prop_assert!(left.is_sorted_by_key(|(_, packet)| *packet), "{left:?}");
         prop_assert!(left.iter().all(|(due, packet)| *due >= stamps[*packet as usize] + 200));
-        prop_assert_eq!(left.len() as u64 + refused + schedule.take_deferred().queue_full, stamps.len() as u64);
-        prop_assert_eq!((schedule.len(), schedule.bytes, schedule.busy_lanes.len()), (0, 0, 0));
+        prop_assert_eq!(left.len() as u64 + schedule.counts.dropped_queue, stamps.len() as u64);
+        prop_assert_eq!((schedule.len(), schedule.bytes, schedule.last_stages.len()), (0, 0, 0));
     }
 }
 
 /// Runs the steps. Returns the reference model's expectation for each packet, and each departure as
 /// (time, packet).
 fn run(steps: &[Step]) -> (Vec<Known>, Vec<(u64, u32)>) {
-    let mut schedule = Schedule::new(usize::MAX, 0, Medium::Ethernet);
+    let mut schedule = Schedule::new(usize::MAX, 0, Framing::ETHERNET, &[]);
     let mut table = BTreeMap::new();
     let mut generation = [0u32; DESTINATIONS.len()];
     let mut known = Vec::new();

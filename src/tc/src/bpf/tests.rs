@@ -304,7 +304,7 @@ fn verdicts_match_oracle() {
         let program = load(&capture);
         for probe in &probes {
             let taken = run_on_frame(&program, &probe.frame()) == TAKEN;
-            prop_assert_eq!(taken, probe.meets(&row).is_some(), "{:?}", probe);
+            prop_assert_eq!(taken, probe.reaches_line(&row), "{:?}", probe);
         }
         Ok(())
     });

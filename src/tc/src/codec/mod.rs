@@ -8,7 +8,6 @@ pub(super) mod attributes;
 pub(super) mod htb;
 pub(super) mod netem;
 mod object;
-pub(super) mod tbf;
 pub(super) mod u32;
 
 pub(super) use object::{Handle, Object};

@@ -25,6 +25,7 @@ const SEL_TERMINAL: u8 = 1;
 const ACT_PIPE: u32 = 3;
 const ACT_STOLEN: u32 = 4;
 const EGRESS_REDIRECT: u32 = 1;
+const INGRESS_REDIRECT: u32 = 3;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Options {
@@ -51,6 +52,10 @@ pub(crate) enum Verdict {
     Redirect {
         /// The packet priority to set, which selects a class of the target interface's qdisc.
         priority: Option<Handle>,
+        interface: u32,
+    },
+    /// Make the packet come in by another interface.
+    ReceiveOn {
         interface: u32,
     },
     Link {
@@ -115,7 +120,13 @@ impl Rule {
             Verdict::Redirect {
                 priority,
                 interface,
-            } => Writer::default().nest(TCA_U32_ACT, &actions(*priority, *interface)),
+            } => Writer::default().nest(
+                TCA_U32_ACT,
+                &actions(*priority, EGRESS_REDIRECT, *interface),
+            ),
+            Verdict::ReceiveOn { interface } => {
+                Writer::default().nest(TCA_U32_ACT, &actions(None, INGRESS_REDIRECT, *interface))
+            }
             Verdict::Pass | Verdict::Other => Writer::default(),
         };
         writer
@@ -199,7 +210,7 @@ fn generic(control: u32) -> Vec<u8> {
 }
 
 /// Encodes the action list: an optional new priority, then the redirect.
-fn actions(priority: Option<Handle>, interface: u32) -> Writer {
+fn actions(priority: Option<Handle>, direction: u32, interface: u32) -> Writer {
     let mut list = Writer::default();
     let mut order = 1;
     if let Some(class) = priority {
@@ -209,7 +220,7 @@ fn actions(priority: Option<Handle>, interface: u32) -> Writer {
         list = list.nest(order, &action("skbedit", &options));
         order += 1;
     }
-    let parms = [generic(ACT_STOLEN), words([EGRESS_REDIRECT, interface])].concat();
+    let parms = [generic(ACT_STOLEN), words([direction, interface])].concat();
     list.nest(
         order,
         &action("mirred", &Writer::default().attribute(TCA_PARMS, &parms)),
@@ -238,20 +249,25 @@ fn parse_actions(list: &[u8]) -> Option<Verdict> {
             _ => return None,
         }
     }
-    Some(Verdict::Redirect {
-        priority,
-        interface: interface?,
-    })
+    match interface? {
+        (EGRESS_REDIRECT, interface) => Some(Verdict::Redirect {
+            priority,
+            interface,
+        }),
+        (INGRESS_REDIRECT, interface) if priority.is_none() => {
+            Some(Verdict::ReceiveOn { interface })
+        }
+        _ => None,
+    }
 }
 
 fn nth_word(parms: &[u8], index: usize) -> Option<u32> {
     number(parms.get(index * 4..)?)
 }
 
-/// Returns the target interface of a `struct tc_mirred`, if it is an egress redirect.
-fn redirect(parms: &[u8]) -> Option<u32> {
-    (nth_word(parms, 2)? == ACT_STOLEN && nth_word(parms, 5)? == EGRESS_REDIRECT)
-        .then_some(nth_word(parms, 6)?)
+/// Returns the direction and the target interface of a `struct tc_mirred` that takes the packet.
+fn redirect(parms: &[u8]) -> Option<(u32, u32)> {
+    (nth_word(parms, 2)? == ACT_STOLEN).then_some((nth_word(parms, 5)?, nth_word(parms, 6)?))
 }
 
 #[cfg(test)]

@@ -134,9 +134,9 @@ proptest! {
         impair(&mut tc, &before, Backend::Userspace, &abilities(tcx[0])).unwrap();
         let state = tc.current().unwrap();
         let wanted = desired(&after, Backend::Userspace, &abilities(tcx[1]), &state).unwrap();
-        let meets = |probe: &Probe| [&before, &after].map(|row| probe.meets(row).is_some());
+        let meets = |probe: &Probe| [&before, &after].map(|row| probe.reaches_line(row));
         for operation in diff(&state, &wanted) {
-            tc.execute(&[operation.clone()]).unwrap();
+            tc.execute(std::slice::from_ref(&operation)).unwrap();
             let now = tc.current().unwrap();
             let rules = rules(&now);
             for probe in &probes {

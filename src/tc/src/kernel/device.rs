@@ -14,6 +14,9 @@ use longhaul_shaping::DeviceKind;
 pub(super) const NAME: &str = "lh0";
 /// Name of the veth pair's second end, from which the delay line reads.
 pub(super) const FAR_NAME: &str = "lh1";
+/// Names of the veth pair for a delay line that runs alongside netem.
+const SIDE_NAME: &str = "lh4";
+const SIDE_FAR_NAME: &str = "lh5";
 
 /// Names of the devices that longhaul creates to impair one interface.
 #[derive(Debug, Clone)]
@@ -40,18 +43,20 @@ impl Names {
     }
 
     /// Returns the veth pair's names for a delay line that runs alongside netem.
-    pub(super) fn beside_netem() -> Self {
+    pub(super) fn beside_netem(&self) -> Self {
         Self {
-            near: "lh2".to_owned(),
-            far: "lh3".to_owned(),
+            near: self.near.replace(NAME, SIDE_NAME),
+            far: self.far.replace(FAR_NAME, SIDE_FAR_NAME),
         }
     }
 
-    /// Returns `true` if `name` is `lh0` or `lh0-INDEX`.
+    /// Returns `true` if `name` is `lh0` or `lh4`, with or without `-INDEX`.
     pub(super) fn is_near(name: &str) -> bool {
         match name.split_once('-') {
-            Some((first, index)) => first == NAME && index.parse::<u32>().is_ok(),
-            None => name == NAME,
+            Some((first, index)) => {
+                [NAME, SIDE_NAME].contains(&first) && index.parse::<u32>().is_ok()
+            }
+            None => [NAME, SIDE_NAME].contains(&name),
         }
     }
 }

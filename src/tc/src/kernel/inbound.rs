@@ -1,73 +1,48 @@
-//! The downlink: ingress filters redirect packets from other nodes to the device `lhin0`, whose
-//! queue limits their rate. They then continue as if newly arrived, skipping later ingress filters.
+//! The ingress filters that redirect packets from other nodes to a downlink's device.
 
 use std::collections::BTreeMap;
 
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use netlink_packet_route::RouteNetlinkMessage;
-use netlink_packet_route::link::{InfoKind, LinkAttribute};
-use netlink_packet_route::tc::{TcAttribute, TcMessage, TcStats2};
 
 use super::device;
 use super::objects::{filters_at, unless_absent};
-use super::qdiscs::Qdiscs;
+
 use super::rules::protocol;
 use crate::TcError;
 use crate::codec::u32::{KIND, KeyMatch, Options, Rule, TOP, Verdict};
-use crate::codec::{Handle, Object, tbf};
+use crate::codec::{Handle, Object};
 use crate::netlink::link::{self, Link};
 use crate::netlink::{Connection, Request};
-use longhaul_core::units::Span;
-use longhaul_shaping::{Bucket, DeviceKind, Family, Key, Operation, Setting};
 
-const NAME: &str = "lhin0";
+use longhaul_shaping::{Family, Key, Operation, Setting};
+
+pub(super) const NAME: &str = "lhin0";
 /// Marker at the start of the downlink device's alias, followed by the interface name.
-const MARK: &str = "longhaul-in";
+pub(super) const MARK: &str = "longhaul-in";
 /// The tc preference of the IPv4 filter list, which sorts after commonly used values. The IPv6 list
 /// uses the next value.
 const PREFERENCE: u16 = 49_150;
-const QUEUE: Handle = Handle::new(0x6c68, 0);
-const ETHERNET_HEADER: u32 = 14;
-const USUAL_MTU: u32 = 1_500;
-/// Maximum lateness of kernel timers on a busy machine, in milliseconds.
-const MAX_TIMER_LAG_MS: u64 = 2;
-/// Queues of up to this many bytes split all GSO packets, because they would otherwise drop a whole
-/// one even if part of it fits. In longer queues this hardly matters, and splitting would limit
-/// their throughput.
-const MAX_SPLITTING_QUEUE: u32 = 4 << 20;
 
 /// The parts of the downlink that exist in the kernel.
 #[derive(Debug, Default)]
 pub(super) struct Inbound {
-    device: Option<Link>,
-    bucket: Option<Bucket>,
+    pub(super) device: Option<Link>,
     /// Filter handles by the sender network that they match.
-    senders: BTreeMap<IpNet, u32>,
-}
-
-/// Statistics of the downlink's queue.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Figures {
-    pub(super) drops: u64,
-    /// Current queueing delay, or `None` without a queue.
-    pub(super) wait: Option<Span>,
+    pub(super) senders: BTreeMap<IpNet, u32>,
 }
 
 impl Inbound {
     pub(super) fn read(
         connection: &mut Connection,
         interface: &str,
-        qdiscs: &mut Qdiscs,
+
         ingress: &[Object],
     ) -> Result<Self, TcError> {
         let Some(device) = find(connection, interface)? else {
             return Ok(Self::default());
         };
-        let bucket = qdiscs
-            .under(connection, device.index, Handle::ROOT)?
-            .filter(|queue| queue.kind == tbf::KIND)
-            .map(|queue| tbf::parse(queue.options()))
-            .transpose()?;
+
         let mut senders = BTreeMap::new();
         for object in ingress.iter().filter(|object| is_ours(object)) {
             if object.options().is_empty() {
@@ -81,7 +56,6 @@ impl Inbound {
         }
         Ok(Self {
             device: Some(device),
-            bucket,
             senders,
         })
     }
@@ -90,10 +64,12 @@ impl Inbound {
         !self.senders.is_empty()
     }
 
+    /// Returns the state of the kernel's objects. The rate and the queue are known only to the line.
     pub(super) fn state(&self) -> impl Iterator<Item = (Key, Setting)> {
-        let device = self.device.as_ref().filter(|device| device.up);
-        let bucket = self.bucket.filter(|_| device.is_some());
-        let queue = bucket.map(|bucket| (Key::Inbound, Setting::Bucket(bucket)));
+        let queue = self
+            .device
+            .as_ref()
+            .map(|_| (Key::Inbound, Setting::Present));
         let senders = self
             .senders
             .keys()
@@ -102,68 +78,25 @@ impl Inbound {
     }
 }
 
-/// Executes an operation on the downlink's device and queue, or on one of its filters. `index` is
-/// the interface index of `interface`, if it exists.
+/// Adds or deletes the filter for a sender. `index` is the interface index of `interface`, if it
+/// exists.
 pub(super) fn execute(
     connection: &mut Connection,
     operation: &Operation,
+    sender: IpNet,
     inbound: &mut Inbound,
     index: Option<u32>,
     interface: &str,
 ) -> Result<(), TcError> {
-    match (operation.key(), operation.setting()) {
-        (Key::Inbound, Some(Setting::Bucket(bucket))) => {
-            let device = match &inbound.device {
-                Some(device) if matches!(operation, Operation::Change(..)) => device.clone(),
-                _ => make(connection, interface)?,
-            };
-            let frame = longest_frame(connection, interface)?;
-            let burst = frame.max(sent_between_timers(bucket));
-            let split_above = (bucket.limit <= MAX_SPLITTING_QUEUE).then_some(frame);
-            let object = Object {
-                handle: QUEUE,
-                kind: tbf::KIND.to_owned(),
-                options: Some(tbf::options(bucket, burst, split_above)),
-                ..Object::at(device.index, Handle::ROOT)
-            };
-            let message = RouteNetlinkMessage::NewQueueDiscipline(object.to_message());
-            let what = format!("{operation} on {NAME}");
-            connection.execute_one(match operation {
-                Operation::Change(..) => Request::change(message, what),
-                _ => Request::create(message, what),
-            })?;
-            // Bring the device up last, because a device that is up counts as complete.
-            connection.execute_one(link::set_up_without_arp(&device))?;
-            inbound.device = Some(Link { up: true, ..device });
-            Ok(())
-        }
-        (Key::Inbound, _) => match inbound.device.take() {
-            Some(device) => Ok(connection.execute_one(link::delete(&device))?),
-            None => Ok(()),
-        },
-        (Key::Sender(sender), setting) => {
-            let filter = filter(
-                operation,
-                *sender,
-                setting.is_some(),
-                inbound,
-                index,
-                interface,
-            )?;
-            let message = filter.to_message();
-            let what = format!("{operation} on {interface}");
-            let request = if setting.is_some() {
-                Request::create(RouteNetlinkMessage::NewTrafficFilter(message), what)
-            } else {
-                Request::delete(RouteNetlinkMessage::DelTrafficFilter(message), what)
-            };
-            Ok(connection.execute_one(request)?)
-        }
-        (key, _) => Err(TcError::conflict(
-            operation,
-            &format!("{key} is not part of the way in"),
-        )),
-    }
+    let is_new = operation.setting().is_some();
+    let message = filter(operation, sender, is_new, inbound, index, interface)?.to_message();
+    let what = format!("{operation} on {interface}");
+    let request = if is_new {
+        Request::create(RouteNetlinkMessage::NewTrafficFilter(message), what)
+    } else {
+        Request::delete(RouteNetlinkMessage::DelTrafficFilter(message), what)
+    };
+    Ok(connection.execute_one(request)?)
 }
 
 /// Builds the ingress filter for a sender's packets. If `new` is set, the kernel assigns the
@@ -268,7 +201,7 @@ pub(super) fn is_ours(object: &Object) -> bool {
 }
 
 /// Finds the downlink's device, if it was created for `interface`.
-fn find(connection: &mut Connection, interface: &str) -> Result<Option<Link>, TcError> {
+pub(super) fn find(connection: &mut Connection, interface: &str) -> Result<Option<Link>, TcError> {
     Ok(link::find(connection, NAME)?.filter(|link| serves(link) == Some(interface)))
 }
 
@@ -276,41 +209,6 @@ fn find(connection: &mut Connection, interface: &str) -> Result<Option<Link>, Tc
 fn serves(link: &Link) -> Option<&str> {
     let alias = link.alias.as_deref().filter(|_| link.name == NAME)?;
     device::read_alias(MARK, alias).map(|(interface, _)| interface)
-}
-
-fn make(connection: &mut Connection, interface: &str) -> Result<Link, TcError> {
-    if let Some(half_made) = find(connection, interface)? {
-        connection.execute_one(link::delete(&half_made))?;
-    }
-    connection.execute_one(link::create_plain(NAME, InfoKind::Ifb))?;
-    let made = device::existing(connection, NAME)?;
-    let alias = device::alias(MARK, interface, false);
-    connection.execute(&[
-        link::set_attributes(&made, device::pass_through_attributes(DeviceKind::Ifb)),
-        link::set_attributes(&made, vec![LinkAttribute::IfAlias(alias)]),
-    ])?;
-    Ok(made)
-}
-
-/// Returns the number of bytes that the link sends during the worst-case timer delay. A burst size
-/// below this would lower the rate.
-fn sent_between_timers(bucket: &Bucket) -> u32 {
-    let bytes = bucket.rate.bytes_per_second() / 1_000 * MAX_TIMER_LAG_MS;
-    u32::try_from(bytes).unwrap_or(u32::MAX)
-}
-
-/// Returns the size in bytes of the largest frame that the interface receives.
-fn longest_frame(connection: &mut Connection, interface: &str) -> Result<u32, TcError> {
-    let link = link::get(connection, interface)?;
-    let mtu = link.and_then(|link| {
-        link.attributes
-            .iter()
-            .find_map(|attribute| match attribute {
-                LinkAttribute::Mtu(mtu) => Some(*mtu),
-                _ => None,
-            })
-    });
-    Ok(mtu.unwrap_or(USUAL_MTU).max(USUAL_MTU) + ETHERNET_HEADER)
 }
 
 /// Removes the filters and the device, even if they are incomplete, and returns the interface that
@@ -352,41 +250,6 @@ pub(super) fn remove(
     }
     connection.execute_one(link::delete(&device))?;
     Ok(Some(interface))
-}
-
-/// Reads the queue's statistics.
-pub(super) fn figures(connection: &mut Connection, interface: &str) -> Result<Figures, TcError> {
-    let Some(device) = find(connection, interface)? else {
-        return Ok(Figures::default());
-    };
-    let mut qdiscs = Qdiscs::default();
-    let Some(queue) = qdiscs.under(connection, device.index, Handle::ROOT)? else {
-        return Ok(Figures::default());
-    };
-    let rate = tbf::parse(queue.options())?.rate.bytes_per_second();
-    let list = RouteNetlinkMessage::GetQueueDiscipline(TcMessage::default());
-    let mut figures = Figures::default();
-    for object in connection.dump(&list)? {
-        let RouteNetlinkMessage::NewQueueDiscipline(queue) = object else {
-            continue;
-        };
-        if queue.header.index != device.index.cast_signed() {
-            continue;
-        }
-        for attribute in &queue.attributes {
-            let TcAttribute::Stats2(statistics) = attribute else {
-                continue;
-            };
-            for statistic in statistics {
-                if let TcStats2::Queue(queue) = statistic {
-                    let wait = u64::from(queue.backlog) * 1_000_000_000 / rate.max(1);
-                    figures.drops = u64::from(queue.drops);
-                    figures.wait = Some(Span::from_nanos(wait));
-                }
-            }
-        }
-    }
-    Ok(figures)
 }
 
 #[cfg(test)]

@@ -48,7 +48,7 @@ impl KernelTc {
             )
         });
         if snapshot.has_netem() && snapshot.side.is_none() && needs_side {
-            let names = Names::beside_netem();
+            let names = self.names.beside_netem();
             snapshot.side = Some(device::make(
                 &mut self.connection,
                 DeviceKind::Veth,
@@ -98,7 +98,7 @@ impl KernelTc {
             .line_device()
             .ok_or_else(|| TcError::NoLine(first.to_string()))?;
         let names = if snapshot.has_netem() {
-            Names::beside_netem()
+            self.names.beside_netem()
         } else {
             self.names.clone()
         };

@@ -57,6 +57,14 @@ pub(super) fn detect(connection: &mut Connection, interface: &str) -> Result<Med
     })
 }
 
+/// Returns the framing of the packets that `interface` receives, which need no route.
+pub(super) fn detect_incoming(link: &LinkMessage, interface: &str) -> Result<Medium, TcError> {
+    by_link_layer(link).map_err(|_| TcError::Unfit {
+        interface: interface.to_owned(),
+        why: "a downlink needs Ethernet frames or plain IP packets; leave `down` out".to_owned(),
+    })
+}
+
 /// Returns `true` if `interface` is a veth without a qdisc, as in labs and containers. It then
 /// preserves the order of packets that take different routes to its driver, and clears their
 /// priority.
@@ -83,6 +91,10 @@ fn read(link: &LinkMessage) -> Result<Medium, Unsupported> {
     if needs_route {
         return Err(Unsupported::RoutedTunnel);
     }
+    by_link_layer(link)
+}
+
+fn by_link_layer(link: &LinkMessage) -> Result<Medium, Unsupported> {
     match link.header.link_layer_type {
         LinkLayerType::Ether => Ok(Medium::Ethernet),
         LinkLayerType::None

@@ -2,6 +2,7 @@
 
 mod compare;
 mod device;
+mod downlink;
 mod examine;
 mod inbound;
 mod interim;
@@ -24,6 +25,8 @@ use std::time::{Duration, Instant};
 
 use netlink_packet_route::RouteNetlinkMessage;
 
+use self::downlink::RunningDownlink;
+pub use self::downlink::follow_hardware_address;
 pub use self::examine::{examine, is_up};
 pub use self::interim::{Interim, tidy};
 use self::line::RunningLine;
@@ -84,6 +87,7 @@ pub struct KernelTc {
     interface: String,
     names: device::Names,
     line: Option<RunningLine>,
+    downlink: Option<RunningDownlink>,
     /// The other nodes on the interface's link, if known.
     neighbours: Vec<Neighbour>,
     /// The last snapshot of the kernel state, and the time at which reading it began. It is used at
@@ -122,6 +126,7 @@ impl KernelTc {
             interface: interface.to_owned(),
             names: names(&link),
             line: None,
+            downlink: None,
             neighbours: Vec::new(),
             read: None,
             capture: None,
@@ -175,15 +180,7 @@ impl KernelTc {
                 Stage::Device => self.device(operation, snapshot)?,
                 Stage::Hook => self.hook(operation, snapshot)?,
                 Stage::Program => self.program(operation, snapshot)?,
-                Stage::Inbound => {
-                    inbound::execute(
-                        &mut self.connection,
-                        operation,
-                        &mut snapshot.inbound,
-                        snapshot.interface,
-                        &self.interface,
-                    )?;
-                }
+                Stage::Inbound => self.change_downlink(operation, snapshot)?,
                 Stage::Line => return self.lines(operations, snapshot),
                 Stage::Requests => {
                     self.make_side_for(operations, snapshot)?;
@@ -352,7 +349,7 @@ impl Drop for KernelTc {
     /// Clears the interface's impairments if a delay line is running, since nothing would receive
     /// the captured packets once it has stopped.
     fn drop(&mut self) {
-        if self.line.is_some() {
+        if self.line.is_some() || self.downlink.is_some() {
             // Errors cannot be reported here; the supervisor of this process cleans up again.
             let _ = super::clear(self);
         }
@@ -369,6 +366,9 @@ impl TrafficControl for KernelTc {
         if let Some(line) = self.line.as_ref().filter(|line| !line.is_stale(&snapshot)) {
             let paths = line.line.paths().into_iter();
             state.extend(paths.map(|(prefix, path)| (Key::Line(prefix), Setting::Line(path))));
+        }
+        if let Some(link) = self.working_downlink(&snapshot)? {
+            state.insert(Key::Inbound, Setting::Downlink(link));
         }
         self.resolve_tables(&mut state);
         self.add_program(&snapshot, &mut state)?;

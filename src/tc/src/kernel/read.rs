@@ -103,10 +103,10 @@ impl Snapshot {
             snapshot.capture.tables.extend(&snapshot.ingress.tables);
         }
         // The downlink's queue has its own device, which a replay creates before `clsact`.
-        snapshot.inbound = Inbound::read(connection, interface, &mut qdiscs, &ingress)?;
+        snapshot.inbound = Inbound::read(connection, interface, &ingress)?;
         if snapshot.has_netem() {
             // A foreign device of this name only matters once the pair has to be created.
-            let side = device::find(connection, &device::Names::beside_netem(), interface);
+            let side = device::find(connection, &names.beside_netem(), interface);
             snapshot.side = side.ok().flatten().filter(|side| side.complete);
         }
         if device_index != 0 {

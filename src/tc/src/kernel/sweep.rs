@@ -20,8 +20,11 @@ pub fn sweep(interface: &str) -> Result<(), TcError> {
     let cleared = KernelTc::open(interface).is_ok_and(|mut tc| clear(&mut tc).is_ok());
     let mut connection = Connection::open()?;
     inbound::remove(&mut connection, Some(interface), false)?;
-    if let Ok(Some(side)) = device::find(&mut connection, &device::Names::beside_netem(), interface)
-    {
+    if let Ok(Some(side)) = device::find(
+        &mut connection,
+        &device::Names::only().beside_netem(),
+        interface,
+    ) {
         connection.execute_one(link::delete(&side.link))?;
     }
     // Leftovers of a killed process are not part of the state that `clear` removes.

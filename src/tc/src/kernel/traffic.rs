@@ -3,7 +3,7 @@
 use netlink_packet_route::RouteNetlinkMessage;
 use netlink_packet_route::tc::{TcAttribute, TcMessage, TcStats2};
 
-use super::{KernelTc, device, inbound};
+use super::{KernelTc, device};
 use crate::TcError;
 use longhaul_core::units::Span;
 
@@ -30,13 +30,17 @@ pub struct Traffic {
 impl KernelTc {
     /// Reads the counters of the back-end and of the downlink's queue.
     pub fn traffic(&mut self) -> Result<Traffic, TcError> {
-        let inbound = inbound::figures(&mut self.connection, &self.interface)?;
-        let traffic = self.outbound()?;
-        Ok(Traffic {
-            queue_drops: traffic.queue_drops + inbound.drops,
-            downlink_wait: inbound.wait,
-            ..traffic
-        })
+        let mut traffic = self.outbound()?;
+        if let Some(downlink) = &self.downlink {
+            let counters = downlink.line.counters();
+            traffic.dropped += counters.dropped();
+            traffic.late += counters.late;
+            traffic.queue_drops += counters.dropped_queue;
+            traffic.early_drops += counters.dropped_early;
+            traffic.ecn_marks += counters.marked;
+            traffic.downlink_wait = counters.uplink_wait;
+        }
+        Ok(traffic)
     }
 
     /// Sums the counters of the delay line and of all netem leaves.

@@ -49,6 +49,20 @@ pub(crate) fn get(
     }
 }
 
+/// Returns the hardware address of a link, or `None` if it has none or does not exist.
+pub fn hardware_address(
+    connection: &mut Connection,
+    name: &str,
+) -> Result<Option<Vec<u8>>, NetlinkError> {
+    Ok(get(connection, name)?
+        .into_iter()
+        .flat_map(|link| link.attributes)
+        .find_map(|attribute| match attribute {
+            LinkAttribute::Address(address) => Some(address),
+            _ => None,
+        }))
+}
+
 pub fn list(connection: &mut Connection) -> Result<Vec<Link>, NetlinkError> {
     let objects = connection.dump(&RouteNetlinkMessage::GetLink(LinkMessage::default()))?;
     Ok(objects

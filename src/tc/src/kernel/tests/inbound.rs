@@ -27,11 +27,11 @@ fn downlink_limits_rate_until_cleared() {
         let slow = with_downlink("100kbit", row.clone());
         assert!(apply(&mut tc, &slow, Backend::Userspace) > 0);
         assert_eq!(apply(&mut tc, &slow, Backend::Userspace), 0, "it is there");
-        // Five packets of 1,042 bytes take 83 ms each, except the first.
+        // Five packets of 1,042 bytes take 83 ms each.
         let ping = "ping -q -n -l 5 -c 5 -s 1000 -W 5";
         let waited =
             |from: &str| round_trips(&lab.there(&format!("{ping} -I {from} 10.77.0.1")))[2];
-        assert!(waited("10.77.0.2") > 250.0);
+        assert!(waited("10.77.0.2") > 400.0);
         assert!(waited("10.77.0.4") < 200.0, "no other node");
         assert_eq!(
             apply(&mut tc, &with_downlink("1gbit", row), Backend::Userspace),

@@ -1,0 +1,44 @@
+//! Keeps a shorter delay from reordering packets, without flattening jitter. Performs no I/O.
+
+use crate::moment::Moment;
+
+/// A lower bound for times, which rises only when the path table is replaced. Between
+/// replacements, packets may therefore be offered out of order.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Floor {
+    bound: Moment,
+    latest: Moment,
+}
+
+impl Floor {
+    pub(super) fn bound(self) -> Moment {
+        self.bound
+    }
+
+    /// Returns `time`, or the bound if that is later, and remembers the result.
+    pub(super) fn raise(&mut self, time: Moment) -> Moment {
+        let time = time.max(self.bound);
+        self.latest = self.latest.max(time);
+        time
+    }
+
+    fn inherit(&mut self, previous: Self) {
+        self.bound = self.bound.max(previous.bound).max(previous.latest);
+    }
+}
+
+/// The lower bounds of one selector's packets.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Floors {
+    /// For due times before jitter.
+    pub(super) nominal: Floor,
+    /// For final due times. Only packets that keep their order raise it.
+    pub(super) due: Floor,
+}
+
+impl Floors {
+    pub(super) fn inherit(&mut self, previous: Self) {
+        self.nominal.inherit(previous.nominal);
+        self.due.inherit(previous.due);
+    }
+}

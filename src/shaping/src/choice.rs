@@ -1,0 +1,75 @@
+//! Chooses the back-end for a node's impairments.
+
+use crate::classes::MAX_CLASSES;
+use crate::{
+    Abilities, Backend, BackendChoice, ChoiceError, Deviation, Row, ShapingError, State, choose,
+    desired,
+};
+
+/// Warning for seeded impairments that netem cannot reproduce exactly.
+const SEED_CAVEAT: &str = "its seed does not repeat correlated draws or flipped bits, which the user-space back-end repeats";
+
+/// Selects the back-end for a node's impairments, and returns it with a human-readable reason.
+///
+/// Like [`choose`], but `auto` falls back to user space if netem cannot implement the impairments.
+pub fn choose_for(
+    choice: BackendChoice,
+    abilities: &Abilities,
+    row: &Row,
+) -> Result<(Backend, String), ChoiceError> {
+    choose_with(choice, abilities, row, None)
+}
+
+/// Like [`choose_for`], with a further deviation that arises from changes over time. If netem is
+/// used despite deviations, the reason lists them.
+pub fn choose_with(
+    choice: BackendChoice,
+    abilities: &Abilities,
+    row: &Row,
+    change: Option<Deviation>,
+) -> Result<(Backend, String), ChoiceError> {
+    let (backend, mut reason) = choose(choice, abilities)?;
+    if backend == Backend::Userspace {
+        return Ok((backend, reason));
+    }
+    let deviations: Vec<Deviation> = change.into_iter().chain(Deviation::in_row(row)).collect();
+    if choice == BackendChoice::Auto && abilities.lacks(Backend::Userspace).is_empty() {
+        let refusal = desired(row, backend, abilities, &State::default()).err();
+        if let Some(why) = refusal.and_then(|error| error.netem_limitation()) {
+            let reason = format!("netem does not take this row: {why}");
+            return Ok((Backend::Userspace, reason));
+        }
+        if let Some(deviation) = deviations.first() {
+            return Ok((Backend::Userspace, deviation.to_string()));
+        }
+    }
+    for deviation in deviations {
+        reason = format!("{reason}; {deviation}");
+    }
+    if row
+        .paths
+        .iter()
+        .any(|path| path.impairment.escapes_seed_in_netem())
+    {
+        reason = format!("{reason}; {SEED_CAVEAT}");
+    }
+    Ok((backend, reason))
+}
+
+impl ShapingError {
+    /// Briefly describes a limitation specific to netem. Returns `None` for errors that apply to
+    /// both back-ends.
+    fn netem_limitation(&self) -> Option<String> {
+        Some(match self {
+            Self::NoDuplicate { .. } => {
+                "this kernel's netem duplicates only on a node with one path".to_owned()
+            }
+            Self::NoQueue { link, .. } => format!("it has {link}"),
+            Self::NoSeed { kernel, .. } => format!("seeds need kernel 6.6, this is {kernel}"),
+            Self::TooMany { count } => {
+                format!("{count} different impairments; the limit is {MAX_CLASSES}")
+            }
+            _ => return None,
+        })
+    }
+}

@@ -1,0 +1,128 @@
+//! [`Deviation`]: settings that netem accepts, but implements differently from their definition.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use crate::{Impairment, Loss, Row, RowPath, Selector, Service};
+use longhaul_core::units::{Probability, Rate};
+
+/// Rate above which the delay line may be too slow, so that netem is the better approximation.
+const MAX_LINE_RATE: Rate = Rate::from_gigabits(2);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Deviation {
+    SharedWithService,
+    Fragments,
+    ReorderingWithRate,
+    Queue,
+    RateChange,
+    RandomStateChange,
+}
+
+impl Deviation {
+    /// Returns the ways in which netem would deviate from `row`.
+    pub fn in_row(row: &Row) -> Vec<Self> {
+        let mut selectors = row
+            .paths
+            .iter()
+            .flat_map(|path| &path.selectors)
+            .chain(&row.exclusions);
+        let mut impairments = row.paths.iter().map(|path| &path.impairment);
+        [
+            (Self::SharedWithService, shares_with_service(row)),
+            (
+                Self::Fragments,
+                !row.paths.is_empty() && selectors.any(Selector::misses_fragments),
+            ),
+            (
+                Self::ReorderingWithRate,
+                impairments
+                    .clone()
+                    .any(|path| path.rate.is_some() && path.reorder.is_some()),
+            ),
+            (
+                Self::Queue,
+                impairments.any(|path| path.rate.is_some_and(|rate| rate <= MAX_LINE_RATE)),
+            ),
+        ]
+        .into_iter()
+        .filter_map(|(deviation, applies)| applies.then_some(deviation))
+        .collect()
+    }
+
+    /// Returns a way in which netem would deviate when `before` is replaced by `after`.
+    pub fn in_change(before: &Row, after: &Row) -> Option<Self> {
+        let new: BTreeMap<&[Selector], &Impairment> = after
+            .paths
+            .iter()
+            .map(|path| (&path.selectors[..], &path.impairment))
+            .collect();
+        before.paths.iter().find_map(|path| {
+            let old = &path.impairment;
+            let new = new.get(&path.selectors[..]).copied();
+            let is_reseeded = new.is_some_and(|new| new.seed.is_some() && new.seed != old.seed);
+            if old.rate.is_some() && new.is_none_or(|new| new.rate != old.rate) {
+                Some(Self::RateChange)
+            } else if new != Some(old)
+                && !is_reseeded
+                && (old.seed.is_some() || depends_on_earlier_packets(old))
+            {
+                Some(Self::RandomStateChange)
+            } else {
+                None
+            }
+        })
+    }
+}
+
+/// Returns `true` if a service has a rule of its own on a path whose packets affect each other.
+fn shares_with_service(row: &Row) -> bool {
+    let mut by_prefix: BTreeMap<_, Vec<(Service, &Impairment)>> = BTreeMap::new();
+    for RowPath {
+        selectors,
+        impairment,
+    } in &row.paths
+    {
+        for selector in selectors {
+            by_prefix
+                .entry(selector.prefix)
+                .or_default()
+                .push((selector.service, impairment));
+        }
+    }
+    by_prefix.values().any(|services| {
+        services.iter().any(|(wider, path)| {
+            (path.rate.is_some() || path.keep_order || depends_on_earlier_packets(path))
+                && services
+                    .iter()
+                    .any(|(service, _)| service != wider && wider.covers(service))
+        })
+    })
+}
+
+fn depends_on_earlier_packets(impairment: &Impairment) -> bool {
+    matches!(impairment.loss, Loss::Gilbert(_) | Loss::States(_))
+        || impairment.reorder.is_some_and(|reorder| reorder.gap > 1)
+        || impairment
+            .shares()
+            .iter()
+            .any(|(_, share)| share.correlation != Probability::ZERO)
+}
+
+impl fmt::Display for Deviation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::SharedWithService => "netem gives each service its own rate, order and bursts",
+            Self::Fragments => {
+                "netem applies a service's rule to only some fragments of a datagram"
+            }
+            Self::ReorderingWithRate => "netem lets reordered packets exceed the rate",
+            Self::Queue => "netem has a longer queue for a rate, as it counts packets in flight",
+            Self::RateChange => "rates change, and netem keeps the old one for waiting packets",
+            Self::RandomStateChange => {
+                "netem restarts seeds and bursts whenever their path changes"
+            }
+        })
+    }
+}

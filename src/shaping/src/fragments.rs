@@ -1,0 +1,60 @@
+//! Captures all fragments of a datagram, although filters see its ports only in the first. Performs
+//! no I/O.
+
+use std::collections::BTreeMap;
+
+use crate::{Protocol, Selector, Service, Transport};
+
+/// The IPv6 next-header number of a fragment.
+const IPV6_FRAGMENT: u8 = 44;
+
+/// DNS keeps a node manageable, so an exception for it must not depend on the delay line. Its
+/// messages have too few fragments to drift apart.
+const DNS_PORT: u16 = 53;
+
+impl Selector {
+    /// Returns `true` if a kernel filter for this selector does not match all fragments of the
+    /// datagrams that it selects. TCP is not fragmented.
+    #[doc(hidden)]
+    pub fn misses_fragments(&self) -> bool {
+        match self.service {
+            Service::All | Service::Port(Transport::Tcp, _) => false,
+            Service::Port(Transport::Udp, ports) => !ports.is_single() || ports.first() != DNS_PORT,
+            Service::Protocol(protocol) => {
+                self.prefix.addr().is_ipv6()
+                    && protocol.number(&self.prefix) != Transport::Tcp.number()
+            }
+        }
+    }
+}
+
+/// Extends `captured`, which tells for each selector whether the delay line gets its packets, to
+/// the packets that only the line can classify.
+pub(crate) fn capture_fragments(captured: &mut BTreeMap<Selector, bool>) {
+    let affected: Vec<Selector> = captured
+        .keys()
+        .copied()
+        .filter(Selector::misses_fragments)
+        .collect();
+    for selector in affected {
+        let prefix = selector.prefix;
+        let protocol = if prefix.addr().is_ipv4() {
+            captured.insert(selector, true);
+            Transport::Udp.number()
+        } else {
+            IPV6_FRAGMENT
+        };
+        let fragments = Selector {
+            prefix,
+            service: Service::Protocol(Protocol::Number(protocol)),
+        }
+        .canonical();
+        if captured
+            .get(&fragments)
+            .or(captured.get(&Selector::all(prefix)))
+            != Some(&true)
+        {
+            captured.insert(fragments, true);
+        }
+    }
+}

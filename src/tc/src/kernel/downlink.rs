@@ -1,0 +1,191 @@
+//! The downlink: a delay line for the packets that a node receives.
+//!
+//! ```text
+//! ingress of eth0 ─filter─► lhin0 ═veth═ lhin1 ─► queue ─► lhin1 ═veth═ lhin0 ─filter─► eth0
+//! ```
+
+use netlink_packet_route::RouteNetlinkMessage;
+use netlink_packet_route::link::LinkAttribute;
+
+use super::inbound::{self, Inbound, MARK, NAME};
+use super::medium::{self, Medium};
+use super::objects::filters_at;
+use super::read::Snapshot;
+use super::{KernelTc, device, hook_object, offloads};
+use crate::TcError;
+use crate::codec::u32::{KIND, KeyMatch, Options, Rule, TOP, Verdict};
+use crate::codec::{Handle, Object};
+use crate::netlink::link::{self, VethEnd};
+use crate::netlink::{Connection, Request};
+use longhaul_line::{BARE_RETURN_ADDRESS, Line, LineConfig};
+use longhaul_shaping::{DeviceKind, Key, Link, Operation, Setting};
+
+/// Name of the veth pair's end at which the line receives and sends.
+const FAR_NAME: &str = "lhin1";
+/// `ETH_P_ALL`.
+const ALL_PROTOCOLS: u16 = 3;
+
+pub(super) struct RunningDownlink {
+    pub(super) line: Line,
+    link: Link,
+    /// The interface index of the device that the line was started for.
+    device: u32,
+}
+
+impl KernelTc {
+    /// Returns the settings of the downlink if its line runs, and its packets can return.
+    pub(super) fn working_downlink(
+        &mut self,
+        snapshot: &Snapshot,
+    ) -> Result<Option<Link>, TcError> {
+        let (Some(running), Some(device), Some(interface)) =
+            (&self.downlink, &snapshot.inbound.device, snapshot.interface)
+        else {
+            return Ok(None);
+        };
+        if device.index != running.device || !device.up {
+            return Ok(None);
+        }
+        let returns = filters_at(&mut self.connection, device.index, Handle::INGRESS)?.iter().any(|filter| {
+            matches!(Options::parse(filter.options()), Ok(Options::Rule(rule)) if rule.verdict == Verdict::ReceiveOn { interface })
+        });
+        let address = return_address(&mut self.connection, &self.interface)?;
+        let has_address = link::hardware_address(&mut self.connection, NAME)? == Some(address);
+        Ok((returns && has_address).then_some(running.link))
+    }
+
+    /// Executes an operation on the downlink or on one of its filters.
+    pub(super) fn change_downlink(
+        &mut self,
+        operation: &Operation,
+        snapshot: &mut Snapshot,
+    ) -> Result<(), TcError> {
+        match (operation.key(), operation.setting()) {
+            (Key::Sender(sender), _) => inbound::execute(
+                &mut self.connection,
+                operation,
+                *sender,
+                &mut snapshot.inbound,
+                snapshot.interface,
+                &self.interface,
+            ),
+            (_, Some(Setting::Downlink(link))) => {
+                if self.working_downlink(snapshot)?.is_some()
+                    && let Some(running) = &mut self.downlink
+                {
+                    running.line.set_downlink(*link)?;
+                    running.link = *link;
+                    return Ok(());
+                }
+                self.start_downlink(*link, snapshot)
+            }
+            _ => self.remove_downlink(snapshot),
+        }
+    }
+
+    fn remove_downlink(&mut self, snapshot: &mut Snapshot) -> Result<(), TcError> {
+        // Drop the line first, so that it flushes its queued packets.
+        self.downlink = None;
+        snapshot.inbound = Inbound::default();
+        inbound::remove(&mut self.connection, Some(&self.interface), false).map(drop)
+    }
+
+    /// Creates the device and starts the line. Filters that led to an earlier device are moved to
+    /// the new one.
+    fn start_downlink(&mut self, link: Link, snapshot: &mut Snapshot) -> Result<(), TcError> {
+        let interface = snapshot.index_of(&self.interface)?;
+        let senders = std::mem::take(&mut snapshot.inbound.senders);
+        self.remove_downlink(snapshot)?;
+        let device = make_device(&mut self.connection, &self.interface, interface)?;
+        let line = Line::start_downlink(&LineConfig {
+            capture: FAR_NAME.to_owned(),
+            emit: self.interface.clone(),
+            ..LineConfig::default()
+        })?;
+        line.set_downlink(link)?;
+        self.downlink = Some(RunningDownlink {
+            line,
+            link,
+            device: device.index,
+        });
+        snapshot.inbound.device = Some(device);
+        for sender in senders.keys() {
+            self.change_downlink(
+                &Operation::Add(Key::Sender(*sender), Setting::Present),
+                snapshot,
+            )?;
+        }
+        let filters = filters_at(&mut self.connection, interface, Handle::INGRESS)?;
+        snapshot.inbound = Inbound::read(&mut self.connection, &self.interface, &filters)?;
+        Ok(())
+    }
+}
+
+/// Creates the veth pair, and the filter that returns packets to the interface with this `index`.
+fn make_device(
+    connection: &mut Connection,
+    interface: &str,
+    index: u32,
+) -> Result<link::Link, TcError> {
+    let address = return_address(connection, interface)?;
+    connection.execute_one(link::create_veth(
+        VethEnd::here(NAME),
+        VethEnd::here(FAR_NAME),
+        None,
+    ))?;
+    for name in [NAME, FAR_NAME] {
+        let end = device::existing(connection, name)?;
+        let alias = LinkAttribute::IfAlias(device::alias(MARK, interface, false));
+        connection.execute(&[
+            link::set_attributes(&end, vec![alias]),
+            link::set_attributes(&end, device::pass_through_attributes(DeviceKind::Veth)),
+            link::set_up_without_arp(&end),
+        ])?;
+    }
+    offloads::restrict(NAME)?;
+    let near = device::existing(connection, NAME)?;
+    let rule = Rule {
+        location: TOP,
+        keys: vec![KeyMatch::ANY],
+        verdict: Verdict::ReceiveOn { interface: index },
+    };
+    let filter = Object {
+        info: Object::info(1, ALL_PROTOCOLS),
+        kind: KIND.to_owned(),
+        options: Some(Options::Rule(rule).emit()),
+        ..Object::at(near.index, Handle::INGRESS)
+    };
+    connection.execute(&[
+        link::set_attributes(&near, vec![LinkAttribute::Address(address)]),
+        Request::create(
+            RouteNetlinkMessage::NewQueueDiscipline(hook_object(near.index).to_message()),
+            format!("add clsact on {NAME}"),
+        ),
+        Request::create(
+            RouteNetlinkMessage::NewTrafficFilter(filter.to_message()),
+            format!("lead packets from {NAME} back to {interface}"),
+        ),
+    ])?;
+    Ok(near)
+}
+
+/// Returns the hardware address that the device needs, so that the kernel takes returned packets
+/// as addressed to this host.
+fn return_address(connection: &mut Connection, interface: &str) -> Result<Vec<u8>, TcError> {
+    let message =
+        link::get(connection, interface)?.ok_or_else(|| TcError::no_interface(interface))?;
+    Ok(match medium::detect_incoming(&message, interface)? {
+        Medium::Ethernet => link::hardware_address(connection, interface)?.unwrap_or_default(),
+        Medium::Bare => BARE_RETURN_ADDRESS.to_vec(),
+    })
+}
+
+/// Adapts the downlink of `interface`, if it has one, to a new hardware address.
+pub fn follow_hardware_address(interface: &str) -> Result<(), TcError> {
+    let mut connection = Connection::open()?;
+    if let Some(device) = inbound::find(&mut connection, interface)? {
+        let address = LinkAttribute::Address(return_address(&mut connection, interface)?);
+        connection.execute_one(link::set_attributes(&device, vec![address]))?;
+    }
+    Ok(())
+}
