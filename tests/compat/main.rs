@@ -16,3 +16,4 @@ mod managers;
 mod options;
 mod recorded;
 mod v0_2;
+mod v0_3;

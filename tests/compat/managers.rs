@@ -33,9 +33,25 @@ fn resumes_from_state_saved_by_commit_b4d275b7() {
     assert_resumes("b4d275b7", 7401, 395);
 }
 
+#[test]
+fn finishes_migration_interrupted_in_commit_279beea7() {
+    let folder = assert_resumes("279beea7", 7402, 395);
+    let steps = fs::read_to_string(folder.path().join("steps.txt")).unwrap();
+    // The first five steps ran before the interruption. A new leader may repeat a step.
+    let mut steps: Vec<&str> = steps.lines().skip(5).collect();
+    steps.dedup();
+    assert_eq!(
+        steps,
+        [
+            "stop ms3 asia-southeast1 us-east4 8",
+            "check ms3 asia-southeast1 us-east4 8"
+        ]
+    );
+}
+
 /// Asserts that three domain managers, started from the state saved by `release`, elect a leader
-/// and keep the saved placement.
-fn assert_resumes(release: &str, port: u16, cut: u64) {
+/// and keep the saved placement. Returns their folder.
+fn assert_resumes(release: &str, port: u16, cut: u64) -> tempfile::TempDir {
     let folder = tempfile::tempdir().unwrap();
     copy(&fixtures().join(release).join("manager"), folder.path());
     let domains = ["us-east4", "europe-west3", "asia-southeast1"]
@@ -65,6 +81,7 @@ fn assert_resumes(release: &str, port: u16, cut: u64) {
             command
                 .args(["manager", "--config"])
                 .arg(&file)
+                .current_dir(&folder)
                 .stdout(Stdio::null());
             Manager(command.spawn().unwrap())
         })
@@ -73,6 +90,7 @@ fn assert_resumes(release: &str, port: u16, cut: u64) {
         view(folder.path(), number).is_some_and(|view| {
             view["services"]["ms10"] == "asia-southeast1"
                 && view["cut"] == cut
+                && view["migration"].is_null()
                 && view["leader"].is_string()
         })
     };
@@ -83,4 +101,5 @@ fn assert_resumes(release: &str, port: u16, cut: u64) {
         std::thread::sleep(Duration::from_millis(50));
     }
     drop(running);
+    folder
 }

@@ -46,13 +46,13 @@ fn run(folder: &Path, line: &str) -> String {
     printed
 }
 
-fn text(path: impl AsRef<Path>) -> String {
+pub(crate) fn text(path: impl AsRef<Path>) -> String {
     let path = path.as_ref();
     fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
 /// Asserts that `current` has the JSON fields and CSV columns of each file in `released`.
-fn assert_same_fields(released: &Path, current: &Path) {
+pub(crate) fn assert_same_fields(released: &Path, current: &Path) {
     for entry in fs::read_dir(released).unwrap().map(Result::unwrap) {
         let old = text(entry.path());
         let new = text(current.join(entry.file_name()));

@@ -9,8 +9,8 @@ use std::{fs, io};
 use anyhow::Context;
 use serde_json::{Value, json};
 
-use crate::formats::{self, Named};
-use crate::storage;
+use longhaul_core::formats::{self, Named};
+use longhaul_core::storage;
 use longhaul_testbed::port::Gap;
 
 const SUMMARY: &str = "ci.json";
@@ -250,5 +250,46 @@ mod tests {
         );
         assert!(xml.contains("&#60;db&#62; &#34;died&#34;\u{fffd}"), "{xml}");
         assert_eq!(results.summary()["exit_code"], 2);
+    }
+
+    #[test]
+    fn results_keep_the_fields_of_release_0_3() {
+        let released =
+            Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compat/fixtures/279beea7/ci");
+        for job in ["passed", "gap"] {
+            let [summary, junit] = [SUMMARY, JUNIT]
+                .map(|file| fs::read_to_string(released.join(job).join(file)).unwrap());
+            let old: Value = summary.parse().unwrap();
+            let text = |value: &Value| value.as_str().map(str::to_owned);
+            let time = |value: &Value| humantime::parse_rfc3339(value.as_str().unwrap()).unwrap();
+            let gaps = old["gaps"].as_array().unwrap().iter().map(|gap| Gap {
+                at: time(&gap["at"]),
+                node: serde_json::from_value(gap["node"].clone()).unwrap(),
+                cause: text(&gap["cause"]).unwrap(),
+            });
+            let results = Results {
+                started: time(&old["started"]),
+                command: serde_json::from_value(old["command"].clone()).unwrap(),
+                project: text(&old["project"]),
+                is_proved: true,
+                gaps: gaps.collect(),
+                test: Some(TestRun {
+                    exit_code: Some(0),
+                    duration: Duration::from_secs_f64(old["test"]["seconds"].as_f64().unwrap()),
+                    has_timed_out: false,
+                }),
+                exit_code: serde_json::from_value(old["exit_code"].clone()).unwrap(),
+                error: text(&old["error"]),
+                ..Results::new(&[])
+            };
+            let mut new = results.summary();
+            new["format"] = formats::CI.into();
+            for (field, value) in old.as_object().unwrap() {
+                assert_eq!(new.get(field), Some(value), "{job}: {field}");
+            }
+            for case in junit.lines().filter(|line| line.contains("<testcase")) {
+                assert!(results.junit().contains(case), "{job}: {case}");
+            }
+        }
     }
 }

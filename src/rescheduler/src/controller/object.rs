@@ -204,3 +204,21 @@ impl Status {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reads_object_of_release_0_3() {
+        let objects =
+            include_bytes!("../../../../tests/compat/fixtures/279beea7/kubernetes/objects.yaml");
+        let objects: serde_json::Value = longhaul_core::yaml::parse(objects).unwrap();
+        let object = &objects["items"][1];
+        let spec = Spec::deserialize(&object["spec"]).unwrap();
+        assert_eq!(spec.budget.per_hour, 6);
+        assert_eq!(spec.entry.unwrap().service, "cart");
+        let status = Status::deserialize(&object["status"]).unwrap();
+        assert_eq!(status.condition("Moving").unwrap().reason, "Settling");
+    }
+}

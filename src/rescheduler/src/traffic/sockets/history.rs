@@ -222,4 +222,14 @@ mod tests {
             500_000
         );
     }
+
+    #[test]
+    fn reads_report_of_release_0_3() {
+        let text =
+            include_str!("../../../../../tests/compat/fixtures/279beea7/traffic/agent-flows.json");
+        let report: Report = serde_json::from_str(text).unwrap();
+        assert_eq!(report.format, longhaul_core::formats::SOCKETS);
+        assert_eq!(report.window(), Duration::from_millis(6_032));
+        assert_eq!(report.flows[0].amounts.calls, 1_000);
+    }
 }
