@@ -8,11 +8,11 @@
 use std::hint::black_box;
 use std::time::Instant;
 
-use longhaul::balance::{
+use longhaul_core::units::{Moment, Rtt, Span};
+use longhaul_policies::balance::{
     Completion, InstanceId, Outcome, POLICIES, Policy, Qos, RequestId, Setting, build,
 };
-use longhaul::parameters::{Given, Parameters};
-use longhaul::units::{Moment, Rtt, Span};
+use longhaul_policies::parameters::{Given, Parameters};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 

@@ -10,7 +10,7 @@ mod bridged_nodes;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use bridged_nodes::{Bridged, enter_own_namespaces, order, v4};
-use longhaul::units::Span;
+use longhaul_core::units::Span;
 use longhaul_measure::{ProbeReport, collect};
 
 const PROBES: u32 = 10;

@@ -8,14 +8,16 @@
 
 use std::time::Instant;
 
-use longhaul::parameters::{Given, Parameters};
-use longhaul::placement::plugins::tiered::{Clock, Tiered};
-use longhaul::placement::plugins::{GroupScheduler, Objectives, PLUGINS, Plugin, find, worth};
-use longhaul::placement::problem::{Draft, Host, Resource, Service, ServiceIndex};
-use longhaul::placement::scheduling::{Cluster, Scorer, Ties, schedule};
-use longhaul::placement::{NO_DEADLINE, Problem, Setting};
-use longhaul::topology::NodeName;
-use longhaul::units::{Delay, Moment, Span};
+use longhaul_core::topology::NodeName;
+use longhaul_core::units::{Delay, Moment, Span};
+use longhaul_policies::parameters::{Given, Parameters};
+use longhaul_policies::placement::plugins::tiered::{Clock, Tiered};
+use longhaul_policies::placement::plugins::{
+    GroupScheduler, Objectives, PLUGINS, Plugin, find, worth,
+};
+use longhaul_policies::placement::problem::{Draft, Host, Resource, Service, ServiceIndex};
+use longhaul_policies::placement::scheduling::{Cluster, Scorer, Ties, schedule};
+use longhaul_policies::placement::{NO_DEADLINE, Problem, Setting};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 

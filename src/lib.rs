@@ -10,6 +10,8 @@
 #![warn(missing_docs)]
 
 pub mod cli;
+mod compat;
+mod facade;
 
 /// Returns the `longhaul` command line, to which you can add your own policies:
 ///
@@ -28,24 +30,11 @@ pub fn cli() -> cli::Commands {
     cli::Commands::default()
 }
 
-/// Delay matrices: their file formats, generators, statistics and comparison.
-pub mod matrix {
-    pub use longhaul_formats::*;
-    pub use longhaul_matrix::*;
-}
-
-pub use longhaul_core::{random, topology, units};
-pub use longhaul_policies::{balance, chains, parameters, placement};
-
-#[doc(hidden)]
-pub use {
-    longhaul_agent as agent, longhaul_consensus as consensus,
-    longhaul_core::{formats, host, input, program, sheet, storage, terminal, wording, yaml},
-    longhaul_dataplane::{proxy, serving, workload},
-    longhaul_experiment as experiment, longhaul_kubernetes as kubernetes,
-    longhaul_measure as measure,
-    longhaul_network::{intended, timeline},
-    longhaul_report as report, longhaul_shaping as shaping, longhaul_sim as sim,
-    longhaul_tc::{self as tc, netlink},
-    longhaul_testbed::{self as testbed, inventory},
+pub use facade::basics::{
+    formats, host, input, program, random, sheet, storage, terminal, topology, units, wording, yaml,
 };
+pub use facade::experiments::{consensus, experiment, proxy, report, serving, workload};
+pub use facade::matrices::matrix;
+pub use facade::network::{intended, netlink, shaping, sim, tc, timeline};
+pub use facade::policies::{balance, chains, parameters, placement};
+pub use facade::testbeds::{agent, inventory, kubernetes, measure, testbed};

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use bridged_nodes::{Bridged, in_own_namespaces, order, probe, v4, v6};
-use longhaul::units::{Delay, Rtt, Span};
+use longhaul_core::units::{Delay, Rtt, Span};
 use longhaul_measure::{
     IcmpProber, ProbeError, ProbeOrder, ProbeReport, Prober, Sample, Stamps, StopSignal, collect,
 };

@@ -10,11 +10,11 @@ use std::process::ExitCode;
 use anyhow::{Context, ensure};
 use clap::Args;
 
-use crate::matrix::read_bytes;
-use crate::storage;
+use longhaul_core::storage;
 use longhaul_experiment::claims::{JudgedRun, MARK, page_with_intro};
 use longhaul_experiment::report;
 use longhaul_experiment::run::RunDirectory;
+use longhaul_formats::read_bytes;
 
 /// Collect the claims of many runs on one page.
 #[derive(Debug, Clone, Args)]

@@ -10,8 +10,8 @@ use serde_json::json;
 use super::json::JsonText;
 use super::outputs::write_picture;
 use super::print::{self, json_instead};
-use crate::formats;
-use crate::wording::OneLine;
+use longhaul_core::formats;
+use longhaul_core::wording::OneLine;
 use longhaul_experiment::report::comparison::{Change, Comparison, Tolerance, compare};
 use longhaul_report::plot::{Paper, stacked};
 

@@ -10,7 +10,8 @@ use clap_complete::engine::{
 use clap_complete::{CompleteEnv, Shell};
 
 use super::Cli;
-use crate::{experiment, placement};
+use longhaul_experiment as experiment;
+use longhaul_policies::placement;
 use longhaul_testbed::Testbed;
 use longhaul_testbed::lab::{Lab, living};
 

@@ -10,7 +10,7 @@ use super::exit::yes_or_no;
 use super::json::JsonText;
 use super::print::json_instead;
 use super::terminal::{self, hanging};
-use crate::formats;
+use longhaul_core::formats;
 use longhaul_shaping::{Abilities, Ability, Backend, BackendChoice, choose};
 use longhaul_tc::abilities;
 use longhaul_testbed::{TestbedError, lab};

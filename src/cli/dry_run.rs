@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 
 use super::json::JsonText;
 use super::print::{self, json_instead};
-use crate::formats;
 use longhaul_agent::protocol::Compared;
+use longhaul_core::formats;
 use longhaul_network::intended::Intended;
 use longhaul_shaping::{BackendChoice, Row};
 use longhaul_testbed::port::Target;
@@ -21,7 +21,7 @@ pub(super) fn run(
     as_json: &JsonText,
     out: &mut dyn Write,
 ) -> anyhow::Result<ExitCode> {
-    let rows = intended.rows(target.nodes());
+    let rows = intended.to_rows(target.nodes());
     let compared = target.testbed().compare(rows.clone(), choices)?;
     if json_instead(as_json, out, formats::CHANGES, || {
         document(target, &rows, &compared)

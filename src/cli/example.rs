@@ -8,8 +8,8 @@ use std::process::ExitCode;
 use anyhow::{Context, ensure};
 use clap::Args;
 
-use crate::storage;
-use crate::wording::shown_path;
+use longhaul_core::storage;
+use longhaul_core::wording::shown_path;
 use longhaul_experiment::KINDS;
 
 /// Write the files used in the examples to a folder.

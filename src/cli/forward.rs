@@ -12,7 +12,7 @@ use std::time::Duration;
 use anyhow::Context;
 use clap::Args;
 
-use crate::terminal;
+use longhaul_core::terminal;
 use longhaul_testbed::Testbed;
 use longhaul_testbed::lab::{self, Lab};
 

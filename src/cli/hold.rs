@@ -8,8 +8,8 @@ use clap::Args;
 
 use super::signals::Signals;
 use super::terminal;
-use crate::program::time;
-use crate::units::Span;
+use longhaul_core::program::time;
+use longhaul_core::units::Span;
 use longhaul_testbed::port::{Event, Report, Target};
 
 /// Maximum number of periods without delays that the final report lists.

@@ -18,20 +18,20 @@ use super::input::table_text;
 use super::json::JsonFile;
 use super::print::{table, to_json};
 use super::signals::Signals;
-use crate::balance::Qos;
-use crate::formats;
-use crate::input;
-use crate::program::{YEAR, time};
-use crate::serving::Clock;
-use crate::storage;
-use crate::units::{Moment, Span};
-use crate::wording::{OneLine, excerpt};
-use crate::workload::load::traced::start_line;
-use crate::workload::load::{
+use longhaul_core::formats;
+use longhaul_core::input;
+use longhaul_core::program::{YEAR, time};
+use longhaul_core::storage;
+use longhaul_core::units::{Moment, Span};
+use longhaul_core::wording::{OneLine, excerpt};
+use longhaul_dataplane::serving::Clock;
+use longhaul_dataplane::workload::load::traced::start_line;
+use longhaul_dataplane::workload::load::{
     self, CutShort, KindFigures, Load, LoadOptions, Mix, Schedule, Source, Summary, Trace, Weights,
     summarise, write_csv,
 };
-use crate::workload::{Arrivals, Pace};
+use longhaul_dataplane::workload::{Arrivals, Pace};
+use longhaul_policies::balance::Qos;
 
 /// Maximum number of requests in one run, since a record of each is kept in memory.
 const MAX_REQUESTS: f64 = 2e7;
@@ -282,7 +282,7 @@ fn start_on_input(out: &mut dyn Write) -> anyhow::Result<(Clock, Moment)> {
         .parse::<u64>()
         .with_context(|| format!("`{}` is not a start time in nanoseconds", excerpt(&line)))?;
     let clock = Clock::start();
-    let ahead = wanted.saturating_sub(crate::host::monotonic_ns()?);
+    let ahead = wanted.saturating_sub(longhaul_core::host::monotonic_ns()?);
     Ok((clock, clock.now() + Span::from_nanos(ahead)))
 }
 

@@ -59,14 +59,15 @@ use longhaul_console::{json, progress};
 use longhaul_dataplane::remote::{self, Others};
 use nix::sys::signal::{SigHandler, Signal, signal};
 
-use crate::program::finish;
-use crate::proxy::command as proxy;
-use crate::wording::is_terminal_control;
-use crate::workload::service::command as service;
-use crate::{program, terminal};
 use longhaul_agent::awake;
 use longhaul_agent::command as agent;
 use longhaul_agent::process::keep_freed_memory;
+use longhaul_core::program;
+use longhaul_core::program::finish;
+use longhaul_core::terminal;
+use longhaul_core::wording::is_terminal_control;
+use longhaul_dataplane::proxy::command as proxy;
+use longhaul_dataplane::workload::service::command as service;
 use longhaul_experiment::campaign::engine::pod;
 use longhaul_experiment::lab::virtual_time as virtual_trial;
 use longhaul_manager::{ManagerArgs, manage};
@@ -76,9 +77,9 @@ use longhaul_testbed::lab::{
     AGENT_COMMAND, HOLDER_COMMAND, UPLINK_COMMAND, holder_main, uplink_main,
 };
 
-pub use crate::proxy::command::command as proxy_command;
-pub use crate::workload::service::command::command as service_command;
 pub use longhaul_agent::command::command as agent_command;
+pub use longhaul_dataplane::proxy::command::command as proxy_command;
+pub use longhaul_dataplane::workload::service::command::command as service_command;
 pub use own::Commands;
 
 /// Emulates network latency between nodes from a delay matrix, and measures every path to prove it.

@@ -167,7 +167,7 @@ fn print_notes(target: &Target, intended: &Intended, out: &mut dyn Write) -> any
     for line in beyond.into_iter().chain(notes) {
         writeln!(out, "{line}")?;
     }
-    for line in target.notes(&intended.rows(target.nodes())) {
+    for line in target.notes(&intended.to_rows(target.nodes())) {
         writeln!(out, "{line}")?;
     }
     if let Some(line) = target.left_alone() {

@@ -10,8 +10,8 @@ use std::path::{Path, PathBuf};
 use anyhow::ensure;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 
-use crate::storage::{self, own};
-use crate::wording::shown_path;
+use longhaul_core::storage::{self, own};
+use longhaul_core::wording::shown_path;
 use longhaul_report::plot::{ENDINGS, converted, png};
 use own::Content;
 
@@ -248,7 +248,7 @@ mod tests {
     ];
 
     /// Output options with their own overwrite protection: directories, which
-    /// [`crate::storage::folder`] checks, and the page that `longhaul claims` checks itself.
+    /// [`longhaul_core::storage::folder`] checks, and the page that `longhaul claims` checks itself.
     const FOLDERS: [(&str, &str); 11] = [
         ("merge", "output"),
         ("place", "save"),

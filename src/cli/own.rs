@@ -4,9 +4,13 @@ use std::process::ExitCode;
 
 use anyhow::{Context, ensure};
 
-use crate::parameters::Definition;
-use crate::wording::excerpt;
-use crate::{balance, chains, experiment, placement, program};
+use longhaul_core::program;
+use longhaul_core::wording::excerpt;
+use longhaul_experiment as experiment;
+use longhaul_policies::balance;
+use longhaul_policies::chains;
+use longhaul_policies::parameters::Definition;
+use longhaul_policies::placement;
 
 /// The longhaul command line with additional policies.
 ///

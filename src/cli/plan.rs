@@ -10,10 +10,10 @@ use clap::builder::PossibleValuesParser;
 use clap::{Args, Subcommand};
 
 use super::complete;
-use crate::matrix;
-use crate::storage;
-use crate::terminal;
-use crate::wording::{OneLine, shown_path};
+
+use longhaul_core::storage;
+use longhaul_core::terminal;
+use longhaul_core::wording::{OneLine, shown_path};
 use longhaul_experiment::KINDS;
 use longhaul_experiment::plan::{Plan, Setting, Trial};
 use longhaul_experiment::run::{Inputs, RunDirectory, Sources};
@@ -149,8 +149,8 @@ pub(super) fn load(path: &Path, settings: &SettingArgs) -> anyhow::Result<Plan> 
     let kept = Sources::beside(folder)?;
     let read = |file: &Path| match &kept {
         // The files copied from a program's folder may include another `plan.yaml`.
-        Some(kept) if file != path => matrix::read_bytes(&kept.find(folder, file)),
-        _ => matrix::read_bytes(file),
+        Some(kept) if file != path => longhaul_formats::read_bytes(&kept.find(folder, file)),
+        _ => longhaul_formats::read_bytes(file),
     };
     let mut settings = settings.all();
     if kept.is_some() && path.ends_with("plan.yaml") {

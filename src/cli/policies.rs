@@ -9,7 +9,7 @@ use serde_json::json;
 use super::complete;
 use super::json::JsonText;
 use super::print;
-use crate::formats;
+use longhaul_core::formats;
 use longhaul_experiment::kind::Policy;
 use longhaul_experiment::{KINDS, policies};
 
@@ -118,7 +118,8 @@ mod tests {
             serde_json::from_str(&printed(None, true).expect("JSON")).expect("a list");
         let chains = longhaul_policies::chains::POLICIES;
         let domains = longhaul_experiment::domains::POLICIES;
-        let shared = crate::balance::POLICIES.len() + crate::placement::POLICIES.len();
+        let shared = longhaul_policies::balance::POLICIES.len()
+            + longhaul_policies::placement::POLICIES.len();
         assert_eq!(list.len(), shared + chains.len() + domains.len());
         let search = list
             .iter()

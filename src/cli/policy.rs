@@ -88,8 +88,9 @@ pub(super) fn run(args: &PolicyArgs, out: &mut dyn Write) -> anyhow::Result<Exit
 fn rehearsal(args: &TryArgs) -> anyhow::Result<Rehearsal> {
     if let Some(file) = &args.replay {
         let text = read_text(file)?;
-        return Rehearsal::parse(&text)
-            .map_err(|problem| anyhow::anyhow!("{}: {problem}", crate::wording::shown_path(file)));
+        return Rehearsal::parse(&text).map_err(|problem| {
+            anyhow::anyhow!("{}: {problem}", longhaul_core::wording::shown_path(file))
+        });
     }
     let set: Vec<(String, String)> = parse_settings(&args.set)?.into_iter().collect();
     let kind = args.kind.as_deref().unwrap_or(balancing::KIND);

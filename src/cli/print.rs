@@ -9,8 +9,8 @@ use serde_json::Value;
 
 use super::json::JsonText;
 use super::terminal::hanging;
-use crate::formats::Named;
-use crate::parameters::Definition;
+use longhaul_core::formats::Named;
+use longhaul_policies::parameters::Definition;
 use longhaul_shaping::Backend;
 
 /// Creates a table without borders.

@@ -6,8 +6,8 @@ use std::process::ExitCode;
 
 use clap::Args;
 
-use crate::storage::folder::{self, Maker};
-use crate::terminal;
+use longhaul_core::storage::folder::{self, Maker};
+use longhaul_core::terminal;
 use longhaul_experiment::report;
 use longhaul_experiment::run::{Description, RunDirectory};
 use longhaul_report::plot::Paper;

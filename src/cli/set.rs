@@ -12,9 +12,9 @@ use super::complete;
 use super::json::JsonText;
 use super::print::json_instead;
 use super::target::TargetArgs;
-use crate::formats;
-use crate::matrix::{ReadOptions, read_bytes};
-use crate::topology::{Node, NodeName};
+use longhaul_core::formats;
+use longhaul_core::topology::{Node, NodeName};
+use longhaul_formats::{ReadOptions, read_bytes};
 use longhaul_network::intended::{
     Intended, LinkChange, PathChanges, PathRule, RULE_FIELDS, RateOrNone, Regions, RuleField,
     SetPath,

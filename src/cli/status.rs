@@ -12,10 +12,10 @@ use super::kube::{KubeMatrixArgs, without_address};
 use super::print::{self, json_instead};
 use super::target::TargetArgs;
 use super::{hold, set};
-use crate::formats;
-use crate::topology::Node;
-use crate::wording::OneLine;
 use longhaul_agent::protocol::{NodeStatus, ReplayPhase, ReplayProgress};
+use longhaul_core::formats;
+use longhaul_core::topology::Node;
+use longhaul_core::wording::OneLine;
 use longhaul_network::intended::SetPath;
 use longhaul_report::replay::{gap_text, rfc3339};
 use longhaul_shaping::{RowPath, beyond_delay};
@@ -359,7 +359,7 @@ fn differences(all: &[String]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::topology::NodeName;
+    use longhaul_core::topology::NodeName;
     use longhaul_network::timeline::SwitchStamp;
 
     #[test]

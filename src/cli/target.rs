@@ -9,15 +9,15 @@ use clap::Args;
 use super::complete;
 use super::input::read_text;
 use super::kube::{KubeArgs, KubeMatrixArgs};
-use crate::inventory::{self, Host, Reach as HostReach};
-use crate::matrix::DelayMatrix;
-use crate::topology::NodeName;
+use longhaul_core::topology::NodeName;
 use longhaul_experiment::lab::RemoteNodes;
 use longhaul_experiment::plan::Testbed as PlanTestbed;
 use longhaul_experiment::report::quoted;
 use longhaul_kubernetes::kubectl::Kubectl;
+use longhaul_matrix::DelayMatrix;
 use longhaul_testbed::containers::{ComposeFiles, Project, compose};
 use longhaul_testbed::hosts::{HostList, Hosts, MARK, starts};
+use longhaul_testbed::inventory::{self, Host, Reach as HostReach};
 use longhaul_testbed::lab::{RunningLab, living};
 use longhaul_testbed::port::{Purpose, Selection, Target};
 

@@ -17,9 +17,9 @@ use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{Pid, getpid, getppid, getsid};
 
 use super::signals::{Signals, unblocked};
-use crate::program::report;
 use longhaul_agent::process::set_name;
 use longhaul_core::processes::descendants;
+use longhaul_core::program::report;
 
 /// Hidden subcommand that runs the intermediate process.
 pub(super) const COMMAND: &str = "run-tree";

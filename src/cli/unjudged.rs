@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::formats::Named;
+use longhaul_core::formats::Named;
 use longhaul_testbed::judgement::Unjudged;
 
 /// Appends `unjudged` to `summary.not_judged` in the JSON text `result`, and adds the `notes` on

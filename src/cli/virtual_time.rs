@@ -11,8 +11,8 @@ use clap::{Args, Subcommand};
 
 use super::signals::Signals;
 use super::terminal;
-use crate::program::time;
-use crate::units::Span;
+use longhaul_core::program::time;
+use longhaul_core::units::Span;
 use longhaul_experiment::report::quoted;
 use longhaul_uml::{
     Finished, Job, Kernel, Machine, Settings, UmlError, base_environment, can_hide_rdrand,

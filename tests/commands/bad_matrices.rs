@@ -2,7 +2,8 @@
 
 use std::io::{self, Read};
 
-use longhaul::matrix::{MAX_NODES, ReadOptions, read_from};
+use longhaul_formats::{ReadOptions, read_from};
+use longhaul_matrix::MAX_NODES;
 
 use crate::mistakes::{Outcome, assert_refused, longhaul, refusal};
 

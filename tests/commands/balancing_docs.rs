@@ -1,6 +1,6 @@
 //! Checks that `docs/balancing.md` has a section and a correct parameter table for each policy.
 
-use longhaul::balance::POLICIES;
+use longhaul_policies::balance::POLICIES;
 
 const PAGE: &str = include_str!("../../docs/balancing.md");
 

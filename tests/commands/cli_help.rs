@@ -517,7 +517,7 @@ fn many(count: usize, line: &dyn Fn(usize) -> String) -> String {
 /// Files at the limits in `docs/limits.md` are accepted, and files of twice that size are rejected.
 #[test]
 fn yaml_limits_match_docs() {
-    use longhaul::workload::load::Mix;
+    use longhaul_dataplane::workload::load::Mix;
     use longhaul_experiment::plan::Plan;
 
     let page = page_of_limits();
@@ -540,7 +540,7 @@ fn yaml_limits_match_docs() {
             )
         });
         let text = format!("{head}instances:\n{lines}");
-        longhaul::proxy::parse_list("x", &text)
+        longhaul_dataplane::proxy::parse_list("x", &text)
             .map(drop)
             .map_err(|e| e.to_string())
     };
@@ -557,7 +557,7 @@ fn yaml_limits_match_docs() {
         });
         let file = folder.path().join("plan.yaml");
         std::fs::write(&file, format!("{plan}timeline:\n{lines}")).unwrap();
-        Plan::load(&file, longhaul::matrix::read_bytes)
+        Plan::load(&file, longhaul_formats::read_bytes)
             .map(drop)
             .map_err(|e| e.to_string())
     };
@@ -586,7 +586,7 @@ fn yaml_limits_match_docs() {
             "250000 values",
         ),
         (
-            longhaul::proxy::MAX_INSTANCES,
+            longhaul_dataplane::proxy::MAX_INSTANCES,
             &instances,
             "more than 10000 instances",
         ),

@@ -1,9 +1,16 @@
 //! Checks that the table in `docs/limits.md` matches the constants in the code.
 
-use longhaul::chains::milp;
-use longhaul::matrix::internal;
-use longhaul::{input, inventory, matrix, placement, proxy, testbed, timeline, yaml};
+use longhaul_core::input;
+use longhaul_formats::internal;
+use longhaul_policies::chains::milp;
+use longhaul_testbed::inventory;
+
+use longhaul_core::yaml;
+use longhaul_dataplane::proxy;
 use longhaul_experiment::{chains, domains, plan, report};
+use longhaul_network::timeline;
+use longhaul_policies::placement;
+use longhaul_testbed as testbed;
 
 const PAGE: &str = include_str!("../../docs/limits.md");
 
@@ -17,14 +24,14 @@ fn limits() -> Vec<(&'static str, String)> {
     let numbers = [
         ("nodes of a lab", nodes_of_lab as u64),
         ("hosts of an inventory", inventory::MAX_HOSTS as u64),
-        ("nodes of a delay matrix", matrix::MAX_NODES as u64),
+        ("nodes of a delay matrix", longhaul_matrix::MAX_NODES as u64),
         (
             "nodes of a topology, with its bridges",
             internal::MAX_TOPOLOGY_NODES as u64,
         ),
         (
             "delay of a path, in seconds",
-            matrix::MAX_DELAY.as_nanos() / SECOND,
+            longhaul_matrix::MAX_DELAY.as_nanos() / SECOND,
         ),
         ("values of a YAML file", yaml::MAX_VALUES as u64),
         ("YAML nesting depth", yaml::MAX_DEPTH as u64),

@@ -5,8 +5,9 @@ use std::path::{Path, PathBuf};
 
 use clap::Parser;
 use longhaul::cli::matrix::{MatrixArgs, run};
-use longhaul::matrix::{DelayMatrix, ReadOptions, read};
-use longhaul::units::{Delay, Rtt};
+use longhaul_core::units::{Delay, Rtt};
+use longhaul_formats::{ReadOptions, read};
+use longhaul_matrix::DelayMatrix;
 
 #[derive(Parser)]
 struct Command {

@@ -185,20 +185,22 @@ impl BarrierServer {
         };
         let concurrency = Arc::clone(&held.concurrency);
         thread::spawn(move || {
-            longhaul::serving::runtime().unwrap().block_on(async {
-                let listener = tokio::net::TcpListener::from_std(listener).unwrap();
-                let party = Arc::new(Barrier::new(party));
-                while let Ok((stream, peer)) = listener.accept().await {
-                    let (party, concurrency) = (Arc::clone(&party), Arc::clone(&concurrency));
-                    let service = service_fn(move |request| {
-                        echo(request, peer, Arc::clone(&party), Arc::clone(&concurrency))
-                    });
-                    let mut builder =
-                        hyper::server::conn::http2::Builder::new(TokioExecutor::new());
-                    builder.max_concurrent_streams(streams);
-                    tokio::spawn(builder.serve_connection(TokioIo::new(stream), service));
-                }
-            });
+            longhaul_dataplane::serving::runtime()
+                .unwrap()
+                .block_on(async {
+                    let listener = tokio::net::TcpListener::from_std(listener).unwrap();
+                    let party = Arc::new(Barrier::new(party));
+                    while let Ok((stream, peer)) = listener.accept().await {
+                        let (party, concurrency) = (Arc::clone(&party), Arc::clone(&concurrency));
+                        let service = service_fn(move |request| {
+                            echo(request, peer, Arc::clone(&party), Arc::clone(&concurrency))
+                        });
+                        let mut builder =
+                            hyper::server::conn::http2::Builder::new(TokioExecutor::new());
+                        builder.max_concurrent_streams(streams);
+                        tokio::spawn(builder.serve_connection(TokioIo::new(stream), service));
+                    }
+                });
         });
         held
     }
@@ -274,33 +276,35 @@ async fn send_http2(
 fn bodies_and_trailers_pass_both_ways() {
     let origin = BarrierServer::start(100, 1);
     let proxy = files("", &[("i1", origin.address)]).run();
-    longhaul::serving::runtime().unwrap().block_on(async {
-        let trailers = HeaderMap::from_iter([(
-            HeaderName::from_static("x-sum"),
-            HeaderValue::from_static("7"),
-        )]);
-        let large = Bytes::from(vec![b'x'; 3_000_000]);
-        let frames = [
-            Frame::data(large.clone()),
-            Frame::data("end".into()),
-            Frame::trailers(trailers.clone()),
-        ];
-        let request = Request::post("http://shop.example/x")
-            .header("te", "trailers")
-            .body(Frames(frames.into()))
-            .unwrap();
-        let (head, body, back) = send_http2(proxy.address(), request).await;
-        assert_eq!(
-            (head.status().as_u16(), &head.headers()["x-te"]),
-            (200, &"trailers".parse().unwrap())
-        );
-        assert!(
-            body.len() == large.len() + 3 && body.ends_with(b"xend"),
-            "{}",
-            body.len()
-        );
-        assert_eq!(back, Some(trailers));
-    });
+    longhaul_dataplane::serving::runtime()
+        .unwrap()
+        .block_on(async {
+            let trailers = HeaderMap::from_iter([(
+                HeaderName::from_static("x-sum"),
+                HeaderValue::from_static("7"),
+            )]);
+            let large = Bytes::from(vec![b'x'; 3_000_000]);
+            let frames = [
+                Frame::data(large.clone()),
+                Frame::data("end".into()),
+                Frame::trailers(trailers.clone()),
+            ];
+            let request = Request::post("http://shop.example/x")
+                .header("te", "trailers")
+                .body(Frames(frames.into()))
+                .unwrap();
+            let (head, body, back) = send_http2(proxy.address(), request).await;
+            assert_eq!(
+                (head.status().as_u16(), &head.headers()["x-te"]),
+                (200, &"trailers".parse().unwrap())
+            );
+            assert!(
+                body.len() == large.len() + 3 && body.ends_with(b"xend"),
+                "{}",
+                body.len()
+            );
+            assert_eq!(back, Some(trailers));
+        });
     // An HTTP/1.1 client gets the body in chunks.
     let answer = send_request(
         proxy.address(),

@@ -114,36 +114,38 @@ fn header_selects_service() {
 fn http2_clients_reach_http1_instances() {
     let origin = Origin::start();
     let proxy = Files::new("", &[("i1", origin.address)]).run();
-    longhaul::serving::runtime().unwrap().block_on(async {
-        let stream = tokio::net::TcpStream::connect(proxy.address())
-            .await
-            .unwrap();
-        let (mut sender, connection) =
-            hyper::client::conn::http2::handshake(TokioExecutor::new(), TokioIo::new(stream))
+    longhaul_dataplane::serving::runtime()
+        .unwrap()
+        .block_on(async {
+            let stream = tokio::net::TcpStream::connect(proxy.address())
                 .await
                 .unwrap();
-        tokio::spawn(connection);
-        for _ in 0..3 {
-            let request = hyper::Request::get("http://shop.example/x?y")
-                .body(Empty::<bytes::Bytes>::new())
-                .unwrap();
-            let response = sender.send_request(request).await.unwrap();
-            assert_eq!(
-                (
-                    response.status().as_u16(),
-                    &response.headers()["x-longhaul-instance"]
-                ),
-                (200, &"i1".parse().unwrap())
-            );
-            let seen = response.into_body().collect().await.unwrap().to_bytes();
-            let seen = String::from_utf8(seen.to_vec()).unwrap();
-            assert!(
-                seen.starts_with("GET /x?y HTTP/1.1\r\n")
-                    && seen.contains("host: shop.example\r\n"),
-                "{seen}"
-            );
-        }
-    });
+            let (mut sender, connection) =
+                hyper::client::conn::http2::handshake(TokioExecutor::new(), TokioIo::new(stream))
+                    .await
+                    .unwrap();
+            tokio::spawn(connection);
+            for _ in 0..3 {
+                let request = hyper::Request::get("http://shop.example/x?y")
+                    .body(Empty::<bytes::Bytes>::new())
+                    .unwrap();
+                let response = sender.send_request(request).await.unwrap();
+                assert_eq!(
+                    (
+                        response.status().as_u16(),
+                        &response.headers()["x-longhaul-instance"]
+                    ),
+                    (200, &"i1".parse().unwrap())
+                );
+                let seen = response.into_body().collect().await.unwrap().to_bytes();
+                let seen = String::from_utf8(seen.to_vec()).unwrap();
+                assert!(
+                    seen.starts_with("GET /x?y HTTP/1.1\r\n")
+                        && seen.contains("host: shop.example\r\n"),
+                    "{seen}"
+                );
+            }
+        });
 }
 
 #[test]
@@ -500,7 +502,7 @@ fn reads_utf16_files() {
         .unwrap();
     }
     assert_eq!(
-        longhaul::proxy::check(files.path("proxy.yaml").as_ref()).unwrap(),
+        longhaul_dataplane::proxy::check(files.path("proxy.yaml").as_ref()).unwrap(),
         (1, 1)
     );
 }

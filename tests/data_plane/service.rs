@@ -6,7 +6,7 @@ use std::thread;
 
 use http_body_util::{BodyExt, Empty};
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use longhaul::units::Span;
+use longhaul_core::units::Span;
 use nix::sys::signal::Signal;
 
 use crate::programs::{Program, connect, read_response, send_request};
@@ -174,7 +174,7 @@ fn cpu_workload_consumes_real_cpu_time() {
 fn accepts_http2_prior_knowledge() {
     let service = Program::start(&["service", "--time", "1ms", "--body", "10"]);
     let address = service.address();
-    let runtime = longhaul::serving::runtime().unwrap();
+    let runtime = longhaul_dataplane::serving::runtime().unwrap();
     runtime.block_on(async {
         let stream = tokio::net::TcpStream::connect(address).await.unwrap();
         let io = TokioIo::new(stream);

@@ -1,7 +1,7 @@
 //! Assertions on parser errors: each is one printable line of bounded length, with a position
 //! inside the file.
 
-use longhaul::matrix::{Place, ReadError};
+use longhaul_formats::{Place, ReadError};
 
 /// Maximum length of a message in characters: enough for two long names, an excerpt and advice.
 const MAX_MESSAGE_CHARS: usize = 1_000;

@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Child, Stdio};
 
-use longhaul::units::Span;
+use longhaul_core::units::Span;
 use longhaul_experiment::placement::ServiceGraph;
 
 use super::user::User;

@@ -7,7 +7,7 @@ use std::net::{TcpListener, TcpStream, UdpSocket};
 use std::os::fd::AsRawFd;
 use std::time::{Duration, Instant};
 
-use longhaul::units::Delay;
+use longhaul_core::units::Delay;
 use longhaul_harness::programs;
 use longhaul_shaping::{Abilities, Ability, Backend, Impairment, Row, RowPath};
 use longhaul_tc::{KernelTc, impair};

@@ -9,7 +9,7 @@ use std::net::UdpSocket;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use longhaul::units::Delay;
+use longhaul_core::units::Delay;
 use longhaul_harness::{Holder, namespaces, root_or_skip};
 use longhaul_shaping::{Impairment, Selector};
 use longhaul_tc::line::{Line, LineConfig};

@@ -13,7 +13,7 @@ use std::sync::mpsc::{Sender, channel};
 use std::thread::JoinHandle;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use longhaul::units::Span;
+use longhaul_core::units::Span;
 use longhaul_harness::{namespaces, programs};
 use longhaul_measure::{IcmpProber, ProbeError, ProbeOrder, ProbeReport, Prober, StopSignal};
 use nix::sched::{CloneFlags, unshare};

@@ -1,5 +1,6 @@
 //! Checks the sources against the project's coding rules, and tests each rule on sample sources.
 
+mod released;
 mod rules;
 mod source;
 
@@ -21,7 +22,12 @@ const RULES: [Rule; 4] = [
     rules::skips,
     rules::unfinished,
 ];
-const PRODUCT_RULES: [Rule; 2] = [rules::file_length, rules::purity];
+const PRODUCT_RULES: [Rule; 4] = [
+    released::compat_imports,
+    released::named_exports,
+    rules::file_length,
+    rules::purity,
+];
 
 /// One test for all rules, as reading the sources takes most of the time.
 #[test]
@@ -156,5 +162,46 @@ fn rejects_vague_file_names() {
         "src/common/mod.rs",
         "",
         &["src/common/mod.rs:1: `common` does not describe the contents"],
+    );
+}
+
+#[test]
+fn only_the_facade_imports_compat() {
+    let rule = released::compat_imports;
+    for (path, item) in [
+        ("src/testbed/src/a.rs", "longhaul_network::compat::Row"),
+        ("src/network/src/lib.rs", "compat::Row"),
+        ("src/cli/a.rs", "crate::shaping::Row"),
+    ] {
+        let text = format!("use {item};");
+        let expected = format!("{path}:1: {item} is the released API; import the engine's item");
+        assert_findings(rule, path, &text, &[&expected]);
+        for allowed in ["src/facade/a.rs", "src/compat/a.rs", "src/a/src/compat.rs"] {
+            assert_findings(rule, allowed, &text, &[]);
+        }
+    }
+    assert_findings(rule, "src/cli/a.rs", "use super::print;", &[]);
+    assert_findings(rule, "src/a/src/lib.rs", "pub mod compat;", &[]);
+}
+
+#[test]
+fn facade_exports_items_by_name() {
+    let rule = released::named_exports;
+    for export in [
+        "longhaul_sim::*",
+        "longhaul_sim as sim",
+        "longhaul_sim::{self as sim, Fifo}",
+        "longhaul_core::units",
+        "longhaul_testbed::lab::{Lab, addressing}",
+    ] {
+        let expected = ["src/lib.rs:1: export each item by name"];
+        assert_findings(rule, "src/lib.rs", &format!("pub use {export};"), &expected);
+    }
+    // `diff` is a function in a private module of the same name.
+    assert_findings(
+        rule,
+        "src/facade/a.rs",
+        "pub use longhaul_shaping::{Key, diff};",
+        &[],
     );
 }

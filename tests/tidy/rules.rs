@@ -134,7 +134,7 @@ const VAGUE_NAMES: [&str; 8] = [
 /// A violation, formatted as `path:line: message`.
 pub(crate) type Finding = String;
 
-fn finding(source: &Source, line: usize, what: &str) -> Finding {
+pub(crate) fn finding(source: &Source, line: usize, what: &str) -> Finding {
     format!("{}:{line}: {what}", source.path)
 }
 

@@ -17,7 +17,7 @@ use super::results::{Results, TestRun};
 use crate::cli::signals::{Signals, unblocked};
 use crate::cli::target::CI_PROJECT_VARIABLE;
 use crate::cli::{hold, measure, terminal, tree};
-use crate::matrix::DelayMatrix;
+use longhaul_matrix::DelayMatrix;
 use longhaul_measure::Verdict;
 use longhaul_network::timeline::{Tables, write_moment};
 use longhaul_testbed::containers::{Compose, Project, Readiness, Snapshot};

@@ -20,7 +20,7 @@ use super::matrix::{MatrixSource, SplitRtt};
 use super::replay::load::TimelineArgs;
 use super::signals::Signals;
 use super::terminal;
-use crate::storage::folder;
+use longhaul_core::storage::folder;
 use longhaul_network::intended::Member;
 use longhaul_network::timeline::Tables;
 use longhaul_testbed::containers::{Compose, ComposeFiles, Project, Snapshot};

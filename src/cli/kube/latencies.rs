@@ -12,12 +12,12 @@ use super::KubeArgs;
 use crate::cli::exit::yes_or_no;
 use crate::cli::json::JsonFile;
 use crate::cli::print::{self, to_json};
-use crate::formats;
-use crate::matrix::DelayMatrix;
-use crate::matrix::csv::{CsvOptions, to_csv};
-use crate::storage;
-use crate::units::Rtt;
+use longhaul_core::formats;
+use longhaul_core::storage;
+use longhaul_core::units::Rtt;
+use longhaul_formats::csv::{CsvOptions, to_csv};
 use longhaul_kubernetes::{Latencies, Round, latencies};
+use longhaul_matrix::DelayMatrix;
 
 /// Maximum number of paths in the table. If there are more, the longest round trips are shown.
 const SHOWN_PATHS: usize = 72;

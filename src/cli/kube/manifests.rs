@@ -7,13 +7,13 @@ use clap::{Args, Subcommand};
 use longhaul_rescheduler::api::parse_name;
 use longhaul_rescheduler::traffic::prometheus::Endpoint;
 
-use crate::placement::plugins::PLUGINS;
-use crate::program::time;
-use crate::units::Span;
+use longhaul_core::program::time;
+use longhaul_core::units::Span;
 use longhaul_kubernetes::workloads::{rescheduler_manifests, traffic_manifests};
 use longhaul_kubernetes::{
     DEFAULT_IMAGE, DEFAULT_SCHEDULER_IMAGE, ManifestOptions, Release, Set, manifests, parse_image,
 };
+use longhaul_policies::placement::plugins::PLUGINS;
 
 /// Print the Kubernetes manifests of longhaul.
 #[derive(Debug, Args)]

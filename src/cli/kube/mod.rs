@@ -11,7 +11,7 @@ use clap::Args;
 
 pub(super) use self::manifests::{ManifestsArgs, run as run_manifests};
 
-use crate::units::Delay;
+use longhaul_core::units::Delay;
 use longhaul_experiment::lab::{Reach, RemoteNodes};
 use longhaul_kubernetes::kubectl::Kubectl;
 use longhaul_kubernetes::testbeds::{NodeMap, NodeSelection, PodSelection};

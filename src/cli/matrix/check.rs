@@ -9,9 +9,9 @@ use serde_json::json;
 use super::MatrixSource;
 use crate::cli::json::JsonText;
 use crate::cli::print::json_instead;
-use crate::formats;
-use crate::matrix::DelayUnit;
-use crate::matrix::statistics::asymmetry;
+use longhaul_core::formats;
+use longhaul_formats::DelayUnit;
+use longhaul_matrix::statistics::asymmetry;
 use longhaul_network::intended::SideFiles;
 
 /// Validate a file: print a one-line summary, or the error and its position

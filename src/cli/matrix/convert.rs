@@ -10,8 +10,8 @@ use super::SplitRtt;
 use super::files::{Target, shown};
 use super::foreign;
 use super::notes::noted;
-use crate::matrix::{DelayUnit, FormatReader, NamedFormat, ReadOptions};
-use crate::storage::own::CONVERTED;
+use longhaul_core::storage::own::CONVERTED;
+use longhaul_formats::{DelayUnit, FormatReader, NamedFormat, ReadOptions};
 
 /// Write a matrix in another format, unit or layout
 #[derive(Debug, Clone, Args)]

@@ -11,10 +11,10 @@ use super::SplitRtt;
 use crate::cli::exit::yes_or_no;
 use crate::cli::json::JsonText;
 use crate::cli::print::json_instead;
-use crate::formats;
-use crate::matrix::DelayMatrix;
-use crate::matrix::compare::{Difference, PathDifference};
-use crate::units::Span;
+use longhaul_core::formats;
+use longhaul_core::units::Span;
+use longhaul_matrix::DelayMatrix;
+use longhaul_matrix::compare::{Difference, PathDifference};
 
 /// Maximum number of paths listed unless `--all` is given.
 const LISTED: usize = 10;

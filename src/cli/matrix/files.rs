@@ -11,12 +11,12 @@ use super::notes::{noted, print_note};
 use super::sheet::SheetArg;
 use crate::cli::print::stem;
 use crate::cli::terminal::Shown;
-use crate::matrix::csv::{CsvOptions, Delimiter, to_csv};
-use crate::matrix::{
-    self, DelayMatrix, DelayUnit, Problem, ReadError, ReadOptions, RegionTable, RowEnds, RttSplit,
-    parse_table,
+use longhaul_core::storage;
+use longhaul_formats::csv::{CsvOptions, Delimiter, to_csv};
+use longhaul_formats::{
+    DelayUnit, Problem, ReadError, ReadOptions, RegionTable, RowEnds, RttSplit, parse_table,
 };
-use crate::storage;
+use longhaul_matrix::DelayMatrix;
 use longhaul_network::intended::{Intended, IntendedError, Member, SideFiles, is_impairment_file};
 
 /// The built-in example matrix.
@@ -26,7 +26,11 @@ const EXAMPLE_NAME: &str = "example.csv";
 /// Returns the built-in matrix that `--example` selects.
 pub fn example_matrix() -> anyhow::Result<DelayMatrix> {
     let options = ReadOptions::default();
-    Ok(matrix::parse(EXAMPLE_NAME, EXAMPLE.as_bytes(), options)?)
+    Ok(longhaul_formats::parse(
+        EXAMPLE_NAME,
+        EXAMPLE.as_bytes(),
+        options,
+    )?)
 }
 
 /// A delay matrix on a command line.
@@ -166,7 +170,7 @@ impl SplitRtt {
 
     /// Reads a matrix with explicit options.
     pub(super) fn read(&self, path: &Path, options: ReadOptions) -> anyhow::Result<DelayMatrix> {
-        let matrix = matrix::parse(&shown(path), &self.read_file(path)?, options)?;
+        let matrix = longhaul_formats::parse(&shown(path), &self.read_file(path)?, options)?;
         Ok(noted(matrix, |matrix| matrix))
     }
 
@@ -373,9 +377,9 @@ impl Target {
         }
         let text = match self.format() {
             Format::Csv => to_csv(matrix, self.csv_options()),
-            Format::Json => matrix::to_json(matrix),
-            Format::Gml => matrix::to_gml(matrix),
-            Format::Graphml => matrix::to_graphml(matrix),
+            Format::Json => longhaul_formats::to_json(matrix),
+            Format::Gml => longhaul_formats::to_gml(matrix),
+            Format::Graphml => longhaul_formats::to_graphml(matrix),
             Format::Tcconfig => foreign::row(
                 matrix,
                 self.node.as_deref(),

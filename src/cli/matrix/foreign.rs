@@ -6,13 +6,14 @@ use super::notes::{noted, print_note};
 use anyhow::{Context, bail};
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 
-use crate::input::Input;
-use crate::matrix::{
-    self, AddressList, DelayMatrix, DelayUnit, FormatReader, NAMED_FORMATS, NamedFormat, PingLog,
-    Problem, ReadError, ReadOptions, read_bytes, to_tcconfig,
+use longhaul_core::input::Input;
+use longhaul_core::sheet::TextProblem;
+use longhaul_core::topology::NodeName;
+use longhaul_formats::{
+    AddressList, DelayUnit, FormatReader, NAMED_FORMATS, NamedFormat, PingLog, Problem, ReadError,
+    ReadOptions, read_bytes, to_tcconfig,
 };
-use crate::sheet::TextProblem;
-use crate::topology::NodeName;
+use longhaul_matrix::DelayMatrix;
 use longhaul_testbed::lab::addressing;
 
 /// Returns the value parser of `--from`.
@@ -133,7 +134,7 @@ fn log(input: &str) -> anyhow::Result<PingLog> {
 /// Reads a file, or standard input for `-`.
 fn read_input(path: &Path) -> Result<Vec<u8>, ReadError> {
     if path == Path::new("-") {
-        matrix::read_bytes_from("<stdin>", Input::standard())
+        longhaul_formats::read_bytes_from("<stdin>", Input::standard())
     } else {
         read_bytes(path)
     }

@@ -10,11 +10,12 @@ use super::SplitRtt;
 use super::files::{Target, shown};
 use super::notes::{noted, print_note};
 use super::sheet::SheetArg;
-use crate::matrix::generate::{
+use longhaul_core::units::{Delay, Rtt};
+use longhaul_formats::RegionTable;
+use longhaul_formats::generate::{
     Cities, Random, Regions, Spread, parse_cities_with_note, parse_pairs,
 };
-use crate::matrix::{DelayMatrix, RegionTable};
-use crate::units::{Delay, Rtt};
+use longhaul_matrix::DelayMatrix;
 
 /// Generate a matrix; the same parameters and seed always give the same file
 #[derive(Debug, Clone, Args)]

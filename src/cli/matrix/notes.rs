@@ -2,8 +2,8 @@
 
 use std::io::Write;
 
-use crate::matrix::DelayMatrix;
-use crate::wording::OneLine;
+use longhaul_core::wording::OneLine;
+use longhaul_matrix::DelayMatrix;
 
 /// Prints the assumptions made while reading a matrix to standard error, and returns `read`.
 /// `matrix` extracts the matrix from `read`.

@@ -8,7 +8,7 @@ use clap::Args;
 
 use super::files::MatrixSource;
 use crate::cli::outputs::write_picture;
-use crate::wording::shown_path;
+use longhaul_core::wording::shown_path;
 use longhaul_report::HeatMap;
 use longhaul_report::plot::heat_map;
 

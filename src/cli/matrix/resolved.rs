@@ -20,7 +20,7 @@ pub(super) fn paths(intended: &Intended) -> String {
             all,
             services,
             except,
-        } = intended.intent(from, to);
+        } = intended.path_intent(from, to);
         let ends = format!(
             "{:width$} → {:width$}",
             names[from].as_str(),

@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use anyhow::ensure;
 use clap::Args;
 
-use crate::matrix::ReadError;
-use crate::matrix::internal::{SheetChoice, TableFile, read_matrix_file, read_table_file};
+use longhaul_formats::ReadError;
+use longhaul_formats::internal::{SheetChoice, TableFile, read_matrix_file, read_table_file};
 
 // The option applies to every workbook among the inputs, including those named by an impairment
 // file, so whether it was used is only known after all are read.

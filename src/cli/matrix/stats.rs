@@ -9,10 +9,10 @@ use serde_json::json;
 use super::MatrixSource;
 use crate::cli::json::JsonText;
 use crate::cli::print::json_instead;
-use crate::formats;
-use crate::matrix::DelayMatrix;
-use crate::matrix::statistics::{Asymmetry, Detour, Statistics};
-use crate::units::Delay;
+use longhaul_core::formats;
+use longhaul_core::units::Delay;
+use longhaul_matrix::DelayMatrix;
+use longhaul_matrix::statistics::{Asymmetry, Detour, Statistics};
 
 /// Describe a matrix: percentiles, asymmetry, triangle-inequality violations
 #[derive(Debug, Clone, Args)]

@@ -7,10 +7,14 @@ use serde_json::{Value, json};
 
 use super::decider::Decided;
 use crate::cli::terminal::hanging;
-use crate::placement::explain::{Reason, Shortage, moves, overloads, reason, shortages};
-use crate::placement::files::shown;
-use crate::placement::{Evaluator, FALLBACK_NOTE, Loads, Placement, Problem, Valuation};
-use crate::wording::OneLine;
+use longhaul_core::wording::OneLine;
+use longhaul_policies::placement::explain::{
+    Reason, Shortage, moves, overloads, reason, shortages,
+};
+use longhaul_policies::placement::files::shown;
+use longhaul_policies::placement::{
+    Evaluator, FALLBACK_NOTE, Loads, Placement, Problem, Valuation,
+};
 
 /// A computed placement, with the problem that it solves and the initial placement.
 pub(super) struct Answer<'a> {

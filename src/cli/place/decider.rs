@@ -13,9 +13,9 @@ use serde_json::{Value, json};
 
 use super::PlaceArgs;
 use crate::cli::signals::end_programs_first;
-use crate::parameters::{Given, Parameters};
-use crate::placement::{Placed, Placer, Policy, Problem, Setting, find, policies};
-use crate::units::Span;
+use longhaul_core::units::Span;
+use longhaul_policies::parameters::{Given, Parameters};
+use longhaul_policies::placement::{Placed, Placer, Policy, Problem, Setting, find, policies};
 
 /// A placement, with the policy or program that computed it.
 pub(super) struct Decided {
@@ -50,7 +50,7 @@ fn by_policy(args: &PlaceArgs, given: &Given, problem: &Problem) -> anyhow::Resu
     let limit = args
         .within
         .map(|within| start + Duration::from_nanos(within.as_nanos()));
-    let placed = crate::placement::build(policy, setting).place(problem, &|| {
+    let placed = longhaul_policies::placement::build(policy, setting).place(problem, &|| {
         limit.is_some_and(|limit| Instant::now() >= limit)
     });
     Ok(Decided {
@@ -100,7 +100,7 @@ pub(in crate::cli) fn placer(
         parameters: Parameters::new(policy.name, policy.parameters, &parse_settings(set)?)?,
         stream: ChaCha8Rng::seed_from_u64(seed),
     };
-    Ok(crate::placement::build(policy, setting))
+    Ok(longhaul_policies::placement::build(policy, setting))
 }
 
 fn policy(name: &str) -> anyhow::Result<&'static Policy> {
@@ -108,7 +108,7 @@ fn policy(name: &str) -> anyhow::Result<&'static Policy> {
         let names: Vec<&str> = policies().map(|policy| policy.name).collect();
         format!(
             "there is no policy `{}`; there are {}",
-            crate::wording::excerpt(name),
+            longhaul_core::wording::excerpt(name),
             names.join(", ")
         )
     })

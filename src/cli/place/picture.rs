@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::answer::Answer;
-use crate::placement::{Loads, Problem};
+use longhaul_policies::placement::{Loads, Problem};
 use longhaul_report::plot::{Topology, TopologyLink, TopologyNode, topology};
 
 /// Maximum number of links for which the picture labels every link.

@@ -9,10 +9,10 @@ use serde_json::Value;
 
 use crate::cli::hold;
 use crate::cli::signals::Signals;
-use crate::topology::NodeIndex;
-use crate::units::Span;
-use crate::wording::OneLine;
 use longhaul_agent::protocol::{ReplayPhase, ReplayState};
+use longhaul_core::topology::NodeIndex;
+use longhaul_core::units::Span;
+use longhaul_core::wording::OneLine;
 use longhaul_network::timeline::{Switch, Timeline, write_moment};
 use longhaul_report::replay::{
     Lost, Replayed, replay_json, replay_lines, switch_line, switch_summary,

@@ -10,12 +10,12 @@ use super::rate_trace::{self, RateTrace};
 use super::settings::FileSettings;
 use crate::cli::matrix::{SplitRtt, noted};
 use crate::cli::print::stem;
-use crate::matrix::topology::{
+use longhaul_core::sheet::text::decode;
+use longhaul_core::topology::NodeName;
+use longhaul_core::units::Span;
+use longhaul_formats::topology::{
     TopologySchedule, is_containerlab, parse_schedule as parse_topology_schedule,
 };
-use crate::sheet::text::decode;
-use crate::topology::NodeName;
-use crate::units::Span;
 use longhaul_network::intended::{Intended, Member, SideFiles, is_impairment_file};
 use longhaul_network::timeline::{
     MAX_SWITCHES, Pace, Repeat, Schedule, Tables, Timeline, TimelineBuilder, Trace, TraceBase,
@@ -199,7 +199,7 @@ impl TimelineArgs {
     /// Reads the base matrix of a trace.
     fn base(&self, file: &Path, members: Option<&[Member]>) -> anyhow::Result<Intended> {
         let intended = self.intended(file, members)?;
-        let mut network = intended.network();
+        let mut network = intended.to_network();
         network.downlinks.clear();
         if !network.is_plain() {
             bail!(
@@ -375,7 +375,7 @@ impl Loaded {
                 for (at, index) in steps {
                     let (name, intended) = &files[index];
                     let intended = in_order(names, owner, intended.clone(), name)?;
-                    builder.add_intent(at, name.clone(), intended.network())?;
+                    builder.add_intent(at, name.clone(), intended.to_network())?;
                 }
                 builder.finish()?
             }

@@ -8,9 +8,9 @@ use anyhow::Context;
 
 use super::ReplayArgs;
 use super::load::Loaded;
-use crate::topology::Node;
-use crate::units::Delay;
 use longhaul_agent::protocol::Compared;
+use longhaul_core::topology::Node;
+use longhaul_core::units::Delay;
 use longhaul_network::timeline::{Timeline, write_moment};
 use longhaul_report::replay::{plan_line, plan_table, plan_table_from};
 use longhaul_shaping::{BackendChoice, Impairment, Row};

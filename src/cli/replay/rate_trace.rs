@@ -7,9 +7,9 @@ use anyhow::{Context, ensure};
 
 use crate::cli::input::read_text;
 use crate::cli::matrix::print_note;
-use crate::topology::{NameError, NodeName};
-use crate::units::Span;
 use longhaul_agent::replay::now_ns;
+use longhaul_core::topology::{NameError, NodeName};
+use longhaul_core::units::Span;
 use longhaul_network::intended::Intended;
 use longhaul_network::timeline::{
     Deliveries, MAX_TRACE_RATIO, RatedPath, Trace, TraceEntry, parse_delivery_instants,
@@ -78,10 +78,10 @@ impl RateTrace {
             "--rate-trace: `{}` is both ends; name two nodes",
             self.from
         );
-        let mut impairment = intended.path(from, to);
+        let mut impairment = intended.impairment(from, to);
         impairment.queue = impairment
             .queue
-            .or(intended.default_queue())
+            .or(intended.fallback_queue())
             .or(impairment.queue);
         Ok(TracedPath {
             ends: [self.from.clone(), self.to.clone()],

@@ -8,7 +8,8 @@ use serde_json::json;
 
 use super::RunArgs;
 use crate::cli::progress::Trials;
-use crate::{formats, host};
+use longhaul_core::formats;
+use longhaul_core::host;
 use longhaul_experiment::campaign::{self, history};
 use longhaul_experiment::lab::virtual_time::{Record, VirtualExecutor};
 use longhaul_experiment::lab::{self, BringUp, LabExecutor};

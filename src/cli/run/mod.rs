@@ -21,7 +21,7 @@ use super::plan::SettingArgs;
 use super::signals::Signals;
 use super::target::HostsArgs;
 use super::virtual_time::KernelArgs;
-use crate::storage::folder;
+use longhaul_core::storage::folder;
 use longhaul_experiment::campaign::{self, Shard};
 use longhaul_experiment::lab;
 use longhaul_experiment::lab::virtual_time::Recording;

@@ -10,12 +10,12 @@ use super::trial::Trial;
 use crate::cli::measure::missing_suffix;
 use crate::cli::print::backends;
 use crate::cli::unjudged::with_unjudged;
-use crate::formats::{self, Named};
-use crate::host;
-use crate::matrix::DelayMatrix;
-use crate::matrix::csv::{CsvOptions, to_csv};
-use crate::storage;
-use crate::storage::folder::{self, Maker};
+use longhaul_core::formats::{self, Named};
+use longhaul_core::host;
+use longhaul_core::storage;
+use longhaul_core::storage::folder::{self, Maker};
+use longhaul_formats::csv::{CsvOptions, to_csv};
+use longhaul_matrix::DelayMatrix;
 use longhaul_measure::Basis;
 use longhaul_report::HeatMap;
 use longhaul_report::files::{measured_csv, missing_words, result_json, samples_csv};
@@ -183,7 +183,7 @@ impl Evidence<'_> {
             interval: self.trial.interval.to_string(),
             matrix: MatrixSource {
                 source: self.args.matrix.source_name(),
-                digest: crate::matrix::digest(self.matrix),
+                digest: longhaul_formats::digest(self.matrix),
             },
             tolerance: self.args.tolerance.to_string(),
             base_path: Some(self.base_path()),

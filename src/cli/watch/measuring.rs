@@ -7,7 +7,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::anyhow;
 
-use crate::units::Span;
+use longhaul_core::units::Span;
 use longhaul_measure::{Tolerance, Verdict};
 use longhaul_report::beyond::beyond_lines;
 use longhaul_report::rounds::Round;

@@ -18,8 +18,8 @@ use super::input::ToleranceText;
 use super::json::JsonText;
 use super::signals::Signals;
 use super::target::TargetArgs;
-use crate::program::time;
-use crate::units::Span;
+use longhaul_core::program::time;
+use longhaul_core::units::Span;
 use longhaul_report::rounds::{round_json, round_lines};
 
 /// Measure continuously and show a live heat map.

@@ -8,7 +8,7 @@ use ratatui::style::{Color, Style, Stylize};
 use ratatui::text::{Line, Span, Text};
 
 use super::screen::{Screen, Totals};
-use crate::units::Deviation;
+use longhaul_core::units::Deviation;
 use longhaul_measure::{PathResult, Verdict};
 use longhaul_report::Rgb;
 use longhaul_report::rounds::{Round, path_name, round_totals, worst_paths};
@@ -274,9 +274,9 @@ mod tests {
 
     use super::super::screen::{Effect, Key};
     use super::*;
-    use crate::matrix::DelayMatrix;
-    use crate::topology::NodeName;
-    use crate::units::{Delay, Span as Time};
+    use longhaul_core::topology::NodeName;
+    use longhaul_core::units::{Delay, Span as Time};
+    use longhaul_matrix::DelayMatrix;
     use longhaul_measure::{Sample, Tolerance, compare};
 
     /// Returns a screen of `n` nodes whose paths should take 10 ms. The first takes 45 ms, the last

@@ -1,7 +1,7 @@
 //! State of the live view, and how key presses and measurement rounds update it. Pure: no terminal,
 //! no clock.
 
-use crate::topology::NodeName;
+use longhaul_core::topology::NodeName;
 use longhaul_measure::Verdict;
 use longhaul_report::rounds::Round;
 use longhaul_report::tiles::Quantity;

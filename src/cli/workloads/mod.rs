@@ -19,8 +19,8 @@ pub(super) use self::moves::{MoveArgs, clear_moves, run as run_move};
 pub(super) use self::place::{GoalArgs, Options, Outputs, run as run_place};
 pub(super) use self::traffic::{TrafficArgs, run as run_traffic};
 use super::input::{read_text, table_text};
-use crate::program::time;
-use crate::units::Span;
+use longhaul_core::program::time;
+use longhaul_core::units::Span;
 use longhaul_kubernetes::kubectl::Kubectl;
 
 /// Chooses a namespace and the source of its traffic.

@@ -17,9 +17,9 @@ use crate::cli::exit::yes_or_no;
 use crate::cli::json::JsonFile;
 use crate::cli::matrix::SplitRtt;
 use crate::cli::{complete, place, print};
-use crate::formats;
-use crate::program::{YEAR, time};
-use crate::units::Span;
+use longhaul_core::formats;
+use longhaul_core::program::{YEAR, time};
+use longhaul_core::units::Span;
 use longhaul_kubernetes::kubectl::Kubectl;
 
 /// Move pods of Deployments to other nodes without losing requests

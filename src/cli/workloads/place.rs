@@ -21,13 +21,14 @@ use crate::cli::json::JsonText;
 use crate::cli::matrix::print_note;
 use crate::cli::terminal::hanging;
 use crate::cli::{outputs, print};
-use crate::matrix::DelayMatrix;
-use crate::placement::Placer;
-use crate::units::Span;
-use crate::wording::shown_path;
-use crate::{formats, storage};
+use longhaul_core::formats;
+use longhaul_core::storage;
+use longhaul_core::units::Span;
+use longhaul_core::wording::shown_path;
 use longhaul_kubernetes::kubectl::Kubectl;
 use longhaul_kubernetes::workloads::measured_delays;
+use longhaul_matrix::DelayMatrix;
+use longhaul_policies::placement::Placer;
 
 /// Default time limit of the placement policy. `--within` overrides it.
 const SEARCH_TIME: Duration = Duration::from_secs(1);

@@ -17,8 +17,9 @@ use crate::cli::exit::yes_or_no;
 use crate::cli::json::JsonText;
 use crate::cli::matrix::print_note;
 use crate::cli::{outputs, print};
-use crate::wording::OneLine;
-use crate::{formats, storage};
+use longhaul_core::formats;
+use longhaul_core::storage;
+use longhaul_core::wording::OneLine;
 use longhaul_kubernetes::workloads::measured_delays;
 
 /// Show who talks to whom in a Kubernetes namespace

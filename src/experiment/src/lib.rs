@@ -15,6 +15,7 @@ pub mod balancing;
 pub mod campaign;
 pub mod chains;
 pub mod claims;
+mod compat;
 mod curves;
 pub mod domains;
 mod fields;

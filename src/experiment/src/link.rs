@@ -92,7 +92,7 @@ impl Link {
         for (_, intent) in self.changed.iter().flat_map(|changed| changed.iter()) {
             let services = intent.services.iter().map(|(_, impairment)| impairment);
             for impairment in services.chain([&intent.all]) {
-                let scaled = scale.impairment_on_testbed(impairment.clone());
+                let scaled = scale.path_on_testbed(impairment.clone());
                 let what = match scaled.clone().checked() {
                     Err(error) => error.to_string(),
                     Ok(_) if scaled.delay > MAX_DELAY => {
@@ -264,7 +264,7 @@ impl State {
     ) -> Result<Vec<(NodeIndex, NodeIndex)>, IntendedError> {
         match lasts {
             Lifetime::Always => {
-                let paths = self.now.change(rule, spot, &self.first, read)?;
+                let paths = self.now.apply_rule(rule, spot, &self.first, read)?;
                 self.remember(Effect::Rule(Box::new(rule.clone())), spot);
                 Ok(paths)
             }
@@ -272,7 +272,7 @@ impl State {
                 if self.since.is_empty() {
                     self.before = self.now.clone();
                 }
-                let paths = self.now.change(rule, spot, &self.first, read)?;
+                let paths = self.now.apply_rule(rule, spot, &self.first, read)?;
                 let temporary = Temporary {
                     number,
                     paths: paths.clone(),
@@ -346,7 +346,7 @@ impl State {
     fn changed(&mut self, paths: &[(NodeIndex, NodeIndex)]) -> Arc<[ChangedPath]> {
         let changed: Arc<[ChangedPath]> = paths
             .iter()
-            .map(|path| (*path, self.now.intent(path.0, path.1)))
+            .map(|path| (*path, self.now.path_intent(path.0, path.1)))
             .collect();
         if let Some(known) = self.recent.iter().find(|known| **known == changed) {
             return Arc::clone(known);
@@ -374,7 +374,7 @@ impl Applied {
     ) -> Result<(), IntendedError> {
         match &self.effect {
             Effect::Rule(rule) => {
-                paths.change(rule, self.spot, first, read)?;
+                paths.apply_rule(rule, self.spot, first, read)?;
             }
             Effect::Delays(matrix) => {
                 let changed = paths.clone().with_delays(matrix);
@@ -447,11 +447,11 @@ mod tests {
         change(&mut state, "{loss: 100%}", Lifetime::From(0));
         change(&mut state, "{}", Lifetime::Always);
         change(&mut state, "{delay: +5ms}", Lifetime::From(1));
-        assert_eq!(state.now.path(0, 1).to_string(), "15ms");
+        assert_eq!(state.now.impairment(0, 1).to_string(), "15ms");
         change(&mut state, "{delay: +5ms}", Lifetime::Until(1));
-        assert_eq!(state.now.path(0, 1).to_string(), "10ms");
+        assert_eq!(state.now.impairment(0, 1).to_string(), "10ms");
         change(&mut state, "{loss: 100%}", Lifetime::Until(0));
-        assert_eq!(state.now.path(0, 1).to_string(), "10ms");
+        assert_eq!(state.now.impairment(0, 1).to_string(), "10ms");
         assert!(state.since.is_empty());
     }
 
@@ -463,9 +463,9 @@ mod tests {
         state.set_delays(&delays, Spot::File).unwrap();
         change(&mut state, "{loss: 1%}", Lifetime::From(1));
         change(&mut state, "{loss: 1%}", Lifetime::Until(1));
-        assert_eq!(state.now.path(0, 1).to_string(), "20ms");
+        assert_eq!(state.now.impairment(0, 1).to_string(), "20ms");
         change(&mut state, "{delay: 50ms}", Lifetime::Until(0));
-        assert_eq!(state.now.path(0, 1).to_string(), "20ms");
+        assert_eq!(state.now.impairment(0, 1).to_string(), "20ms");
     }
 
     #[test]

@@ -97,7 +97,7 @@ impl TimeScale {
     }
 
     /// Converts an impairment to testbed time, scaling both durations and rates.
-    pub fn impairment_on_testbed(self, impairment: Impairment) -> Impairment {
+    pub fn path_on_testbed(self, impairment: Impairment) -> Impairment {
         impairment
             .clone()
             .with_delay(Delay::from_nanos(

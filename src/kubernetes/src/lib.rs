@@ -63,7 +63,7 @@ pub use peers::MAX_WHOLE;
 pub use peers::{Agent, MAX_FULL_MESH_NODES, peers_of};
 pub use pod_delays::{
     NodeState, NotKept, POD_DELAYS_KIND, POD_DELAYS_NAME, POD_DELAYS_PLURAL, PodDelaysSpec,
-    PodDelaysStatus,
+    PodDelaysStatus, RegionDelays, RegionPath,
 };
 pub use pods::{KeptDelays, PODS, PodChoice, PodError, REGION, RegionPodsError};
 pub use region_pod::{RegionPod, region_of};

@@ -122,7 +122,7 @@ impl PodDelaysSpec {
                     let delay = between.within(from).unwrap_or(within);
                     PathIntent::all(Impairment::delay(delay))
                 } else {
-                    between.intent(from, to)
+                    between.path_intent(from, to)
                 };
                 let what = match intent.all.own_table() {
                     _ if intent.has_rules_for_services() => "rules for single services",
@@ -310,7 +310,7 @@ mod tests {
         let lossy = Impairment::default().with_loss(longhaul_shaping::Loss::Random(
             longhaul_shaping::Share::new("1%".parse().unwrap()),
         ));
-        let between = Intended::everywhere(matrix, lossy).unwrap();
+        let between = Intended::uniform(matrix, lossy).unwrap();
         let mut spec =
             PodDelaysSpec::from_table("app=geth", &between, Delay::from_millis(2)).unwrap();
         spec.permanent = true;

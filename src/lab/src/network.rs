@@ -69,7 +69,7 @@ impl Network {
 /// Applies `rule` to the paths that it selects. On error, some of them may already have changed.
 pub(crate) fn apply_rule(intended: &mut Intended, rule: &PathRule) -> Result<(), Error> {
     let before = intended.clone();
-    match intended.change(rule, Spot::File, &before, read_bytes) {
+    match intended.apply_rule(rule, Spot::File, &before, read_bytes) {
         Ok(paths) if paths.is_empty() => Err(Error::Invalid(format!(
             "{rule}: this selects no path; name two different nodes"
         ))),
@@ -91,7 +91,7 @@ mod tests {
         intended
             .matrix()
             .paths()
-            .filter(|&(from, to)| intended.path(from, to).expected_loss() > 0.999)
+            .filter(|&(from, to)| intended.impairment(from, to).expected_loss() > 0.999)
             .collect()
     }
 

@@ -3,5 +3,7 @@
 //! [`intended`] turns a matrix or impairment file into per-path impairments; [`timeline`] describes
 //! changes over time.
 
+#[doc(hidden)]
+pub mod compat;
 pub mod intended;
 pub mod timeline;

@@ -1,7 +1,9 @@
 //! Fuzz targets for input from kernels, other tools and networks: netlink messages, packets, frames
 //! and the lab's control protocol.
 
-use longhaul::{measure, netlink, tc};
+use longhaul_measure as measure;
+use longhaul_tc as tc;
+use longhaul_tc::netlink;
 use longhaul_testbed::lab;
 
 pub(crate) const BYTES: &[&str] = &[

@@ -1,11 +1,12 @@
 //! Fuzz targets for lists and logs: pairs, cities, addresses, ping, tcconfig and traces.
 
-use longhaul::matrix::generate::parse_cities;
-use longhaul::matrix::{
-    AddressList, DelayMatrix, FormatReader, NAMED_FORMATS, PingLog, ReadError, parse_pings,
-    parse_tcconfig, to_tcconfig,
+use longhaul_core::topology::NodeName;
+use longhaul_formats::generate::parse_cities;
+use longhaul_formats::{
+    AddressList, FormatReader, NAMED_FORMATS, PingLog, ReadError, parse_pings, parse_tcconfig,
+    to_tcconfig,
 };
-use longhaul::topology::NodeName;
+use longhaul_matrix::DelayMatrix;
 
 use super::matrix::{assert_round_trips, lenient};
 use crate::claims;
@@ -111,7 +112,7 @@ fn named(name: &str, bytes: &[u8]) -> (NodeName, String, Vec<u8>) {
 /// trip.
 pub(crate) fn tcconfig(bytes: &[u8]) {
     let addresses = addresses_of_three();
-    for options in [lenient(bytes), longhaul::matrix::ReadOptions::default()] {
+    for options in [lenient(bytes), longhaul_formats::ReadOptions::default()] {
         let files = [named("a", bytes), named("b", b"{}"), named("c", b"{}")];
         let result = parse_tcconfig(&files, &addresses, options);
         if let Ok(matrix) = &result {
@@ -122,7 +123,7 @@ pub(crate) fn tcconfig(bytes: &[u8]) {
                 named("c", b"{}"),
             ];
             let again =
-                parse_tcconfig(&files, &addresses, longhaul::matrix::ReadOptions::default())
+                parse_tcconfig(&files, &addresses, longhaul_formats::ReadOptions::default())
                     .unwrap();
             assert_eq!(again.delays(), matrix.delays());
         }
@@ -170,7 +171,7 @@ pub(crate) fn summaries(bytes: &[u8]) {
         let FormatReader::Files(parse) = format.reader else {
             continue;
         };
-        for options in [lenient(bytes), longhaul::matrix::ReadOptions::default()] {
+        for options in [lenient(bytes), longhaul_formats::ReadOptions::default()] {
             let files = [("summary".to_owned(), bytes.to_vec())];
             outcome(parse(&files, &addresses, options), bytes);
         }
@@ -201,7 +202,7 @@ pub(crate) fn pairs(bytes: &[u8]) {
         let FormatReader::File(parse) = format.reader else {
             continue;
         };
-        for options in [lenient(bytes), longhaul::matrix::ReadOptions::default()] {
+        for options in [lenient(bytes), longhaul_formats::ReadOptions::default()] {
             match parse("list.csv", bytes, options) {
                 Ok(matrix) => assert_round_trips(&matrix),
                 Err(error) => match error.downcast_ref::<ReadError>() {

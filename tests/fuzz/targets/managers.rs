@@ -2,11 +2,11 @@
 
 use std::net::SocketAddr;
 
-use longhaul::consensus::affinity::Rules;
-use longhaul::consensus::manager::{Input, Manager, Output, Settings};
-use longhaul::consensus::rounds::Rotation;
-use longhaul::consensus::{Domains, Homes};
-use longhaul::units::{Moment, Span};
+use longhaul_consensus::affinity::Rules;
+use longhaul_consensus::manager::{Input, Manager, Output, Settings};
+use longhaul_consensus::rounds::Rotation;
+use longhaul_consensus::{Domains, Homes};
+use longhaul_core::units::{Moment, Span};
 use longhaul_sim::{Queue, Streams};
 
 use crate::claims;

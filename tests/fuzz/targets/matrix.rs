@@ -1,10 +1,11 @@
 //! Fuzz targets for matrices: accepted input must round-trip, and errors must be well formed.
 
-use longhaul::matrix::csv::{CsvOptions, Delimiter, to_csv};
-use longhaul::matrix::topology::{parse_schedule, parse_topology};
-use longhaul::matrix::{DelayMatrix, DelayUnit, ReadOptions, RttSplit, parse, to_gml, to_json};
+use longhaul_formats::csv::{CsvOptions, Delimiter, to_csv};
+use longhaul_formats::topology::{parse_schedule, parse_topology};
+use longhaul_formats::{DelayUnit, ReadOptions, RttSplit, parse, to_gml, to_json};
+use longhaul_matrix::DelayMatrix;
 
-use longhaul::units::Span;
+use longhaul_core::units::Span;
 
 use crate::claims;
 

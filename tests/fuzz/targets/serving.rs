@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use longhaul::proxy;
-use longhaul::serving::{Framing, Refusal};
-use longhaul::yaml::{MAX_ERRORS, Spot};
+use longhaul_core::yaml::{MAX_ERRORS, Spot};
+use longhaul_dataplane::proxy;
+use longhaul_dataplane::serving::{Framing, Refusal};
 use longhaul_experiment::placement::ServiceGraph;
 use longhaul_experiment::plan::{MAX_TRIALS, Plan, PlanError};
 

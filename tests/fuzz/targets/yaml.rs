@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use longhaul::inventory;
-use longhaul::matrix::ReadOptions;
+use longhaul_formats::ReadOptions;
 use longhaul_network::intended::Intended;
 use longhaul_network::timeline::parse_schedule;
 use longhaul_shaping::{Impairment, Selector};
+use longhaul_testbed::inventory;
 
 use crate::claims;
 
@@ -113,7 +113,7 @@ pub(crate) fn impairments(bytes: &[u8]) {
         }
         Ok(intended) => {
             for (from, to) in intended.matrix().paths() {
-                let impairment = intended.path(from, to);
+                let impairment = intended.impairment(from, to);
                 assert_eq!(impairment.clone().checked(), Ok(impairment.clone()));
                 claims::message(&impairment);
                 let json = serde_json::to_string(&impairment).unwrap();

@@ -161,7 +161,7 @@ impl<'a> VirtualWorld<'a> {
         if let Some(intended) = &trial.topology.impaired {
             network = network.disturbed(Disturbances::new(
                 matrix.len(),
-                |from, to| intended.path(from, to),
+                |from, to| intended.impairment(from, to),
                 trial.streams,
             ));
         }

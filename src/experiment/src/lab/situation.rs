@@ -48,7 +48,7 @@ impl Situation {
         let nodes = self.matrix.len();
         let mut delays = self.matrix.delays().to_vec();
         for ((from, to), intent) in paths {
-            let delay = self.scale.impairment_on_testbed(intent.all.clone()).delay;
+            let delay = self.scale.path_on_testbed(intent.all.clone()).delay;
             delays[from * nodes + to] = delay;
             self.changed.insert((*from, *to), intent.clone());
         }
@@ -71,10 +71,10 @@ impl Situation {
         let downlink = self
             .beyond
             .as_ref()
-            .and_then(|beyond| beyond.downlink(from));
+            .and_then(|beyond| beyond.node_downlink(from));
         let scaled = self
             .scale
-            .impairment_on_testbed(Impairment::default().with_uplink(downlink));
+            .path_on_testbed(Impairment::default().with_uplink(downlink));
         let row = Row::from_intents(nodes, from, |to| self.path(from, to));
         Row {
             downlink: scaled.uplink.map(|link| Downlink::new(link, nodes, from)),
@@ -93,12 +93,12 @@ impl Situation {
         }
         let mut path = match (self.changed.get(&(from, to)), &self.beyond) {
             (Some(changed), _) => changed.clone(),
-            (None, Some(intended)) => intended.intent(from, to),
+            (None, Some(intended)) => intended.path_intent(from, to),
             (None, None) => PathIntent::all(Impairment::default()),
         };
-        path.all = self.scale.impairment_on_testbed(path.all);
+        path.all = self.scale.path_on_testbed(path.all);
         for (_, impairment) in &mut path.services {
-            *impairment = self.scale.impairment_on_testbed(impairment.clone());
+            *impairment = self.scale.path_on_testbed(impairment.clone());
         }
         path.all.delay = self.matrix.delay(from, to);
         path

@@ -363,7 +363,7 @@ fn disturbed(document: &TopologyDocument, matrix: DelayMatrix) -> Result<Intende
             .on(impairment)
             .map_err(|problem| (spot, problem.into()))?;
     }
-    Intended::everywhere(matrix, impairment).map_err(|problem| (spot, problem.into()))
+    Intended::uniform(matrix, impairment).map_err(|problem| (spot, problem.into()))
 }
 
 /// Checks that the simulator supports the impairments of these paths.
@@ -373,13 +373,13 @@ pub(crate) fn can_be_simulated(
 ) -> Result<(), PlanProblem> {
     let names = intended.matrix().names();
     let problem = paths.iter().find_map(|(from, to)| {
-        let intent = intended.intent(*from, *to);
+        let intent = intended.path_intent(*from, *to);
         let what = match Disturbances::beyond(&intent.all) {
             Some(Aspect::Rate) => "a rate",
             Some(Aspect::Duplicate) => "duplicates",
             Some(Aspect::Corrupt) => "corruption",
             Some(Aspect::Reorder) => "reordering",
-            _ if intended.downlink(*to).is_some() => "a downlink",
+            _ if intended.node_downlink(*to).is_some() => "a downlink",
             _ if !intent.services.is_empty() => "services of its own",
             _ if !intent.except.is_empty() => "exceptions",
             _ => return None,

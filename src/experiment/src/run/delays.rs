@@ -53,6 +53,6 @@ fn impairments(intended: &Intended) -> Table {
     Table::from_rows(intended.matrix().paths().map(|(from, to)| ImpairedPath {
         from: names[from].to_string(),
         to: names[to].to_string(),
-        impairment: intended.path(from, to).to_string(),
+        impairment: intended.impairment(from, to).to_string(),
     }))
 }

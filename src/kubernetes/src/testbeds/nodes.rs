@@ -198,7 +198,7 @@ impl Selection for NodeSelection {
         let target = self.connect_nodes(nodes.clone())?;
         let rows = target
             .fit(delays.table.clone(), &delays.place)?
-            .rows(target.nodes());
+            .to_rows(target.nodes());
         let rows: Vec<_> = rows
             .into_iter()
             .zip(delays.backends.choices(target.nodes())?)

@@ -64,7 +64,7 @@ impl PodAdapter {
         } else {
             Err("the agents are of an earlier version".to_owned().into())
         };
-        let mut network = intended.network();
+        let mut network = intended.to_network();
         self.caveats.replace(Some(match frontends {
             Ok(frontends) => services::route(&mut network, &self.pods, &frontends),
             Err(error) => vec![format!(

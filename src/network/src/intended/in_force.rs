@@ -31,7 +31,7 @@ impl PathRule {
         let original = Intended::from_rows(nodes, &applied)?;
         let mut now = Intended::from_rows(nodes, rows)?.with_regions(regions.clone());
         let changed = now
-            .change(self, Spot::File, &original, |path: &Path| read_bytes(path))
+            .apply_rule(self, Spot::File, &original, |path: &Path| read_bytes(path))
             .map_err(|error| match error {
                 IntendedError::File { problem, .. } => *problem,
                 IntendedError::Matrix(error) => FileProblem::Form(error.to_string()),
@@ -43,7 +43,7 @@ impl PathRule {
         for (from, to) in changed {
             let row = &mut set.rows[from];
             let before = row.current_intent(&nodes[to], Some(&applied[from]));
-            row.set_to_node(nodes, (from, to), &now.intent(from, to));
+            row.set_to_node(nodes, (from, to), &now.path_intent(from, to));
             let now = row.current_intent(&nodes[to], Some(&applied[from]));
             set.paths.push(SetPath {
                 from,
@@ -124,7 +124,7 @@ mod tests {
                 ..Default::default()
             })
             .with_seed(Some(7));
-        Intended::everywhere(matrix, beyond).unwrap().rows(&nodes())
+        Intended::uniform(matrix, beyond).unwrap().to_rows(&nodes())
     }
 
     fn set(rows: &[Row], ends: [&str; 2], both: bool, changes: &PathChanges) -> SetRows {

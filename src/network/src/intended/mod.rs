@@ -137,7 +137,7 @@ impl Intended {
 
     /// Creates a network with the delays of `matrix` and the other impairments of `beyond` on every
     /// path.
-    pub fn everywhere(matrix: DelayMatrix, beyond: Impairment) -> Result<Self, FileProblem> {
+    pub fn uniform(matrix: DelayMatrix, beyond: Impairment) -> Result<Self, FileProblem> {
         let mut paths = BTreeMap::new();
         for path in matrix.paths() {
             paths.insert(
@@ -232,7 +232,7 @@ impl Intended {
                     ..Share::default()
                 }))
                 // All paths of a node must name the same uplink.
-                .with_uplink(self.path(from, to).uplink);
+                .with_uplink(self.impairment(from, to).uplink);
             self.paths.insert((from, to), PathIntent::all(cut));
         }
         self
@@ -297,22 +297,22 @@ impl Intended {
     }
 
     /// Returns the impairment of a path for packets without a service rule.
-    pub fn path(&self, from: NodeIndex, to: NodeIndex) -> Impairment {
-        self.intent(from, to).all
+    pub fn impairment(&self, from: NodeIndex, to: NodeIndex) -> Impairment {
+        self.path_intent(from, to).all
     }
 
     /// Returns the node's downlink, if it has one.
-    pub fn downlink(&self, node: NodeIndex) -> Option<Link> {
+    pub fn node_downlink(&self, node: NodeIndex) -> Option<Link> {
         self.downlinks.get(&node).copied()
     }
 
     /// Returns the queue for paths that have a rate limit but no queue setting of their own.
-    pub const fn default_queue(&self) -> Option<Queue> {
+    pub const fn fallback_queue(&self) -> Option<Queue> {
         self.default_queue
     }
 
     /// Returns the impairments of a path, including services and exceptions.
-    pub fn intent(&self, from: NodeIndex, to: NodeIndex) -> PathIntent {
+    pub fn path_intent(&self, from: NodeIndex, to: NodeIndex) -> PathIntent {
         self.paths
             .get(&(from, to))
             .cloned()
@@ -320,12 +320,12 @@ impl Intended {
     }
 
     /// Returns the impairments of all paths, with the nodes' networks and downlinks.
-    pub fn network(&self) -> NetworkIntent {
+    pub fn to_network(&self) -> NetworkIntent {
         let n = self.matrix.len();
         let paths = (0..n * n)
             .map(|index| match (index / n, index % n) {
                 (from, to) if from == to => PathIntent::default(),
-                (from, to) => self.intent(from, to),
+                (from, to) => self.path_intent(from, to),
             })
             .collect();
         NetworkIntent {
@@ -370,8 +370,8 @@ impl Intended {
 
     /// Returns the outgoing impairments and the downlink of each of `nodes`, which must be in the
     /// matrix's order.
-    pub fn rows(&self, nodes: &[Node]) -> Vec<Row> {
-        let network = self.network();
+    pub fn to_rows(&self, nodes: &[Node]) -> Vec<Row> {
+        let network = self.to_network();
         (0..nodes.len())
             .map(|from| network.row(nodes, from).protecting(&self.protected, from))
             .collect()

@@ -283,7 +283,7 @@ impl Intended {
     /// Fields that the rule does not set are kept; a rule without fields restores the paths from
     /// `applied`. Errors have an empty file name and point to the offending field, or else to
     /// `spot`.
-    pub fn change(
+    pub fn apply_rule(
         &mut self,
         rule: &PathRule,
         spot: Spot,
@@ -308,11 +308,11 @@ impl Intended {
         }
         for path in &paths {
             let intent = if rule.puts_back() {
-                let mut intent = applied.intent(path.0, path.1);
+                let mut intent = applied.path_intent(path.0, path.1);
                 // All paths of a node share its uplink, so it is only reset together with all of
                 // them.
                 if !covers_all_paths[path.0] {
-                    let uplink = self.intent(path.0, path.1).all.uplink;
+                    let uplink = self.path_intent(path.0, path.1).all.uplink;
                     intent.all.uplink = uplink;
                     for (_, impairment) in &mut intent.services {
                         impairment.uplink = uplink;
@@ -320,7 +320,7 @@ impl Intended {
                 }
                 intent
             } else {
-                let before = self.intent(path.0, path.1);
+                let before = self.path_intent(path.0, path.1);
                 step.changed(&names, *path, before, spot)?
             };
             delays[path.0 * names.len() + path.1] = intent.all.delay;

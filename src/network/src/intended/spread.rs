@@ -67,11 +67,11 @@ mod tests {
         let matrix = DelayMatrix::new(names("eu us"), delays).unwrap();
         let lossy =
             Impairment::default().with_loss(Loss::Random(Share::new("1%".parse().unwrap())));
-        let between = Intended::everywhere(matrix, lossy).unwrap();
+        let between = Intended::uniform(matrix, lossy).unwrap();
         let between = between.with_within(vec![Some(Delay::from_millis(1)), None]);
         let nodes = names("a b c d").into_iter().zip([0, 0, 1, 1]);
         let spread = between.spread(&nodes.collect::<Vec<_>>()).unwrap();
-        let from = |from: usize| [0, 1, 2, 3].map(|to| spread.path(from, to).to_string());
+        let from = |from: usize| [0, 1, 2, 3].map(|to| spread.impairment(from, to).to_string());
         assert_eq!(from(0), ["0ms", "1ms", "20ms loss 1%", "20ms loss 1%"]);
         assert_eq!(from(1), ["1ms", "0ms", "20ms loss 1%", "20ms loss 1%"]);
         assert_eq!(from(2), ["30ms loss 1%", "30ms loss 1%", "0ms", "0ms"]);

@@ -91,7 +91,7 @@ impl Intended {
         for (node, (_, entry)) in nodes.iter().enumerate() {
             spread
                 .downlinks
-                .extend(self.downlink(*entry).map(|link| (node, link)));
+                .extend(self.node_downlink(*entry).map(|link| (node, link)));
             // A network can be behind only one node, so the first node of an entry gets it.
             spread
                 .networks
@@ -263,7 +263,7 @@ mod tests {
             .collect();
         let intended = table.for_nodes(&nodes).unwrap();
         (1..nodes.len())
-            .map(|to| intended.path(0, to).to_string())
+            .map(|to| intended.impairment(0, to).to_string())
             .collect()
     }
 

@@ -29,7 +29,7 @@ fn describe(intended: &Intended) -> Vec<String> {
         .matrix()
         .paths()
         .map(|(from, to)| {
-            let intent = intended.intent(from, to);
+            let intent = intended.path_intent(from, to);
             let names = intended.matrix().names();
             let mut parts = vec![format!("{}>{} {}", names[from], names[to], intent.all)];
             for (service, impairment) in &intent.services {
@@ -227,7 +227,7 @@ fn changed(first: &str, changes: &[&str]) -> Result<Vec<String>, String> {
     let mut now = applied.clone();
     for change in changes {
         let rule: PathRule = longhaul_core::yaml::parse(change.as_bytes()).unwrap();
-        now.change(&rule, Spot::Line(9), &applied, |path: &Path| {
+        now.apply_rule(&rule, Spot::Line(9), &applied, |path: &Path| {
             longhaul_formats::read_bytes(path)
         })
         .map_err(|error| error.to_string())?;
@@ -305,7 +305,7 @@ fn node(name: &str, host: u8) -> Node {
 fn paths_include_node_networks() {
     let rules = "nodes: {b1: {networks: [10.42.1.0/24]}}\n";
     let intended = load(&format!("{HEAD}{rules}"), &[]).unwrap();
-    let rows = intended.rows(&[node("a1", 1), node("a2", 2), node("b1", 3)]);
+    let rows = intended.to_rows(&[node("a1", 1), node("a2", 2), node("b1", 3)]);
     let selectors = ["10.0.0.3", "10.42.1.0/24"].map(|text| text.parse().unwrap());
     assert_eq!(rows[0].paths[1].selectors, selectors);
     let reordered = intended.in_order(&[2, 0, 1]).unwrap();
@@ -316,7 +316,7 @@ fn paths_include_node_networks() {
 fn senders_share_downlink() {
     let rules = "nodes: {a2: {down: 5mbit, queue: 20ms}}\n";
     let intended = load(&format!("{HEAD}{rules}"), &[]).unwrap();
-    let rows = intended.rows(&[node("a1", 1), node("a2", 2), node("b1", 3)]);
+    let rows = intended.to_rows(&[node("a1", 1), node("a2", 2), node("b1", 3)]);
     let downlink = rows[1].downlink.as_ref().unwrap();
     assert_eq!(downlink.link.to_string(), "5mbit queue 20ms");
     let senders = ["10.0.0.1/32", "10.0.0.3/32"].map(|text| text.parse().unwrap());
@@ -340,14 +340,14 @@ fn loads_distributions_from_files() {
     let files = [("t.dist", table.as_str()), ("s.txt", &samples)];
     let intended = load(&format!("{HEAD}{rules}"), &files).unwrap();
     assert_eq!(describe(&intended)[0], "a1>a2 10ms jitter 2ms t.dist");
-    let Distribution::Own(own) = intended.path(0, 1).jitter.distribution else {
+    let Distribution::Own(own) = intended.impairment(0, 1).jitter.distribution else {
         panic!()
     };
     assert_eq!((own.entries().len(), own.entries()[99]), (100, 7920));
     // The standard deviation of evenly spread samples is their range divided by √12.
-    let width = intended.path(1, 0).jitter.span.as_millis_f64();
+    let width = intended.impairment(1, 0).jitter.span.as_millis_f64();
     assert!((width - 2.0 / 12f64.sqrt()).abs() < 0.01, "{width}");
-    assert_eq!(intended.path(2, 0).jitter.span.to_string(), "3ms");
+    assert_eq!(intended.impairment(2, 0).jitter.span.to_string(), "3ms");
 }
 
 /// Finds one of iproute2's tables, which Linux distributions install in different folders.
@@ -371,7 +371,7 @@ fn named_tables_match_iproute2() {
         let text = std::fs::read_to_string(find_tc_table(&format!("{named}.dist"))).unwrap();
         let rules = "defaults: {jitter: 1ms, distribution: {table: tc.dist}}\n";
         let intended = load(&format!("{HEAD}{rules}"), &[("tc.dist", &text)]).unwrap();
-        let table = intended.path(0, 1).own_table().cloned().unwrap();
+        let table = intended.impairment(0, 1).own_table().cloned().unwrap();
         assert_eq!(table.entries(), named.table(), "{named}");
     }
 }
@@ -438,7 +438,7 @@ fn paths_share_sender_uplink() {
 #[test]
 fn default_queue_is_kept() {
     let intended = load(&format!("{HEAD}defaults: {{queue: 50ms}}\n"), &[]).unwrap();
-    assert_eq!(intended.path(0, 1).queue, None);
+    assert_eq!(intended.impairment(0, 1).queue, None);
     let reordered = intended.in_order(&[2, 1, 0]).unwrap();
-    assert_eq!(reordered.default_queue(), "50ms".parse().ok());
+    assert_eq!(reordered.fallback_queue(), "50ms".parse().ok());
 }

@@ -23,11 +23,11 @@ pub struct TraceBase {
 
 impl TraceBase {
     pub fn from_intended(intended: &Intended) -> Self {
-        let network = intended.network();
+        let network = intended.to_network();
         Self {
             paths: network.paths.iter().map(PathIntent::pings).collect(),
             downlinks: network.downlinks,
-            queue: intended.default_queue(),
+            queue: intended.fallback_queue(),
         }
     }
 

@@ -80,7 +80,7 @@ impl Tables {
         }
         let (file, base) = &self.files[0];
         let size = base.matrix().len();
-        let mut network = base.network();
+        let mut network = base.to_network();
         let mut paths = vec![Impairment::default(); size * size];
         for earlier in &self.timeline.steps()[..=step] {
             for ((from, to), impairment) in &earlier.paths {

@@ -94,7 +94,7 @@ impl Machine {
 /// Moves the impairments of the paths from node `machine` onto the paths toward it.
 pub(super) fn fold(intended: Intended, machine: NodeIndex) -> Result<Intended, TestbedError> {
     let count = intended.matrix().len();
-    let mut network = intended.network();
+    let mut network = intended.to_network();
     for node in (0..count).filter(|node| *node != machine) {
         let to_machine = node * count + machine;
         let from_machine = machine * count + node;

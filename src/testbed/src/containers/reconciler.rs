@@ -455,6 +455,6 @@ impl Reconciler {
                 .with_far_ends(&[index])
                 .map_err(|error| mismatch(format!("{place}: {error}")))?;
         }
-        Ok(intended.rows(&connected.nodes))
+        Ok(intended.to_rows(&connected.nodes))
     }
 }

@@ -359,7 +359,7 @@ mod tests {
     use crate::fixtures::intended;
 
     fn unjudged(text: &str, rates: &[RatePath]) -> String {
-        let network = intended(text).network();
+        let network = intended(text).to_network();
         let mut coverage = Coverage::default();
         coverage.ask_network(&network);
         coverage.cover_rates(&network, rates);

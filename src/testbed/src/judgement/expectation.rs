@@ -65,7 +65,7 @@ impl Expectation {
     /// Creates the expected results for everything that a file asks for.
     pub(crate) fn from_intended(intended: &Intended, probes: MeasureOptions) -> Self {
         let matrix = intended.matrix();
-        let mut all = Self::from_network(matrix, intended.network(), probes);
+        let mut all = Self::from_network(matrix, intended.to_network(), probes);
         if intended.mtu().is_some() {
             all.coverage.ask_nodes(Property::Mtu, matrix.len());
         }

@@ -51,7 +51,7 @@ pub fn queue_note(intended: &Intended) -> Option<String> {
     let paths = intended
         .matrix()
         .paths()
-        .map(|(from, to)| (from, to, intended.path(from, to)));
+        .map(|(from, to)| (from, to, intended.impairment(from, to)));
     queue_note_of(intended.matrix().names(), paths)
 }
 
@@ -93,7 +93,7 @@ mod tests {
         let beyond = Impairment::default()
             .with_rate(Some(rate.parse().unwrap()))
             .with_queue(queue);
-        queue_note(&Intended::everywhere(matrix, beyond).unwrap())
+        queue_note(&Intended::uniform(matrix, beyond).unwrap())
     }
 
     #[test]

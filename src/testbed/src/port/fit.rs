@@ -92,7 +92,7 @@ pub fn fit_members(
 /// Rejects networks and access links in a table of regions, as they can be set only for individual
 /// nodes.
 pub fn refuse_node_settings(table: &Intended, source: &str) -> Result<(), TestbedError> {
-    let network = table.network();
+    let network = table.to_network();
     if !network.networks.is_empty() {
         return Err(mismatch(format!(
             "{source}: `nodes:` names networks behind nodes, and these are regions; leave it out"

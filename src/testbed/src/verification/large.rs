@@ -83,7 +83,7 @@ fn run(
         let round: Vec<_> = pending
             .extract_if(.., |((from, to), _)| {
                 senders.insert(*from)
-                    && (intended.downlink(indices[*to]).is_none() || receivers.insert(*to))
+                    && (intended.node_downlink(indices[*to]).is_none() || receivers.insert(*to))
             })
             .collect();
         let paths: Vec<Path> = round.iter().map(|(path, _)| *path).collect();
@@ -120,7 +120,7 @@ fn judge(intended: &Intended, path: Path, report: LargeReport, attempt: i32) -> 
 /// Returns the highest intended loss of a path or one of its services, since the check uses
 /// arbitrary ports.
 fn loss(intended: &Intended, (from, to): Path) -> f64 {
-    let intent = intended.intent(from, to);
+    let intent = intended.path_intent(from, to);
     intent
         .services
         .iter()
@@ -138,7 +138,7 @@ fn method(intended: &Intended, (from, to): Path) -> Method {
     if limiters(intended, (to, from)).any(|(link, _)| link.rate < MIN_RETURN_RATE) {
         return Method::Skip("the return path is slower than 50kbit");
     }
-    let intent = intended.intent(from, to);
+    let intent = intended.path_intent(from, to);
     let burst = BURST * u64::from(intended.mtu().map_or(1_500, Mtu::bytes));
     let drops_bursts = limiters(intended, (from, to)).any(|(link, _)| link.queue.is_managed() || link.room() < burst)
         || intent.services.iter().any(|(_, service)| service.has_memory())
@@ -172,7 +172,7 @@ fn select(
             .collect();
         selected.extend(first_testable(intended, indices, &outgoing));
         let queues = outgoing.iter().filter_map(|(from, to)| {
-            let path = intended.path(indices[*from], indices[*to]);
+            let path = intended.impairment(indices[*from], indices[*to]);
             Some((
                 (*from, *to),
                 Link {
@@ -186,7 +186,7 @@ fn select(
                 .min_by_key(|(_, link)| link.room())
                 .map(|(path, _)| path),
         );
-        if intended.downlink(indices[node]).is_some() {
+        if intended.node_downlink(indices[node]).is_some() {
             let incoming: Vec<Path> = others
                 .rev()
                 .map(|from| (from, node))

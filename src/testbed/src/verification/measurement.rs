@@ -139,7 +139,10 @@ impl Verification<'_> {
         let mut interval = Span::ZERO;
         let mut slowest = Span::ZERO;
         for (from, to) in matrix.paths() {
-            let path = ProbedPath::new(&self.intended.intent(from, to), self.intended.downlink(to));
+            let path = ProbedPath::new(
+                &self.intended.path_intent(from, to),
+                self.intended.node_downlink(to),
+            );
             let time = path.transmission(options.ipv6).unwrap_or_default();
             slowest = slowest.max(time);
             let delay = matrix.delay(from, to);

@@ -112,7 +112,7 @@ fn order(intended: &Intended, (from, to): Path, link: Link) -> StreamOrder {
     };
     let wait = Link { queue, ..link }.longest_wait();
     // The stream lasts ten times this long, so early packets shift its rate by about 3 %.
-    let spread = Span::from_nanos(3 * spread(&intended.path(from, to)).as_nanos());
+    let spread = Span::from_nanos(3 * spread(&intended.impairment(from, to)).as_nanos());
     StreamOrder {
         rate: link.rate,
         queue: wait.max(spread).min(MAX_QUEUE),
@@ -130,7 +130,7 @@ pub(super) fn limiters(
     intended: &Intended,
     (from, to): Path,
 ) -> impl Iterator<Item = (Link, Limiter)> + use<> {
-    let path = intended.path(from, to);
+    let path = intended.impairment(from, to);
     let own = path.rate.map(|rate| Link {
         rate,
         queue: path.queue.unwrap_or(Queue::packets(path.limit())),
@@ -138,7 +138,7 @@ pub(super) fn limiters(
     [
         (own, Limiter::Path),
         (path.uplink, Limiter::Uplink),
-        (intended.downlink(to), Limiter::Downlink),
+        (intended.node_downlink(to), Limiter::Downlink),
     ]
     .into_iter()
     .filter_map(|(link, limiter)| Some((link?, limiter)))
@@ -147,7 +147,7 @@ pub(super) fn limiters(
 /// Returns the slowest link of a path and its position. Returns `None` if there is no
 /// link to test, or if other impairments would distort the throughput.
 fn narrowest(intended: &Intended, (from, to): Path) -> Option<(Link, Limiter)> {
-    let intent = intended.intent(from, to);
+    let intent = intended.path_intent(from, to);
     let path = intent.all.clone();
     let loses = path.loss != Loss::None || path.corrupt != Share::default();
     if loses || path.duplicate != Share::default() || intent.has_rules_for_services() {

@@ -204,7 +204,7 @@ fn apply_where_present(
     intended: &Intended,
     backends: &[BackendChoice],
 ) -> Result<Vec<(NodeIndex, Applied)>, TestbedError> {
-    let mut rows = intended.rows(testbed.nodes());
+    let mut rows = intended.to_rows(testbed.nodes());
     for row in &mut rows {
         row.paths.retain(|path| !path.selectors.is_empty());
     }
@@ -222,6 +222,6 @@ pub fn apply_intended(
     backends: &[BackendChoice],
 ) -> Result<Vec<Applied>, TestbedError> {
     testbed.check_size(intended.matrix().len())?;
-    let rows: Vec<Row> = intended.rows(testbed.nodes());
+    let rows: Vec<Row> = intended.to_rows(testbed.nodes());
     Ok(testbed.apply(rows, backends)?)
 }

@@ -18,7 +18,7 @@ pub(super) fn network(plan: &Chains, trial: &Trial) -> Network {
     };
     network.disturbed(Disturbances::new(
         matrix.len(),
-        |from, to| intended.path(from, to),
+        |from, to| intended.impairment(from, to),
         trial.streams,
     ))
 }

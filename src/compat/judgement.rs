@@ -1,0 +1,255 @@
+//! Verification of a testbed, and the judgement of what was measured.
+
+use std::collections::BTreeMap;
+use std::iter::Sum;
+use std::time::Duration;
+
+use longhaul_core::topology::{Node, NodeIndex, NodeName};
+use longhaul_core::units::{Delay, Span};
+use longhaul_matrix::DelayMatrix;
+use longhaul_measure::{
+    Beyond, Clocks, Comparison, LargePath, Missing, RatePath, Sample, Tolerance,
+};
+use longhaul_network::compat::{Impairment, ToEngine, forward, mirror, released, wrapper};
+use longhaul_network::intended::Intended;
+use longhaul_shaping::{Delays, SeenShare};
+use longhaul_testbed::judgement::{self as engine, Unproved};
+use longhaul_testbed::verification::{self, Listener};
+use longhaul_testbed::{MeasureOptions, Measured, OperationError};
+
+use super::protocol::NodeStatus;
+use super::testbed::Testbed;
+
+mirror! {
+    #[derive(Debug, Clone, PartialEq)]
+    pub struct PathExpectation: exact longhaul_measure::PathExpectation {
+        pub delays: Delays,
+        pub ahead: SeenShare,
+        pub arriving: f64,
+        pub bursts: f64,
+        pub noise: Span,
+    }
+}
+
+impl PathExpectation {
+    pub fn of(delay: Delay) -> Self {
+        released(longhaul_measure::PathExpectation::constant(delay))
+    }
+
+    pub fn impaired(impairment: &Impairment, ipv6: bool) -> Self {
+        released(longhaul_measure::PathExpectation::impaired(
+            &impairment.to_engine(),
+            ipv6,
+        ))
+    }
+}
+
+pub fn compare_expected(
+    clocks: &Clocks,
+    intended: &DelayMatrix,
+    expected: impl Fn(NodeIndex, NodeIndex) -> PathExpectation,
+    samples: &[Sample],
+    tolerance: Tolerance,
+) -> Comparison {
+    longhaul_measure::compare_expected(
+        clocks,
+        intended,
+        |from, to| expected(from, to).to_engine(),
+        samples,
+        tolerance,
+    )
+}
+
+wrapper! {
+    #[derive(Debug, Default)]
+    pub struct Expectation(engine::Expectation);
+}
+
+impl Expectation {
+    forward! { to [.0]
+        #[must_use]
+        pub fn with_services(self, paths: usize) -> Self;
+        #[must_use]
+        pub fn with_subtracted_base(self) -> Self;
+        #[must_use]
+        pub fn with_rates(self, rates: &[RatePath]) -> Self;
+        pub fn judge(
+            &self, matrix: &DelayMatrix, samples: &[Sample], measured: &Measured, late: &[u64],
+            tolerance: Tolerance
+        ) -> (Comparison, Beyond);
+        pub fn unproved(&self, comparison: &Comparison) -> Vec<Unproved>;
+        pub fn notes(&self, comparison: &Comparison, beyond: &Beyond) -> Vec<String>;
+        pub fn crowding(&self) -> Option<String>;
+    }
+
+    pub fn of(
+        matrix: &DelayMatrix,
+        path: impl Fn(NodeIndex, NodeIndex) -> Impairment,
+        options: MeasureOptions,
+    ) -> Self {
+        Self(engine::Expectation::new(
+            matrix,
+            |from, to| path(from, to).to_engine(),
+            options,
+        ))
+    }
+}
+
+mirror! {
+    #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+    pub struct Faults: extended engine::Faults {
+        pub dropped: u64,
+        pub late: u64,
+    }
+}
+
+impl Faults {
+    pub fn of(status: &NodeStatus) -> Self {
+        released(engine::Faults::from_status(&status.to_engine()))
+    }
+
+    #[must_use]
+    pub fn since(self, before: Self) -> Self {
+        released(self.to_engine().since(before.to_engine()))
+    }
+}
+
+impl Sum for Faults {
+    fn sum<I: Iterator<Item = Self>>(faults: I) -> Self {
+        released(faults.map(|each| each.to_engine()).sum::<engine::Faults>())
+    }
+}
+
+mirror! {
+    #[derive(Clone)]
+    pub struct Known: exact engine::Known {
+        pub statuses: Vec<NodeStatus>,
+        pub silent: BTreeMap<NodeIndex, String>,
+    }
+}
+
+impl Known {
+    pub fn of(testbed: &mut dyn Testbed) -> Result<Self, OperationError> {
+        released(engine::Known::query(testbed.adapter().engine()))
+    }
+
+    pub fn answers(&self) -> impl Iterator<Item = Option<&NodeStatus>> {
+        self.statuses
+            .iter()
+            .enumerate()
+            .map(|(node, status)| (!self.silent.contains_key(&node)).then_some(status))
+    }
+
+    pub fn faults_since(&self, before: &Self) -> Faults {
+        released(self.to_engine().faults_since(&before.to_engine()))
+    }
+
+    pub fn late_since(&self, before: &Self) -> Vec<u64> {
+        self.to_engine().late_since(&before.to_engine())
+    }
+
+    pub fn missing(&self, measured: &Measured) -> Missing {
+        self.to_engine().missing(measured)
+    }
+}
+
+pub fn caveats(measured: &Measured, faults: Faults) -> Vec<String> {
+    engine::caveats(measured, faults.to_engine())
+}
+
+pub fn drops_note(statuses: &[NodeStatus]) -> Option<String> {
+    engine::drops_note(&statuses.to_vec().to_engine())
+}
+
+pub fn link_lines<'a>(nodes: impl IntoIterator<Item = (&'a Node, &'a NodeStatus)>) -> Vec<String> {
+    let nodes: Vec<_> = nodes
+        .into_iter()
+        .map(|(node, status)| (node, status.to_engine()))
+        .collect();
+    engine::link_lines(nodes.iter().map(|(node, status)| (*node, status)))
+}
+
+pub fn queue_note_of(
+    names: &[NodeName],
+    paths: impl Iterator<Item = (NodeIndex, NodeIndex, Impairment)>,
+) -> Option<String> {
+    engine::queue_note_of(
+        names,
+        paths.map(|(from, to, path)| (from, to, path.to_engine())),
+    )
+}
+
+pub struct Verification<'a> {
+    pub intended: &'a Intended,
+    pub base: &'a Measured,
+    pub tolerance: Tolerance,
+    pub subtract_base: bool,
+    pub is_interval_fixed: bool,
+    pub fastest: Span,
+    pub listener: Listener<'a>,
+}
+
+impl Verification<'_> {
+    pub fn measure(
+        &self,
+        testbed: &mut dyn Testbed,
+        options: MeasureOptions,
+    ) -> Result<Outcome, OperationError> {
+        let verification = verification::Verification {
+            intended: self.intended,
+            base: self.base,
+            tolerance: self.tolerance,
+            subtract_base: self.subtract_base,
+            is_interval_fixed: self.is_interval_fixed,
+            fastest: self.fastest,
+            listener: self.listener,
+        };
+        released(verification.measure(testbed.adapter().engine(), options))
+    }
+}
+
+mirror! {
+    pub struct Outcome: output verification::Outcome {
+        pub interval: Span,
+        pub measurement: Measurement,
+        pub samples: Vec<Sample>,
+        pub expectation: Expectation,
+        pub comparison: Comparison,
+        pub beyond: Beyond,
+    }
+}
+
+mirror! {
+    #[non_exhaustive]
+    pub struct Measurement: output verification::Measurement {
+        pub measured: Measured,
+        pub took: Duration,
+        pub known: Known,
+        pub faults: Faults,
+    }
+}
+
+pub fn check_large(
+    testbed: &mut dyn Testbed,
+    intended: &Intended,
+    ipv6: bool,
+) -> Result<Vec<LargePath>, OperationError> {
+    verification::check_large(testbed.adapter().engine(), intended, ipv6)
+}
+
+pub fn check_rates(
+    testbed: &mut dyn Testbed,
+    intended: &Intended,
+    ipv6: bool,
+) -> Result<Vec<RatePath>, OperationError> {
+    verification::check_rates(testbed.adapter().engine(), intended, ipv6)
+}
+
+pub fn in_turns(
+    testbed: &mut dyn Testbed,
+    options: MeasureOptions,
+    what: &str,
+    listener: &Listener<'_>,
+) -> Result<Measured, OperationError> {
+    verification::in_turns(testbed.adapter().engine(), options, what, listener)
+}

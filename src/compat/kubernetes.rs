@@ -1,0 +1,147 @@
+//! The objects that declare delays in a cluster, and `kubectl`.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, SystemTime};
+
+use longhaul_core::units::{Delay, Probability, Rate, Span};
+use longhaul_kubernetes::kubectl::{KubectlError, TestbedNode};
+use longhaul_kubernetes::{
+    self as engine, KeptDelays, Metadata, NodeDelaysStatus, NotKept, Object, Path, PodChoice,
+    PodNetworks, RegionPod, RegionPodsError, SpecError,
+};
+use longhaul_network::compat::{
+    FromEngine, Impairment, Row, RowPath, ToEngine, forward, mirror, released, serialized, wrapper,
+};
+use longhaul_network::intended::Intended;
+use longhaul_shaping::{BackendChoice, Selector};
+use serde_json::Value;
+
+pub type DelaysObject = Object<NodeDelaysSpec, NodeDelaysStatus>;
+
+mirror! {
+    #[derive(Debug, Clone, Default, PartialEq, Eq)]
+    pub struct NodeDelaysSpec: extended engine::NodeDelaysSpec {
+        pub expires: Option<String>,
+        pub permanent: bool,
+        pub suspend: bool,
+        pub backend: BackendChoice,
+        pub paths: Vec<Path>,
+        pub except: Vec<Selector>,
+        pub row: Option<Row>,
+    }
+}
+
+impl NodeDelaysSpec {
+    pub fn of(row: &Row, receiver: impl Fn(&RowPath) -> Option<String>) -> Self {
+        released(engine::NodeDelaysSpec::from_row(&row.to_engine(), |path| {
+            receiver(&RowPath::from_engine(path.clone()))
+        }))
+    }
+
+    pub fn task(&self, now: SystemTime) -> Result<Task, SpecError> {
+        released(self.to_engine().task(now))
+    }
+}
+
+mirror! {
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub enum Task: engine::Task {
+        Delay(row: Row, backend: BackendChoice, expiry: Option<SystemTime>),
+        Expired,
+        Suspended,
+    }
+}
+
+mirror! {
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct Declared: output engine::Declared {
+        pub metadata: Metadata,
+        pub spec: Result<NodeDelaysSpec, SpecError>,
+        pub status: Option<NodeDelaysStatus>,
+    }
+}
+
+impl From<Object<Value, Value>> for Declared {
+    fn from(object: Object<Value, Value>) -> Self {
+        Self::from_engine(object.into())
+    }
+}
+
+mirror! {
+    #[derive(Debug, Clone, Default, PartialEq, Eq)]
+    pub struct PodDelaysSpec: extended engine::PodDelaysSpec {
+        pub pods: String,
+        pub expires: Option<String>,
+        pub permanent: bool,
+        pub backend: BackendChoice,
+        pub paths: Vec<RegionPath>,
+    }
+}
+
+impl PodDelaysSpec {
+    pub fn of(labels: &str, between: &Intended, within: Delay) -> Result<Self, NotKept> {
+        released(engine::PodDelaysSpec::from_table(labels, between, within))
+    }
+
+    pub fn task(&self) -> Result<(Option<SystemTime>, RegionDelays), SpecError> {
+        released(self.to_engine().task())
+    }
+}
+
+mirror! {
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct RegionPath: exact engine::RegionPath {
+        pub from: String,
+        pub to: String,
+        pub delay: Delay,
+        pub jitter: Option<Span>,
+        pub loss: Option<Probability>,
+        pub rate: Option<Rate>,
+        pub impairment: Option<Impairment>,
+    }
+}
+
+wrapper! {
+    #[derive(Debug, Clone, Default, PartialEq, Eq)]
+    pub struct RegionDelays(engine::RegionDelays);
+}
+
+impl RegionDelays {
+    forward! { to [.0]
+        pub fn knows(&self, region: &str) -> bool;
+        pub fn row(&self, pods: &[RegionPod], from: usize) -> Row;
+    }
+}
+
+serialized!(NodeDelaysSpec, PodDelaysSpec, RegionPath);
+
+mirror! {
+    #[derive(Debug, Clone, Default)]
+    pub struct Kubectl: extended engine::kubectl::Kubectl {
+        pub program: Option<String>,
+        pub arguments: Vec<String>,
+        pub timeout: Option<Duration>,
+    }
+}
+
+impl Kubectl {
+    forward! { to [.to_engine()]
+        pub fn region_pods(&self, choice: &PodChoice, is_strict: bool)
+            -> Result<Vec<(RegionPod, String)>, RegionPodsError>;
+        pub fn pod_delays(&self, namespace: Option<&str>)
+            -> Result<Option<KeptDelays>, KubectlError>;
+        pub fn delete_pod_delays(&self, namespace: Option<&str>) -> Result<bool, KubectlError>;
+        pub fn services_to(&self, pods: &[RegionPod]) -> Vec<String>;
+        pub fn latencies(&self) -> Result<Vec<engine::Row>, KubectlError>;
+        pub fn measuring_nodes(&self) -> Result<BTreeSet<String>, KubectlError>;
+        pub fn testbed(&self, selector: Option<&str>) -> Result<Vec<TestbedNode>, KubectlError>;
+        pub fn exec(&self) -> Vec<String>;
+        pub fn exec_in(&self, set: &str) -> Vec<String>;
+        pub fn server_ports(&self) -> Result<Vec<u16>, KubectlError>;
+        pub fn delays(&self) -> Result<Vec<Declared>, KubectlError>;
+        pub fn delete_delays(&self, names: &[&str]) -> Result<(), KubectlError>;
+        pub fn write(&self, verb: &str, objects: &[Value]) -> Result<(), KubectlError>;
+        pub fn complete_networks(&self, nodes: &mut [TestbedNode])
+            -> Result<PodNetworks, KubectlError>;
+    }
+}

@@ -1,0 +1,156 @@
+//! The messages between commands and agents.
+
+use std::net::IpAddr;
+
+use longhaul_agent::failure::Failure;
+use longhaul_agent::protocol::{
+    self as engine, Applied, Destinations, Place, ReplayProgress, ReplayState,
+};
+use longhaul_agent::version::Protocols;
+use longhaul_core::units::Span;
+use longhaul_measure::{LargeOrder, LargeReport, ProbeOrder, ProbeReport, SinkPorts};
+use longhaul_network::compat::{Row, ToEngine, forward, mirror, serialized};
+use longhaul_shaping::timeline::{Pace, ReplayGap};
+use longhaul_shaping::{Abilities, Backend, BackendChoice};
+
+use super::shaping::RowChange;
+
+mirror! {
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub enum Request: engine::Request {
+        Hello,
+        Handshake { protocols: Protocols },
+        Ready,
+        Apply { row: Row, backend: BackendChoice },
+        Clear,
+        Status,
+        Probe(order: ProbeOrder),
+        FinishProbe { run: u64 },
+        OpenSink { address: IpAddr, lifetime: Span },
+        SendLarge(order: LargeOrder),
+        Compare { row: Row, backend: BackendChoice },
+        Replay(order: ReplayOrder),
+        BeginReplay { start_realtime_ns: u64 },
+        Switches { from: u64 },
+        StopReplay,
+        TakeUp(replay: Box<TakeUp>),
+        Detach { seconds: u64 },
+        Reserve { by: String },
+        Release,
+        HandOver,
+    }
+}
+
+impl Request {
+    pub fn protocol(&self) -> Option<u32> {
+        self.to_engine().protocol()
+    }
+}
+
+mirror! {
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub enum Response: engine::Response {
+        Hello {
+            version: String,
+            protocols: Protocols,
+            abilities: Box<Abilities>,
+            boot: String,
+            now_realtime_ns: u64,
+            place: Place,
+        },
+        Ready { now_realtime_ns: u64 },
+        Applied(applied: Applied),
+        Cleared { operations: usize },
+        Status(status: Box<NodeStatus>),
+        Probed(report: Box<ProbeReport>),
+        ProbeFinishes,
+        SinkOpen(ports: SinkPorts),
+        LargeSent(report: LargeReport),
+        Compared(compared: Box<Compared>),
+        Replaying { backend: Backend, reason: String, operations: Vec<usize> },
+        ReplayBegun,
+        Switched(state: ReplayState),
+        Detached { seconds: u64 },
+        Reserved,
+        Taken { by: String, since: String },
+        Released,
+        HandedOver { wanted: Option<Box<Request>>, seconds: Option<u64> },
+        Failed(failure: Failure),
+    }
+}
+
+mirror! {
+    #[derive(Debug, Clone, Default, PartialEq, Eq)]
+    pub struct NodeStatus: extended engine::NodeStatus {
+        pub backend: Option<Backend>,
+        pub row: Row,
+        pub differences: Vec<String>,
+        pub traffic: Option<Traffic>,
+        pub restarts: Vec<String>,
+        pub replay: Option<ReplayProgress>,
+    }
+}
+
+mirror! {
+    #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+    pub struct Traffic: extended engine::Traffic {
+        pub packets: u64,
+        pub dropped: u64,
+        pub drops_unknown: bool,
+        pub queue_drops: u64,
+        pub uplink_wait_ns: Option<u64>,
+        pub downlink_wait_ns: Option<u64>,
+        pub late: u64,
+    }
+}
+
+mirror! {
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct Compared: exact engine::Compared {
+        pub backend: Backend,
+        pub reason: String,
+        pub operations: Vec<String>,
+        pub destinations: Destinations,
+        pub applied: Option<Row>,
+        pub differences: Vec<String>,
+    }
+}
+
+mirror! {
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct ReplayOrder: exact engine::ReplayOrder {
+        pub name: String,
+        pub steps: Vec<ReplayStep>,
+        pub pace: Pace,
+        pub backend: BackendChoice,
+    }
+}
+
+impl ReplayOrder {
+    forward! { to [.to_engine()]
+        pub fn latest(&self, start_ns: u64, now_ns: u64) -> u64;
+        pub fn row(&self, number: u64) -> Row;
+    }
+}
+
+mirror! {
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct ReplayStep: exact engine::ReplayStep {
+        pub at: Span,
+        pub name: String,
+        pub change: RowChange,
+    }
+}
+
+mirror! {
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct TakeUp: exact engine::TakeUp {
+        pub order: ReplayOrder,
+        pub start_realtime_ns: u64,
+        pub before: Option<Request>,
+        pub gaps: Vec<ReplayGap>,
+    }
+}
+
+serialized!(Compared, NodeStatus, Request, Response, Traffic);
+serialized!(ReplayOrder, ReplayStep, TakeUp);

@@ -1,0 +1,111 @@
+//! Units, names, and the reading and writing of files.
+
+/// Independent random streams derived from one seed, one per component, and sampling functions.
+///
+/// Sampling is implemented here so that results do not change with library versions and runs stay
+/// reproducible.
+pub mod random {
+    pub use longhaul_core::random::{ChaCha8Rng, Streams, below, fnv1a, unit_interval};
+}
+
+/// Node names, addresses and indices.
+pub mod topology {
+    pub use longhaul_core::topology::{
+        NameError, Node, NodeIndex, NodeName, is_invisible, without_emphasis,
+    };
+}
+
+/// Quantities with units: one-way [`Delay`], round-trip [`Rtt`], signed [`Deviation`], [`Span`],
+/// [`Moment`], [`Rate`] and [`Probability`], all in integers.
+///
+/// One-way delay and round-trip time are different types on purpose: an addition or comparison that
+/// mixes them does not compile. Everything is integer nanoseconds, so a value survives any number
+/// of conversions unchanged.
+pub mod units {
+    pub use longhaul_core::units::{
+        Delay, DelayUnit, Deviation, Moment, Probability, Rate, Rtt, Span, TimeProblem, Unit,
+        UnitError, UnknownUnit, is_plain_zero, parse_time, scaled_decimal, write_moment,
+    };
+}
+
+#[doc(hidden)]
+pub mod formats {
+    pub use longhaul_core::formats::{
+        BENCH, CHANGES, DOCTOR, EXPERIMENT, EXPERIMENT_INPUTS, EXPERIMENT_RUN, LAB_PROGRAMS, LABS,
+        LATENCIES, LOAD, LOAD_READY, MANAGER, MANAGER_STATE, MATRIX, MATRIX_CHECK, MATRIX_DIFF,
+        MATRIX_STATS, MEASURE, Named, PLACE, POLICY, PROGRAMS, PROXY, REPLAY, REPLAY_RUN, SERVICE,
+        SET, STATUS, TRIAL, VERIFY, VERIFY_RUN, WATCH, line,
+    };
+}
+
+#[doc(hidden)]
+pub mod host {
+    pub use longhaul_core::host::{HostNoise, Machine, NoiseMeter, kernel, machine, monotonic_ns};
+}
+
+#[doc(hidden)]
+pub mod input {
+    pub use longhaul_core::input::{Input, LONGEST_FILE, LONGEST_STREAM, read};
+}
+
+#[doc(hidden)]
+pub mod program {
+    pub use longhaul_core::program::{YEAR, finish, report, start, time, version};
+}
+
+#[doc(hidden)]
+pub mod sheet {
+    pub use longhaul_core::sheet::{
+        Column, Columns, DecimalMark, Field, Key, Note, Numbers, Roster, Row, Rows, Sheet,
+        SheetError, SheetProblem, TextProblem, Way, is_formula_error, is_nothing, is_number,
+        node_name, quoted, rows_by_corner, stated_unit, trimmed, way_of,
+    };
+
+    pub mod text {
+        pub use longhaul_core::sheet::text::{
+            HEAD_BYTES, TextProblem, collect, decode, describe_io,
+        };
+    }
+}
+
+#[doc(hidden)]
+pub mod storage {
+    pub use longhaul_core::storage::{
+        STDOUT, WriteError, append, check, is_output, may_replace, remove_all, sweep, write,
+        write_with,
+    };
+
+    pub mod folder {
+        pub use longhaul_core::storage::folder::{
+            FOOTPRINT, FolderError, Maker, begin, check, check_given, given_or_new, is_empty,
+            made_by, make, moved_line,
+        };
+    }
+
+    pub mod own {
+        pub use longhaul_core::storage::own::{
+            CONVERTED, Content, GENERATED, MEASURED, PDF_CREATOR, PNG_SOFTWARE, SVG_FONT, WRITTEN,
+            may_replace,
+        };
+    }
+}
+
+#[doc(hidden)]
+pub mod terminal {
+    pub use longhaul_core::terminal::{Shown, columns, errors, hanging, json};
+}
+
+#[doc(hidden)]
+pub mod wording {
+    pub use longhaul_core::wording::{
+        OneLine, escape, excerpt, is_obeyed, short, shown_path, without_floods,
+    };
+}
+
+#[doc(hidden)]
+pub mod yaml {
+    pub use longhaul_core::yaml::{
+        At, Checked, Complaint, MAX_DEPTH, MAX_VALUES, MOST_MISTAKES, OneOrMany, Ordered, Spot,
+        Text, check, parse,
+    };
+}

@@ -1,0 +1,49 @@
+//! Delay matrices.
+
+/// Delay matrices: their file formats, generators, statistics and comparison.
+pub mod matrix {
+    pub use longhaul_formats::{
+        AddressList, DelayUnit, FormatReader, GraphProblem, Grid, JsonProblem, Kind, NAMED_FORMATS,
+        NamedFormat, NodeFile, OwpingProblem, PingLog, PingProblem, Place, PlainFile, Problem,
+        Quantity, ReadError, ReadOptions, RegionTable, RowEnds, RttSplit, TableProblem,
+        TcconfigProblem, UnknownUnit, WorkbookProblem, describe_work_model, digest, parse,
+        parse_pings, parse_table, parse_tcconfig, read, read_bytes, read_bytes_from, read_from,
+        read_sheet, to_gml, to_graphml, to_json, to_tcconfig,
+    };
+    pub use longhaul_matrix::{DelayMatrix, MAX_DELAY, MAX_NODES, MatrixError, Metadata};
+
+    /// [`Difference`]: path-by-path comparison of two matrices.
+    pub mod compare {
+        pub use longhaul_matrix::compare::{CompareError, Difference, PathDifference};
+    }
+
+    /// Reads delay matrices from CSV in any form that [`sheet`](longhaul_core::sheet) accepts. Node
+    /// names and metadata lines (`# unit: ms`) are optional.
+    pub mod csv {
+        pub use longhaul_formats::csv::{CsvOptions, Delimiter, to_csv};
+    }
+
+    /// Matrix generators: pure functions of their parameters and seed, with identical results on every
+    /// machine.
+    pub mod generate {
+        pub use longhaul_formats::generate::{
+            Cities, City, GenerateError, Pairs, Random, Regions, Spread, parse_cities, parse_pairs,
+        };
+    }
+
+    /// [`Statistics`]: summary statistics of a delay matrix.
+    pub mod statistics {
+        pub use longhaul_matrix::statistics::{
+            Asymmetry, Detour, Statistics, TriangleViolations, asymmetry,
+        };
+    }
+
+    /// Reads other emulators' topologies and combines their links' delay, jitter, loss and rate into
+    /// end-to-end paths.
+    pub mod topology {
+        pub use longhaul_formats::topology::{
+            JitterShape, LinkEffects, TopologyPaths, TopologyProblem, TopologySchedule,
+            TopologyStep, is_containerlab, parse_schedule, parse_topology,
+        };
+    }
+}

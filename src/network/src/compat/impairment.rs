@@ -1,0 +1,176 @@
+//! The impairment of a path, without queue disciplines, delivery traces and the later options.
+
+use std::str::FromStr;
+
+use longhaul_core::units::{Delay, Probability, Rate, Span};
+use longhaul_shaping::{
+    self as engine, Delays, Expected, ImpairmentError, Loss, LossChain, LossShare, QueueError,
+    QueueLimit, RateShape, Reorder, SeenShare, Share,
+};
+
+use super::{Distribution, FromEngine, OwnTable, ToEngine, display, forward, mirror, serialized};
+
+mirror! {
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+    pub struct Impairment: extended engine::Impairment {
+        pub delay: Delay,
+        pub jitter: Jitter,
+        pub loss: Loss,
+        pub duplicate: Share,
+        pub corrupt: Share,
+        pub reorder: Option<Reorder>,
+        pub rate: Option<Rate>,
+        pub queue: Option<Queue>,
+        pub uplink: Option<Link>,
+        pub seed: Option<u64>,
+        pub stream: u16,
+    }
+}
+
+impl Impairment {
+    forward! { to [.to_engine()]
+        pub fn delay(delay: Delay) -> Self;
+        pub fn is_nothing(&self) -> bool;
+        pub fn has_memory(&self) -> bool;
+        pub fn escapes_seed_in_netem(&self) -> bool;
+        pub fn checked(self) -> Result<Self, ImpairmentError>;
+        pub fn netem(&self) -> Netem;
+        pub fn limit(&self) -> u32;
+        pub fn longest_delay(&self) -> Delay;
+        pub fn shortest_delay(&self) -> Delay;
+        pub fn expected(&self, bytes: usize) -> Expected;
+        pub fn expected_delays(&self, bytes: usize) -> Delays;
+        pub fn expected_ahead(&self, delays: &Delays) -> SeenShare;
+        pub fn expected_loss(&self) -> f64;
+        pub fn expected_lost(&self) -> SeenShare;
+    }
+
+    pub fn own_table(&self) -> Option<OwnTable> {
+        match self.jitter.distribution {
+            Distribution::Own(table) => Some(table),
+            _ => None,
+        }
+    }
+}
+
+mirror! {
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+    pub struct Jitter: extended engine::Jitter {
+        pub span: Span,
+        pub distribution: Distribution,
+        pub correlation: Probability,
+    }
+}
+
+/// The size of a queue. A queue with a discipline reads as its size.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Queue {
+    Time(Span),
+    Packets(u32),
+    Bytes(u64),
+}
+
+impl Queue {
+    pub const DEFAULT: Self = Self::size_of(engine::Queue::DEFAULT);
+
+    pub fn is_empty(self) -> bool {
+        self.to_engine().is_empty()
+    }
+
+    pub(super) const fn size_of(queue: engine::Queue) -> Self {
+        match queue.limit() {
+            QueueLimit::Time(wait) => Self::Time(wait),
+            QueueLimit::Packets(count) => Self::Packets(count),
+            QueueLimit::Bytes(count) => Self::Bytes(count),
+        }
+    }
+}
+
+impl FromEngine for Queue {
+    type Engine = engine::Queue;
+
+    fn from_engine(queue: engine::Queue) -> Self {
+        Self::size_of(queue)
+    }
+}
+
+impl ToEngine for Queue {
+    fn to_engine(&self) -> engine::Queue {
+        match *self {
+            Self::Time(wait) => engine::Queue::time(wait),
+            Self::Packets(count) => engine::Queue::packets(count),
+            Self::Bytes(count) => engine::Queue::bytes(count),
+        }
+    }
+}
+
+impl FromStr for Queue {
+    type Err = QueueError;
+
+    /// Rejects disciplines, which the caller would not get.
+    fn from_str(text: &str) -> Result<Self, QueueError> {
+        match text.parse::<engine::Queue>() {
+            Ok(queue) if !queue.is_managed() => Ok(Self::size_of(queue)),
+            _ => Err(QueueError::from_field_error(format!(
+                "`{}` is not a queue; write a time such as 50ms, packets such as 100, or bytes \
+                 such as 150kB",
+                text.trim()
+            ))),
+        }
+    }
+}
+
+mirror! {
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    pub struct Link: exact engine::Link {
+        pub rate: Rate,
+        pub queue: Queue,
+    }
+}
+
+impl Link {
+    forward! { to [.to_engine()]
+        pub fn checked(self) -> Result<Self, ImpairmentError>;
+        pub fn longest_wait(self) -> Span;
+        pub fn room(self) -> u64;
+    }
+}
+
+mirror! {
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
+    pub struct Netem: extended engine::Netem {
+        pub delay: Delay,
+        pub jitter: Span,
+        pub distribution: Distribution,
+        pub delay_correlation: u32,
+        pub limit: u32,
+        pub loss: LossShare,
+        pub chain: Option<LossChain>,
+        pub duplicate: LossShare,
+        pub reorder: LossShare,
+        pub gap: u32,
+        pub corrupt: LossShare,
+        pub rate: Option<RateShape>,
+        pub seed: Option<u64>,
+        pub stream: u16,
+    }
+}
+
+impl Netem {
+    forward! { to [.to_engine()]
+        pub fn delay(delay: Delay) -> Self;
+        pub fn mark(&self) -> u32;
+    }
+
+    #[must_use]
+    pub fn marked(self, mark: u32) -> Self {
+        let mut netem = Self::from_engine(self.to_engine().marked(mark));
+        if let Distribution::Own(table) = &mut netem.distribution {
+            *table = table.resolve_tag();
+        }
+        netem
+    }
+}
+
+display!(Impairment, Link, Queue);
+serialized!(Impairment, Jitter, Link, Queue);
