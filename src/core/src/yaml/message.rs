@@ -9,6 +9,9 @@ use super::{Complaint, MAX_DEPTH, MAX_VALUES, Spot};
 /// contents.
 pub(super) fn complaint(error: &Error, bytes: &[u8]) -> Complaint {
     let location = error.location();
+    if let Some(complaint) = location.and_then(|at| special_space(bytes, at.line())) {
+        return complaint;
+    }
     Complaint {
         spot: location.map_or(Spot::File, Spot::from_location),
         words: location
@@ -90,6 +93,59 @@ fn describe_limit(breach: &BudgetBreach) -> String {
     }
 }
 
+/// Explains an error that is caused by a space which YAML treats as text, such as a no-break space
+/// after a key. The parser may notice it only in the next line that has content.
+fn special_space(bytes: &[u8], error_line: u64) -> Option<Complaint> {
+    let lines: Vec<(u64, &str)> = (1..=error_line)
+        .zip(std::str::from_utf8(bytes).ok()?.lines())
+        .filter(|(_, text)| !text.trim_ascii().is_empty() && !text.trim_ascii().starts_with('#'))
+        .collect();
+    lines.into_iter().rev().take(2).find_map(|(line, text)| {
+        let (column, space) = find_special_space(text)?;
+        let name = match space {
+            '\u{a0}' | '\u{2007}' | '\u{202f}' => "no-break space",
+            _ => "Unicode space",
+        };
+        Some(Complaint {
+            spot: Spot::At { line, column },
+            words: format!(
+                "YAML reads this {name} (U+{:04X}) as text; replace it with an ordinary space",
+                u32::from(space)
+            ),
+        })
+    })
+}
+
+/// Finds a non-ASCII space in the indentation or beside a key, and returns it with its column.
+fn find_special_space(line: &str) -> Option<(u64, char)> {
+    let mut quote = None;
+    let mut key_start = 0;
+    let mut is_in_braces = false;
+    for ((offset, c), column) in line.char_indices().zip(1..) {
+        match c {
+            _ if quote == Some(c) => quote = None,
+            _ if quote.is_some() => {}
+            '"' | '\'' => quote = Some(c),
+            '#' => break,
+            '{' => {
+                is_in_braces = true;
+                key_start = offset + 1;
+            }
+            ',' if is_in_braces => key_start = offset + 1,
+            _ if c.is_whitespace() && !c.is_ascii() => {
+                let key = line[key_start..offset].trim_start_matches([' ', '-']);
+                let is_at_colon =
+                    key.ends_with(':') || line[offset + c.len_utf8()..].starts_with(':');
+                if key.is_empty() || is_at_colon && !key.contains(": ") {
+                    return Some((column, c));
+                }
+            }
+            _ => {}
+        }
+    }
+    None
+}
+
 /// Explains an error at a number such as `1,5` inside braces, where the comma ends the value.
 fn decimal_comma(bytes: &[u8], line: u64, column: u64) -> Option<String> {
     let line = std::str::from_utf8(bytes)
@@ -167,5 +223,25 @@ mod tests {
         let complaint = parse::<Document>(b"name: a\nx at line 7, column 9: 1").unwrap_err();
         assert_eq!(complaint.spot.position(), (2, 1));
         assert!(complaint.words.contains("`x at line 7, column 9`"));
+    }
+
+    #[test]
+    fn names_no_break_spaces_that_cause_an_error() {
+        for (text, spot) in [
+            ("name:~a", Some(":1:6")),
+            ("name~: a", Some(":1:5")),
+            ("name:~a\n\ncount: 1", Some(":1:6")),
+            ("count: 1\nname:~a\nshare: 1", Some(":2:6")),
+            ("inner:\n  name:~a", Some(":2:8")),
+            ("inner:\n~~name: a", Some(":2:1")),
+            ("inner: {count: 1, name:~a}", Some(":1:24")),
+            ("name: a:~b\ncount: x", None),
+            ("name: '{a:~b}'\ncount: x # c:~d", None),
+        ] {
+            let error = parse::<Document>(text.replace('~', "\u{a0}").as_bytes()).unwrap_err();
+            let is_named = error.words.contains("no-break space (U+00A0)");
+            let found = is_named.then(|| error.spot.to_string());
+            assert_eq!(found.as_deref(), spot, "{text}: {error:?}");
+        }
     }
 }
