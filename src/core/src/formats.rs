@@ -17,6 +17,8 @@ pub const CI: &str = "longhaul/ci/v1";
 pub const LATENCIES: &str = "longhaul/latencies/v1";
 /// Format of `replay.json` and of `replay --json`.
 pub const REPLAY: &str = "longhaul/replay/v1";
+/// Format of `replay --dry-run --json`.
+pub const REPLAY_PLAN: &str = "longhaul/replay-plan/v1";
 /// Format of `run.json` in a `replay --measure` output directory.
 pub const REPLAY_RUN: &str = "longhaul/replay-run/v1";
 /// Format of an experiment's `plan.json`.
