@@ -26,5 +26,5 @@ mod report_cli;
 mod rule_fields;
 mod shipped_matrices;
 mod table_options;
-#[path = "../../src/formats/src/workbook/tests/builder.rs"]
+#[path = "../../src/formats/src/workbook/xlsx/tests/builder.rs"]
 mod workbooks;

@@ -2,6 +2,7 @@
 
 mod annotations;
 mod foreign;
+mod node_link;
 mod paths;
 mod problem;
 mod records;
@@ -16,6 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use super::error::{FormatProblem, Kind, Place, Problem, ReadError};
 use super::graph::GraphProblem;
+use super::import::Scope;
 use super::options::{ReadOptions, RowEnds};
 use super::reader::Format;
 use super::syntax::is_json;
@@ -85,15 +87,15 @@ fn field<T: Serialize + ?Sized>(key: &str, value: &T) -> String {
 
 pub(super) const FORMAT: Format = Format {
     recognises: is_json,
-    parse: |file, text, options| {
+    parse: |file, text, options, scope| {
         let Some(document) = foreign_document(file, text)? else {
-            return Ok(options.split(parse_own(file, text, options)?));
+            return Ok(options.split(parse_own(file, text, options)?.into()));
         };
-        match foreign::pairs(file, &document, options)? {
+        match foreign::pairs(file, &document, options, scope)? {
             Some(pairs) => pairs
                 .complete()
                 .map_err(|problem| ReadError::new(file, Place::File, problem)),
-            None => Ok(options.split(foreign::parse(file, &document, options)?)),
+            None => Ok(options.split(foreign::parse(file, &document, options, scope)?)),
         }
     },
 };
@@ -111,7 +113,7 @@ pub(super) fn parse_pairs(
     options: ReadOptions,
 ) -> Result<Pairs, ReadError> {
     let pairs = match foreign_document(file, text)? {
-        Some(document) => foreign::pairs(file, &document, options)?,
+        Some(document) => foreign::pairs(file, &document, options, Scope::Delays)?,
         None => None,
     };
     pairs.ok_or_else(|| ReadError::new(file, Place::File, NoPairs))

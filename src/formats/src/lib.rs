@@ -1,6 +1,7 @@
 //! Readers, writers and generators of delay matrices. Pure, except [`read()`].
 
 mod addresses;
+pub mod compat;
 pub mod csv;
 mod digest;
 mod error;
@@ -9,6 +10,7 @@ mod formats;
 pub mod generate;
 mod graph;
 mod grid;
+mod import;
 mod json;
 mod notes;
 mod options;
@@ -18,6 +20,7 @@ mod place;
 mod read;
 mod reader;
 mod region_table;
+mod routes;
 mod syntax;
 mod tcconfig;
 pub mod topology;
@@ -28,27 +31,25 @@ pub use digest::digest;
 pub use error::{Kind, Place, Problem, ReadError};
 pub use foreign::describe_work_model;
 pub use formats::NAMED_FORMATS;
-pub use graph::{GraphProblem, to_gml, to_graphml};
+pub use graph::{to_gml, to_graphml};
 pub use grid::{Grid, Quantity};
 pub use json::{JsonProblem, to_json};
 pub use longhaul_core::units::{DelayUnit, UnknownUnit};
 pub use options::{ReadOptions, RowEnds, RttSplit};
-pub use owping::OwpingProblem;
-pub use ping::{PingProblem, parse_pings};
+pub use ping::parse_pings;
 pub use read::{parse, read, read_bytes, read_bytes_from, read_from, read_sheet};
 pub use reader::{FormatReader, NamedFormat, NodeFile, PingLog, PlainFile};
 pub use region_table::{RegionTable, TableProblem, parse_table};
 pub use tcconfig::{TcconfigProblem, parse_tcconfig, to_tcconfig};
-pub use workbook::WorkbookProblem;
 
 /// Items shared with longhaul's commands and its other crates.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::generate::list::{ListedJitter, parse_with_jitter};
+    pub use crate::import::{Import, Quantities};
     pub use crate::json::{MAX_KEYS as MAX_RECORD_KEYS, parse_records};
     pub use crate::notes::unused_columns;
     pub use crate::ping::atlas::MAX_BYTES as MAX_ATLAS_BYTES;
-    pub use crate::read::{TableFile, read_matrix_file, read_table_file};
+    pub use crate::read::{TableFile, import, read_matrix_file, read_table_file};
     pub use crate::topology::MAX_VERTICES as MAX_TOPOLOGY_NODES;
     pub use crate::workbook::{
         MAX_BYTES as MAX_WORKBOOK_BYTES, MAX_CELLS as MAX_SHEET_CELLS,

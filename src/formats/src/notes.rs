@@ -1,9 +1,10 @@
 //! User-facing notes on how a table was interpreted. All table readers share them, so that the
 //! wording is the same for every format.
 
-use longhaul_core::sheet::{Row, Sheet};
+use longhaul_core::sheet::{Column, Field, Row, Sheet};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::wording::excerpt;
+use longhaul_matrix::DelayMatrix;
 
 /// Maximum number of items listed in a message.
 const MAX_LISTED: usize = 5;
@@ -55,4 +56,21 @@ pub(crate) fn other_columns(
         .filter(|index| !used.contains(index))
         .collect();
     unused_columns(sheet, header, &others)
+}
+
+/// Records in a comment and in a note that `matrix` lacks the rates of its file.
+pub(crate) fn drop_rates(matrix: &mut DelayMatrix, what: &str) {
+    matrix.metadata.comments.push(format!("dropped: {what}"));
+    matrix.remark(format!(
+        "{what} are dropped, since a delay matrix holds only delays; to keep them, use the file \
+         itself where an impairment file is accepted"
+    ));
+}
+
+/// Returns `true` if `name` denotes a link property such as delay or loss.
+pub(crate) fn is_quantity(name: &str) -> bool {
+    matches!(
+        Column::from_header(name, 0).field,
+        Some(Field::Delay | Field::Rtt | Field::Jitter | Field::Loss | Field::Rate)
+    )
 }

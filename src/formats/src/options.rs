@@ -1,7 +1,8 @@
 //! [`ReadOptions`]: how to interpret a file of delays.
 
 use longhaul_core::units::DelayUnit;
-use longhaul_matrix::DelayMatrix;
+
+use crate::import::Import;
 
 /// Conversion of an RTT table into one-way delays.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,12 +36,11 @@ pub struct ReadOptions {
 }
 
 impl ReadOptions {
-    /// Halves all values in `matrix` if `split_rtt` is set.
-    pub(crate) fn split(self, matrix: DelayMatrix) -> DelayMatrix {
+    /// Halves all delays if `split_rtt` is set.
+    pub(crate) fn split(self, mut import: Import) -> Import {
         if self.split_rtt.is_some() {
-            matrix.halved()
-        } else {
-            matrix
+            import.matrix = import.matrix.halved();
         }
+        import
     }
 }

@@ -9,6 +9,7 @@ use super::csv;
 use super::error::{Place, Problem, ReadError};
 use super::foreign;
 use super::formats;
+use super::import::{Import, Scope};
 use super::options::ReadOptions;
 use super::workbook::{self, SheetChoice, WorkbookProblem};
 use longhaul_core::input::{Input, MAX_FILE_BYTES};
@@ -91,6 +92,20 @@ fn read_path(
 
 /// Parses a delay matrix from the contents of a file. `name` is the name used in errors.
 pub fn parse(name: &str, bytes: &[u8], options: ReadOptions) -> Result<DelayMatrix, ReadError> {
+    Ok(parse_within(name, bytes, options, Scope::Delays)?.matrix)
+}
+
+/// Like [`parse`], but also reads the quantities that a delay matrix cannot hold.
+pub fn import(name: &str, bytes: &[u8], options: ReadOptions) -> Result<Import, ReadError> {
+    parse_within(name, bytes, options, Scope::All)
+}
+
+fn parse_within(
+    name: &str,
+    bytes: &[u8],
+    options: ReadOptions,
+    scope: Scope,
+) -> Result<Import, ReadError> {
     let text = text::decode(bytes).map_err(|problem| ReadError::new(name, Place::File, problem))?;
     if let Some(what) = foreign::describe(&text) {
         return Err(ReadError::new(
@@ -99,7 +114,7 @@ pub fn parse(name: &str, bytes: &[u8], options: ReadOptions) -> Result<DelayMatr
             Problem::OtherFormat(what),
         ));
     }
-    formats::parser_of(&text)(name, &text, options)
+    formats::parser_of(&text)(name, &text, options, scope)
 }
 
 fn open(path: &Path) -> Result<Input<File>, Problem> {

@@ -6,6 +6,7 @@ use longhaul_core::topology::NodeName;
 
 use crate::addresses::AddressList;
 use crate::error::ReadError;
+use crate::import::{Import, Scope};
 use crate::options::ReadOptions;
 use longhaul_matrix::DelayMatrix;
 
@@ -15,8 +16,8 @@ pub(super) struct Format {
     pub(super) parse: Parse,
 }
 
-/// A parser that takes the file name (for errors), the text and the options.
-pub(super) type Parse = fn(&str, &str, ReadOptions) -> Result<DelayMatrix, ReadError>;
+/// A parser that takes the file name (for errors), the text, the options and the scope.
+pub(super) type Parse = fn(&str, &str, ReadOptions, Scope) -> Result<Import, ReadError>;
 
 /// A format selected with `matrix convert --from`, because it cannot be detected or spans several
 /// files.

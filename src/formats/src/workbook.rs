@@ -1,21 +1,12 @@
 //! Converts one sheet of an Excel workbook to CSV text for the table readers. Numbers keep their
 //! full precision and the unit shown by their number format.
 
-mod cells;
-mod number_format;
-mod package;
-mod position;
-mod survey;
+pub(crate) mod xlsx;
 
-use std::io::{Cursor, Read};
+use std::io::Read;
 
-use calamine::{Reader, Xlsx, XlsxError};
-
-use super::error::{FormatProblem, Problem};
-use cells::Cells;
-use longhaul_core::wording::excerpt;
-use package::{Package, SheetEntry};
-use position::Position;
+use super::error::Problem;
+use xlsx::table;
 
 /// Signature of a ZIP archive, and so of an `.xlsx` file.
 const ZIP: &[u8] = b"PK\x03\x04";
@@ -36,7 +27,7 @@ pub const MAX_UNPACKED: u64 = 1 << 30;
 pub const MAX_CELLS: u64 = 10_000_000;
 
 #[derive(Debug, thiserror::Error)]
-pub enum WorkbookProblem {
+pub(crate) enum WorkbookProblem {
     #[error("is a workbook of Excel 97 to 2003, or has a password; save it as .xlsx without one")]
     Old,
     #[error("is not a readable Excel workbook ({0}); save it as .xlsx or CSV")]
@@ -63,33 +54,24 @@ pub enum WorkbookProblem {
         "cell {cell} has the number format `{code}`, which scales the number or chooses its unit; format the cells as plain numbers and name their unit in the corner"
     )]
     Format { cell: String, code: String },
-}
-
-impl FormatProblem for WorkbookProblem {}
-
-/// An error in a worksheet, or in selecting one.
-#[derive(Debug, thiserror::Error)]
-enum WorksheetProblem {
     #[error(
         "has several sheets ({0}), and none can be chosen for this file; hide the others, or save \
          the sheet as CSV"
     )]
     NoChoice(String),
     #[error("sheet `{0}` has no cells; name another with `--sheet`")]
-    Empty(String),
+    EmptySheet(String),
     #[error(
         "cell {0} has a formula without a computed value; write the value instead, or recalculate \
          the workbook in Excel or LibreOffice (Ctrl+Shift+F9) and save it"
     )]
-    Uncomputed(Position),
+    Uncomputed(String),
     #[error(
         "has whole lines of a table in the cells of one column; split them with Text to Columns, \
          or save them as a text file"
     )]
     Unsplit,
 }
-
-impl FormatProblem for WorksheetProblem {}
 
 /// Specifies which sheet of a workbook to read.
 #[doc(hidden)]
@@ -122,71 +104,6 @@ pub(super) fn read(
     table(&bytes, choice).map(Some)
 }
 
-impl From<XlsxError> for WorkbookProblem {
-    fn from(error: XlsxError) -> Self {
-        malformed(error)
-    }
-}
-
-fn malformed(cause: impl std::fmt::Display) -> WorkbookProblem {
-    WorkbookProblem::Broken(excerpt(&cause.to_string()))
-}
-
-fn table(bytes: &[u8], choice: SheetChoice<'_>) -> Result<String, Problem> {
-    let mut package = Package::open(bytes, MAX_UNPACKED)?;
-    let sheet = choose(&mut package, choice)?;
-    let survey = package.survey(&sheet)?;
-    if let Some(cell) = survey.uncomputed {
-        return Err(WorksheetProblem::Uncomputed(cell).into());
-    }
-    if survey.rows == 0 {
-        return Err(WorksheetProblem::Empty(excerpt(&sheet.name)).into());
-    }
-    let mut workbook = Xlsx::new(Cursor::new(bytes)).map_err(malformed)?;
-    let cells = Cells::read(&mut workbook, &sheet.name, &survey)?;
-    if cells.is_unsplit() {
-        return Err(WorksheetProblem::Unsplit.into());
-    }
-    Ok(cells.to_csv()?)
-}
-
-/// Selects the sheet to read. A hidden sheet is used only if named, or if no visible sheet has
-/// cells.
-fn choose(package: &mut Package<'_>, choice: SheetChoice<'_>) -> Result<SheetEntry, Problem> {
-    let sheets = package.sheets().to_vec();
-    if let SheetChoice::Option(Some(name)) = choice {
-        let found = sheets.iter().find(|sheet| sheet.name == name);
-        return found.cloned().ok_or_else(|| {
-            let name = excerpt(name);
-            let sheets = list_names(&sheets);
-            WorkbookProblem::Unknown { name, sheets }.into()
-        });
-    }
-    let mut filled = Vec::new();
-    for sheet in sheets {
-        if package.has_cells(&sheet)? {
-            filled.push(sheet);
-        }
-    }
-    if filled.iter().any(|sheet| !sheet.is_hidden) {
-        filled.retain(|sheet| !sheet.is_hidden);
-    }
-    match (&filled[..], choice) {
-        ([], _) => Err(WorkbookProblem::Empty.into()),
-        ([sheet], _) => Ok(sheet.clone()),
-        (several, SheetChoice::Only) => Err(WorksheetProblem::NoChoice(list_names(several)).into()),
-        (several, _) => Err(WorkbookProblem::Several(list_names(several)).into()),
-    }
-}
-
-fn list_names(sheets: &[SheetEntry]) -> String {
-    let names: Vec<String> = sheets
-        .iter()
-        .map(|sheet| format!("`{}`", excerpt(&sheet.name)))
-        .collect();
-    names.join(", ")
-}
-
 /// Formats a number so that its decimal point cannot be mistaken for a thousands separator: `1.125`
 /// becomes `1.1250`.
 pub(crate) fn decimal(number: f64) -> String {
@@ -196,6 +113,3 @@ pub(crate) fn decimal(number: f64) -> String {
         _ => text,
     }
 }
-
-#[cfg(test)]
-pub(crate) mod tests;

@@ -14,6 +14,7 @@ pub use write::{CsvOptions, Delimiter, to_csv};
 
 use super::error::{Place, ReadError};
 use super::generate::{is_list, read_list};
+use super::import::{Import, Scope};
 use super::options::ReadOptions;
 use longhaul_core::sheet::Sheet;
 use longhaul_core::units::Delay;
@@ -26,10 +27,11 @@ pub(super) fn parse(
     file: &str,
     text: &str,
     options: ReadOptions,
-) -> Result<DelayMatrix, ReadError> {
+    scope: Scope,
+) -> Result<Import, ReadError> {
     let sheet = Sheet::from_text(file, text)?;
     if is_list(&sheet) {
-        return read_list(&sheet, options)?
+        return read_list(&sheet, options, scope)?
             .complete()
             .map_err(|problem| ReadError::new(file, Place::File, problem));
     }
@@ -50,6 +52,7 @@ pub(super) fn parse(
     meaning
         .orientation
         .apply(matrix, options.rows)
+        .map(Import::from)
         .map_err(|problem| ReadError::new(file, Place::File, problem))
 }
 

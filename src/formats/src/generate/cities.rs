@@ -1,5 +1,7 @@
 //! [`Cities`]: generates delays from the great-circle distances between cities.
 
+use std::collections::HashSet;
+
 use crate::error::SheetErrors;
 use rand_chacha::ChaCha8Rng;
 
@@ -7,7 +9,8 @@ use super::{GenerateError, Stream, rng, unit_interval};
 use crate::csv::cell::excerpt;
 use crate::{Problem, ReadError};
 use longhaul_core::sheet::{
-    Column, Columns, Field, Key, Numbers, Roster, Row, Sheet, SheetProblem,
+    Column, Columns, Field, Key, Numbers, Roster, Row, Sheet, SheetProblem, is_missing_value,
+    is_number,
 };
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::{Delay, Rtt};
@@ -141,8 +144,8 @@ pub fn parse_cities_with_note(
     let columns = match header.as_ref().and_then(Columns::from_row) {
         Some(columns) => {
             let line = header.as_ref().map_or(0, |header| header.line);
-            let indices =
-                CityColumns::named(&columns).map_err(|problem| sheet.error(line, problem))?;
+            let indices = CityColumns::named(&sheet, &columns)
+                .map_err(|problem| sheet.error(line, problem))?;
             columns.check_unnamed(&sheet)?;
             indices
         }
@@ -207,7 +210,7 @@ impl CityColumns {
     }
 
     /// Finds the columns by their headers.
-    fn named(columns: &Columns) -> Result<Self, SheetProblem> {
+    fn named(sheet: &Sheet<'_>, columns: &Columns) -> Result<Self, SheetProblem> {
         let all = columns.all();
         for second in all.iter().filter(|column| is_degrees(column)) {
             let earlier = &all[..second.place];
@@ -221,11 +224,9 @@ impl CityColumns {
         let others = all
             .iter()
             .filter(|column| !is_degrees(column) && !column.text.is_empty());
-        // Use an id column as the name only if there is no other candidate.
-        let other = others.min_by_key(|column| column.field == Some(Field::Remark));
         let name = columns
             .find(Field::Name)
-            .or(other)
+            .or_else(|| others.min_by_key(|column| NameSource::classify(sheet, column)))
             .ok_or(SheetProblem::MissingColumn("name"))?;
         let latitude = coordinate_index(columns, Field::Latitude)?;
         let longitude = coordinate_index(columns, Field::Longitude)?;
@@ -238,6 +239,45 @@ impl CityColumns {
             longitude,
             width: all.len(),
         })
+    }
+}
+
+/// The kinds of columns that can name the cities if no header says `name`, the best first.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum NameSource {
+    DistinctTexts,
+    Id,
+    FirstColumn,
+    RepeatedTexts,
+    Remark,
+    Numbers,
+}
+
+impl NameSource {
+    fn classify(sheet: &Sheet<'_>, column: &Column) -> Self {
+        let cells: Vec<String> = sheet
+            .rows()
+            .skip(1)
+            .map(|row| row.get(column.place).to_owned())
+            .collect();
+        let is_remark = column.field == Some(Field::Remark);
+        let has_texts = !is_remark
+            && cells
+                .iter()
+                .any(|cell| !is_number(cell) && !is_missing_value(cell));
+        if has_texts && cells.iter().collect::<HashSet<_>>().len() == cells.len() {
+            Self::DistinctTexts
+        } else if is_remark && column.text.to_lowercase().ends_with("id") {
+            Self::Id
+        } else if column.place == 0 {
+            Self::FirstColumn
+        } else if has_texts {
+            Self::RepeatedTexts
+        } else if is_remark {
+            Self::Remark
+        } else {
+            Self::Numbers
+        }
     }
 }
 
@@ -451,6 +491,20 @@ mod tests {
             let (text, message) = case.split_once(" => ").unwrap();
             let error = parse_cities("c.csv", text.as_bytes()).unwrap_err();
             assert_eq!(error.to_string(), message);
+        }
+    }
+
+    #[test]
+    fn names_come_from_the_column_that_identifies_cities() {
+        for text in [
+            "id,lat,lon,population\nparis,48,2,2100000\ntokyo,35,139,14000000\n",
+            "population,lat,lon,id\n2100000,48,2,paris\n14000000,35,139,tokyo\n",
+            "id,lat,lon,tier\nparis,48,2,edge\ntokyo,35,139,edge\n",
+            "id,elevation,town,lat,lon\n1,35,paris,48,2\n2,40,tokyo,35,139\n",
+        ] {
+            let cities = parse_cities("c.csv", text.as_bytes()).unwrap();
+            let names: Vec<&str> = cities.iter().map(|city| city.name.as_str()).collect();
+            assert_eq!(names, ["paris", "tokyo"], "{text}");
         }
     }
 }

@@ -8,6 +8,7 @@ use crate::csv::arrange::names_column;
 use crate::csv::cell;
 use crate::csv::meaning::{Meaning, Scale};
 use crate::error::SheetErrors;
+use crate::import::{Quantities, Scope};
 use crate::reader::{FormatReader, NamedFormat};
 use crate::{Grid, Kind, Place, Problem, ReadError, ReadOptions, json, notes, syntax};
 use longhaul_core::sheet::{
@@ -17,7 +18,6 @@ use longhaul_core::sheet::{
 use longhaul_core::statistics::median_ns;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Delay, DelayUnit, Rtt, Span, Unit, UnknownUnit};
-use longhaul_matrix::DelayMatrix;
 
 pub(crate) const PAIRS: NamedFormat = NamedFormat {
     name: "pairs",
@@ -38,7 +38,7 @@ pub fn parse_pairs(file: &str, bytes: &[u8], options: ReadOptions) -> Result<Pai
     if syntax::is_json(&text) {
         return json::parse_pairs(file, &text, options);
     }
-    read_list(&Sheet::from_text(file, text)?, options)
+    read_list(&Sheet::from_text(file, text)?, options, Scope::Delays)
 }
 
 /// Returns `true` if a sheet is a list of pairs rather than a matrix.
@@ -87,50 +87,40 @@ fn starts_with_names(row: &Row) -> bool {
     is_name(row.get(0)) && is_name(row.get(1)) && !is_name(row.get(2))
 }
 
-pub(crate) fn read_list(sheet: &Sheet<'_>, options: ReadOptions) -> Result<Pairs, ReadError> {
+pub(crate) fn read_list(
+    sheet: &Sheet<'_>,
+    options: ReadOptions,
+    scope: Scope,
+) -> Result<Pairs, ReadError> {
     let header = sheet
         .rows()
         .next()
         .filter(|first| first.len() > 2 && Columns::from_row(first).is_some());
-    Ok(read_rows(sheet, header.as_ref(), options, false)?.0)
-}
-
-/// The values in the jitter column of a list of node pairs.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ListedJitter {
-    /// The one-way jitter of each path, in matrix order.
-    pub spans: Grid<Span>,
-    /// True if the values are standard deviations, as under the header `std` or `mdev`.
-    pub is_deviation: bool,
-}
-
-/// Like [`parse`](crate::parse), but also accepts a list of pairs with a jitter column.
-pub fn parse_with_jitter(
-    file: &str,
-    bytes: &[u8],
-    options: ReadOptions,
-) -> Result<(DelayMatrix, Option<ListedJitter>), ReadError> {
-    let error = match crate::parse(file, bytes, options) {
-        Err(error) if matches!(*error.problem, Problem::ListColumn(_)) => error,
-        other => return Ok((other?, None)),
-    };
-    let Some(text) = text::decode(bytes)
-        .ok()
-        .filter(|text| !syntax::is_json(text))
-    else {
-        return Err(error);
-    };
-    let sheet = Sheet::from_text(file, text)?;
-    let (pairs, jitter) = read_rows(&sheet, sheet.rows().next().as_ref(), options, true)?;
-    let matrix = pairs
-        .complete()
-        .map_err(|problem| sheet.read_error(Place::File, problem))?;
-    Ok((matrix, jitter))
+    read_within(sheet, header.as_ref(), options, scope)
 }
 
 /// Reads a list of node pairs whose first row is known to be its header.
-pub(crate) fn read_records(sheet: &Sheet<'_>, options: ReadOptions) -> Result<Pairs, ReadError> {
-    Ok(read_rows(sheet, sheet.rows().next().as_ref(), options, false)?.0)
+pub(crate) fn read_records(
+    sheet: &Sheet<'_>,
+    options: ReadOptions,
+    scope: Scope,
+) -> Result<Pairs, ReadError> {
+    read_within(sheet, sheet.rows().next().as_ref(), options, scope)
+}
+
+/// Reads the rows. A jitter column counts only if it has a value other than 0.
+fn read_within(
+    sheet: &Sheet<'_>,
+    header: Option<&Row>,
+    options: ReadOptions,
+    scope: Scope,
+) -> Result<Pairs, ReadError> {
+    match read_rows(sheet, header, options, false) {
+        Err(error) if scope == Scope::All && matches!(*error.problem, Problem::ListColumn(_)) => {
+            read_rows(sheet, header, options, true)
+        }
+        result => result,
+    }
 }
 
 fn read_rows(
@@ -138,7 +128,7 @@ fn read_rows(
     header: Option<&Row>,
     options: ReadOptions,
     reads_jitter: bool,
-) -> Result<(Pairs, Option<ListedJitter>), ReadError> {
+) -> Result<Pairs, ReadError> {
     if options.rows.is_some() {
         return Err(sheet.read_error(Place::File, Problem::NoRows));
     }
@@ -190,6 +180,15 @@ fn read_rows(
     }
     let names = list.roster.into_names();
     let filled = notes::filled_paths(&names, &edges.filled);
+    let has_times = header.and_then(Columns::from_row).is_some_and(|columns| {
+        columns
+            .find(Field::Time)
+            .is_some_and(|time| time.place != layout.there)
+    });
+    let flattened = (has_times && edges.sampled > 0).then(|| {
+        "each path gets the median of its delays over time; `longhaul replay` plays a trace"
+            .to_owned()
+    });
     let jitter = header.zip(layout.jitter).map(|(header, (index, _))| {
         // The variances of independent directions add up.
         let factor = if scale.kind == Kind::Rtt {
@@ -203,18 +202,19 @@ fn read_rows(
         let spans = edges.filter_map(|(way, jitter)| {
             Some((way, Span::from_millis_f64(jitter.as_millis_f64() * factor)?))
         });
-        ListedJitter {
-            spans: Grid::from_paths(names.len(), spans),
-            is_deviation: !header.get(index).to_lowercase().contains("jitter"),
+        Quantities {
+            jitter: Some(Grid::from_paths(names.len(), spans)),
+            is_jitter_deviation: !header.get(index).to_lowercase().contains("jitter"),
+            ..Quantities::default()
         }
     });
-    let pairs = Pairs {
+    Ok(Pairs {
         names,
         given: edges.all,
         metadata,
-        notes: unused.into_iter().chain(filled).collect(),
-    };
-    Ok((pairs, jitter))
+        notes: unused.into_iter().chain(filled).chain(flattened).collect(),
+        quantities: jitter.unwrap_or_default(),
+    })
 }
 
 /// Returns `true` if a row is a header with a numeric column name, such as `from,to,2024`.

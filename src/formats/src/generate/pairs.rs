@@ -6,6 +6,7 @@ use std::collections::BinaryHeap;
 
 use super::GenerateError;
 use crate::error::FormatProblem;
+use crate::import::{Import, Quantities};
 use crate::{Problem, notes};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::Delay;
@@ -22,7 +23,8 @@ pub struct Pairs {
     pub(super) given: Vec<Edge>,
     pub(super) metadata: Metadata,
     /// Notes on how the list was read.
-    pub(super) notes: Vec<String>,
+    pub(crate) notes: Vec<String>,
+    pub(super) quantities: Quantities,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -83,11 +85,14 @@ impl Pairs {
     }
 
     /// Generates the matrix, failing if any pair is missing.
-    pub(crate) fn complete(&self) -> Result<DelayMatrix, Problem> {
+    pub(crate) fn complete(self) -> Result<Import, Problem> {
         let given = self.given();
         let all = self.all();
         if given == all {
-            return Ok(self.generate()?);
+            return Ok(Import {
+                matrix: self.generate()?,
+                quantities: self.quantities,
+            });
         }
         let n = self.names.len();
         let missing = (0..n)
@@ -290,6 +295,7 @@ mod tests {
             .map(|index| (index / n, index % n))
             .filter(|(from, to)| from != to);
         let pairs = Pairs {
+            quantities: Quantities::default(),
             names: (1..=n).map(NodeName::numbered).collect(),
             given: ways
                 .map(|way| (way, Delay::from_nanos(way.1 as u64 + 1)))

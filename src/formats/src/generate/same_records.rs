@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 use super::parse_pairs;
-use crate::workbook::tests::builder::{sheet, workbook};
+use crate::workbook::xlsx::tests::builder::{sheet, workbook};
 use crate::{ReadError, ReadOptions, RttSplit, read_bytes_from, read_from};
 use longhaul_matrix::DelayMatrix;
 

@@ -166,7 +166,9 @@ mod tests {
         let mut latencies = Latencies::new(ReadOptions::default());
         let graph = graphml::read(batches, &mut latencies)
             .map_err(|(line, problem)| format!("{line}: {problem}"))?;
-        collapse("g", graph, &latencies).map_err(|error| error.to_string())
+        collapse("g", graph, &latencies, crate::import::Scope::Delays)
+            .map(|import| import.matrix)
+            .map_err(|error| error.to_string())
     }
 
     fn assert_same_as_whole(text: &str) {

@@ -2,12 +2,15 @@
 
 use std::borrow::Cow;
 use std::collections::HashMap;
+use std::num::NonZeroU64;
 
 use super::{Failure, Graph, GraphProblem, Latencies, Meaning, NodeIds};
 use crate::csv::cell;
 use crate::generate::shortest_delays;
+use crate::grid::Grid;
+use crate::routes::{self, LinkEffects, Routing};
 use longhaul_core::topology::{NodeIndex, NodeName};
-use longhaul_core::units::Delay;
+use longhaul_core::units::{Delay, Rate};
 use longhaul_matrix::DelayMatrix;
 
 /// An edge as written in the file.
@@ -42,11 +45,12 @@ struct Link {
     ends: [u32; 2],
     directed: Option<bool>,
     delay: Delay,
+    bits_per_second: Option<NonZeroU64>,
     line: u64,
 }
 
 impl EdgeList {
-    pub(crate) fn push(&mut self, edge: &Edge<'_>, latencies: &mut Latencies) {
+    pub(crate) fn push(&mut self, edge: &Edge<'_>, rate: Option<Rate>, latencies: &mut Latencies) {
         self.has_latency |= edge.latency.is_some();
         if self.failure.is_some() {
             return;
@@ -63,6 +67,7 @@ impl EdgeList {
             ends,
             directed: edge.directed,
             delay,
+            bits_per_second: rate.and_then(|rate| NonZeroU64::new(rate.bits_per_second())),
             line: edge.line,
         });
     }
@@ -115,8 +120,10 @@ fn latency(edge: &Edge<'_>, latencies: &mut Latencies) -> Result<Delay, Failure>
 
 pub(super) struct Edges {
     neighbours: Vec<Vec<(NodeIndex, Delay)>>,
+    /// The edges of each node with their rates, if any edge has a rate.
+    rated: Option<Vec<Vec<(NodeIndex, LinkEffects)>>>,
     pub(super) notes: Vec<String>,
-    /// The number of edges that duplicate another edge but have a different delay.
+    /// The number of edges that duplicate another edge but have a different delay or rate.
     parallel: usize,
 }
 
@@ -135,15 +142,21 @@ impl Edges {
         links.retain(|link| link.ends[0] != link.ends[1]);
         let loops = all - links.len();
         let mut neighbours = vec![Vec::new(); graph.vertices.len()];
+        let has_rates = links.iter().any(|link| link.bits_per_second.is_some());
+        let mut rated = has_rates.then(|| vec![Vec::new(); graph.vertices.len()]);
         for link in &links {
             let (source, target) = link.between(&nodes);
-            neighbours[source].push((target, link.delay));
-            if !link.is_directed(graph) {
-                neighbours[target].push((source, link.delay));
+            let back = (!link.is_directed(graph)).then_some((target, source));
+            for (from, to) in std::iter::once((source, target)).chain(back) {
+                neighbours[from].push((to, link.delay));
+                if let Some(rated) = &mut rated {
+                    rated[from].push((to, link.effects()));
+                }
             }
         }
         let mut edges = Self {
             neighbours,
+            rated,
             notes: Vec::new(),
             parallel: check_repeated(links, &nodes, graph)?,
         };
@@ -154,6 +167,25 @@ impl Edges {
             ));
         }
         Ok(edges)
+    }
+
+    pub(super) fn has_rates(&self) -> bool {
+        self.rated.is_some()
+    }
+
+    /// Returns the lowest rate on the route of each path, and notes the shared edges in `matrix`.
+    pub(super) fn rates(&self, matrix: &mut DelayMatrix, direct: bool) -> Option<Grid<Rate>> {
+        let routing = if direct {
+            Routing::Direct
+        } else {
+            Routing::ShortestDelay
+        };
+        let n = matrix.len();
+        let routes = routes::between(self.rated.as_ref()?, n, routing);
+        if let Some(note) = routes.sharing.note(matrix.names()) {
+            matrix.remark(note);
+        }
+        routes.grid(n, |effects| effects.rate)
     }
 
     pub(super) fn parallel_note(&self) -> Option<String> {
@@ -229,6 +261,16 @@ impl Link {
         self.ends.map(|number| nodes[number as usize]).into()
     }
 
+    fn effects(&self) -> LinkEffects {
+        LinkEffects {
+            delay: self.delay,
+            rate: self
+                .bits_per_second
+                .map(|bits| Rate::from_bits_per_second(bits.get())),
+            ..LinkEffects::default()
+        }
+    }
+
     fn is_directed(&self, graph: &Graph<'_>) -> bool {
         self.directed.unwrap_or(graph.directed)
     }
@@ -260,10 +302,10 @@ fn check_repeated(
             continue;
         };
         let (from, to) = first.path(nodes, graph);
-        if (from, to) != second.path(nodes, graph) || first.delay == second.delay {
+        if (from, to) != second.path(nodes, graph) || first.effects() == second.effects() {
             continue;
         }
-        if first.ends != second.ends && !graph.parallel {
+        if first.delay != second.delay && first.ends != second.ends && !graph.parallel {
             let problem = GraphProblem::BothWays {
                 from: cell::excerpt(graph.vertices[from].name()),
                 to: cell::excerpt(graph.vertices[to].name()),

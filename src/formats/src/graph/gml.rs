@@ -4,8 +4,7 @@ use std::borrow::Cow;
 use std::collections::HashMap;
 
 use super::{
-    Attribute, DIRECT, Edge, Failure, FlagProblem, Graph, GraphProblem, Latencies, Part, Vertex,
-    flag, label,
+    Attribute, DIRECT, Edge, Failure, Graph, GraphProblem, Latencies, Part, Vertex, flag, label,
 };
 use crate::csv::cell::excerpt;
 
@@ -100,9 +99,14 @@ fn attribute<'a>(list: &[Entry<'a>], key: &'static str) -> Result<Option<Cow<'a,
     let mut entries = list.iter().filter(|entry| entry.key == key);
     let text = entries.next().and_then(|entry| entry.value.text());
     match entries.find(|entry| entry.value.text() != text) {
-        Some(second) => Err((second.line, FlagProblem::Repeated(key).into())),
+        Some(second) => Err((second.line, GraphProblem::Repeated(key).into())),
         None => Ok(text),
     }
+}
+
+fn attributes<'a>(list: &[Entry<'a>]) -> impl Iterator<Item = (&'a str, Cow<'a, str>)> {
+    list.iter()
+        .map(|entry| (entry.key, entry.value.text().unwrap_or_default()))
 }
 
 fn flag_in(list: &[Entry<'_>], key: &'static str) -> Result<Option<bool>, Failure> {
@@ -167,7 +171,8 @@ impl<'a> Reader<'a, '_> {
                 }
                 ("edge", Value::List(list)) if in_graph => {
                     let edge = self.edge(list, line)?;
-                    self.graph.edges.push(&edge, self.latencies);
+                    let rate = self.graph.bandwidths.edge(attributes(list));
+                    self.graph.edges.push(&edge, rate, self.latencies);
                 }
                 _ => entries.push(Entry { key, value, line }),
             }
@@ -187,7 +192,13 @@ impl<'a> Reader<'a, '_> {
                 unread.check(Part::NodeName, key);
             }
         }
-        Ok(Vertex { id, label, line })
+        let access = self.graph.bandwidths.access(attributes(list));
+        Ok(Vertex {
+            id,
+            label,
+            access,
+            line,
+        })
     }
 
     fn edge(&mut self, list: &[Entry<'a>], line: u64) -> Result<Edge<'a>, Failure> {

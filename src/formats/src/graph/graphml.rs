@@ -5,10 +5,11 @@ use std::collections::HashMap;
 
 use roxmltree::{Document, Node, ParsingOptions};
 
+use super::bandwidth::{Access, is_bandwidth};
 use super::batches::Batches;
 use super::{
-    Attribute, DIRECT, Edge, Failure, FlagProblem, Graph, GraphProblem, Latencies, Part, Unread,
-    Vertex, flag, label,
+    Attribute, DIRECT, Edge, Failure, Graph, GraphProblem, Latencies, Part, Unread, Vertex, flag,
+    label,
 };
 use crate::csv::cell::excerpt;
 use crate::error::Problem;
@@ -61,7 +62,7 @@ fn build_graph(
             None | Some("directed") => true,
             Some("undirected") => false,
             Some(other) => {
-                let problem = FlagProblem::EdgeDefault(excerpt(other));
+                let problem = GraphProblem::EdgeDefault(excerpt(other));
                 return Err((reader.line(list), problem.into()));
             }
         },
@@ -73,7 +74,7 @@ fn build_graph(
         graph.metadata.comments = comments.split('\n').map(ToOwned::to_owned).collect();
     }
     for node in elements(list, "node") {
-        let vertex = reader.vertex(node)?;
+        let vertex = reader.vertex(node, graph.bandwidths.access(reader.attributes(node)))?;
         reader.check(node, Part::NodeAttribute, &mut graph.unread);
         if vertex
             .label
@@ -88,8 +89,9 @@ fn build_graph(
     let mut add_edges = |parent: Node<'_, '_>, lines: &LineEnds| {
         elements(parent, "edge").try_for_each(|edge| {
             reader.check(edge, Part::EdgeAttribute, &mut graph.unread);
+            let rate = graph.bandwidths.edge(reader.attributes(edge));
             let edge = reader.edge(edge, lines, latencies)?;
-            graph.edges.push(&edge, latencies);
+            graph.edges.push(&edge, rate, latencies);
             Ok::<_, Failure>(())
         })
     };
@@ -110,6 +112,8 @@ struct Reader<'a> {
     keys: HashMap<&'a str, (&'a str, Option<Attribute>)>,
     /// Default latencies and impairments, for edges that do not specify any.
     defaults: Vec<Data<'a>>,
+    /// The element, name and value of each default bandwidth.
+    default_bandwidths: Vec<(&'a str, &'a str, Cow<'a, str>)>,
     lines: LineEnds,
 }
 
@@ -121,6 +125,17 @@ impl<'a> Reader<'a> {
         let mut reader = Self {
             keys: elements(root, "key").filter_map(parse_key).collect(),
             defaults: Vec::new(),
+            default_bandwidths: elements(root, "key")
+                .filter_map(|key| {
+                    let (_, (name, _)) = parse_key(key)?;
+                    let value = trimmed(elements(key, "default").next()?);
+                    is_bandwidth(name).then_some((
+                        key.attribute("for").unwrap_or("all"),
+                        name,
+                        value,
+                    ))
+                })
+                .collect(),
             lines: LineEnds::new(text),
         };
         let edge_keys = elements(root, "key")
@@ -166,7 +181,10 @@ impl<'a> Reader<'a> {
         let parent = element.tag_name().name();
         // `<edge latency="5ms">` is not valid GraphML, but is an easy mistake to make.
         for attribute in element.attributes() {
-            if Attribute::from_key(attribute.name()).is_some() {
+            if !["id", "source", "target"].contains(&attribute.name())
+                && (Attribute::from_key(attribute.name()).is_some()
+                    || is_bandwidth(attribute.name()))
+            {
                 unread.check(Part::Element, &format!("{}=", attribute.name()));
             }
         }
@@ -187,7 +205,29 @@ impl<'a> Reader<'a> {
         }
     }
 
-    fn vertex(&self, node: Node<'_, '_>) -> Result<Vertex<'static>, Failure> {
+    /// Returns the names and values of an element's attributes, including default bandwidths.
+    fn attributes<'n>(
+        &'n self,
+        element: Node<'n, '_>,
+    ) -> impl Iterator<Item = (&'n str, Cow<'n, str>)> {
+        let own = elements(element, "data").map(|data| {
+            let id = data.attribute("key").unwrap_or_default();
+            (
+                self.keys.get(id).map_or(id, |(name, _)| *name),
+                trimmed(data),
+            )
+        });
+        let defaults = self
+            .default_bandwidths
+            .iter()
+            .filter(move |(owner, name, _)| {
+                ["all", element.tag_name().name()].contains(owner)
+                    && self.element(element, name).is_none()
+            });
+        own.chain(defaults.map(|(_, name, value)| (*name, Cow::Borrowed(value.as_ref()))))
+    }
+
+    fn vertex(&self, node: Node<'_, '_>, access: Access) -> Result<Vertex<'static>, Failure> {
         let id = required(node, &self.lines, "a node", "id")?;
         let name = self
             .element(node, "name")
@@ -204,6 +244,7 @@ impl<'a> Reader<'a> {
         Ok(Vertex {
             id: id.into_owned().into(),
             label: label.map(|label| label.into_owned().into()),
+            access,
             line: self.line(node),
         })
     }

@@ -171,7 +171,7 @@ impl Latencies {
         }
     }
 
-    pub(super) fn unused(&self) -> &BTreeSet<String> {
+    pub(crate) fn unused(&self) -> &BTreeSet<String> {
         &self.unused
     }
 

@@ -1,5 +1,6 @@
 //! Converts between delay matrices and GML or GraphML graphs with latencies on their edges.
 
+mod bandwidth;
 mod batches;
 mod edges;
 mod gml;
@@ -12,7 +13,8 @@ mod write;
 pub(super) use edges::Edge;
 pub(super) use graphml::{LineEnds, parse as parse_xml};
 pub(super) use latency::{Attribute, Latencies, Meaning};
-pub use problem::GraphProblem;
+pub(crate) use problem::GraphProblem;
+pub(super) use unread::Part;
 pub use write::{to_gml, to_graphml};
 
 use std::borrow::Cow;
@@ -20,13 +22,15 @@ use std::collections::HashMap;
 
 use super::csv::cell;
 use super::error::{Place, Problem, ReadError};
+use super::import::{Import, Quantities, Scope};
+use super::notes::drop_rates;
 use super::options::ReadOptions;
 use super::reader::Format;
+use bandwidth::{Access, Bandwidths};
 use edges::{EdgeList, Edges};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_matrix::{DelayMatrix, MAX_NODES, Metadata};
-use problem::FlagProblem;
-use unread::{Part, Unread};
+use unread::Unread;
 
 /// An error and the line number where it occurred.
 type Failure = (u64, Problem);
@@ -44,12 +48,14 @@ pub(super) struct Graph<'a> {
     pub(super) direct: bool,
     pub(super) metadata: Metadata,
     pub(super) unread: Unread,
+    pub(super) bandwidths: Bandwidths,
 }
 
 #[derive(Debug)]
 pub(super) struct Vertex<'a> {
     pub(super) id: Cow<'a, str>,
     pub(super) label: Option<Cow<'a, str>>,
+    pub(super) access: Access,
     pub(super) line: u64,
 }
 
@@ -65,22 +71,22 @@ const DIRECT: (&str, &str) = ("paths", "direct");
 
 pub(super) const GML: Format = Format {
     recognises: gml::starts_as_gml,
-    parse: |file, text, options| {
+    parse: |file, text, options, scope| {
         let mut latencies = latencies(file, options)?;
         let graph = gml::parse(text, &mut latencies)
             .map_err(|(line, problem)| ReadError::new(file, Place::Line(line), problem))?;
-        Ok(options.split(collapse(file, graph, &latencies)?))
+        Ok(options.split(collapse(file, graph, &latencies, scope)?))
     },
 };
 
 pub(super) const GRAPHML: Format = Format {
     recognises: is_xml,
-    parse: |file, text, options| {
+    parse: |file, text, options, scope| {
         let mut latencies = latencies(file, options)?;
         let batches = batches::Batches::new(text, batches::BATCH_BYTES);
         let graph = graphml::read(&batches, &mut latencies)
             .map_err(|(line, problem)| ReadError::new(file, Place::Line(line), problem))?;
-        Ok(options.split(collapse(file, graph, &latencies)?))
+        Ok(options.split(collapse(file, graph, &latencies, scope)?))
     },
 };
 
@@ -105,13 +111,14 @@ pub(super) fn collapse(
     file: &str,
     graph: Graph<'_>,
     latencies: &Latencies,
-) -> Result<DelayMatrix, ReadError> {
-    build_matrix(graph, latencies)
+    scope: Scope,
+) -> Result<Import, ReadError> {
+    build(graph, latencies, scope)
         .map_err(|(line, problem)| ReadError::at_line(file, line, problem))
 }
 
 /// Implements [`collapse`]. Errors that concern the whole file have line number 0.
-fn build_matrix(mut graph: Graph<'_>, latencies: &Latencies) -> Result<DelayMatrix, Failure> {
+fn build(mut graph: Graph<'_>, latencies: &Latencies, scope: Scope) -> Result<Import, Failure> {
     if graph.vertices.len() > MAX_NODES {
         return Err((0, Problem::TooManyNodes));
     }
@@ -137,15 +144,38 @@ fn build_matrix(mut graph: Graph<'_>, latencies: &Latencies) -> Result<DelayMatr
         matrix.remark(parallel);
     }
     graph.unread.add_latencies(latencies.unused());
-    for note in graph.unread.notes() {
+    for note in graph.unread.notes().chain(graph.bandwidths.note()) {
         matrix.remark(note);
     }
     matrix.metadata = graph.metadata;
-    matrix.metadata.comments.extend(edges.notes);
+    matrix.metadata.comments.extend_from_slice(&edges.notes);
     latencies
         .finish(&mut matrix.metadata)
         .map_err(|problem| (0, problem))?;
-    Ok(matrix)
+    let mut quantities = Quantities::default();
+    if scope == Scope::All {
+        quantities.rate = edges.rates(&mut matrix, is_direct);
+        for (node, Vertex { access, .. }) in graph.vertices.iter().enumerate() {
+            quantities
+                .uplinks
+                .extend(access.up.map(|rate| (node, rate)));
+            quantities
+                .downlinks
+                .extend(access.down.map(|rate| (node, rate)));
+        }
+    } else {
+        if edges.has_rates() {
+            drop_rates(&mut matrix, "bandwidths of edges");
+        }
+        if graph
+            .vertices
+            .iter()
+            .any(|vertex| vertex.access != Access::default())
+        {
+            drop_rates(&mut matrix, "bandwidths of nodes");
+        }
+    }
+    Ok(Import { matrix, quantities })
 }
 
 type NodeIds<'a> = HashMap<&'a str, NodeIndex>;
@@ -197,7 +227,7 @@ fn flag(key: &'static str, value: &str, line: u64) -> Result<bool, Failure> {
         "0" | "false" => Ok(false),
         _ => {
             let value = cell::excerpt(value);
-            Err((line, FlagProblem::Truth { key, value }.into()))
+            Err((line, GraphProblem::Truth { key, value }.into()))
         }
     }
 }

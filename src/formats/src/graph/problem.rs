@@ -1,11 +1,10 @@
 //! [`GraphProblem`]: errors converting a graph to a matrix.
 
-use crate::error::FormatProblem;
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::Delay;
 
 #[derive(Debug, thiserror::Error)]
-pub enum GraphProblem {
+pub(crate) enum GraphProblem {
     #[error("`{0}` does not name a known unit; call it `latency_ms`, `latency_us` or the like")]
     OddUnit(String),
     #[error("`{0}` is another delay than the one beside it; keep the one that counts")]
@@ -74,14 +73,6 @@ pub enum GraphProblem {
     Unsupported { key: String, value: String },
     #[error("there is no way from `{from}` to `{to}` over the edges; add edges that connect them")]
     NoWay { from: NodeName, to: NodeName },
-}
-
-impl FormatProblem for GraphProblem {}
-
-/// Errors in boolean and repeated attributes. [`GraphProblem`] is public and exhaustive, so it
-/// cannot gain variants.
-#[derive(Debug, thiserror::Error)]
-pub(super) enum FlagProblem {
     #[error("`{key}` is `{value}`; write 1 for true or 0 for false")]
     Truth { key: &'static str, value: String },
     #[error("`edgedefault` is `{0}`; write \"directed\" or \"undirected\"")]
@@ -89,5 +80,3 @@ pub(super) enum FlagProblem {
     #[error("`{0}` appears twice with different values; keep one of the two")]
     Repeated(&'static str),
 }
-
-impl FormatProblem for FlagProblem {}

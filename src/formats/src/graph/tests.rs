@@ -30,7 +30,7 @@ const SHADOW: &str = r#"# a comment
 Creator "somebody"
 graph [
   directed 0
-  node [ id 0 label "caf&#233; &quot;x&quot;" host_bandwidth_up "1 Gbit" ]
+  node [ id 0 label "caf&#233; &quot;x&quot;" ]
   node [ id 7 ]
   node [ id 2 label "c" graphics [ x 1.5 y -2e3 ] ]
   edge [ source 0 target 0 latency "1 ms" packet_loss 0.0 ]

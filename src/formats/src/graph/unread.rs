@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Attribute;
+use super::bandwidth::is_bandwidth;
 use crate::csv::cell::excerpt;
 use longhaul_core::sheet::{Column, Field};
 
@@ -83,6 +84,7 @@ impl Part {
         let lower = key.to_lowercase();
         match self {
             Self::Element => true,
+            Self::GraphAttribute if is_bandwidth(key) => true,
             Self::GraphAttribute | Self::NodeAttribute => {
                 Attribute::from_key(key).is_some()
                     || ["latenc", "delay", "unit"]
@@ -92,7 +94,7 @@ impl Part {
             Self::NodeName => field == Some(Field::Name) && key != "label" && key != "name",
             Self::EdgeAttribute => {
                 Attribute::from_key(key).is_none()
-                    && field != Some(Field::Rate)
+                    && !is_bandwidth(key)
                     && !HARMLESS.contains(&lower.as_str())
             }
         }

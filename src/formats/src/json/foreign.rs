@@ -1,10 +1,10 @@
 //! Reads matrices from other tools' JSON: nested lists, nested objects (as cloud latency APIs
 //! return), lists of records, and `NetworkX` node-link graphs.
 
-use std::borrow::Cow;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
-use super::annotations::{Annotations, latency};
+use super::annotations::Annotations;
+use super::node_link;
 use super::paths::Paths;
 use super::problem::JsonProblem;
 use super::records;
@@ -12,7 +12,9 @@ use super::tree::Json;
 use crate::csv::cell::{excerpt, looks_like_number};
 use crate::error::{FormatProblem, Place, Problem, ReadError};
 use crate::generate::{Pairs, read_records};
-use crate::graph::{self, Edge, Graph, GraphProblem, Latencies, Meaning, Vertex, label};
+use crate::graph::{self, Latencies, Meaning};
+use crate::import::{Import, Scope};
+use crate::notes;
 use crate::options::{ReadOptions, RowEnds};
 use longhaul_core::sheet::{Column, Field, Note, is_missing_value};
 use longhaul_matrix::DelayMatrix;
@@ -28,6 +30,7 @@ pub(super) fn pairs(
     file: &str,
     json: &Json,
     options: ReadOptions,
+    scope: Scope,
 ) -> Result<Option<Pairs>, ReadError> {
     if nodes_and_links(json).is_some() {
         return Ok(None);
@@ -54,9 +57,20 @@ pub(super) fn pairs(
         .collect();
     let unit = unit.or(options.latency_unit).unwrap_or_default();
     let sheet = records::to_sheet(file, rows, notes, unit)?;
-    read_records(&sheet, options)
-        .map(Some)
-        .map_err(|error| records::locate(error, &sheet))
+    let mut pairs =
+        read_records(&sheet, options, scope).map_err(|error| records::locate(error, &sheet))?;
+    pairs.notes.extend(unused_keys(&payload.unused));
+    Ok(Some(pairs))
+}
+
+fn unused_keys(keys: &BTreeSet<String>) -> Option<String> {
+    let names = keys.iter().map(|key| format!("`{}`", excerpt(key)));
+    (!keys.is_empty()).then(|| {
+        format!(
+            "keys that are not used: {}",
+            notes::first_few(names, keys.len())
+        )
+    })
 }
 
 fn are_records(rows: &[Json]) -> bool {
@@ -94,14 +108,17 @@ pub(super) fn parse(
     file: &str,
     json: &Json,
     options: ReadOptions,
-) -> Result<DelayMatrix, ReadError> {
+    scope: Scope,
+) -> Result<Import, ReadError> {
     if let Some((nodes, links)) = nodes_and_links(json) {
         let mut latencies = Latencies::new(options);
-        let graph = node_link(json, nodes, links, &mut latencies)
+        let graph = node_link::read(json, nodes, links, &mut latencies)
             .map_err(|problem| ReadError::new(file, Place::File, problem))?;
-        return graph::collapse(file, graph, &latencies);
+        return graph::collapse(file, graph, &latencies, scope);
     }
-    parse_table(json, options).map_err(|problem| ReadError::new(file, Place::File, problem))
+    parse_table(json, options)
+        .map(Import::from)
+        .map_err(|problem| ReadError::new(file, Place::File, problem))
 }
 
 fn parse_table(json: &Json, options: ReadOptions) -> Result<DelayMatrix, Problem> {
@@ -110,8 +127,12 @@ fn parse_table(json: &Json, options: ReadOptions) -> Result<DelayMatrix, Problem
     let mut paths = Paths::default();
     read(&payload, &mut paths, &mut latencies)?;
     let round_trips = options.split_rtt.is_some();
+    let unused = &payload.unused | &paths.unused;
     let mut matrix = paths.matrix(round_trips)?;
     latencies.finish(&mut matrix.metadata)?;
+    if let Some(note) = unused_keys(&(&unused | latencies.unused())) {
+        matrix.remark(note);
+    }
     if options.rows == Some(RowEnds::Receivers) {
         matrix = matrix.transposed();
     }
@@ -158,6 +179,8 @@ struct Payload<'a> {
     /// The nodes in the order of rows and columns.
     names: Option<&'a [Json]>,
     meaning: Meaning,
+    /// The keys beside `content` that hold other quantities.
+    unused: BTreeSet<String>,
 }
 
 impl<'a> Payload<'a> {
@@ -166,6 +189,7 @@ impl<'a> Payload<'a> {
             content,
             names: None,
             meaning: Meaning::default(),
+            unused: BTreeSet::new(),
         }
     }
 
@@ -198,6 +222,13 @@ impl<'a> Payload<'a> {
         Ok(Self {
             content,
             names: names.map(Json::elements),
+            unused: entries
+                .iter()
+                .filter(|(other, value)| {
+                    other != key && notes::is_quantity(other) && !is_empty(value) && !is_name(value)
+                })
+                .map(|(other, _)| other.clone())
+                .collect(),
             meaning: Meaning {
                 rank: 0,
                 round_trip: annotations.round_trip.or(by_key.round_trip) == Some(true),
@@ -401,60 +432,3 @@ struct UnknownKey {
 }
 
 impl FormatProblem for UnknownKey {}
-
-/// Reads the output of `NetworkX`'s `node_link_data`, whose edges are under `links` before version
-/// 3.4 and under `edges` since.
-fn node_link<'a>(
-    json: &'a Json,
-    nodes: &'a Json,
-    links: &'a Json,
-    latencies: &mut Latencies,
-) -> Result<Graph<'a>, Problem> {
-    let mut graph = Graph {
-        directed: json.get("directed") == Some(&Json::Bool(true)),
-        parallel: json.get("multigraph") == Some(&Json::Bool(true)),
-        ..Graph::default()
-    };
-    for (index, node) in nodes.elements().iter().enumerate() {
-        // Without ids, as in D3 graphs, edges refer to nodes by index.
-        let id = non_empty_text(node, "id").unwrap_or_else(|| Cow::Owned(index.to_string()));
-        graph.vertices.push(Vertex {
-            label: label(
-                &id,
-                non_empty_text(node, "label"),
-                non_empty_text(node, "name"),
-            ),
-            id,
-            line: 0,
-        });
-    }
-    for link in links.elements() {
-        let latency = latency(link, latencies)?;
-        let edge = Edge {
-            source: endpoint(link, "source")?,
-            target: endpoint(link, "target")?,
-            directed: None,
-            latency: latency
-                .and_then(|(meaning, value)| Some((Cow::Owned(value.scalar()?), meaning, 0))),
-            line: 0,
-        };
-        graph.edges.push(&edge, latencies);
-    }
-    Ok(graph)
-}
-
-fn non_empty_text(object: &Json, key: &str) -> Option<Cow<'static, str>> {
-    object
-        .get(key)
-        .and_then(Json::scalar)
-        .filter(|text| !text.is_empty())
-        .map(Cow::Owned)
-}
-
-fn endpoint(link: &Json, key: &'static str) -> Result<Cow<'static, str>, GraphProblem> {
-    let element = "an edge";
-    link.get(key)
-        .and_then(Json::scalar)
-        .map(Cow::Owned)
-        .ok_or(GraphProblem::Missing { element, key })
-}

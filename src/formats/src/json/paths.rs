@@ -1,13 +1,13 @@
 //! [`Paths`]: collects delays by endpoint names and builds a matrix.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 use super::annotations::latency;
 use super::problem::JsonProblem;
 use super::tree::Json;
-use crate::csv::cell::excerpt;
+use crate::csv::cell::{excerpt, looks_like_number};
 use crate::error::Problem;
-use crate::graph::{Latencies, Meaning};
+use crate::graph::{Attribute, Latencies, Meaning};
 use crate::notes;
 use longhaul_core::sheet::is_missing_value;
 use longhaul_core::statistics::median_ns;
@@ -24,6 +24,8 @@ pub(super) struct Paths {
     folded: HashMap<String, NodeIndex>,
     samples: Vec<Sample>,
     self_values: usize,
+    /// The keys of numbers beside the latency of a path.
+    pub(super) unused: BTreeSet<String>,
 }
 
 impl Paths {
@@ -72,7 +74,15 @@ impl Paths {
         meaning: Meaning,
         latencies: &mut Latencies,
     ) -> Result<(), Problem> {
-        let (meaning, value) = if let Json::Object(_) = value {
+        let (meaning, value) = if let Json::Object(entries) = value {
+            for (key, value) in entries {
+                if !self.unused.contains(key)
+                    && Attribute::from_key(key).is_none()
+                    && value.scalar().is_some_and(|text| looks_like_number(&text))
+                {
+                    self.unused.insert(key.clone());
+                }
+            }
             latency(value, latencies)?.ok_or(JsonProblem::Shape)?
         } else {
             (meaning, value)

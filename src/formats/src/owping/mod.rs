@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use super::addresses::AddressList;
 use super::csv::cell;
-use super::error::{FormatProblem, Kind, Place, Problem, ReadError};
+use super::error::{Kind, Place, Problem, ReadError};
 use super::graph::GraphProblem;
 use super::options::ReadOptions;
 use super::ping::paste;
@@ -26,7 +26,7 @@ pub(super) const FORMAT: NamedFormat = NamedFormat {
 };
 
 #[derive(Debug, thiserror::Error)]
-pub enum OwpingProblem {
+pub(crate) enum OwpingProblem {
     #[error(
         "has no line `--- owping statistics from [HOST]:PORT to [HOST]:PORT ---`; give the whole output of owping, \
          and run it without `-Q` and `-R`"
@@ -51,9 +51,13 @@ pub enum OwpingProblem {
          add a line `NAME,HOST` for each to the list of addresses (`--addresses FILE`)"
     )]
     Missing { from: NodeName, to: NodeName },
+    #[error(
+        "this summary has no {0}; give the whole output of owping, and run it without `-Q` and `-R`"
+    )]
+    Incomplete(&'static str),
+    #[error("is a summary of twping, which has round trips; measure with owping or ping")]
+    TwoWay,
 }
-
-impl FormatProblem for OwpingProblem {}
 
 /// Builds a matrix from summaries. Each direction uses its own median, or the median of medians for
 /// several runs.

@@ -6,22 +6,8 @@ use std::net::IpAddr;
 use super::OwpingProblem;
 use crate::addresses::parse_address;
 use crate::csv::cell::{self, excerpt};
-use crate::error::{FormatProblem, Kind, Problem};
+use crate::error::{Kind, Problem};
 use longhaul_core::units::{Delay, DelayUnit};
-
-/// Errors in incomplete or two-way summaries. [`OwpingProblem`] is public and exhaustive, so it
-/// cannot gain variants.
-#[derive(Debug, thiserror::Error)]
-enum SummaryProblem {
-    #[error(
-        "this summary has no {0}; give the whole output of owping, and run it without `-Q` and `-R`"
-    )]
-    Incomplete(&'static str),
-    #[error("is a summary of twping, which has round trips; measure with owping or ping")]
-    TwoWay,
-}
-
-impl FormatProblem for SummaryProblem {}
 
 /// An error and its line number, which is 0 if the error concerns the whole file.
 type Failure = (u64, Problem);
@@ -96,7 +82,7 @@ pub(super) fn read(text: &str) -> Result<Vec<Summary<'_>>, Failure> {
 }
 
 fn incomplete(summary: &Summary<'_>) -> Failure {
-    let problem = SummaryProblem::Incomplete("line `one-way delay`");
+    let problem = OwpingProblem::Incomplete("line `one-way delay`");
     (summary.line, problem.into())
 }
 
@@ -108,7 +94,7 @@ impl Summary<'_> {
         let (times, unit) = match times.trim_start().split_once(' ') {
             Some((times, "")) => (times, DelayUnit::S),
             Some((times, unit)) => (times, unit.trim().parse()?),
-            None => return Err(SummaryProblem::Incomplete("unit").into()),
+            None => return Err(OwpingProblem::Incomplete("unit").into()),
         };
         let median = times.split('/').nth(1).unwrap_or_default();
         if median.contains("nan") {
@@ -174,22 +160,22 @@ impl<'a> Record<'a> {
         }
     }
 
-    fn get(&self, key: &'static str) -> Result<&'a str, SummaryProblem> {
+    fn get(&self, key: &'static str) -> Result<&'a str, OwpingProblem> {
         self.values
             .get(key)
             .copied()
-            .ok_or(SummaryProblem::Incomplete(key))
+            .ok_or(OwpingProblem::Incomplete(key))
     }
 
-    fn count(&self, key: &'static str) -> Result<u64, SummaryProblem> {
+    fn count(&self, key: &'static str) -> Result<u64, OwpingProblem> {
         self.get(key)?
             .parse()
-            .map_err(|_| SummaryProblem::Incomplete(key))
+            .map_err(|_| OwpingProblem::Incomplete(key))
     }
 
     /// Reads the sender or receiver from keys such as `FROM_HOST` and `FROM_ADDR`, or from `FROM
     /// [address]:port` in version 2 of the summary format.
-    fn host(&self, [name, address, both]: [&'static str; 3]) -> Result<Host<'a>, SummaryProblem> {
+    fn host(&self, [name, address, both]: [&'static str; 3]) -> Result<Host<'a>, OwpingProblem> {
         if let Some(host) = self.get(both).ok().and_then(in_brackets) {
             return Ok(host);
         }
@@ -201,7 +187,7 @@ impl<'a> Record<'a> {
 
     fn summary(&self) -> Result<Summary<'a>, Problem> {
         if self.values.contains_key("MAXERR_FWD") {
-            return Err(SummaryProblem::TwoWay.into());
+            return Err(OwpingProblem::TwoWay.into());
         }
         let ends = [
             self.host(["FROM_HOST", "FROM_ADDR", "FROM"])?,
@@ -225,12 +211,12 @@ impl<'a> Record<'a> {
 
     /// Computes the median from the histogram as owping does, counting lost packets as the slowest.
     /// The result includes its unit.
-    fn median_of_buckets(&self) -> Result<Option<String>, SummaryProblem> {
+    fn median_of_buckets(&self) -> Result<Option<String>, OwpingProblem> {
         let sent = self.count("SENT")?;
         let received = sent.saturating_sub(self.count("LOST")?);
         let total: u128 = self.buckets.iter().map(|(_, n)| u128::from(*n)).sum();
         if total < u128::from(received) {
-            return Err(SummaryProblem::Incomplete("complete <BUCKETS>"));
+            return Err(OwpingProblem::Incomplete("complete <BUCKETS>"));
         }
         let mut buckets = self.buckets.clone();
         buckets.sort_unstable();
@@ -243,7 +229,7 @@ impl<'a> Record<'a> {
         };
         let width = self.get("BUCKET_WIDTH").or(self.get("BUCKETWIDTH"))?;
         let width = cell::parse(width, Kind::OneWay, DelayUnit::S)
-            .map_err(|_| SummaryProblem::Incomplete("valid BUCKET_WIDTH"))?;
+            .map_err(|_| OwpingProblem::Incomplete("valid BUCKET_WIDTH"))?;
         Ok(Some(format!(
             "{}ns",
             i128::from(bucket) * i128::from(width)

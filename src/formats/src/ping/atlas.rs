@@ -7,7 +7,6 @@ use std::net::IpAddr;
 use serde_json::Value;
 
 use super::paste::{self, Cursor};
-use super::problem::LogProblem;
 use super::reply::json_time;
 use super::target::{Host, Run, Target};
 use super::{Failure, Pairs, PingProblem, reply};
@@ -59,7 +58,7 @@ pub(super) fn parse_atlas(
     }
     let file = files.first().map_or("<none>", |(file, _)| file);
     let mut matrix = pairs.matrix(file, |from, to| {
-        LogProblem::NoAtlasResult { from, to }.into()
+        PingProblem::NoAtlasResult { from, to }.into()
     })?;
     for remark in remarks {
         matrix.remark(remark);
@@ -207,7 +206,7 @@ fn probe_names(
         };
         let first = names.entry(result.probe).or_insert_with(|| name.clone());
         if first != name {
-            let problem = LogProblem::TwoNames {
+            let problem = PingProblem::TwoNames {
                 probe: result.probe,
                 first: first.clone(),
                 second: name.clone(),

@@ -12,7 +12,7 @@ mod route;
 mod target;
 
 pub(super) use log::recognises;
-pub use problem::PingProblem;
+pub(crate) use problem::PingProblem;
 
 use super::addresses::AddressList;
 use super::error::{Problem, ReadError};

@@ -4,7 +4,7 @@
 use roxmltree::Document;
 use serde_json::Value;
 
-use super::problem::{LogProblem, unknown};
+use super::problem::unknown;
 use super::reply::milliseconds;
 use super::route::{Route, SILENT};
 use super::target::{Host, Run, Target};
@@ -145,7 +145,7 @@ impl<'a> Collector<'a> {
         } else if line.starts_with("MTR.") && !self.csv_titles.is_empty() {
             self.csv_hop(number, line)?;
         } else if let Some(form) = other_form(line) {
-            return Err(LogProblem::MtrForm(form).into());
+            return Err(PingProblem::MtrForm(form).into());
         } else {
             return self.text_hop(line);
         }

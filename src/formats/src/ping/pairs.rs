@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 use super::PingProblem;
-use super::problem::LogProblem;
 use super::target::{Host, Results, Target};
 use crate::addresses::{AddressList, assumption_note, parse_address};
 use crate::error::{Problem, ReadError};
@@ -134,9 +133,9 @@ impl Pairs {
             .as_ref()
             .is_some_and(|route| route.may_be_cut && route.destination.is_none());
         Err(match *address {
-            _ if may_be_cut => LogProblem::NameCut(text).into(),
+            _ if may_be_cut => PingProblem::NameCut(text).into(),
             Some(_) if parse_address(&text).is_some() => PingProblem::Stranger(text).into(),
-            Some(address) => LogProblem::UnlistedAddress { text, address }.into(),
+            Some(address) => PingProblem::UnlistedAddress { text, address }.into(),
             None => PingProblem::UnknownHost(text).into(),
         })
     }

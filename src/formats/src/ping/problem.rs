@@ -3,11 +3,11 @@
 use std::net::IpAddr;
 
 use crate::csv::cell;
-use crate::error::{FormatProblem, Problem};
+use crate::error::Problem;
 use longhaul_core::topology::NodeName;
 
 #[derive(Debug, thiserror::Error)]
-pub enum PingProblem {
+pub(crate) enum PingProblem {
     #[error(
         "holds round-trip times, and a delay matrix holds one-way delays; \
          add `--split-rtt halves` to give each way half of them"
@@ -101,14 +101,6 @@ pub enum PingProblem {
     PairTwice { from: NodeName, to: NodeName },
     #[error("no log measures between `{from}` and `{to}`; add one as `{from},{to}=FILE`")]
     NotMeasured { from: NodeName, to: NodeName },
-}
-
-impl FormatProblem for PingProblem {}
-
-/// Additional errors in ping logs. They are separate because [`PingProblem`] is public and
-/// exhaustive, so it cannot gain variants.
-#[derive(Debug, thiserror::Error)]
-pub(super) enum LogProblem {
     #[error(
         "target `{text}` is not a node; add a line `NAME,{address}` to the list of addresses \
          (`--addresses FILE`)"
@@ -136,8 +128,6 @@ pub(super) enum LogProblem {
         second: NodeName,
     },
 }
-
-impl FormatProblem for LogProblem {}
 
 /// Returns the error for a line that no parser recognizes.
 pub(super) fn unknown(line: &str) -> Problem {

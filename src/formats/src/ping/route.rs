@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use super::problem::{LogProblem, PingProblem};
+use super::problem::PingProblem;
 use crate::addresses::{AddressList, parse_address};
 use crate::error::Problem;
 use longhaul_core::topology::NodeName;
@@ -55,7 +55,7 @@ impl Route {
             return Ok(());
         }
         if self.may_be_cut {
-            return Err(LogProblem::NameCut(self.hop.clone()).into());
+            return Err(PingProblem::NameCut(self.hop.clone()).into());
         }
         Err(PingProblem::LastHop {
             hop: self.hop.clone(),

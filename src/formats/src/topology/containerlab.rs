@@ -10,7 +10,6 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
-use super::problem::FormProblem;
 use super::{
     Failure, JitterShape, Link, LinkEffects, NodeTable, Routing, Topology, TopologyProblem,
     is_quantity, unread_note,
@@ -40,7 +39,7 @@ const OUTSIDE_TYPES: [&str; 6] = [
 
 /// Link and endpoint keys that can be ignored, because they affect neither which nodes are linked
 /// nor the impairments.
-const OTHER_KEYS: [&str; 5] = ["interface", "mac", "mtu", "ipv4", "ipv6"];
+const OTHER_KEYS: [&str; 4] = ["interface", "mac", "ipv4", "ipv6"];
 
 /// Link and endpoint keys with free-form content.
 const FREE_KEYS: [&str; 2] = ["vars", "labels"];
@@ -368,7 +367,7 @@ impl Reader<'_> {
             return Ok(());
         }
         if !INSIDE_TYPES.contains(&kind.as_str()) {
-            return Err(FormProblem::LinkType(excerpt(written)).into());
+            return Err(TopologyProblem::LinkType(excerpt(written)).into());
         }
         let [a, b] = &document.endpoints[..] else {
             return Err(TopologyProblem::Endpoints(document.endpoints.len()).into());
@@ -401,7 +400,7 @@ impl Reader<'_> {
                 .filter(|effects| *effects != LinkEffects::default());
             let effects = given.next().unwrap_or_default();
             if given.any(|second| second != effects) {
-                return Err(FormProblem::NetemTwice(excerpt(&end.0.node)).into());
+                return Err(TopologyProblem::NetemTwice(excerpt(&end.0.node)).into());
             }
             self.links.push(Link {
                 from,
@@ -414,7 +413,7 @@ impl Reader<'_> {
     }
 
     /// Rejects impairments outside `netem`, and records other unknown keys for a note.
-    fn check_keys(&mut self, keys: &Keys) -> Result<(), FormProblem> {
+    fn check_keys(&mut self, keys: &Keys) -> Result<(), TopologyProblem> {
         for (key, content) in keys {
             if FREE_KEYS.contains(&key.as_str()) {
                 if let Content::Map(inner) = content {
@@ -423,7 +422,7 @@ impl Reader<'_> {
                         .extend(names.map(|name| format!("`{}` in `{key}`", excerpt(name))));
                 }
             } else if is_quantity(key) {
-                return Err(FormProblem::OutsideNetem(excerpt(key)));
+                return Err(TopologyProblem::OutsideNetem(excerpt(key)));
             } else if !OTHER_KEYS.contains(&key.as_str()) {
                 self.unread.insert(format!("`{}` of a link", excerpt(key)));
             }

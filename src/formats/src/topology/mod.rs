@@ -4,20 +4,22 @@
 mod containerlab;
 mod kollaps;
 mod problem;
-mod routes;
 
 use std::collections::{BTreeSet, HashMap};
 
+pub use crate::routes::LinkEffects;
 pub use containerlab::recognises as is_containerlab;
 pub use kollaps::{TopologySchedule, TopologyStep, parse_schedule};
-pub use problem::TopologyProblem;
-pub use routes::LinkEffects;
+pub(crate) use problem::TopologyProblem;
 
 use super::error::{Problem, ReadError};
 use super::graph::GraphProblem;
+use super::import::{Import, Quantities, Scope};
+use super::notes::{drop_rates, is_quantity};
 use super::options::ReadOptions;
 use super::reader::Format;
-use longhaul_core::sheet::{Column, Field, text};
+use super::routes::{self, Routes, Routing};
+use longhaul_core::sheet::text;
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::{Probability, Span};
 use longhaul_matrix::{DelayMatrix, Metadata};
@@ -41,14 +43,6 @@ struct Topology {
     routing: Routing,
     comments: Vec<String>,
     remarks: Vec<String>,
-}
-
-/// The rule for choosing a path's route.
-#[derive(Debug, Clone, Copy, Default)]
-enum Routing {
-    #[default]
-    FewestLinks,
-    ShortestDelay,
 }
 
 /// A link in one direction.
@@ -80,12 +74,12 @@ pub struct TopologyPaths {
 
 pub(super) const CONTAINERLAB: Format = Format {
     recognises: containerlab::recognises,
-    parse: |file, text, options| delays(file, containerlab::parse(text), options),
+    parse: |file, text, options, scope| import(file, containerlab::parse(text), options, scope),
 };
 
 pub(super) const KOLLAPS: Format = Format {
     recognises: kollaps::recognises,
-    parse: |file, text, options| delays(file, kollaps::parse(text), options),
+    parse: |file, text, options, scope| import(file, kollaps::parse(text), options, scope),
 };
 
 /// Parses a topology, including the jitter, loss and rate of its links. Returns `None` for other
@@ -107,43 +101,28 @@ pub fn parse_topology(
     };
     check(options).map_err(|problem| error(file, (0, problem)))?;
     topology
-        .and_then(|topology| topology.paths())
+        .and_then(|topology| topology.paths(&topology.routes()))
         .map(Some)
         .map_err(|failure| error(file, failure))
 }
 
-/// Returns only the delays of a topology. Impairments that a matrix cannot hold, such as jitter or
-/// loss, are an error unless `ignore_unsupported` is set.
-fn delays(
+fn import(
     file: &str,
     topology: Result<Topology, Failure>,
     options: ReadOptions,
-) -> Result<DelayMatrix, ReadError> {
+    scope: Scope,
+) -> Result<Import, ReadError> {
     check(options).map_err(|problem| error(file, (0, problem)))?;
-    let topology = topology.map_err(|failure| error(file, failure))?;
-    let unsupported = topology
-        .links
-        .iter()
-        .find_map(|link| Some((link.line, link.effects.beyond_delay()?)));
-    let has_unsupported = unsupported.is_some();
-    if let Some((line, what)) = unsupported
-        && !options.ignore_unsupported
-    {
-        return Err(ReadError::at_line(
-            file,
-            line,
-            TopologyProblem::BeyondDelay(what),
-        ));
-    }
-    let mut matrix = topology
-        .paths()
-        .map_err(|failure| error(file, failure))?
-        .matrix;
-    if has_unsupported {
-        let comment = "dropped: jitter, loss and corruption of links";
-        matrix.metadata.comments.push(comment.to_owned());
-    }
-    Ok(matrix)
+    topology
+        .and_then(|topology| match scope {
+            Scope::Delays => topology.delays(options).map(Import::from),
+            Scope::All => topology.import(),
+        })
+        .map_err(|failure| error(file, failure))
+}
+
+fn non_zero<T: Default + PartialEq>(value: T) -> Option<T> {
+    (value != T::default()).then_some(value)
 }
 
 /// Rejects read options that do not apply. The delays in a topology are always one-way, have units,
@@ -165,14 +144,6 @@ fn error(file: &str, (line, problem): Failure) -> ReadError {
     ReadError::at_line(file, line, problem)
 }
 
-/// Returns `true` if `name` denotes a link property such as delay or loss.
-fn is_quantity(name: &str) -> bool {
-    matches!(
-        Column::from_header(name, 0).field,
-        Some(Field::Delay | Field::Rtt | Field::Jitter | Field::Loss | Field::Rate)
-    )
-}
-
 /// Returns a note listing the ignored parts of a file that may have been intended as link settings.
 fn unread_note(parts: BTreeSet<String>) -> Option<String> {
     const MAX_PARTS: usize = 8;
@@ -185,18 +156,96 @@ fn unread_note(parts: BTreeSet<String>) -> Option<String> {
 }
 
 impl Topology {
-    /// Computes all paths between hosts. Fails if any pair is unreachable.
-    fn paths(&self) -> Result<TopologyPaths, Failure> {
-        let routes = self.routes();
-        if let Some(index) = routes.effects.iter().position(Option::is_none) {
-            let from = self.names[index / self.hosts].clone();
-            let to = self.names[index % self.hosts].clone();
-            return Err((0, GraphProblem::NoWay { from, to }.into()));
+    /// Returns only the delays. Rates are dropped with a note, and other impairments are an error
+    /// unless `ignore_unsupported` is set.
+    fn delays(&self, options: ReadOptions) -> Result<DelayMatrix, Failure> {
+        let unsupported = self
+            .links
+            .iter()
+            .find_map(|link| Some((link.line, link.effects.beyond_delay()?)));
+        let has_unsupported = unsupported.is_some();
+        if let Some((line, what)) = unsupported.filter(|_| !options.ignore_unsupported) {
+            return Err((line, TopologyProblem::BeyondDelay(what).into()));
         }
-        self.resolved(routes)
+        let routes = self.routes();
+        if let Some(path) = self.unreachable(&routes).first() {
+            return Err(self.no_route(*path));
+        }
+        let mut matrix = self.matrix(&routes)?;
+        if has_unsupported {
+            let comment = "dropped: jitter, loss and corruption of links";
+            matrix.metadata.comments.push(comment.to_owned());
+        }
+        if self.links.iter().any(|link| link.effects.rate.is_some()) {
+            drop_rates(&mut matrix, "rates of links");
+        }
+        Ok(matrix)
     }
 
-    fn routes(&self) -> routes::Routes {
+    fn import(&self) -> Result<Import, Failure> {
+        let routes = self.routes();
+        Ok(Import {
+            matrix: self.paths(&routes)?.matrix,
+            quantities: Quantities {
+                jitter: routes.grid(self.hosts, |effects| non_zero(effects.jitter)),
+                is_jitter_deviation: self.jitter == JitterShape::Normal,
+                loss: routes.grid(self.hosts, |effects| non_zero(effects.loss)),
+                corrupt: routes.grid(self.hosts, |effects| non_zero(effects.corrupt)),
+                rate: routes.grid(self.hosts, |effects| effects.rate),
+                unreachable: self.unreachable(&routes),
+                ..Quantities::default()
+            },
+        })
+    }
+
+    /// Builds the paths of a topology that does not change.
+    fn paths(&self, routes: &Routes) -> Result<TopologyPaths, Failure> {
+        let note = self.check_components(&self.unreachable(routes))?;
+        let mut paths = self.resolved(routes)?;
+        if let Some(note) = note {
+            paths.matrix.remark(note);
+        }
+        Ok(paths)
+    }
+
+    fn unreachable(&self, routes: &Routes) -> BTreeSet<(NodeIndex, NodeIndex)> {
+        (0..routes.effects.len())
+            .filter(|index| routes.effects[*index].is_none())
+            .map(|index| (index / self.hosts, index % self.hosts))
+            .collect()
+    }
+
+    /// Returns a note if the topology has separate components. Fails on a host without links and on
+    /// a route without a way back, which suggest a missing link.
+    fn check_components(
+        &self,
+        unreachable: &BTreeSet<(NodeIndex, NodeIndex)>,
+    ) -> Result<Option<String>, Failure> {
+        let linked: BTreeSet<NodeIndex> = self.links.iter().map(|link| link.to).collect();
+        let mistake = unreachable
+            .iter()
+            .find(|(from, to)| !linked.contains(to) || !unreachable.contains(&(*to, *from)));
+        if let Some(path) = mistake {
+            return Err(self.no_route(*path));
+        }
+        Ok(unreachable.first().map(|(from, to)| {
+            format!(
+                "the topology has separate parts; the {} paths between them, such as {} → {}, \
+                 lose all packets",
+                unreachable.len(),
+                self.names[*from],
+                self.names[*to]
+            )
+        }))
+    }
+
+    fn no_route(&self, (from, to): (NodeIndex, NodeIndex)) -> Failure {
+        let from = self.names[from].clone();
+        let to = self.names[to].clone();
+        (0, GraphProblem::NoWay { from, to }.into())
+    }
+
+    fn routes(&self) -> Routes {
         let mut neighbours = vec![Vec::new(); self.names.len()];
         for link in &self.links {
             neighbours[link.from].push((link.to, link.effects));
@@ -205,17 +254,23 @@ impl Topology {
     }
 
     /// Builds the paths from their routes. A path without a route has 100% loss.
-    fn resolved(&self, routes: routes::Routes) -> Result<TopologyPaths, Failure> {
-        let cut = LinkEffects {
-            loss: Probability::ONE,
-            ..LinkEffects::default()
-        };
-        let effects: Vec<LinkEffects> = routes
-            .effects
-            .into_iter()
-            .map(|route| route.unwrap_or(cut))
+    fn resolved(&self, routes: &Routes) -> Result<TopologyPaths, Failure> {
+        let mut matrix = self.matrix(routes)?;
+        if let Some(note) = routes.sharing.note(&self.names) {
+            matrix.remark(note);
+        }
+        Ok(TopologyPaths {
+            matrix,
+            effects: routes.effects_or_cut().collect(),
+            jitter: self.jitter,
+        })
+    }
+
+    fn matrix(&self, routes: &Routes) -> Result<DelayMatrix, Failure> {
+        let delays = routes
+            .effects_or_cut()
+            .map(|effects| effects.delay)
             .collect();
-        let delays = effects.iter().map(|effects| effects.delay).collect();
         let names = self.names[..self.hosts].to_vec();
         let mut matrix = DelayMatrix::new(names, delays).map_err(|error| (0, error.into()))?;
         matrix.metadata = Metadata {
@@ -231,17 +286,7 @@ impl Topology {
                 self.names[from], self.names[to]
             ));
         }
-        if routes.shares_rates {
-            matrix.remark(
-                "paths over the same link have its rate each, not together; a link that many use at once is faster here"
-                    .to_owned(),
-            );
-        }
-        Ok(TopologyPaths {
-            matrix,
-            effects,
-            jitter: self.jitter,
-        })
+        Ok(matrix)
     }
 }
 
@@ -274,8 +319,8 @@ impl NodeTable {
 }
 
 impl LinkEffects {
-    /// Describes an impairment that a delay matrix cannot hold, if there is one. Rates are ignored
-    /// silently, since every link has one.
+    /// Describes an impairment that a delay matrix cannot hold, if there is one. Rates do not count,
+    /// since nearly every link has one.
     fn beyond_delay(&self) -> Option<String> {
         if self.jitter != Span::ZERO {
             return Some(format!("a jitter of {}", self.jitter));

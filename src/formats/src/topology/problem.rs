@@ -1,10 +1,9 @@
 //! [`TopologyProblem`]: errors in a topology file.
 
-use crate::error::FormatProblem;
 use longhaul_core::topology::NodeName;
 
 #[derive(Debug, thiserror::Error)]
-pub enum TopologyProblem {
+pub(crate) enum TopologyProblem {
     #[error("{0}")]
     Form(String),
     #[error("has more than {0} nodes and bridges, the limit for a topology")]
@@ -64,14 +63,6 @@ pub enum TopologyProblem {
         nodes: usize,
         most: usize,
     },
-}
-
-impl FormatProblem for TopologyProblem {}
-
-/// Additional topology errors. They are separate because [`TopologyProblem`] is public and
-/// exhaustive, so it cannot gain variants.
-#[derive(Debug, thiserror::Error)]
-pub(super) enum FormProblem {
     #[error(
         "unknown link type `{0}`; write `type: veth` for a link between two nodes, or remove the \
          link"
@@ -95,5 +86,3 @@ pub(super) enum FormProblem {
     #[error("the schedule names `{0}`, but no service or bridge has that name; fix the name")]
     UnknownSubject(String),
 }
-
-impl FormatProblem for FormProblem {}

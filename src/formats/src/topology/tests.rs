@@ -117,6 +117,7 @@ fn ignored_keys_and_elements_are_reported() {
             "netem: {delay: 5ms}",
             "`netem` of a node",
         ),
+        (LAB, "type: veth", "mtu: 1400", "`mtu` of a link"),
         (EXPERIMENT, "jitter='3'", "jiter='3'", "`jiter` of <link>"),
         (
             EXPERIMENT,

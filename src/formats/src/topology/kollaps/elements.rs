@@ -7,7 +7,7 @@ use roxmltree::Node;
 use super::is_quantity;
 use crate::csv::cell::excerpt;
 use crate::graph::LineEnds;
-use crate::topology::problem::FormProblem;
+use crate::topology::problem::TopologyProblem;
 use crate::topology::{Failure, Routing};
 
 /// The XML elements that hold lists, each with the element name of its entries.
@@ -40,7 +40,7 @@ pub(super) fn check(root: Node<'_, '_>, lines: &LineEnds) -> Result<Vec<String>,
             && !is_known
         {
             let found = excerpt(name);
-            let problem = FormProblem::Entry { found, list, entry };
+            let problem = TopologyProblem::Entry { found, list, entry };
             return Err((lines.line(element), problem.into()));
         }
         if !is_known {
@@ -78,7 +78,7 @@ pub(super) fn routing(root: Node<'_, '_>, lines: &LineEnds) -> Result<Routing, F
             Some("hop") => routing = Routing::FewestLinks,
             Some("latency") => routing = Routing::ShortestDelay,
             Some(other) => {
-                let problem = FormProblem::Routing(excerpt(other));
+                let problem = TopologyProblem::Routing(excerpt(other));
                 return Err((lines.line(property), problem.into()));
             }
         }

@@ -6,8 +6,7 @@ use roxmltree::Node;
 use super::{Changes, Reader, recognises};
 use crate::csv::cell::excerpt;
 use crate::error::ReadError;
-use crate::graph::{GraphProblem, parse_xml};
-use crate::topology::problem::FormProblem;
+use crate::graph::parse_xml;
 use crate::topology::{
     Failure, Link, LinkEffects, Topology, TopologyPaths, TopologyProblem, error,
 };
@@ -81,7 +80,9 @@ fn read(text: &str) -> Result<TopologySchedule, Failure> {
         }
         steps.push(network.step(instant[0].at, name(instant))?);
     }
-    network.check_reachable()?;
+    if let Some(note) = network.check_components()? {
+        steps[0].paths.matrix.remark(note);
+    }
     let until = last.filter(|last| steps.last().is_some_and(|step| step.at < *last));
     Ok(TopologySchedule { steps, until })
 }
@@ -132,7 +133,7 @@ fn event<'a>(reader: &Reader<'a, '_>, element: Node<'a, '_>) -> Result<Event, Fa
     };
     let index = reader.node_table.find(name);
     if index.is_none() && !reader.unlinked.contains(&name) {
-        return Err((line, FormProblem::UnknownSubject(excerpt(name)).into()));
+        return Err((line, TopologyProblem::UnknownSubject(excerpt(name)).into()));
     }
     let is_bridge = index.is_some_and(|index| index >= reader.hosts);
     let action = match (action, index) {
@@ -329,21 +330,18 @@ impl Network {
         for (was_reachable, route) in self.was_reachable.iter_mut().zip(&routes.effects) {
             *was_reachable |= route.is_some();
         }
-        let paths = self.topology.resolved(routes)?;
+        let paths = self.topology.resolved(&routes)?;
         Ok(TopologyStep { at, name, paths })
     }
 
-    /// Rejects nodes that are never connected, which suggests a wrong name or a missing link.
-    fn check_reachable(&self) -> Result<(), Failure> {
-        let Some(index) = self
-            .was_reachable
-            .iter()
-            .position(|was_reachable| !was_reachable)
-        else {
-            return Ok(());
-        };
-        let from = self.topology.names[index / self.topology.hosts].clone();
-        let to = self.topology.names[index % self.topology.hosts].clone();
-        Err((0, GraphProblem::NoWay { from, to }.into()))
+    /// Checks the paths that never have a route, and returns a note on them.
+    fn check_components(mut self) -> Result<Option<String>, Failure> {
+        let hosts = self.topology.hosts;
+        let unreachable = (0..hosts * hosts)
+            .filter(|index| !self.was_reachable[*index])
+            .map(|index| (index / hosts, index % hosts))
+            .collect();
+        self.topology.links = self.links.into_iter().map(|(link, _)| link).collect();
+        self.topology.check_components(&unreachable)
     }
 }

@@ -1,11 +1,24 @@
 //! Computes routes through a topology and combines the impairments of the links along each route.
 
+mod sharing;
+
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-use super::Routing;
+use crate::grid::{Grid, Quantity};
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Delay, Probability, Rate, Span};
+use sharing::Sharing;
+
+/// The rule for choosing a path's route.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) enum Routing {
+    #[default]
+    FewestLinks,
+    ShortestDelay,
+    /// Every path is a single link.
+    Direct,
+}
 
 /// The impairments that a link, or a sequence of links, applies to packets in one direction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -56,8 +69,36 @@ pub(super) struct Routes {
     pub(super) effects: Vec<Option<LinkEffects>>,
     /// A pair that has several minimum-hop routes with different delays.
     pub(super) ambiguous: Option<(NodeIndex, NodeIndex)>,
-    /// True if a rate-limited link may be shared by several paths.
-    pub(super) shares_rates: bool,
+    pub(super) sharing: Sharing,
+}
+
+impl Routes {
+    /// Returns one quantity of the paths between `hosts` nodes, or `None` if no path has it.
+    pub(super) fn grid<T: Quantity>(
+        &self,
+        hosts: usize,
+        quantity: impl Fn(LinkEffects) -> Option<T>,
+    ) -> Option<Grid<T>> {
+        let mut values = self
+            .effects_or_cut()
+            .enumerate()
+            .filter_map(|(index, effects)| {
+                Some(((index / hosts, index % hosts), quantity(effects)?))
+            })
+            .peekable();
+        values.peek()?;
+        Some(Grid::from_paths(hosts, values))
+    }
+
+    /// Returns the impairments of all paths. A path without a route has 100% loss.
+    pub(super) fn effects_or_cut(&self) -> impl Iterator<Item = LinkEffects> {
+        self.effects.iter().map(|route| {
+            route.unwrap_or(LinkEffects {
+                loss: Probability::ONE,
+                ..LinkEffects::default()
+            })
+        })
+    }
 }
 
 /// A candidate route from the start node to another node, with its combined impairments.
@@ -65,6 +106,8 @@ pub(super) struct Routes {
 struct Route {
     effects: LinkEffects,
     links: usize,
+    /// The node at which the last link starts, and the rate of that link.
+    last: Option<(NodeIndex, Option<Rate>)>,
     /// The longest delay among the routes with the same hop count.
     longest: Delay,
 }
@@ -78,13 +121,15 @@ pub(super) fn between(
     let mut found = Routes {
         effects: Vec::with_capacity(hosts * hosts),
         ambiguous: None,
-        shares_rates: false,
+        sharing: Sharing::default(),
     };
     for from in 0..hosts {
         let routes = match routing {
             Routing::FewestLinks => min_hop_routes(neighbours, from),
             Routing::ShortestDelay => min_delay_routes(neighbours, from),
+            Routing::Direct => direct_routes(neighbours, from),
         };
+        found.sharing.add(&routes, hosts);
         for (to, route) in routes.iter().enumerate().take(hosts) {
             found.effects.push(route.map(|route| route.effects));
             if found.ambiguous.is_none()
@@ -92,12 +137,23 @@ pub(super) fn between(
             {
                 found.ambiguous = Some((from, to));
             }
-            let is_long =
-                route.is_some_and(|route| route.links > 1 && route.effects.rate.is_some());
-            found.shares_rates |= is_long && hosts > 2;
         }
     }
     found
+}
+
+/// Finds the link with the lowest delay from `start` to each of its neighbours.
+fn direct_routes(
+    neighbours: &[Vec<(NodeIndex, LinkEffects)>],
+    start: NodeIndex,
+) -> Vec<Option<Route>> {
+    let mut routes = vec![None; neighbours.len()];
+    routes[start] = Some(Route::default());
+    for (to, link) in &neighbours[start] {
+        let route = Route::default().then(start, *link);
+        routes[*to].get_or_insert(route).merge(route);
+    }
+    routes
 }
 
 /// Finds the minimum-delay routes from `start`, breaking ties by hop count.
@@ -113,7 +169,7 @@ fn min_delay_routes(
             continue;
         };
         for (to, link) in &neighbours[from] {
-            let longer = route.then(*link);
+            let longer = route.then(from, *link);
             if routes[*to].is_none_or(|known| longer.cost() < known.cost()) {
                 routes[*to] = Some(longer);
                 queue.push(Reverse((longer.cost(), *to)));
@@ -138,7 +194,7 @@ fn min_hop_routes(
                 continue;
             };
             for (to, link) in &neighbours[from] {
-                let longer = route.then(*link);
+                let longer = route.then(from, *link);
                 match &mut routes[*to] {
                     None => {
                         routes[*to] = Some(longer);
@@ -159,7 +215,7 @@ impl Route {
         (self.effects.delay, self.links)
     }
 
-    fn then(self, link: LinkEffects) -> Self {
+    fn then(self, from: NodeIndex, link: LinkEffects) -> Self {
         let effects = self.effects.then(link);
         let longest = self
             .longest
@@ -168,6 +224,7 @@ impl Route {
         Self {
             effects,
             links: self.links + 1,
+            last: Some((from, link.rate)),
             longest: Delay::from_nanos(longest),
         }
     }
@@ -176,6 +233,7 @@ impl Route {
     fn merge(&mut self, other: Self) {
         if other.effects.delay < self.effects.delay {
             self.effects = other.effects;
+            self.last = other.last;
         }
         self.longest = self.longest.max(other.longest);
     }

@@ -7,6 +7,7 @@ pub(crate) mod builder;
 use proptest::prelude::*;
 
 use super::*;
+use crate::workbook::read;
 use crate::{Grid, ReadOptions, RttSplit, read_bytes_from, read_from};
 use builder::{sheet, workbook};
 use longhaul_core::units::Probability;

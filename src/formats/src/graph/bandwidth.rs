@@ -1,0 +1,143 @@
+//! Reads the bandwidths of a graph's nodes and edges.
+
+use std::borrow::Cow;
+use std::collections::{BTreeSet, HashMap};
+
+use crate::csv::cell::excerpt;
+use crate::grid::Quantity;
+use crate::notes::first_few;
+use longhaul_core::sheet::{Column, Field, Numbers};
+use longhaul_core::units::{Rate, Unit};
+
+/// Units of Shadow that longhaul's own files do not have, in bits per second.
+const SHADOW_UNITS: [(&str, u64); 5] = [
+    ("Kibit", 1 << 10),
+    ("Mibit", 1 << 20),
+    ("Gibit", 1 << 30),
+    ("Tibit", 1 << 40),
+    ("Tbit", 1_000_000_000_000),
+];
+
+/// The rates at which a node sends and receives.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Access {
+    pub(super) up: Option<Rate>,
+    pub(super) down: Option<Rate>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Role {
+    Up,
+    Down,
+    Edge,
+    /// Another rate, such as `bandwidth_used`.
+    Unknown,
+}
+
+/// A parser of bandwidth attributes, which tracks those that it cannot use.
+#[derive(Debug, Default)]
+pub(crate) struct Bandwidths {
+    /// The role and unit of each key. Cached because large files repeat a few keys.
+    keys: HashMap<String, Option<(Role, Option<Unit>)>>,
+    unread: BTreeSet<String>,
+}
+
+impl Bandwidths {
+    /// Returns the rates among the attributes of a node.
+    pub(crate) fn access<'a>(
+        &mut self,
+        attributes: impl Iterator<Item = (&'a str, Cow<'a, str>)>,
+    ) -> Access {
+        let [up, down] = self.read([Role::Up, Role::Down], attributes);
+        Access { up, down }
+    }
+
+    /// Returns the rate among the attributes of an edge.
+    pub(crate) fn edge<'a>(
+        &mut self,
+        attributes: impl Iterator<Item = (&'a str, Cow<'a, str>)>,
+    ) -> Option<Rate> {
+        let [rate] = self.read([Role::Edge], attributes);
+        rate
+    }
+
+    /// Returns the first valid rate for each of `roles`.
+    fn read<'a, const N: usize>(
+        &mut self,
+        roles: [Role; N],
+        attributes: impl Iterator<Item = (&'a str, Cow<'a, str>)>,
+    ) -> [Option<Rate>; N] {
+        let mut rates = [None; N];
+        for (key, text) in attributes {
+            if !self.keys.contains_key(key) {
+                self.keys.insert(key.to_owned(), classify(key));
+            }
+            let Some((role, unit)) = self.keys[key] else {
+                continue;
+            };
+            match (
+                roles.iter().position(|wanted| *wanted == role),
+                parse(&text, unit),
+            ) {
+                (Some(index), Some(rate)) if rates[index].is_none_or(|first| first == rate) => {
+                    rates[index] = Some(rate);
+                }
+                _ => {
+                    self.unread.insert(excerpt(key));
+                }
+            }
+        }
+        rates
+    }
+
+    pub(super) fn note(&self) -> Option<String> {
+        let names = self.unread.iter().map(|key| format!("`{key}`"));
+        (!self.unread.is_empty()).then(|| {
+            format!(
+                "bandwidths that are not read: {}; write a rate above 0 with its unit, such as \
+                 \"10 Mbit\", as `bandwidth` of an edge, or as `bandwidth_up` and `bandwidth_down` \
+                 of a node",
+                first_few(names, self.unread.len())
+            )
+        })
+    }
+}
+
+pub(super) fn is_bandwidth(key: &str) -> bool {
+    classify(key).is_some()
+}
+
+fn classify(key: &str) -> Option<(Role, Option<Unit>)> {
+    let column = Column::from_header(key, 0);
+    let lower = key.to_lowercase().replace("bandwidth", " bandwidth ");
+    let mut role = Role::Unknown;
+    let mut is_rate = matches!(column.unit, Some(Unit::Rate(_)));
+    let mut has_other_words = false;
+    for word in lower.split(|c: char| !c.is_alphanumeric()) {
+        match word {
+            "up" | "uplink" | "upload" | "upstream" => role = Role::Up,
+            "down" | "downlink" | "download" | "downstream" => role = Role::Down,
+            "bandwidth" | "bw" | "capacity" => is_rate = true,
+            "" | "host" | "rate" | "speed" => {}
+            _ => has_other_words |= !matches!(Unit::from_name(word), Some(Unit::Rate(_))),
+        }
+    }
+    if role != Role::Unknown && !has_other_words {
+        return Some((role, column.unit));
+    }
+    if column.field == Some(Field::Rate) {
+        return Some((Role::Edge, column.unit));
+    }
+    is_rate.then_some((Role::Unknown, None))
+}
+
+/// Parses a rate of at least one byte per second. `unit` applies to a bare number.
+fn parse(text: &str, unit: Option<Unit>) -> Option<Rate> {
+    let (text, unit) = SHADOW_UNITS
+        .iter()
+        .find_map(|(name, scale)| Some((text.strip_suffix(name)?, Some(Unit::Rate(*scale)))))
+        .unwrap_or((text, unit));
+    let text = Numbers::default().plain(text).ok()??;
+    let rate = Rate::plain(&text, unit).or_else(|| text.parse().ok())?;
+    (rate.bits_per_second() >= 8).then_some(rate)
+}

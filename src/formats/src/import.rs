@@ -1,0 +1,51 @@
+//! [`Import`]: all quantities of a file, of which a delay matrix holds only the delays.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::grid::Grid;
+use longhaul_core::topology::NodeIndex;
+use longhaul_core::units::{Probability, Rate, Span};
+use longhaul_matrix::DelayMatrix;
+
+/// The quantities that the caller of a reader can use. The reader refuses or names all others.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Scope {
+    Delays,
+    All,
+}
+
+/// The network that a file describes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Import {
+    pub matrix: DelayMatrix,
+    pub quantities: Quantities,
+}
+
+/// The quantities of a file other than delays, in the node order of its matrix.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[non_exhaustive]
+pub struct Quantities {
+    pub jitter: Option<Grid<Span>>,
+    /// True if the jitter values are standard deviations, as under the header `std`.
+    pub is_jitter_deviation: bool,
+    pub loss: Option<Grid<Probability>>,
+    pub corrupt: Option<Grid<Probability>>,
+    pub rate: Option<Grid<Rate>>,
+    pub uplinks: BTreeMap<NodeIndex, Rate>,
+    pub downlinks: BTreeMap<NodeIndex, Rate>,
+    /// The paths without a route. Their delay is 0, and their loss 100%.
+    pub unreachable: BTreeSet<(NodeIndex, NodeIndex)>,
+}
+
+impl From<DelayMatrix> for Import {
+    fn from(matrix: DelayMatrix) -> Self {
+        Self {
+            matrix,
+            quantities: Quantities::default(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

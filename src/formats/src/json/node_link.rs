@@ -1,0 +1,86 @@
+//! Reads node-link graphs, as `NetworkX` and D3 write them.
+
+use std::borrow::Cow;
+
+use super::annotations::latency;
+use super::tree::Json;
+use crate::error::Problem;
+use crate::graph::{Edge, Graph, GraphProblem, Latencies, Part, Vertex, label};
+use longhaul_core::sheet::is_number;
+
+/// Reads the output of `NetworkX`'s `node_link_data`, whose edges are under `links` before version
+/// 3.4 and under `edges` since.
+pub(super) fn read<'a>(
+    json: &'a Json,
+    nodes: &'a Json,
+    links: &'a Json,
+    latencies: &mut Latencies,
+) -> Result<Graph<'a>, Problem> {
+    let mut graph = Graph {
+        directed: json.get("directed") == Some(&Json::Bool(true)),
+        parallel: json.get("multigraph") == Some(&Json::Bool(true)),
+        ..Graph::default()
+    };
+    if let Some(attributes) = json.get("graph") {
+        check_numbers(attributes, Part::GraphAttribute, &mut graph);
+    }
+    for (index, node) in nodes.elements().iter().enumerate() {
+        // Without ids, as in D3 graphs, edges refer to nodes by index.
+        let id = non_empty_text(node, "id").unwrap_or_else(|| Cow::Owned(index.to_string()));
+        check_numbers(node, Part::NodeAttribute, &mut graph);
+        graph.vertices.push(Vertex {
+            access: graph.bandwidths.access(attributes(node)),
+            label: label(
+                &id,
+                non_empty_text(node, "label"),
+                non_empty_text(node, "name"),
+            ),
+            id,
+            line: 0,
+        });
+    }
+    for link in links.elements() {
+        let latency = latency(link, latencies)?;
+        check_numbers(link, Part::EdgeAttribute, &mut graph);
+        let edge = Edge {
+            source: endpoint(link, "source")?,
+            target: endpoint(link, "target")?,
+            directed: None,
+            latency: latency
+                .and_then(|(meaning, value)| Some((Cow::Owned(value.scalar()?), meaning, 0))),
+            line: 0,
+        };
+        graph
+            .edges
+            .push(&edge, graph.bandwidths.edge(attributes(link)), latencies);
+    }
+    Ok(graph)
+}
+
+fn non_empty_text(object: &Json, key: &str) -> Option<Cow<'static, str>> {
+    object
+        .get(key)
+        .and_then(Json::scalar)
+        .filter(|text| !text.is_empty())
+        .map(Cow::Owned)
+}
+
+fn endpoint(link: &Json, key: &'static str) -> Result<Cow<'static, str>, GraphProblem> {
+    let element = "an edge";
+    link.get(key)
+        .and_then(Json::scalar)
+        .map(Cow::Owned)
+        .ok_or(GraphProblem::Missing { element, key })
+}
+
+fn attributes(object: &Json) -> impl Iterator<Item = (&str, Cow<'_, str>)> {
+    let entries = object.entries().iter();
+    entries.filter_map(|(key, value)| Some((key.as_str(), value.scalar()?.into())))
+}
+
+/// Records the numbers of `object` that are not read. Its strings may be annotations such as a unit.
+fn check_numbers(object: &Json, part: Part, graph: &mut Graph<'_>) {
+    for (key, _) in attributes(object).filter(|(_, text)| is_number(text)) {
+        graph.unread.check(part, key);
+    }
+}
