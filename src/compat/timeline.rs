@@ -9,12 +9,12 @@ use longhaul_core::units::{Delay, Span};
 use longhaul_matrix::{DelayMatrix, MatrixError};
 use longhaul_measure::{Clocks, Sample};
 use longhaul_network::compat::{
-    FromEngine, Impairment, Link, NetworkIntent, Queue, ToEngine, forward, mirror, released,
-    wrapper,
+    FromEngine, Impairment, Link, NetworkIntent, Queue, ToEngine, TraceError, forward, mirror,
+    released, wrapper,
 };
 use longhaul_network::intended::Intended;
 use longhaul_network::timeline::{
-    self as engine, Deliveries, Pace, StepChange, Switch, SwitchStamp, TimelineError, TraceError,
+    self as engine, Deliveries, Pace, StepChange, Switch, SwitchStamp, TimelineError,
 };
 use longhaul_report::replay::{
     self as report, Circumstances, Labelled, Replayed, StepResult, SwitchSummary,
@@ -93,7 +93,10 @@ impl Timeline {
     }
 
     pub fn of_trace(names: Vec<NodeName>, trace: &Trace) -> Result<Self, TraceError> {
-        released(engine::Timeline::from_trace(names, &trace.engine))
+        Ok(released(engine::Timeline::from_trace(
+            names,
+            &trace.engine,
+        )?))
     }
 
     pub fn of_trace_on(
@@ -101,11 +104,11 @@ impl Timeline {
         trace: &Trace,
         base: &[Impairment],
     ) -> Result<Self, TraceError> {
-        released(engine::Timeline::from_trace_on(
+        Ok(released(engine::Timeline::from_trace_on(
             names,
             &trace.engine,
             &base.to_vec().to_engine(),
-        ))
+        )?))
     }
 
     pub fn of_trace_over(
@@ -113,11 +116,11 @@ impl Timeline {
         trace: &Trace,
         base: &TraceBase,
     ) -> Result<Self, TraceError> {
-        released(engine::Timeline::from_trace_over(
+        Ok(released(engine::Timeline::from_trace_over(
             names,
             &trace.engine,
             &base.to_engine(),
-        ))
+        )?))
     }
 
     pub fn downlinks_at(&self, step: usize) -> impl Iterator<Item = Link> {
@@ -252,7 +255,9 @@ impl Trace {
     }
 
     pub fn entries(&self) -> &[TraceEntry] {
-        self.entries.get(self.engine.entries())
+        self.entries
+            .0
+            .get_or_init(|| released(self.engine.entries()))
     }
 }
 
@@ -277,12 +282,36 @@ mirror! {
     }
 }
 
-mirror! {
-    #[derive(Debug, Clone, Default, PartialEq, Eq)]
-    pub struct TraceBase: extended engine::TraceBase {
-        pub paths: Vec<Impairment>,
-        pub downlinks: BTreeMap<NodeIndex, Link>,
-        pub queue: Option<Queue>,
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct TraceBase {
+    pub paths: Vec<Impairment>,
+    pub downlinks: BTreeMap<NodeIndex, Link>,
+    pub queue: Option<Queue>,
+}
+
+impl FromEngine for TraceBase {
+    type Engine = engine::TraceBase;
+
+    fn from_engine(base: engine::TraceBase) -> Self {
+        Self {
+            paths: base
+                .network
+                .paths
+                .iter()
+                .map(|path| released(path.pings()))
+                .collect(),
+            downlinks: released(base.network.downlinks),
+            queue: released(base.queue),
+        }
+    }
+}
+
+impl ToEngine for TraceBase {
+    fn to_engine(&self) -> engine::TraceBase {
+        let mut base = engine::TraceBase::from_paths(self.paths.to_engine());
+        base.network.downlinks = self.downlinks.to_engine();
+        base.queue = self.queue.to_engine();
+        base
     }
 }
 
@@ -293,7 +322,11 @@ impl TraceBase {
 }
 
 pub fn parse_trace(file: &str, text: &str) -> Result<Trace, TraceError> {
-    released(engine::parse_trace(file, text))
+    Ok(released(engine::parse_trace(file, text)?))
+}
+
+pub fn parse_deliveries(file: &str, text: &str) -> Result<Deliveries, TraceError> {
+    Ok(engine::parse_deliveries(file, text)?)
 }
 
 pub fn changes(timeline: &Timeline) -> impl Iterator<Item = StepChange> {

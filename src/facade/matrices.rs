@@ -2,13 +2,14 @@
 
 /// Delay matrices: their file formats, generators, statistics and comparison.
 pub mod matrix {
+    pub use longhaul_formats::compat::{GraphProblem, OwpingProblem, PingProblem, WorkbookProblem};
     pub use longhaul_formats::{
-        AddressList, DelayUnit, FormatReader, GraphProblem, Grid, JsonProblem, Kind, NAMED_FORMATS,
-        NamedFormat, NodeFile, OwpingProblem, PingLog, PingProblem, Place, PlainFile, Problem,
-        Quantity, ReadError, ReadOptions, RegionTable, RowEnds, RttSplit, TableProblem,
-        TcconfigProblem, UnknownUnit, WorkbookProblem, describe_work_model, digest, parse,
-        parse_pings, parse_table, parse_tcconfig, read, read_bytes, read_bytes_from, read_from,
-        read_sheet, to_gml, to_graphml, to_json, to_tcconfig,
+        AddressList, DelayUnit, FormatReader, Grid, JsonProblem, Kind, NAMED_FORMATS, NamedFormat,
+        NodeFile, PingLog, Place, PlainFile, Problem, Quantity, ReadError, ReadOptions,
+        RegionTable, RowEnds, RttSplit, TableProblem, TcconfigProblem, UnknownUnit,
+        describe_work_model, digest, parse, parse_pings, parse_table, parse_tcconfig, read,
+        read_bytes, read_bytes_from, read_from, read_sheet, to_gml, to_graphml, to_json,
+        to_tcconfig,
     };
     pub use longhaul_matrix::{DelayMatrix, MAX_DELAY, MAX_NODES, MatrixError, Metadata};
 
@@ -41,9 +42,10 @@ pub mod matrix {
     /// Reads other emulators' topologies and combines their links' delay, jitter, loss and rate into
     /// end-to-end paths.
     pub mod topology {
+        pub use longhaul_formats::compat::TopologyProblem;
         pub use longhaul_formats::topology::{
-            JitterShape, LinkEffects, TopologyPaths, TopologyProblem, TopologySchedule,
-            TopologyStep, is_containerlab, parse_schedule, parse_topology,
+            JitterShape, LinkEffects, TopologyPaths, TopologySchedule, TopologyStep,
+            is_containerlab, parse_schedule, parse_topology,
         };
     }
 }

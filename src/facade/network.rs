@@ -13,13 +13,13 @@ pub mod intended {
 pub mod timeline {
     pub use crate::compat::timeline::{
         ChangedPaths, RatedPath, Timeline, TimelineBuilder, TimelineStep, Trace, TraceBase,
-        TraceEntry, changes, changes_from, parse_trace,
+        TraceEntry, changes, changes_from, parse_deliveries, parse_trace,
     };
+    pub use longhaul_network::compat::{TraceError, TraceProblem};
     pub use longhaul_network::timeline::{
         Deliveries, Force, InForce, LATEST, MAX_SWITCHES, MomentError, Pace, PaceError, Repeat,
         ReplayGap, Schedule, ScheduleError, ScheduleStep, StepChange, Switch, SwitchStamp,
-        TimelineError, TraceError, TraceProblem, parse_deliveries, parse_moment, parse_schedule,
-        write_moment,
+        TimelineError, parse_moment, parse_schedule, write_moment,
     };
 }
 
@@ -33,16 +33,16 @@ pub mod shaping {
     pub use crate::{intended, timeline};
     pub use longhaul_network::compat::{
         Distribution, Downlink, Impairment, Jitter, Link, Netem, NetworkIntent, OwnTable,
-        PathIntent, Queue, Row, RowPath, Tables,
+        PathIntent, Queue, QueueError, Row, RowPath, Tables,
     };
     pub use longhaul_shaping::{
         Abilities, Ability, Aspect, Backend, BackendChoice, Block, CaptureKind, Catch, Caught,
         ChoiceError, ClassId, ClassShape, Damage, Delays, DeviceKind, Exempt, Expected, Family,
         FilterKey, FourState, GilbertElliott, HashField, ImpairmentError, Key, Loss, LossChain,
-        LossShare, MAX_IN_BUCKET, Pattern, PortBlock, PortRange, Portion, Profile, Protocol,
-        QueueError, Rank, RateShape, Reorder, SeenShare, Selector, SelectorError, Service, Share,
-        Side, TABLE_SCALE, Table, TableError, Target, Transport, Treatment, UnknownDistribution,
-        Verdict, Verdicts, choose, limit_at, limit_for,
+        LossShare, MAX_IN_BUCKET, Pattern, PortBlock, PortRange, Portion, Profile, Protocol, Rank,
+        RateShape, Reorder, SeenShare, Selector, SelectorError, Service, Share, Side, TABLE_SCALE,
+        Table, TableError, Target, Transport, Treatment, UnknownDistribution, Verdict, Verdicts,
+        choose, limit_at, limit_for,
     };
 }
 

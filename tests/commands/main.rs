@@ -22,6 +22,7 @@ mod own_policies;
 mod own_policy_docs;
 mod own_policy_signals;
 mod place_cli;
+mod replay_cli;
 mod report_cli;
 mod rule_fields;
 mod shipped_matrices;

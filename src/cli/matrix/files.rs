@@ -259,7 +259,15 @@ impl SplitRtt {
             .then_some("--rows is for tables, and here `from` and `to` name the ends of each path")
     }
 
-    pub(super) fn options(&self) -> ReadOptions {
+    /// Returns the options without `--split-rtt`.
+    pub(in crate::cli) fn for_one_way_delays(&self) -> Self {
+        Self {
+            split_rtt: None,
+            ..self.clone()
+        }
+    }
+
+    pub(in crate::cli) fn options(&self) -> ReadOptions {
         let split_rtt = self.split_rtt.map(|SplitArg::Halves| RttSplit::Halves);
         let rows = self.rows.map(|rows| match rows {
             RowsArg::Senders => RowEnds::Senders,

@@ -6,7 +6,7 @@ use longhaul_network::intended::Intended;
 use longhaul_shaping::PathIntent;
 
 /// Formats one line per path, such as `a → b  10ms loss 1%`, plus one line for each service that
-/// has a separate impairment or is exempt.
+/// has a separate impairment or is exempt, and one for each downlink.
 pub(super) fn paths(intended: &Intended) -> String {
     let names = intended.matrix().names();
     let width = names
@@ -33,6 +33,11 @@ pub(super) fn paths(intended: &Intended) -> String {
         }
         for service in except {
             let _ = writeln!(text, "{ends}  {service}: left alone");
+        }
+    }
+    for (node, name) in names.iter().enumerate() {
+        if let Some(link) = intended.node_downlink(node) {
+            let _ = writeln!(text, "{name}: downlink {link}");
         }
     }
     text

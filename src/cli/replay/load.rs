@@ -8,7 +8,7 @@ use clap::Args;
 
 use super::rate_trace::{self, RateTrace};
 use super::settings::FileSettings;
-use crate::cli::matrix::{SplitRtt, noted};
+use crate::cli::matrix::{SplitRtt, noted, print_note};
 use crate::cli::print::stem;
 use longhaul_core::sheet::text::decode;
 use longhaul_core::topology::NodeName;
@@ -19,7 +19,7 @@ use longhaul_formats::topology::{
 use longhaul_network::intended::{Intended, Member, SideFiles, is_impairment_file};
 use longhaul_network::timeline::{
     MAX_SWITCHES, Pace, Repeat, Schedule, Tables, Timeline, TimelineBuilder, Trace, TraceBase,
-    parse_deliveries, parse_moment, parse_schedule, parse_trace,
+    is_trace, parse_deliveries, parse_moment, parse_schedule, parse_trace_with,
 };
 use longhaul_testbed::port::in_order;
 
@@ -43,7 +43,7 @@ pub(in crate::cli) struct TimelineArgs {
     #[arg(long, value_name = "DURATION", value_parser = parse_moment)]
     until: Option<Span>,
     /// Rate of a path over time, by a packet-delivery trace of Mahimahi (a line for each 1,500
-    /// bytes); the other file is then the matrix of the delays. May be given for several paths
+    /// bytes); the other file is then a matrix or a trace. May be given for several paths
     #[arg(long, value_name = "FROM,TO=FILE", conflicts_with = "every")]
     rate_trace: Vec<RateTrace>,
     #[command(flatten)]
@@ -64,9 +64,11 @@ pub(in crate::cli) struct Loaded {
 
 enum Source {
     Matrices(Matrices),
-    /// A trace, with the file name and content of its base matrix if it has one.
-    Trace(Trace, Option<Box<(String, Intended)>>),
+    Trace(Trace, Option<Base>),
 }
+
+/// The file name and content of the base of a trace.
+type Base = Box<(String, Intended)>;
 
 /// The steps of a schedule. Each file is stored once, however many steps use it.
 struct Matrices {
@@ -152,8 +154,21 @@ impl TimelineArgs {
             }
             return from_topology_schedule(&name, schedule);
         }
-        let trace = match parse_trace(&name, &text) {
-            Err(error) if error.is_no_trace() && parse_deliveries(&name, &text).is_ok() => {
+        let (trace, base) = self.trace(file, &text, members)?;
+        Ok((Source::Trace(trace, base), Pace::default()))
+    }
+
+    /// Parses the trace in `file`, and reads its base.
+    fn trace(
+        &self,
+        file: &Path,
+        text: &str,
+        members: Option<&[Member]>,
+    ) -> anyhow::Result<(Trace, Option<Base>)> {
+        let name = file.display().to_string();
+        let folder = file.parent().unwrap_or(Path::new(""));
+        let trace = match parse_trace_with(&name, text, self.split.options().split_rtt) {
+            Err(error) if error.is_no_trace() && parse_deliveries(&name, text).is_ok() => {
                 bail!(
                     "{name} is a packet-delivery trace of Mahimahi; name its path, and a matrix with the delays: `longhaul replay \
                      net.csv --rate-trace FROM,TO={name}`"
@@ -165,56 +180,76 @@ impl TimelineArgs {
             }
             trace => trace?,
         };
-        let base = match trace.base() {
-            Some(base) => {
-                let intended = self
-                    .base(&folder.join(base), members)
-                    .with_context(|| format!("{name}: `# base: {base}`"))?;
-                Some(Box::new((base_name(base), intended)))
-            }
-            None => None,
-        };
-        if let (None, Some(why), false) =
-            (&base, self.split.without_tables(), self.has_matrix_beside)
-        {
-            bail!("{name} is a trace: {why}");
+        for note in trace.notes() {
+            print_note(&format!("{name}: {note}"));
         }
-        Ok((Source::Trace(trace, base), Pace::default()))
+        let split = if trace.has_round_trips() {
+            self.split.for_one_way_delays()
+        } else {
+            self.split.clone()
+        };
+        let Some(base) = trace.base() else {
+            if !self.has_matrix_beside {
+                if let Some(why) = split.without_tables() {
+                    bail!("{name} is a trace: {why}");
+                }
+                if !trace.has_delays() {
+                    print_note(&format!(
+                        "{name} has neither delays nor a base, so no path is delayed; name a \
+                         matrix in a first line `# base: FILE`"
+                    ));
+                }
+            }
+            return Ok((trace, None));
+        };
+        let path = folder.join(base);
+        let intended = match read_network(&split, &path, members) {
+            // The base may say that it has round trips too.
+            Err(error) if trace.has_round_trips() => {
+                read_network(&self.split, &path, members).or(Err(error))
+            }
+            result => result,
+        }
+        .with_context(|| format!("{name}: `# base: {base}`"))?;
+        let base = Box::new((base_name(base), intended));
+        Ok((trace, Some(base)))
     }
 
-    /// Builds a trace from the delays in `base` and the `--rate-trace` files. One pass through the
-    /// trace lasts as long as the longest file.
-    fn rates(&self, base: &Path, members: Option<&[Member]>) -> anyhow::Result<(Source, Pace)> {
-        let intended = self.base(base, members)?;
-        let (trace, length) =
-            rate_trace::load(&self.rate_trace, base, &intended, self.needs_rates)?;
+    /// Combines the `--rate-trace` files with the trace or network in `file`. One pass lasts as long
+    /// as the longest trace.
+    fn rates(&self, file: &Path, members: Option<&[Member]>) -> anyhow::Result<(Source, Pace)> {
+        // Only a regular file can be read twice.
+        let bytes = if file.is_file() {
+            self.split.sheet.read_table(file).unwrap_or_default()
+        } else {
+            Vec::new()
+        };
+        let (mut trace, base) = match decode(&bytes) {
+            Ok(text) if !is_impairment_file(file) && is_trace(&text) => {
+                self.trace(file, &text, members)?
+            }
+            _ => {
+                let name = base_name(&file.display().to_string());
+                let intended = read_network(&self.split, file, members)?;
+                (
+                    Trace::empty("--rate-trace"),
+                    Some(Box::new((name, intended))),
+                )
+            }
+        };
+        let nodes = base
+            .as_ref()
+            .map_or_else(|| trace.names(), |base| base.1.matrix().names().to_vec());
+        rate_trace::check(&self.rate_trace, file, &nodes)?;
         let pace = Pace {
-            length: Some(length),
+            length: Some(rate_trace::add(
+                &self.rate_trace,
+                &mut trace,
+                self.needs_rates,
+            )?),
             ..Pace::default()
         };
-        let base = Box::new((base_name(&base.display().to_string()), intended));
-        Ok((Source::Trace(trace, Some(base)), pace))
-    }
-
-    /// Reads the base matrix of a trace.
-    fn base(&self, file: &Path, members: Option<&[Member]>) -> anyhow::Result<Intended> {
-        let intended = self.intended(file, members)?;
-        let mut network = intended.to_network();
-        network.downlinks.clear();
-        if !network.is_plain() {
-            bail!(
-                "{} has services, exceptions or networks of nodes, which cannot be combined with a trace; leave them out",
-                file.display()
-            );
-        }
-        Ok(intended)
-    }
-
-    fn intended(&self, file: &Path, members: Option<&[Member]>) -> anyhow::Result<Intended> {
-        match members {
-            Some(members) => self.split.for_members(file, &SideFiles::default(), members),
-            None => self.split.intended(file),
-        }
+        Ok((Source::Trace(trace, base), pace))
     }
 
     fn matrices(
@@ -230,7 +265,7 @@ impl TimelineArgs {
             let index = if let Some(index) = indices.get(&step.matrix) {
                 *index
             } else {
-                let intended = self.intended(&folder.join(&step.matrix), members)?;
+                let intended = read_network(&self.split, &folder.join(&step.matrix), members)?;
                 files.push((base_name(&step.matrix), intended));
                 indices.insert(&step.matrix, files.len() - 1);
                 files.len() - 1
@@ -252,6 +287,17 @@ impl TimelineArgs {
             .map(|file| file.display().to_string())
             .collect::<Vec<_>>()
             .join(" ")
+    }
+}
+
+fn read_network(
+    split: &SplitRtt,
+    file: &Path,
+    members: Option<&[Member]>,
+) -> anyhow::Result<Intended> {
+    match members {
+        Some(members) => split.for_members(file, &SideFiles::default(), members),
+        None => split.intended(file),
     }
 }
 
@@ -324,7 +370,11 @@ impl Loaded {
     /// Returns the settings that do not change over time.
     pub(super) fn settings(&self) -> FileSettings {
         match &self.source {
-            Source::Trace(_, base) => FileSettings::new(base.as_deref()),
+            Source::Trace(trace, base) => {
+                let mut settings = FileSettings::new(base.as_deref());
+                settings.notes.extend_from_slice(trace.notes());
+                settings
+            }
             Source::Matrices(matrices) => FileSettings::new(&matrices.files),
         }
     }

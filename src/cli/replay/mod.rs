@@ -72,7 +72,7 @@ pub(super) struct ReplayArgs {
     #[arg(long, conflicts_with_all = ["dry_run", "remote"])]
     lab: bool,
     /// Only print what each step would change; with --name, --hosts or --kube, on that testbed
-    #[arg(long, conflicts_with = "json")]
+    #[arg(long)]
     dry_run: bool,
     /// Return at once; the agents continue the replay until its end, `longhaul
     /// apply` or `clear`. Hosts keep the last step until --for expires
@@ -118,14 +118,14 @@ pub(super) fn run(args: &ReplayArgs, out: &mut dyn Write) -> anyhow::Result<Exit
         .timeline
         .needing_rates(args.needs_rates())
         .load(members.as_deref())?;
+    let out = &mut *args.json.text(out);
     if args.dry_run {
         return match selection {
             Some(selection) => preview::on_testbed(args, &*selection, loaded, out),
-            None => preview::from_files(loaded, out),
+            None => preview::from_files(args, loaded, out),
         };
     }
     loaded.check_length()?;
-    let out = &mut *args.json.text(out);
     let mut target = match selection.filter(|_| !args.lab) {
         Some(selection) => selection.connect(Purpose::Apply)?,
         None => args.temporary_lab(&loaded)?,

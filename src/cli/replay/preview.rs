@@ -12,16 +12,23 @@ use longhaul_agent::protocol::Compared;
 use longhaul_core::topology::Node;
 use longhaul_core::units::Delay;
 use longhaul_network::timeline::{Timeline, write_moment};
+use longhaul_report::replay::{plan_details, plan_json};
 use longhaul_report::replay::{plan_line, plan_table, plan_table_from};
 use longhaul_shaping::{BackendChoice, Impairment, Row};
 use longhaul_testbed::port::{Purpose, Selection, Target};
 
 /// Prints the timeline as its files define it, without a testbed.
-pub(super) fn from_files(loaded: Loaded, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
+pub(super) fn from_files(
+    args: &ReplayArgs,
+    loaded: Loaded,
+    out: &mut dyn Write,
+) -> anyhow::Result<ExitCode> {
     let names = loaded.names();
     let timeline = loaded.timeline(&names, "the first matrix")?;
     write!(out, "{}", plan_table(&timeline))?;
+    write!(out, "{}", plan_details(&timeline))?;
     writeln!(out, "{}", plan_line(&timeline))?;
+    args.json.write(|| plan_json(&timeline))?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -44,7 +51,9 @@ pub(super) fn on_testbed(
         "{}",
         plan_table_from(&timeline, &in_force(target.nodes(), &first))
     )?;
+    write!(out, "{}", plan_details(&timeline))?;
     writeln!(out, "{}", plan_line(&timeline))?;
+    args.json.write(|| plan_json(&timeline))?;
     writeln!(
         out,
         "dry run: {writes} writes to {target} for step 1 are left undone"

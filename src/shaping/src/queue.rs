@@ -89,27 +89,14 @@ pub enum QueueSettingsError {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error(transparent)]
-pub struct QueueError(QueueErrorKind);
-
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-enum QueueErrorKind {
+#[non_exhaustive]
+pub enum QueueError {
     #[error(
         "`{0}` is not a queue; write a time such as 50ms, packets such as 100, bytes such as 150kB, or codel, fq_codel or pie"
     )]
     Size(String),
     #[error(transparent)]
     Settings(QueueSettingsError),
-    #[error("{0}")]
-    Field(String),
-}
-impl QueueError {
-    /// Wraps an error in a rule field other than the queue. Adding a variant to the public
-    /// `TraceProblem` enum would be a breaking change, and this is the only extensible type that it
-    /// contains.
-    pub fn from_field_error(message: String) -> Self {
-        Self(QueueErrorKind::Field(message))
-    }
 }
 
 impl Queue {
@@ -215,13 +202,12 @@ impl FromStr for Queue {
 
     fn from_str(text: &str) -> Result<Self, QueueError> {
         let text = text.trim();
-        let queue = if syntax::is_discipline(text) {
-            syntax::parse(text).map_err(QueueErrorKind::Settings)
+        if syntax::is_discipline(text) {
+            syntax::parse(text).map_err(QueueError::Settings)
         } else {
             QueueLimit::parse(text)
                 .map(Self::TailDrop)
-                .ok_or_else(|| QueueErrorKind::Size(text.to_owned()))
-        };
-        queue.map_err(QueueError)
+                .ok_or_else(|| QueueError::Size(text.to_owned()))
+        }
     }
 }

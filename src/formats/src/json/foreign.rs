@@ -225,7 +225,10 @@ impl<'a> Payload<'a> {
             unused: entries
                 .iter()
                 .filter(|(other, value)| {
-                    other != key && notes::is_quantity(other) && !is_empty(value) && !is_name(value)
+                    other != key
+                        && notes::is_quantity(other)
+                        && !is_empty(value)
+                        && (value.is_amount() || !is_name(value))
                 })
                 .map(|(other, _)| other.clone())
                 .collect(),

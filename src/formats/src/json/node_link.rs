@@ -6,7 +6,6 @@ use super::annotations::latency;
 use super::tree::Json;
 use crate::error::Problem;
 use crate::graph::{Edge, Graph, GraphProblem, Latencies, Part, Vertex, label};
-use longhaul_core::sheet::is_number;
 
 /// Reads the output of `NetworkX`'s `node_link_data`, whose edges are under `links` before version
 /// 3.4 and under `edges` since.
@@ -80,7 +79,11 @@ fn attributes(object: &Json) -> impl Iterator<Item = (&str, Cow<'_, str>)> {
 
 /// Records the numbers of `object` that are not read. Its strings may be annotations such as a unit.
 fn check_numbers(object: &Json, part: Part, graph: &mut Graph<'_>) {
-    for (key, _) in attributes(object).filter(|(_, text)| is_number(text)) {
+    for (key, _) in object
+        .entries()
+        .iter()
+        .filter(|(_, value)| value.is_amount())
+    {
         graph.unread.check(part, key);
     }
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, HashMap};
 use super::annotations::latency;
 use super::problem::JsonProblem;
 use super::tree::Json;
-use crate::csv::cell::{excerpt, looks_like_number};
+use crate::csv::cell::excerpt;
 use crate::error::Problem;
 use crate::graph::{Attribute, Latencies, Meaning};
 use crate::notes;
@@ -78,7 +78,7 @@ impl Paths {
             for (key, value) in entries {
                 if !self.unused.contains(key)
                     && Attribute::from_key(key).is_none()
-                    && value.scalar().is_some_and(|text| looks_like_number(&text))
+                    && value.is_amount()
                 {
                     self.unused.insert(key.clone());
                 }

@@ -26,6 +26,15 @@ impl Json {
             .find(|(known, _)| known.eq_ignore_ascii_case(key))
     }
 
+    /// Returns `true` for a number, and for a string that starts with one, such as `5mbit`.
+    pub(super) fn is_amount(&self) -> bool {
+        match self {
+            Self::Number(_) => true,
+            Self::Text(text) => text.starts_with(|first: char| first.is_ascii_digit()),
+            _ => false,
+        }
+    }
+
     /// Returns an object's entries, or an empty slice for other values.
     pub(crate) fn entries(&self) -> &[(String, Self)] {
         match self {

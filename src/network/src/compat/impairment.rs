@@ -4,8 +4,8 @@ use std::str::FromStr;
 
 use longhaul_core::units::{Delay, Probability, Rate, Span};
 use longhaul_shaping::{
-    self as engine, Delays, Expected, ImpairmentError, Loss, LossChain, LossShare, QueueError,
-    QueueLimit, RateShape, Reorder, SeenShare, Share,
+    self as engine, Delays, Expected, ImpairmentError, Loss, LossChain, LossShare, QueueLimit,
+    RateShape, Reorder, SeenShare, Share,
 };
 
 use super::{Distribution, FromEngine, OwnTable, ToEngine, display, forward, mirror, serialized};
@@ -104,6 +104,10 @@ impl ToEngine for Queue {
     }
 }
 
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct QueueError(pub(super) String);
+
 impl FromStr for Queue {
     type Err = QueueError;
 
@@ -111,7 +115,7 @@ impl FromStr for Queue {
     fn from_str(text: &str) -> Result<Self, QueueError> {
         match text.parse::<engine::Queue>() {
             Ok(queue) if !queue.is_managed() => Ok(Self::size_of(queue)),
-            _ => Err(QueueError::from_field_error(format!(
+            _ => Err(QueueError(format!(
                 "`{}` is not a queue; write a time such as 50ms, packets such as 100, or bytes \
                  such as 150kB",
                 text.trim()

@@ -12,13 +12,15 @@ mod impairment;
 mod intended;
 mod macros;
 mod row;
+mod trace_error;
 
 pub use convert::{FromEngine, ToEngine, field_from_engine, field_to_engine, released};
 pub use distribution::{Distribution, OwnTable, Tables};
-pub use impairment::{Impairment, Jitter, Link, Netem, Queue};
+pub use impairment::{Impairment, Jitter, Link, Netem, Queue, QueueError};
 pub use intended::{LinkChange, PathChanges, PathRule, SetRows};
 pub use ipnet::IpNet;
 pub use row::{Downlink, NetworkIntent, PathIntent, Row, RowPath, SetPath};
+pub use trace_error::{TraceError, TraceProblem};
 
 pub use crate::{
     compat_display as display, compat_forward as forward, compat_mirror as mirror,

@@ -6,6 +6,7 @@ use std::path::Path;
 use super::document::{Document, RegionDelays};
 use super::load::Loader;
 use super::resolve::Expansion;
+use super::sides::Imported;
 use super::table::{Member, find_region};
 use super::{FileProblem, Intended, IntendedError, Regions, SideFiles, display_name};
 use longhaul_core::topology::{NodeIndex, NodeName};
@@ -37,11 +38,12 @@ impl Intended {
             return Err(error);
         };
         let folder = path.parent().unwrap_or(Path::new(""));
-        let Some(table) = loader.region_table(&name, &mut document, folder)? else {
+        let Some((table, imported)) = loader.region_table(&name, &mut document, folder)? else {
             return Err(error);
         };
         let beside = document.matrices.files(folder).under(beside);
-        let resolved = loader.resolved(&name, &document, folder, &table.matrix, &beside, None);
+        let sides = loader.sides(&beside, imported, &table.matrix, None)?;
+        let resolved = loader.resolved(&name, &document, folder, &table.matrix, &sides, None);
         let names_members = matches!(
             &resolved,
             Err(IntendedError::File { problem, .. }) if matches!(**problem, FileProblem::UnknownNode(_))
@@ -53,6 +55,7 @@ impl Intended {
         let expanded = table
             .spread(&entries)
             .map_err(|error| IntendedError::new(&name, Spot::File, error.into()))?;
+        let sides = loader.sides(&beside, sides.imported, &expanded.matrix, Some(&expansion))?;
         let within = expansion.homes.iter().map(|home| table.within(*home));
         Ok(Self {
             within: within.collect(),
@@ -62,7 +65,7 @@ impl Intended {
                 &document,
                 folder,
                 &expanded.matrix,
-                &beside,
+                &sides,
                 Some(&expansion),
             )?
         })
@@ -77,7 +80,7 @@ impl<R: Fn(&Path) -> Result<Vec<u8>, ReadError>> Loader<R> {
         name: &str,
         document: &mut Document,
         folder: &Path,
-    ) -> Result<Option<Intended>, IntendedError> {
+    ) -> Result<Option<(Intended, Imported)>, IntendedError> {
         let file = match (&document.matrix, &document.matrices.delay) {
             (Some(_), Some(_)) => return Ok(None),
             (first, second) => first.as_ref().or(second.as_ref()),
@@ -90,21 +93,23 @@ impl<R: Fn(&Path) -> Result<Vec<u8>, ReadError>> Loader<R> {
             return document
                 .delays
                 .take()
-                .map(|delays| listed(&delays))
+                .map(|delays| listed(&delays).map(|table| (table, Imported::default())))
                 .transpose()
                 .map_err(|(spot, problem)| IntendedError::new(name, spot, problem));
         };
         let path = folder.join(&file.value);
         let file = display_name(&path);
         let bytes = (self.read)(&path)?;
-        match longhaul_formats::parse(&file, &bytes, self.options) {
+        match self.import(&file, &bytes) {
             Err(error) if matches!(*error.problem, Problem::Diagonal { .. }) => {
                 let table = RegionTable::parse(&file, &bytes, self.options)?;
                 let within = (0..table.names.len()).map(|region| table.within(region));
                 let matrix = parse_table(&file, &bytes, self.options)?;
-                Ok(Some(Intended::plain(matrix).with_within(within.collect())))
+                let table = Intended::plain(matrix).with_within(within.collect());
+                Ok(Some((table, Imported::default())))
             }
-            matrix => Ok(Some(Intended::plain(matrix?))),
+            Err(error) => Err(error.into()),
+            Ok((matrix, imported)) => Ok(Some((Intended::plain(matrix), imported))),
         }
     }
 }

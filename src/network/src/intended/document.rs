@@ -60,7 +60,7 @@ pub(super) struct Matrices {
     pub(super) rate: Option<At<PathBuf>>,
 }
 
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Clone, Default, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(super) struct NodeExtras {
     /// Networks that are reached through the node.

@@ -83,6 +83,16 @@ macro_rules! rule_fields {
                 [$(self.$name.as_ref().map(|at| (Aspect::$aspect, at.spot))),*].into_iter().flatten()
             }
 
+            /// Returns the names of the fields that are set.
+            pub(super) fn fields(&self) -> impl Iterator<Item = &'static str> {
+                [$(self.$name.as_ref().map(|_| stringify!($name))),*].into_iter().flatten()
+            }
+
+            /// Unsets the fields whose name `keep` rejects.
+            pub(super) fn retain(&mut self, keep: impl Fn(&str) -> bool) {
+                $(self.$name.take_if(|_| !keep(stringify!($name)));)*
+            }
+
             /// Describes each field that is given, as in `loss 1%`.
             pub(super) fn given(&self) -> impl Iterator<Item = String> {
                 [$(self.$name.as_ref().map(|at| format!("{} {}", $label, at.value.describe()))),*]

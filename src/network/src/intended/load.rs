@@ -5,12 +5,13 @@ use std::path::{Path, PathBuf};
 use super::document::{Document, Matrices};
 use super::error::{FileProblem, IntendedError};
 use super::regions::Nodes;
-use super::resolve::{Expansion, Resolver, Side, Sides};
+use super::resolve::{Expansion, Resolver};
 use super::shapes::Shapes;
+use super::sides::{Imported, Side, Sides};
 use super::{Intended, SideFiles, display_name, is_impairment_file};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::yaml::{At, Spot};
-use longhaul_formats::internal::{ListedJitter, parse_with_jitter};
+use longhaul_formats::internal::{Quantities, import};
 use longhaul_formats::{Grid, Quantity, ReadError, ReadOptions};
 use longhaul_matrix::DelayMatrix;
 
@@ -41,18 +42,16 @@ impl<R: Fn(&Path) -> Result<Vec<u8>, ReadError>> Loader<R> {
             let document = Document::parse(&name, &bytes)?;
             let folder = path.parent().unwrap_or(Path::new(""));
             let beside = document.matrices.files(folder).under(files);
-            let (matrix, listed) = self.matrix(&name, &document, folder)?;
-            let sides = self
-                .sides(&beside, &matrix, None)?
-                .with_listed(&name, listed);
-            return self.resolved_with(&name, &document, folder, &matrix, &sides, None);
+            let (matrix, imported) = self.matrix(&name, &document, folder)?;
+            let sides = self.sides(&beside, imported, &matrix, None)?;
+            return self.resolved(&name, &document, folder, &matrix, &sides, None);
         }
-        let (matrix, listed) = parse_with_jitter(&name, &bytes, self.options)?;
-        if *files == SideFiles::default() && listed.is_none() {
+        let (matrix, imported) = self.import(&name, &bytes)?;
+        if *files == SideFiles::default() && imported.quantities == Quantities::default() {
             return Ok(Intended::plain(matrix));
         }
-        let sides = self.sides(files, &matrix, None)?.with_listed(&name, listed);
-        self.resolved_with(
+        let sides = self.sides(files, imported, &matrix, None)?;
+        self.resolved(
             &name,
             &Document::empty(),
             Path::new(""),
@@ -62,12 +61,26 @@ impl<R: Fn(&Path) -> Result<Vec<u8>, ReadError>> Loader<R> {
         )
     }
 
+    /// Parses a file of delays, together with its other quantities.
+    pub(super) fn import(
+        &self,
+        file: &str,
+        bytes: &[u8],
+    ) -> Result<(DelayMatrix, Imported), ReadError> {
+        let import = import(file, bytes, self.options)?;
+        let imported = Imported {
+            file: file.to_owned(),
+            quantities: import.quantities,
+        };
+        Ok((import.matrix, imported))
+    }
+
     fn matrix(
         &self,
         name: &str,
         document: &Document,
         folder: &Path,
-    ) -> Result<(DelayMatrix, Option<ListedJitter>), IntendedError> {
+    ) -> Result<(DelayMatrix, Imported), IntendedError> {
         let file = match (&document.matrix, &document.matrices.delay) {
             (Some(_), Some(second)) => {
                 return Err(IntendedError::new(
@@ -81,11 +94,7 @@ impl<R: Fn(&Path) -> Result<Vec<u8>, ReadError>> Loader<R> {
         if let Some(file) = file {
             let path = folder.join(&file.value);
             let bytes = (self.read)(&path)?;
-            return Ok(parse_with_jitter(
-                &display_name(&path),
-                &bytes,
-                self.options,
-            )?);
+            return Ok(self.import(&display_name(&path), &bytes)?);
         }
         let Some(delays) = &document.delays else {
             return Err(IntendedError::new(name, Spot::File, FileProblem::NoDelays));
@@ -104,38 +113,26 @@ impl<R: Fn(&Path) -> Result<Vec<u8>, ReadError>> Loader<R> {
         let nodes = Nodes::new(&names, document).map_err(IntendedError::in_file(name))?;
         Ok((
             nodes.matrix(delays).map_err(IntendedError::in_file(name))?,
-            None,
+            Imported::default(),
         ))
     }
 
-    pub(super) fn resolved(
-        &self,
-        name: &str,
-        document: &Document,
-        folder: &Path,
-        matrix: &DelayMatrix,
-        files: &SideFiles,
-        expansion: Option<&Expansion<'_>>,
-    ) -> Result<Intended, IntendedError> {
-        let sides = self.sides(files, matrix, expansion)?;
-        self.resolved_with(name, document, folder, matrix, &sides, expansion)
-    }
-
-    fn sides(
+    pub(super) fn sides(
         &self,
         files: &SideFiles,
+        imported: Imported,
         matrix: &DelayMatrix,
         expansion: Option<&Expansion<'_>>,
     ) -> Result<Sides, IntendedError> {
         Ok(Sides {
             jitter: self.side(files.jitter.as_deref(), matrix, expansion)?,
-            is_jitter_deviation: false,
+            imported,
             loss: self.side(files.loss.as_deref(), matrix, expansion)?,
             rate: self.side(files.rate.as_deref(), matrix, expansion)?,
         })
     }
 
-    fn resolved_with(
+    pub(super) fn resolved(
         &self,
         name: &str,
         document: &Document,
@@ -147,7 +144,7 @@ impl<R: Fn(&Path) -> Result<Vec<u8>, ReadError>> Loader<R> {
         let rules = std::iter::once(&document.defaults).chain(&document.paths);
         let shapes = Shapes::load(rules, folder, &self.read)?;
         let resolver = Resolver::new(name, document, matrix, sides, &shapes, expansion)?;
-        let (delays, paths) = resolver.paths()?;
+        let (delays, paths, provenances) = resolver.paths()?;
         let networks = resolver.networks()?;
         let mut effective = DelayMatrix::new(matrix.names().to_vec(), delays)
             .map_err(|error| IntendedError::new(name, Spot::File, error.into()))?;
@@ -156,12 +153,14 @@ impl<R: Fn(&Path) -> Result<Vec<u8>, ReadError>> Loader<R> {
             side_notes(sides.jitter.as_ref()),
             side_notes(sides.loss.as_ref()),
             side_notes(sides.rate.as_ref()),
+            sides.imported.overridden(&document.defaults),
         ];
         for note in notes.concat() {
             effective.remark(note);
         }
         Ok(Intended {
             paths,
+            provenances,
             networks,
             regions: resolver.regions(),
             default_queue: resolver.default_queue(),
@@ -235,28 +234,6 @@ fn order<T: Quantity>(grid: &Grid<T>, names: &[NodeName]) -> Result<Vec<NodeInde
                 .ok_or_else(|| NodeMismatch::Missing(name.clone()))
         })
         .collect()
-}
-
-impl Sides {
-    /// Uses the jitter values from a file that lists node pairs, unless a jitter table was given.
-    fn with_listed(self, file: &str, listed: Option<ListedJitter>) -> Self {
-        let Some(ListedJitter {
-            spans,
-            is_deviation,
-        }) = listed.filter(|_| self.jitter.is_none())
-        else {
-            return self;
-        };
-        Self {
-            jitter: Some(Side {
-                file: file.to_owned(),
-                order: (0..spans.len()).collect(),
-                grid: spans,
-            }),
-            is_jitter_deviation: is_deviation,
-            ..self
-        }
-    }
 }
 
 fn path_in(folder: &Path, at: Option<&At<PathBuf>>) -> Option<PathBuf> {

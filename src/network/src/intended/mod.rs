@@ -19,10 +19,12 @@ mod load;
 mod mtu;
 mod notes;
 mod path_rule;
+mod provenance;
 mod regions;
 mod resolve;
 mod rule;
 mod shapes;
+mod sides;
 mod spread;
 mod step;
 mod table;
@@ -43,6 +45,7 @@ pub use links::LinkChange;
 pub use longhaul_shaping::SetPath;
 pub use mtu::{InvalidMtu, Mtu};
 pub use path_rule::{DelayChange, PathChanges, PathRule, RateOrNone};
+pub(crate) use provenance::{Provenance, Provenances};
 pub use regions::Regions;
 #[doc(hidden)]
 pub use table::{EncodedTable, Member, find_region};
@@ -63,6 +66,7 @@ pub struct Intended {
     matrix: DelayMatrix,
     /// Impairments other than delay, by path. Paths that are not listed only have a delay.
     paths: BTreeMap<(NodeIndex, NodeIndex), PathIntent>,
+    provenances: Provenances,
     /// Networks that are reached through each node, in addition to its addresses.
     networks: BTreeMap<NodeIndex, Vec<IpNet>>,
     /// Downlink of each node that has one.
@@ -98,6 +102,7 @@ impl Intended {
         Self {
             matrix,
             paths: BTreeMap::new(),
+            provenances: Provenances::new(),
             networks: BTreeMap::new(),
             downlinks: BTreeMap::new(),
             default_queue: None,
@@ -274,6 +279,13 @@ impl Intended {
                 new.paths.insert((from, to), intent.clone());
             }
         }
+        new.provenances = self
+            .provenances
+            .iter()
+            .filter_map(|((from, to), services)| {
+                Some(((new_index[*from]?, new_index[*to]?), services.clone()))
+            })
+            .collect();
         for (node, networks) in &self.networks {
             if let Some(node) = new_index[*node] {
                 new.networks.insert(node, networks.clone());
@@ -299,6 +311,10 @@ impl Intended {
     /// Returns the impairment of a path for packets without a service rule.
     pub fn impairment(&self, from: NodeIndex, to: NodeIndex) -> Impairment {
         self.path_intent(from, to).all
+    }
+
+    pub(crate) fn provenances(&self) -> &Provenances {
+        &self.provenances
     }
 
     /// Returns the node's downlink, if it has one.
@@ -409,5 +425,7 @@ fn display_name(path: &Path) -> String {
     }
 }
 
+#[cfg(test)]
+mod import_tests;
 #[cfg(test)]
 mod tests;

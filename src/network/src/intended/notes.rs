@@ -1,5 +1,4 @@
-//! Warnings about correlation settings that make an effect's actual probability differ from the
-//! configured one.
+//! Notes on settings that have another effect than they suggest.
 
 use std::collections::BTreeMap;
 
@@ -12,9 +11,59 @@ use longhaul_shaping::Share;
 type CorrelatedShares = BTreeMap<(&'static str, Share), Vec<(NodeIndex, NodeIndex)>>;
 
 impl Intended {
+    /// Returns a note for each setting that has no effect, or another one than it suggests.
+    pub fn notes(&self) -> Vec<String> {
+        let mut notes = self.correlation_notes();
+        notes.extend(self.service_rate_notes());
+        notes.extend(self.unused_queue_note());
+        notes
+    }
+
+    /// Returns a note for each service that is given a higher rate than its path, or none.
+    fn service_rate_notes(&self) -> impl Iterator<Item = String> {
+        let mut limited: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for (path, intent) in &self.paths {
+            let Some(limit) = intent.all.rate else {
+                continue;
+            };
+            for (service, impairment) in &intent.services {
+                if impairment.rate.is_none_or(|rate| rate > limit) {
+                    limited
+                        .entry((*service, impairment.rate))
+                        .or_default()
+                        .push(*path);
+                }
+            }
+        }
+        limited.into_iter().map(|((service, rate), paths)| {
+            format!(
+                "note: {service} has `rate: {}`, but the path's lower rate still limits it on {}; \
+                 raise that rate, or list the service under `except`",
+                rate.map_or("none".to_owned(), |rate| rate.to_string()),
+                self.describe_paths(&paths)
+            )
+        })
+    }
+
+    fn unused_queue_note(&self) -> Option<String> {
+        self.default_queue?;
+        let has_rate = self.paths.values().any(|intent| {
+            intent.all.rate.is_some()
+                || intent
+                    .services
+                    .iter()
+                    .any(|(_, service)| service.rate.is_some())
+        });
+        (!has_rate).then(|| {
+            "note: `queue` under `defaults` has no effect unless a trace gives a path a rate, since \
+             this file gives none; the queue of `up` and `down` belongs under `nodes`"
+                .to_owned()
+        })
+    }
+
     /// Returns one warning for each configured probability whose effective value is very different
     /// because of its correlation setting.
-    pub fn notes(&self) -> Vec<String> {
+    fn correlation_notes(&self) -> Vec<String> {
         let mut notes = Vec::new();
         for ((what, share), paths) in self.correlated_shares() {
             let Some(effective) = share.effective() else {

@@ -83,6 +83,13 @@ impl PathRule {
         self.0.set(field, text).map_err(FileProblem::Form)
     }
 
+    /// Returns the rule with only the fields whose name `keep` accepts.
+    pub(crate) fn filtered(&self, keep: impl Fn(&str) -> bool) -> Self {
+        let mut rule = self.clone();
+        rule.0.retain(keep);
+        rule
+    }
+
     /// Applies the rule's fields, except the delay, to `impairment`, ignoring the rule's endpoints.
     #[doc(hidden)]
     pub fn on(&self, impairment: Impairment) -> Result<Impairment, FileProblem> {

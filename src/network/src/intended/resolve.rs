@@ -2,19 +2,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::document::Document;
+use super::document::{Document, NodeExtras};
 use super::error::{IntendedError, LocatedProblem};
 use super::fields::Rule;
+use super::provenance::{Provenance, Provenances};
 use super::regions::{Nodes, Regional, Regions};
 use super::rule::{Layer, Origin};
 use super::shapes::Shapes;
+use super::sides::Sides;
 use super::step::Step;
 use longhaul_core::topology::NodeIndex;
-use longhaul_core::units::{Delay, Probability, Rate, Span};
-use longhaul_core::yaml::Spot;
-use longhaul_formats::Grid;
+use longhaul_core::units::{Delay, Probability};
+use longhaul_core::yaml::{At, Spot, Text};
 use longhaul_matrix::DelayMatrix;
-use longhaul_shaping::{Aspect, Impairment, Link, PathIntent, Queue, Service};
+use longhaul_shaping::{Impairment, Link, PathIntent, Queue, Service};
 
 /// A region-to-region delay matrix, expanded with extra entries for services and nodes.
 pub(super) struct Expansion<'a> {
@@ -24,38 +25,6 @@ pub(super) struct Expansion<'a> {
     pub(super) homes: Vec<NodeIndex>,
     /// Each region and service, with the matrix entries that belong to it.
     pub(super) groups: Regions,
-}
-
-/// A jitter, loss or rate table, with its file name and node order.
-#[derive(Debug)]
-pub(super) struct Side<T> {
-    pub(super) file: String,
-    /// Position of each matrix node in the table.
-    pub(super) order: Vec<NodeIndex>,
-    pub(super) grid: Grid<T>,
-}
-
-impl<T: longhaul_formats::Quantity> Side<T> {
-    fn get(&self, from: NodeIndex, to: NodeIndex) -> Option<T> {
-        self.grid.get(self.order[from], self.order[to])
-    }
-
-    fn origin(&self) -> Origin<'_> {
-        Origin {
-            file: &self.file,
-            spot: Spot::File,
-        }
-    }
-}
-
-/// The jitter, loss and rate tables that accompany the delay matrix.
-#[derive(Debug, Default)]
-pub(super) struct Sides {
-    pub(super) jitter: Option<Side<Span>>,
-    /// True if the jitter values are standard deviations.
-    pub(super) is_jitter_deviation: bool,
-    pub(super) loss: Option<Side<Probability>>,
-    pub(super) rate: Option<Side<Rate>>,
 }
 
 impl Rule {
@@ -114,8 +83,23 @@ impl<'a> Resolver<'a> {
         };
         let mut uplinks = BTreeMap::new();
         let mut downlinks = BTreeMap::new();
+        let mut settings = vec![NodeExtras::default(); matrix.len()];
         for (name, extras) in &document.nodes.0 {
             let node = nodes.named(name).map_err(IntendedError::in_file(file))?;
+            settings[node].clone_from(extras);
+        }
+        let imported = &sides.imported.quantities;
+        for (node, mut extras) in settings.into_iter().enumerate() {
+            let home = expansion.map_or(node, |expansion| expansion.homes[node]);
+            for (setting, rates) in [
+                (&mut extras.up, &imported.uplinks),
+                (&mut extras.down, &imported.downlinks),
+            ] {
+                *setting = setting.or(rates.get(&home).map(|rate| At {
+                    value: Text(*rate),
+                    spot: Spot::File,
+                }));
+            }
             let [up, down] = extras.links().map_err(IntendedError::in_file(file))?;
             uplinks.extend(up.map(|link| (node, link)));
             downlinks.extend(down.map(|link| (node, link)));
@@ -137,10 +121,11 @@ impl<'a> Resolver<'a> {
 
     /// Returns the row-major delays of all paths, and the impairments of those paths that have more
     /// than a delay.
-    pub(super) fn paths(&self) -> Result<(Vec<Delay>, Intents), IntendedError> {
+    pub(super) fn paths(&self) -> Result<(Vec<Delay>, Intents, Provenances), IntendedError> {
         let n = self.matrix.len();
         let mut delays = vec![Delay::ZERO; n * n];
         let mut intents = Intents::new();
+        let mut provenances = Provenances::new();
         for from in 0..n {
             let steps: Vec<&Step<'_>> = self
                 .steps
@@ -148,14 +133,14 @@ impl<'a> Resolver<'a> {
                 .filter(|step| step.matches_from(from))
                 .collect();
             for to in (0..n).filter(|to| *to != from) {
-                let intent = self.path((from, to), &steps)?;
+                let intent = self.path((from, to), &steps, &mut provenances)?;
                 delays[from * n + to] = intent.all.delay;
                 if intent != PathIntent::all(Impairment::delay(intent.all.delay)) {
                     intents.insert((from, to), intent);
                 }
             }
         }
-        Ok((delays, intents))
+        Ok((delays, intents, provenances))
     }
 
     /// Returns the IP networks that are reached through each node, in addition to its own
@@ -192,10 +177,16 @@ impl<'a> Resolver<'a> {
         IntendedError::new(self.file, spot, problem)
     }
 
-    /// Returns `true` if the matrix was expanded from regions and both ends of the path are in the
-    /// same one. Only rules that name both ends apply to such a path.
-    fn is_local(&self, (from, to): (NodeIndex, NodeIndex)) -> bool {
-        self.homes.is_some_and(|homes| homes[from] == homes[to])
+    /// Returns `true` if only rules that name both ends apply to a path: it lies within one region
+    /// of an expanded matrix, or between separate parts of a topology.
+    fn is_exempt(&self, path: (NodeIndex, NodeIndex)) -> bool {
+        let (from, to) = self.in_file(path);
+        from == to || self.is_unreachable(path)
+    }
+
+    fn is_unreachable(&self, path: (NodeIndex, NodeIndex)) -> bool {
+        let unreachable = &self.sides.imported.quantities.unreachable;
+        unreachable.contains(&self.in_file(path))
     }
 
     /// Resolves one path. `steps` are the rules that match any path of its sender.
@@ -203,11 +194,12 @@ impl<'a> Resolver<'a> {
         &self,
         (from, to): (NodeIndex, NodeIndex),
         steps: &[&Step<'_>],
+        provenances: &mut Provenances,
     ) -> Result<PathIntent, IntendedError> {
-        let is_local = self.is_local((from, to));
+        let is_exempt = self.is_exempt((from, to));
         let steps: Vec<&Step<'_>> = steps
             .iter()
-            .filter(|step| step.matches((from, to)) && (!is_local || step.rule.names_both_ends()))
+            .filter(|step| step.matches((from, to)) && (!is_exempt || step.rule.names_both_ends()))
             .copied()
             .collect();
         let mut services = BTreeSet::new();
@@ -215,14 +207,15 @@ impl<'a> Resolver<'a> {
         for step in steps
             .iter()
             .copied()
-            .chain((!is_local).then_some(&self.defaults))
+            .chain((!is_exempt).then_some(&self.defaults))
         {
             services.extend(step.rule.service.map(|service| service.value));
             except.extend(step.rule.except.iter().map(|service| service.value));
         }
-        let mut intent = PathIntent::all(self.impairment((from, to), &steps, Service::All)?);
+        let mut intent =
+            PathIntent::all(self.impairment((from, to), &steps, Service::All, provenances)?);
         for service in services {
-            let impairment = self.impairment((from, to), &steps, service)?;
+            let impairment = self.impairment((from, to), &steps, service, provenances)?;
             intent.services.push((service, impairment));
         }
         intent.except.extend(except);
@@ -236,17 +229,30 @@ impl<'a> Resolver<'a> {
         path: (NodeIndex, NodeIndex),
         steps: &[&Step<'_>],
         service: Service,
+        provenances: &mut Provenances,
     ) -> Result<Impairment, IntendedError> {
         let names = self.matrix.names();
         let mut layer = self.base(path);
-        if !self.is_local(path) {
+        let mut provenance = Provenance::default();
+        if !self.is_exempt(path) {
             if self.defaults.is_for(service) {
                 self.defaults.apply(names, path, &mut layer)?;
+                provenance.record(self.defaults.rule);
             }
-            self.apply_sides(path, &mut layer);
+            self.sides
+                .apply(path, self.in_file(path), self.defaults.rule, &mut layer);
+        } else if self.is_unreachable(path) {
+            layer.impairment.loss = Probability::ONE.into();
         }
         for step in steps.iter().filter(|step| step.is_for(service)) {
             step.apply(names, path, &mut layer)?;
+            provenance.record(step.rule);
+        }
+        if provenance != Provenance::default() {
+            provenances
+                .entry(path)
+                .or_default()
+                .push((service, provenance));
         }
         // A default queue only applies to paths that have a rate.
         let names_queue = steps.iter().any(|step| step.rule.queue.is_some());
@@ -271,29 +277,9 @@ impl<'a> Resolver<'a> {
         Layer::new(base, Origin { file, spot })
     }
 
-    fn apply_sides(&self, (from, to): (NodeIndex, NodeIndex), layer: &mut Layer<'a>) {
-        if let Some(side) = &self.sides.jitter
-            && let Some(jitter) = side.get(from, to)
-        {
-            if jitter == Span::ZERO {
-                layer.impairment.jitter = longhaul_shaping::Jitter::default();
-            } else if self.sides.is_jitter_deviation && self.defaults.rule.distribution.is_none() {
-                layer.impairment.jitter.distribution = longhaul_shaping::Distribution::Normal;
-            }
-            layer.impairment.jitter.span = jitter;
-            layer.note(Aspect::Jitter, side.origin());
-        }
-        if let Some(side) = &self.sides.loss
-            && let Some(loss) = side.get(from, to)
-        {
-            layer.impairment.loss = loss.into();
-            layer.note(Aspect::Loss, side.origin());
-        }
-        if let Some(side) = &self.sides.rate
-            && let Some(rate) = side.get(from, to)
-        {
-            layer.impairment.rate = Some(rate);
-            layer.note(Aspect::Rate, side.origin());
-        }
+    /// Returns the path in the file of delays that a path has its values from.
+    fn in_file(&self, (from, to): (NodeIndex, NodeIndex)) -> (NodeIndex, NodeIndex) {
+        self.homes
+            .map_or((from, to), |homes| (homes[from], homes[to]))
     }
 }

@@ -6,6 +6,7 @@ use super::{Intended, Regions};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::Delay;
 use longhaul_matrix::{DelayMatrix, MatrixError};
+use longhaul_shaping::{Impairment, PathIntent};
 
 impl Intended {
     /// Sets the delay within each region, for a matrix whose entries are regions.
@@ -24,7 +25,14 @@ impl Intended {
     pub fn spread(&self, nodes: &[(NodeName, NodeIndex)]) -> Result<Self, MatrixError> {
         let mut delays = Vec::with_capacity(nodes.len() * nodes.len());
         let mut paths = BTreeMap::new();
+        let mut provenances = BTreeMap::new();
+        let mut downlinks = BTreeMap::new();
         for (from, (_, from_region)) in nodes.iter().enumerate() {
+            downlinks.extend(self.node_downlink(*from_region).map(|link| (from, link)));
+            // All paths of a node share its uplink, also those within its region.
+            let uplink = self
+                .impairment(*from_region, usize::from(*from_region == 0))
+                .uplink;
             for (to, (_, to_region)) in nodes.iter().enumerate() {
                 delays.push(match (from == to, from_region == to_region) {
                     (true, _) => Delay::ZERO,
@@ -33,16 +41,24 @@ impl Intended {
                 });
                 if let Some(intent) = self.paths.get(&(*from_region, *to_region)) {
                     paths.insert((from, to), intent.clone());
+                } else if uplink.is_some() && from != to {
+                    let local = Impairment::delay(delays[delays.len() - 1]).with_uplink(uplink);
+                    paths.insert((from, to), PathIntent::all(local));
+                }
+                if let Some(services) = self.provenances.get(&(*from_region, *to_region)) {
+                    provenances.insert((from, to), services.clone());
                 }
             }
         }
         let names = nodes.iter().map(|(name, _)| name.clone());
         let mut matrix = DelayMatrix::new(names.collect(), delays)?;
-        matrix.metadata = self.matrix.metadata.clone();
+        matrix.keep_origin_of(&self.matrix);
         let homes: Vec<NodeIndex> = nodes.iter().map(|(_, region)| *region).collect();
         let regions = Regions::new(self.matrix.names(), &homes);
         Ok(Self {
             paths,
+            provenances,
+            downlinks,
             default_queue: self.default_queue,
             mtu: self.mtu,
             tcp: self.tcp.clone(),

@@ -89,9 +89,6 @@ impl Intended {
         let mut spread = self.spread(nodes)?;
         let mut networks = self.networks.clone();
         for (node, (_, entry)) in nodes.iter().enumerate() {
-            spread
-                .downlinks
-                .extend(self.node_downlink(*entry).map(|link| (node, link)));
             // A network can be behind only one node, so the first node of an entry gets it.
             spread
                 .networks

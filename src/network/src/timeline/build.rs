@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::TimelineError;
+use ipnet::IpNet;
+
 use super::{ChangedPaths, Pace, Repeat, Switch, Trace, TraceBase};
 use longhaul_core::topology::{Node, NodeIndex, NodeName};
 use longhaul_core::units::Span;
@@ -22,8 +24,16 @@ pub struct TimelineStep {
     pub paths: ChangedPaths,
 }
 
-/// Downlink changes by step index and node; `None` removes the downlink.
-pub(super) type DownlinkChanges = BTreeMap<(usize, NodeIndex), Option<Link>>;
+/// The parts of a trace's steps that the impairments of pings do not show.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(super) struct TraceChanges {
+    /// Downlink changes by step index and node; `None` removes the downlink.
+    pub(super) downlinks: BTreeMap<(usize, NodeIndex), Option<Link>>,
+    /// The changed paths that have service rules or exceptions, by step index.
+    pub(super) intents: BTreeMap<(usize, (NodeIndex, NodeIndex)), PathIntent>,
+    /// The networks that are reached through each node, in all steps.
+    pub(super) networks: BTreeMap<NodeIndex, Vec<IpNet>>,
+}
 
 /// A sequence of timed steps, each of which changes path impairments between a fixed set of nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,9 +42,8 @@ pub struct Timeline {
     steps: Vec<TimelineStep>,
     /// The complete network state by step index, for steps that have service rules, exempt
     /// services, networks reached through a node, or downlinks.
-    whole: BTreeMap<usize, NetworkIntent>,
-    /// Downlink changes from a trace. Downlinks from impairment files are stored in `whole`.
-    downlinks: DownlinkChanges,
+    pub(super) whole: BTreeMap<usize, NetworkIntent>,
+    pub(super) traced: TraceChanges,
     /// For each node, the incoming traffic that is excluded from impairment on every path.
     protected: Vec<Vec<Selector>>,
     pace: Pace,
@@ -65,7 +74,7 @@ impl Timeline {
 
     /// Returns `true` if any step has service rules, exceptions, node networks or downlinks.
     pub fn has_more_than_paths(&self) -> bool {
-        self.has_whole_networks() || !self.downlinks.is_empty()
+        self.has_whole_networks() || self.traced != TraceChanges::default()
     }
 
     /// Returns `true` if any step comes from an impairment file with more than per-path
@@ -74,31 +83,10 @@ impl Timeline {
         !self.whole.is_empty()
     }
 
-    /// Iterates over the network of each step, with its service rules and downlinks.
-    #[doc(hidden)]
-    pub fn intents(&self) -> impl Iterator<Item = NetworkIntent> {
-        let n = self.names.len();
-        let mut now = NetworkIntent {
-            paths: vec![PathIntent::default(); n * n],
-            ..NetworkIntent::default()
-        };
-        self.steps.iter().enumerate().map(move |(index, step)| {
-            for ((from, to), impairment) in &step.paths {
-                now.paths[from * n + to].all = impairment.clone();
-            }
-            for ((_, node), link) in self.downlinks.range((index, 0)..(index + 1, 0)) {
-                match link {
-                    Some(link) => now.downlinks.insert(*node, *link),
-                    None => now.downlinks.remove(node),
-                };
-            }
-            self.whole.get(&index).unwrap_or(&now).clone()
-        })
-    }
-
     /// Returns the downlinks that a step of a trace sets.
     pub fn downlinks_at(&self, step: usize) -> impl Iterator<Item = Link> {
-        self.downlinks
+        self.traced
+            .downlinks
             .range((step, 0)..(step + 1, 0))
             .filter_map(|(_, link)| *link)
     }
@@ -122,10 +110,7 @@ impl Timeline {
         trace: &Trace,
         base: &[Impairment],
     ) -> Result<Self, super::TraceError> {
-        let base = TraceBase {
-            paths: base.to_vec(),
-            ..TraceBase::default()
-        };
+        let base = TraceBase::from_paths(base.iter().cloned());
         Self::from_trace_over(names, trace, &base)
     }
 
@@ -139,18 +124,15 @@ impl Timeline {
         Self::from_trace_on(names, trace, base)
     }
 
-    /// Like [`Timeline::from_trace_on`], for a base that may have downlinks and a default queue.
+    /// Like [`Timeline::from_trace_on`], for a base with all that an impairment file can have.
     pub fn from_trace_over(
         names: Vec<NodeName>,
         trace: &Trace,
         base: &TraceBase,
     ) -> Result<Self, super::TraceError> {
-        let (steps, downlinks) = trace.steps(&names, base)?;
+        let (steps, traced) = trace.steps(&names, base)?;
         let timeline = Self::new(names, steps).map_err(|error| trace.error(error))?;
-        Ok(Self {
-            downlinks,
-            ..timeline
-        })
+        Ok(Self { traced, ..timeline })
     }
 
     #[doc(hidden)]
@@ -177,7 +159,7 @@ impl Timeline {
             names,
             steps,
             whole: BTreeMap::new(),
-            downlinks: DownlinkChanges::new(),
+            traced: TraceChanges::default(),
             protected: Vec::new(),
             pace: Pace::default(),
         })
@@ -295,7 +277,12 @@ impl Timeline {
     /// `nodes` are the timeline's nodes. The first change replaces the whole row, so that every
     /// pass starts from the same state.
     pub fn rows_of(&self, nodes: &[Node], from: NodeIndex) -> Vec<RowChange> {
-        let mut now = vec![Impairment::default(); self.names.len()];
+        let nodes = &NetworkIntent {
+            networks: self.traced.networks.clone(),
+            ..NetworkIntent::default()
+        }
+        .nodes(nodes);
+        let mut now = vec![PathIntent::default(); self.names.len()];
         let mut row = Row::default();
         let mut downlink = None;
         let mut changes = Vec::with_capacity(self.steps.len());
@@ -303,10 +290,10 @@ impl Timeline {
             // Service rules of the previous step may have ended.
             let mut touched = index > 0 && self.whole.contains_key(&(index - 1));
             for ((_, to), impairment) in step.paths.from_node(from) {
-                now[*to] = impairment.clone();
+                now[*to] = self.changed_intent(index, (from, *to), impairment);
                 touched = true;
             }
-            if let Some(link) = self.downlinks.get(&(index, from)) {
+            if let Some(link) = self.traced.downlinks.get(&(index, from)) {
                 downlink = link.map(|link| Downlink::new(link, nodes, from));
                 touched = true;
             }
@@ -314,7 +301,7 @@ impl Timeline {
                 Some(network) => network.row(nodes, from).protecting(&self.protected, from),
                 None if touched => Row {
                     downlink: downlink.clone(),
-                    ..Row::from_paths(nodes, from, |to| now[to].clone())
+                    ..Row::from_intents(nodes, from, |to| now[to].clone())
                         .protecting(&self.protected, from)
                 },
                 None => row.clone(),

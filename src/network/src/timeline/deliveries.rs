@@ -7,17 +7,21 @@
 use std::str::FromStr;
 
 use super::moment::LATEST;
-use super::trace::{Trace, TraceEntry};
+use super::trace::{RateEntry, Trace, TraceEntry};
 use super::trace_error::{TraceError, TraceProblem};
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::{Rate, Span};
-use longhaul_shaping::{DeliveryTimes, Impairment, Queue, QueueSettingsError, limit_at};
+use longhaul_shaping::{DeliveryTimes, Impairment};
 
 /// Bits that the link can send at each entry of a delivery trace.
 const BITS: u64 = 8 * 1_500;
 
 /// Length in milliseconds of the window over which deliveries are averaged.
 const WINDOW: u64 = 100;
+
+/// Time between the last switch of a pass, which only marks its end, and the start of the next
+/// pass.
+const END_MARGIN: Span = Span::from_millis(100);
 
 /// A delivery trace as rates with their start times, and the length after which it repeats.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -50,7 +54,7 @@ impl Deliveries {
 #[doc(hidden)]
 pub fn parse_delivery_instants(file: &str, text: &str) -> Result<Vec<u64>, TraceError> {
     let mut instants: Vec<u64> = Vec::new();
-    for (line, number) in text.lines().zip(1u64..) {
+    for (line, number) in text.trim_end().lines().zip(1u64..) {
         let instant = u64::from_str(line.trim()).ok();
         let latest = LATEST.as_nanos() / 1_000_000;
         let Some(instant) = instant.filter(|instant| {
@@ -104,37 +108,69 @@ pub struct RatedPath {
     pub deliveries: Deliveries,
 }
 
-impl TraceEntry {
-    /// Returns the trace entry at time zero for a path whose packets leave at `times`. The path
-    /// keeps its queue, or gets one sized to its packet [limit](Impairment::limit).
-    #[doc(hidden)]
-    pub fn with_deliveries(
-        [from, to]: [NodeName; 2],
-        path: Impairment,
-        times: DeliveryTimes,
-    ) -> Result<Self, QueueSettingsError> {
-        let mut does = path.with_rate(Some(times.mean_rate()));
-        does.queue = Some(does.queue.unwrap_or(Queue::packets(limit_at(
-            times.mean_rate(),
-            does.longest_delay(),
-        ))));
-        does.per_packet = false;
-        does.deliveries = Some(times);
-        Ok(Self {
-            line: 0,
-            at: Span::ZERO,
-            from,
-            to,
-            does,
-        })
+impl Deliveries {
+    /// Returns the changes of the rate before `end`, repeating the trace as needed.
+    fn repeated_until(&self, end: Span) -> impl Iterator<Item = (Span, Rate)> {
+        let passes = if self.rates.len() > 1 { u64::MAX } else { 1 };
+        let mut before = None;
+        (0..passes)
+            .map(|pass| pass * self.length.as_nanos())
+            .flat_map(|start| {
+                self.rates
+                    .iter()
+                    .map(move |(at, rate)| (Span::from_nanos(start + at.as_nanos()), *rate))
+            })
+            .take_while(move |(at, _)| *at < end)
+            .filter(move |(_, rate)| before.replace(*rate) != Some(*rate))
     }
 }
 
 impl Trace {
-    /// Builds a trace from entries created by [`TraceEntry::with_deliveries`].
-    #[doc(hidden)]
-    pub fn from_deliveries(entries: Vec<TraceEntry>) -> Self {
-        Self::from_entries("--rate-trace", entries)
+    /// Returns the length of the trace if its last step lasts as long as the one before.
+    pub fn length(&self) -> Span {
+        Span::from_nanos(match self.instants()[..] {
+            [] => 0,
+            [only] => 2 * only.as_nanos(),
+            [.., before, last] => 2 * last.as_nanos() - before.as_nanos(),
+        })
+    }
+
+    /// Makes the packets of a path leave at `times`, in a pass of `length`.
+    pub fn add_deliveries(
+        &mut self,
+        [from, to]: [NodeName; 2],
+        times: DeliveryTimes,
+        length: Span,
+    ) {
+        let entry = RateEntry {
+            at: Span::ZERO,
+            from,
+            to,
+            rate: times.mean_rate(),
+            deliveries: Some(times),
+        };
+        // A replay ends with its last switch, so one that changes nothing marks the end of the pass.
+        let at = Span::from_nanos(length.as_nanos().saturating_sub(END_MARGIN.as_nanos()));
+        self.rates.insert(0, entry.clone());
+        if self.instants().last() < Some(&at) {
+            self.rates.push(RateEntry { at, ..entry });
+        }
+    }
+
+    /// Makes the rate of a path follow the averages of a delivery trace, in a pass of `length`.
+    pub fn add_rates(&mut self, [from, to]: &[NodeName; 2], deliveries: &Deliveries, length: Span) {
+        self.rates.extend(
+            deliveries
+                .repeated_until(length)
+                .map(|(at, rate)| RateEntry {
+                    at,
+                    from: from.clone(),
+                    to: to.clone(),
+                    rate,
+                    deliveries: None,
+                }),
+        );
+        self.rates.sort_by_key(|entry| entry.at);
     }
 
     /// Builds a trace from paths whose rates follow delivery traces, and returns it with its
@@ -147,33 +183,18 @@ impl Trace {
             .unwrap_or_default();
         let mut entries = Vec::new();
         for path in paths {
-            let pass = path.deliveries.length.as_nanos();
-            let mut before = None;
-            let passes = if path.deliveries.rates.len() == 1 {
-                1
-            } else {
-                u64::MAX
-            };
-            for start in (0..passes)
-                .map(|number| number * pass)
-                .take_while(|start| *start < length.as_nanos())
-            {
-                for (at, rate) in &path.deliveries.rates {
-                    if before.replace(*rate) == Some(*rate) {
-                        continue;
-                    }
-                    let at = Span::from_nanos(start + at.as_nanos());
-                    entries.push(TraceEntry {
+            entries.extend(
+                path.deliveries
+                    .repeated_until(length)
+                    .map(|(at, rate)| TraceEntry {
                         line: 0,
                         at,
                         from: path.from.clone(),
                         to: path.to.clone(),
-                        does: path.beside.clone().with_rate(Some(*rate)),
-                    });
-                }
-            }
+                        does: path.beside.clone().with_rate(Some(rate)),
+                    }),
+            );
         }
-        entries.retain(|entry| entry.at < length);
         entries.sort_by_key(|entry| entry.at);
         (Self::from_entries("--rate-trace", entries), length)
     }
@@ -264,7 +285,7 @@ mod tests {
         assert_eq!(length, Span::from_millis(500));
         let entries = trace
             .entries()
-            .iter()
+            .into_iter()
             .filter(|entry| entry.from.as_str() == "a");
         let ats: Vec<u64> = entries
             .map(|entry| entry.at.as_nanos() / 1_000_000)
@@ -273,7 +294,7 @@ mod tests {
         // Repeating the same rate does not count as a change.
         let to_c = trace
             .entries()
-            .iter()
+            .into_iter()
             .filter(|entry| entry.to.as_str() == "c");
         assert_eq!(to_c.count(), 1);
     }

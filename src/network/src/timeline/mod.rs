@@ -14,11 +14,13 @@ mod change;
 mod changed_paths;
 mod clock;
 mod deliveries;
+mod loss;
 mod moment;
 mod schedule;
 mod tables;
 mod trace;
-mod trace_error;
+pub(crate) mod trace_error;
+mod updates;
 
 pub use base::TraceBase;
 pub use build::{Timeline, TimelineBuilder, TimelineStep};
@@ -34,5 +36,6 @@ pub use moment::{LATEST, MomentError, parse_moment};
 pub use schedule::{PaceError, Schedule, ScheduleError, ScheduleStep, parse_schedule};
 #[doc(hidden)]
 pub use tables::Tables;
-pub use trace::{Trace, TraceEntry, parse_trace};
+pub use trace::{Trace, TraceEntry, is_trace, parse_trace, parse_trace_with};
 pub use trace_error::{TraceError, TraceProblem};
+pub use updates::{PathUpdate, StepUpdate};

@@ -6,7 +6,7 @@ use crate::intended::Intended;
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::Span;
 use longhaul_matrix::MatrixError;
-use longhaul_shaping::{Impairment, PathIntent};
+use longhaul_shaping::Impairment;
 
 /// The steps of a timeline, each as an impairment table keyed by region, service or node.
 #[derive(Debug)]
@@ -79,20 +79,7 @@ impl Tables {
             return Ok(self.files[files[step]].clone());
         }
         let (file, base) = &self.files[0];
-        let size = base.matrix().len();
-        let mut network = base.to_network();
-        let mut paths = vec![Impairment::default(); size * size];
-        for earlier in &self.timeline.steps()[..=step] {
-            for ((from, to), impairment) in &earlier.paths {
-                paths[from * size + to] = impairment.clone();
-            }
-        }
-        for (path, all) in network.paths.iter_mut().zip(paths) {
-            *path = PathIntent {
-                all,
-                ..path.clone()
-            };
-        }
+        let network = self.timeline.intent(step);
         Ok((file.clone(), base.clone().with_network(network)?))
     }
 }

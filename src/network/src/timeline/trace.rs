@@ -1,4 +1,4 @@
-//! Parses traces: CSV lines of `time,from,to,delay[,jitter,loss,rate,queue]` that set a path from
+//! Parses traces: CSV lines of `time,from,to[,delay,jitter,loss,rate,queue]` that set a path from
 //! an instant on, and of `time,node[,up,down,queue]` that set a node's access link.
 //!
 //! A path keeps its values until its next line. Before its first line it follows the matrix named
@@ -9,37 +9,40 @@
 
 mod columns;
 mod fields;
+mod header;
 mod links;
 mod steps;
+mod values;
 
-use std::collections::BTreeMap;
+pub use header::is_trace;
+pub(super) use values::{PathLine, PathValues};
 
 use super::MomentError;
 use super::clock::Timestamp;
 use super::moment::LATEST;
 use super::trace_error::{TraceError, TraceProblem};
-use crate::intended::{PathRule, RateOrNone};
+use crate::intended::RateOrNone;
 use columns::Reader;
-use longhaul_core::sheet::{Field, Sheet};
+use longhaul_core::sheet::Sheet;
 use longhaul_core::topology::NodeName;
-use longhaul_core::units::Span;
-use longhaul_shaping::{Impairment, Queue};
+use longhaul_core::units::{Rate, Span};
+use longhaul_formats::RttSplit;
+use longhaul_shaping::{DeliveryTimes, Impairment, Queue};
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Trace {
     file: String,
     /// Trace lines that set a path, sorted by time and then by line number.
-    entries: Vec<TraceEntry>,
+    pub(super) paths: Vec<PathLine>,
     /// Trace lines that set an access link, sorted by time and then by line number.
     links: Vec<NodeEntry>,
-    /// The path fields that the file has columns for; `None` if each entry replaces the path's
-    /// whole impairment.
-    fields: Option<Vec<Field>>,
-    /// Values from additional columns such as `duplicate`, as one rule per line number.
-    rules: BTreeMap<u64, PathRule>,
+    /// Rates from delivery traces, sorted by time.
+    pub(super) rates: Vec<RateEntry>,
     /// Node names in order of first mention.
     names: Vec<NodeName>,
     base: Option<String>,
+    has_round_trips: bool,
+    notes: Vec<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,14 +63,24 @@ pub(super) struct NodeEntry {
     pub(super) line: u64,
     pub(super) at: Span,
     pub(super) node: NodeName,
-    /// The uplink rate, or `None` if the trace has no such column.
+    /// The uplink rate, or `None` for that of the base.
     pub(super) up: Option<RateOrNone>,
     pub(super) down: Option<RateOrNone>,
     pub(super) queue: Option<Queue>,
 }
 
+/// The rate of a path from one instant on, by a delivery trace.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct RateEntry {
+    pub(super) at: Span,
+    pub(super) from: NodeName,
+    pub(super) to: NodeName,
+    pub(super) rate: Rate,
+    pub(super) deliveries: Option<DeliveryTimes>,
+}
+
 enum Line {
-    Path(TraceEntry),
+    Path(PathLine),
     Node(NodeEntry),
 }
 
@@ -82,19 +95,26 @@ impl Line {
 
 /// Parses a trace; `file` is the name used in error messages.
 pub fn parse_trace(file: &str, text: &str) -> Result<Trace, TraceError> {
+    parse_trace_with(file, text, None)
+}
+
+/// Like [`parse_trace`], but accepts round-trip times if `split` says how to divide them.
+pub fn parse_trace_with(
+    file: &str,
+    text: &str,
+    split: Option<RttSplit>,
+) -> Result<Trace, TraceError> {
     let sheet = Sheet::from_text(file, text.strip_prefix('\u{feff}').unwrap_or(text))?;
     let mut rows = sheet.rows();
     let Some(header) = rows.next() else {
         return Err(TraceError::in_file(file, TraceProblem::Empty));
     };
-    let mut reader = Reader::new(&sheet, &header)?;
+    let mut reader = Reader::new(&sheet, &header, split)?;
     let mut lines = Vec::new();
     for row in rows {
         lines.push(reader.line(&row)?);
     }
-    let fields = reader.fields();
-    let rules = std::mem::take(&mut reader.rules);
-    let (names, base) = reader.finish()?;
+    reader.check_last_notes()?;
     if lines.is_empty() {
         return Err(TraceError::in_file(file, TraceProblem::Empty));
     }
@@ -109,20 +129,25 @@ pub fn parse_trace(file: &str, text: &str) -> Result<Trace, TraceError> {
             return Err(TraceError::at_line(file, line.number(), too_late));
         }
         match line {
-            Line::Path(entry) => entries.push(TraceEntry { at, ..entry }),
+            Line::Path(entry) => entries.push(PathLine { at, ..entry }),
             Line::Node(entry) => node_entries.push(NodeEntry { at, ..entry }),
         }
     }
+    if reader.has_round_trips {
+        values::add_reverse_paths(&mut entries);
+    }
     entries.sort_by_key(|entry| entry.at);
     node_entries.sort_by_key(|entry| entry.at);
+    let lifted = values::fill_gaps(&mut entries, &mut node_entries);
     Ok(Trace {
         file: file.to_owned(),
-        entries,
+        paths: entries,
         links: node_entries,
-        fields: Some(fields),
-        rules,
-        names,
-        base,
+        rates: Vec::new(),
+        notes: reader.remarks(&header, &lifted),
+        has_round_trips: reader.has_round_trips,
+        names: reader.roster.into_names(),
+        base: reader.base,
     })
 }
 
@@ -147,6 +172,11 @@ fn start(sheet: &Sheet<'_>, lines: &[(Timestamp, Line)]) -> Result<u128, TraceEr
 }
 
 impl Trace {
+    /// Creates a trace without lines; `file` is the name used in error messages.
+    pub fn empty(file: &str) -> Self {
+        Self::from_entries(file, Vec::new())
+    }
+
     /// Creates a trace from entries in chronological order.
     pub(super) fn from_entries(file: &str, entries: Vec<TraceEntry>) -> Self {
         let mut names: Vec<NodeName> = Vec::new();
@@ -155,20 +185,42 @@ impl Trace {
                 names.push(name.clone());
             }
         }
+        let paths = entries.into_iter().map(|entry| PathLine {
+            line: entry.line,
+            at: entry.at,
+            from: entry.from,
+            to: entry.to,
+            values: PathValues {
+                whole: Some(Box::new(entry.does)),
+                ..PathValues::default()
+            },
+        });
         Self {
             file: file.to_owned(),
-            entries,
-            links: Vec::new(),
-            fields: None,
-            rules: BTreeMap::new(),
+            paths: paths.collect(),
             names,
-            base: None,
+            ..Self::default()
         }
     }
 
     /// Returns the trace lines that set a path, in chronological order.
-    pub fn entries(&self) -> &[TraceEntry] {
-        &self.entries
+    pub fn entries(&self) -> Vec<TraceEntry> {
+        self.paths.iter().map(PathLine::entry).collect()
+    }
+
+    /// Returns notes on how the file was read.
+    pub fn notes(&self) -> &[String] {
+        &self.notes
+    }
+
+    /// Returns `true` if the delays are halves of the file's round-trip times.
+    pub fn has_round_trips(&self) -> bool {
+        self.has_round_trips
+    }
+
+    /// Returns `true` if the trace sets any delay.
+    pub fn has_delays(&self) -> bool {
+        self.paths.iter().any(|line| line.values.delay.is_some())
     }
 
     /// Returns the node names in order of first mention.
@@ -183,7 +235,8 @@ impl Trace {
 
     /// Returns the instants at which something changes, in order.
     pub fn instants(&self) -> Vec<Span> {
-        let mut instants: Vec<Span> = self.entries.iter().map(|entry| entry.at).collect();
+        let mut instants: Vec<Span> = self.paths.iter().map(|entry| entry.at).collect();
+        instants.extend(self.rates.iter().map(|entry| entry.at));
         instants.extend(self.links.iter().map(|entry| entry.at));
         instants.sort_unstable();
         instants.dedup();
@@ -196,5 +249,7 @@ impl Trace {
     }
 }
 
+#[cfg(test)]
+mod recorded_tests;
 #[cfg(test)]
 mod tests;

@@ -1,6 +1,7 @@
 //! Errors in traces, with their location and a suggested fix.
 
 use super::{MomentError, TimelineError};
+use crate::intended::FileProblem;
 use longhaul_core::sheet::{SheetError, SheetProblem};
 use longhaul_core::units::{Rate, UnitError};
 use longhaul_core::wording::{OneLine, excerpt};
@@ -53,7 +54,7 @@ impl From<SheetError> for TraceError {
     }
 }
 
-fn location(line: u64, column: Option<(usize, &'static str)>) -> String {
+pub(crate) fn location(line: u64, column: Option<(usize, &'static str)>) -> String {
     match column {
         _ if line == 0 => String::new(),
         Some((number, name)) => format!(":{line}: column {number} ({name})"),
@@ -61,7 +62,7 @@ fn location(line: u64, column: Option<(usize, &'static str)>) -> String {
     }
 }
 
-fn counting(is_clock: bool) -> &'static str {
+pub(crate) fn counting(is_clock: bool) -> &'static str {
     if is_clock {
         "is one of a clock"
     } else {
@@ -70,6 +71,7 @@ fn counting(is_clock: bool) -> &'static str {
 }
 
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum TraceProblem {
     #[error(
         "`{}` is not a line of a packet-delivery trace; each is a whole number of milliseconds, not before the last one",
@@ -91,12 +93,12 @@ pub enum TraceProblem {
     #[error(transparent)]
     Sheet(#[from] SheetProblem),
     #[error(
-        "`{0}` has round-trip times, and a trace one-way delays; write the delay of each way in a column `delay`"
+        "`{0}` holds round-trip times, but a trace needs one-way delays; add `--split-rtt halves` to give each way half of them"
     )]
     RoundTripColumn(String),
     #[error(
-        "`{0}` indicates round-trip times, but a trace has one-way delays; write the delay of each way, and replace this \
-         line with `# kind: one-way`"
+        "`{0}` indicates round-trip times, but a trace needs one-way delays; add `--split-rtt halves`, or replace this \
+         line with `# kind: one-way` if they are one-way"
     )]
     RoundTrips(String),
     #[error("`{}` gives the times a unit; write it into the header, as in `time_ms`, and leave this line out", excerpt(.0))]
@@ -121,8 +123,6 @@ pub enum TraceProblem {
         "`{0}` is not a duration; write a number in the unit of the column, or a number and a unit such as 20ms"
     )]
     Duration(String),
-    #[error("`{0}` is not a delay; remove the line, and the path keeps its previous values")]
-    NoValue(String),
     #[error("`{0}` is negative; a packet cannot arrive before it is sent")]
     Negative(String),
     #[error("`{0}` is more than {MAX_DELAY}, the longest delay of a path")]
@@ -137,6 +137,13 @@ pub enum TraceProblem {
     WithBase(ImpairmentError),
     #[error(transparent)]
     Queue(#[from] QueueError),
+    /// An invalid value in a column such as `duplicate`.
+    #[error(transparent)]
+    Field(#[from] FileProblem),
+    #[error(
+        "this path also has a packet-delivery trace; leave its rate empty, or `--rate-trace` out"
+    )]
+    TwoRates,
     #[error("`queue` has no effect without `up` or `down`; add the rate that packets wait for")]
     QueueAlone,
     #[error("a downlink of {0} is less than {MIN_DOWNLINK_RATE}; write a higher rate")]

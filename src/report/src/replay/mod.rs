@@ -2,6 +2,7 @@
 //! and a summary.
 
 mod judge;
+mod plan;
 mod queued;
 mod results;
 
@@ -14,6 +15,7 @@ use super::files::json;
 use super::heat::{counted, thousands};
 use super::table::{align, empty_table};
 pub use judge::{Circumstances, Labelled, StepResult, judge, label};
+pub use plan::{plan_details, plan_json};
 #[doc(hidden)]
 pub use queued::exclude_queued;
 pub use results::{results_json, results_lines, results_table, samples_csv};
@@ -362,7 +364,7 @@ fn table_of(timeline: &Timeline, changes: impl Iterator<Item = StepChange>) -> S
         let _ = writeln!(text, "and {more} more");
     }
     if timeline.has_more_than_paths() {
-        text += "note: these values apply to pings; downlinks and rules for services, exceptions and networks of nodes are not shown\n";
+        text += "note: these values apply to pings between the addresses of the nodes\n";
     }
     text
 }

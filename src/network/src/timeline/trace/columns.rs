@@ -1,37 +1,33 @@
 //! Parses the lines of a trace according to its header.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::f64::consts::FRAC_1_SQRT_2;
 use std::iter::Peekable;
 use std::slice::Iter;
 
 use super::super::clock::Timestamp;
 use super::super::trace_error::{TraceError, TraceProblem};
 use super::fields::FieldColumns;
-use super::links::{self, CellProblem, LinkColumns};
-use super::{Line, NodeEntry, TraceEntry};
-use crate::intended::PathRule;
-use longhaul_core::sheet::{
-    Column, Columns, Field, Key, Note, Numbers, Roster, Row, Sheet, SheetProblem, Way,
-    is_missing_value, way_of,
+use super::header::{
+    FIELDS, Header, gives_time_unit, header_error, parse_header, round_trip_note, title_unit,
 };
-use longhaul_core::topology::{NodeIndex, NodeName};
-use longhaul_core::units::{Delay, DelayUnit, Probability, Span, Unit, scaled_decimal};
-use longhaul_formats::Quantity;
+use super::links::{CellProblem, LinkColumns};
+use super::values::{is_gap, is_zero};
+use super::{Line, NodeEntry, PathLine, PathValues};
+use crate::intended::RateOrNone;
+use longhaul_core::sheet::{
+    Column, Field, Key, Note, Numbers, Roster, Row, Sheet, SheetProblem, is_missing_value,
+};
+use longhaul_core::topology::NodeIndex;
+use longhaul_core::units::{Delay, DelayUnit, Span, Unit, scaled_decimal};
+use longhaul_core::wording::excerpt;
+use longhaul_formats::internal::unused_columns;
+use longhaul_formats::{Quantity, RttSplit};
 use longhaul_matrix::MAX_DELAY;
-use longhaul_shaping::Impairment;
 
-/// The columns of lines that set a path. The first four are required.
-const FIELDS: [Field; 7] = [
-    Field::Time,
-    Field::From,
-    Field::To,
-    Field::Delay,
-    Field::Jitter,
-    Field::Loss,
-    Field::Rate,
-];
-const REQUIRED_FIELDS: usize = 4;
+/// The number of [`FIELDS`] whose cells a line of a path cannot leave out.
+const REQUIRED_CELLS: usize = 4;
 
 /// The text of a numeric cell, and the default unit from its header.
 type Cell<'r> = (Cow<'r, str>, Option<Unit>);
@@ -45,14 +41,19 @@ pub(super) struct Reader<'s> {
     unit: DelayUnit,
     /// The `# start:` time, as text and parsed, which is subtracted from all timestamps.
     start: Option<(String, Timestamp)>,
-    base: Option<String>,
+    pub(super) base: Option<String>,
     /// Column of each of [`FIELDS`], with the unit from its header.
     columns: Vec<Option<(Column, Option<Unit>)>>,
     links: LinkColumns,
     further: FieldColumns,
-    /// Values from additional columns such as `duplicate`, as one rule per line number.
-    pub(super) rules: BTreeMap<u64, PathRule>,
-    roster: Roster,
+    unused: Vec<usize>,
+    pub(super) has_round_trips: bool,
+    is_jitter_deviation: bool,
+    /// The first line and the number of the missing samples, by column.
+    gaps: BTreeMap<usize, (u64, usize)>,
+    /// The lines with an empty cell for a rate.
+    empty_rates: BTreeSet<u64>,
+    pub(super) roster: Roster,
 }
 
 fn in_field(field: Field) -> impl Fn(TraceProblem) -> (Option<Field>, TraceProblem) {
@@ -61,7 +62,26 @@ fn in_field(field: Field) -> impl Fn(TraceProblem) -> (Option<Field>, TraceProbl
 
 impl<'s> Reader<'s> {
     /// Creates a parser from the header row and the `#` comment directives above it.
-    pub(super) fn new(sheet: &'s Sheet<'s>, header: &Row) -> Result<Self, TraceError> {
+    pub(super) fn new(
+        sheet: &'s Sheet<'s>,
+        header: &Row,
+        split: Option<RttSplit>,
+    ) -> Result<Self, TraceError> {
+        let round_trips = round_trip_note(sheet);
+        if let (Some(note), None) = (round_trips, split) {
+            let problem = TraceProblem::RoundTrips(note.title().text);
+            return Err(TraceError::at_line(sheet.file(), note.line, problem));
+        }
+        let Header {
+            columns,
+            links,
+            further,
+            unused,
+        } = parse_header(sheet, header, split)?;
+        let rtt = columns.find(Field::Rtt);
+        let jitter = columns
+            .find(Field::Jitter)
+            .map(|column| column.text.to_lowercase());
         let mut reader = Self {
             sheet,
             numbers: sheet.numbers(),
@@ -70,16 +90,24 @@ impl<'s> Reader<'s> {
             start: None,
             base: None,
             columns: vec![],
-            links: LinkColumns::default(),
-            further: FieldColumns::default(),
-            rules: BTreeMap::new(),
+            links,
+            further,
+            unused,
+            has_round_trips: round_trips.is_some() || rtt.is_some(),
+            is_jitter_deviation: jitter
+                .is_some_and(|text| !text.contains("jitter") && !text.contains("varia")),
+            gaps: BTreeMap::new(),
+            empty_rates: BTreeSet::new(),
             roster: Roster::default(),
         };
         reader.apply_notes_before(header.line)?;
-        let (columns, links, further) = parse_header(sheet, header)?;
-        reader.links = links;
-        reader.further = further;
+
         for field in FIELDS {
+            let field = if field == Field::Delay && rtt.is_some() {
+                Field::Rtt
+            } else {
+                field
+            };
             let Some(column) = columns.find(field).cloned() else {
                 reader.columns.push(None);
                 continue;
@@ -102,16 +130,69 @@ impl<'s> Reader<'s> {
         Ok(reader)
     }
 
-    /// Returns the path fields that the trace has columns for.
-    pub(super) fn fields(&self) -> Vec<Field> {
-        FIELDS
-            .into_iter()
-            .filter(|field| self.column(*field).is_some())
-            .collect()
+    /// Returns the notes on the lines that were read. The `lifted` lines remove a rate.
+    pub(super) fn remarks(&self, header: &Row, lifted: &BTreeSet<u64>) -> Vec<String> {
+        let mut remarks = Vec::from_iter(unused_columns(self.sheet, Some(header), &self.unused));
+        for (index, (first, count)) in &self.gaps {
+            let is_sampled = self
+                .indices(FIELDS.len())
+                .chain(self.links.rate_indices())
+                .any(|known| known == *index);
+            let effect = if is_sampled {
+                "the previous value stays"
+            } else {
+                "the value of the base applies"
+            };
+            remarks.push(format!(
+                "samples of `{}` are missing ({count}), first in line {first}; {effect}",
+                excerpt(header.get(*index))
+            ));
+        }
+        let mut emptied = lifted.intersection(&self.empty_rates);
+        if let Some(first) = emptied.next() {
+            remarks.push(format!(
+                "empty cells lift the rate limit ({}), first in line {first}; write `none` if \
+                 that is meant, `NaN` for a missing sample, or 0 for an outage",
+                1 + emptied.count()
+            ));
+        }
+        remarks
     }
 
-    /// Returns the node names in order of first mention, and the path of the base matrix.
-    pub(super) fn finish(mut self) -> Result<(Vec<NodeName>, Option<String>), TraceError> {
+    /// Records the missing samples and the empty rates of a line.
+    fn record_gaps(&mut self, row: &Row, line: &Line) {
+        let mut samples: Vec<usize> = self.links.queue_index().into_iter().collect();
+        let rates: Vec<usize> = match line {
+            Line::Node(_) => self.links.rate_indices().collect(),
+            Line::Path(_) => {
+                samples.extend(
+                    [Field::Jitter, Field::Loss]
+                        .into_iter()
+                        .filter_map(|field| self.index(field)),
+                );
+                samples.extend(self.further.indices());
+                self.index(Field::Rate).into_iter().collect()
+            }
+        };
+        if rates.iter().any(|index| row.get(*index).is_empty()) {
+            self.empty_rates.insert(row.line);
+        }
+        samples.extend(rates);
+        samples.retain(|index| is_gap(row.get(*index)));
+        if matches!(line, Line::Path(path) if path.values.delay.is_none()) {
+            samples.extend(self.index(Field::Delay));
+        }
+        for index in samples {
+            self.gaps.entry(index).or_insert((row.line, 0)).1 += 1;
+        }
+    }
+
+    fn index(&self, field: Field) -> Option<usize> {
+        self.column(field).map(|(column, _)| column.place)
+    }
+
+    /// Fails if a directive such as `# unit:` follows the last line.
+    pub(super) fn check_last_notes(&mut self) -> Result<(), TraceError> {
         if let Some(note) = self
             .notes
             .find(|note| matches!(note.stated(), Some((Key::Unit | Key::Start | Key::Base, _))))
@@ -119,7 +200,7 @@ impl<'s> Reader<'s> {
             let problem = TraceProblem::TooLow(note.text.clone());
             return Err(TraceError::at_line(self.sheet.file(), note.line, problem));
         }
-        Ok((self.roster.into_names(), self.base))
+        Ok(())
     }
 
     /// Applies the `#` comment directives, such as `# unit:`, that precede `line`.
@@ -147,6 +228,7 @@ impl<'s> Reader<'s> {
     pub(super) fn line(&mut self, row: &Row) -> Result<(Timestamp, Line), TraceError> {
         self.apply_notes_before(row.line)?;
         self.path_or_node(row)
+            .inspect(|(_, line)| self.record_gaps(row, line))
             .map_err(|(column, problem)| TraceError {
                 column: column.map(|(index, name)| (self.sheet.column(index), name)),
                 ..TraceError::at_line(self.sheet.file(), row.line, problem)
@@ -176,8 +258,8 @@ impl<'s> Reader<'s> {
             let mut entry = self
                 .entry(row)
                 .map_err(|(field, problem)| self.in_column(field, problem))?;
-            entry.does.queue = queue;
-            self.rules.extend(rule.map(|rule| (row.line, rule)));
+            entry.values.queue = queue;
+            entry.values.rule = rule.map(Box::new);
             return Ok((when, Line::Path(entry)));
         };
         if rule.is_some()
@@ -217,9 +299,10 @@ impl<'s> Reader<'s> {
             .indices(FIELDS.len())
             .chain(self.links.indices())
             .chain(self.further.indices())
+            .chain(self.unused.iter().copied())
             .max();
         let last_needed = self
-            .indices(if node.is_some() { 1 } else { REQUIRED_FIELDS })
+            .indices(if node.is_some() { 1 } else { REQUIRED_CELLS })
             .chain(node)
             .max();
         let [needed, wanted] = [last_needed, last].map(|index| index.map_or(0, |index| index + 1));
@@ -239,36 +322,64 @@ impl<'s> Reader<'s> {
         self.columns[FIELDS.iter().position(|known| *known == field)?].as_ref()
     }
 
-    fn entry(&mut self, row: &Row) -> Result<TraceEntry, (Option<Field>, TraceProblem)> {
+    fn entry(&mut self, row: &Row) -> Result<PathLine, (Option<Field>, TraceProblem)> {
         let from = self.node(row, Field::From).map_err(in_field(Field::From))?;
         let to = self.node(row, Field::To).map_err(in_field(Field::To))?;
         let name = |index: NodeIndex| self.roster.names()[index].clone();
         if from == to {
             return Err((Some(Field::To), TraceProblem::Itself(name(to).to_string())));
         }
-        let delay = self
+        let mut delay = self
             .span(row, Field::Delay)
             .map_err(in_field(Field::Delay))?;
-        let delay = delay.ok_or_else(|| (Some(Field::Delay), self.no_delay(row)))?;
-        let loss: Option<Probability> = self
+        let loss = self
             .quantity(row, Field::Loss)
             .map_err(in_field(Field::Loss))?;
-        let jitter = self
+        let mut jitter = self
             .span(row, Field::Jitter)
             .map_err(in_field(Field::Jitter))?;
-        let mut does = Impairment::delay(Delay::from_nanos(delay.as_nanos()));
-        does.jitter.span = jitter.unwrap_or_default();
-        does.loss = loss.unwrap_or_default().into();
-        does.rate = self
+        let rate = self
             .quantity(row, Field::Rate)
             .map_err(in_field(Field::Rate))?;
-        Ok(TraceEntry {
+        if self.has_round_trips {
+            delay = delay.map(|rtt| Span::from_nanos(rtt.as_nanos() / 2));
+            // The variances of independent directions add up.
+            jitter =
+                jitter.and_then(|span| Span::from_millis_f64(span.as_millis_f64() * FRAC_1_SQRT_2));
+        }
+        let values = PathValues {
+            delay: delay.map(|span| Delay::from_nanos(span.as_nanos())),
+            jitter: self
+                .has_sample(row, Field::Jitter)
+                .then(|| jitter.unwrap_or_default()),
+            is_jitter_deviation: self.is_jitter_deviation,
+            loss: self
+                .has_sample(row, Field::Loss)
+                .then(|| loss.unwrap_or_default()),
+            rate: self
+                .has_sample(row, Field::Rate)
+                .then_some(RateOrNone(rate)),
+            ..PathValues::default()
+        };
+        // Without a delay, only the base shows whether the line is valid.
+        if delay.is_some() {
+            values
+                .impairment()
+                .checked_with_outage()
+                .map_err(|error| (None, error.into()))?;
+        }
+        Ok(PathLine {
             line: row.line,
             at: Span::ZERO,
             from: name(from),
             to: name(to),
-            does: does.checked().map_err(|error| (None, error.into()))?,
+            values,
         })
+    }
+
+    fn has_sample(&self, row: &Row, field: Field) -> bool {
+        self.index(field)
+            .is_some_and(|index| !is_gap(row.get(index)))
     }
 
     /// Returns the numeric cell for `field`, or `None` if it is empty or has no column.
@@ -312,13 +423,6 @@ impl<'s> Reader<'s> {
         }
     }
 
-    fn no_delay(&self, row: &Row) -> TraceProblem {
-        match self.text(row, Field::Delay) {
-            "" => TraceProblem::Duration(String::new()),
-            text => TraceProblem::NoValue(text.to_owned()),
-        }
-    }
-
     fn span(&self, row: &Row, field: Field) -> Result<Option<Span>, TraceProblem> {
         let Some((text, unit)) = self.cell(row, field)? else {
             return Ok(None);
@@ -345,110 +449,8 @@ impl<'s> Reader<'s> {
         };
         Ok(Some(match Q::plain(&text, unit) {
             Some(value) => value,
+            None if is_zero(&text) && field == Field::Rate => "0bit".parse()?,
             None => text.parse()?,
         }))
     }
-}
-
-fn header_error(
-    sheet: &Sheet<'_>,
-    header: &Row,
-    index: usize,
-    problem: TraceProblem,
-) -> TraceError {
-    TraceError {
-        column: Some((sheet.column(index), "header")),
-        ..TraceError::at_line(sheet.file(), header.line, problem)
-    }
-}
-
-fn missing_header(sheet: &Sheet<'_>, header: &Row, field: Field) -> TraceError {
-    let problem = TraceProblem::NoHeader(field.name());
-    TraceError::at_line(sheet.file(), header.line, problem)
-}
-
-/// Sorts the header's columns into those for paths, links and other rule fields. Fails on missing
-/// or unknown columns.
-fn parse_header(
-    sheet: &Sheet<'_>,
-    header: &Row,
-) -> Result<(Columns, LinkColumns, FieldColumns), TraceError> {
-    let error = |(index, problem)| header_error(sheet, header, index, problem);
-    let all = Columns::from_row(header)
-        .filter(|columns| columns.find(Field::Time).is_some() && !sheet.repeats_names())
-        .ok_or_else(|| missing_header(sheet, header, Field::Time))?;
-    let links = LinkColumns::from_header(&all).map_err(error)?;
-    let further = FieldColumns::find(&all).map_err(error)?;
-    let taken: Vec<usize> = further.indices().chain(links.indices()).collect();
-    let columns = all.without(&taken);
-    if let Some(column) = columns.find(Field::Rtt) {
-        let problem = TraceProblem::RoundTripColumn(column.text.clone());
-        return Err(error((column.place, problem)));
-    }
-    if let Err((index, mut problem)) = columns.check(&FIELDS) {
-        if let SheetProblem::UnusedColumn { known, .. } = &mut problem {
-            *known = format!("{known}, {}", links::NAMES);
-        }
-        return Err(error((index, problem.into())));
-    }
-    all.check_unnamed(sheet)?;
-    let has_paths = FIELDS[1..]
-        .iter()
-        .any(|field| columns.find(*field).is_some());
-    if has_paths || links.node().is_none() {
-        for needed in &FIELDS[..REQUIRED_FIELDS] {
-            columns
-                .find(*needed)
-                .ok_or_else(|| missing_header(sheet, header, *needed))?;
-        }
-    }
-    Ok((columns, links, further))
-}
-
-/// Returns `true` if a comment declares the unit of the time column, as in `times in ms`.
-fn gives_time_unit(note: &Note) -> bool {
-    let title = note.title();
-    title.unit.is_some()
-        && !title.mentions_delays()
-        && note
-            .text
-            .split(|c: char| !c.is_alphabetic())
-            .any(|word| TIMES.contains(&word.to_lowercase().as_str()))
-}
-
-const TIMES: [&str; 4] = ["time", "times", "timestamp", "timestamps"];
-
-/// Returns the kind of delay (one-way or round-trip) that a `# kind:` comment declares.
-fn way(note: &Note) -> Option<Way> {
-    match note.stated() {
-        Some((Key::Kind, kind)) => way_of(kind),
-        _ => None,
-    }
-}
-
-/// Returns the delay unit named by a title or comment above the table; the default is milliseconds.
-fn title_unit(sheet: &Sheet<'_>) -> Result<DelayUnit, TraceError> {
-    let is_one_way = sheet
-        .notes()
-        .iter()
-        .any(|note| way(note) == Some(Way::OneWay));
-    let has_unit = sheet
-        .notes()
-        .iter()
-        .any(|note| matches!(note.stated(), Some((Key::Unit, _))));
-    let mut unit = DelayUnit::default();
-    for note in sheet.notes() {
-        let error = |problem| TraceError::at_line(sheet.file(), note.line, problem);
-        let title = note.title();
-        if way(note) == Some(Way::RoundTrip) || title.field == Some(Field::Rtt) && !is_one_way {
-            return Err(error(TraceProblem::RoundTrips(title.text)));
-        }
-        if !has_unit && title.field.is_none() && !gives_time_unit(note) {
-            let named = title
-                .delay_unit()
-                .map_err(|problem| error(problem.into()))?;
-            unit = named.unwrap_or(unit);
-        }
-    }
-    Ok(unit)
 }

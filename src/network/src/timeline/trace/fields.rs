@@ -5,8 +5,8 @@ use longhaul_core::sheet::{Columns, Numbers, Row, SheetProblem, is_missing_value
 
 use super::super::trace_error::TraceProblem;
 use super::links::CellProblem;
-use crate::intended::{FileProblem, PathRule, RuleField};
-use longhaul_shaping::QueueError;
+use super::values::without_zero_fraction;
+use crate::intended::{PathRule, RuleField};
 
 /// Fields that are parsed elsewhere, because their headers may carry units.
 const READ_ELSEWHERE: [&str; 5] = ["delay", "jitter", "loss", "rate", "queue"];
@@ -60,13 +60,9 @@ impl FieldColumns {
                 .flatten()
                 .filter(|_| cell.starts_with(|first: char| first.is_ascii_digit()));
             rule.get_or_insert_with(PathRule::everywhere)
-                .set(*field, plain.as_deref().unwrap_or(cell))
-                .map_err(|problem| (Some((*index, field.name)), trace_problem(&problem)))?;
+                .set(*field, plain.as_deref().map_or(cell, without_zero_fraction))
+                .map_err(|problem| (Some((*index, field.name)), problem.into()))?;
         }
         Ok(rule)
     }
-}
-
-pub(super) fn trace_problem(problem: &FileProblem) -> TraceProblem {
-    QueueError::from_field_error(problem.to_string()).into()
 }

@@ -5,6 +5,7 @@ use longhaul_core::units::{Rate, Unit};
 use longhaul_formats::Quantity;
 
 use super::super::trace_error::TraceProblem;
+use super::values::{is_gap, is_zero, without_zero_fraction};
 use crate::intended::RateOrNone;
 use longhaul_shaping::MIN_DOWNLINK_RATE;
 use longhaul_shaping::is_discipline;
@@ -65,8 +66,12 @@ impl LinkColumn {
         };
         let rate = match Rate::plain(&text, Unit::from_name(&self.unit)) {
             Some(rate) => rate,
+            None if is_zero(&text) => Rate::from_bits_per_second(0),
             None => text.parse()?,
         };
+        if rate.bits_per_second() == 0 {
+            return Ok(Some(rate));
+        }
         if self.name == "down" && rate < MIN_DOWNLINK_RATE {
             return Err(TraceProblem::SlowDownlink(rate));
         }
@@ -81,6 +86,7 @@ impl LinkColumn {
         let Some(text) = numbers.plain(row.get(self.index))? else {
             return Ok(None);
         };
+        let text = without_zero_fraction(&text);
         let has_unit = text.ends_with(char::is_alphabetic);
         let unit = if has_unit { "" } else { &self.unit };
         Ok(Some(format!("{text}{unit}").parse()?))
@@ -126,14 +132,27 @@ impl LinkColumns {
         self.0.iter().map(|column| column.index).collect()
     }
 
-    /// Parses the `up` or `down` cell. Returns `None` if the trace has no such column.
+    pub(super) fn rate_indices(&self) -> impl Iterator<Item = usize> {
+        ["up", "down"]
+            .into_iter()
+            .filter_map(|name| Some(self.find(name)?.index))
+    }
+
+    pub(super) fn queue_index(&self) -> Option<usize> {
+        self.find("queue").map(|column| column.index)
+    }
+
+    /// Parses the `up` or `down` cell. Returns `None` if the trace has no such column or sample.
     pub(super) fn rate(
         &self,
         name: &str,
         row: &Row,
         numbers: Numbers,
     ) -> Result<Option<RateOrNone>, CellProblem> {
-        let Some(column) = self.find(name) else {
+        let Some(column) = self
+            .find(name)
+            .filter(|column| !is_gap(row.get(column.index)))
+        else {
             return Ok(None);
         };
         let rate = column

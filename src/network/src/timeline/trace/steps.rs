@@ -1,58 +1,84 @@
 //! Converts a trace into timeline steps by applying its lines to the baseline impairments in time
 //! order.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::Span;
 
-use super::super::build::DownlinkChanges;
+use super::super::build::TraceChanges;
 use super::super::trace_error::{TraceError, TraceProblem};
 use super::super::{TimelineStep, TraceBase, write_moment};
-use super::fields::trace_problem;
-use super::{NodeEntry, Trace, TraceEntry};
-use longhaul_shaping::{Impairment, Link};
+use super::{NodeEntry, PathLine, PathValues, RateEntry, Trace};
+use longhaul_shaping::{Link, PathIntent};
+
+type Path = (NodeIndex, NodeIndex);
 
 impl Trace {
-    /// Returns one step per distinct timestamp, and the downlinks that the steps set. The first
-    /// step also applies the baseline impairments.
+    /// Returns one step per distinct timestamp, and the changes that pings do not show. The first
+    /// step also applies the base.
     pub(in super::super) fn steps(
         &self,
         names: &[NodeName],
         base: &TraceBase,
-    ) -> Result<(Vec<TimelineStep>, DownlinkChanges), TraceError> {
+    ) -> Result<(Vec<TimelineStep>, TraceChanges), TraceError> {
         let mut network = Network::new(self, names, base);
         let mut instants = self.instants();
-        let has_base = !network.changed.is_empty() || !base.downlinks.is_empty();
+        let has_base = !network.changed.is_empty() || !base.network.downlinks.is_empty();
         let is_base_alone = has_base && instants.first() != Some(&Span::ZERO);
         if is_base_alone {
             instants.insert(0, Span::ZERO);
         }
         let mut steps = Vec::with_capacity(instants.len());
-        let mut downlinks = DownlinkChanges::new();
-        for (node, link) in &base.downlinks {
-            downlinks.insert((0, *node), Some(*link));
+        let mut changes = TraceChanges {
+            networks: base.network.networks.clone(),
+            ..TraceChanges::default()
+        };
+        for (node, link) in &base.network.downlinks {
+            changes.downlinks.insert((0, *node), Some(*link));
         }
-        let mut paths = &self.entries[..];
+        let mut lines = &self.paths[..];
+        let mut rates = &self.rates[..];
         let mut links = &self.links[..];
         for (step, at) in instants.into_iter().enumerate() {
-            let (now, later) = paths.split_at(paths.partition_point(|entry| entry.at == at));
-            network.set_paths(now)?;
-            paths = later;
-            let (now, later) = links.split_at(links.partition_point(|entry| entry.at == at));
-            for (node, link) in network.set_links(now)? {
-                downlinks.insert((step, node), link);
+            network.set_paths(
+                take_while(&mut lines, |line| line.at == at),
+                take_while(&mut rates, |entry| entry.at == at),
+            )?;
+            for (node, link) in network.set_links(take_while(&mut links, |entry| entry.at == at))? {
+                changes.downlinks.insert((step, node), link);
             }
-            links = later;
             let name = if is_base_alone && step == 0 {
                 "base".to_owned()
             } else {
                 format!("trace at {}", write_moment(at))
             };
-            let paths = std::mem::take(&mut network.changed).into_iter().collect();
+            let mut pings = Vec::new();
+            for (from, to) in std::mem::take(&mut network.changed) {
+                let intent = &network.paths[from * names.len() + to];
+                pings.push(((from, to), intent.pings()));
+                if intent.has_rules_for_services() {
+                    changes.intents.insert((step, (from, to)), intent.clone());
+                }
+            }
+            let paths = pings.into_iter().collect();
             steps.push(TimelineStep { at, name, paths });
         }
-        Ok((steps, downlinks))
+        Ok((steps, changes))
+    }
+}
+
+/// Removes and returns the leading items that are due.
+fn take_while<'a, T>(items: &mut &'a [T], is_due: impl Fn(&T) -> bool) -> &'a [T] {
+    let (due, later) = items.split_at(items.partition_point(is_due));
+    *items = later;
+    due
+}
+
+fn set_uplink(intent: &mut PathIntent, uplink: Option<Link>) {
+    intent.all.uplink = uplink;
+    for (_, impairment) in &mut intent.services {
+        impairment.uplink = uplink;
     }
 }
 
@@ -63,18 +89,22 @@ struct Network<'a> {
     indices: BTreeMap<&'a NodeName, NodeIndex>,
     base: &'a TraceBase,
     /// Impairments in row-major order.
-    paths: Vec<Impairment>,
+    paths: Vec<PathIntent>,
+    /// The latest line of each path.
+    lines: BTreeMap<Path, &'a PathLine>,
+    /// The latest rate of each path that has a delivery trace.
+    rates: BTreeMap<Path, &'a RateEntry>,
     /// Paths that were set since the last step.
-    changed: BTreeMap<(NodeIndex, NodeIndex), Impairment>,
+    changed: BTreeSet<Path>,
 }
 
 impl<'a> Network<'a> {
     fn new(trace: &'a Trace, names: &'a [NodeName], base: &'a TraceBase) -> Self {
         let n = names.len();
-        let mut changed = BTreeMap::new();
-        for (index, path) in base.paths.iter().enumerate() {
-            if index / n != index % n && *path != Impairment::default() {
-                changed.insert((index / n, index % n), path.clone());
+        let mut changed = BTreeSet::new();
+        for (index, path) in base.network.paths.iter().enumerate() {
+            if index / n != index % n && *path != PathIntent::default() {
+                changed.insert((index / n, index % n));
             }
         }
         Self {
@@ -82,7 +112,9 @@ impl<'a> Network<'a> {
             names,
             indices: names.iter().zip(0..).collect(),
             base,
-            paths: base.paths.clone(),
+            paths: base.network.paths.clone(),
+            lines: BTreeMap::new(),
+            rates: BTreeMap::new(),
             changed,
         }
     }
@@ -102,36 +134,61 @@ impl<'a> Network<'a> {
         })
     }
 
-    /// Applies a group of trace lines that set paths and have the same timestamp.
-    fn set_paths(&mut self, entries: &[TraceEntry]) -> Result<(), TraceError> {
-        let mut seen = BTreeMap::new();
-        for entry in entries {
-            let from = self.node_index(&entry.from, entry.line)?;
-            let to = self.node_index(&entry.to, entry.line)?;
-            let first: &TraceEntry = seen.entry((from, to)).or_insert(entry);
-            let rule = self.trace.rules.get(&entry.line);
-            if first.does != entry.does || self.trace.rules.get(&first.line) != rule {
+    /// Applies the lines and rates of paths that have the same timestamp.
+    fn set_paths(
+        &mut self,
+        lines: &'a [PathLine],
+        rates: &'a [RateEntry],
+    ) -> Result<(), TraceError> {
+        let mut due = Vec::new();
+        for line in lines {
+            let path = (
+                self.node_index(&line.from, line.line)?,
+                self.node_index(&line.to, line.line)?,
+            );
+            if let Some(first) = self.lines.insert(path, line)
+                && first.at == line.at
+                && first.values != line.values
+            {
                 let problem = TraceProblem::Twice {
-                    from: entry.from.to_string(),
-                    to: entry.to.to_string(),
+                    from: line.from.to_string(),
+                    to: line.to.to_string(),
                     first: first.line,
                 };
-                return Err(self.error(entry.line, problem));
+                return Err(self.error(line.line, problem));
             }
-            let index = from * self.names.len() + to;
-            let mut path = self
-                .base
-                .path(index, entry.does.clone(), self.trace.fields.as_deref())
-                .map_err(|problem| self.error(entry.line, problem))?;
-            if let Some(rule) = rule {
-                path = rule
-                    .on(path)
-                    .map_err(|problem| self.error(entry.line, trace_problem(&problem)))?;
-            }
-            path.uplink = self.paths[index].uplink;
-            self.paths[index] = path.clone();
-            self.changed.insert((from, to), path);
+            due.push(path);
         }
+        for entry in rates {
+            let path = (
+                self.node_index(&entry.from, 0)?,
+                self.node_index(&entry.to, 0)?,
+            );
+            self.rates.insert(path, entry);
+            due.push(path);
+        }
+        due.into_iter().try_for_each(|path| self.update(path))
+    }
+
+    fn update(&mut self, path: Path) -> Result<(), TraceError> {
+        let unset = PathValues::default();
+        let (line, values) = self
+            .lines
+            .get(&path)
+            .map_or((0, &unset), |line| (line.line, &line.values));
+        let rate = self.rates.get(&path).copied();
+        if rate.is_some() && values.rate.is_some_and(|rate| rate.0.is_some()) {
+            return Err(self.error(line, TraceProblem::TwoRates));
+        }
+        let n = self.names.len();
+        let mut intent = self
+            .base
+            .path(path, n, values, rate)
+            .map_err(|problem| self.error(line, problem))?;
+        let current = &mut self.paths[path.0 * n + path.1];
+        set_uplink(&mut intent, current.all.uplink);
+        *current = intent;
+        self.changed.insert(path);
         Ok(())
     }
 
@@ -158,9 +215,9 @@ impl<'a> Network<'a> {
             let [up, down] = links;
             for to in (0..n).filter(|to| *to != node) {
                 let path = &mut self.paths[node * n + to];
-                if path.uplink != up {
-                    path.uplink = up;
-                    self.changed.insert((node, to), path.clone());
+                if path.all.uplink != up {
+                    set_uplink(path, up);
+                    self.changed.insert((node, to));
                 }
             }
             if entry.down.is_some() || down.is_some() {

@@ -89,10 +89,11 @@ fn errors_report_location() {
          jitter,loss,rate; it lacks `time`",
         "time,from,to,delay,colour\n0,a,b,20,red\n => t.csv:1: column 5 (header): column `colour` is not used here; \
          remove it (known columns: time, from, to, delay, jitter, loss, rate, queue, node, up, down)",
-        "time,from,to,rtt\n0,a,b,20\n => t.csv:1: column 4 (header): `rtt` has round-trip times, and a trace one-way \
-         delays; write the delay of each way in a column `delay`",
+        "time,from,to,rtt\n0,a,b,20\n => t.csv:1: column 4 (header): `rtt` holds round-trip times, but a trace needs \
+         one-way delays; add `--split-rtt halves` to give each way half of them",
         "Ping RTT (ms),,,\ntime,from,to,delay\n0,a,b,20\n => t.csv:1: `Ping RTT (ms)` indicates round-trip times, but \
-         a trace has one-way delays; write the delay of each way, and replace this line with `# kind: one-way`",
+         a trace needs one-way delays; add `--split-rtt halves`, or replace this line with `# kind: one-way` if \
+         they are one-way",
         "# times in ms\ntime,from,to,delay\n0,a,b,20\n => t.csv:1: `times in ms` gives the times a unit; write it into \
          the header, as in `time_ms`, and leave this line out",
         "time,from,to,delay,\n0,a,b,20,us\n => t.csv:2: column 5 has no header, and its cells may change what the \
@@ -101,8 +102,6 @@ fn errors_report_location() {
          say what the numbers are; write the quantity and its unit alone, as in `delay_ms`",
         "time,from,to,delay\n0,Paris,b,20\n1,paris,b,20\n => t.csv:3: column 2 (from): `paris` is like `Paris` in line \
          2; write both the same way, or give different nodes different names",
-        "time,from,to,delay\n0,a,b,NA\n => t.csv:2: column 4 (delay): `NA` is not a delay; remove the line, and the \
-         path keeps its previous values",
         "time,from,to,delay\n10:00:00,a,b,1\n => t.csv:2: column 1 (time): `10:00:00` is not a time; write seconds \
          from the start, or date and time such as 2026-11-21T10:00:00Z",
         "time,from,to,delay\n1700000000,a,b,1\n5,a,b,1\n => t.csv:3: this time counts from the start, and the one in \
@@ -199,10 +198,7 @@ fn base(rate: Option<&str>, queue: Option<&str>) -> TraceBase {
     paths[1] = Impairment::delay(Delay::from_millis(10))
         .with_rate(rate.map(|rate| rate.parse().unwrap()))
         .with_queue(queue.map(|queue| queue.parse().unwrap()));
-    TraceBase {
-        paths,
-        ..TraceBase::default()
-    }
+    TraceBase::from_paths(paths)
 }
 
 /// Describes, for each step, the path from a to b and the downlink in a's row.
@@ -232,7 +228,7 @@ fn rows(trace: &Trace, base: &TraceBase) -> Result<Vec<String>, String> {
 #[test]
 fn missing_columns_keep_base_values() {
     let mut base = base(Some("1mbit"), Some("200ms"));
-    base.paths[1].jitter.span = Span::from_millis(2);
+    base.network.paths[1].all.jitter.span = Span::from_millis(2);
     let first =
         |text: &str| rows(&parse_trace("t.csv", text).unwrap(), &base).map(|rows| rows[0].clone());
     for (columns, cells, expected) in [
@@ -260,7 +256,7 @@ fn trace_rates_get_default_queue() {
     let (deliveries, _) = Trace::from_rates(&[RatedPath {
         from: "a".parse().unwrap(),
         to: "b".parse().unwrap(),
-        beside: base.paths[1].clone(),
+        beside: base.network.paths[1].all.clone(),
         deliveries: parse_deliveries("t", "100\n").unwrap(),
     }]);
     let lines = parse_trace("t.csv", "time,from,to,delay,rate\n0,a,b,10,120kbit\n").unwrap();
@@ -279,7 +275,7 @@ fn node_lines_change_access_links() {
         rate: "4mbit".parse().unwrap(),
         queue: "50ms".parse().unwrap(),
     };
-    base.downlinks.insert(0, link);
+    base.network.downlinks.insert(0, link);
     let text = "time,from,to,delay,node,up_mbit,down,queue\n1,,,,a,8,2mbit,20ms\n2,a,b,30\n3,,,,a,,1mbit\n4,,,,a\n";
     assert_eq!(
         rows(&parse_trace("t.csv", text).unwrap(), &base).unwrap(),

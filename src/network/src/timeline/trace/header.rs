@@ -1,0 +1,204 @@
+//! Interprets the header of a trace and the comments above it.
+
+use super::super::trace_error::{TraceError, TraceProblem};
+use super::fields::FieldColumns;
+use super::links::{self, LinkColumns};
+use longhaul_core::sheet::{
+    Column, Columns, Field, Key, Note, Row, Sheet, SheetProblem, Way, way_of,
+};
+use longhaul_core::units::DelayUnit;
+use longhaul_formats::RttSplit;
+
+/// The columns of lines that set a path. The first three are required.
+pub(super) const FIELDS: [Field; 7] = [
+    Field::Time,
+    Field::From,
+    Field::To,
+    Field::Delay,
+    Field::Jitter,
+    Field::Loss,
+    Field::Rate,
+];
+const REQUIRED_FIELDS: usize = 3;
+
+/// The columns of a trace, by purpose.
+pub(super) struct Header {
+    /// The columns of [`FIELDS`]. A column of round trips may take the place of the delays.
+    pub(super) columns: Columns,
+    pub(super) links: LinkColumns,
+    pub(super) further: FieldColumns,
+    /// The indices of the columns that are ignored with a note.
+    pub(super) unused: Vec<usize>,
+}
+
+/// Returns `true` if a text is a table with times and with values of paths or nodes.
+pub fn is_trace(text: &str) -> bool {
+    let Ok(sheet) = Sheet::from_text("", text) else {
+        return false;
+    };
+    let header = sheet.rows().next();
+    header
+        .as_ref()
+        .and_then(Columns::from_row)
+        .is_some_and(|columns| {
+            // In a list of `from,to,time`, the times are the delays.
+            let has_paths =
+                columns.find(Field::From).is_some() && columns.all().len() > REQUIRED_FIELDS;
+            let has_nodes =
+                LinkColumns::from_header(&columns).is_ok_and(|links| links.node().is_some());
+            columns.find(Field::Time).is_some()
+                && (has_paths || has_nodes)
+                && !sheet.repeats_names()
+        })
+}
+
+/// Returns `true` if a column describes a sample rather than an impairment.
+fn is_remark(column: &Column) -> bool {
+    const WORDS: [&str; 8] = [
+        "annotation",
+        "event",
+        "info",
+        "label",
+        "phase",
+        "reason",
+        "scenario",
+        "tag",
+    ];
+    let header = column.text.to_lowercase();
+    match column.field {
+        // A protocol would select packets.
+        Some(Field::Remark) => header != "protocol",
+        Some(Field::Count | Field::Hops | Field::Extreme | Field::Latitude | Field::Longitude) => {
+            true
+        }
+        _ => WORDS.contains(&header.as_str()),
+    }
+}
+
+pub(super) fn header_error(
+    sheet: &Sheet<'_>,
+    header: &Row,
+    index: usize,
+    problem: TraceProblem,
+) -> TraceError {
+    TraceError {
+        column: Some((sheet.column(index), "header")),
+        ..TraceError::at_line(sheet.file(), header.line, problem)
+    }
+}
+
+fn missing_header(sheet: &Sheet<'_>, header: &Row, field: Field) -> TraceError {
+    let problem = TraceProblem::NoHeader(field.name());
+    TraceError::at_line(sheet.file(), header.line, problem)
+}
+
+/// Sorts the header's columns into those for paths, links and other rule fields. Fails on missing
+/// or unknown columns.
+pub(super) fn parse_header(
+    sheet: &Sheet<'_>,
+    header: &Row,
+    split: Option<RttSplit>,
+) -> Result<Header, TraceError> {
+    let error = |(index, problem)| header_error(sheet, header, index, problem);
+    let all = Columns::from_row(header)
+        .filter(|columns| columns.find(Field::Time).is_some() && !sheet.repeats_names())
+        .ok_or_else(|| missing_header(sheet, header, Field::Time))?;
+    let links = LinkColumns::from_header(&all).map_err(error)?;
+    let further = FieldColumns::find(&all).map_err(error)?;
+    let taken: Vec<usize> = further.indices().chain(links.indices()).collect();
+    let columns = all.without(&taken);
+    let mut unused: Vec<usize> = columns
+        .all()
+        .iter()
+        .filter(|column| is_remark(column))
+        .map(|column| column.place)
+        .collect();
+    match (columns.find(Field::Rtt), columns.find(Field::Delay), split) {
+        (Some(rtt), None, None) => {
+            let problem = TraceProblem::RoundTripColumn(rtt.text.clone());
+            return Err(error((rtt.place, problem)));
+        }
+        (Some(other), Some(_), None) | (Some(_), Some(other), Some(_)) => unused.push(other.place),
+        _ => {}
+    }
+    let columns = columns.without(&unused);
+    let rtt = columns.find(Field::Rtt).map(|column| column.place);
+    if let Err((index, mut problem)) = columns.without(rtt.as_slice()).check(&FIELDS) {
+        if let SheetProblem::UnusedColumn { known, .. } = &mut problem {
+            *known = format!("{known}, {}", links::NAMES);
+        }
+        return Err(error((index, problem.into())));
+    }
+    all.check_unnamed(sheet)?;
+    let has_paths = FIELDS[1..]
+        .iter()
+        .any(|field| columns.find(*field).is_some());
+    if has_paths || links.node().is_none() {
+        for needed in &FIELDS[..REQUIRED_FIELDS] {
+            columns
+                .find(*needed)
+                .ok_or_else(|| missing_header(sheet, header, *needed))?;
+        }
+        let has_values = FIELDS[REQUIRED_FIELDS..]
+            .iter()
+            .any(|field| columns.find(*field).is_some());
+        if !has_values && rtt.is_none() && taken.is_empty() {
+            return Err(missing_header(sheet, header, Field::Delay));
+        }
+    }
+    Ok(Header {
+        columns,
+        links,
+        further,
+        unused,
+    })
+}
+
+/// Returns `true` if a comment declares the unit of the time column, as in `times in ms`.
+pub(super) fn gives_time_unit(note: &Note) -> bool {
+    let title = note.title();
+    title.unit.is_some()
+        && !title.mentions_delays()
+        && note
+            .text
+            .split(|c: char| !c.is_alphabetic())
+            .any(|word| TIMES.contains(&word.to_lowercase().as_str()))
+}
+
+const TIMES: [&str; 4] = ["time", "times", "timestamp", "timestamps"];
+
+/// Returns the kind of delay (one-way or round-trip) that a `# kind:` comment declares.
+fn way(note: &Note) -> Option<Way> {
+    match note.stated() {
+        Some((Key::Kind, kind)) => way_of(kind),
+        _ => None,
+    }
+}
+
+/// Returns the delay unit named by a title or comment above the table; the default is milliseconds.
+pub(super) fn title_unit(sheet: &Sheet<'_>) -> Result<DelayUnit, TraceError> {
+    let has_unit = sheet
+        .notes()
+        .iter()
+        .any(|note| matches!(note.stated(), Some((Key::Unit, _))));
+    let mut unit = DelayUnit::default();
+    for note in sheet.notes() {
+        let title = note.title();
+        if !has_unit && matches!(title.field, None | Some(Field::Rtt)) && !gives_time_unit(note) {
+            let named = title
+                .delay_unit()
+                .map_err(|problem| TraceError::at_line(sheet.file(), note.line, problem))?;
+            unit = named.unwrap_or(unit);
+        }
+    }
+    Ok(unit)
+}
+
+/// Returns the title or comment which says that the delays are round trips, if there is one.
+pub(super) fn round_trip_note<'s>(sheet: &'s Sheet<'_>) -> Option<&'s Note> {
+    let notes = sheet.notes();
+    let is_one_way = notes.iter().any(|note| way(note) == Some(Way::OneWay));
+    notes.iter().find(|note| {
+        way(note) == Some(Way::RoundTrip) || note.title().field == Some(Field::Rtt) && !is_one_way
+    })
+}
