@@ -3,6 +3,9 @@
 //! On shared hosts, a daemon (the keeper) admits sessions, tracks leases and clears the node. A
 //! client process (the front) connects each session to it.
 
+// Only the command line starts a keeper.
+#![cfg_attr(not(feature = "cli"), allow(dead_code))]
+
 #[cfg(test)]
 extern crate self as longhaul_agent;
 
@@ -30,6 +33,7 @@ pub mod lab_link;
 pub mod lease;
 pub mod lines;
 pub mod namespace;
+#[cfg(feature = "cli")]
 pub mod panic;
 pub mod pods;
 mod privilege;

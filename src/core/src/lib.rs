@@ -9,7 +9,7 @@
 //! - [`yaml`]: YAML parsing that tracks source positions (pure).
 //! - [`units`], [`topology`]: quantities, and node names and addresses (pure).
 //! - [`host`]: kernel, CPU, load and steal time of this machine.
-//! - [`log`]: logging, controlled by `RUST_LOG`.
+//! - `log`: logging, controlled by `RUST_LOG`.
 //! - [`random`], [`statistics`]: seeded random streams, and percentiles (pure).
 //! - [`program`], [`terminal`]: shared command-line code and terminal output.
 //! - [`sheet`]: a lenient parser for user-supplied tables (pure).
@@ -18,7 +18,9 @@ pub mod cell;
 pub mod formats;
 pub mod host;
 pub mod input;
+#[cfg(feature = "program")]
 pub mod log;
+#[cfg(feature = "program")]
 mod name_service;
 #[doc(hidden)]
 pub mod processes;

@@ -18,6 +18,7 @@ static VERSION: OnceLock<&'static str> = OnceLock::new();
 /// [logging](crate::log).
 ///
 /// Only binaries embed the Git revision, so that libraries need not be rebuilt for every commit.
+#[cfg(feature = "program")]
 pub fn start(version: &'static str) {
     let _ = VERSION.set(version);
     crate::name_service::use_built_in_sources();

@@ -1,7 +1,6 @@
 //! Terminal output: escaping of control characters, and line wrapping.
 
 use std::io::{self, Write};
-use std::os::fd::AsFd;
 
 use crate::wording::{escape, is_terminal_control};
 
@@ -91,7 +90,8 @@ pub fn json(text: &str) -> String {
 }
 
 /// Returns the terminal width of `stream`, or `None` if it is not a terminal.
-pub fn columns(stream: impl AsFd) -> Option<usize> {
+#[cfg(feature = "program")]
+pub fn columns(stream: impl std::os::fd::AsFd) -> Option<usize> {
     terminal_size::terminal_size_of(stream).map(|(terminal_size::Width(columns), _)| columns.into())
 }
 

@@ -1,11 +1,13 @@
 //! Converts one sheet of an Excel workbook to CSV text for the table readers. Numbers keep their
 //! full precision and the unit shown by their number format.
 
+#[cfg(feature = "excel")]
 pub(crate) mod xlsx;
 
 use std::io::Read;
 
 use super::error::Problem;
+#[cfg(feature = "excel")]
 use xlsx::table;
 
 /// Signature of a ZIP archive, and so of an `.xlsx` file.
@@ -27,6 +29,7 @@ pub const MAX_UNPACKED: u64 = 1 << 30;
 pub const MAX_CELLS: u64 = 10_000_000;
 
 #[derive(Debug, thiserror::Error)]
+#[cfg_attr(not(feature = "excel"), allow(dead_code))]
 pub(crate) enum WorkbookProblem {
     #[error("is a workbook of Excel 97 to 2003, or has a password; save it as .xlsx without one")]
     Old,
@@ -102,6 +105,13 @@ pub(super) fn read(
         return Err(WorkbookProblem::TooLarge.into());
     }
     table(&bytes, choice).map(Some)
+}
+
+#[cfg(not(feature = "excel"))]
+fn table(_: &[u8], _: SheetChoice<'_>) -> Result<String, Problem> {
+    Err(Problem::OtherFormat(
+        "an Excel workbook; enable the Cargo feature `excel`, or save the sheet as CSV",
+    ))
 }
 
 /// Formats a number so that its decimal point cannot be mistaken for a thousands separator: `1.125`

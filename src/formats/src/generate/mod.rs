@@ -9,6 +9,7 @@ mod pairs;
 mod random;
 mod regions;
 #[cfg(test)]
+#[cfg(feature = "excel")]
 mod same_records;
 mod spread;
 

@@ -1,0 +1,196 @@
+//! The command line of `longhaul-agent`.
+
+use std::io;
+use std::net::IpAddr;
+use std::os::fd::AsFd;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::time::Duration;
+
+use clap::{Args, Parser, Subcommand};
+
+use super::outcome;
+use crate::host_kernel::LinuxHostKernel;
+use crate::keeper::KeeperConfig;
+use crate::namespace::enter_network;
+use crate::panic::{self, PanicArgs};
+use crate::process::keep_freed_memory;
+use crate::protocol::ALL_INTERFACES;
+use crate::{front, guard, interface_lock, pods};
+use longhaul_core::program::{finish, time};
+use longhaul_core::units::Span;
+use longhaul_tc::netlink::Connection;
+use longhaul_tc::netlink::route::{self, TowardError};
+
+/// Node agent of longhaul: delays and measures packets, controlled over standard input.
+#[derive(Debug, Parser)]
+#[command(name = "longhaul-agent", version = longhaul_core::program::version())]
+struct AgentCli {
+    /// Work in the network namespace of the pod with this address, on a node whose runtime keeps
+    /// them in /run/netns
+    #[arg(long, value_name = "ADDRESS")]
+    pod: Option<IpAddr>,
+    #[command(subcommand)]
+    command: AgentCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum AgentCommand {
+    /// Serve one session on standard input and output: requests and answers, one JSON object a line
+    #[command(after_help = "\
+Example:
+  echo '{\"id\":1,\"request\":\"hello\"}' | longhaul-agent session --interface eth0
+
+The end of the input ends the session, and the end of the last session clears the node.")]
+    Session(SessionArgs),
+    Panic(AgentPanicArgs),
+    /// Keep removing delays left behind by killed agents; runs in its own container next to them
+    Guard(GuardArgs),
+    /// Remove all longhaul state from the network namespaces of this node's pods
+    SweepPods,
+}
+
+#[derive(Debug, Args)]
+struct GuardArgs {
+    /// Watch the network namespaces of this node's pods instead of the current one
+    #[arg(long)]
+    pods: bool,
+}
+
+/// The `--interface` value that selects the interface from the routing table.
+const AUTO: &str = "auto";
+
+#[derive(Debug, Args)]
+struct SessionArgs {
+    /// Interface that faces the other nodes; `auto` picks it by the routes to them, or takes the
+    /// only one with addresses; `all` takes those of all networks of a container
+    #[arg(long, value_name = "NAME|auto|all")]
+    interface: String,
+    /// Address of another node, for `--interface auto`; may be given several times
+    #[arg(long, value_name = "ADDRESS")]
+    toward: Vec<IpAddr>,
+    /// Testbed that the session belongs to; an interface belongs to one testbed at a time
+    #[arg(long, value_name = "NAME", default_value = "default")]
+    testbed: String,
+    /// Time without a message after which the session expires
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = lease)]
+    lease: Duration,
+    /// Enter this network namespace first, such as /proc/PID/ns/net of a container's process
+    #[arg(long, value_name = "FILE")]
+    netns: Option<PathBuf>,
+    /// First replace the interface's running supervisor, such as one of an earlier version; its
+    /// delays stay
+    #[arg(long)]
+    renew: bool,
+    /// Keep the processors awake while packets are delayed, for as long as the interface has a
+    /// supervisor
+    #[arg(long)]
+    keep_awake: bool,
+}
+
+#[derive(Debug, Args)]
+struct AgentPanicArgs {
+    #[command(flatten)]
+    panic: PanicArgs,
+    /// Enter this network namespace first, such as /proc/PID/ns/net of a container's process
+    #[arg(long, value_name = "FILE")]
+    netns: Option<PathBuf>,
+}
+
+fn enter(netns: Option<&Path>) -> io::Result<()> {
+    netns
+        .map_or(Ok(()), enter_network)
+        .map_err(io::Error::other)
+}
+
+/// Parses a lease duration. Below 100 ms, a busy machine would look like a lost session.
+fn lease(text: &str) -> Result<Duration, String> {
+    time(Span::from_millis(100), Span::from_secs(3600))(text).map(Span::as_duration)
+}
+
+/// Runs the `longhaul-agent` command line.
+pub fn command() -> ExitCode {
+    keep_freed_memory();
+    let cli = AgentCli::parse();
+    let own_interface = match cli.pod.map(pods::enter).transpose() {
+        Ok(interface) => interface,
+        Err(error) => return outcome(Err(io::Error::other(format!("{error:#}")))),
+    };
+    let args = match cli.command {
+        AgentCommand::Session(args) => args,
+        AgentCommand::Panic(args) => {
+            return finish(|out| {
+                enter(args.netns.as_deref())?;
+                panic::run(&args.panic, out)
+            });
+        }
+        AgentCommand::Guard(args) => {
+            return finish(|_| guard::run(args.pods).map(|never| match never {}));
+        }
+        AgentCommand::SweepPods => return finish(panic::sweep_pods),
+    };
+    if let Err(error) = enter(args.netns.as_deref()) {
+        return outcome(Err(error));
+    }
+    let interface = choose_interface(&args, own_interface).map(join_keeper);
+    let is_chosen = [AUTO, ALL_INTERFACES].contains(&args.interface.as_str());
+    let code = interface.and_then(|interface| {
+        let config = KeeperConfig {
+            interface: interface.clone(),
+            testbed: args.testbed,
+            lease: args.lease,
+            ends_with_interface: args.netns.is_some() && is_chosen,
+        };
+        let input = io::stdin().as_fd().try_clone_to_owned()?;
+        front::run(
+            &config,
+            front::Options {
+                renew: args.renew,
+                keep_awake: args.keep_awake,
+            },
+            cli.pod,
+            &mut LinuxHostKernel::new(interface),
+            input,
+            &mut io::stdout(),
+        )
+    });
+    match code {
+        Ok(0) => ExitCode::SUCCESS,
+        Ok(_) => ExitCode::from(2),
+        Err(error) => outcome(Err(error)),
+    }
+}
+
+/// Returns the interface that a session uses. `pod_interface` is the interface of the entered pod,
+/// if any.
+fn choose_interface(args: &SessionArgs, pod_interface: Option<String>) -> io::Result<String> {
+    if args.interface != AUTO {
+        return Ok(args.interface.clone());
+    }
+    if let Some(interface) = pod_interface {
+        return Ok(interface);
+    }
+    let mut kernel = Connection::open().map_err(io::Error::other)?;
+    let found = match route::interface_toward(&mut kernel, &args.toward) {
+        Err(TowardError::NoAddress) => route::only_interface(&mut kernel),
+        // A container in an internal network has no route to the other nodes.
+        Err(error @ TowardError::NoRoute { .. }) if args.netns.is_some() => {
+            route::only_interface(&mut kernel).map_err(|_| error)
+        }
+        found => found,
+    };
+    found.map(|link| link.name).map_err(io::Error::other)
+}
+
+/// Returns the interface name of the keeper (the agent's daemon) that a session should connect to.
+/// A keeper for all interfaces cannot coexist with another keeper, so an existing keeper takes
+/// precedence.
+fn join_keeper(interface: String) -> String {
+    // Errors are ignored, as the socket list is readable on any system that runs containers.
+    interface_lock::all()
+        .unwrap_or_default()
+        .into_iter()
+        .map(|held| held.interface)
+        .find(|kept| interface == ALL_INTERFACES || kept == ALL_INTERFACES)
+        .unwrap_or(interface)
+}
