@@ -10,6 +10,7 @@ use std::fs;
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
+use longhaul_model::{Statistics, sockets};
 use serde_json::Value;
 
 use user::{User, describe};
@@ -97,6 +98,46 @@ fn verify_measures_exact_delays() {
         assert_eq!(read(&user, "out/result.json"), json.as_bytes());
         assert!(read(&user, "out/measured.png").starts_with(b"\x89PNG"));
     }
+}
+
+/// Checks generated networks from their files to sockets, and returns the sum of their counts.
+fn compare_with_model(backend: &str, seeds: impl Iterator<Item = u64>) -> Statistics {
+    let user = users().swap_remove(0);
+    let mut total = Statistics::default();
+    for seed in seeds {
+        let mut longhaul = command(&user, &[]);
+        longhaul.env("LONGHAUL_KERNEL", user.folder().join("linux"));
+        let folder = user.folder().join(seed.to_string());
+        let result = sockets::check(seed, backend, longhaul, &folder);
+        total.merge(&result.unwrap_or_else(|report| panic!("{report}")));
+    }
+    assert_eq!(total.check(), Ok(()));
+    total
+}
+
+#[test]
+fn line_agrees_with_the_model() {
+    let seeds = longhaul_model::seeds(0..10);
+    let total = compare_with_model("userspace", seeds.clone());
+    assert_eq!(total.through_netem, 0);
+    assert!(
+        seeds.count() < 10 || total.compared_share() > 0.5,
+        "{total}"
+    );
+}
+
+#[test]
+fn automatic_backend_agrees_with_the_model() {
+    let seeds = longhaul_model::seeds(10..55);
+    // Beyond the first few, only networks that netem may serve.
+    let chosen = seeds
+        .clone()
+        .filter(|seed| *seed < seeds.start + 4 || longhaul_model::suits_netem(*seed));
+    let total = compare_with_model("auto", chosen);
+    assert!(
+        seeds.count() < 45 || (total.through_netem > 1_000 && total.compared_share() > 0.5),
+        "{total}"
+    );
 }
 
 #[test]
