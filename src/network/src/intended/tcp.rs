@@ -119,8 +119,14 @@ fn parse_bytes(text: &str) -> Option<u32> {
     let Some(end) = text.find(char::is_alphabetic) else {
         return text.parse().ok();
     };
-    let Unit::Bytes(scale) = Unit::from_name(&text[end..])? else {
-        return None;
+    let scale = match text[end..].to_ascii_lowercase().as_str() {
+        "kib" => 1 << 10,
+        "mib" => 1 << 20,
+        "gib" => 1 << 30,
+        unit => match Unit::from_name(unit)? {
+            Unit::Bytes(scale) => scale,
+            _ => return None,
+        },
     };
     scaled_decimal(text[..end].trim_end(), scale)?
         .try_into()
