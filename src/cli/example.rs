@@ -148,7 +148,7 @@ pub(super) fn run(args: &ExampleArgs, out: &mut dyn Write) -> anyhow::Result<Exi
 
 fn files() -> Vec<ExampleFile> {
     let mut files = Vec::from(FILES);
-    let plan = KINDS.into_iter().find(|kind| kind.name() == PLAN_KIND);
+    let plan = KINDS.iter().find(|kind| kind.name() == PLAN_KIND);
     files.extend(plan.map(|plan| ExampleFile {
         path: "plan.yaml",
         purpose: "plan of an experiment",

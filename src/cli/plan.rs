@@ -44,7 +44,7 @@ Examples:
   longhaul plan new rescheduling | less")]
 struct NewArgs {
     /// Kind of experiment
-    #[arg(value_parser = PossibleValuesParser::new(KINDS.map(|kind| kind.name())))]
+    #[arg(value_parser = PossibleValuesParser::new(KINDS.iter().map(|kind| kind.name())))]
     kind: String,
     /// File to write instead of standard output
     #[arg(long, short, alias = "out", value_name = "FILE")]
@@ -129,7 +129,7 @@ fn check(args: &CheckArgs, out: &mut dyn Write) -> anyhow::Result<()> {
 }
 
 fn write_template(args: &NewArgs, out: &mut dyn Write) -> anyhow::Result<()> {
-    let kind = KINDS.into_iter().find(|kind| kind.name() == args.kind);
+    let kind = KINDS.iter().find(|kind| kind.name() == args.kind);
     let template = kind.context("no such kind of experiment")?.template();
     let Some(file) = &args.output else {
         return Ok(out.write_all(template.as_bytes())?);

@@ -183,21 +183,21 @@ impl HostsArgs {
 
     /// Checks that the options match the kind of testbed that a plan asks for.
     pub(super) fn check(&self, testbed: PlanTestbed) -> anyhow::Result<()> {
-        let name = testbed.name;
+        let name = testbed.labels().name;
         ensure!(
             self.compose.is_empty(),
             "plans run in labs, on hosts by ssh and in clusters, not in containers"
         );
         ensure!(
-            testbed == PlanTestbed::KUBERNETES || !self.kube.is_given(),
+            testbed == PlanTestbed::Kubernetes || !self.kube.is_given(),
             "the plan is for the testbed `{name}`; write `testbed: kubernetes` for a cluster"
         );
         ensure!(
-            testbed == PlanTestbed::HOSTS || self.hosts.is_none(),
+            testbed == PlanTestbed::Hosts || self.hosts.is_none(),
             "the plan is for the testbed `{name}`; write `testbed: hosts` for the hosts of an inventory"
         );
         ensure!(
-            testbed != PlanTestbed::HOSTS || self.hosts.is_some(),
+            testbed != PlanTestbed::Hosts || self.hosts.is_some(),
             "the plan is for `testbed: hosts`; name their inventory by --hosts"
         );
         Ok(())
@@ -210,7 +210,7 @@ impl HostsArgs {
     /// Returns the `kubectl` wrapper that a plan uses, or `None` if `testbed` is not a Kubernetes
     /// cluster.
     pub(super) fn kubectl_for(&self, testbed: PlanTestbed) -> anyhow::Result<Option<Kubectl>> {
-        (testbed == PlanTestbed::KUBERNETES)
+        (testbed == PlanTestbed::Kubernetes)
             .then(|| self.kube.kubectl())
             .transpose()
     }

@@ -13,7 +13,7 @@ use longhaul_measure::{
 use longhaul_network::compat::{Impairment, ToEngine, forward, mirror, released, wrapper};
 use longhaul_network::intended::Intended;
 use longhaul_shaping::{Delays, SeenShare};
-use longhaul_testbed::judgement::{self as engine, Unproved};
+use longhaul_testbed::judgement::{self as engine, compat::Unproved};
 use longhaul_testbed::verification::{self, Listener};
 use longhaul_testbed::{MeasureOptions, Measured, OperationError};
 

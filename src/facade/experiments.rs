@@ -2,7 +2,8 @@
 
 #[doc(hidden)]
 pub mod experiment {
-    pub use longhaul_experiment::{KINDS, policies};
+    pub use longhaul_experiment::compat::KINDS;
+    pub use longhaul_experiment::policies;
 
     pub mod balancing {
         pub use longhaul_experiment::balancing::{
@@ -48,8 +49,8 @@ pub mod experiment {
     pub mod plan {
         pub use longhaul_experiment::plan::{
             Bound, Claim, Expectation, Failure, MAX_POINTS, MAX_TRIALS, Part, Plan, PlanError,
-            PlanProblem, Point, Points, Setting, Source, Strategy, Testbed, Topology, Trial,
-            TrialId,
+            PlanProblem, Point, Points, Setting, Source, Strategy, TestbedLabels as Testbed,
+            Topology, Trial, TrialId,
         };
     }
 

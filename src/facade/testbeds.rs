@@ -172,7 +172,8 @@ pub mod testbed {
         pub use crate::compat::judgement::{
             Expectation, Faults, Known, caveats, drops_note, link_lines, queue_note_of,
         };
-        pub use longhaul_testbed::judgement::{Unproved, lost_as_intended_note, queue_note};
+        pub use longhaul_testbed::judgement::compat::Unproved;
+        pub use longhaul_testbed::judgement::{lost_as_intended_note, queue_note};
     }
 
     pub mod lab {

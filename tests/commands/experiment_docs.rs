@@ -152,7 +152,7 @@ fn every_experiment_kind_has_starter_plan() {
         longhaul(&format!("plan new {name} --output plan.yaml"));
         let plan = Plan::load(&folder.path().join("plan.yaml"), read_bytes).unwrap();
         assert_eq!(plan.name, name);
-        if plan.testbed.is_virtual() {
+        if plan.testbed().is_simulated() {
             let printed = longhaul("run plan.yaml --output run");
             assert!(printed.contains("to be seen"), "{printed}");
         }

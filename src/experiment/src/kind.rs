@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use super::lab::Live;
 use super::outcome::{Metric, Outcome};
-use super::plan::{Failure, Part, PlanProblem, Strategy, Testbed, Trial};
+use super::plan::{Failure, Part, PlanProblem, Strategy, TestbedLabels, Trial};
 use super::report::Given;
 use super::run::TrialRecord;
 use super::table::Table;
@@ -73,7 +73,7 @@ pub trait Scenario: Any + Debug + Send + Sync {
     fn facts(&self) -> Facts;
 
     /// Returns why trials cannot run on `testbed` and what to use instead, or `None` if they can.
-    fn refusal(&self, _testbed: Testbed) -> Option<&'static str> {
+    fn refusal(&self, _testbed: TestbedLabels) -> Option<&'static str> {
         None
     }
 

@@ -15,7 +15,8 @@ pub mod balancing;
 pub mod campaign;
 pub mod chains;
 pub mod claims;
-mod compat;
+#[doc(hidden)]
+pub mod compat;
 mod curves;
 pub mod domains;
 mod fields;
@@ -42,7 +43,7 @@ use serde_json::{Map, Value};
 use self::kind::{Facts, Kind, Policy};
 
 /// All experiment kinds, in the order in which messages list them.
-pub static KINDS: [&dyn Kind; 6] = [
+pub static KINDS: &[&dyn Kind] = &[
     &balancing::KIND,
     &placement::KIND,
     &rescheduling::KIND,

@@ -70,7 +70,7 @@ pub(super) fn plan(bytes: &[u8], overrides: Overrides, read: Reader) -> Result<P
     let plan = Plan {
         name,
         question: document.question.iter().map(|text| text.trim()).collect(),
-        testbed,
+        testbed: testbed.labels(),
         seed: document.seed(),
         repetitions: repetitions.unwrap_or(1),
         time_scale: time_scale.unwrap_or(TimeScale::ONE),
@@ -204,7 +204,7 @@ impl<'a> Written<'a> {
             .testbed()
             .ok()
             .flatten()
-            .is_some_and(Testbed::is_virtual)
+            .is_some_and(Testbed::is_simulated)
             || self.document.cross_check.is_some()
     }
 
@@ -400,8 +400,9 @@ impl Document {
         Testbed::named(name).map(Some).ok_or_else(|| {
             let name = name.clone();
             let known = listed(
-                &Testbed::all()
-                    .map(|testbed| testbed.name.to_owned())
+                &Testbed::ALL
+                    .iter()
+                    .map(|testbed| testbed.labels().name.to_owned())
                     .collect::<Vec<_>>(),
                 "or",
             );

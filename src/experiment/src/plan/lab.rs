@@ -16,7 +16,7 @@ pub(super) fn check_clock(
     testbed: Testbed,
     time_scale: TimeScale,
 ) -> Result<(), Failure> {
-    if !testbed.is_virtual() {
+    if !testbed.is_simulated() {
         return Ok(());
     }
     let scale = document
@@ -73,15 +73,12 @@ pub(super) fn check(document: &Document, plan: &Plan) -> Result<(), LocatedProbl
         if let Some(why) = point.scenario.refusal(plan.testbed) {
             return Err((testbed, PlanProblem::Unplayable(why)));
         }
-        let simulation = Testbed::ALL
-            .into_iter()
-            .find(|testbed| testbed.is_virtual());
-        let refusal = simulation.and_then(|testbed| point.scenario.refusal(testbed));
+        let refusal = point.scenario.refusal(Testbed::Simulation.labels());
         if let (Some(at), Some(_)) = (&document.cross_check, refusal) {
             return Err((at.spot, PlanProblem::NotCompared));
         }
     }
-    if plan.testbed.is_virtual() {
+    if plan.testbed().is_simulated() {
         return Ok(());
     }
     plan.points.iter().try_for_each(|point| {

@@ -40,7 +40,7 @@ pub(crate) use outline::Outline;
 pub use part::Part;
 pub(crate) use part::parse_all;
 pub use setting::Setting;
-pub use testbed::Testbed;
+pub use testbed::{Testbed, TestbedLabels};
 pub use topology::Topology;
 pub(crate) use topology::can_be_simulated;
 pub(crate) use tree::Tree;
@@ -72,7 +72,7 @@ pub const MAX_REPETITIONS: u32 = 10_000;
 pub struct Plan {
     pub name: String,
     pub question: String,
-    pub testbed: Testbed,
+    pub testbed: TestbedLabels,
     pub seed: u64,
     /// Number of repetitions of each strategy on each topology, each with different random numbers.
     pub repetitions: u32,
@@ -118,6 +118,12 @@ pub struct Strategy {
 }
 
 impl Plan {
+    /// Returns where the trials run.
+    #[doc(hidden)]
+    pub fn testbed(&self) -> Testbed {
+        self.testbed.into()
+    }
+
     /// Reads and validates a plan. `read` returns a file's bytes; paths in the plan are relative to
     /// its folder.
     pub fn load(

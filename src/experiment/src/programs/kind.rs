@@ -11,7 +11,7 @@ use super::{Programs, figures};
 use crate::kind::{Clock, Facts, Kind, Mentioned, Policy, Scenario, Shown, Simulated};
 use crate::lab::Live;
 use crate::outcome::Metric;
-use crate::plan::{Failure, Part, Strategy, Testbed, Trial};
+use crate::plan::{Failure, Part, Strategy, Testbed, TestbedLabels, Trial};
 use crate::report::Given;
 use longhaul_report::page::Block;
 use longhaul_testbed::lab::program::Limits;
@@ -94,8 +94,9 @@ impl Scenario for Programs {
         Facts::new(NAME, facts)
     }
 
-    fn refusal(&self, testbed: Testbed) -> Option<&'static str> {
-        if testbed == Testbed::VIRTUAL
+    fn refusal(&self, testbed: TestbedLabels) -> Option<&'static str> {
+        let testbed = Testbed::from(testbed);
+        if testbed == Testbed::Virtual
             && self
                 .commands()
                 .iter()
@@ -105,7 +106,7 @@ impl Scenario for Programs {
                 "in virtual time computing is free, and --memory limits all programs together; leave `cores` and `memory` out",
             );
         }
-        testbed.is_virtual().then_some(NOT_SIMULATED)
+        testbed.is_simulated().then_some(NOT_SIMULATED)
     }
 
     fn mentioned(&self, strategy: &Strategy) -> Mentioned {

@@ -16,7 +16,7 @@ pub(super) fn caveats(results: &Results) -> Vec<String> {
     let written = results.written();
     if let Some(caveat) = written.facts.shown().caveat() {
         points.push(caveat.to_owned());
-    } else if testbed.is_some_and(Testbed::is_virtual) {
+    } else if testbed.is_some_and(Testbed::is_simulated) {
         let beyond = written
             .topologies
             .iter()
@@ -31,7 +31,7 @@ pub(super) fn caveats(results: &Results) -> Vec<String> {
              are those of the model."
         ));
     }
-    if let Some(nodes) = testbed.and_then(|testbed| testbed.nodes) {
+    if let Some(nodes) = testbed.and_then(|testbed| testbed.labels().nodes) {
         points.push(format!(
             "{nodes} a node's own instance is as far as the loopback is. For the delays measured before the trials, see Delays; for \
              late requests, CPU steal time and packets dropped by the emulation, see How the lab behaved."

@@ -48,7 +48,7 @@ pub(super) fn page(material: &Material) -> Page {
     let description = results.description;
     // A testbed that only a newer version knows is shown by its name.
     let name = description.testbed.as_str();
-    let place = Testbed::named(name).map_or(name, |testbed| testbed.place);
+    let place = Testbed::named(name).map_or(name, |testbed| testbed.labels().place);
     let mut lead = vec![format!(
         "An experiment run of longhaul {}, in {place}.",
         description.version
@@ -273,11 +273,11 @@ fn repeat(material: &Material) -> Section {
         if !command.is_empty() {
             blocks.push(Block::Code(command));
         }
-        let is_virtual = Testbed::named(&description.testbed).is_some_and(Testbed::is_virtual);
-        blocks.push(Block::Table(provenance(record, is_virtual)));
+        let is_simulated = Testbed::named(&description.testbed).is_some_and(Testbed::is_simulated);
+        blocks.push(Block::Table(provenance(record, is_simulated)));
     }
-    let is_repeatable = Testbed::named(&description.testbed)
-        .is_some_and(|testbed| testbed.is_virtual() || testbed == Testbed::VIRTUAL);
+    let is_repeatable =
+        Testbed::named(&description.testbed).is_some_and(|testbed| !testbed.is_real_time());
     let repeats = if is_repeatable {
         "so the same version gives the same trials"
     } else {
@@ -364,7 +364,7 @@ fn programs(record: &Value) -> impl Iterator<Item = Vec<Cell>> {
 
 /// Builds a table of the run's machine, time and system load from `run.json`. Simulations omit time
 /// and load, so that identical runs produce identical pages.
-fn provenance(record: &Value, is_virtual: bool) -> PageTable {
+fn provenance(record: &Value, is_simulated: bool) -> PageTable {
     let machine = &record["machine"];
     let mut rows = vec![
         ("longhaul", optional_text(&record["version"])),
@@ -387,7 +387,7 @@ fn provenance(record: &Value, is_virtual: bool) -> PageTable {
             scaled(&guest["fsyncCostNs"], 1e-6, 1),
         ),
     ]);
-    if !is_virtual {
+    if !is_simulated {
         let seconds = scaled(&record["seconds"], 1.0, 1);
         let noise = &record["hostNoise"];
         let steal = scaled(&noise["steal"], 100.0, 1);

@@ -278,7 +278,7 @@ impl Results<'_> {
 
     /// Describes the TCP settings with which the trials ran.
     pub(super) fn tcp(&self) -> Vec<String> {
-        if Testbed::named(&self.description.testbed).is_some_and(Testbed::is_elsewhere) {
+        if Testbed::named(&self.description.testbed).is_some_and(Testbed::is_remote) {
             return vec![
                 "the nodes' own settings, which were neither changed nor recorded".to_owned(),
             ];

@@ -231,7 +231,7 @@ impl Expectation {
         notes.extend(lost_as_intended_note(comparison.lost_as_intended()));
         notes.extend(bounds_notes(&self.beyond, beyond));
         if shifted > 0 {
-            let what = "paths are judged by the median of their impairment";
+            let what = "paths are judged by the median of the impairment";
             let paths = pluralize(shifted, what);
             notes.push(format!("note: {paths}, which differs from the delay"));
         }
@@ -347,7 +347,7 @@ mod tests {
             notes(10_000),
             [
                 "not judged: rate on 2 paths, jitter on 2 paths, distribution of jitter on 2 paths",
-                "note: 2 paths are judged by the median of their impairment, which differs from the delay",
+                "note: 2 paths are judged by the median of the impairment, which differs from the delay",
                 "note: a rate keeps packets in order, which narrows the jitter of close probes; raise --interval to 8 times the jitter to judge it",
                 "note: on 2 paths the rate is too low for so many probes, which queue up; raise --interval (twice the interval takes about twice as long)",
             ]

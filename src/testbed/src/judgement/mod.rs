@@ -3,14 +3,15 @@
 
 mod bounds;
 mod caveats;
-mod compat;
+#[doc(hidden)]
+pub mod compat;
 mod coverage;
 mod expectation;
 mod known;
 mod links;
 
 pub use caveats::{Faults, caveats, drops_note};
-pub use compat::Unproved;
+
 #[doc(hidden)]
 pub use coverage::{Coverage, Property, Unjudged};
 pub use expectation::{Expectation, lost_as_intended_note};

@@ -212,7 +212,7 @@ fn delays_follow_time_scale_and_cut_off_nodes_lose_all_packets() {
     assert_eq!(path.jitter.span, Span::from_millis(4));
     let slower = Impairment::delay(Delay::from_millis(30))
         .with_loss(Loss::Random(Share::new(Probability::ONE)));
-    let changed = [((0, 3), PathIntent::all(slower))];
+    let changed = [((0, 3), PathIntent::all(slower.clone()))];
     situation.set_paths(&changed).expect("delays");
     assert_eq!(situation.path(0, 3).all.to_string(), "120ms loss 100%");
     situation

@@ -31,7 +31,8 @@ use crate::lab::Live;
 use crate::link::Link;
 use crate::outcome::{Metric, MetricUnit};
 use crate::plan::{
-    EntryDocument, Failure, LocatedProblem, Part, PlanProblem, Strategy, Testbed, Trial,
+    EntryDocument, Failure, LocatedProblem, Part, PlanProblem, Strategy, Testbed, TestbedLabels,
+    Trial,
 };
 use crate::timeline::timeline;
 
@@ -389,8 +390,8 @@ impl Scenario for InCluster {
         self.plan.facts()
     }
 
-    fn refusal(&self, testbed: Testbed) -> Option<&'static str> {
-        (testbed != Testbed::KUBERNETES).then_some(ONLY_IN_CLUSTERS)
+    fn refusal(&self, testbed: TestbedLabels) -> Option<&'static str> {
+        (Testbed::from(testbed) != Testbed::Kubernetes).then_some(ONLY_IN_CLUSTERS)
     }
 
     fn check(&self, strategy: &Strategy) -> Result<(), PlanProblem> {
