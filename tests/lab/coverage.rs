@@ -65,7 +65,7 @@ fn valid_links_pass_and_the_rest_is_named() {
 #[test]
 fn replay_passes_an_outage_and_names_it() {
     let user = User::all().pop().unwrap();
-    user.write("trace.csv", "time,from,to,delay,rate\n0s,b,a,20ms,10mbit\n0s,a,b,20ms,10mbit\n1s,a,b,20ms,0\n2s,a,b,20ms,10mbit\n");
+    user.write("trace.csv", "time,from,to,delay,rate\n0s,b,a,20ms,10mbit\n0s,a,b,20ms,10mbit\n1s,a,b,20ms,0bit\n2s,a,b,20ms,10mbit\n");
     let (printed, result) = measure(
         &user,
         &["replay", "--lab", "--measure", "trace.csv"],
