@@ -177,7 +177,11 @@ pub(super) fn run(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
         mut paths,
         rows,
         operations,
+        backend_note,
     } = target.change(&args.rule()?, &regions)?;
+    if let Some(note) = backend_note {
+        eprintln!("note: {note}");
+    }
     if args.clear {
         paths.retain(|path| path.now != path.before);
     }

@@ -198,3 +198,22 @@ fn mtu_limits_packet_size() {
     let refused = user.fail(&["lab", "up", "net.csv", "--mtu", "576"], 2);
     assert!(refused.contains("from 1280 to 65535"), "{refused}");
 }
+
+#[test]
+fn other_mac_address_is_reported_and_keeps_downlink() {
+    for user in User::all() {
+        up(&user, "auto");
+        user.succeed(&["set", "b", "--down", "10mbit"]);
+        shell(&user, "b", "ip link set eth0 address 02:00:00:00:00:99");
+        shell(
+            &user,
+            "a",
+            "ip neighbour replace 10.77.0.2 lladdr 02:00:00:00:00:99 dev eth0; ping -c 1 -w 10 10.77.0.2",
+        );
+        let status = user.run(&["status"]);
+        let text = String::from_utf8_lossy(&status.stdout);
+        assert_eq!(status.status.code(), Some(1), "{text}");
+        assert!(text.contains("eth0 has another MAC address"), "{text}");
+        user.succeed(&["lab", "down"]);
+    }
+}

@@ -146,8 +146,25 @@ fn fq_codel_marks_flood_and_isolates_flows() {
             user.succeed(&["status"])
                 .contains("uplink 1mbit queue fq_codel")
         );
-        let refused = user.fail(&["set", "b", "--down", "1mbit", "--queue", "pie"], 2);
-        assert!(refused.contains("`down` has only tail drop"), "{refused}");
+        user.succeed(&["set", "a", "--up", "none"]);
+        user.succeed(&["set", "b", "--down", "1mbit", "--queue", "codel"]);
+        let flood = receive(&user, "9000", "1", || {
+            assert!(
+                send(&user, "send b 9000 200 400 2")
+                    .wait()
+                    .unwrap()
+                    .success()
+            );
+        });
+        let status = user.succeed(&["status"]);
+        let early = format!(
+            "0 packets dropped by full queues, {} dropped early",
+            400 - flood.len()
+        );
+        assert!(
+            status.contains(&early) && status.contains("marked with ECN"),
+            "{status}"
+        );
         user.succeed(&["lab", "down"]);
     }
 }

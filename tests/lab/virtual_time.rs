@@ -596,3 +596,21 @@ fn balancing_is_deterministic_in_virtual_time() {
         1.0
     );
 }
+
+#[test]
+fn set_changes_from_netem_to_the_line_without_loss() {
+    let commands = "longhaul lab exec a -- ping -q -c 300 -i 0.002 b & sleep 0.3
+        longhaul set a b --rate 1gbit --queue fq_codel
+        wait; longhaul status; longhaul clear; longhaul lab exec a -- ip -o link";
+    for user in users() {
+        let [output, notes] = script(&user, &["--virtual"], commands, 0);
+        assert!(
+            notes.contains("back-end userspace (netem does not take"),
+            "{notes}"
+        );
+        for part in ["300 received", "mdev = 40.0", "userspace", "netem"] {
+            assert!(output.contains(part), "{part}: {output}");
+        }
+        assert!(!output.contains(": lh"), "{output}");
+    }
+}

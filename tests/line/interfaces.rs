@@ -9,7 +9,9 @@ use std::time::{Duration, Instant};
 
 use longhaul_core::units::Delay;
 use longhaul_harness::programs;
-use longhaul_shaping::{Abilities, Ability, Backend, Impairment, Row, RowPath};
+use longhaul_shaping::{
+    Abilities, Ability, Backend, Downlink, Impairment, Link, Queue, Row, RowPath,
+};
 use longhaul_tc::{KernelTc, impair};
 use nix::sys::socket::{setsockopt, sockopt};
 
@@ -270,6 +272,46 @@ pub(crate) fn packets_without_link_headers_are_delayed() {
             tc.traffic().unwrap().packets == 2
         });
     }
+}
+
+pub(crate) fn packets_without_link_headers_pass_downlink() {
+    let mut device = tun();
+    let link = Link {
+        rate: "200kbit".parse().unwrap(),
+        queue: Queue::DEFAULT,
+    };
+    let row = Row {
+        downlink: Some(Downlink {
+            link,
+            senders: vec!["10.78.0.2/32".parse().unwrap()],
+        }),
+        ..Row::default()
+    };
+    let mut tc = KernelTc::open("tun0").unwrap();
+    impair(
+        &mut tc,
+        &row,
+        Backend::Userspace,
+        &longhaul_tc::abilities::probe(),
+    )
+    .unwrap();
+    let near = UdpSocket::bind("10.78.0.1:0").unwrap();
+    near.set_read_timeout(Some(Duration::from_secs(10)))
+        .unwrap();
+    near.send_to(&[9; 972], "10.78.0.2:9").unwrap();
+    let mut packet = [0; 1_000];
+    device.read_exact(&mut packet).unwrap();
+    // Swapping the addresses and the ports keeps both checksums valid.
+    packet[12..20].rotate_left(4);
+    packet[20..24].rotate_left(2);
+    let sent = Instant::now();
+    device.write_all(&packet).unwrap();
+    assert_eq!(near.recv(&mut packet).unwrap(), 972);
+    assert!(
+        sent.elapsed() >= Duration::from_millis(40),
+        "{:?}",
+        sent.elapsed()
+    );
 }
 
 /// A tunnel device in external mode, which needs routing metadata on each packet, is rejected, and

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use interfaces::{
     external_tunnel_is_rejected, frame_limit_follows_mtu, large_segments_are_delayed_once,
     large_sends_survive_offload_changes, packets_without_link_headers_are_delayed,
-    tunnelled_traffic_is_delayed,
+    packets_without_link_headers_pass_downlink, tunnelled_traffic_is_delayed,
 };
 use lab::{Lab, User, line, run, table, until};
 use longhaul_harness::{accuracy, programs};
@@ -64,6 +64,11 @@ for_both_users!(
 #[test]
 fn tun_packets_are_delayed() {
     lab::inside(User::Root, packets_without_link_headers_are_delayed);
+}
+
+#[test]
+fn tun_packets_pass_downlink() {
+    lab::inside(User::Root, packets_without_link_headers_pass_downlink);
 }
 
 /// Sends a batch of pings, none of which may be lost, and returns the output.

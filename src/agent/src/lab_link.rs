@@ -62,6 +62,7 @@ impl LabLink {
             exclusions: row.exclusions.clone(),
             downlink: row.downlink.clone(),
             applied: None,
+            seed: row.seed,
             local: row.local.clone(),
         };
         let everything = [IpNet::V4(Ipv4Net::default()), IpNet::V6(Ipv6Net::default())];

@@ -179,7 +179,7 @@ impl NodeDelaysSpec {
             })
             .collect();
         match paths {
-            Some(paths) if row.downlink.is_none() => {
+            Some(paths) if row.downlink.is_none() && row.seed.is_none() => {
                 spec.paths = paths;
                 spec.except.clone_from(&row.exclusions);
             }

@@ -98,8 +98,8 @@ pub(crate) enum Instance {
 /// How a packet's delay differs from that of its path.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Timing {
-    /// The packet's jitter, in nanoseconds.
-    pub(crate) offset: i64,
+    /// The random number that selects the packet's jitter, if its path had any on arrival.
+    pub(crate) jitter: Option<u32>,
     /// True if the packet skips the delay.
     pub(crate) overtakes: bool,
 }
@@ -139,9 +139,13 @@ impl Fates<'_> {
         self.draw(Effect::Corrupt, of, PathDice::damages)
     }
 
+    pub(crate) fn jitter(&mut self, of: Instance) -> Option<u32> {
+        self.draw(Effect::Jitter, of, |dice, _| Some(dice.draw_jitter()))
+    }
+
     pub(crate) fn timing(&mut self, of: Instance) -> Timing {
         Timing {
-            offset: self.draw(Effect::Jitter, of, PathDice::strays),
+            jitter: self.jitter(of),
             overtakes: self.owners[Effect::Reorder as usize]
                 .is_some_and(|owner| self.states[owner].overtakes(of)),
         }

@@ -327,10 +327,17 @@ impl<T: Payload> Schedule<T> {
         let mut due = floors.nominal.raise(now.after(impairment.delay));
         let has_jitter = impairment.jitter.span != Span::ZERO;
         if has_jitter {
-            // A packet that has waited in a queue may have drawn from an earlier, wider jitter.
-            let earliest = now.after(impairment.shortest_delay());
-            due = Moment::from_nanos(due.as_nanos().saturating_add_signed(timing.offset))
-                .max(earliest);
+            // The path may have got its jitter while the packet was waiting.
+            let draw = timing.jitter.or_else(|| {
+                let owners = self.lanes[self.lane_of[path]?].owners;
+                Fates {
+                    states: &mut self.states,
+                    owners,
+                }
+                .jitter(Instance::Original)
+            });
+            let offset = draw.map_or(0, |draw| impairment.jitter.offset(draw));
+            due = Moment::from_nanos(due.as_nanos().saturating_add_signed(offset)).max(now);
         }
         if let Some(lane) = self.lane_of[path]
             && let Some(order) = self.lanes[lane].order

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use super::{LossChain, LossShare, Netem, TABLE_SCALE};
+use super::{Jitter, LossChain, LossShare, Netem, TABLE_SCALE};
 use longhaul_core::units::Span;
 
 /// Random state of a path: its generator, the previous values of correlated draws, and the Markov
@@ -148,13 +148,28 @@ impl PathDice {
 
     /// Returns the deviation of the next packet's delay from the mean, in nanoseconds.
     pub fn strays(&mut self, netem: &Netem) -> i64 {
-        let jitter = i64::try_from(netem.jitter.as_nanos()).unwrap_or(i64::MAX);
-        let Some(table) = &self.jitter_table else {
-            return 0;
-        };
-        let entry = table[self.jitter.draw(&mut self.rng) as usize % table.len()];
-        jitter.saturating_mul(i64::from(entry)) / i64::from(TABLE_SCALE)
+        match &self.jitter_table {
+            Some(table) => offset(table, netem.jitter, self.jitter.draw(&mut self.rng)),
+            None => 0,
+        }
     }
+
+    /// Returns the next packet's random number for [`Jitter::offset`].
+    pub fn draw_jitter(&mut self) -> u32 {
+        self.jitter.draw(&mut self.rng)
+    }
+}
+
+impl Jitter {
+    /// Returns the deviation from the mean delay, in nanoseconds, for a random number.
+    pub fn offset(&self, draw: u32) -> i64 {
+        offset(&self.distribution.table(), self.span, draw)
+    }
+}
+
+fn offset(table: &[i16], jitter: Span, draw: u32) -> i64 {
+    let jitter = i64::try_from(jitter.as_nanos()).unwrap_or(i64::MAX);
+    jitter.saturating_mul(table[draw as usize % table.len()].into()) / i64::from(TABLE_SCALE)
 }
 
 impl Correlated {

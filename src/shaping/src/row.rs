@@ -37,6 +37,8 @@ pub struct Row {
     pub downlink: Option<Downlink>,
     /// The originally applied row, if paths have been changed manually since.
     pub applied: Option<Box<Self>>,
+    /// The network's seed, for paths that get random effects later.
+    pub seed: Option<u64>,
     /// Additions by the node's agent, which are never serialized.
     pub local: LocalRules,
 }
@@ -76,6 +78,8 @@ struct WrittenRow {
     downlink: Option<Downlink>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     applied: Option<Box<Row>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    seed: Option<u64>,
 }
 
 impl TryFrom<WrittenRow> for Row {
@@ -92,6 +96,7 @@ impl TryFrom<WrittenRow> for Row {
             exclusions: row.exclusions,
             downlink: row.downlink,
             applied: row.applied,
+            seed: row.seed,
         })
     }
 }
@@ -104,6 +109,7 @@ impl From<Row> for WrittenRow {
             exclusions: row.exclusions,
             downlink: row.downlink,
             applied: row.applied,
+            seed: row.seed,
         }
     }
 }
@@ -165,6 +171,7 @@ impl Row {
         let mut unimpaired = Vec::new();
         for to in (0..nodes.len()).filter(|to| *to != from) {
             let intent = intent(to);
+            row.seed = row.seed.or(intent.all.seed);
             let prefixes = nodes[to].prefixes();
             if intent.all.is_nothing() {
                 unimpaired.extend(selectors_for(&prefixes, Service::All));
@@ -469,6 +476,7 @@ mod tests {
         (now[1].ipv4, now[2].ipv4) = (before[2].ipv4, before[1].ipv4);
         now[2].ipv6 = None;
         let row = Row {
+            seed: None,
             local: crate::LocalRules::default(),
             paths: vec![
                 delayed_path(&["10.0.0.2", "fd00::2"], 2),
@@ -479,6 +487,7 @@ mod tests {
             applied: Some(Box::new(Row::from_iter([delayed_path(&["fd00::3"], 9)]))),
         };
         let expected = Row {
+            seed: None,
             local: crate::LocalRules::default(),
             paths: vec![
                 delayed_path(&["10.0.0.3", "fd00::2"], 2),

@@ -25,7 +25,10 @@ fn by_selectors(row: &Row) -> BTreeMap<&[Selector], &RowPath> {
 impl RowChange {
     /// Returns the change that turns `before` into `after`.
     pub fn between(before: &Row, after: &Row) -> Self {
-        if before.exclusions != after.exclusions || before.downlink != after.downlink {
+        if before.exclusions != after.exclusions
+            || before.downlink != after.downlink
+            || before.seed != after.seed
+        {
             return Self::Whole(after.clone());
         }
         let old = by_selectors(before);

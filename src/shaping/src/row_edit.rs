@@ -35,10 +35,18 @@ impl Row {
         let node = &nodes[to];
         let all = (Service::All, new.all.clone());
         for ((service, impairment), number) in [all].iter().chain(&new.services).zip(0..) {
-            // A path that already has its own stream keeps it.
-            let impairment = if impairment.stream == 0 || !impairment.has_memory() {
-                let mut own =
-                    with_own_stream(impairment.clone(), [from, to], (number, *service), nodes);
+            // A path that already has its own stream keeps it. A new service has a copy of its path's.
+            let is_new_service = *service != Service::All
+                && self
+                    .as_applied()
+                    .paths
+                    .iter()
+                    .chain(&self.paths)
+                    .all(|path| service_to(path, node) != Some(*service));
+            let impairment = if impairment.stream == 0 || !impairment.has_memory() || is_new_service
+            {
+                let seeded = impairment.clone().with_seed(self.seed.or(impairment.seed));
+                let mut own = with_own_stream(seeded, [from, to], (number, *service), nodes);
                 own.stream = self.unshared_stream(own.stream, node, *service);
                 own
             } else {

@@ -5,7 +5,7 @@ use super::{Testbed, TestbedError};
 use longhaul_agent::protocol::{Applied, NodeStatus, Request, Response};
 use longhaul_core::topology::Node;
 use longhaul_matrix::DelayMatrix;
-use longhaul_shaping::{Backend, BackendChoice, Impairment, Row};
+use longhaul_shaping::{Backend, BackendChoice, Deviation, Impairment, Row};
 
 impl dyn Testbed + '_ {
     /// Applies every row of `matrix`, as [`apply`](Self::apply) does.
@@ -131,6 +131,29 @@ pub(crate) fn same_backend(status: &NodeStatus) -> BackendChoice {
         Some(Backend::Netem) => BackendChoice::Netem,
         Some(Backend::Userspace) => BackendChoice::Userspace,
     }
+}
+
+/// Describes the nodes that a change of their `rows` took off netem, or on which netem deviates.
+pub(crate) fn backend_note(
+    before: &[Option<Backend>],
+    rows: &[(Row, Row)],
+    applied: &[Applied],
+) -> Option<String> {
+    let noteworthy: Vec<Applied> = before
+        .iter()
+        .zip(rows)
+        .zip(applied)
+        .filter(|((before, (old, new)), applied)| match applied.backend {
+            Backend::Userspace => **before == Some(Backend::Netem),
+            Backend::Netem => {
+                old != new
+                    && (Deviation::in_change(old, new).is_some()
+                        || !Deviation::in_row(new).is_empty())
+            }
+        })
+        .map(|(_, applied)| applied.clone())
+        .collect();
+    (!noteworthy.is_empty()).then(|| backends_in_words(&noteworthy))
 }
 
 /// Describes the back-ends in use, such as "back-end userspace (this kernel or user has no netem;

@@ -194,6 +194,7 @@ impl Adapter for PodAdapter {
             return Err(TestbedError::new(ErrorKind::Node, problem));
         }
         Ok(Changed {
+            backend_note: None,
             paths,
             rows: Vec::new(),
             operations: 1,

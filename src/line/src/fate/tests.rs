@@ -48,7 +48,7 @@ fn delays(impairment: &Impairment, count: usize) -> Vec<Option<u64>> {
             let delay = impairment
                 .delay
                 .as_nanos()
-                .saturating_add_signed(timing.offset);
+                .saturating_add_signed(impairment.jitter.offset(timing.jitter.unwrap()));
             (survivors > 0).then_some(if timing.overtakes { 0 } else { delay })
         })
         .collect()

@@ -113,8 +113,9 @@ impl<T: Item> Codel<T> {
 
     /// Returns the time between drops: the interval divided by the square root of the drop count.
     fn gap(&self) -> Span {
-        let root = (u64::from(self.count) << 20).isqrt();
-        Span::from_nanos((self.interval.as_nanos() << 10) / root)
+        let interval = u128::from(self.interval.as_nanos());
+        let nanos = (interval.pow(2) / u128::from(self.count)).isqrt();
+        Span::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
     }
 }
 

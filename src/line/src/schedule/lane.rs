@@ -83,7 +83,7 @@ impl<T: Payload> Lane<T> {
         };
         let inherited_order = parent
             .filter(|parent| {
-                parent.first_stage == first_stage
+                next_stage.is_some() == first_stage.is_some()
                     && has_same_delays(&impairment, &parent.impairment)
             })
             .and_then(|parent| parent.order);

@@ -52,6 +52,7 @@ impl Row {
             ..*downlink
         });
         Self {
+            seed: self.seed,
             local: self.local.clone(),
             downlink,
             paths: paths.collect(),

@@ -159,6 +159,9 @@ pub(super) fn make(
         }
     };
     connection.execute_one(request)?;
+    if kind == DeviceKind::Veth {
+        ignore_incoming(far);
+    }
     let mut near = None;
     for name in ends {
         let made = existing(connection, name)?;
@@ -187,6 +190,18 @@ pub(super) fn make(
         complete: true,
         owns_hook: false,
     })
+}
+
+/// Keeps the node from receiving the multicasts and broadcasts that a line captures on `device`.
+/// Without an address, the device fails every reverse-path check.
+pub(super) fn ignore_incoming(device: &str) {
+    for (family, setting) in [("ipv6", "disable_ipv6"), ("ipv4", "rp_filter")] {
+        // `/proc/sys` is read-only in many containers, where multicast is not impaired anyway.
+        let _ = std::fs::write(
+            format!("/proc/sys/net/{family}/conf/{device}/{setting}"),
+            "1",
+        );
+    }
 }
 
 /// Records in the device's alias whether longhaul owns the interface's `clsact`.

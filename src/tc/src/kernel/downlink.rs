@@ -133,6 +133,7 @@ fn make_device(
         VethEnd::here(FAR_NAME),
         None,
     ))?;
+    device::ignore_incoming(FAR_NAME);
     for name in [NAME, FAR_NAME] {
         let end = device::existing(connection, name)?;
         let alias = LinkAttribute::IfAlias(device::alias(MARK, interface, false));

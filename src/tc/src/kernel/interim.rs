@@ -57,6 +57,7 @@ impl Interim {
         let alias = device::alias(MARK, interface, !has_hook || inherits);
         let [near, far] = NAMES.map(VethEnd::here);
         connection.execute_one(link::create_veth(near, far, None))?;
+        device::ignore_incoming(NAMES[1]);
         for name in NAMES {
             let made = device::existing(&mut connection, name)?;
             connection.execute(&[

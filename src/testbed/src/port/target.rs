@@ -56,6 +56,8 @@ pub struct Changed {
     /// Each node's impairments before and after the change.
     pub rows: Vec<(Row, Row)>,
     pub operations: usize,
+    /// Says why a node has left netem, or how netem deviates from the new impairments.
+    pub backend_note: Option<String>,
 }
 
 impl Target {
@@ -413,6 +415,7 @@ pub fn change_rows(
     change: impl FnOnce(&[Node], &[Row]) -> Result<SetRows, FileProblem>,
 ) -> Result<Changed, TestbedError> {
     let keeps_delays = testbed.keeps_delays();
+    let mut backends = Vec::new();
     let (applied, changed): (Vec<Applied>, Changed) = testbed.change(|nodes, statuses| {
         if !keeps_delays && statuses.iter().all(|status| status.backend.is_none()) {
             return Err(TestbedError::from(format!(
@@ -421,17 +424,17 @@ pub fn change_rows(
             )));
         }
         refuse_replays(identity, nodes, statuses)?;
+backends.extend(statuses.iter().map(|status| status.backend));
         let before: Vec<Row> = statuses.iter().map(|status| status.row.clone()).collect();
         let set = change(nodes, &before).map_err(mismatch)?;
         let changed = Changed {
             paths: set.paths,
             rows: before.into_iter().zip(set.rows.clone()).collect(),
-            operations: 0,
-        };
-        Ok((set.rows, changed))
+            operations: 0, backend_note: None }; Ok((set.rows, changed))
     })?;
     Ok(Changed {
         operations: applied.iter().map(|applied| applied.operations).sum(),
+        backend_note: crate::apply::backend_note(&backends, &changed.rows, &applied),
         ..changed
     })
 }
