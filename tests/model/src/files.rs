@@ -69,7 +69,7 @@ impl Scenario {
         lines.extend((self.mtu != 1_500).then(|| format!("mtu: {}", self.mtu)));
         let mut nodes = Vec::new();
         for node in self.order {
-            let fields = node_fields(network.up[node], network.down[node]).join(", ");
+            let fields = self.node_fields(network, node).join(", ");
             if !fields.is_empty() {
                 nodes.push(format!("  {}: {{{fields}}}", NAMES[node]));
             }
@@ -105,6 +105,25 @@ impl Scenario {
             }
         }
         lines
+    }
+
+    fn node_fields(&self, network: &Network, node: usize) -> Vec<String> {
+        // `queue` also applies to a link that a later step adds.
+        let links = self
+            .networks()
+            .flat_map(|step| [step.up[node], step.down[node]]);
+        let mut queues: Vec<_> = links.flatten().map(|link| link.queue).collect();
+        queues.dedup();
+        let keys = if queues.len() > 1 {
+            ["upQueue", "downQueue"]
+        } else {
+            ["queue", "queue"]
+        };
+        let mut fields = link_fields(network.up[node], "up", keys[0]);
+        fields.extend(link_fields(network.down[node], "down", keys[1]));
+        fields.sort();
+        fields.dedup();
+        fields
     }
 
     /// Writes a trace with columns only for the values that change. The base supplies the others.
@@ -227,18 +246,6 @@ fn link_fields(link: Option<Link>, rate_key: &str, queue_key: &str) -> Vec<Strin
     });
     let rate = rate(link).map(|rate| format!("{rate_key}: {rate}"));
     rate.into_iter().chain(queue).collect()
-}
-
-fn node_fields(up: Option<Link>, down: Option<Link>) -> Vec<String> {
-    let keys = match (up, down) {
-        (Some(up), Some(down)) if up.queue != down.queue => ["upQueue", "downQueue"],
-        _ => ["queue", "queue"],
-    };
-    let mut fields = link_fields(up, "up", keys[0]);
-    fields.extend(link_fields(down, "down", keys[1]));
-    fields.sort();
-    fields.dedup();
-    fields
 }
 
 fn path_fields(path: Settings) -> Vec<String> {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Node, Packet};
-use crate::scenario::{PORTS, Settings};
+use crate::scenario::{PORTS, Path, Settings};
 use crate::statistics::{Statistics, share};
 use crate::traffic::Arrival;
 
@@ -78,7 +78,7 @@ impl History {
         history
     }
 
-    fn window(&self, lane: Lane, settings: &Settings, departure: f64) -> Window {
+    fn window(&self, path: &Path, lane: Lane, settings: &Settings, departure: f64) -> Window {
         let due = departure + f64::from(settings.delay);
         let mut window = Window {
             nominal: due,
@@ -101,7 +101,11 @@ impl History {
                 window.may_follow = window.may_follow.max(at);
                 let is_equal =
                     (delay, jitter, other.netem) == (settings.delay, settings.jitter, lane.netem);
-                if is_equal && jitter > 0 && kept_order && keeps_order(settings) {
+                let current = other
+                    .service
+                    .map_or(path.all, |index| path.settings(PORTS[index]));
+                let is_current = (current.delay, current.jitter) == (delay, jitter);
+                if is_equal && is_current && jitter > 0 && kept_order && keeps_order(settings) {
                     window.must_follow = window.must_follow.max(at);
                 }
             }
@@ -142,7 +146,7 @@ pub(super) fn check(
             ipv6: frame.flow.ipv6,
             netem: node.takes_netem(packet),
         };
-        let window = history.window(lane, &settings, packet.at);
+        let window = history.window(path, lane, &settings, packet.at);
         let earlier = history
             .draws
             .get(&frame.datagram)

@@ -246,7 +246,8 @@ impl Limiter {
             if !was_new {
                 self.old_flows.pop_front();
             }
-            if was_new || !has_credit {
+            // As in Linux, an empty new flow becomes old only if it could starve an old one.
+            if !has_credit || (was_new && !self.old_flows.is_empty()) {
                 self.old_flows.push_back(key);
             }
         }

@@ -6,6 +6,14 @@ use super::{Node, Packet};
 use crate::statistics::{Statistics, share};
 use crate::traffic::Arrival;
 
+/// The probabilities that the next packet and the next duplicate fall into a burst. Duplicates have
+/// their own bursts, so that they do not change which packets are lost.
+#[derive(Default)]
+struct NextLoss {
+    original: f64,
+    copy: f64,
+}
+
 /// Returns as many copies of each packet as `fates` has, as far as its settings allow.
 pub(super) fn apply(
     node: &mut Node,
@@ -32,7 +40,6 @@ pub(super) fn count(
     fates: &[Vec<Arrival>],
     statistics: &mut Statistics,
 ) {
-    // The probability that each sequence of bursts is in its bad state.
     let mut sequences = BTreeMap::new();
     for packet in packets {
         let port = node.port(packet);
@@ -44,39 +51,44 @@ pub(super) fn count(
         let copies = fates[packet.frame].len();
         let duplicate = share(settings.duplicate);
         let mean = share(settings.loss);
-        // The probability of a loss now, after a delivery, and after a loss.
-        let mut loss = mean;
-        let mut after_delivery = mean;
-        let mut after_loss = mean;
-        let mut event = "independent losses";
         // A service that inherits the loss shares the bursts of its path.
         let owner = path
             .service(port)
             .filter(|_| settings.loss != path.all.loss);
-        let next_loss = sequences
+        let next: &mut NextLoss = sequences
             .entry((owner, node.takes_netem(packet)))
-            .or_insert(0.0);
-        if settings.burst_length > 0 {
-            let to_good = 1.0 / f64::from(settings.burst_length);
-            loss = *next_loss;
-            after_delivery = to_good * mean / (1.0 - mean);
-            after_loss = 1.0 - to_good;
-            event = if loss < 0.5 {
-                "losses that start a burst"
-            } else {
-                "losses within a burst"
-            };
-        }
-        // A duplicate replaces a lost packet. Otherwise it is the next packet, and can be lost.
-        let added = duplicate * (1.0 - loss);
-        statistics.count(event, loss * (1.0 - duplicate), copies == 0);
-        statistics.count("duplicates", added * (1.0 - after_delivery), copies == 2);
-        let hidden_loss = loss * duplicate + added * after_delivery;
-        let last_was_lost = match copies {
-            0 => 1.0,
-            1 => hidden_loss / (hidden_loss + (1.0 - loss) * (1.0 - duplicate)),
-            _ => 0.0,
+            .or_default();
+        let (event, loss, copy_loss) = match settings.burst_length {
+            0 => ("independent losses", mean, mean),
+            _ if next.original < 0.5 => ("losses that start a burst", next.original, next.copy),
+            _ => ("losses within a burst", next.original, next.copy),
         };
-        *next_loss = last_was_lost * after_loss + (1.0 - last_was_lost) * after_delivery;
+        // A duplicate replaces a lost packet. Otherwise it can be lost itself.
+        let added = duplicate * (1.0 - loss);
+        let none = loss * (1.0 - duplicate);
+        let twice = added * (1.0 - copy_loss);
+        statistics.count(event, none, copies == 0);
+        statistics.count("duplicates", twice, copies == 2);
+        if settings.burst_length == 0 {
+            continue;
+        }
+        let to_good = 1.0 / f64::from(settings.burst_length);
+        let to_bad = to_good * mean / (1.0 - mean);
+        let stays_bad = 1.0 - to_good;
+        match copies {
+            0 => next.original = stays_bad,
+            1 => {
+                // Bayes' rule: either the packet or its duplicate may have been lost.
+                let once = 1.0 - none - twice;
+                next.original = to_bad + (stays_bad - to_bad) * loss * duplicate / once;
+                next.copy += (stays_bad - copy_loss) * added * copy_loss / once;
+            }
+            _ => {
+                *next = NextLoss {
+                    original: to_bad,
+                    copy: to_bad,
+                }
+            }
+        }
     }
 }
