@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Node, Packet};
-use crate::scenario::{PORTS, Path, Settings};
+use crate::scenario::{PORTS, Settings};
 use crate::statistics::{Statistics, share};
 use crate::traffic::Arrival;
 
@@ -49,6 +49,8 @@ struct History {
     ever_keeps_order: bool,
     /// Pairs of services that have the same delay and jitter at some step.
     peers: BTreeSet<(Option<usize>, Option<usize>)>,
+    /// Pairs that differ in them at some step.
+    unequal: BTreeSet<(Option<usize>, Option<usize>)>,
     nominal: BTreeMap<Lane, f64>,
     /// The latest arrival by lane, delay, jitter, and whether the packet kept its order.
     arrivals: BTreeMap<(Lane, u32, u32, bool), f64>,
@@ -71,14 +73,20 @@ impl History {
                 (path.service(port), (settings.delay, settings.jitter))
             });
             for (service, timing) in timings {
-                let equal = timings.iter().filter(|other| other.1 == timing);
-                history.peers.extend(equal.map(|other| (service, other.0)));
+                for (other, other_timing) in timings {
+                    let pairs = if timing == other_timing {
+                        &mut history.peers
+                    } else {
+                        &mut history.unequal
+                    };
+                    pairs.insert((service, other));
+                }
             }
         }
         history
     }
 
-    fn window(&self, path: &Path, lane: Lane, settings: &Settings, departure: f64) -> Window {
+    fn window(&self, lane: Lane, settings: &Settings, departure: f64) -> Window {
         let due = departure + f64::from(settings.delay);
         let mut window = Window {
             nominal: due,
@@ -101,11 +109,8 @@ impl History {
                 window.may_follow = window.may_follow.max(at);
                 let is_equal =
                     (delay, jitter, other.netem) == (settings.delay, settings.jitter, lane.netem);
-                let current = other
-                    .service
-                    .map_or(path.all, |index| path.settings(PORTS[index]));
-                let is_current = (current.delay, current.jitter) == (delay, jitter);
-                if is_equal && is_current && jitter > 0 && kept_order && keeps_order(settings) {
+                let stays_equal = !self.unequal.contains(&(lane.service, other.service));
+                if is_equal && stays_equal && jitter > 0 && kept_order && keeps_order(settings) {
                     window.must_follow = window.must_follow.max(at);
                 }
             }
@@ -146,7 +151,7 @@ pub(super) fn check(
             ipv6: frame.flow.ipv6,
             netem: node.takes_netem(packet),
         };
-        let window = history.window(path, lane, &settings, packet.at);
+        let window = history.window(lane, &settings, packet.at);
         let earlier = history
             .draws
             .get(&frame.datagram)

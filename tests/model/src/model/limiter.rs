@@ -211,8 +211,9 @@ impl Limiter {
 
     fn enqueue(&mut self, node: &Node, packet: Packet) {
         let flow = node.run.frames[packet.frame].flow;
+        let port = if packet.is_orphan { 0 } else { flow.port };
         let key = match self.queue() {
-            Queue::Codel { fair: true, .. } => (flow.from, flow.to, flow.ipv6, flow.port),
+            Queue::Codel { fair: true, .. } => (flow.from, flow.to, flow.ipv6, port),
             _ => FlowKey::default(),
         };
         let flow = self.flows.entry(key).or_default();

@@ -23,6 +23,8 @@ struct Packet {
     /// Time at which the packet left its latest stage.
     at: f64,
     marked: bool,
+    /// The first fragment, which has the ports, has not come before this one.
+    is_orphan: bool,
     /// Number of copies of the frame, including this one.
     copies: usize,
 }
@@ -207,6 +209,9 @@ impl<'a> Node<'a> {
         let arrivals = observed.wire.iter().map(|arrival| Packet {
             at: arrival.at,
             marked: arrival.marked,
+            is_orphan: offered[self.run.frames[arrival.frame].datagram]
+                .iter()
+                .all(|first| first.at > arrival.at),
             copies: offered[arrival.frame].len(),
             ..self.packet(arrival.frame)
         });
@@ -249,7 +254,7 @@ impl<'a> Node<'a> {
             let marked = arrivals.iter().filter(|arrival| arrival.marked).count();
             if arrivals.len() != copies {
                 self.fail_frame(frame, &format!("{copies} copies"), arrivals);
-            } else if marked != marks && arrivals.iter().all(|arrival| !arrival.corrupt) {
+            } else if marked != marks && !self.may_corrupt(frame) {
                 self.fail_frame(frame, &format!("{marks} ECN marks"), arrivals);
             }
         }
@@ -268,6 +273,12 @@ impl<'a> Node<'a> {
         }
     }
 
+    /// Returns `true` if this node may flip a bit of a frame, which can look like an ECN mark.
+    fn may_corrupt(&self, frame: usize) -> bool {
+        let corrupts = |to| self.scenario.ever(self.index, to, |path| path.corrupt > 0);
+        self.receivers(frame).into_iter().any(corrupts)
+    }
+
     fn is_on_time(&self, arrival: &Arrival, due: f64) -> bool {
         (arrival.at - due).abs() <= self.run.tolerance
     }
@@ -279,6 +290,7 @@ impl<'a> Node<'a> {
             bytes: sent.bytes,
             at: sent.sent,
             marked: false,
+            is_orphan: false,
             copies: 1,
         }
     }
