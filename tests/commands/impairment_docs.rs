@@ -59,7 +59,8 @@ fn examples_give_documented_results() {
     );
     let queues = check(folder.path(), "queues.yaml");
     for shown in [
-        "uplink 20mbit queue fq_codel",
+        "uplink 5mbit queue fq_codel",
+        "downlink 20mbit queue fq_codel",
         "rate 10mbit queue pie limit 200 target 20ms",
     ] {
         assert!(queues.contains(shown), "{queues}");

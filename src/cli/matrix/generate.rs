@@ -183,7 +183,10 @@ pub(super) fn run(args: GenerateArgs, out: &mut dyn Write) -> anyhow::Result<Exi
         Generator::Table(args) => (table(&args)?, args.target),
     };
     target.note_unused_addresses();
-    target.write(&noted(matrix, |matrix| matrix), out)?;
+    let written = target.write(&matrix, out);
+    // Notes come last, where a large matrix does not push them off the screen.
+    noted(matrix, |matrix| matrix);
+    written?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -242,9 +245,6 @@ fn cities(args: &CitiesArgs) -> anyhow::Result<DelayMatrix> {
     let bytes = args.sheet.read_matrix(&args.cities)?;
     args.sheet.check_used()?;
     let (list, note) = parse_cities_with_note(&shown(&args.cities), &bytes)?;
-    if let Some(note) = note {
-        print_note(&note);
-    }
     let mut matrix = Cities {
         cities: &list,
         base,
@@ -254,6 +254,9 @@ fn cities(args: &CitiesArgs) -> anyhow::Result<DelayMatrix> {
         seed,
     }
     .generate()?;
+    if let Some(note) = note {
+        matrix.remark(note);
+    }
     matrix.metadata.comments.push(format!(
         "a model, not a measurement: each way is half of the round trip {base} + {per_km} for each km of great circle"
     ));
