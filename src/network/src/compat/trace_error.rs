@@ -173,7 +173,6 @@ impl From<engine::TraceProblem> for TraceProblem {
             Engine::Impairment(value) => Self::Impairment(value),
             Engine::WithBase(value) => Self::WithBase(value),
             Engine::QueueAlone => Self::QueueAlone,
-            Engine::SlowDownlink(value) => Self::SlowDownlink(value),
             Engine::LinkColumns => Self::LinkColumns,
             Engine::PathAndNode => Self::PathAndNode,
             Engine::NodeTwice { node, first } => Self::NodeTwice { node, first },

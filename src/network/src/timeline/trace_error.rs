@@ -3,11 +3,10 @@
 use super::{MomentError, TimelineError};
 use crate::intended::FileProblem;
 use longhaul_core::sheet::{SheetError, SheetProblem};
-use longhaul_core::units::{Rate, UnitError};
+use longhaul_core::units::UnitError;
 use longhaul_core::wording::{OneLine, excerpt};
 use longhaul_formats::UnknownUnit;
 use longhaul_matrix::MAX_DELAY;
-use longhaul_shaping::MIN_DOWNLINK_RATE;
 use longhaul_shaping::{ImpairmentError, QueueError};
 
 #[derive(Debug, thiserror::Error)]
@@ -146,8 +145,6 @@ pub enum TraceProblem {
     TwoRates,
     #[error("`queue` has no effect without `up` or `down`; add the rate that packets wait for")]
     QueueAlone,
-    #[error("a downlink of {0} is less than {MIN_DOWNLINK_RATE}; write a higher rate")]
-    SlowDownlink(Rate),
     #[error(
         "access links need the column `node` together with `up`, `down` or `queue`; add the missing column"
     )]

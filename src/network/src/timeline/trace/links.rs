@@ -7,7 +7,6 @@ use longhaul_formats::Quantity;
 use super::super::trace_error::TraceProblem;
 use super::values::{is_gap, is_zero, without_zero_fraction};
 use crate::intended::RateOrNone;
-use longhaul_shaping::MIN_DOWNLINK_RATE;
 use longhaul_shaping::is_discipline;
 use longhaul_shaping::{Link, Queue};
 
@@ -71,9 +70,6 @@ impl LinkColumn {
         };
         if rate.bits_per_second() == 0 {
             return Ok(Some(rate));
-        }
-        if self.name == "down" && rate < MIN_DOWNLINK_RATE {
-            return Err(TraceProblem::SlowDownlink(rate));
         }
         let queue = Queue::DEFAULT;
         Ok(Some(Link { rate, queue }.checked()?.rate))

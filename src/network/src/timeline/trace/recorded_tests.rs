@@ -192,7 +192,7 @@ fn each_access_link_keeps_its_queue() {
     let mut base =
         TraceBase::from_intended(&network("nodes: {a: {up: 1mbit, down: 1mbit, queue: 5ms}}"));
     base.network.downlinks.get_mut(&0).unwrap().queue = Queue::packets(7);
-    let trace = parse("time,node,up,down\n0,a,2mbit,3mbit\n");
+    let trace = parse("time,node,up,down\n0,a,2mbit,3kbit\n");
     let network = Timeline::from_trace_over(ends().to_vec(), &trace, &base)
         .unwrap()
         .intent(0);
@@ -200,7 +200,7 @@ fn each_access_link_keeps_its_queue() {
         network.paths[1].all.to_string(),
         "20ms uplink 2mbit queue 5ms"
     );
-    assert_eq!(network.downlinks[&0].to_string(), "3mbit queue 7");
+    assert_eq!(network.downlinks[&0].to_string(), "3kbit queue 7");
 }
 
 #[test]

@@ -143,8 +143,7 @@ fn errors_report_location() {
          write from,to,delay on one line, and node,up,down on another",
         "time,from,to,delay,node,up\n0,a,b,1,a,1mbit\n => t.csv:2: this line has values of both a path and a node; \
          write from,to,delay on one line, and node,up,down on another",
-        "time,node,down\n0,a,1kbit\n => t.csv:2: column 3 (down): a downlink of 1kbit is less than 8kbit; write a \
-         higher rate",
+        "time,node,down\n0,a,1bit\n => t.csv:2: column 3 (down): a rate of 1bit is less than 8bit",
         "time,node,queue\n0,a,5ms\n => t.csv:2: `queue` has no effect without `up` or `down`; add the rate that \
          packets wait for",
         "time,node,up\n0,a,1mbit\n0,a,2mbit\n => t.csv:3: the node `a` has other values for this instant in line 2; \
