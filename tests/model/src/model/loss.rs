@@ -65,9 +65,9 @@ pub(super) fn count(
         };
         // A duplicate replaces a lost packet. Otherwise it can be lost itself.
         let added = duplicate * (1.0 - loss);
-        let none = loss * (1.0 - duplicate);
+        let missing = loss * (1.0 - duplicate);
         let twice = added * (1.0 - copy_loss);
-        statistics.count(event, none, copies == 0);
+        statistics.count(event, missing, copies == 0);
         statistics.count("duplicates", twice, copies == 2);
         if settings.burst_length == 0 {
             continue;
@@ -79,7 +79,7 @@ pub(super) fn count(
             0 => next.original = stays_bad,
             1 => {
                 // Bayes' rule: either the packet or its duplicate may have been lost.
-                let once = 1.0 - none - twice;
+                let once = 1.0 - missing - twice;
                 next.original = to_bad + (stays_bad - to_bad) * loss * duplicate / once;
                 next.copy += (stays_bad - copy_loss) * added * copy_loss / once;
             }
