@@ -30,6 +30,7 @@ class Comparison:
         self.current = current
         self.pairs: dict[Item, Item] = {}
         self.unchecked: deque[tuple[str, Item]] = deque()
+        self.internal: set[Item] = set()
         self.breaks: list[str] = []
 
     def pair(self, label: str, old: Item, new: Item) -> None:
@@ -48,6 +49,10 @@ class Comparison:
                 self.pair(key[0], without_alias(old), without_alias(new))
             elif old != new:
                 self.breaks.append(f"{key[0]}: missing")
+        # A documented signature may name a type of a hidden module, whose members stay internal.
+        for _, old in self.released.workspace.root(crate).paths(crate, hidden=True):
+            if isinstance(old, Item) and without_alias(old) not in self.pairs:
+                self.internal.add(old)
 
     def agrees(self, old: Declaration, new: Declaration) -> bool:
         return old.text == new.text and all(
@@ -69,7 +74,9 @@ class Comparison:
         for crate in crates:
             self.pair_paths(crate)
         while self.unchecked:
-            self.check(*self.unchecked.popleft())
+            label, item = self.unchecked.popleft()
+            if item not in self.internal:
+                self.check(label, item)
         return self.breaks
 
 
