@@ -1,6 +1,8 @@
 //! Compatibility with earlier releases: this version must accept their files, their running
 //! processes and their command-line options. `tests/compat/api` checks the Rust API.
 #![allow(clippy::unwrap_used)]
+// These tests call the released methods that the engine must not.
+#![allow(clippy::disallowed_methods)]
 
 /// Unchanged benches of the first release, which must keep compiling.
 #[allow(dead_code, clippy::all, clippy::pedantic)]

@@ -8,7 +8,6 @@ use crate::time_scale::TimeScale;
 use crate::{balancing, chains, domains, placement, programs, rescheduling};
 
 impl TimeScale {
-    #[deprecated(note = "the engine calls `path_on_testbed`")]
     pub fn impairment_on_testbed(self, impairment: Impairment) -> Impairment {
         released(self.path_on_testbed(impairment.to_engine()))
     }

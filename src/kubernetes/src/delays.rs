@@ -188,12 +188,6 @@ impl NodeDelaysSpec {
         spec
     }
 
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `from_row`")]
-    pub fn of(row: &longhaul_shaping::Row, receiver: impl Fn(&RowPath) -> Option<String>) -> Self {
-        Self::from_row(row, receiver)
-    }
-
     /// Validates the spec and returns what the node must do at time `now`.
     pub fn task(&self, now: SystemTime) -> Result<Task, SpecError> {
         let until = end(self.expires.as_deref(), self.permanent)?;

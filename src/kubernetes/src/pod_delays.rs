@@ -146,12 +146,6 @@ impl PodDelaysSpec {
         })
     }
 
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `from_table`")]
-    pub fn of(labels: &str, between: &Intended, within: Delay) -> Result<Self, NotKept> {
-        Self::from_table(labels, between, within)
-    }
-
     /// Validates the spec and returns its expiry time, if any, and its delays.
     pub fn task(&self) -> Result<(Option<SystemTime>, RegionDelays), SpecError> {
         let end = end(self.expires.as_deref(), self.permanent)?;

@@ -82,12 +82,6 @@ impl PathExpectation {
         }
     }
 
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `constant`")]
-    pub fn of(delay: Delay) -> Self {
-        Self::constant(delay)
-    }
-
     pub fn impaired(impairment: &Impairment, ipv6: bool) -> Self {
         if !impairment.has_memory() && impairment.uplink.is_none() {
             return Self::constant(impairment.delay);

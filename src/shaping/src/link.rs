@@ -46,12 +46,6 @@ impl Downlink {
         senders.dedup();
         Self { link, senders }
     }
-
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `new`")]
-    pub fn of(link: Link, nodes: &[Node], to: NodeIndex) -> Self {
-        Self::new(link, nodes, to)
-    }
 }
 
 impl Link {

@@ -129,12 +129,6 @@ impl Row {
         Self::from_paths(nodes, from, |to| Impairment::delay(matrix.delay(from, to)))
     }
 
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `from_matrix`")]
-    pub fn of(matrix: &DelayMatrix, nodes: &[Node], from: NodeIndex) -> Self {
-        Self::from_matrix(matrix, nodes, from)
-    }
-
     /// Builds the row of node `from`; `impairment` returns the impairment towards each node.
     ///
     /// Each path with random effects or a rate limit gets its own random number stream, which is
@@ -145,16 +139,6 @@ impl Row {
         impairment: impl Fn(NodeIndex) -> Impairment,
     ) -> Self {
         Self::from_intents(nodes, from, |to| PathIntent::all(impairment(to)))
-    }
-
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `from_paths`")]
-    pub fn of_paths(
-        nodes: &[Node],
-        from: NodeIndex,
-        impairment: impl Fn(NodeIndex) -> Impairment,
-    ) -> Self {
-        Self::from_paths(nodes, from, impairment)
     }
 
     /// Builds the row of node `from`; `intent` returns the impairments, service rules and
@@ -216,16 +200,6 @@ impl Row {
         });
         row.exclusions.extend(unimpaired);
         row
-    }
-
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `from_intents`")]
-    pub fn of_intents(
-        nodes: &[Node],
-        from: NodeIndex,
-        intent: impl Fn(NodeIndex) -> PathIntent,
-    ) -> Self {
-        Self::from_intents(nodes, from, intent)
     }
 
     /// Adds exclusions for the `protected` traffic to other nodes, except for selectors that the

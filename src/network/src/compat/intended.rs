@@ -21,22 +21,18 @@ use crate::intended::{
 
 // `.clippy.toml` keeps the engine from calling these.
 impl Intended {
-    #[deprecated(note = "the engine calls `uniform`")]
     pub fn everywhere(matrix: DelayMatrix, impairment: Impairment) -> Result<Self, FileProblem> {
         Self::uniform(matrix, impairment.to_engine())
     }
 
-    #[deprecated(note = "the engine calls `impairment`")]
     pub fn path(&self, from: NodeIndex, to: NodeIndex) -> Impairment {
         released(self.impairment(from, to))
     }
 
-    #[deprecated(note = "the engine calls `node_downlink`")]
     pub fn downlink(&self, node: NodeIndex) -> Option<Link> {
         released(self.node_downlink(node))
     }
 
-    #[deprecated(note = "the engine calls `fallback_queue`")]
     pub const fn default_queue(&self) -> Option<Queue> {
         match self.fallback_queue() {
             Some(queue) => Some(Queue::size_of(queue)),
@@ -44,22 +40,18 @@ impl Intended {
         }
     }
 
-    #[deprecated(note = "the engine calls `path_intent`")]
     pub fn intent(&self, from: NodeIndex, to: NodeIndex) -> PathIntent {
         released(self.path_intent(from, to))
     }
 
-    #[deprecated(note = "the engine calls `to_network`")]
     pub fn network(&self) -> NetworkIntent {
         released(self.to_network())
     }
 
-    #[deprecated(note = "the engine calls `to_rows`")]
     pub fn rows(&self, nodes: &[Node]) -> Vec<Row> {
         released(self.to_rows(nodes))
     }
 
-    #[deprecated(note = "the engine calls `apply_rule`")]
     pub fn change(
         &mut self,
         rule: &PathRule,

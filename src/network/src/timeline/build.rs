@@ -63,15 +63,6 @@ impl Timeline {
         builder.finish()
     }
 
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `from_networks`")]
-    pub fn of_networks(
-        names: Vec<NodeName>,
-        networks: impl IntoIterator<Item = (Span, String, Vec<Impairment>)>,
-    ) -> Result<Self, TimelineError> {
-        Self::from_networks(names, networks)
-    }
-
     /// Returns `true` if any step has service rules, exceptions, node networks or downlinks.
     pub fn has_more_than_paths(&self) -> bool {
         self.has_whole_networks() || self.traced != TraceChanges::default()
@@ -97,12 +88,6 @@ impl Timeline {
         Self::from_trace_on(names, trace, &base)
     }
 
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `from_trace`")]
-    pub fn of_trace(names: Vec<NodeName>, trace: &Trace) -> Result<Self, super::TraceError> {
-        Self::from_trace(names, trace)
-    }
-
     /// Like [`Timeline::from_trace`], but each path keeps its impairment from the row-major `base`
     /// until the trace sets it.
     pub fn from_trace_on(
@@ -114,16 +99,6 @@ impl Timeline {
         Self::from_trace_over(names, trace, &base)
     }
 
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `from_trace_on`")]
-    pub fn of_trace_on(
-        names: Vec<NodeName>,
-        trace: &Trace,
-        base: &[Impairment],
-    ) -> Result<Self, super::TraceError> {
-        Self::from_trace_on(names, trace, base)
-    }
-
     /// Like [`Timeline::from_trace_on`], for a base with all that an impairment file can have.
     pub fn from_trace_over(
         names: Vec<NodeName>,
@@ -133,16 +108,6 @@ impl Timeline {
         let (steps, traced) = trace.steps(&names, base)?;
         let timeline = Self::new(names, steps).map_err(|error| trace.error(error))?;
         Ok(Self { traced, ..timeline })
-    }
-
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `from_trace_over`")]
-    pub fn of_trace_over(
-        names: Vec<NodeName>,
-        trace: &Trace,
-        base: &TraceBase,
-    ) -> Result<Self, super::TraceError> {
-        Self::from_trace_over(names, trace, base)
     }
 
     fn new(names: Vec<NodeName>, steps: Vec<TimelineStep>) -> Result<Self, TimelineError> {

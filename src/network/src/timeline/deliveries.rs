@@ -198,12 +198,6 @@ impl Trace {
         entries.sort_by_key(|entry| entry.at);
         (Self::from_entries("--rate-trace", entries), length)
     }
-
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `from_rates`")]
-    pub fn of_rates(paths: &[RatedPath]) -> (Self, Span) {
-        Self::from_rates(paths)
-    }
 }
 
 #[cfg(test)]

@@ -37,16 +37,6 @@ impl Tables {
         })
     }
 
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `from_files`")]
-    pub fn of_files(
-        steps: Vec<(Span, usize)>,
-        files: Vec<(String, Intended)>,
-        pace: Pace,
-    ) -> Result<Self, TimelineError> {
-        Self::from_files(steps, files, pace)
-    }
-
     /// Creates the per-step tables from a `base` table, its file name, and a timeline of changes to
     /// it.
     pub fn from_changes(base: Intended, file: String, timeline: Timeline) -> Self {
@@ -55,12 +45,6 @@ impl Tables {
             files: vec![(file, base)],
             file_of_step: None,
         }
-    }
-
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `from_changes`")]
-    pub fn of_changes(base: Intended, file: String, timeline: Timeline) -> Self {
-        Self::from_changes(base, file, timeline)
     }
 
     pub fn switches(&self) -> impl Iterator<Item = Switch> + use<> {

@@ -31,12 +31,6 @@ impl Faults {
         })
     }
 
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `from_status`")]
-    pub fn of(status: &NodeStatus) -> Self {
-        Self::from_status(status)
-    }
-
     /// Returns the increase of the counters since `before`.
     #[must_use]
     pub fn since(self, before: Self) -> Self {

@@ -112,16 +112,6 @@ impl Expectation {
         all
     }
 
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `new`")]
-    pub fn of(
-        matrix: &DelayMatrix,
-        pings: impl Fn(NodeIndex, NodeIndex) -> Impairment,
-        probes: MeasureOptions,
-    ) -> Self {
-        Self::new(matrix, pings, probes)
-    }
-
     /// Declares that each path's median delay without impairments is subtracted from its samples.
     #[must_use]
     pub fn with_subtracted_base(mut self) -> Self {

@@ -37,12 +37,6 @@ impl Known {
         Err(OperationError::Nodes(failures.collect()))
     }
 
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `query`")]
-    pub fn of(testbed: &mut dyn Testbed) -> Result<Self, OperationError> {
-        Self::query(testbed)
-    }
-
     /// Returns the status of each node, or `None` for those that did not respond.
     pub fn answers(&self) -> impl Iterator<Item = Option<&NodeStatus>> {
         self.statuses
