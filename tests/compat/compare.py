@@ -5,6 +5,7 @@ Items are paired by their public paths, and types without one by the signatures 
 an item may move to another crate, but each released type must still be one type everywhere.
 """
 import argparse
+import gc
 import sys
 from collections import deque
 from pathlib import Path
@@ -59,9 +60,12 @@ class Comparison:
             self.pairs.get(before, now) == now for before, now in zip(old.types, new.types)
         )
 
-    def check(self, label: str, item: Item) -> None:
+    def check(self, label: str, item: Item, has_path: bool) -> None:
         offered = self.current.declarations(self.pairs[item])
         for old in self.released.declarations(item):
+            # Patterns and literals need the name of the type.
+            if "exactly the" in old.text and not has_path:
+                continue
             candidates = [new for new in offered if self.agrees(old, new)]
             if not candidates:
                 self.breaks.append(f"{label}: lost `{old}`")
@@ -73,10 +77,11 @@ class Comparison:
     def run(self, crates: list[str]) -> list[str]:
         for crate in crates:
             self.pair_paths(crate)
+        with_path = set(self.pairs)
         while self.unchecked:
             label, item = self.unchecked.popleft()
             if item not in self.internal:
-                self.check(label, item)
+                self.check(label, item, item in with_path)
         return self.breaks
 
 
@@ -87,6 +92,8 @@ def main() -> int:
     parser.add_argument("--current", required=True, type=Path, help="folder of rustdoc JSON")
     parser.add_argument("crates", nargs="+", help="the crates that programs depend on")
     options = parser.parse_args()
+    # The JSON has millions of objects, none of which becomes garbage.
+    gc.disable()
     comparison = Comparison(
         Api(Workspace(options.released), hidden=not options.documented),
         Api(Workspace(options.current), hidden=True),
