@@ -44,7 +44,10 @@ impl Medium {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Flow {
     pub(crate) source: IpAddr,
+    /// The address that selects the packet's path.
     pub(crate) destination: IpAddr,
+    /// The destination in the packet's header, if the path is that of another address.
+    pub(crate) original_destination: Option<IpAddr>,
     pub(crate) protocol: u8,
     /// The 32 bits at the offset of the TCP and UDP ports, read regardless of the protocol. They
     /// are not read from later fragments, nor behind IPv4 options or other IPv6 extension headers.
@@ -90,6 +93,7 @@ impl Flow {
     pub(crate) fn to(destination: IpAddr, protocol: u8, ports: Option<Ports>) -> Self {
         Self {
             source: Ipv4Addr::UNSPECIFIED.into(),
+            original_destination: None,
             destination,
             protocol,
             ports,
@@ -111,7 +115,8 @@ impl Flow {
 
     /// Returns a hash that is the same for all packets of a connection.
     pub(crate) fn hash(&self) -> u64 {
-        let addresses = [self.source, self.destination].map(|address| match address {
+        let destination = self.original_destination.unwrap_or(self.destination);
+        let addresses = [self.source, destination].map(|address| match address {
             IpAddr::V4(address) => address.to_ipv6_mapped().octets(),
             IpAddr::V6(address) => address.octets(),
         });
@@ -120,8 +125,9 @@ impl Flow {
             .filter(|_| PROTOCOLS_WITH_PORTS.contains(&self.protocol))
             .map_or([0; 2], |ports| [ports.source, ports.destination]);
         let bytes = addresses.into_iter().flatten().chain([self.protocol]);
-        // The low bits of this hash depend only on the low bits of its input.
-        fnv1a(ports.into_iter().flat_map(u16::to_be_bytes).chain(bytes)) >> 24
+        let hash = fnv1a(ports.into_iter().flat_map(u16::to_be_bytes).chain(bytes));
+        // The last bytes reach only a few bits of that hash, so spread them over all.
+        (hash ^ hash >> 32).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32
     }
 }
 
@@ -160,6 +166,7 @@ pub(crate) fn flow(frame: &[u8], medium: Medium) -> Option<Flow> {
         let is_fragment = flags & (MORE_FRAGMENTS | FRAGMENT_OFFSET) != 0;
         Some(Flow {
             source: field::<4>(packet, 12)?.into(),
+            original_destination: None,
             destination,
             protocol: packet[9],
             ports: ports(packet, 20).filter(|_| has_ports),
@@ -173,6 +180,7 @@ pub(crate) fn flow(frame: &[u8], medium: Medium) -> Option<Flow> {
 fn ipv6_flow(packet: &[u8]) -> Option<Flow> {
     let mut flow = Flow {
         source: field::<16>(packet, 8)?.into(),
+        original_destination: None,
         destination: Ipv6Addr::from(field::<16>(packet, 24)?).into(),
         protocol: packet[6],
         ports: ports(packet, IPV6_HEADER),
@@ -339,6 +347,14 @@ mod tests {
         assert_eq!(hash(1, 1), hash(1, 2));
         let buckets: std::collections::BTreeSet<u64> =
             (40_000..40_100).map(|port| hash(6, port) % 1_024).collect();
+        assert!(buckets.len() > 85, "{}", buckets.len());
+    }
+
+    #[test]
+    fn flow_hash_distinguishes_neighbouring_addresses() {
+        let buckets: std::collections::BTreeSet<u64> = (1..=100)
+            .map(|host| Flow::to([10, 0, 0, host].into(), 17, None).hash() % 1_024)
+            .collect();
         assert!(buckets.len() > 85, "{}", buckets.len());
     }
 

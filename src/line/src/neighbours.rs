@@ -31,6 +31,7 @@ impl Neighbour {
         };
         Flow {
             destination,
+            original_destination: Some(flow.destination),
             ..flow
         }
     }

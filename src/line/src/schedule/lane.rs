@@ -48,6 +48,8 @@ pub(super) struct Lane<T> {
     pub(super) first_stage: Option<LaneIndex>,
     /// The nearest wider lane that has a bottleneck.
     pub(super) next_stage: Option<LaneIndex>,
+    /// True if packets merge with those of other lanes after the bottleneck.
+    pub(super) is_feeder: bool,
     pub(super) bottleneck: Option<Bottleneck<Waiting<T>>>,
     /// The shortest delay of the packets that pass the bottleneck.
     pub(super) shortest: Delay,
@@ -82,10 +84,7 @@ impl<T: Payload> Lane<T> {
             Some(index)
         };
         let inherited_order = parent
-            .filter(|parent| {
-                next_stage.is_some() == first_stage.is_some()
-                    && has_same_delays(&impairment, &parent.impairment)
-            })
+            .filter(|parent| has_same_delays(&impairment, &parent.impairment))
             .and_then(|parent| parent.order);
         let keeps_order = impairment.keep_order || first_stage.is_some();
         Self {
@@ -93,6 +92,7 @@ impl<T: Payload> Lane<T> {
             owners,
             first_stage,
             next_stage,
+            is_feeder: next_stage.is_some() || inherited_order.is_some(),
             bottleneck: None,
             shortest: impairment.shortest_delay(),
             order: keeps_order.then_some(inherited_order.unwrap_or(index)),
@@ -101,13 +101,14 @@ impl<T: Payload> Lane<T> {
         }
     }
 
-    /// Returns the time at which the packet that is being sent matters: its arrival at the next
-    /// bottleneck, or else the earliest time at which it can be due.
+    /// Returns the time at which the packet that is being sent matters: its departure from a
+    /// feeder, or else the earliest time at which it can be due.
     pub(super) fn next_event(&self) -> Option<Moment> {
         let departure = self.bottleneck.as_ref()?.next_departure()?;
-        Some(match self.next_stage {
-            Some(_) => departure,
-            None => departure.after(self.shortest),
+        Some(if self.is_feeder {
+            departure
+        } else {
+            departure.after(self.shortest)
         })
     }
 }

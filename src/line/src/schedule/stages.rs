@@ -56,9 +56,10 @@ impl<T: Payload> Schedule<T> {
         if next == previous {
             return;
         }
-        let events = match self.lanes[lane].next_stage {
-            Some(_) => &mut self.feeders,
-            None => &mut self.last_stages,
+        let events = if self.lanes[lane].is_feeder {
+            &mut self.feeders
+        } else {
+            &mut self.last_stages
         };
         if let Some(time) = previous {
             events.remove(&(time, lane));
