@@ -1,12 +1,16 @@
 //! The protocol version that the settings of a row require. Performs no I/O.
 
+use longhaul_core::units::Rate;
 use longhaul_shaping::{Impairment, Queue, Row, Service};
+
+/// The lowest downlink rate before protocol 7.
+const MIN_BUCKET_RATE: Rate = Rate::from_bits_per_second(8_000);
 
 /// Returns the first protocol version whose agents understand all settings of `row`.
 pub(crate) fn row_protocol(row: &Row) -> u32 {
     let downlink = row.downlink.as_ref().map(|downlink| {
         let link = downlink.link;
-        if link.queue.is_managed() || link.rate.bits_per_second() == 0 {
+        if link.queue.is_managed() || link.rate < MIN_BUCKET_RATE {
             7
         } else {
             5

@@ -176,7 +176,7 @@ impl SplitRtt {
 
     /// Reads a file, or standard input for `-`. For an Excel workbook, returns the selected sheet
     /// as a table.
-    fn read_file(&self, path: &Path) -> Result<Vec<u8>, ReadError> {
+    pub(in crate::cli) fn read_file(&self, path: &Path) -> Result<Vec<u8>, ReadError> {
         self.sheet.read_matrix(path)
     }
 
@@ -186,6 +186,22 @@ impl SplitRtt {
             Intended::load(path, self.options(), |file| self.read_file(file))?,
             Intended::matrix,
         ))
+    }
+
+    /// Like [`Self::intended`], for a file whose `bytes` have been read already.
+    pub(in crate::cli) fn intended_from(
+        &self,
+        path: &Path,
+        bytes: &[u8],
+    ) -> anyhow::Result<Intended> {
+        let intended = Intended::load(path, self.options(), |file| {
+            if file == path {
+                Ok(bytes.to_vec())
+            } else {
+                self.read_file(file)
+            }
+        })?;
+        Ok(noted(intended, Intended::matrix))
     }
 
     /// Reads a matrix or an impairment file that gives delays between regions. The diagonal of a

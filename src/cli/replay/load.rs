@@ -219,7 +219,10 @@ impl TimelineArgs {
     /// as the longest trace.
     fn rates(&self, file: &Path, members: Option<&[Member]>) -> anyhow::Result<(Source, Pace)> {
         // Only a regular file can be read twice.
-        let bytes = if file.is_file() {
+        let is_stream = !file.is_file() && members.is_none();
+        let bytes = if is_stream {
+            self.split.read_file(file)?
+        } else if file.is_file() {
             self.split.sheet.read_table(file).unwrap_or_default()
         } else {
             Vec::new()
@@ -230,7 +233,11 @@ impl TimelineArgs {
             }
             _ => {
                 let name = base_name(&file.display().to_string());
-                let intended = read_network(&self.split, file, members)?;
+                let intended = if is_stream {
+                    self.split.intended_from(file, &bytes)?
+                } else {
+                    read_network(&self.split, file, members)?
+                };
                 (
                     Trace::empty("--rate-trace"),
                     Some(Box::new((name, intended))),

@@ -52,7 +52,7 @@ pub use expected::{Delays, Expected, SeenShare};
 pub use filters::{MAX_IN_BUCKET, Rank};
 pub use impairment::{Aspect, Impairment, ImpairmentError, Jitter, Reorder, Share};
 pub use key::{DeviceKind, Exempt, Family, FilterKey, Key, Treatment};
-pub use link::{Downlink, Link, MIN_DOWNLINK_RATE};
+pub use link::{Downlink, Link};
 pub use loss::{FourState, GilbertElliott, Loss};
 pub use netem::{LossChain, LossShare, Netem, RateShape, limit_at, limit_for};
 pub use own_table::{OwnTable, TableError, Tables};

@@ -13,9 +13,6 @@ use longhaul_core::units::{Rate, Span};
 /// Size of a full Ethernet frame, in bytes.
 const FRAME: u64 = 1_514;
 
-/// Minimum downlink rate outside an outage.
-pub const MIN_DOWNLINK_RATE: Rate = Rate::from_bits_per_second(8_000);
-
 /// A node's rate-limited uplink or downlink, which all of its paths share.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -9,7 +9,6 @@ use longhaul_core::wording::{OneLine, excerpt};
 use longhaul_formats::UnknownUnit;
 use longhaul_matrix::MAX_DELAY;
 use longhaul_shaping::ImpairmentError;
-use longhaul_shaping::MIN_DOWNLINK_RATE;
 
 #[derive(Debug, thiserror::Error)]
 #[error("{file}{}: {}", location(*.line, *.column), OneLine(.problem))]
@@ -116,7 +115,7 @@ pub enum TraceProblem {
     Queue(#[from] QueueError),
     #[error("`queue` has no effect without `up` or `down`; add the rate that packets wait for")]
     QueueAlone,
-    #[error("a downlink of {0} is less than {MIN_DOWNLINK_RATE}; write a higher rate")]
+    #[error("a downlink of {0} is less than 8kbit; write a higher rate")]
     SlowDownlink(Rate),
     #[error(
         "access links need the column `node` together with `up`, `down` or `queue`; add the missing column"

@@ -14,7 +14,6 @@ use super::mtu::Mtu;
 use super::tcp::TcpSettings;
 use longhaul_core::units::{Delay, Rate};
 use longhaul_core::yaml::{self, At, Ordered, Spot, Text};
-use longhaul_shaping::MIN_DOWNLINK_RATE;
 use longhaul_shaping::QueueDocument;
 use longhaul_shaping::{Link, Queue, Selector, SelectorError};
 
@@ -90,9 +89,7 @@ impl NodeExtras {
         if let (Some(queue), None) = (self.down_queue, self.down) {
             return Err((queue.spot, FileProblem::Alone("downQueue", "down")));
         }
-        if let Some(down) = self.down.filter(|down| down.value.0 < MIN_DOWNLINK_RATE) {
-            return Err((down.spot, FileProblem::SlowDownlink(down.value.0)));
-        }
+
         Ok([
             self.up
                 .map(|rate| link(rate, self.up_queue.or(self.queue)))

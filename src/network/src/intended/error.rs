@@ -6,7 +6,6 @@ use longhaul_core::wording::OneLine;
 use longhaul_core::yaml::Spot;
 use longhaul_formats::ReadError;
 use longhaul_matrix::{MAX_DELAY, MatrixError};
-use longhaul_shaping::MIN_DOWNLINK_RATE;
 use longhaul_shaping::{ImpairmentError, TableError};
 
 /// A problem and its location in the impairment file.
@@ -122,7 +121,7 @@ pub enum FileProblem {
     QueueAlone,
     #[error(transparent)]
     Link(ImpairmentError),
-    #[error("a downlink of {0} is less than {MIN_DOWNLINK_RATE}")]
+    #[error("a downlink of {0} is less than 8kbit")]
     SlowDownlink(Rate),
     #[error("loss, bursts and states exclude each other; keep one of them")]
     SeveralLosses,

@@ -21,7 +21,6 @@ use longhaul_core::units::{Delay, Probability, Span};
 use longhaul_core::yaml::{At, Spot, Text};
 use longhaul_formats::ReadError;
 use longhaul_matrix::{DelayMatrix, MatrixError};
-use longhaul_shaping::MIN_DOWNLINK_RATE;
 use longhaul_shaping::QueueDocument;
 use longhaul_shaping::{Distribution, Downlink, Impairment, Link, Queue, Row};
 
@@ -252,9 +251,7 @@ impl PathRule {
         for (node, row) in rows.iter_mut().enumerate().filter(|(node, _)| from[*node]) {
             if let Some(change) = self.0.downlink {
                 let link = change.on(row.downlink.as_ref().map(|downlink| downlink.link));
-                if let Some(link) = link.filter(|link| link.rate < MIN_DOWNLINK_RATE) {
-                    return Err(FileProblem::SlowDownlink(link.rate));
-                }
+
                 let link = link
                     .map(Link::checked)
                     .transpose()

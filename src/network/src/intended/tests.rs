@@ -415,8 +415,8 @@ fn paths_share_sender_uplink() {
             "net.yaml:3:21: `queue` has no effect without `up` or `down`; add the rate that packets wait for",
         ),
         (
-            "nodes: {a1: {down: 1kbit}}\n",
-            "net.yaml:3:20: a downlink of 1kbit is less than 8kbit",
+            "nodes: {a1: {down: 1bit}}\n",
+            "net.yaml:3:20: a rate of 1bit is less than 8bit",
         ),
         (
             "nodes: {a1: {up: 1bit}}\n",
