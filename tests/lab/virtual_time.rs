@@ -614,3 +614,21 @@ fn set_changes_from_netem_to_the_line_without_loss() {
         assert!(!output.contains(": lh"), "{output}");
     }
 }
+
+#[test]
+fn probes_that_queue_do_not_fail_a_correct_network() {
+    let user = users().pop().unwrap();
+    let rates =
+        "0,a,b,200kbit\n2,a,b,0kbit\n4,a,b,100kbit\n6,a,b,20kbit\n8,a,b,1mbit\n10,a,b,0kbit\n";
+    user.write(
+        "rates.csv",
+        &format!("# base: net.csv\ntime,from,to,rate\n{rates}"),
+    );
+    let commands = "longhaul replay rates.csv --measure; longhaul measure";
+    let [output, _] = script(&user, &["--virtual"], commands, 0);
+    assert_eq!(
+        output.matches("delay while probes queue").count(),
+        2,
+        "{output}"
+    );
+}

@@ -140,6 +140,7 @@ impl Declared {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[allow(clippy::large_enum_variant)] // A node has one task, which is usually the large one.
 pub enum Task {
     /// Apply these outgoing impairments with the given backend, until the expiry time if there is
     /// one.
@@ -340,29 +341,30 @@ mod tests {
     fn node_impairments_round_trip_through_spec() {
         let plain = Impairment::delay(Delay::from_millis(8));
         let lossy = plain
+            .clone()
             .with_loss(Loss::Random(Share::new("1%".parse().unwrap())))
             .with_stream(7);
         let link = Link {
             rate: "1mbit".parse().unwrap(),
             queue: Queue::packets(9),
         };
-        let shared = plain.with_uplink(Some(link));
+        let shared = plain.clone().with_uplink(Some(link));
         let downlink = Downlink {
             link,
             senders: vec!["10.0.0.2/32".parse().unwrap()],
         };
         for (impairment, name, downlink, has_paths) in [
-            (plain, Some("n"), None, true),
+            (plain.clone(), Some("n"), None, true),
             (lossy, Some("n"), None, false),
-            (plain, None, None, false),
+            (plain.clone(), None, None, false),
             (shared, Some("n"), None, false),
-            (plain, Some("n"), Some(downlink), false),
+            (plain.clone(), Some("n"), Some(downlink), false),
         ] {
             let row = Row {
-                paths: vec![host_path(2, plain), host_path(3, impairment)],
+                paths: vec![host_path(2, plain.clone()), host_path(3, impairment)],
                 exclusions: vec!["10.0.0.2 tcp:22".parse().unwrap()],
                 downlink,
-                applied: None,
+                ..Row::default()
             };
             let mut built = NodeDelaysSpec::from_row(&row, |_| name.map(str::to_owned));
             built.permanent = true;

@@ -304,7 +304,7 @@ mod tests {
         let lossy = Impairment::default().with_loss(longhaul_shaping::Loss::Random(
             longhaul_shaping::Share::new("1%".parse().unwrap()),
         ));
-        let between = Intended::uniform(matrix, lossy).unwrap();
+        let between = Intended::uniform(matrix, &lossy).unwrap();
         let mut spec =
             PodDelaysSpec::from_table("app=geth", &between, Delay::from_millis(2)).unwrap();
         spec.permanent = true;

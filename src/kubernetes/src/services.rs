@@ -120,8 +120,7 @@ pub(crate) fn route(
                 {
                     partial.insert(&frontend.name);
                 } else if !plain[request].all.is_nothing() {
-                    let (direct, whole) =
-                        split(plain[request].all.clone(), plain[reply].all.clone());
+                    let (direct, whole) = split(&plain[request].all, plain[reply].all.clone());
                     for port in ports {
                         set_port(
                             &mut network.paths[request],
@@ -206,7 +205,7 @@ fn classify<'a>(
 
 /// Returns the impairments for a request sent straight to a backend pod and for its reply, with the
 /// whole round-trip delay moved onto the reply.
-fn split(request: Impairment, reply: Impairment) -> (Impairment, Impairment) {
+fn split(request: &Impairment, reply: Impairment) -> (Impairment, Impairment) {
     let (whole, mut direct) = reply.absorb(request.clone());
     // A path with 100 % loss must drop direct requests as well.
     if request.loss == Loss::from(Probability::ONE) {
@@ -249,7 +248,7 @@ pub(crate) fn reroute(nodes: &[Node], rows: &mut [Row]) {
                 continue;
             }
             let mut request = rows[client].to_node(&nodes[server]);
-            let (direct, whole) = split(request.all.clone(), reply.all.clone());
+            let (direct, whole) = split(&request.all, reply.all.clone());
             for port in ports {
                 set_port(&mut request, port, Side::Destination, direct.clone());
                 set_port(&mut reply, port, Side::Source, whole.clone());

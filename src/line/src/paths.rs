@@ -179,7 +179,8 @@ impl Paths {
             table.impaired[path].parent = table.find_parent(path);
         }
         table.forwards_unimpaired = table.impaired.iter().any(|path| {
-            path.selector.misses_fragments() && (path.is_exempt || path.parent.is_none())
+            path.selector.misses_fragments(!path.is_exempt)
+                && (path.is_exempt || path.parent.is_none())
         });
         table.has_queues = (0..table.len()).any(|path| table.is_behind_queue(path));
         table

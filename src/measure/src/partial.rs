@@ -3,11 +3,39 @@
 use std::collections::BTreeSet;
 
 use longhaul_core::topology::NodeIndex;
+use longhaul_core::units::Span;
 
 use super::missing::Missing;
-use super::sample::{Comparison, PathResult, Verdict, overall_verdict};
+use super::sample::{Cause, Comparison, PathResult, Verdict, overall_verdict};
 
 impl Comparison {
+    /// Passes the paths that are too slow by no more than the `wait` of probes behind each other.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn allowing_contention(mut self, wait: impl Fn(NodeIndex, NodeIndex) -> Span) -> Self {
+        for path in &mut self.paths {
+            let (Some(Cause::Delay), Some(error)) = (path.cause, path.error) else {
+                continue;
+            };
+            let wait = wait(path.from, path.to);
+            let rest = Span::from_nanos(
+                error
+                    .magnitude()
+                    .as_nanos()
+                    .saturating_sub((wait + path.chance.1).as_nanos()),
+            );
+            if error.as_nanos() > 0
+                && wait > Span::ZERO
+                && self.tolerance.allows(path.intended_median, rest)
+            {
+                path.cause = None;
+                path.verdict = Verdict::Pass;
+            }
+        }
+        self.verdict = overall_verdict(&self.paths);
+        self
+    }
+
     /// Removes the paths from nodes that send no probes. Their replies still count in the others'
     /// round trips.
     #[must_use]

@@ -69,6 +69,22 @@ impl ProbedPath {
             .any(|time| time.is_none_or(|time| time > interval))
     }
 
+    /// Returns the longest time that a probe waits behind other probes and replies at limiters that
+    /// are not [saturated](Self::is_saturated).
+    pub fn contention(&self, peers: usize, ipv6: bool) -> Span {
+        let others = (2 * peers).saturating_sub(1);
+        self.own_rates()
+            .map(|rate| (rate, 1))
+            .chain(self.shared_rates().map(|rate| (rate, others)))
+            .filter_map(|(rate, probes)| sending_time(rate, probes, ipv6))
+            .fold(Span::ZERO, |sum, time| sum + time)
+    }
+
+    /// Returns `true` if even a single probe waits, for a delivery time or for the end of an outage.
+    pub fn stalls(&self) -> bool {
+        self.pings.deliveries.is_some() || self.transmission(false).is_none()
+    }
+
     fn own_rates(&self) -> impl Iterator<Item = Rate> {
         self.pings.rate.into_iter().chain(self.path_rate)
     }
@@ -140,8 +156,10 @@ mod tests {
         let slow = ProbedPath::new(&PathIntent::default(), Some(link(250)));
         assert!(!slow.is_saturated(interval, 2, false));
         assert!(slow.is_saturated(interval, 3, false));
+        assert_eq!(slow.contention(2, false), Span::from_millis(12));
         let outage = ProbedPath::new(&PathIntent::default(), Some(link(0)));
         assert!(outage.is_saturated(interval, 1, false));
         assert_eq!(outage.transmission(false), None);
+        assert!(outage.stalls() && !slow.stalls());
     }
 }

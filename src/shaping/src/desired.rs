@@ -78,8 +78,8 @@ pub enum ShapingError {
     )]
     SeveralUplinks {
         selector: Selector,
-        first: Link,
-        second: Link,
+        first: Box<Link>,
+        second: Box<Link>,
     },
     #[error("{count} different impairments from one node; there can be {MAX_CLASSES}")]
     TooMany { count: usize },
@@ -217,8 +217,8 @@ fn check_single_uplink(outcomes: &Outcomes) -> Result<(), ShapingError> {
         if first != second {
             return Err(ShapingError::SeveralUplinks {
                 selector,
-                first,
-                second,
+                first: first.into(),
+                second: second.into(),
             });
         }
     }
@@ -493,7 +493,11 @@ mod tests {
             seed: Some(1),
             ..duplicating()
         };
-        let old = refusal(&[seeded.clone()], &on_kernel("5.15.0-107-generic")).unwrap();
+        let old = refusal(
+            std::slice::from_ref(&seeded),
+            &on_kernel("5.15.0-107-generic"),
+        )
+        .unwrap();
         assert!(
             old.contains("from kernel 6.6 on and this is 5.15.0-107-generic"),
             "{old}"
@@ -513,7 +517,7 @@ mod tests {
             };
             assert_eq!(reason(BackendChoice::Userspace), "asked for");
             let warns = [BackendChoice::Auto, BackendChoice::Netem]
-                .map(|choice| reason.clone()(choice).contains("does not repeat correlated draws"));
+                .map(|choice| reason(choice).contains("does not repeat correlated draws"));
             assert_eq!(warns[0], warns[1], "{impairment}");
             warns[0]
         };

@@ -23,18 +23,19 @@ pub enum Deviation {
 impl Deviation {
     /// Returns the ways in which netem would deviate from `row`.
     pub fn in_row(row: &Row) -> Vec<Self> {
-        let mut selectors = row
+        let misses_fragments = row
             .paths
             .iter()
             .flat_map(|path| &path.selectors)
-            .chain(&row.exclusions);
+            .any(|selector| selector.misses_fragments(true))
+            || row
+                .exclusions
+                .iter()
+                .any(|selector| selector.misses_fragments(false));
         let mut impairments = row.paths.iter().map(|path| &path.impairment);
         [
             (Self::SharedWithService, shares_with_service(row)),
-            (
-                Self::Fragments,
-                !row.paths.is_empty() && selectors.any(Selector::misses_fragments),
-            ),
+            (Self::Fragments, !row.paths.is_empty() && misses_fragments),
             (
                 Self::ReorderingWithRate,
                 impairments

@@ -201,7 +201,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    fn moments(distribution: Distribution) -> (f64, f64) {
+    fn moments(distribution: &Distribution) -> (f64, f64) {
         let table = distribution.table();
         let values = table.iter().map(|entry| f64::from(*entry) / 8192.0);
         let mean = values.clone().sum::<f64>() / table.len() as f64;
@@ -218,7 +218,7 @@ mod tests {
             (Distribution::Pareto, -0.0335, 0.8197, 0.0001),
             (Distribution::ParetoNormal, -0.0253, 0.8339, 0.0001),
         ] {
-            let found = moments(distribution.clone());
+            let found = moments(&distribution);
             let errors = [found.0 - mean, found.1 - deviation];
             assert!(
                 errors.iter().all(|error| error.abs() < within),
@@ -227,7 +227,7 @@ mod tests {
         }
     }
 
-    fn quantile(distribution: Distribution, index: usize) -> f64 {
+    fn quantile(distribution: &Distribution, index: usize) -> f64 {
         f64::from(distribution.table()[index]) / 8192.0
     }
 
@@ -242,11 +242,12 @@ mod tests {
             (5, -3.0),
         ];
         for (index, z) in quantiles {
-            let found = quantile(Distribution::Normal, index);
+            let found = quantile(&Distribution::Normal, index);
             assert!((found - z).abs() < 0.03, "{index}: {found}");
         }
         assert!(
-            (quantile(Distribution::Pareto, 2_048) - (2f64.cbrt() - 1.5) * 4.0 / 3.0).abs() < 0.001
+            (quantile(&Distribution::Pareto, 2_048) - (2f64.cbrt() - 1.5) * 4.0 / 3.0).abs()
+                < 0.001
         );
         for distribution in Distribution::ALL {
             assert_eq!(distribution.table().len(), TABLE_SIZE);

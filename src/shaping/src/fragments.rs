@@ -8,18 +8,19 @@ use crate::{Protocol, Selector, Service, Transport};
 /// The IPv6 next-header number of a fragment.
 const IPV6_FRAGMENT: u8 = 44;
 
-/// DNS keeps a node manageable, so an exception for it must not depend on the delay line. Its
-/// messages have too few fragments to drift apart.
+/// DNS keeps a node manageable, so an exception for it must not depend on the delay line.
 const DNS_PORT: u16 = 53;
 
 impl Selector {
     /// Returns `true` if a kernel filter for this selector does not match all fragments of the
-    /// datagrams that it selects. TCP is not fragmented.
+    /// datagrams that it selects. TCP is not fragmented, and an exception for DNS is disregarded.
     #[doc(hidden)]
-    pub fn misses_fragments(&self) -> bool {
+    pub fn misses_fragments(&self, is_impaired: bool) -> bool {
         match self.service {
             Service::All | Service::Port(Transport::Tcp, _) => false,
-            Service::Port(Transport::Udp, ports) => !ports.is_single() || ports.first() != DNS_PORT,
+            Service::Port(Transport::Udp, ports) => {
+                is_impaired || !ports.is_single() || ports.first() != DNS_PORT
+            }
             Service::Protocol(protocol) => {
                 self.prefix.addr().is_ipv6()
                     && protocol.number(&self.prefix) != Transport::Tcp.number()
@@ -34,7 +35,7 @@ pub(crate) fn capture_fragments(captured: &mut BTreeMap<Selector, bool>) {
     let affected: Vec<Selector> = captured
         .keys()
         .copied()
-        .filter(Selector::misses_fragments)
+        .filter(|selector| selector.misses_fragments(captured[selector]))
         .collect();
     for selector in affected {
         let prefix = selector.prefix;

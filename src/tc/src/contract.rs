@@ -316,7 +316,7 @@ fn all_kinds() -> Vec<Impairment> {
     let mut impairments: Vec<Impairment> = distributions
         .map(|distribution| {
             modified(delay.clone(), &|path| {
-                path.jitter = jitter(distribution.clone())
+                path.jitter = jitter(distribution.clone());
             })
         })
         .collect();
@@ -336,7 +336,7 @@ fn all_kinds() -> Vec<Impairment> {
         modified(delay.clone(), &|path| path.reorder = reorder),
         modified(delay.clone(), &|path| path.rate = rate),
         modified(delay.clone(), &|path| {
-            (path.rate, path.stream) = (rate, 4095)
+            (path.rate, path.stream) = (rate, 4095);
         }),
         delay,
     ]);
@@ -370,7 +370,7 @@ fn round_trips_all_impairments(bench: &mut Bench<'_>) {
     // Everything reads back as it was written.
     bench.impair_twice(&row_with(&impairments));
     for impairment in &impairments {
-        bench.impair_twice(&row_with(&[impairment.clone()]));
+        bench.impair_twice(&row_with(std::slice::from_ref(&impairment)));
     }
     let seeded = |seed| row_with(&[impairments[0].clone().with_seed(Some(seed))]);
     if bench.desired(&seeded(1)).is_ok() {

@@ -33,6 +33,14 @@ fn generated_networks_agree_with_the_model() {
     assert!(seeds.count() < 100 || total.compared_share() > 0.75);
 }
 
+/// These networks add a link beside one with its own queue, or remove a link with several flows.
+#[test]
+fn rare_combinations_agree_with_the_model() {
+    for seed in [476, 1_282, 1_346] {
+        check_offline(seed).unwrap_or_else(|report| panic!("{report}"));
+    }
+}
+
 #[test]
 fn every_pair_of_features_meets_in_one_packet() {
     let mut pairs = BTreeSet::new();

@@ -43,6 +43,8 @@ pub(super) struct Interface {
     /// Kernel objects prepared for a replay whose first step is not due yet.
     device: State,
     replay_mode: Option<Mode>,
+    /// True if netem's drop counters include intended losses of any row since the last clear.
+    drops_unknown: bool,
     prepared: Option<(Row, Prepared)>,
 }
 
@@ -112,6 +114,7 @@ impl Interface {
             applied: None,
             device: State::default(),
             replay_mode: None,
+            drops_unknown: false,
             prepared: None,
         }
     }
@@ -127,15 +130,16 @@ impl Interface {
             .clone()
     }
 
-    /// Returns `true` if the drop counter includes intended losses, as netem's does. Such a counter
-    /// cannot reveal emulation errors.
-    fn counts_intended_loss(&self) -> bool {
-        let Some(AppliedRow { row, mode }) = &self.applied else {
-            return false;
-        };
-        let mut paths = row.paths.iter();
-        mode.chosen.backend == Backend::Netem
-            && paths.any(|path| path.impairment.expected_loss() > 0.0)
+    fn set_applied(&mut self, row: Row, mode: Mode) {
+        if mode.chosen.backend == Backend::Netem {
+            self.drops_unknown |= row
+                .paths
+                .iter()
+                .any(|path| path.impairment.expected_loss() > 0.0);
+        } else {
+            self.drops_unknown &= mode.chosen.is_automatic;
+        }
+        self.applied = Some(AppliedRow { row, mode });
     }
 
     /// Returns the impairments to install in the kernel. In a lab, `row` is extended to cover all
@@ -267,7 +271,7 @@ impl Interface {
                     .extend(unknown_hardware(&self.name, link)?);
             }
             status.row = last.row.clone();
-            let drops_unknown = self.counts_intended_loss();
+            let drops_unknown = self.drops_unknown;
             let traffic = self.tc()?.traffic()?;
             status.traffic = Some(Traffic {
                 packets: traffic.packets,
@@ -297,10 +301,7 @@ impl Interface {
         } = mode.chosen.clone();
         let extended = self.extend(row, &mode);
         let applied = tc::impair(self.tc()?, &extended, backend, &abilities)?;
-        self.applied = Some(AppliedRow {
-            row: row.clone(),
-            mode,
-        });
+        self.set_applied(row.clone(), mode);
         Ok(Applied {
             backend,
             reason,
@@ -336,6 +337,7 @@ impl Interface {
 
     pub(super) fn clear(&mut self) -> Result<usize, NodeError> {
         self.applied = None;
+        self.drops_unknown = false;
         self.device = State::default();
         Ok(tc::clear(self.tc()?)?.operations)
     }
@@ -441,10 +443,7 @@ impl Interface {
         let (row, prepared) = self.prepared.take().ok_or(NodeError::NotPrepared)?;
         let mut done_ns = 0;
         prepared.carry_out(self.tc()?, &mut || done_ns = now_ns())?;
-        self.applied = Some(AppliedRow {
-            row,
-            mode: self.replay_mode()?,
-        });
+        self.set_applied(row, self.replay_mode()?);
         Ok(done_ns)
     }
 }

@@ -198,8 +198,12 @@ impl LabExecutor {
     ) -> anyhow::Result<&'a mut LabSetup> {
         let key = (trial.id.point, trial.id.topology);
         let situation = Situation::new(trial.topology, self.scale)?;
-        // The lab of any other topology is dropped here.
-        let built = if let Some(mut kept) = stage.take().filter(|stage| stage.key == key) {
+        // The lab of any other topology is dropped here. So is one whose routes select the
+        // congestion control, because a trial that takes an interface down removes them.
+        let built = if let Some(mut kept) = stage
+            .take()
+            .filter(|stage| stage.key == key && stage.tcp.as_ref().is_none_or(|tcp| !tcp.by_route))
+        {
             kept.restore(&situation)?;
             kept
         } else {

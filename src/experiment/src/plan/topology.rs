@@ -363,7 +363,7 @@ fn disturbed(document: &TopologyDocument, matrix: DelayMatrix) -> Result<Intende
             .on(impairment)
             .map_err(|problem| (spot, problem.into()))?;
     }
-    Intended::uniform(matrix, impairment).map_err(|problem| (spot, problem.into()))
+    Intended::uniform(matrix, &impairment).map_err(|problem| (spot, problem.into()))
 }
 
 /// Checks that the simulator supports the impairments of these paths.

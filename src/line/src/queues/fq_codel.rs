@@ -132,9 +132,11 @@ impl<T: Item> Discipline<T> for FqCodel<T> {
 
     fn drain(&mut self) -> Vec<Entry<T>> {
         let flows = std::mem::replace(self, Self::new(&self.settings, self.full_frame)).flows;
-        flows
+        let mut entries: Vec<_> = flows
             .into_values()
             .flat_map(|mut flow| flow.codel.drain())
-            .collect()
+            .collect();
+        entries.sort_by_key(|entry| entry.since);
+        entries
     }
 }

@@ -56,7 +56,7 @@ pub(crate) trait Discipline<T>: Debug + Send {
 
     fn backlog(&self) -> Backlog;
 
-    /// Removes all packets without dropping any. Each flow keeps its order.
+    /// Removes all packets in the order of their arrival, without dropping any.
     fn drain(&mut self) -> Vec<Entry<T>>;
 }
 

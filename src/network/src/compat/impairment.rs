@@ -178,3 +178,16 @@ impl Netem {
 
 display!(Impairment, Link, Queue);
 serialized!(Impairment, Jitter, Link, Queue);
+
+// The engine's errors box their links.
+impl super::convert::FieldFrom<Box<longhaul_shaping::Link>, false> for Link {
+    fn convert(link: Box<longhaul_shaping::Link>) -> Self {
+        Self::from_engine(*link)
+    }
+}
+
+impl super::convert::FieldTo<Box<longhaul_shaping::Link>, false> for Link {
+    fn convert(&self) -> Box<longhaul_shaping::Link> {
+        Box::new(self.to_engine())
+    }
+}

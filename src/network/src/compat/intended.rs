@@ -22,7 +22,7 @@ use crate::intended::{
 // `.clippy.toml` keeps the engine from calling these.
 impl Intended {
     pub fn everywhere(matrix: DelayMatrix, impairment: Impairment) -> Result<Self, FileProblem> {
-        Self::uniform(matrix, impairment.to_engine())
+        Self::uniform(matrix, &impairment.to_engine())
     }
 
     pub fn path(&self, from: NodeIndex, to: NodeIndex) -> Impairment {

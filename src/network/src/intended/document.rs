@@ -78,6 +78,10 @@ pub(super) struct NodeExtras {
 }
 
 impl NodeExtras {
+    pub(super) fn has_separate_queues(&self) -> bool {
+        self.up_queue.is_some() || self.down_queue.is_some()
+    }
+
     /// Returns the node's uplink and downlink.
     pub(super) fn links(&self) -> Result<[Option<Link>; 2], LocatedProblem> {
         if let (Some(queue), None, None) = (&self.queue, &self.up, &self.down) {

@@ -124,7 +124,9 @@ mod tests {
                 ..Default::default()
             })
             .with_seed(Some(7));
-        Intended::uniform(matrix, beyond).unwrap().to_rows(&nodes())
+        Intended::uniform(matrix, &beyond)
+            .unwrap()
+            .to_rows(&nodes())
     }
 
     fn set(rows: &[Row], ends: [&str; 2], both: bool, changes: &PathChanges) -> SetRows {

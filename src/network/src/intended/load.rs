@@ -163,6 +163,7 @@ impl<R: Fn(&Path) -> Result<Vec<u8>, ReadError>> Loader<R> {
             provenances,
             networks,
             regions: resolver.regions(),
+            node_queues: resolver.node_queues(),
             default_queue: resolver.default_queue(),
             downlinks: resolver.downlinks,
             has_programs: document.programs.is_some(),

@@ -74,6 +74,8 @@ pub struct Intended {
     /// The `queue` setting in the file's `defaults` section. It also applies to paths that get
     /// their rate from a trace.
     default_queue: Option<Queue>,
+    /// The queue of an access link that a trace adds, for each node with `upQueue` or `downQueue`.
+    pub(crate) node_queues: BTreeMap<NodeIndex, Queue>,
     /// For each node, the incoming traffic that is excluded from impairment on every path.
     protected: Vec<Vec<Selector>>,
     regions: Regions,
@@ -106,6 +108,7 @@ impl Intended {
             networks: BTreeMap::new(),
             downlinks: BTreeMap::new(),
             default_queue: None,
+            node_queues: BTreeMap::new(),
             protected: Vec::new(),
             regions: Regions::default(),
             within: Vec::new(),
@@ -142,7 +145,7 @@ impl Intended {
 
     /// Creates a network with the delays of `matrix` and the other impairments of `beyond` on every
     /// path.
-    pub fn uniform(matrix: DelayMatrix, beyond: Impairment) -> Result<Self, FileProblem> {
+    pub fn uniform(matrix: DelayMatrix, beyond: &Impairment) -> Result<Self, FileProblem> {
         let mut paths = BTreeMap::new();
         for path in matrix.paths() {
             paths.insert(
@@ -300,6 +303,11 @@ impl Intended {
             .iter()
             .filter_map(|old| self.protected.get(*old))
             .cloned()
+            .collect();
+        new.node_queues = self
+            .node_queues
+            .iter()
+            .filter_map(|(node, queue)| Some((new_index[*node]?, *queue)))
             .collect();
         new.default_queue = self.default_queue;
         new.mtu = self.mtu;

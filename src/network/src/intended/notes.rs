@@ -19,15 +19,19 @@ impl Intended {
         notes
     }
 
-    /// Returns a note for each service that is given a higher rate than its path, or none.
+    /// Returns a note for each service that is given a higher rate than its path or a wider
+    /// service, or none.
     fn service_rate_notes(&self) -> impl Iterator<Item = String> {
         let mut limited: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (path, intent) in &self.paths {
-            let Some(limit) = intent.all.rate else {
-                continue;
-            };
             for (service, impairment) in &intent.services {
-                if impairment.rate.is_none_or(|rate| rate > limit) {
+                let mut limits = intent
+                    .services
+                    .iter()
+                    .filter(|(wider, _)| wider.covers(service))
+                    .filter_map(|(_, wider)| wider.rate)
+                    .chain(intent.all.rate);
+                if limits.any(|limit| impairment.rate.is_none_or(|rate| rate > limit)) {
                     limited
                         .entry((*service, impairment.rate))
                         .or_default()
@@ -37,7 +41,7 @@ impl Intended {
         }
         limited.into_iter().map(|((service, rate), paths)| {
             format!(
-                "note: {service} has `rate: {}`, but the path's lower rate still limits it on {}; \
+                "note: {service} has `rate: {}`, but a wider rule's lower rate still limits it on {}; \
                  raise that rate, or list the service under `except`",
                 rate.map_or("none".to_owned(), |rate| rate.to_string()),
                 self.describe_paths(&paths)

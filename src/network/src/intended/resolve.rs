@@ -161,6 +161,19 @@ impl<'a> Resolver<'a> {
         Ok(all)
     }
 
+    pub(super) fn node_queues(&self) -> BTreeMap<NodeIndex, Queue> {
+        self.document
+            .nodes
+            .0
+            .iter()
+            .filter(|(_, extras)| extras.has_separate_queues())
+            .filter_map(|(name, extras)| {
+                let queue = extras.queue.map_or(Queue::DEFAULT, |queue| queue.value.0);
+                Some((self.nodes.named(name).ok()?, queue))
+            })
+            .collect()
+    }
+
     pub(super) fn default_queue(&self) -> Option<Queue> {
         self.defaults
             .rule

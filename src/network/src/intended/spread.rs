@@ -59,6 +59,11 @@ impl Intended {
             paths,
             provenances,
             downlinks,
+            node_queues: homes
+                .iter()
+                .enumerate()
+                .filter_map(|(node, home)| Some((node, *self.node_queues.get(home)?)))
+                .collect(),
             default_queue: self.default_queue,
             mtu: self.mtu,
             tcp: self.tcp.clone(),
@@ -83,7 +88,7 @@ mod tests {
         let matrix = DelayMatrix::new(names("eu us"), delays).unwrap();
         let lossy =
             Impairment::default().with_loss(Loss::Random(Share::new("1%".parse().unwrap())));
-        let between = Intended::uniform(matrix, lossy).unwrap();
+        let between = Intended::uniform(matrix, &lossy).unwrap();
         let between = between.with_within(vec![Some(Delay::from_millis(1)), None]);
         let nodes = names("a b c d").into_iter().zip([0, 0, 1, 1]);
         let spread = between.spread(&nodes.collect::<Vec<_>>()).unwrap();

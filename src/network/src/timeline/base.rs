@@ -1,5 +1,7 @@
 //! [`TraceBase`]: the network below a trace, which supplies every value that the trace does not.
 
+use std::collections::BTreeMap;
+
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Delay, Span};
 
@@ -18,6 +20,7 @@ pub struct TraceBase {
     /// Queue of a path that gets its rate from the trace and has no queue of its own.
     pub queue: Option<Queue>,
     provenances: Provenances,
+    node_queues: BTreeMap<NodeIndex, Queue>,
 }
 
 impl TraceBase {
@@ -32,6 +35,7 @@ impl TraceBase {
         Self {
             network: intended.to_network(),
             queue: intended.fallback_queue(),
+            node_queues: intended.node_queues.clone(),
             provenances: intended.provenances().clone(),
         }
     }
@@ -94,7 +98,11 @@ impl TraceBase {
         let down = self.network.downlinks.get(&node).copied();
         let links = [(entry.up, up, down), (entry.down, down, up)].map(|(given, base, other)| {
             let rate = given.map_or(base.map(|link| link.rate), |rate| rate.0)?;
-            let queue = entry.queue.or(base.or(other).map(|link| link.queue));
+            let queue = entry
+                .queue
+                .or(base.map(|link| link.queue))
+                .or(self.node_queues.get(&node).copied())
+                .or(other.map(|link| link.queue));
             Some(Link {
                 rate,
                 queue: queue.unwrap_or(Queue::DEFAULT),

@@ -252,8 +252,18 @@ pub fn judge(
                 ipv6,
             )
         };
-        let comparison =
-            compare_expected(clocks, matrix, expected, &clear, tolerance).without_paths(apart);
+        let wait = |from, to| {
+            ProbedPath::from_network(&network, from, to).contention(matrix.len() - 1, ipv6)
+        };
+        let comparison = compare_expected(clocks, matrix, expected, &clear, tolerance)
+            .allowing_contention(|from, to| {
+                if clocks.basis() == Basis::RoundTrip {
+                    wait(from, to) + wait(to, from)
+                } else {
+                    wait(from, to)
+                }
+            })
+            .without_paths(apart);
         let needed = comparison.late_packets_needed(late.len());
         let comparison = comparison.with_late_packets(&late).without(missing.clone());
         late.iter_mut()

@@ -61,17 +61,18 @@ pub fn exclude_queued(
             delay_ns += timeline.path(step, sample.to, sample.from).delay.as_nanos();
             took_ns = sample.rtt.map(Rtt::as_nanos);
         }
+        let backlog = backlogs.entry(path).or_default();
+        // A probe that joins a backlog may still be waiting when the next low rate begins.
+        let on_path_ns = took_ns
+            .filter(|_| sample.sent_ns < backlog.until_ns)
+            .map_or(delay_ns, |took| took.max(delay_ns));
         // The interval is a margin for the transmission time and for nodes that switch earlier.
-        let due_ns = sample.sent_ns + delay_ns + interval.as_nanos();
+        let due_ns = sample.sent_ns + on_path_ns + interval.as_nanos();
         let last = forces[sample.from].at(due_ns, |_| Delay::ZERO).number;
         let is_blocked =
             (probe.number..=last).any(|number| steps.contains(&((number - 1) % step_count)));
         let waited_ns = took_ns.map(|took| took.saturating_sub(delay_ns));
-        if backlogs
-            .entry(path)
-            .or_default()
-            .holds(sample.sent_ns, waited_ns, is_blocked)
-        {
+        if backlog.holds(sample.sent_ns, waited_ns, is_blocked) {
             probe.straddles = true;
             excluded.insert(path);
         }

@@ -92,7 +92,7 @@ impl KernelTc {
 
     /// Creates the device and starts the line. Filters that led to an earlier device are moved to
     /// the new one.
-    fn start_downlink(&mut self, link: Link, snapshot: &mut Snapshot) -> Result<(), TcError> {
+    fn start_downlink(&mut self, settings: Link, snapshot: &mut Snapshot) -> Result<(), TcError> {
         let interface = snapshot.index_of(&self.interface)?;
         let senders = std::mem::take(&mut snapshot.inbound.senders);
         self.remove_downlink(snapshot)?;
@@ -102,10 +102,10 @@ impl KernelTc {
             emit: self.interface.clone(),
             ..LineConfig::default()
         })?;
-        line.set_downlink(link)?;
+        line.set_downlink(settings)?;
         self.downlink = Some(RunningDownlink {
             line,
-            link,
+            link: settings,
             device: device.index,
         });
         snapshot.inbound.device = Some(device);

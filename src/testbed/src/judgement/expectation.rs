@@ -31,6 +31,8 @@ pub struct Expectation {
     beyond: BTreeMap<(NodeIndex, NodeIndex), Expected>,
     /// Number of paths whose rate limit is so low that probes queue behind each other.
     crowded: usize,
+    /// Paths whose probes wait for a delivery time or for the end of an outage.
+    stalled: BTreeSet<(NodeIndex, NodeIndex)>,
     /// Number of paths whose jitter cannot be verified at this probe interval, because they keep
     /// packets in order.
     pub(super) ordered: usize,
@@ -87,8 +89,12 @@ impl Expectation {
             ..Self::default()
         };
         for path in matrix.paths() {
-            let probed = ProbedPath::from_network(&network, path.0, path.1);
-            let impairment = probed.impairment();
+            let route = ProbedPath::from_network(&network, path.0, path.1);
+            if route.stalls() {
+                all.stalled.insert(path);
+                continue;
+            }
+            let impairment = route.impairment();
             let is_plain = !impairment.has_memory() && impairment.uplink.is_none();
             if is_plain && impairment.delay == matrix.delay(path.0, path.1) {
                 continue;
@@ -105,9 +111,11 @@ impl Expectation {
                 all.ordered += 1;
             }
             all.beyond.insert(path, expected);
-            all.crowded += usize::from(probed.is_saturated(probes.interval, 1, probes.ipv6));
+            all.crowded += usize::from(route.is_saturated(probes.interval, 1, probes.ipv6));
         }
         all.coverage.ask_network(&network);
+        all.coverage
+            .ask_paths(Property::QueuedDelay, all.stalled.iter().copied());
         all.network = network;
         all
     }
@@ -157,7 +165,11 @@ impl Expectation {
                 judged.insert(*path, observable(&measured.clocks, *path, *expected));
             }
         }
-        comparison = comparison.with_unread(&losing);
+        let mut stalled = self.stalled.clone();
+        if measured.clocks.basis() == Basis::RoundTrip {
+            stalled.extend(self.stalled.iter().map(|(from, to)| (*to, *from)));
+        }
+        comparison = comparison.with_unread(&losing).without_paths(&stalled);
         comparison = comparison
             .without_senders(&measured.addresses)
             .without_paths(&measured.apart)

@@ -93,7 +93,7 @@ mod tests {
         let beyond = Impairment::default()
             .with_rate(Some(rate.parse().unwrap()))
             .with_queue(queue);
-        queue_note(&Intended::uniform(matrix, beyond).unwrap())
+        queue_note(&Intended::uniform(matrix, &beyond).unwrap())
     }
 
     #[test]

@@ -81,10 +81,10 @@ impl TcpState {
     fn read() -> Result<Self, TcpError> {
         let routes = routes(&mut Connection::open()?)?;
         let algorithms: Option<Vec<&String>> = routes.iter().map(algorithm).collect();
-        let routed = algorithms.and_then(|names| names.first().copied());
+        let selected = algorithms.and_then(|names| names.first().copied());
         Ok(Self {
-            congestion: routed.cloned().map_or_else(|| read(CONGESTION), Ok)?,
-            by_route: routed.is_some(),
+            congestion: selected.cloned().map_or_else(|| read(CONGESTION), Ok)?,
+            by_route: selected.is_some(),
             send_buffer: read_sizes(SEND_BUFFER)?[2],
             receive_buffer: read_sizes(RECEIVE_BUFFER)?[2],
         })

@@ -52,7 +52,7 @@ pub(super) fn serve(
 ) -> Vec<Packet> {
     let mut links = node.scenario.networks().map(link);
     let mut limiter = Limiter::default();
-    limiter.configure(node, links.next().flatten());
+    limiter.configure(links.next().flatten());
     let mut arrivals = arrivals.into_iter().peekable();
     for (switch, link) in node.switches.iter().zip(links) {
         if link == limiter.link {
@@ -67,7 +67,7 @@ pub(super) fn serve(
         if is_busy && switch.done - switch.begun > node.run.resolution {
             node.undetermined_from(switch.begun);
         }
-        limiter.configure(node, link);
+        limiter.configure(link);
     }
     for packet in arrivals {
         limiter.arrive(node, packet, &pie_admits);
@@ -86,17 +86,26 @@ impl Limiter {
         self.link.is_some_and(|link| link.rate == 0)
     }
 
-    fn configure(&mut self, node: &mut Node, link: Option<Link>) {
+    fn configure(&mut self, link: Option<Link>) {
         self.link = link;
         match link {
             Some(Link { rate: 0, .. }) => {}
             Some(Link { rate, .. }) => self.speed = f64::from(rate) / 8.0,
             None => {
-                while self.sending.is_some() {
-                    self.finish_packet(node);
+                let flows = std::mem::take(&mut self.flows).into_values();
+                let mut waiting: Vec<_> = flows.flat_map(|flow| flow.packets).collect();
+                waiting.sort_by(|a, b| a.at.total_cmp(&b.at));
+                for packet in self.sending.into_iter().chain(waiting) {
+                    self.departures.push(Packet {
+                        at: self.now,
+                        ..packet
+                    });
                 }
-                self.flows.clear();
-                self.speed = 0.0;
+                *self = Self {
+                    now: self.now,
+                    departures: std::mem::take(&mut self.departures),
+                    ..Self::default()
+                };
             }
         }
     }
@@ -107,8 +116,11 @@ impl Limiter {
             let order_matters = match self.queue() {
                 Queue::Packets(limit) => self.waiting == limit,
                 Queue::Bytes(_) => self.waiting == 0,
-                Queue::Codel { fair, .. } => fair || self.waiting <= 2,
-                Queue::Millis(_) | Queue::Pie => false,
+                Queue::Codel { fair, .. } => {
+                    fair || self.waiting <= 2 || self.waiting == DEFAULT_LIMIT
+                }
+                Queue::Pie => self.waiting == DEFAULT_LIMIT,
+                Queue::Millis(_) => false,
             };
             if order_matters {
                 node.is_later(end, until, self.now);

@@ -37,12 +37,12 @@ impl Trace {
         for (node, link) in &base.network.downlinks {
             changes.downlinks.insert((0, *node), Some(*link));
         }
-        let mut lines = &self.paths[..];
+        let mut paths = &self.paths[..];
         let mut rates = &self.rates[..];
         let mut links = &self.links[..];
         for (step, at) in instants.into_iter().enumerate() {
             network.set_paths(
-                take_while(&mut lines, |line| line.at == at),
+                take_while(&mut paths, |line| line.at == at),
                 take_while(&mut rates, |entry| entry.at == at),
             )?;
             for (node, link) in network.set_links(take_while(&mut links, |entry| entry.at == at))? {

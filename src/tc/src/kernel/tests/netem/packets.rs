@@ -123,17 +123,15 @@ fn measure<const N: usize>(
     cases: [(Impairment, &str); N],
 ) -> [Pings; N] {
     const FIRST_HOST: usize = 10;
+    let series: [_; N] = std::array::from_fn(|case| (FIRST_HOST + case, cases[case].1));
     let paths: Vec<RowPath> = (FIRST_HOST..)
-        .zip(&cases)
+        .zip(cases)
         .map(|(host, (impairment, _))| {
             lab.there(&format!("ip address replace 10.77.0.{host}/24 dev eth0"));
-            RowPath::to(
-                &[format!("10.77.0.{host}/32").parse().unwrap()],
-                impairment.clone(),
-            )
+            RowPath::to(&[format!("10.77.0.{host}/32").parse().unwrap()], impairment)
         })
         .collect();
-    let series: [_; N] = std::array::from_fn(|case| (FIRST_HOST + case, cases[case].1));
+
     if backend == Backend::Netem || std::env::var_os("LONGHAUL_UML").is_some() {
         let mut paths = paths.into_iter();
         return series.map(|(host, args)| {
@@ -210,7 +208,7 @@ fn every_impairment_shows_in_pings() {
             (with(base.clone(), |path| path.corrupt = half), MANY),
             (
                 with(longer.clone(), |path| {
-                    path.jitter.span = Span::from_millis(20)
+                    path.jitter.span = Span::from_millis(20);
                 }),
                 "-c 200 -l 30",
             ),
@@ -240,7 +238,7 @@ fn every_impairment_shows_in_pings() {
         // 1,000 bytes take 8 ms. The last of twenty pings sent at once waits for the others, minus
         // the time to send them.
         let slow = with(base.clone(), |path| {
-            path.rate = Some("1mbit".parse().unwrap())
+            path.rate = Some("1mbit".parse().unwrap());
         });
         let [slow] = measure(&lab, (&mut tc, backend), [(slow, "-c 20 -l 20 -s 958")]);
         assert_within(
