@@ -134,7 +134,7 @@ def spawn(*arguments: str) -> subprocess.Popen[str]:
 def finish(process: subprocess.Popen[str]) -> str:
     output, _ = process.communicate()
     if process.returncode:
-        sys.exit(f"{process.args} exited with {process.returncode}: {output}")
+        sys.exit(f"{process.args!r} exited with {process.returncode}: {output}")
     return output
 
 
@@ -159,6 +159,7 @@ def first_switch(replay: subprocess.Popen[str]) -> int:
 def run_lab() -> Iterator[str]:
     nodes = [spawn("lab", "exec", n, "--", sys.executable, "-IS", __file__, n) for n in NODES]
     for process in nodes:
+        assert process.stdout
         process.stdout.readline()
     # Link-local addresses become usable, and the nodes stop announcing themselves.
     time.sleep(5)
