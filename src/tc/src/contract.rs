@@ -370,7 +370,7 @@ fn round_trips_all_impairments(bench: &mut Bench<'_>) {
     // Everything reads back as it was written.
     bench.impair_twice(&row_with(&impairments));
     for impairment in &impairments {
-        bench.impair_twice(&row_with(std::slice::from_ref(&impairment)));
+        bench.impair_twice(&row_with(std::slice::from_ref(impairment)));
     }
     let seeded = |seed| row_with(&[impairments[0].clone().with_seed(Some(seed))]);
     if bench.desired(&seeded(1)).is_ok() {

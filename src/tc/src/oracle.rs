@@ -127,8 +127,8 @@ impl Probe {
         carries && pattern.prefix.contains(&self.destination)
     }
 
-    /// Returns `true` if the delay line must get the packet: it is impaired, or it is UDP to an IPv4
-    /// prefix whose ports matter, and no longer prefix decides about it.
+    /// Returns `true` if the delay line must get the packet: it is impaired, or it may be a fragment
+    /// for a service of the most specific prefix that applies.
     pub(super) fn reaches_line(&self, row: &Row) -> bool {
         let mut selectors = row
             .paths
@@ -140,16 +140,20 @@ impl Probe {
             .filter_map(|selector| Some(self.fit(selector)?.0.0))
             .max()
             .unwrap_or(0);
-        let has_udp_ports = selectors.any(|selector| {
-            matches!(selector.service, Service::Port(Transport::Udp, _))
+        let may_be_fragment = selectors.any(|selector| {
+            let is_ipv4 = self.destination.is_ipv4();
+            let is_hidden = match selector.service {
+                Service::Port(Transport::Udp, _) => self.protocol == if is_ipv4 { 17 } else { 44 },
+                Service::Protocol(protocol) => {
+                    !is_ipv4 && self.protocol == 44 && protocol.number(&selector.prefix) != 6
+                }
+                _ => false,
+            };
+            is_hidden
                 && selector.prefix.contains(&self.destination)
                 && selector.prefix.prefix_len() >= longest
         });
-        self.meets(row).is_some()
-            || has_udp_ports
-                && self.protocol == 17
-                && self.destination.is_ipv4()
-                && !row.paths.is_empty()
+        self.meets(row).is_some() || may_be_fragment && !row.paths.is_empty()
     }
 
     pub(super) fn meets(&self, row: &Row) -> Option<Impairment> {
