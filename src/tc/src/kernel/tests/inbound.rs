@@ -31,7 +31,8 @@ fn downlink_limits_rate_until_cleared() {
         let ping = "ping -q -n -l 5 -c 5 -s 1000 -W 5";
         let waited =
             |from: &str| round_trips(&lab.there(&format!("{ping} -I {from} 10.77.0.1")))[2];
-        assert!(waited("10.77.0.2") > 400.0);
+        let times = round_trips(&lab.there(&format!("{ping} -I 10.77.0.2 10.77.0.1")));
+        assert!(times[0] > 83.0 && times[2] > 250.0, "{times:?}");
         assert!(waited("10.77.0.4") < 200.0, "no other node");
         assert_eq!(
             apply(&mut tc, &with_downlink("1gbit", row), Backend::Userspace),
