@@ -87,6 +87,7 @@ impl KernelTc {
         // Drop the line first, so that it flushes its queued packets.
         self.downlink = None;
         snapshot.inbound = Inbound::default();
+        inbound::remove_filters(&mut self.connection, &self.interface)?;
         inbound::remove(&mut self.connection, Some(&self.interface), false).map(drop)
     }
 

@@ -233,7 +233,14 @@ pub(super) fn remove(
     if dry {
         return Ok(Some(interface));
     }
-    if let Some(outer) = link::find(connection, &interface)? {
+    remove_filters(connection, &interface)?;
+    connection.execute_one(link::delete(&device))?;
+    Ok(Some(interface))
+}
+
+/// Removes the filters from `interface`, including those whose device is gone.
+pub(super) fn remove_filters(connection: &mut Connection, interface: &str) -> Result<(), TcError> {
+    if let Some(outer) = link::find(connection, interface)? {
         for family in Family::ALL {
             let list = Object {
                 info: Object::info(PREFERENCE + family as u16, protocol(family)),
@@ -248,8 +255,7 @@ pub(super) fn remove(
             }
         }
     }
-    connection.execute_one(link::delete(&device))?;
-    Ok(Some(interface))
+    Ok(())
 }
 
 #[cfg(test)]

@@ -45,6 +45,18 @@ fn downlink_limits_rate_until_cleared() {
 }
 
 #[test]
+fn downlink_works_again_after_its_device_was_deleted() {
+    let Some(lab) = lab(FILTERS) else { return };
+    let mut tc = KernelTc::open("eth0").unwrap();
+    let row = with_downlink("1mbit", Row::default());
+    apply(&mut tc, &row, Backend::Userspace);
+    run("ip link del lhin0");
+    assert!(apply(&mut tc, &row, Backend::Userspace) > 0);
+    let pings = lab.there("ping -q -n -c 1 -W 5 -I 10.77.0.2 10.77.0.1");
+    assert!(pings.contains(" 1 received"), "{pings}");
+}
+
+#[test]
 fn orphaned_downlink_is_removed() {
     let Some(_lab) = lab(FILTERS) else { return };
     let before = everything();
