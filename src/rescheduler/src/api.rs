@@ -1,9 +1,14 @@
 //! The interface to a cluster's API server.
 
-use serde::Deserialize;
+mod pages;
+
+use std::panic::resume_unwind;
+use std::thread::Scope;
+
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+pub use self::pages::{list, list_map};
 use crate::cluster::Metadata;
 
 /// A Kubernetes resource type.
@@ -24,7 +29,7 @@ const fn kind(group: &'static str, version: &'static str, plural: &'static str) 
 }
 
 pub(crate) const NODES: Kind = kind("", "v1", "nodes");
-pub(crate) const PODS: Kind = kind("", "v1", "pods");
+pub const PODS: Kind = kind("", "v1", "pods");
 pub(crate) const SERVICES: Kind = kind("", "v1", "services");
 pub(crate) const CLAIMS: Kind = kind("", "v1", "persistentvolumeclaims");
 pub(crate) const DEPLOYMENTS: Kind = kind("apps", "v1", "deployments");
@@ -108,8 +113,25 @@ pub enum ApiError {
     /// The server is busy, or a disruption budget forbids an eviction.
     #[error("{0}")]
     TooManyRequests(String),
+    /// The server no longer has the version that a page of a list, or a watch, continues from.
+    #[error("{0}")]
+    Expired(String),
     #[error("{0}")]
     Other(String),
+}
+
+impl ApiError {
+    /// Classifies a response by its HTTP status code.
+    pub fn from_status(code: u16, message: String) -> Self {
+        match code {
+            403 => Self::Forbidden(message),
+            404 => Self::NotFound(message),
+            409 => Self::Conflict(message),
+            410 => Self::Expired(message),
+            429 => Self::TooManyRequests(message),
+            _ => Self::Other(message),
+        }
+    }
 }
 
 /// Blocking requests to an API server. Each one has a timeout.
@@ -118,21 +140,16 @@ pub trait Api: Send + Sync {
     fn create(&self, path: &str, object: &Value) -> Result<Vec<u8>, ApiError>;
     fn patch(&self, object: Address<'_>, patch: Patch, body: &Value) -> Result<(), ApiError>;
     fn delete(&self, path: &str) -> Result<(), ApiError>;
+
+    /// Returns `true` if requests must come from the calling thread, in a fixed order.
+    fn is_sequential(&self) -> bool {
+        false
+    }
 }
 
 pub(crate) fn decode<T: DeserializeOwned>(path: &str, bytes: &[u8]) -> Result<T, ApiError> {
     serde_json::from_slice(bytes)
         .map_err(|error| ApiError::Other(format!("cannot read the answer to {path}: {error}")))
-}
-
-/// Lists the objects of a collection.
-pub fn list<T: DeserializeOwned>(api: &dyn Api, path: &str) -> Result<Vec<T>, ApiError> {
-    #[derive(Deserialize)]
-    struct List<T> {
-        items: Option<Vec<T>>,
-    }
-    let list: List<T> = decode(path, &api.get(path)?)?;
-    Ok(list.items.unwrap_or_default())
 }
 
 /// Reads an object. Returns `None` if it does not exist.
@@ -155,6 +172,20 @@ pub(crate) fn status_patch(metadata: &Metadata, status: &impl serde::Serialize) 
         {"op": "test", "path": "/metadata/uid", "value": metadata.uid},
         {"op": "add", "path": "/status", "value": status},
     ])
+}
+
+/// Starts `request` on a thread, and returns a function that waits for its result. For a sequential
+/// `api`, that function makes the request itself.
+pub(crate) fn start<'scope, T: Send + 'scope>(
+    api: &dyn Api,
+    scope: &'scope Scope<'scope, '_>,
+    request: impl FnOnce() -> T + Send + 'scope,
+) -> Box<dyn FnOnce() -> T + 'scope> {
+    if api.is_sequential() {
+        return Box::new(request);
+    }
+    let thread = scope.spawn(request);
+    Box::new(move || thread.join().unwrap_or_else(|panic| resume_unwind(panic)))
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

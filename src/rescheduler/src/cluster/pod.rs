@@ -1,6 +1,8 @@
 //! The fields of pods that moves depend on. Performs no I/O.
 
 use std::net::IpAddr;
+use std::ops::{Deref, DerefMut};
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Deserialize;
@@ -22,9 +24,35 @@ pub(crate) const STEERED_TO: &str = "longhaul.dev/steered-to";
 /// `preferred` or `required`.
 pub(crate) const STEERING: &str = "longhaul.dev/steering";
 
+/// A pod. Clones share their fields until one is changed, so that the snapshots of many namespaces
+/// hold the cluster's pods only once.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(from = "PodFields")]
+pub struct Pod(Arc<PodFields>);
+
+impl From<PodFields> for Pod {
+    fn from(fields: PodFields) -> Self {
+        Self(Arc::new(fields))
+    }
+}
+
+impl Deref for Pod {
+    type Target = PodFields;
+
+    fn deref(&self) -> &PodFields {
+        &self.0
+    }
+}
+
+impl DerefMut for Pod {
+    fn deref_mut(&mut self) -> &mut PodFields {
+        Arc::make_mut(&mut self.0)
+    }
+}
+
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
-pub struct Pod {
+pub struct PodFields {
     pub metadata: Metadata,
     pub(crate) spec: PodSpec,
     pub(crate) status: PodStatus,

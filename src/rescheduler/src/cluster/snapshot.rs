@@ -1,12 +1,12 @@
 //! A snapshot of the cluster objects that affect moves in one namespace.
 
 use std::collections::BTreeMap;
-use std::thread::{self, ScopedJoinHandle};
+use std::thread;
 
 use super::objects::{Deployment, DisruptionBudget, Node, PodMetrics, Service, Untyped};
 use super::pod::Pod;
 use super::resources::Resources;
-use crate::api::{self, Api, ApiError, list};
+use crate::api::{self, Api, ApiError, list, start};
 
 #[derive(Debug, Clone, Default)]
 pub struct Snapshot {
@@ -23,35 +23,29 @@ pub struct Snapshot {
     pub(crate) usage: BTreeMap<(String, String), Resources>,
 }
 
-fn joined<T>(handle: ScopedJoinHandle<'_, T>) -> T {
-    handle
-        .join()
-        .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
-}
-
 impl Snapshot {
-    /// Reads a snapshot, with concurrent requests.
+    /// Reads a snapshot, with concurrent requests if `api` allows them.
     pub fn read(api: &dyn Api, namespace: &str) -> Result<Self, ApiError> {
         let own = Some(namespace);
         thread::scope(|scope| {
-            let nodes = scope.spawn(|| list(api, &api::NODES.path(None)));
-            let pods = scope.spawn(|| list(api, &api::PODS.path(None)));
-            let deployments = scope.spawn(|| list(api, &api::DEPLOYMENTS.path(own)));
-            let services = scope.spawn(|| list(api, &api::SERVICES.path(own)));
-            let budgets = scope.spawn(|| list(api, &api::BUDGETS.path(own)));
-            let policies = scope.spawn(|| list(api, &api::NETWORK_POLICIES.path(own)));
-            let claims = scope.spawn(|| list(api, &api::CLAIMS.path(own)));
+            let nodes = start(api, scope, || list(api, &api::NODES.path(None)));
+            let pods = start(api, scope, || list(api, &api::PODS.path(None)));
+            let deployments = start(api, scope, || list(api, &api::DEPLOYMENTS.path(own)));
+            let services = start(api, scope, || list(api, &api::SERVICES.path(own)));
+            let budgets = start(api, scope, || list(api, &api::BUDGETS.path(own)));
+            let policies = start(api, scope, || list(api, &api::NETWORK_POLICIES.path(own)));
+            let claims = start(api, scope, || list(api, &api::CLAIMS.path(own)));
             // The metrics API is optional.
             let metrics = list(api, &api::POD_METRICS.path(None)).unwrap_or_default();
             Ok(Self {
                 namespace: namespace.to_owned(),
-                nodes: joined(nodes)?,
-                pods: joined(pods)?,
-                deployments: joined(deployments)?,
-                services: joined(services)?,
-                budgets: joined(budgets)?,
-                network_policies: joined(policies)?,
-                claims: joined(claims)?,
+                nodes: nodes()?,
+                pods: pods()?,
+                deployments: deployments()?,
+                services: services()?,
+                budgets: budgets()?,
+                network_policies: policies()?,
+                claims: claims()?,
                 usage: usage_by_pod(metrics),
             })
         })

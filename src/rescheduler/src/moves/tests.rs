@@ -122,7 +122,7 @@ fn eviction_pauses_when_replacement_fails() {
 fn undone_move_reports_deleted_old_pod() {
     let mut running = Running::replaced_on("n3");
     assert_eq!(running.step(102), (Phase::Undoing, Some(Action::Restore)));
-    let old = running.view.pods.remove(1).metadata.name;
+    let old = running.view.pods.remove(1).metadata.name.clone();
     assert_eq!(running.step(103), (Phase::Undone, None));
     assert_eq!(
         running.status.message,

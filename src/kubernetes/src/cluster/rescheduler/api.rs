@@ -31,13 +31,9 @@ impl BlockingClient {
             .map_err(|error| ApiError::Other(format!("{path}: {error}")))?;
         match self.runtime.block_on(self.client.request_text(request)) {
             Ok(text) => Ok(text.into_bytes()),
-            Err(kube::Error::Api(status)) => Err(match status.code {
-                403 => ApiError::Forbidden(status.message),
-                404 => ApiError::NotFound(status.message),
-                409 => ApiError::Conflict(status.message),
-                429 => ApiError::TooManyRequests(status.message),
-                _ => ApiError::Other(status.message),
-            }),
+            Err(kube::Error::Api(status)) => {
+                Err(ApiError::from_status(status.code, status.message))
+            }
             Err(error) => Err(ApiError::Other(error.to_string())),
         }
     }
