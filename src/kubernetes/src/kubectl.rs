@@ -1,5 +1,7 @@
 //! Cluster access for the CLI through the user's own `kubectl`, with its contexts and credentials.
 
+mod error;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::IpAddr;
@@ -10,17 +12,18 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+pub use self::error::KubectlError;
+pub(crate) use self::error::{Reason, default_if};
 use super::delays::{DELAYS_PLURAL, Declared};
-use super::lifetime::instant;
 use super::objects::{GROUP, PLURAL, Row, read_row};
+use longhaul_rescheduler::cluster::{Metadata, Node, PartialObject, Pod};
+use longhaul_rescheduler::time::Timestamp;
 use longhaul_testbed::process::{self, Input};
 
-/// Namespace and application name of the testbed's pods.
+/// Default namespace and application name of the testbed's pods.
 pub(crate) const TESTBED: &str = "longhaul-testbed";
 /// Name of the agent container in the pods of the testbed and of the agents that delay pods.
 const CONTAINER: &str = "agent";
-/// Part of `kubectl`'s error message for a kind that the cluster does not know.
-pub(crate) const UNKNOWN_KIND: &str = "the server doesn't have a resource type";
 /// Default timeout for a `kubectl` command.
 const TIMEOUT: Duration = Duration::from_secs(40);
 /// Maximum age at which a pod counts as starting, and the timeout for waiting for it.
@@ -31,39 +34,6 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const ABOUT_TO_START: [&str; 3] = ["", "ContainerCreating", "PodInitializing"];
 /// Maximum number of object names per command.
 const BATCH_SIZE: usize = 500;
-
-/// Error from querying a cluster through `kubectl`.
-#[derive(Debug, thiserror::Error)]
-pub enum KubectlError {
-    #[error(
-        "cannot start `{program}`: {source}; install kubectl, or set LONGHAUL_KUBECTL to its path"
-    )]
-    Missing { program: String, source: io::Error },
-    #[error("{0}")]
-    Failed(String),
-    #[error(
-        "this cluster has no running pods of a testbed; start them: longhaul manifests testbed | kubectl apply -f -"
-    )]
-    NoTestbed,
-    #[error(
-        "the pods of the testbed do not run ({0}); see: kubectl --namespace longhaul-testbed describe pods"
-    )]
-    Stuck(String),
-    #[error("no node of the cluster matches `{0}`; see: kubectl get nodes --show-labels")]
-    NoNodes(String),
-    #[error(
-        "`{program} {command}` has not ended after {} s; run it yourself to see what it waits for, such as a log-in, or allow more \
-         time: LONGHAUL_KUBECTL_TIMEOUT=5m", .waited.as_secs()
-    )]
-    Hangs {
-        program: String,
-        /// The first arguments of the `kubectl` command.
-        command: String,
-        waited: Duration,
-    },
-    #[error("cannot read the cluster's objects: {0}; does it run a later longhaul?")]
-    Malformed(serde_json::Error),
-}
 
 /// A `kubectl` runner, configured for the cluster that the user selected.
 #[derive(Debug, Clone, Default)]
@@ -89,45 +59,33 @@ pub(crate) fn text<'a>(object: &'a Value, pointer: &str) -> &'a str {
         .unwrap_or_default()
 }
 
-fn name(object: &Value) -> &str {
-    text(object, "/metadata/name")
+/// Returns the name of a pod's node, or `""` if it is not scheduled.
+pub(crate) fn node_name(pod: &Pod) -> &str {
+    pod.node().unwrap_or_default()
 }
 
-/// Returns the name of the node that a pod is scheduled on.
-pub(crate) fn node_name(pod: &Value) -> &str {
-    text(pod, "/spec/nodeName")
+fn is_new(metadata: &Metadata) -> bool {
+    let now = Timestamp(SystemTime::now());
+    metadata
+        .creation_timestamp
+        .is_some_and(|created| now.since(created) < START_TIMEOUT)
 }
 
-fn is_new(object: &Value) -> bool {
-    instant(text(object, "/metadata/creationTimestamp")).is_some_and(|created| {
-        let age = SystemTime::now().duration_since(created);
-        age.unwrap_or_default() < START_TIMEOUT
-    })
-}
-
-pub(crate) fn is_ending(pod: &Value) -> bool {
-    !pod["metadata"]["deletionTimestamp"].is_null()
-}
-
-fn is_running(pod: &Value) -> bool {
-    text(pod, "/status/phase") == "Running" && !is_ending(pod)
+fn is_running(pod: &Pod) -> bool {
+    pod.phase() == "Running" && !pod.is_terminating()
 }
 
 /// Returns the most informative waiting reason of a pod's containers, or `""`.
-fn waiting_reason(pod: &Value) -> &str {
-    pod["status"]["containerStatuses"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .map(|container| text(container, "/state/waiting/reason"))
+fn waiting_reason(pod: &Pod) -> &str {
+    pod.waiting_reasons()
         .max_by_key(|reason| (!ABOUT_TO_START.contains(reason), !reason.is_empty()))
         .unwrap_or_default()
 }
 
-pub(crate) fn is_starting(pod: &Value) -> bool {
+pub(crate) fn is_starting(pod: &Pod) -> bool {
     !is_running(pod)
-        && !is_ending(pod)
-        && is_new(pod)
+        && !pod.is_terminating()
+        && is_new(&pod.metadata)
         && ABOUT_TO_START.contains(&waiting_reason(pod))
 }
 
@@ -144,14 +102,20 @@ pub struct TestbedNode {
     pub pod_networks: Vec<String>,
 }
 
+pub(crate) fn by_name(nodes: &[Node]) -> BTreeMap<&str, &Node> {
+    nodes
+        .iter()
+        .map(|node| (node.metadata.name.as_str(), node))
+        .collect()
+}
+
 /// Returns the nodes with a running testbed pod, sorted by name. Fails if there are none.
-fn running(pods: &[Value], nodes: &[Value]) -> Result<Vec<TestbedNode>, KubectlError> {
-    let nodes: BTreeMap<&str, &Value> = nodes.iter().map(|node| (name(node), node)).collect();
+fn running(pods: &[Pod], nodes: &[Node]) -> Result<Vec<TestbedNode>, KubectlError> {
+    let nodes = by_name(nodes);
     let mut found: Vec<TestbedNode> = Vec::new();
     for pod in pods.iter().filter(|pod| is_running(pod)) {
         let node = nodes.get(node_name(pod));
-        let address = text(pod, "/status/hostIP").parse();
-        if let (Some(node), Ok(address)) = (node, address) {
+        if let (Some(node), Some(address)) = (node, pod.node_address()) {
             found.push(testbed_node(pod, node, address));
         }
     }
@@ -164,28 +128,23 @@ fn running(pods: &[Value], nodes: &[Value]) -> Result<Vec<TestbedNode>, KubectlE
         return Err(KubectlError::NoTestbed);
     };
     let node = node_name(stuck);
-    let phase = text(stuck, "/status/phase");
+    let phase = stuck.phase();
     let why = format!("node {node}: {phase} {}", waiting_reason(stuck));
     Err(KubectlError::Stuck(why.trim_end().to_owned()))
 }
 
-fn testbed_node(pod: &Value, node: &Value, address: IpAddr) -> TestbedNode {
-    let others = node["status"]["addresses"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .filter(|entry| entry["type"] == "InternalIP")
-        .filter_map(|entry| text(entry, "/address").parse().ok());
-    let networks = node["spec"]["podCIDRs"].as_array().into_iter().flatten();
+fn testbed_node(pod: &Pod, node: &Node, address: IpAddr) -> TestbedNode {
     TestbedNode {
-        name: name(node).to_owned(),
-        uid: text(node, "/metadata/uid").to_owned(),
-        pod: name(pod).to_owned(),
+        name: node.metadata.name.clone(),
+        uid: node.metadata.uid.clone(),
+        pod: pod.metadata.name.clone(),
         addresses: std::iter::once(address)
-            .chain(others.filter(|other| *other != address))
+            .chain(node.internal_addresses().filter(|other| *other != address))
             .collect(),
-        pod_networks: networks
-            .filter_map(|network| Some(network.as_str()?.to_owned()))
+        pod_networks: node
+            .pod_networks()
+            .iter()
+            .map(ToString::to_string)
             .collect(),
     }
 }
@@ -193,7 +152,7 @@ fn testbed_node(pod: &Value, node: &Value, address: IpAddr) -> TestbedNode {
 impl Kubectl {
     /// Reads the `NodeLatencies` objects of all nodes, skipping those that cannot be parsed.
     pub fn latencies(&self) -> Result<Vec<Row>, KubectlError> {
-        let objects = self.list(&[&format!("{PLURAL}.{GROUP}")])?;
+        let objects: Vec<Value> = self.list(&[&format!("{PLURAL}.{GROUP}")])?;
         Ok(objects
             .iter()
             .filter_map(|object| read_row(object).0)
@@ -203,18 +162,23 @@ impl Kubectl {
     /// Returns the names of the nodes that have a measuring agent, whether or not it is running
     /// yet.
     pub fn measuring_nodes(&self) -> Result<BTreeSet<String>, KubectlError> {
-        let selector = "--selector=app.kubernetes.io/name=longhaul-agent";
-        let pods = self.list(&["pods", "--namespace=longhaul", selector])?;
+        let pods: Vec<Pod> = self.pods_of_application("longhaul-agent", "longhaul")?;
+        let occupied: BTreeSet<&str> = pods.iter().filter_map(Pod::node).collect();
         // The pods of a deleted node are still listed for a while.
-        let nodes: BTreeSet<String> = self
-            .list(&["nodes"])?
-            .iter()
-            .map(|node| name(node).to_owned())
-            .collect();
-        let mut measuring: BTreeSet<String> =
-            pods.iter().map(|pod| node_name(pod).to_owned()).collect();
-        measuring.retain(|node| nodes.contains(node));
-        Ok(measuring)
+        Ok(self
+            .nodes(None)?
+            .into_iter()
+            .map(|node| node.metadata.name)
+            .filter(|name| occupied.contains(name.as_str()))
+            .collect())
+    }
+
+    /// Lists the nodes that match the optional label selector.
+    pub(crate) fn nodes(&self, selector: Option<&str>) -> Result<Vec<Node>, KubectlError> {
+        match selector {
+            Some(selector) => self.list(&["nodes", "--selector", selector]),
+            None => self.list(&["nodes"]),
+        }
     }
 
     /// Lists the testbed's nodes that match the optional label selector, sorted by name. Waits for
@@ -223,15 +187,12 @@ impl Kubectl {
         let start = Instant::now();
         loop {
             let mut pods = self.pods_of_set(TESTBED)?;
-            let nodes = match selector {
-                Some(selector) => self.list(&["nodes", "--selector", selector])?,
-                None => self.list(&["nodes"])?,
-            };
+            let nodes = self.nodes(selector)?;
             if let Some(selector) = selector.filter(|_| nodes.is_empty()) {
                 return Err(KubectlError::NoNodes(selector.to_owned()));
             }
-            let names: BTreeSet<&str> = nodes.iter().map(name).collect();
-            pods.retain(|pod| names.contains(node_name(pod)));
+            let names = by_name(&nodes);
+            pods.retain(|pod| names.contains_key(node_name(pod)));
             let is_starting =
                 pods.iter().any(is_starting) || (pods.is_empty() && self.is_new_testbed());
             if !is_starting || start.elapsed() >= START_TIMEOUT {
@@ -241,15 +202,36 @@ impl Kubectl {
         }
     }
 
-    /// Lists the agent pods of the manifest set `set`. Looks in the namespace of the same name
-    /// first, then in all namespaces.
-    pub(crate) fn pods_of_set(&self, set: &str) -> Result<Vec<Value>, KubectlError> {
-        let selector = format!("--selector=app.kubernetes.io/name={set}");
-        match self.list(&["pods", "--namespace", set, &selector]) {
-            Ok(pods) if !pods.is_empty() => Ok(pods),
-            usual => self
-                .list(&["pods", "--all-namespaces", &selector])
-                .or(usual),
+    /// Lists the agent pods of the manifest set `set`.
+    pub(crate) fn pods_of_set(&self, set: &str) -> Result<Vec<Pod>, KubectlError> {
+        self.pods_of_application(set, set)
+    }
+
+    pub(crate) fn pods_of_application<T: DeserializeOwned>(
+        &self,
+        name: &str,
+        default_namespace: &str,
+    ) -> Result<Vec<T>, KubectlError> {
+        let selector = format!("--selector=app.kubernetes.io/name={name}");
+        self.installed("pods", &selector, default_namespace)
+    }
+
+    /// Lists objects of longhaul's installation. Looks in its default namespace first, then in
+    /// all namespaces if the user may, since the chart can install it elsewhere.
+    fn installed<T: DeserializeOwned>(
+        &self,
+        kind: &str,
+        selector: &str,
+        default_namespace: &str,
+    ) -> Result<Vec<T>, KubectlError> {
+        let usual = match self.list(&[kind, "--namespace", default_namespace, selector]) {
+            Ok(objects) if !objects.is_empty() => return Ok(objects),
+            Err(error) if error.reason() != Reason::Forbidden => return Err(error),
+            usual => usual,
+        };
+        match self.list(&[kind, "--all-namespaces", selector]) {
+            Err(error) if error.reason() == Reason::Forbidden => usual,
+            all => all,
         }
     }
 
@@ -259,14 +241,15 @@ impl Kubectl {
         let pods = self.pods_of_set(set)?;
         Ok(self.exec_in(
             pods.first()
-                .map_or(set, |pod| text(pod, "/metadata/namespace")),
+                .map_or(set, |pod| pod.metadata.namespace.as_str()),
         ))
     }
 
     /// Returns `true` if the testbed was installed so recently that its pods may be missing.
     fn is_new_testbed(&self) -> bool {
-        let sets = self.list(&["daemonsets", "--namespace", TESTBED]);
-        sets.is_ok_and(|sets| sets.iter().any(is_new))
+        let selector = format!("--field-selector=metadata.name={TESTBED}");
+        let sets = self.installed::<PartialObject>("daemonsets", &selector, TESTBED);
+        sets.is_ok_and(|sets| sets.iter().any(|set| is_new(&set.metadata)))
     }
 
     /// Returns the running agent pod of the manifest set `set` on each of `nodes`, by node name.
@@ -284,7 +267,7 @@ impl Kubectl {
                 return Ok(pods
                     .iter()
                     .filter(|pod| is_running(pod))
-                    .map(|pod| (node_name(pod).to_owned(), name(pod).to_owned()))
+                    .map(|pod| (node_name(pod).to_owned(), pod.metadata.name.clone()))
                     .collect());
             }
             std::thread::sleep(POLL_INTERVAL);
@@ -324,15 +307,11 @@ impl Kubectl {
     /// kind.
     pub fn delays(&self) -> Result<Vec<Declared>, KubectlError> {
         let kind = format!("{DELAYS_PLURAL}.{GROUP}");
-        match self.list(&[&kind]) {
-            Ok(list) => list
-                .into_iter()
-                .map(Declared::read)
-                .collect::<Result<_, _>>()
-                .map_err(KubectlError::Malformed),
-            Err(KubectlError::Failed(message)) if message.contains(UNKNOWN_KIND) => Ok(Vec::new()),
-            Err(error) => Err(error),
-        }
+        default_if(Reason::UnknownKind, self.list(&[&kind]))?
+            .into_iter()
+            .map(Declared::read)
+            .collect::<Result<_, _>>()
+            .map_err(KubectlError::Malformed)
     }
 
     /// Deletes the `NodeDelays` objects of `nodes`, ignoring missing ones.
@@ -355,9 +334,9 @@ impl Kubectl {
     }
 
     /// Runs `kubectl get` and returns the listed objects.
-    pub(crate) fn list(&self, args: &[&str]) -> Result<Vec<Value>, KubectlError> {
+    pub(crate) fn list<T: DeserializeOwned>(&self, args: &[&str]) -> Result<Vec<T>, KubectlError> {
         let args = [&["get"], args, &["--output=json"]].concat();
-        Ok(self.read::<List<Value>>(&args)?.items)
+        Ok(self.read::<List<T>>(&args)?.items)
     }
 
     fn read<T: DeserializeOwned>(&self, args: &[&str]) -> Result<T, KubectlError> {
@@ -393,28 +372,18 @@ impl Kubectl {
         if output.status.success() {
             return Ok(output.stdout);
         }
-        let message = String::from_utf8_lossy(&output.stderr);
-        let message = message.trim();
-        // Suggest what to install if the server lacks the kind.
-        let remedy = if !message.contains(UNKNOWN_KIND) {
-            ""
-        } else if message.contains(DELAYS_PLURAL) {
-            "; install the testbed first: longhaul manifests testbed | kubectl apply -f -"
-        } else {
-            "; install the agents first: longhaul manifests measure | kubectl apply -f -"
-        };
-        Err(KubectlError::Failed(format!("kubectl: {message}{remedy}")))
+        Err(KubectlError::from_stderr(&output.stderr))
     }
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     #![allow(clippy::unwrap_used)]
     use serde_json::json;
 
     use super::*;
 
-    fn pod(phase: &str, reason: &str, age: u64) -> Value {
+    fn pod(phase: &str, reason: &str, age: u64) -> Pod {
         let created = SystemTime::now() - Duration::from_secs(age);
         let created = humantime::format_rfc3339_seconds(created).to_string();
         let mut pod = json!({
@@ -426,7 +395,46 @@ mod tests {
             pod["status"]["containerStatuses"] =
                 json!([{"state": {"waiting": {"reason": reason}}}]);
         }
-        pod
+        serde_json::from_value(pod).unwrap()
+    }
+
+    /// Returns a `kubectl` that runs the shell command `usual` for a list in one namespace, and
+    /// `all` for one in all namespaces. Its cluster has the node `a`, and no custom objects.
+    pub(crate) fn stand_in(usual: &str, all: &str) -> Kubectl {
+        let script = format!(
+            r#"none() {{ echo '{{"items": []}}'; }}
+            agent() {{ echo '{{"items": [{{"spec": {{"nodeName": "a"}}}}]}}'; }}
+            fail() {{ echo "Error from server ($1): no" >&2; exit 1; }}
+            case "$2 $3" in
+                "pods --namespace") {usual};;
+                "pods --all-namespaces") {all};;
+                nodes*) echo '{{"items": [{{"metadata": {{"name": "a"}}}}]}}';;
+                *) none;;
+            esac"#
+        );
+        Kubectl {
+            program: Some("sh".to_owned()),
+            arguments: vec!["-c".to_owned(), script, "kubectl".to_owned()],
+            timeout: None,
+        }
+    }
+
+    #[test]
+    fn finds_measuring_agents_in_any_namespace() {
+        for (usual, all, expected) in [
+            ("agent", "fail Timeout", Ok(1)),
+            ("none", "agent", Ok(1)),
+            ("fail Forbidden", "agent", Ok(1)),
+            ("none", "fail Forbidden", Ok(0)),
+            ("none", "fail Timeout", Err(Reason::Other)),
+            ("fail Forbidden", "fail Forbidden", Err(Reason::Forbidden)),
+        ] {
+            let nodes = stand_in(usual, all).measuring_nodes();
+            let count = nodes
+                .map(|nodes| nodes.len())
+                .map_err(|error| error.reason());
+            assert_eq!(count, expected, "{usual}, {all}");
+        }
     }
 
     #[test]
@@ -439,7 +447,7 @@ mod tests {
             ("Running", "", 3, false),
         ] {
             let pod = pod(phase, reason, age);
-            assert_eq!(is_starting(&pod), expected, "{pod}");
+            assert_eq!(is_starting(&pod), expected, "{pod:?}");
         }
     }
 
@@ -461,7 +469,7 @@ mod tests {
             addresses: vec!["10.0.0.1".parse().unwrap(), "fd00::1".parse().unwrap()],
             pod_networks: vec!["10.244.0.0/24".to_owned()],
         };
-        let nodes = [node];
+        let nodes = [serde_json::from_value(node).unwrap()];
         assert_eq!(
             running(&[pod("Running", "", 3)], &nodes).unwrap(),
             [expected]

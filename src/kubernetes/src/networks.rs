@@ -1,12 +1,14 @@
 //! Discovers each node's pod networks. Packets to them are delayed like packets to the node itself.
 
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use ipnet::IpNet;
 use serde_json::Value;
 
-use super::kubectl::{Kubectl, KubectlError, TestbedNode, UNKNOWN_KIND, node_name, text};
+use longhaul_rescheduler::api::{PODS, list_map};
+use longhaul_rescheduler::cluster::Pod;
+
+use super::kubectl::{Kubectl, KubectlError, Reason, TestbedNode, node_name, text};
 
 /// The resource kinds that record Calico's per-node address blocks: one from its CRD and one from
 /// its own API server.
@@ -51,7 +53,7 @@ impl Kubectl {
                     add_blocks(nodes, &blocks);
                     is_known = true;
                 }
-                Err(KubectlError::Failed(message)) if message.contains(UNKNOWN_KIND) => {}
+                Err(error) if error.reason() == Reason::UnknownKind => {}
                 Err(KubectlError::Failed(message)) => {
                     caveat = Some(format!(
                         "the networks that Calico gives to nodes are unknown: {message}"
@@ -60,10 +62,11 @@ impl Kubectl {
                 Err(error) => return Err(error),
             }
         }
-        let running = "--field-selector=status.phase=Running";
-        let pods = self.list(&["pods", "--all-namespaces", running])?;
+        let running = format!("{}?fieldSelector=status.phase%3DRunning", PODS.path(None));
+        let strays = list_map(self, &running, |pod| stray(nodes, &pod))
+            .map_err(|error| KubectlError::Failed(error.to_string()))?;
         Ok(PodNetworks {
-            stray: stray(nodes, &pods),
+            stray: strays.into_iter().flatten().next(),
             // Both kinds list the same blocks, so reading either one is enough.
             caveat: caveat.filter(|_| !is_known),
         })
@@ -84,29 +87,23 @@ fn add_blocks(nodes: &mut [TestbedNode], blocks: &[Value]) {
     }
 }
 
-fn stray(nodes: &[TestbedNode], pods: &[Value]) -> Option<StrayPod> {
-    let nodes: BTreeMap<&str, &TestbedNode> =
-        nodes.iter().map(|node| (&*node.name, node)).collect();
-    for pod in pods {
-        let node = nodes.get(node_name(pod));
-        let (Some(node), false) = (node, pod["spec"]["hostNetwork"] == true) else {
-            continue;
-        };
-        let networks: Vec<IpNet> = node
-            .pod_networks
-            .iter()
-            .filter_map(|network| network.parse().ok())
-            .collect();
-        let addresses = pod["status"]["podIPs"].as_array().into_iter().flatten();
-        let outside = addresses
-            .filter_map(|address| text(address, "/ip").parse().ok())
-            .find(|address: &IpAddr| !networks.iter().any(|network| network.contains(address)));
-        if let Some(address) = outside {
-            let node = node.name.clone();
-            return Some(StrayPod { node, address });
-        }
+fn stray(nodes: &[TestbedNode], pod: &Pod) -> Option<StrayPod> {
+    if pod.uses_host_network() {
+        return None;
     }
-    None
+    let node = nodes.iter().find(|node| node.name == node_name(pod))?;
+    let networks: Vec<IpNet> = node
+        .pod_networks
+        .iter()
+        .filter_map(|network| network.parse().ok())
+        .collect();
+    let address = pod
+        .addresses()
+        .find(|address| !networks.iter().any(|network| network.contains(address)))?;
+    Some(StrayPod {
+        node: node.name.clone(),
+        address,
+    })
 }
 
 #[cfg(test)]
@@ -159,7 +156,7 @@ mod tests {
         ] {
             let addresses: Vec<Value> = addresses.iter().map(|ip| json!({ "ip": ip })).collect();
             let pod = json!({"spec": {"nodeName": node, "hostNetwork": is_host}, "status": {"podIPs": addresses}});
-            let stray = stray(&nodes, std::slice::from_ref(&pod));
+            let stray = stray(&nodes, &serde_json::from_value(pod.clone()).unwrap());
             let address = stray.map(|stray| stray.address.to_string());
             assert_eq!(address.as_deref(), expected, "{pod}");
         }

@@ -1,14 +1,16 @@
 //! Finds the pods to delay and their regions.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use longhaul_rescheduler::cluster::{Metadata, Node, Pod, Service};
 
 use super::kubectl::{
-    Kubectl, KubectlError, UNKNOWN_KIND, is_ending, is_starting, node_name, text,
+    Kubectl, KubectlError, Reason, by_name, default_if, is_starting, node_name, text,
 };
 use super::objects::{GROUP, Object};
 use super::pod_delays::{POD_DELAYS_NAME, POD_DELAYS_PLURAL, PodDelaysStatus};
@@ -21,7 +23,7 @@ pub const REGION: &str = "longhaul.dev/region";
 /// Alternative name of the region label, as used in Docker Compose files.
 const SHORT_REGION: &str = "longhaul.region";
 /// Node label that gives the default region of the node's pods.
-pub(crate) const NODE_REGION: &str = "topology.kubernetes.io/region";
+const NODE_REGION: &str = "topology.kubernetes.io/region";
 /// Timeout for waiting for pods that are starting.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 /// Polling interval while pods are starting.
@@ -80,43 +82,40 @@ pub enum PodError {
 }
 
 /// Returns the value of an object's label, unless it is missing or empty.
-fn label(object: &Value, name: &str) -> Option<String> {
-    let label = object["metadata"]["labels"][name].as_str();
-    label.filter(|label| !label.is_empty()).map(str::to_owned)
+fn label<'a>(metadata: &'a Metadata, name: &str) -> Option<&'a str> {
+    metadata.label(name).filter(|label| !label.is_empty())
 }
 
 /// Returns the region from a pod's own `longhaul.dev/region` or `longhaul.region` label.
-pub(crate) fn own_region(pod: &Value) -> Option<String> {
-    label(pod, REGION).or_else(|| label(pod, SHORT_REGION))
+fn own_region(pod: &Pod) -> Option<&str> {
+    label(&pod.metadata, REGION).or_else(|| label(&pod.metadata, SHORT_REGION))
 }
 
-/// Returns `true` if a pod has terminated and will not restart.
-pub(crate) fn has_ended(pod: &Value) -> bool {
-    matches!(text(pod, "/status/phase"), "Succeeded" | "Failed")
+/// Returns the default region of a node's pods.
+pub(crate) fn node_region(node: &Node) -> Option<&str> {
+    label(&node.metadata, NODE_REGION)
 }
 
-/// Parses a pod, given the `Node` object that it runs on. Returns `None` if the pod has no address
-/// yet.
-pub(crate) fn read_pod(pod: &Value, node: &Value) -> Result<Option<RegionPod>, PodError> {
-    let name = text(pod, "/metadata/name").to_owned();
-    let namespace = text(pod, "/metadata/namespace").to_owned();
+/// Assigns a pod to its own region, or else to `default_region`. Returns `None` if the pod has no
+/// address yet.
+pub(crate) fn read_pod(
+    pod: &Pod,
+    default_region: Option<&str>,
+) -> Result<Option<RegionPod>, PodError> {
+    let name = pod.metadata.name.clone();
+    let namespace = pod.metadata.namespace.clone();
     let scheduled_on = node_name(pod).to_owned();
-    if pod["spec"]["hostNetwork"] == true {
+    if pod.uses_host_network() {
         return Err(PodError::HostNetwork {
             pod: name,
             node: scheduled_on,
         });
     }
-    let addresses: Vec<IpAddr> = pod["status"]["podIPs"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .filter_map(|address| text(address, "/ip").parse().ok())
-        .collect();
+    let addresses: Vec<IpAddr> = pod.addresses().collect();
     if addresses.is_empty() {
         return Ok(None);
     }
-    let Some(region) = own_region(pod).or_else(|| label(node, NODE_REGION)) else {
+    let Some(region) = own_region(pod).or(default_region) else {
         return Err(PodError::NoRegion {
             pod: name,
             namespace,
@@ -125,14 +124,14 @@ pub(crate) fn read_pod(pod: &Value, node: &Value) -> Result<Option<RegionPod>, P
     };
     Ok(Some(RegionPod {
         name,
-        uid: text(pod, "/metadata/uid").to_owned(),
+        uid: pod.metadata.uid.clone(),
         namespace,
         node: scheduled_on,
-        region,
-        labels: BTreeMap::deserialize(&pod["metadata"]["labels"]).unwrap_or_default(),
+        region: region.to_owned(),
+        labels: pod.metadata.labels.clone(),
         addresses,
-        is_starting: text(pod, "/status/phase") == "Pending",
-        is_ending: is_ending(pod),
+        is_starting: pod.phase() == "Pending",
+        is_ending: pod.is_terminating(),
     }))
 }
 
@@ -149,31 +148,23 @@ pub(crate) struct Selected {
 /// Parses the pods that are neither terminated nor terminating. Unless `needs_regions`, pods
 /// without a region get the region `none`.
 fn read_pods(
-    all: &[Value],
-    nodes: &[Value],
+    all: &[Pod],
+    nodes: &[Node],
     needs_regions: bool,
 ) -> (Vec<RegionPod>, Vec<(String, PodError)>) {
-    let by_name: BTreeMap<&str, &Value> = nodes
-        .iter()
-        .map(|node| (text(node, "/metadata/name"), node))
-        .collect();
+    let nodes = by_name(nodes);
+    let fallback = (!needs_regions).then_some("none");
     let mut found = Vec::new();
     let mut obstacles = Vec::new();
-    for pod in all.iter().filter(|pod| !has_ended(pod) && !is_ending(pod)) {
-        let name = text(pod, "/metadata/name").to_owned();
-        let node = by_name.get(node_name(pod)).copied();
-        let read = match read_pod(pod, node.unwrap_or(&Value::Null)) {
-            Err(PodError::NoRegion { .. }) if !needs_regions => {
-                read_pod(pod, &json!({"metadata": {"labels": {NODE_REGION: "none"}}}))
-            }
-            read => read,
-        };
-        match read {
+    for pod in all.iter().filter(|pod| pod.is_active()) {
+        let name = pod.metadata.name.clone();
+        let region = nodes.get(node_name(pod)).copied().and_then(node_region);
+        match read_pod(pod, region.or(fallback)) {
             Ok(Some(pod)) => found.push(pod),
             Ok(None) => {
                 let error = PodError::NoAddress {
                     pod: name.clone(),
-                    namespace: text(pod, "/metadata/namespace").to_owned(),
+                    namespace: pod.metadata.namespace.clone(),
                     why: why_without_address(pod).to_owned(),
                 };
                 obstacles.push((name, error));
@@ -199,7 +190,7 @@ impl PodChoice {
     }
 }
 
-fn why_without_address(pod: &Value) -> &str {
+fn why_without_address(pod: &Pod) -> &str {
     if node_name(pod).is_empty() {
         "no node takes it"
     } else {
@@ -237,20 +228,15 @@ impl Kubectl {
         waits: bool,
     ) -> Result<Selected, KubectlError> {
         let start = Instant::now();
-        let nodes = match &choice.nodes {
-            Some(labels) => self.list(&["nodes", "--selector", labels])?,
-            None => self.list(&["nodes"])?,
-        };
-        let names: BTreeSet<&str> = nodes
-            .iter()
-            .map(|node| text(node, "/metadata/name"))
-            .collect();
+        let nodes = self.nodes(choice.nodes.as_deref())?;
+        let names = by_name(&nodes);
         let labels = format!("--selector={}", choice.labels);
         let pods = loop {
-            let mut pods = self.list_in(choice.namespace.as_deref(), &["pods", &labels])?;
-            pods.retain(|pod| choice.nodes.is_none() || names.contains(node_name(pod)));
+            let mut pods: Vec<Pod> =
+                self.list_in(choice.namespace.as_deref(), &["pods", &labels])?;
+            pods.retain(|pod| choice.nodes.is_none() || names.contains_key(node_name(pod)));
             let is_pending = pods.iter().any(|pod| {
-                !has_ended(pod) && is_starting(pod) && text(pod, "/status/podIP").is_empty()
+                !pod.has_finished() && is_starting(pod) && pod.addresses().next().is_none()
             });
             if !waits || !is_pending || start.elapsed() >= START_TIMEOUT {
                 break pods;
@@ -280,11 +266,11 @@ impl Kubectl {
 
     /// Lists the objects in the given comma-separated namespaces, or by default in the namespace of
     /// kubectl's context.
-    pub(crate) fn list_in(
+    pub(crate) fn list_in<T: DeserializeOwned>(
         &self,
         namespaces: Option<&str>,
         args: &[&str],
-    ) -> Result<Vec<Value>, KubectlError> {
+    ) -> Result<Vec<T>, KubectlError> {
         let Some(namespaces) = namespaces else {
             return self.list(args);
         };
@@ -302,13 +288,7 @@ impl Kubectl {
         let namespace = namespace.map(|name| format!("--namespace={name}"));
         let mut args = vec![&*kind];
         args.extend(namespace.as_deref());
-        let found = match self.list(&args) {
-            Err(KubectlError::Failed(message)) if message.contains(UNKNOWN_KIND) => {
-                return Ok(None);
-            }
-            found => found?,
-        };
-        found
+        default_if(Reason::UnknownKind, self.list::<Value>(&args))?
             .into_iter()
             .find(|object| text(object, "/metadata/name") == POD_DELAYS_NAME)
             .map(|object| serde_json::from_value(object).map_err(KubectlError::Malformed))
@@ -337,26 +317,18 @@ impl Kubectl {
         };
         let namespace = format!("--namespace={}", first.namespace);
         // The result is only used for a hint, which is omitted if the user may not list Services.
-        let services = self.list(&["services", &namespace]).unwrap_or_default();
+        let services: Vec<Service> = self.list(&["services", &namespace]).unwrap_or_default();
         services
             .iter()
-            .filter(|service| text(service, "/spec/clusterIP") != "None")
+            .filter(|service| service.addresses().next().is_some())
             .filter(|service| leads_to(service, pods))
-            .map(|service| text(service, "/metadata/name").to_owned())
+            .map(|service| service.metadata.name.clone())
             .collect()
     }
 }
 
-fn leads_to(service: &Value, pods: &[RegionPod]) -> bool {
-    let selector = service["spec"]["selector"].as_object();
-    let Some(selector) = selector.filter(|selector| !selector.is_empty()) else {
-        return false;
-    };
-    pods.iter().any(|pod| {
-        selector
-            .iter()
-            .all(|(name, value)| pod.labels.get(name).map(String::as_str) == value.as_str())
-    })
+fn leads_to(service: &Service, pods: &[RegionPod]) -> bool {
+    pods.iter().any(|pod| service.selects(&pod.labels))
 }
 
 /// Failure to find pods.
@@ -375,40 +347,42 @@ mod tests {
 
     use super::*;
 
-    fn pod(name: &str, change: impl Fn(&mut Value)) -> Value {
+    fn pod(name: &str, change: impl Fn(&mut Value)) -> Pod {
         let mut pod = json!({
             "metadata": {"name": name, "namespace": "net", "labels": {REGION: "eu"}},
             "spec": {"nodeName": "a"},
             "status": {"phase": "Running", "podIPs": [{"ip": "10.0.0.1"}, {"ip": "fd00::1"}]},
         });
         change(&mut pod);
-        pod
+        serde_json::from_value(pod).unwrap()
     }
 
-    fn service(selector: &Value) -> Value {
-        json!({"spec": {"selector": selector}})
+    fn service(selector: &Value) -> Service {
+        serde_json::from_value(json!({"spec": {"selector": selector}})).unwrap()
     }
 
     #[test]
     fn region_falls_back_to_node_label() {
         let node = json!({"metadata": {"name": "a", "labels": {NODE_REGION: "us"}}});
         let pods = [
-            pod("two", |pod| pod["metadata"]["labels"] = Value::Null),
+            pod("two", |pod| pod["metadata"]["labels"] = json!({})),
             pod("one", |_| {}),
             pod("done", |pod| pod["status"]["phase"] = json!("Succeeded")),
             pod("going", |pod| {
-                pod["metadata"]["deletionTimestamp"] = json!("now");
+                pod["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z");
             }),
         ];
-        let (found, _) = read_pods(&pods, &[node], true);
+        let (found, _) = read_pods(&pods, &[serde_json::from_value(node).unwrap()], true);
         let regions: Vec<_> = found.iter().map(|pod| (&*pod.name, &*pod.region)).collect();
         assert_eq!(regions, [("one", "eu"), ("two", "us")]);
         assert_eq!(found[0].addresses.len(), 2);
-        let short = json!({"metadata": {"labels": {SHORT_REGION: "ap"}}});
-        assert_eq!(own_region(&short).as_deref(), Some("ap"));
+        let short = pod("p", |pod| {
+            pod["metadata"]["labels"] = json!({SHORT_REGION: "ap"});
+        });
+        assert_eq!(own_region(&short), Some("ap"));
         assert!(leads_to(&service(&json!({REGION: "eu"})), &found));
         assert!(!leads_to(&service(&json!({REGION: "us"})), &found));
-        assert!(!leads_to(&service(&Value::Null), &found));
+        assert!(!leads_to(&service(&json!({})), &found));
     }
 
     #[test]

@@ -10,12 +10,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use ipnet::IpNet;
-use serde_json::Value;
 
-use crate::kubectl::text;
 use crate::region_pod::RegionPod;
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_core::units::Probability;
+use longhaul_rescheduler::cluster::{self, EndpointSlice};
 use longhaul_shaping::{
     Impairment, Loss, NetworkIntent, PathIntent, PortRange, Row, Service, Side, Transport,
 };
@@ -30,49 +29,31 @@ pub(crate) struct Frontend {
     has_other_protocols: bool,
 }
 
-fn items<'a>(object: &'a Value, pointer: &str) -> impl Iterator<Item = &'a Value> + use<'a> {
-    object
-        .pointer(pointer)
-        .and_then(Value::as_array)
-        .into_iter()
-        .flatten()
-}
-
-fn addresses<'a>(object: &'a Value, pointer: &str) -> impl Iterator<Item = IpAddr> + use<'a> {
-    items(object, pointer).filter_map(|address| address.as_str()?.parse().ok())
-}
-
 /// Joins Services with their `EndpointSlice`s. Headless ones are left out.
-pub(crate) fn frontends<'a>(
-    services: impl IntoIterator<Item = &'a Value>,
-    slices: impl IntoIterator<Item = &'a Value>,
-) -> Vec<Frontend> {
+pub(crate) fn frontends(services: &[cluster::Service], slices: &[EndpointSlice]) -> Vec<Frontend> {
     let mut found = BTreeMap::new();
     for service in services {
-        let name = text(service, "/metadata/name");
+        let name = service.metadata.name.as_str();
         let frontend = Frontend {
             name: name.to_owned(),
-            addresses: addresses(service, "/spec/clusterIPs").collect(),
+            addresses: service.addresses().collect(),
             ..Frontend::default()
         };
         if !frontend.addresses.is_empty() {
-            found.insert((text(service, "/metadata/namespace"), name), frontend);
+            found.insert((service.metadata.namespace.as_str(), name), frontend);
         }
     }
     for slice in slices {
-        let service = text(slice, "/metadata/labels/kubernetes.io~1service-name");
-        let Some(frontend) = found.get_mut(&(text(slice, "/metadata/namespace"), service)) else {
+        let service = slice.service().unwrap_or_default();
+        let Some(frontend) = found.get_mut(&(slice.metadata.namespace.as_str(), service)) else {
             continue;
         };
-        let (tcp, others): (Vec<&Value>, Vec<&Value>) =
-            items(slice, "/ports").partition(|port| matches!(text(port, "/protocol"), "" | "TCP"));
-        frontend.has_other_protocols |= !others.is_empty();
-        for address in
-            items(slice, "/endpoints").flat_map(|endpoint| addresses(endpoint, "/addresses"))
-        {
-            let ports = tcp
-                .iter()
-                .filter_map(|port| u16::try_from(port["port"].as_u64()?).ok());
+        frontend.has_other_protocols |= slice.ports().any(|port| !port.is_tcp());
+        for address in slice.addresses() {
+            let ports = slice
+                .ports()
+                .filter(|port| port.is_tcp())
+                .filter_map(|port| port.port);
             frontend.backends.entry(address).or_default().extend(ports);
         }
     }
@@ -262,7 +243,7 @@ pub(crate) fn reroute(nodes: &[Node], rows: &mut [Row]) {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use serde_json::json;
+    use serde_json::{Value, from_value, json};
 
     use super::*;
     use crate::pod_task::PodTask;
@@ -285,7 +266,11 @@ mod tests {
             .collect();
         let slice = json!({"metadata": metadata, "endpoints": endpoints, "ports": [{"port": 80, "protocol": protocol}]});
         let mut network = PodTask::read(&object()).unwrap().network(&pods);
-        let notes = route(&mut network, &pods, &frontends([&service], [&slice]));
+        let frontends = frontends(
+            &[from_value(service).unwrap()],
+            &[from_value(slice).unwrap()],
+        );
+        let notes = route(&mut network, &pods, &frontends);
         (network, notes)
     }
 

@@ -13,10 +13,11 @@ use super::{
     NODE_DELAYS_TOKEN, Newcomer, Newcomers, NodeMap, host, identity, inventory, pod_objects,
     pod_sweep,
 };
-use crate::kubectl::{Kubectl, KubectlError, TESTBED, TestbedNode, node_name, text};
+use crate::kubectl::{Kubectl, KubectlError, TESTBED, TestbedNode, node_name};
 use crate::{DELAYS_KIND, PodNetworks};
 use longhaul_core::topology::NodeName;
 use longhaul_network::intended::{PathRule, Regions};
+use longhaul_rescheduler::cluster::Node;
 use longhaul_rescheduler::moves;
 use longhaul_shaping::{Row, Selector, Service};
 use longhaul_testbed::hosts::{Caller, connect_target, sweep_hosts};
@@ -155,7 +156,7 @@ impl NodeSelection {
             self.is_whole()
                 || matching
                     .iter()
-                    .any(|node| text(node, "/metadata/name") == object.metadata.name)
+                    .any(|node| node.metadata.name.as_str() == object.metadata.name)
         });
         let names: Vec<&str> = objects
             .iter()
@@ -166,16 +167,13 @@ impl NodeSelection {
     }
 
     /// Lists the `Node` objects that match the selection, with or without an agent.
-    fn matching(&self) -> Result<Vec<Value>, TestbedError> {
-        let mut nodes = match &self.selector {
-            Some(selector) => self.kubectl.list(&["nodes", "--selector", selector])?,
-            None => self.kubectl.list(&["nodes"])?,
-        };
+    fn matching(&self) -> Result<Vec<Node>, TestbedError> {
+        let mut nodes = self.kubectl.nodes(self.selector.as_deref())?;
         if let Some(NodeMap::Pairs(pairs)) = &self.map {
             nodes.retain(|node| {
                 pairs
                     .iter()
-                    .any(|(_, name)| name.as_str() == text(node, "/metadata/name"))
+                    .any(|(_, name)| name.as_str() == node.metadata.name.as_str())
             });
         }
         Ok(nodes)
@@ -277,12 +275,12 @@ impl NodeAdapter {
 
     /// Returns the selected nodes that have no agent session, each with `true` if that is expected.
     /// For example, the agents tolerate no taints, so control-plane nodes have no agent.
-    fn unconnected(&self) -> Result<Vec<(Value, bool)>, TestbedError> {
+    fn unconnected(&self) -> Result<Vec<(Node, bool)>, TestbedError> {
         let mut nodes = self.selection.matching()?;
         nodes.retain(|node| {
             self.nodes
                 .iter()
-                .all(|known| known.uid != text(node, "/metadata/uid"))
+                .all(|known| known.uid != node.metadata.uid.as_str())
         });
         if nodes.is_empty() {
             return Ok(Vec::new());
@@ -292,7 +290,7 @@ impl NodeAdapter {
         Ok(nodes
             .into_iter()
             .map(|node| {
-                let name = text(&node, "/metadata/name");
+                let name = node.metadata.name.as_str();
                 let is_wanted = !self.selection.is_whole()
                     || agents.iter().any(|pod| node_name(pod) == name)
                     || objects.iter().any(|object| object.metadata.name == name);
@@ -311,8 +309,8 @@ impl NodeAdapter {
                 .filter(|(_, is_left_out)| !is_left_out);
             Ok(nodes
                 .map(|(node, _)| Newcomer {
-                    id: text(&node, "/metadata/uid").to_owned(),
-                    name: text(&node, "/metadata/name").to_owned(),
+                    id: node.metadata.uid.clone(),
+                    name: node.metadata.name.clone(),
                     cause: "matches the selection and has no delays: it is new, or has no agent"
                         .to_owned(),
                 })
@@ -342,12 +340,10 @@ impl NodeAdapter {
 
 /// Returns `true` if the agent cannot run on a node, because of a custom taint or because it runs
 /// Windows.
-fn repels_agents(node: &Value) -> bool {
-    let mut taints = node["spec"]["taints"].as_array().into_iter().flatten();
-    text(node, "/metadata/labels/kubernetes.io~1os") == "windows"
-        || taints.any(|taint| {
-            taint["effect"] != "PreferNoSchedule"
-                && !text(taint, "/key").starts_with("node.kubernetes.io/")
+fn repels_agents(node: &Node) -> bool {
+    node.metadata.label("kubernetes.io/os") == Some("windows")
+        || node.taints().iter().any(|taint| {
+            taint.effect != "PreferNoSchedule" && !taint.key.starts_with("node.kubernetes.io/")
         })
 }
 
@@ -416,7 +412,7 @@ impl Adapter for NodeAdapter {
             .kept
             .extend(pod_objects::describe_active(&self.selection.kubectl)?);
         for (node, is_left_out) in self.unconnected()? {
-            let name = text(&node, "/metadata/name");
+            let name = node.metadata.name.as_str();
             if is_left_out {
                 survey.notes.push(format!(
                     "note: node `{name}` has a taint and no agent, and is left out"

@@ -6,15 +6,13 @@ use std::time::SystemTime;
 use serde_json::Value;
 
 use super::quoted;
-use crate::kubectl::{Kubectl, KubectlError, UNKNOWN_KIND, text};
+use crate::kubectl::{Kubectl, KubectlError, Reason, default_if, text};
 use crate::pod_task::{PodTask, namespaces};
 use crate::{
     Condition, GROUP, NodeState, POD_DELAYS_KIND, POD_DELAYS_PLURAL, PodDelaysStatus, RegionPod,
 };
+use longhaul_rescheduler::cluster::PartialObject;
 use longhaul_testbed::TestbedError;
-
-/// Part of `kubectl`'s error message for a request that the user may not make.
-const FORBIDDEN: &str = "Forbidden";
 
 /// A `PodDelays` object, which may be invalid.
 #[derive(Debug, Clone)]
@@ -31,24 +29,17 @@ pub(super) fn list(
     fallback: Option<&str>,
 ) -> Result<Vec<PodObject>, KubectlError> {
     let found = match kubectl.list(&[&kind(), "--all-namespaces"]) {
-        Err(KubectlError::Failed(why)) if why.contains(FORBIDDEN) => {
-            kubectl.list_in(fallback, &[&kind()])
-        }
+        Err(error) if error.reason() == Reason::Forbidden => kubectl.list_in(fallback, &[&kind()]),
         found => found,
     };
-    match found {
-        Err(KubectlError::Failed(why)) if why.contains(UNKNOWN_KIND) => Ok(Vec::new()),
-        found => Ok(found?.into_iter().map(PodObject).collect()),
-    }
+    let objects = default_if(Reason::UnknownKind, found)?;
+    Ok(objects.into_iter().map(PodObject).collect())
 }
 
 /// Like [`list`], but returns an empty list if the user may not list any objects. Used by commands
 /// that operate on nodes rather than pods.
 pub(super) fn list_visible(kubectl: &Kubectl) -> Result<Vec<PodObject>, KubectlError> {
-    match list(kubectl, None) {
-        Err(KubectlError::Failed(why)) if why.contains(FORBIDDEN) => Ok(Vec::new()),
-        found => found,
-    }
+    default_if(Reason::Forbidden, list(kubectl, None))
 }
 
 /// Describes the objects that delay pods anywhere in the cluster, and how to remove each one.
@@ -124,13 +115,13 @@ impl PodObject {
         kubectl: &Kubectl,
     ) -> Result<Option<BTreeSet<String>>, KubectlError> {
         let labels = format!("--selector={}", self.labels());
-        match kubectl.list_in(Some(&namespaces(&self.0).join(",")), &["pods", &labels]) {
+        match kubectl
+            .list_in::<PartialObject>(Some(&namespaces(&self.0).join(",")), &["pods", &labels])
+        {
             Ok(pods) => Ok(Some(
-                pods.iter()
-                    .map(|pod| text(pod, "/metadata/uid").to_owned())
-                    .collect(),
+                pods.iter().map(|pod| pod.metadata.uid.clone()).collect(),
             )),
-            Err(KubectlError::Failed(why)) if why.contains("BadRequest") => Ok(None),
+            Err(error) if error.reason() == Reason::BadRequest => Ok(None),
             Err(error) => Err(error),
         }
     }

@@ -3,7 +3,7 @@
 use super::AGENT_TIMEOUT;
 use super::pod_objects;
 use crate::PODS;
-use crate::kubectl::{Kubectl, node_name, text};
+use crate::kubectl::{Kubectl, Reason, default_if, node_name};
 use longhaul_core::wording::OneLine;
 use longhaul_rescheduler::api::ApiError;
 use longhaul_rescheduler::moves;
@@ -32,15 +32,13 @@ pub(super) fn sweep_cluster(kubectl: &Kubectl, sweep: &mut Sweep) -> Result<(), 
         Err(error) => sweep.remaining.push(format!("moves of pods: {error}")),
     }
     // A user who may not see these agents cannot have used them.
-    let Ok(mut agents) = kubectl.pods_of_set(PODS) else {
-        return Ok(());
-    };
-    agents.retain(|agent| text(agent, "/status/phase") == "Running");
+    let mut agents = default_if(Reason::Forbidden, kubectl.pods_of_set(PODS))?;
+    agents.retain(|agent| agent.phase() == "Running");
     for agent in &agents {
-        let exec = kubectl.exec_in(text(agent, "/metadata/namespace"));
+        let exec = kubectl.exec_in(agent.metadata.namespace.as_str());
         let mut command = Command::new(&exec[0]);
         command.args(&exec[1..]).args([
-            text(agent, "/metadata/name"),
+            agent.metadata.name.as_str(),
             "--",
             "longhaul-agent",
             "sweep-pods",
@@ -62,4 +60,25 @@ fn lines(output: &[u8]) -> Vec<String> {
         .lines()
         .map(|line| OneLine(line).to_string())
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::kubectl::tests::stand_in;
+
+    #[test]
+    fn failed_list_of_agents_is_an_error_unless_it_is_forbidden() {
+        for (usual, all, is_ok) in [
+            ("none", "none", true),
+            ("fail Forbidden", "fail Forbidden", true),
+            ("fail Timeout", "fail Timeout", false),
+            ("fail Timeout", "fail Forbidden", false),
+            ("fail Forbidden", "fail Timeout", false),
+            ("none", "fail Timeout", false),
+        ] {
+            let result = sweep_cluster(&stand_in(usual, all), &mut Sweep::default());
+            assert_eq!(result.is_ok(), is_ok, "{usual}, {all}");
+        }
+    }
 }

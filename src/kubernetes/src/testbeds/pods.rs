@@ -18,6 +18,7 @@ use crate::{
 use longhaul_core::random::fnv1a;
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::Delay;
+use longhaul_rescheduler::cluster::PartialObject;
 use longhaul_testbed::port::{Delays, Lifetime, Purpose, mismatch, refuse_node_settings};
 use longhaul_testbed::{ErrorKind, TestbedError};
 
@@ -112,7 +113,7 @@ impl PodSelection {
         let labels = format!("--selector={}", self.labels);
         let own = self
             .kubectl
-            .list_in(self.namespaces.as_deref(), &["pods", &labels]);
+            .list_in::<PartialObject>(self.namespaces.as_deref(), &["pods", &labels]);
         let mut related = Vec::new();
         let mut others = Vec::new();
         for object in objects {
@@ -126,10 +127,8 @@ impl PodSelection {
                 let own = own
                     .as_ref()
                     .map_err(|error| TestbedError::new(ErrorKind::Tool, error.to_string()))?;
-                let own: BTreeSet<String> = own
-                    .iter()
-                    .map(|pod| text(pod, "/metadata/uid").to_owned())
-                    .collect();
+                let own: BTreeSet<String> =
+                    own.iter().map(|pod| pod.metadata.uid.clone()).collect();
                 let selected = object.selected(&self.kubectl)?.unwrap_or_default();
                 (!selected.is_disjoint(&own), selected == own)
             };
@@ -212,12 +211,15 @@ impl PodSelection {
             .flat_map(|names| names.split(',').skip(1))
         {
             let selector = format!("--field-selector=metadata.name={name}");
-            let Ok(found) = self.kubectl.list(&["namespaces", &selector]) else {
+            let Ok(found) = self
+                .kubectl
+                .list::<PartialObject>(&["namespaces", &selector])
+            else {
                 continue;
             };
             if found
                 .iter()
-                .all(|namespace| namespace["metadata"]["labels"][ALLOW_DELAYS] != "true")
+                .all(|namespace| namespace.metadata.label(ALLOW_DELAYS) != Some("true"))
             {
                 return Err(mismatch(crate::pod_task::not_allowed(name)));
             }
@@ -303,9 +305,10 @@ impl PodSelection {
 
     /// Returns the Services of the selected namespaces.
     pub(super) fn frontends(&self) -> Result<Vec<services::Frontend>, TestbedError> {
-        let [services, slices] = ["services", "endpointslices"]
-            .map(|kind| self.kubectl.list_in(self.namespaces.as_deref(), &[kind]));
-        Ok(services::frontends(&services?, &slices?))
+        let namespaces = self.namespaces.as_deref();
+        let services = self.kubectl.list_in(namespaces, &["services"])?;
+        let slices = self.kubectl.list_in(namespaces, &["endpointslices"])?;
+        Ok(services::frontends(&services, &slices))
     }
 }
 

@@ -22,21 +22,6 @@ fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
-/// Classifies an error by the reason that `kubectl` prints.
-fn classify(error: &KubectlError) -> ApiError {
-    let message = error.to_string();
-    let reason = message
-        .split_once("Error from server (")
-        .and_then(|(_, rest)| rest.split_once(')'));
-    match reason.map(|(reason, _)| reason) {
-        Some("NotFound") => ApiError::NotFound(message),
-        Some("Forbidden") => ApiError::Forbidden(message),
-        Some("Conflict" | "AlreadyExists") => ApiError::Conflict(message),
-        Some("TooManyRequests") => ApiError::TooManyRequests(message),
-        _ => ApiError::Other(message),
-    }
-}
-
 impl Kubectl {
     /// Returns the user's `kubectl` for a context and a configuration file. Environment variables
     /// may override the program and the timeout.
@@ -59,7 +44,7 @@ impl Kubectl {
     }
 
     fn request(&self, args: &[&str], input: Option<String>) -> Result<Vec<u8>, ApiError> {
-        self.run(args, input).map_err(|error| classify(&error))
+        Ok(self.run(args, input)?)
     }
 
     /// Returns the namespace of the current context.

@@ -1,7 +1,7 @@
 //! The namespace in which a trial of a plan runs a user's application.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use longhaul_rescheduler::TRIAL_NAMESPACE;
 use longhaul_rescheduler::api::{Api, ApiError, POD_MOVES, RESCHEDULERS, WEBHOOKS, find, list};
-use longhaul_rescheduler::cluster::Snapshot;
+use longhaul_rescheduler::cluster::{PartialObject, Service, Snapshot};
 use longhaul_rescheduler::moves::{NAME, PodMove};
 use longhaul_rescheduler::traffic::{TrafficError, sockets};
 
@@ -222,13 +222,13 @@ impl<'a> TrialNamespace<'a> {
         {
             return Err(TrialError::NoDelays);
         }
-        let leftover = kubectl.list(&[
+        let leftover: Vec<PartialObject> = kubectl.list(&[
             "namespaces",
             &format!("--field-selector=metadata.name={TRIAL_NAMESPACE}"),
         ])?;
         if leftover
             .iter()
-            .any(|namespace| namespace["metadata"]["labels"][LABEL].is_null())
+            .any(|namespace| namespace.metadata.label(LABEL).is_none())
         {
             return Err(TrialError::Foreign);
         }
@@ -300,7 +300,7 @@ impl<'a> TrialNamespace<'a> {
         nodes: &[String],
         start: &BTreeMap<String, Vec<String>>,
     ) -> Result<(), TrialError> {
-        let has_others = self.kubectl.list(&["nodes"])?.len() > nodes.len();
+        let has_others = self.kubectl.nodes(None)?.len() > nodes.len();
         objects.confine(has_others.then_some(nodes), start);
         self.kubectl.write("create", &objects.0)?;
         self.wait(|| {
@@ -336,21 +336,18 @@ impl<'a> TrialNamespace<'a> {
 
     /// Returns the address of a Service's port, by default the first.
     pub fn address(&self, service: &str, port: Option<u16>) -> Result<SocketAddr, TrialError> {
-        let services = self
-            .kubectl
-            .list(&["services", "--namespace", TRIAL_NAMESPACE])?;
+        let services: Vec<Service> =
+            self.kubectl
+                .list(&["services", "--namespace", TRIAL_NAMESPACE])?;
         let address = services
             .iter()
-            .filter(|object| object["metadata"]["name"] == service)
+            .filter(|object| object.metadata.name == service)
             .find_map(|object| {
-                let address: IpAddr = text(object, "/spec/clusterIP").parse().ok()?;
-                let mut ports = object["spec"]["ports"]
-                    .as_array()?
-                    .iter()
-                    .filter_map(|port| u16::try_from(port["port"].as_u64()?).ok());
                 Some(SocketAddr::new(
-                    address,
-                    ports.find(|offered| port.is_none_or(|port| port == *offered))?,
+                    object.addresses().next()?,
+                    object
+                        .ports()
+                        .find(|offered| port.is_none_or(|port| port == *offered))?,
                 ))
             });
         address.ok_or_else(|| TrialError::NoEntry(service.to_owned()))
@@ -403,7 +400,7 @@ impl<'a> TrialNamespace<'a> {
 }
 
 fn reads_prometheus(kubectl: &Kubectl) -> Result<bool, KubectlError> {
-    let pods = kubectl.pods_of_set(NAME)?;
+    let pods: Vec<Value> = kubectl.pods_of_application(NAME, NAME)?;
     let mut arguments = pods
         .iter()
         .filter_map(|pod| pod["spec"]["containers"][0]["args"].as_array())

@@ -14,8 +14,8 @@ mod tests;
 
 pub use eligibility::Immovable;
 pub(crate) use layout::Layout;
-pub(crate) use objects::{Deployment, EndpointSlice, ReplicaSet, Service};
-pub use objects::{Metadata, Node};
+pub(crate) use objects::{Deployment, ReplicaSet};
+pub use objects::{EndpointSlice, Metadata, Node, PartialObject, Service};
 pub use obstacle::Obstacle;
 pub use pod::Pod;
 pub(crate) use pod::{LEAVING, STEERED_TO, STEERING, TEMPLATE_HASH};

@@ -1,5 +1,5 @@
-//! Partial models of Kubernetes objects other than pods, with the fields that moves need. Performs
-//! no I/O.
+//! Partial models of Kubernetes objects other than pods, with the fields that longhaul reads.
+//! Performs no I/O.
 
 use std::net::IpAddr;
 
@@ -18,14 +18,21 @@ const ZONE: &str = "topology.kubernetes.io/zone";
 pub struct Metadata {
     pub name: String,
     pub namespace: String,
-    pub(crate) uid: String,
+    pub uid: String,
     pub(crate) resource_version: String,
     pub(crate) generation: i64,
-    pub(crate) labels: Labels,
+    pub labels: Labels,
     pub(crate) annotations: Labels,
     pub(crate) owner_references: Vec<Owner>,
     pub creation_timestamp: Option<Timestamp>,
     pub(crate) deletion_timestamp: Option<Timestamp>,
+}
+
+/// An object of any kind, of which only the metadata is read.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default)]
+pub struct PartialObject {
+    pub metadata: Metadata,
 }
 
 impl Metadata {
@@ -37,11 +44,11 @@ impl Metadata {
         self.controller().is_some_and(|owner| owner.uid == uid)
     }
 
-    pub(crate) fn annotation(&self, key: &str) -> Option<&str> {
+    pub fn annotation(&self, key: &str) -> Option<&str> {
         self.annotations.get(key).map(String::as_str)
     }
 
-    pub(crate) fn label(&self, key: &str) -> Option<&str> {
+    pub fn label(&self, key: &str) -> Option<&str> {
         self.labels.get(key).map(String::as_str)
     }
 }
@@ -99,6 +106,8 @@ pub(crate) struct NodeStatus {
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
 struct NodeAddress {
+    #[serde(rename = "type")]
+    kind: String,
     address: String,
 }
 
@@ -109,6 +118,22 @@ impl Node {
 
     pub(crate) fn is_ready(&self) -> bool {
         true_condition(&self.status.conditions, "Ready").is_some()
+    }
+
+    pub fn taints(&self) -> &[Taint] {
+        &self.spec.taints
+    }
+
+    pub fn pod_networks(&self) -> &[IpNet] {
+        &self.spec.pod_networks
+    }
+
+    pub fn internal_addresses(&self) -> impl Iterator<Item = IpAddr> {
+        self.status
+            .addresses
+            .iter()
+            .filter(|entry| entry.kind == "InternalIP")
+            .filter_map(|entry| entry.address.parse().ok())
     }
 
     /// Returns the source addresses that the node itself may use to reach pods. These include the
@@ -187,8 +212,8 @@ impl ReplicaSet {
 
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
-pub(crate) struct Service {
-    pub(crate) metadata: Metadata,
+pub struct Service {
+    pub metadata: Metadata,
     pub(crate) spec: ServiceSpec,
 }
 
@@ -198,6 +223,8 @@ pub(crate) struct ServiceSpec {
     pub(crate) selector: Labels,
     #[serde(rename = "clusterIP")]
     pub(crate) cluster_ip: String,
+    #[serde(rename = "clusterIPs")]
+    cluster_ips: Vec<String>,
     pub(crate) ports: Vec<ServicePort>,
     traffic_distribution: Option<String>,
     internal_traffic_policy: String,
@@ -210,7 +237,24 @@ pub(crate) struct ServicePort {
 }
 
 impl Service {
-    pub(crate) fn selects(&self, labels: &Labels) -> bool {
+    /// Returns the cluster IPs, starting with the primary one. A headless Service has none.
+    pub fn addresses(&self) -> impl Iterator<Item = IpAddr> {
+        let primary = &self.spec.cluster_ip;
+        let others = self
+            .spec
+            .cluster_ips
+            .iter()
+            .filter(move |ip| *ip != primary);
+        std::iter::once(primary)
+            .chain(others)
+            .filter_map(|ip| ip.parse().ok())
+    }
+
+    pub fn ports(&self) -> impl Iterator<Item = u16> {
+        self.spec.ports.iter().map(|port| port.port)
+    }
+
+    pub fn selects(&self, labels: &Labels) -> bool {
         !self.spec.selector.is_empty() && contains_all(labels, &self.spec.selector)
     }
 
@@ -250,13 +294,41 @@ pub(crate) struct Untyped {
 
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
-pub(crate) struct EndpointSlice {
-    metadata: Metadata,
+pub struct EndpointSlice {
+    pub metadata: Metadata,
     endpoints: Option<Vec<Value>>,
+    ports: Option<Vec<EndpointPort>>,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default)]
+pub struct EndpointPort {
+    pub port: Option<u16>,
+    protocol: String,
+}
+
+impl EndpointPort {
+    pub fn is_tcp(&self) -> bool {
+        matches!(self.protocol.as_str(), "" | "TCP")
+    }
 }
 
 impl EndpointSlice {
-    pub(crate) fn service(&self) -> Option<&str> {
+    pub fn ports(&self) -> impl Iterator<Item = &EndpointPort> {
+        self.ports.iter().flatten()
+    }
+
+    /// Returns the IP addresses of all endpoints, ready or not.
+    pub fn addresses(&self) -> impl Iterator<Item = IpAddr> {
+        self.endpoints
+            .iter()
+            .flatten()
+            .filter_map(|endpoint| endpoint["addresses"].as_array())
+            .flatten()
+            .filter_map(|address| address.as_str()?.parse().ok())
+    }
+
+    pub fn service(&self) -> Option<&str> {
         self.metadata.label("kubernetes.io/service-name")
     }
 

@@ -1,4 +1,4 @@
-//! The fields of pods that moves depend on. Performs no I/O.
+//! The fields of pods that longhaul reads. Performs no I/O.
 
 use std::net::IpAddr;
 use std::ops::{Deref, DerefMut};
@@ -164,6 +164,8 @@ pub(crate) type Volume = serde_json::Map<String, Value>;
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct PodStatus {
     phase: String,
+    #[serde(rename = "hostIP")]
+    node_address: String,
     conditions: Vec<Condition>,
     #[serde(rename = "podIPs")]
     addresses: Vec<PodAddress>,
@@ -179,7 +181,18 @@ struct PodAddress {
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
 struct ContainerStatus {
-    state: Value,
+    state: ContainerState,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default)]
+struct ContainerState {
+    waiting: Waiting,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+struct Waiting {
+    reason: Option<String>,
 }
 
 impl Pod {
@@ -187,16 +200,28 @@ impl Pod {
         Some(self.spec.node_name.as_str()).filter(|name| !name.is_empty())
     }
 
-    pub(crate) fn is_terminating(&self) -> bool {
+    pub fn node_address(&self) -> Option<IpAddr> {
+        self.status.node_address.parse().ok()
+    }
+
+    pub fn uses_host_network(&self) -> bool {
+        self.spec.host_network
+    }
+
+    pub fn phase(&self) -> &str {
+        &self.status.phase
+    }
+
+    pub fn is_terminating(&self) -> bool {
         self.metadata.deletion_timestamp.is_some()
     }
 
-    pub(crate) fn has_finished(&self) -> bool {
+    pub fn has_finished(&self) -> bool {
         matches!(self.status.phase.as_str(), "Succeeded" | "Failed")
     }
 
     /// Returns `true` if the pod counts as a replica of its workload.
-    pub(crate) fn is_active(&self) -> bool {
+    pub fn is_active(&self) -> bool {
         !self.is_terminating() && !self.has_finished()
     }
 
@@ -208,7 +233,7 @@ impl Pod {
         self.metadata.label(LEAVING).is_some()
     }
 
-    pub(crate) fn addresses(&self) -> impl Iterator<Item = IpAddr> {
+    pub fn addresses(&self) -> impl Iterator<Item = IpAddr> {
         self.status
             .addresses
             .iter()
@@ -243,10 +268,14 @@ impl Pod {
 
     /// Returns why a container is not running, such as `ImagePullBackOff`.
     pub(crate) fn waiting_reason(&self) -> Option<&str> {
+        self.waiting_reasons().next()
+    }
+
+    pub fn waiting_reasons(&self) -> impl Iterator<Item = &str> {
         self.status
             .container_statuses
             .iter()
-            .find_map(|status| status.state["waiting"]["reason"].as_str())
+            .filter_map(|status| status.state.waiting.reason.as_deref())
     }
 
     /// Returns the kind and the name of the workload that the pod belongs to.

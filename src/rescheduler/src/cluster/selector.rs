@@ -96,10 +96,10 @@ impl NodeTerm {
 
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
-pub(crate) struct Taint {
-    pub(crate) key: String,
+pub struct Taint {
+    pub key: String,
     value: String,
-    pub(crate) effect: String,
+    pub effect: String,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]

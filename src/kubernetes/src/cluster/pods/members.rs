@@ -13,13 +13,16 @@ use kube::runtime::WatchStreamExt;
 use kube::runtime::watcher::{self, Event, watcher};
 use kube::{Api, Client, Resource, ResourceExt};
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+
+use longhaul_rescheduler::cluster as model;
 
 use crate::cluster::follow::watch_config;
 use crate::cluster::slices::slices;
-use crate::kubectl::node_name;
+use crate::kubectl::{by_name, node_name};
 use crate::pod_task::{ALLOW_DELAYS, PodTask, not_allowed};
-use crate::pods::{has_ended, read_pod};
+use crate::pods::{node_region, read_pod};
 use crate::region_pod::RegionPod;
 use crate::services::{self, Frontend};
 
@@ -37,7 +40,7 @@ impl Kind {
     fn entry<K: Resource + Serialize>(self, object: &K) -> (String, Value) {
         // Nodes change all the time, and only their labels matter.
         let value = if self == Self::Node {
-            json!({"metadata": {"labels": object.labels()}})
+            json!({"metadata": {"name": object.name_any(), "labels": object.labels()}})
         } else {
             json!(object)
         };
@@ -177,16 +180,24 @@ impl Members {
             .flat_map(|store| store.known.iter().flatten())
     }
 
+    fn parsed<T: DeserializeOwned>(&self, kind: Kind) -> Vec<T> {
+        self.all(kind)
+            .filter_map(|(name, object)| {
+                T::deserialize(object)
+                    .inspect_err(|error| tracing::warn!(%error, ?kind, name, "cannot read"))
+                    .ok()
+            })
+            .collect()
+    }
+
     /// Returns the current state of the selected pods, or `None` until every watch has delivered
     /// its initial list.
     pub(super) fn snapshot(&self, task: &PodTask) -> Option<Snapshot> {
         if self.stores.iter().any(|store| store.known.is_none()) {
             return None;
         }
-        let nodes: BTreeMap<&str, &Value> = self
-            .all(Kind::Node)
-            .map(|(name, node)| (name.as_str(), node))
-            .collect();
+        let nodes = self.parsed(Kind::Node);
+        let nodes = by_name(&nodes);
         let mut allowed: BTreeSet<&String> =
             self.all(Kind::Namespace).map(|(name, _)| name).collect();
         allowed.insert(&task.namespaces[0]);
@@ -196,22 +207,15 @@ impl Members {
             .filter(|name| !allowed.contains(name));
         let mut snapshot = Snapshot {
             refusals: refused.map(|name| not_allowed(name)).collect(),
-            frontends: services::frontends(
-                self.all(Kind::Service).map(|(_, service)| service),
-                self.all(Kind::Slice).map(|(_, slice)| slice),
-            ),
+            frontends: services::frontends(&self.parsed(Kind::Service), &self.parsed(Kind::Slice)),
             ..Snapshot::default()
         };
-        for (_, pod) in self.all(Kind::Pod) {
-            if has_ended(pod)
-                || allowed
-                    .iter()
-                    .all(|name| pod["metadata"]["namespace"] != **name)
-            {
+        for pod in &self.parsed::<model::Pod>(Kind::Pod) {
+            if pod.has_finished() || !allowed.contains(&pod.metadata.namespace) {
                 continue;
             }
             let node = node_name(pod);
-            match read_pod(pod, nodes.get(node).unwrap_or(&&Value::Null)) {
+            match read_pod(pod, nodes.get(node).copied().and_then(node_region)) {
                 Ok(Some(pod)) if !task.delays.knows(&pod.region) => {
                     let problem = format!(
                         "no path names region `{}` of pod `{}`",

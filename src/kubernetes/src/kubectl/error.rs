@@ -1,0 +1,156 @@
+//! The errors of `kubectl`. This is the only module that interprets its messages.
+
+use std::io;
+use std::time::Duration;
+
+use longhaul_rescheduler::api::ApiError;
+
+use crate::delays::DELAYS_PLURAL;
+
+/// Error from querying a cluster through `kubectl`.
+#[derive(Debug, thiserror::Error)]
+pub enum KubectlError {
+    #[error(
+        "cannot start `{program}`: {source}; install kubectl, or set LONGHAUL_KUBECTL to its path"
+    )]
+    Missing { program: String, source: io::Error },
+    #[error("{0}")]
+    Failed(String),
+    #[error(
+        "this cluster has no running pods of a testbed; start them: longhaul manifests testbed | kubectl apply -f -"
+    )]
+    NoTestbed,
+    #[error(
+        "the pods of the testbed do not run ({0}); see: kubectl describe pods --all-namespaces --selector app.kubernetes.io/name=longhaul-testbed"
+    )]
+    Stuck(String),
+    #[error("no node of the cluster matches `{0}`; see: kubectl get nodes --show-labels")]
+    NoNodes(String),
+    #[error(
+        "`{program} {command}` has not ended after {} s; run it yourself to see what it waits for, such as a log-in, or allow more \
+         time: LONGHAUL_KUBECTL_TIMEOUT=5m", .waited.as_secs()
+    )]
+    Hangs {
+        program: String,
+        /// The first arguments of the `kubectl` command.
+        command: String,
+        waited: Duration,
+    },
+    #[error("cannot read the cluster's objects: {0}; does it run a later longhaul?")]
+    Malformed(serde_json::Error),
+}
+
+/// The reason for which the API server rejected a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Reason {
+    /// The cluster lacks the resource type.
+    UnknownKind,
+    NotFound,
+    Forbidden,
+    /// The request is invalid, for example because of its label selector.
+    BadRequest,
+    Conflict,
+    Expired,
+    TooManyRequests,
+    /// Any other failure, including those without a response.
+    Other,
+}
+
+impl Reason {
+    fn parse(message: &str) -> Self {
+        let status = message
+            .split_once("Error from server (")
+            .and_then(|(_, rest)| rest.split_once(')'));
+        match status.map(|(reason, _)| reason) {
+            Some("NotFound") => Self::NotFound,
+            Some("Forbidden") => Self::Forbidden,
+            Some("BadRequest") => Self::BadRequest,
+            Some("Conflict" | "AlreadyExists") => Self::Conflict,
+            Some("Expired" | "Gone") => Self::Expired,
+            Some("TooManyRequests") => Self::TooManyRequests,
+            None if message.contains("the server doesn't have a resource type") => {
+                Self::UnknownKind
+            }
+            _ => Self::Other,
+        }
+    }
+}
+
+impl KubectlError {
+    /// Returns the error of a failed command. If the cluster lacks a kind, it says what to install.
+    pub(super) fn from_stderr(stderr: &[u8]) -> Self {
+        let message = String::from_utf8_lossy(stderr);
+        let remedy = match Reason::parse(&message) {
+            Reason::UnknownKind if message.contains(DELAYS_PLURAL) => {
+                "; install the testbed first: longhaul manifests testbed | kubectl apply -f -"
+            }
+            Reason::UnknownKind => {
+                "; install the agents first: longhaul manifests measure | kubectl apply -f -"
+            }
+            _ => "",
+        };
+        Self::Failed(format!("kubectl: {}{remedy}", message.trim()))
+    }
+
+    pub(crate) fn reason(&self) -> Reason {
+        match self {
+            Self::Failed(message) => Reason::parse(message),
+            _ => Reason::Other,
+        }
+    }
+}
+
+/// Replaces a failure for `reason` with the default value, such as an empty list.
+pub(crate) fn default_if<T: Default>(
+    reason: Reason,
+    result: Result<T, KubectlError>,
+) -> Result<T, KubectlError> {
+    match result {
+        Err(error) if error.reason() == reason => Ok(T::default()),
+        result => result,
+    }
+}
+
+impl From<KubectlError> for ApiError {
+    fn from(error: KubectlError) -> Self {
+        let message = error.to_string();
+        match error.reason() {
+            Reason::NotFound => Self::NotFound(message),
+            Reason::Forbidden => Self::Forbidden(message),
+            Reason::Conflict => Self::Conflict(message),
+            Reason::Expired => Self::Expired(message),
+            Reason::TooManyRequests => Self::TooManyRequests(message),
+            Reason::UnknownKind | Reason::BadRequest | Reason::Other => Self::Other(message),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_status_of_the_server_decides_the_reason() {
+        for (stderr, expected) in [
+            (
+                "Warning: deprecated\nError from server (Forbidden): no",
+                Reason::Forbidden,
+            ),
+            ("Error from server (Expired): too old", Reason::Expired),
+            ("Error from server (AlreadyExists): x", Reason::Conflict),
+            (
+                "error: the server doesn't have a resource type \"x\"",
+                Reason::UnknownKind,
+            ),
+            (
+                "Error from server (BadRequest): selector \"a=Forbidden(\"",
+                Reason::BadRequest,
+            ),
+            // An HTTP proxy refused the connection, which says nothing about the user's rights.
+            ("Unable to connect to the server: Forbidden", Reason::Other),
+        ] {
+            let error = KubectlError::from_stderr(stderr.as_bytes());
+            assert_eq!(error.reason(), expected, "{stderr}");
+        }
+    }
+}
