@@ -27,7 +27,7 @@ spec:
         - {name: Message, type: string, jsonPath: .status.message}
       schema:
         openAPIV3Schema:
-          description: Moves one pod of a Deployment to another node. Deleting an unfinished move undoes it.
+          description: Moves one pod of a Deployment to another node. The rescheduler undoes an unfinished move that is deleted.
           type: object
           required: [spec]
           properties:
@@ -38,6 +38,8 @@ spec:
                 - {rule: self == oldSelf, message: a move cannot be changed; delete it and create another}
               properties:
                 workload: {type: string, maxLength: 253, pattern: "^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$", description: Name of the Deployment.}
+                pod: {type: string, maxLength: 253, pattern: "^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$", description: The pod to move; by default any on the node.}
+                rollback: {type: boolean, description: "Go before other moves, and accept a workload that is unready, scaling or rolling out."}
                 from: {type: string, maxLength: 253, pattern: "^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$", description: Node of the pod.}
                 to: {type: string, maxLength: 253, pattern: "^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$", description: Node of its replacement.}
                 steering: {type: string, enum: [preferred, required], description: Kind of node affinity of the replacement.}
@@ -52,6 +54,7 @@ spec:
                 since: {type: string, format: date-time, description: Start of the phase.}
                 replacement: {type: string, description: Name of the new pod.}
                 servingSince: {type: string, format: date-time}
+                drainedAt: {type: string, format: date-time, description: End of the old pod's time to finish its requests.}
                 subject:
                   description: The old pod, and the state of its Deployment at the start.
                   type: object

@@ -21,6 +21,7 @@ spec:
       additionalPrinterColumns:
         - {name: Mode, type: string, jsonPath: .spec.mode}
         - {name: Ready, type: string, jsonPath: '.status.conditions[?(@.type=="Ready")].status'}
+        - {name: Degraded, type: string, jsonPath: '.status.conditions[?(@.type=="Degraded")].status'}
         - {name: Response, type: string, jsonPath: .status.responseTime}
         - {name: State, type: string, jsonPath: '.status.conditions[?(@.type=="Moving")].reason'}
         - {name: Recommendation, type: string, jsonPath: .status.recommendation.summary}

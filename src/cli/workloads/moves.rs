@@ -91,6 +91,8 @@ pub(in crate::cli) struct MoveArgs {
 impl MoveArgs {
     fn spec(&self, workload: &str, from: &str, to: &str) -> MoveSpec {
         MoveSpec {
+            pod: None,
+            rollback: false,
             workload: workload.to_owned(),
             from: from.to_owned(),
             to: to.to_owned(),

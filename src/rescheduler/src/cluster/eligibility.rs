@@ -1,15 +1,21 @@
 //! Rules that decide whether a pod may be moved at all. Performs no I/O.
 
-use serde::Deserialize;
 use serde_json::Value;
 
+use super::drain::{Drain, Undrainable};
+use super::local_data::{LocalData, items};
 use super::objects::Deployment;
-use super::pod::{Pod, TEMPLATE_HASH, Volume};
-use super::selector::{LabelSelector, Labels};
+use super::pod::{Container, Pod, TEMPLATE_HASH, Volume};
+
 use super::snapshot::Snapshot;
 
 /// The label or annotation that forbids moves (`never`) or declares them safe (`safe`).
 const MOVE: &str = "longhaul.dev/move";
+
+/// Annotations by which the owner of a workload accepts a risk.
+const SAFE: &str = "longhaul.dev/move=safe";
+const DISCARD: &str = "longhaul.dev/local-data=discard";
+const NO_DRAIN: &str = "longhaul.dev/drain=never";
 
 /// The priority of `system-cluster-critical`.
 const CRITICAL_PRIORITY: i64 = 2_000_000_000;
@@ -68,11 +74,14 @@ pub enum Immovable {
     TwoBudgets,
     #[error("the {0} `{1}` selects it by pod-template-hash")]
     SelectedByHash(&'static str, String),
+    #[error("a move could lose requests without a readiness probe")]
+    NoReadinessProbe,
     #[error(
-        "a move could lose requests without {0}; add one, or annotate the pods or the Deployment \
-         with longhaul.dev/move=safe"
+        "a move could lose requests: it has no preStop hook, and cannot be drained because {0}"
     )]
-    Unsafe(&'static str),
+    Undrainable(Undrainable),
+    #[error("a move would lose {0}")]
+    LocalData(LocalData),
     #[error("its Deployment is paused")]
     Paused,
     #[error("it is rolling out or scaling")]
@@ -86,38 +95,99 @@ impl Immovable {
     pub(crate) fn is_transient(&self) -> bool {
         matches!(self, Self::Changing | Self::Unready)
     }
+
+    /// Returns the annotation, as `key=value`, that allows the move despite this reason.
+    pub fn consent(&self) -> Option<&'static str> {
+        match self {
+            Self::NoReadinessProbe => Some(SAFE),
+            Self::Undrainable(_) => Some(NO_DRAIN),
+            Self::LocalData(_) => Some(DISCARD),
+            _ => None,
+        }
+    }
+
+    /// Returns `false` for precautions that matter less than ending the harm of an earlier move.
+    pub(crate) fn blocks_rollback(&self) -> bool {
+        !matches!(
+            self,
+            Self::Changing
+                | Self::Unready
+                | Self::Paused
+                | Self::UnknownDemand
+                | Self::NoReadinessProbe
+                | Self::Undrainable(_)
+        )
+    }
 }
 
 impl Snapshot {
     /// Checks that a pod may be moved. `replicas` are the indices of its workload's active pods.
     pub(crate) fn check_movable(&self, pod: &Pod, replicas: &[usize]) -> Result<(), Immovable> {
+        self.blockers(pod, replicas)
+            .into_iter()
+            .next()
+            .map_or(Ok(()), Err)
+    }
+
+    /// Returns every reason why a pod may not be moved, the lasting ones first.
+    pub(crate) fn blockers(&self, pod: &Pod, replicas: &[usize]) -> Vec<Immovable> {
         let (kind, name) = pod.workload();
-        let deployment = self
-            .deployment(name)
-            .filter(|_| kind == "Deployment")
-            .ok_or_else(|| match kind {
-                // Other controllers, such as Argo Rollouts, name their ReplicaSets the same way as
-                // Deployments do.
-                "Deployment" => Immovable::Kind("ReplicaSet".to_owned()),
-                kind => Immovable::Kind(kind.to_owned()),
-            })?;
-        if let Some((key, _)) = MARKS.iter().find(|(key, value)| {
+        let Some(deployment) = self.deployment(name).filter(|_| kind == "Deployment") else {
+            // Other controllers, such as Argo Rollouts, name their ReplicaSets the same way as
+            // Deployments do.
+            let kind = if kind == "Deployment" {
+                "ReplicaSet"
+            } else {
+                kind
+            };
+            return vec![Immovable::Kind(kind.to_owned())];
+        };
+        let marked = MARKS.iter().find(|(key, value)| {
             mark(pod, deployment, key).any(|found| value.map_or(found != "false", |v| v == found))
-        }) {
-            return Err(Immovable::Marked(key));
-        }
-        check_strategy(deployment)?;
-        self.check_node_independence(pod)?;
-        self.check_budgets(pod)?;
-        self.check_selectors(pod)?;
+        });
         let demand = self.demand(pod);
-        if demand.get("cpu") == 0 && demand.get("memory") == 0 {
-            return Err(Immovable::UnknownDemand);
+        let is_safe = has_consent(pod, deployment, SAFE);
+        let has_probe =
+            own_containers(pod, deployment).any(|container| container.readiness_probe.is_some());
+        [
+            marked.map(|(key, _)| Immovable::Marked(key)),
+            check_strategy(deployment).err(),
+            self.check_node_independence(pod).err(),
+            self.check_budgets(pod).err(),
+            self.check_selectors(pod).err(),
+            (demand.get("cpu") == 0 && demand.get("memory") == 0)
+                .then_some(Immovable::UnknownDemand),
+            self.local_data(pod)
+                .filter(|_| !has_consent(pod, deployment, DISCARD))
+                .map(Immovable::LocalData),
+            (!has_probe && !is_safe).then_some(Immovable::NoReadinessProbe),
+            self.drain(pod, deployment)
+                .err()
+                .filter(|_| !is_safe)
+                .map(Immovable::Undrainable),
+            self.check_settled(deployment, replicas).err(),
+        ]
+        .into_iter()
+        .flatten()
+        .collect()
+    }
+
+    /// Returns how a pod leaves its Services before its eviction, or `None` if it need not.
+    pub(crate) fn drain(
+        &self,
+        pod: &Pod,
+        deployment: &Deployment,
+    ) -> Result<Option<Drain>, Undrainable> {
+        if own_containers(pod, deployment).all(|container| container.lifecycle.pre_stop.is_some())
+            || has_consent(pod, deployment, NO_DRAIN)
+        {
+            return Ok(None);
         }
-        if !mark(pod, deployment, MOVE).any(|value| value == "safe") {
-            check_graceful(pod)?;
-        }
-        self.check_settled(deployment, replicas)
+        let has_hook =
+            own_containers(pod, deployment).any(|container| container.lifecycle.pre_stop.is_some());
+        // The container with the hook is likely to be the one that serves.
+        self.plan_drain(pod)
+            .or_else(|why| if has_hook { Ok(None) } else { Err(why) })
     }
 
     /// Checks that a Deployment has all its replicas, of one revision and ready.
@@ -212,7 +282,7 @@ impl Snapshot {
             .services
             .iter()
             .find(|service| service.selects(labels) != service.selects(&released))
-            .map(|service| ("Service", &service.metadata));
+            .map(|service| ("Service", service.metadata.name.as_str()));
         let budget = self
             .budgets
             .iter()
@@ -223,14 +293,12 @@ impl Snapshot {
                     .iter()
                     .any(|selector| selector.matches(labels) != selector.matches(&released))
             })
-            .map(|budget| ("disruption budget", &budget.metadata));
+            .map(|budget| ("disruption budget", budget.metadata.name.as_str()));
         let policy = self
-            .network_policies
-            .iter()
-            .find(|policy| distinguishes(&policy.spec, labels, &released))
-            .map(|policy| ("NetworkPolicy", &policy.metadata));
+            .policy_between(labels, &released)
+            .map(|name| ("NetworkPolicy", name));
         match service.or(budget).or(policy) {
-            Some((kind, metadata)) => Err(Immovable::SelectedByHash(kind, metadata.name.clone())),
+            Some((kind, name)) => Err(Immovable::SelectedByHash(kind, name.to_owned())),
             None => Ok(()),
         }
     }
@@ -260,33 +328,19 @@ fn check_strategy(deployment: &Deployment) -> Result<(), Immovable> {
     Ok(())
 }
 
-fn check_graceful(pod: &Pod) -> Result<(), Immovable> {
-    let containers = &pod.spec.containers;
-    if containers
-        .iter()
-        .all(|container| container.readiness_probe.is_none())
-    {
-        return Err(Immovable::Unsafe("a readiness probe"));
-    }
-    if containers
-        .iter()
-        .all(|container| container.lifecycle.pre_stop.is_none())
-    {
-        return Err(Immovable::Unsafe("a preStop hook"));
-    }
-    Ok(())
+fn has_consent(pod: &Pod, deployment: &Deployment, annotation: &str) -> bool {
+    annotation
+        .split_once('=')
+        .is_some_and(|(key, value)| mark(pod, deployment, key).any(|found| found == value))
 }
 
-/// Returns `true` if any `podSelector` in a `NetworkPolicy` matches exactly one of the label sets
-/// `a` and `b`.
-fn distinguishes(value: &Value, a: &Labels, b: &Labels) -> bool {
-    match value {
-        Value::Array(items) => items.iter().any(|item| distinguishes(item, a, b)),
-        Value::Object(fields) => fields.iter().any(|(key, field)| match key.as_str() {
-            "podSelector" => LabelSelector::deserialize(field)
-                .is_ok_and(|selector| selector.matches(a) != selector.matches(b)),
-            _ => distinguishes(field, a, b),
-        }),
-        _ => false,
-    }
+/// Returns the containers of a pod that are in its template, and so were not injected.
+fn own_containers<'a>(
+    pod: &'a Pod,
+    deployment: &'a Deployment,
+) -> impl Iterator<Item = &'a Container> {
+    let template = &deployment.spec.template["spec"]["containers"];
+    pod.spec.containers.iter().filter(move |container| {
+        template.is_null() || items(template).any(|own| own["name"] == container.name)
+    })
 }

@@ -1,7 +1,9 @@
 //! The state of a cluster, and the rules that decide whether and where a pod may move.
 
+mod drain;
 mod eligibility;
 mod layout;
+mod local_data;
 mod objects;
 mod obstacle;
 mod pod;
@@ -12,8 +14,11 @@ mod snapshot;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use drain::Drain;
+pub use drain::Undrainable;
 pub use eligibility::Immovable;
 pub(crate) use layout::Layout;
+pub use local_data::LocalData;
 pub(crate) use objects::{Deployment, ReplicaSet};
 pub use objects::{EndpointSlice, Metadata, Node, PartialObject, Service};
 pub use obstacle::Obstacle;

@@ -74,6 +74,7 @@ pub(crate) struct PodSpec {
     pub(crate) host_network: bool,
     pub(crate) resource_claims: Vec<IgnoredAny>,
     pub(crate) priority: i64,
+    pub(crate) termination_grace_period_seconds: Option<u64>,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -124,6 +125,7 @@ pub(crate) struct Spread {
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct Container {
+    pub(crate) name: String,
     resources: Requirements,
     restart_policy: String,
     pub(crate) ports: Vec<Port>,

@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Immovable, Layout, Obstacle, Snapshot};
+use super::{Immovable, Layout, LocalData, Obstacle, Snapshot, Undrainable};
 use crate::fixtures::{cluster, deployment, object};
 
 const ZONE: &str = "topology.kubernetes.io/zone";
@@ -88,11 +88,7 @@ fn pod_is_immovable_due_to_its_owner_metadata_or_spec() {
         ),
         (
             json!({"spec": {"containers": [{"resources": requests}]}}),
-            Immovable::Unsafe("a readiness probe"),
-        ),
-        (
-            json!({"spec": {"containers": [{"resources": requests, "readinessProbe": {}}]}}),
-            Immovable::Unsafe("a preStop hook"),
+            Immovable::NoReadinessProbe,
         ),
         (json!({"status": {"conditions": []}}), Immovable::Unready),
     ] {
@@ -101,10 +97,105 @@ fn pod_is_immovable_due_to_its_owner_metadata_or_spec() {
 }
 
 #[test]
-fn pod_marked_safe_is_movable_with_local_and_shared_volumes() {
+fn local_data_needs_its_own_consent() {
+    let safe = json!({"annotations": {"longhaul.dev/move": "safe"}});
+    let rows = Some(LocalData::Volumes(vec!["rows".into()]));
+    for (volume, container, expected) in [
+        (
+            json!({"name": "rows", "emptyDir": {}}),
+            json!({}),
+            rows.clone(),
+        ),
+        (json!({"name": "rows", "ephemeral": {}}), json!({}), rows),
+        (
+            json!({"name": "keys", "csi": {"readOnly": true}}),
+            json!({}),
+            None,
+        ),
+        (
+            json!({"name": "istio-data", "emptyDir": {}}),
+            json!({}),
+            None,
+        ),
+        (
+            json!({"secret": {}}),
+            json!({"image": "example.org/demo:2.0-kafka"}),
+            Some(LocalData::Store("kafka")),
+        ),
+        (
+            json!({"secret": {}}),
+            json!({"command": ["/bin/redis-server"]}),
+            Some(LocalData::Store("redis")),
+        ),
+        (
+            json!({"secret": {}}),
+            json!({"ports": [{"containerPort": 5432}]}),
+            Some(LocalData::Port(5432)),
+        ),
+        (
+            json!({"secret": {}}),
+            json!({"image": "cache.example.org/feedback"}),
+            None,
+        ),
+    ] {
+        let mut snapshot = with_cart(&json!({"metadata": safe, "spec": {"volumes": [volume]}}));
+        snapshot.deployments[0].spec.template = json!({"spec": {"containers": [container]}});
+        assert_eq!(verdict(&snapshot).err(), expected.map(Immovable::LocalData));
+    }
+}
+
+#[test]
+fn injected_probe_does_not_count() {
+    let app = json!({"name": "app", "resources": {"requests": {"cpu": "1"}}});
+    let proxy = json!({"name": "istio-proxy", "readinessProbe": {}, "lifecycle": {"preStop": {}}});
+    let mut snapshot = with_cart(&json!({"spec": {"containers": [app, proxy]}}));
+    snapshot.deployments[0].spec.template = json!({"spec": {"containers": [app]}});
+    snapshot
+        .services
+        .push(named(&json!({"selector": {"app": "cart"}})));
+    assert_eq!(
+        snapshot.blockers(&snapshot.pods[0], &[0]),
+        [
+            Immovable::NoReadinessProbe,
+            Immovable::Undrainable(Undrainable::Mesh)
+        ]
+    );
+}
+
+#[test]
+fn drain_keeps_the_labels_of_network_policies() {
+    let app = json!({"resources": {"requests": {"cpu": "1"}}, "readinessProbe": {}});
+    let mut snapshot =
+        with_cart(&json!({"metadata": {"labels": {"tier": "web"}}, "spec": {"containers": [app]}}));
+    snapshot
+        .services
+        .push(named(&json!({"selector": {"app": "cart", "tier": "web"}})));
+    snapshot.network_policies.push(named(
+        &json!({"podSelector": {"matchLabels": {"app": "cart"}}}),
+    ));
+    assert_eq!(verdict(&snapshot), Ok(()));
+    let drain = snapshot.drain(&snapshot.pods[0], &snapshot.deployments[0]);
+    assert_eq!(
+        json!(drain.unwrap()),
+        json!({"labels": {"tier": "web"}, "time": "30s"})
+    );
+    snapshot
+        .services
+        .push(named(&json!({"selector": {"app": "cart"}})));
+    assert_eq!(
+        verdict(&snapshot),
+        Err(Immovable::Undrainable(Undrainable::NetworkPolicy(
+            "x".into()
+        )))
+    );
+}
+
+#[test]
+fn pod_with_consent_is_movable_with_local_and_shared_volumes() {
     let mut snapshot = with_cart(&json!({
         "metadata": {"annotations": {
             "longhaul.dev/move": "safe",
+            "longhaul.dev/local-data": "discard",
             "cluster-autoscaler.kubernetes.io/safe-to-evict": "true",
         }},
         "spec": {

@@ -19,6 +19,8 @@ pub struct Metrics {
     moves: Family<Labels, Counter>,
     rounds: Family<Labels, Counter>,
     gauges: [Gauges; 3],
+    rollback_pending: Family<Labels, Gauge>,
+    entry_failing: Family<Labels, Gauge>,
 }
 
 /// The values measured by one periodic check of the controller. Unknown values are not exported.
@@ -36,10 +38,22 @@ impl Default for Metrics {
             moves: Family::default(),
             rounds: Family::default(),
             gauges: Default::default(),
+            rollback_pending: Family::default(),
+            entry_failing: Family::default(),
         };
         let registry = &mut metrics.registry;
         registry.register("moves", "Finished moves by phase", metrics.moves.clone());
         registry.register("rounds", "Judged rounds by outcome", metrics.rounds.clone());
+        registry.register(
+            "rollback_pending",
+            "Whether a harmful round has yet to be reversed",
+            metrics.rollback_pending.clone(),
+        );
+        registry.register(
+            "entry_failing",
+            "Whether most requests to the entry fail",
+            metrics.entry_failing.clone(),
+        );
         let gauges = [
             (
                 "response_seconds",
@@ -76,6 +90,21 @@ impl Metrics {
             ("outcome", outcome.to_owned()),
         ];
         self.rounds.get_or_create(&labels).inc();
+    }
+
+    pub(super) fn set_health(
+        &self,
+        namespace: &str,
+        is_rollback_pending: bool,
+        is_entry_failing: bool,
+    ) {
+        let labels = vec![("namespace", namespace.to_owned())];
+        self.rollback_pending
+            .get_or_create(&labels)
+            .set(is_rollback_pending.into());
+        self.entry_failing
+            .get_or_create(&labels)
+            .set(is_entry_failing.into());
     }
 
     pub(super) fn set(&self, namespace: &str, readings: Readings) {

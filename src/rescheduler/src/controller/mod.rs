@@ -5,11 +5,14 @@
 //! a restart is stored in the `Rescheduler`'s status.
 
 mod error;
+mod judgement;
 mod metrics;
 mod object;
+mod observe;
 mod percentage;
+mod placement;
 mod probe;
-mod response;
+pub(crate) mod response;
 mod rounds;
 mod run;
 mod smoothing;
@@ -18,5 +21,6 @@ mod tests;
 
 pub use metrics::Metrics;
 pub(crate) use object::NAME;
-pub use probe::{Baseline, Regression};
-pub use run::{Controller, Sources};
+pub use observe::{Observer, Sources};
+pub use probe::{Baseline, Probe, Regression};
+pub use run::Controller;

@@ -7,8 +7,10 @@ use serde::{Deserialize, Serialize};
 use longhaul_core::wording::short;
 
 use super::percentage;
-use super::response::{Rollback, Window};
+use super::response::{Limits, Responses, Window};
+use crate::cluster::Snapshot;
 use crate::moves::Steering;
+use crate::moves::rollback::Checkpoint;
 use crate::recommend::{By, Move};
 use crate::time::{Period, Timestamp};
 
@@ -27,7 +29,7 @@ pub(super) struct Spec {
     pub(super) steering: Steering,
     pub(super) trigger: Trigger,
     pub(super) budget: Budget,
-    pub(super) rollback: Rollback,
+    pub(super) rollback: Limits,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
@@ -96,11 +98,15 @@ pub(super) struct Status {
     pub(super) response_time: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) recommendation: Option<Advice>,
-    /// The nodes that each workload's replicas run on. The admission webhook directs new pods to
-    /// them.
+    /// The nodes that each workload's replicas run on.
     pub(super) placement: BTreeMap<String, Vec<String>>,
+    /// The part of the placement that was judged and kept. The webhook directs new pods to it.
+    pub(super) kept: BTreeMap<String, Vec<String>>,
+    /// The responses before the last kept round. Steering ends when responses are worse than these.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) kept_baseline: Option<Responses>,
     pub(super) budget: Ledger,
-    /// The round of moves that is running or waiting to be evaluated.
+    /// The round of moves that is running, waiting to be judged, or being rolled back.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) round: Option<Round>,
     /// The number of rounds of moves started so far.
@@ -148,8 +154,8 @@ pub(super) struct Record {
     pub(super) at: Timestamp,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
 pub(super) struct Round {
     pub(super) pending: Vec<Move>,
     pub(super) done: Vec<Move>,
@@ -161,6 +167,46 @@ pub(super) struct Round {
     /// The measurements from the observation window before this round of moves.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) baseline: Option<Window>,
+    /// The state before each move, which a rollback restores.
+    pub(super) checkpoints: Vec<Checkpoint>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) started: Option<Timestamp>,
+    /// The number of probes that failed while pods were moving.
+    pub(super) failed_probes: usize,
+    /// The reason for the rollback.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub(super) harm: String,
+    /// True if the harm is failing requests or pods, rather than slow responses.
+    pub(super) is_outage: bool,
+    /// The time since which the pods have been back without interruption.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) restored: Option<Timestamp>,
+}
+
+impl Round {
+    /// Adds checkpoints to a round that 0.3.0 stored. There, a rollback was a list of moves back.
+    pub(super) fn migrate(&mut self, now: Timestamp) {
+        if self.started.is_some() {
+            return;
+        }
+        self.started = Some(now);
+        for Move {
+            workload, from, to, ..
+        } in self.done.iter().chain(&self.pending)
+        {
+            let (from, to) = if self.is_rollback {
+                (to, from)
+            } else {
+                (from, to)
+            };
+            self.checkpoints
+                .push(Checkpoint::new(&Snapshot::default(), workload, from, to));
+        }
+        if self.is_rollback {
+            self.pending.clear();
+            "responses got worse".clone_into(&mut self.harm);
+        }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,24 +4,36 @@ use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Weak};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use parking_lot::Mutex;
 
 use super::error::CheckError;
 use super::object::Entry;
-use super::response::{Responses, Rollback, Verdict, Window, judge};
+use super::response::{Limits, Responses, Window, judge};
 use crate::cluster::Service;
 use crate::http;
+use crate::time::Timestamp;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Number of probes per observation window. The rate is capped at four per second.
+/// Number of probes per observation window. The rate stays between one and four per second.
 const PROBES_PER_WINDOW: u32 = 120;
 const MIN_INTERVAL: Duration = Duration::from_millis(250);
+const MAX_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long results are kept. This is the longest observation window.
+const RETENTION: Duration = Duration::from_secs(3_600);
+
+/// A running series of requests to one URL.
+pub trait Probe {
+    /// Returns the response times in milliseconds of the requests sent since `start`, oldest first.
+    /// `None` is a failure.
+    fn since(&self, start: Timestamp) -> Vec<Option<f64>>;
+}
 
 /// The start time of each probe, and its response time in milliseconds if it succeeded.
-type Samples = Mutex<VecDeque<(Instant, Option<f64>)>>;
+type Samples = Mutex<VecDeque<(Timestamp, Option<f64>)>>;
 
 /// Returns the URL to probe. Only a Service that selects pods qualifies, so that a `Rescheduler`
 /// object cannot make the controller call a host outside its namespace.
@@ -50,8 +62,6 @@ pub(super) fn url(entry: &Entry, path: &str, services: &[Service]) -> Result<Str
 /// A background thread that sends probes until this handle is dropped.
 #[derive(Debug)]
 pub(super) struct Prober {
-    pub(super) url: String,
-    window: Duration,
     samples: Arc<Samples>,
 }
 
@@ -59,19 +69,16 @@ impl Prober {
     pub(super) fn start(url: String, window: Duration) -> Self {
         let samples = Arc::default();
         let shared = Arc::downgrade(&samples);
-        let target = url.clone();
-        thread::spawn(move || probe_until_dropped(&target, window, &shared));
-        Self {
-            url,
-            window,
-            samples,
-        }
+        thread::spawn(move || probe_until_dropped(&url, window, &shared));
+        Self { samples }
     }
+}
 
-    pub(super) fn responses(&self) -> Option<Responses> {
+impl Probe for Prober {
+    fn since(&self, start: Timestamp) -> Vec<Option<f64>> {
         let samples = self.samples.lock();
-        let recent = samples.iter().filter(|(at, _)| at.elapsed() <= self.window);
-        Responses::from_samples(&recent.map(|(_, time)| *time).collect::<Vec<_>>())
+        let first = samples.partition_point(|(at, _)| *at < start);
+        samples.range(first..).map(|(_, time)| *time).collect()
     }
 }
 
@@ -133,24 +140,28 @@ impl Baseline {
         match judge(
             Window::from_responses(before),
             Window::from_responses(after),
-            Rollback::default(),
+            Limits::default(),
         ) {
-            (Verdict::RolledBack, change) => Err(Regression::Worse(change)),
+            (verdict, change) if verdict.is_harmful() => Err(Regression::Worse(change)),
             _ => Ok(()),
         }
     }
 }
 
 fn probe_until_dropped(url: &str, window: Duration, samples: &Weak<Samples>) {
-    let interval = (window / PROBES_PER_WINDOW).max(MIN_INTERVAL);
+    let interval = (window / PROBES_PER_WINDOW).clamp(MIN_INTERVAL, MAX_INTERVAL);
     loop {
         let start = Instant::now();
+        let sent = Timestamp(SystemTime::now());
         let time = probe(url);
         let Some(samples) = samples.upgrade() else {
             return;
         };
-        samples.lock().retain(|(at, _)| at.elapsed() <= window);
-        samples.lock().push_back((start, time));
+        // The upper bound keeps the samples in order if the clock is set back.
+        samples
+            .lock()
+            .retain(|(at, _)| (sent - RETENTION..=sent).contains(at));
+        samples.lock().push_back((sent, time));
         drop(samples);
         thread::sleep(interval.saturating_sub(start.elapsed()));
     }

@@ -12,24 +12,31 @@ use crate::traffic::Edge;
 /// The quantile of the normal distribution for a two-sided 95 % interval.
 const Z_95: f64 = 1.96;
 
-/// If load or network delays rise by this factor, slower responses are not attributed to the moves.
+/// If load or network delays rise by more than this factor, responses may slow down in proportion.
 const CONFOUNDING_RISE: f64 = 1.25;
 
 /// Minimum absolute rise in network delay that is accepted as an explanation for slower responses.
 const MIN_DELAY_RISE_MS: f64 = 0.5;
 
+/// A burst has at least this many failures, and a share that exceeds the tolerated one by
+/// [`BURST_EXCESS`] and by [`BURST_DEVIATIONS`] standard deviations. The test is repeated every
+/// second, so each one must rarely fail by chance.
+const BURST_FAILURES: f64 = 3.0;
+const BURST_EXCESS: f64 = 0.1;
+const BURST_DEVIATIONS: f64 = 5.0;
+
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Responses {
-    pub(super) good: f64,
-    pub(super) failed: f64,
-    pub(super) mean_ms: f64,
-    pub(super) deviation_ms: f64,
+pub(crate) struct Responses {
+    pub(crate) good: f64,
+    pub(crate) failed: f64,
+    pub(crate) mean_ms: f64,
+    pub(crate) deviation_ms: f64,
 }
 
 impl Responses {
     /// Summarises response times in milliseconds, where `None` is a failure.
-    pub(super) fn from_samples(samples: &[Option<f64>]) -> Option<Self> {
+    pub(crate) fn from_samples(samples: &[Option<f64>]) -> Option<Self> {
         let times = samples.iter().flatten();
         let good = times.clone().count() as f64;
         let mean_ms = times.clone().sum::<f64>() / good.max(1.0);
@@ -44,7 +51,7 @@ impl Responses {
 
     /// Summarises the totals that a service mesh reports. They include no variance, so response
     /// times are assumed to be exponentially distributed.
-    pub(super) fn from_edge(edge: &Edge) -> Option<Self> {
+    pub(crate) fn from_edge(edge: &Edge) -> Option<Self> {
         let calls = edge.calls.filter(|calls| *calls > 0.0)?;
         let failed = edge.failed.unwrap_or_default().min(calls);
         let mean_ms = edge.milliseconds? / calls;
@@ -60,13 +67,34 @@ impl Responses {
         self.failed / (self.good + self.failed)
     }
 
+    /// Returns `true` if most requests fail.
+    pub(crate) fn is_outage(self) -> bool {
+        self.failed >= BURST_FAILURES && self.failed > self.good
+    }
+
+    /// Returns `true` if so many more requests fail than `before` that a full window is not needed.
+    pub(crate) fn is_burst(self, before: Self, limits: Limits) -> bool {
+        let tolerated = (before.failure_share() + limits.errors).min(1.0);
+        let deviation = (tolerated * (1.0 - tolerated) / (self.good + self.failed)).sqrt();
+        self.failed >= BURST_FAILURES
+            && self.failure_share() - tolerated > BURST_EXCESS.max(BURST_DEVIATIONS * deviation)
+    }
+
+    pub(crate) fn describe_failures(self) -> String {
+        format!(
+            "{:.0} of the last {:.0} requests failed",
+            self.failed,
+            self.good + self.failed
+        )
+    }
+
     fn variance_of_mean(self) -> f64 {
         self.deviation_ms.powi(2) / self.good.max(1.0)
     }
 
     /// Converts the statistics to the form that the rescheduling trigger evaluates.
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // The casts saturate.
-    pub(super) fn seen(self) -> Seen {
+    pub(crate) fn seen(self) -> Seen {
         Seen {
             good: self.good.round() as u64,
             failed: self.failed.round() as u64,
@@ -78,17 +106,17 @@ impl Responses {
 /// The measurements of one time window, used to decide on a rollback.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Window {
-    pub(super) responses: Responses,
-    /// Calls or bytes per second between the workloads.
-    pub(super) load: f64,
+pub(crate) struct Window {
+    pub(crate) responses: Responses,
+    /// Calls or bytes per second that arrive at the entry; zero if unknown.
+    pub(crate) load: f64,
     /// The mean delay between the nodes.
-    pub(super) delay_ms: f64,
+    pub(crate) delay_ms: f64,
 }
 
 impl Window {
     /// Returns a window whose load and delays are unknown.
-    pub(super) fn from_responses(responses: Responses) -> Self {
+    pub(crate) fn from_responses(responses: Responses) -> Self {
         Self {
             responses,
             load: 0.0,
@@ -100,14 +128,14 @@ impl Window {
 /// The increases in response time and failure rate beyond which a round of moves is rolled back.
 #[derive(Debug, Clone, Copy, PartialEq, Deserialize)]
 #[serde(default)]
-pub(super) struct Rollback {
+pub(crate) struct Limits {
     #[serde(deserialize_with = "percentage::deserialize")]
-    pub(super) worse: f64,
+    pub(crate) worse: f64,
     #[serde(deserialize_with = "percentage::deserialize")]
-    pub(super) errors: f64,
+    pub(crate) errors: f64,
 }
 
-impl Default for Rollback {
+impl Default for Limits {
     fn default() -> Self {
         Self {
             worse: 0.1,
@@ -117,26 +145,24 @@ impl Default for Rollback {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(crate) enum Verdict {
     Kept,
-    /// Responses got worse, but so did the load or the delays.
+    /// Responses slowed down, but no more than the load or the delays rose.
     Inconclusive,
-    RolledBack,
+    Slower,
+    /// More requests fail. Nothing excuses that.
+    Failing,
 }
 
 impl Verdict {
-    pub(super) fn name(self) -> &'static str {
-        match self {
-            Self::Kept => "Kept",
-            Self::Inconclusive => "Inconclusive",
-            Self::RolledBack => "RolledBack",
-        }
+    pub(crate) fn is_harmful(self) -> bool {
+        matches!(self, Self::Slower | Self::Failing)
     }
 }
 
 /// Decides whether to keep a round of moves by comparing the measurements before and after it. Also
 /// returns a description of the difference.
-pub(super) fn judge(before: Window, after: Window, limits: Rollback) -> (Verdict, String) {
+pub(crate) fn judge(before: Window, after: Window, limits: Limits) -> (Verdict, String) {
     let old = before.responses;
     let new = after.responses;
     let rise = new.mean_ms - old.mean_ms;
@@ -144,28 +170,36 @@ pub(super) fn judge(before: Window, after: Window, limits: Rollback) -> (Verdict
         && rise > limits.worse * old.mean_ms
         && rise > Z_95 * (old.variance_of_mean() + new.variance_of_mean()).sqrt();
     let fails_more = new.failure_share() - old.failure_share() > limits.errors;
-    let change = format!(
-        "the mean response time went from {:.1} to {:.1} ms, and failures from {:.1} to {:.1} %",
-        old.mean_ms,
-        new.mean_ms,
+    let failures = format!(
+        "from {:.1} to {:.1} %",
         100.0 * old.failure_share(),
         100.0 * new.failure_share()
     );
-    if !is_slower && !fails_more {
+    let change = if new.good > 0.0 {
+        format!(
+            "the mean response time went from {:.1} to {:.1} ms, and failures {failures}",
+            old.mean_ms, new.mean_ms
+        )
+    } else {
+        format!("failures went {failures}")
+    };
+    let slowdown = CONFOUNDING_RISE.max(new.mean_ms / old.mean_ms / (1.0 + limits.worse));
+    if fails_more {
+        (Verdict::Failing, change)
+    } else if !is_slower {
         (Verdict::Kept, change)
-    } else if after.load > CONFOUNDING_RISE * before.load {
+    } else if before.load > 0.0 && after.load > slowdown * before.load {
         (
             Verdict::Inconclusive,
-            format!("{change}, but the load rose too"),
+            format!("{change}, but the load rose as much"),
         )
-    } else if after.delay_ms
-        > (CONFOUNDING_RISE * before.delay_ms).max(before.delay_ms + MIN_DELAY_RISE_MS)
+    } else if after.delay_ms > (slowdown * before.delay_ms).max(before.delay_ms + MIN_DELAY_RISE_MS)
     {
         (
             Verdict::Inconclusive,
-            format!("{change}, but the delays rose too"),
+            format!("{change}, but the delays rose as much"),
         )
     } else {
-        (Verdict::RolledBack, change)
+        (Verdict::Slower, change)
     }
 }

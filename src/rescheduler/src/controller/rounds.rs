@@ -1,4 +1,4 @@
-//! Decides when a round of moves starts, continues and is rolled back. Performs no I/O.
+//! Decides when a round of moves starts and continues. Performs no I/O.
 
 use std::time::Duration;
 
@@ -7,10 +7,11 @@ use longhaul_policies::placement::Cost;
 use longhaul_policies::placement::trade::trigger::{Rule, Trigger};
 
 use super::error::CheckError;
-use super::object::{Advice, Gain, Mode, Record, Round, Spec, Status};
-use super::response::{Verdict, Window, judge};
+use super::object::{Advice, Mode, Record, Round, Spec, Status};
+use super::response::{Responses, Window};
 use crate::events::Event;
 use crate::moves::Phase;
+use crate::moves::rollback::Checkpoint;
 use crate::recommend::{By, Move, Recommendation, Restrictions};
 use crate::time::Timestamp;
 
@@ -23,6 +24,8 @@ pub(super) const MOVING: &str = "Moving";
 pub(super) const ROLLBACK_AVAILABLE: &str = "RollbackAvailable";
 /// The status condition that reports whether the last round of moves was kept or rolled back.
 pub(super) const LAST_ROUND: &str = "LastRoundKept";
+/// The status condition that reports a pending rollback or a failing entry.
+pub(super) const DEGRADED: &str = "Degraded";
 
 const HOUR: Duration = Duration::from_secs(3_600);
 const BARRED_FOR: Duration = Duration::from_secs(86_400);
@@ -35,6 +38,8 @@ const MIN_GAIN_MS: f64 = 1.0;
 #[derive(Debug)]
 pub(super) struct Observation {
     pub(super) recommendation: Result<Recommendation, CheckError>,
+    /// The present state of the workloads that the recommendation moves.
+    pub(super) checkpoints: Vec<Checkpoint>,
     /// The measurements of the observation window, or `None` if no response times are available.
     pub(super) window: Option<Window>,
     /// True if data was collected for the full length of the observation window.
@@ -51,9 +56,21 @@ pub(super) struct Rounds<'a> {
     pub(super) status: &'a mut Status,
     pub(super) now: Timestamp,
     pub(super) events: Vec<Event>,
+    /// The outcome of a round that has just ended.
+    pub(super) outcome: Option<&'static str>,
 }
 
-impl Rounds<'_> {
+impl<'a> Rounds<'a> {
+    pub(super) fn new(spec: &'a Spec, status: &'a mut Status, now: Timestamp) -> Self {
+        Self {
+            spec,
+            status,
+            now,
+            events: Vec::new(),
+            outcome: None,
+        }
+    }
+
     /// Removes expired records of earlier moves, and returns the restrictions on the next round of
     /// moves.
     pub(super) fn restrictions(&mut self, entries: &[String]) -> Restrictions {
@@ -100,9 +117,8 @@ impl Rounds<'_> {
         self.status.round.as_ref()?.pending.first()
     }
 
-    /// Records the end of the current move. A failed move ends the round, unless the round is a
-    /// rollback, which continues with its next move.
-    pub(super) fn finish_move(&mut self, phase: Phase) {
+    /// Records the end of the current move. A failed move is the last of its round.
+    pub(super) fn finish_move(&mut self, phase: Phase, message: &str) {
         let Some(round) = self
             .status
             .round
@@ -114,39 +130,42 @@ impl Rounds<'_> {
         let finished = round.pending.remove(0);
         round.attempts += 1;
         round.is_requested = false;
-        if !round.is_rollback {
-            self.status.budget.spent.push(record(&finished, self.now));
-        }
+        self.status.budget.spent.push(Record {
+            workload: finished.workload.clone(),
+            to: finished.to.clone(),
+            at: self.now,
+        });
         if phase == Phase::Done {
-            let nodes = self
+            let mut nodes = self
                 .status
                 .placement
                 .get_mut(&finished.workload)
                 .into_iter()
                 .flatten();
-            if let Some(node) = nodes.into_iter().find(|node| **node == finished.from) {
+            if let Some(node) = nodes.find(|node| **node == finished.from) {
                 node.clone_from(&finished.to);
             }
             round.done.push(finished);
         } else {
             self.events.push(Event {
                 reason: "MoveFailed",
-                note: format!("{} ended as {}", describe(&[finished]), phase.name()),
+                note: format!("{} did not complete: {message}", describe(&[finished])),
                 is_warning: true,
             });
-            if !round.is_rollback {
-                round.pending.clear();
-            }
         }
-        if self.spec.mode == Mode::Recommend {
+        if phase != Phase::Done || self.spec.mode == Mode::Recommend {
             round.pending.clear();
         }
         if round.pending.is_empty() {
+            // A move that started and failed may have left its replacement, so it is judged too.
+            round
+                .checkpoints
+                .truncate(round.attempts - usize::from(phase == Phase::Refused));
+            self.status
+                .round
+                .take_if(|round| round.checkpoints.is_empty());
             self.status.last_round_ended = Some(self.now);
             self.status.recommendation = None;
-            if round.is_rollback || round.done.is_empty() || round.baseline.is_none() {
-                self.status.round = None;
-            }
             self.hold(&(
                 "Settling",
                 "waiting for a full window after the moves".to_owned(),
@@ -154,9 +173,8 @@ impl Rounds<'_> {
         }
     }
 
-    /// Processes an observation. If it decides whether the last round of moves is kept or rolled
-    /// back, returns that verdict.
-    pub(super) fn check(&mut self, observation: &Observation) -> Option<Verdict> {
+    /// Processes an observation, which may judge the last round of moves or start a new one.
+    pub(super) fn check(&mut self, observation: &Observation) {
         let previous = self.status.recommendation.take();
         self.publish(observation);
         let window = self.spec.trigger.window.0;
@@ -166,31 +184,27 @@ impl Rounds<'_> {
                 "Settling",
                 "waiting for a full window of observations".to_owned(),
             ));
-            return None;
+            return;
         }
         if self.status.round.is_some() {
             return self.judge_round(observation);
         }
         match self.choose_moves(observation, previous.as_ref()) {
-            Ok(moves) => self.start_round(moves, observation.window, false),
+            Ok(moves) => self.start_round(moves, observation),
             Err(hold) => self.hold(&hold),
         }
-        None
     }
 
-    fn hold(&mut self, (reason, message): &Hold) {
+    pub(super) fn hold(&mut self, (reason, message): &Hold) {
         self.status
             .set_condition(MOVING, false, reason, message, self.now);
     }
 
-    fn publish(&mut self, observation: &Observation) {
+    pub(super) fn publish_responses(&mut self, all: Option<Responses>) {
         let status = &mut *self.status;
-        let responses = observation
-            .window
-            .map(|window| window.responses)
-            .filter(|responses| responses.good > 0.0);
+        let responses = all.filter(|responses| responses.good > 0.0);
         status.response_time = responses.map(|responses| format!("{:.1}ms", responses.mean_ms));
-        let (reason, message) = match (responses, observation.window) {
+        let (reason, message) = match (responses, all) {
             (Some(_), _) => (
                 "ResponseTimesKnown",
                 "a round that makes responses worse is rolled back",
@@ -208,6 +222,11 @@ impl Rounds<'_> {
             message,
             self.now,
         );
+    }
+
+    fn publish(&mut self, observation: &Observation) {
+        self.publish_responses(observation.window.map(|window| window.responses));
+        let status = &mut *self.status;
         match &observation.recommendation {
             Ok(recommendation) => {
                 status.recommendation = Some(advice(recommendation));
@@ -227,6 +246,13 @@ impl Rounds<'_> {
         previous: Option<&Advice>,
     ) -> Result<Vec<Move>, Hold> {
         let spec = self.spec;
+        if let Some(degraded) = self
+            .status
+            .condition(DEGRADED)
+            .filter(|condition| condition.status == "True")
+        {
+            return Err(("EntryFailing", degraded.message.clone()));
+        }
         let Ok(recommendation) = &observation.recommendation else {
             return Err(("CannotObserve", "see the condition Ready".to_owned()));
         };
@@ -326,82 +352,27 @@ impl Rounds<'_> {
         Ok(())
     }
 
-    fn start_round(&mut self, moves: Vec<Move>, baseline: Option<Window>, is_rollback: bool) {
-        let reason = if is_rollback {
-            "RollingBack"
-        } else {
-            "RoundStarted"
-        };
+    fn start_round(&mut self, moves: Vec<Move>, observation: &Observation) {
+        let reason = "RoundStarted";
         let note = describe(&moves);
         self.status
             .set_condition(MOVING, true, reason, &note, self.now);
         self.events.push(Event {
             reason,
             note,
-            is_warning: is_rollback,
+            is_warning: false,
         });
         self.status.rounds += 1;
+        for pod_move in &moves {
+            self.status.kept.remove(&pod_move.workload);
+        }
         self.status.round = Some(Round {
             pending: moves,
-            done: Vec::new(),
-            attempts: 0,
-            is_requested: false,
-            is_rollback,
-            baseline,
+            baseline: observation.window,
+            checkpoints: observation.checkpoints.clone(),
+            started: Some(self.now),
+            ..Round::default()
         });
-    }
-
-    fn judge_round(&mut self, observation: &Observation) -> Option<Verdict> {
-        let round = self.status.round.take()?;
-        let (verdict, note) = match round.baseline.zip(observation.window) {
-            Some((before, after)) => judge(before, after, self.spec.rollback),
-            None => (
-                Verdict::Inconclusive,
-                "there are no response times after the round".to_owned(),
-            ),
-        };
-        let windows = round
-            .baseline
-            .zip(observation.window)
-            .filter(|_| self.spec.by == By::Calls);
-        self.status.last_gain = windows.map(|(before, after)| Gain {
-            predicted_ms: round.done.iter().map(|done| done.gain).sum(),
-            observed_ms: before.responses.mean_ms - after.responses.mean_ms,
-        });
-        let is_kept = verdict != Verdict::RolledBack;
-        self.status
-            .set_condition(LAST_ROUND, is_kept, verdict.name(), &note, self.now);
-        self.hold(&(verdict.name(), note.clone()));
-        self.events.push(Event {
-            reason: verdict.name(),
-            note,
-            is_warning: verdict != Verdict::Kept,
-        });
-        if is_kept {
-            self.status.rollbacks = 0;
-            return Some(verdict);
-        }
-        self.status.rollbacks += 1;
-        let barred = round.done.iter().map(|done| record(done, self.now));
-        self.status.budget.barred.extend(barred);
-        if self.spec.mode == Mode::Move {
-            let back = round.done.into_iter().rev().map(|done| Move {
-                workload: done.workload,
-                from: done.to,
-                to: done.from,
-                gain: -done.gain,
-            });
-            self.start_round(back.collect(), None, true);
-        }
-        Some(verdict)
-    }
-}
-
-fn record(pod_move: &Move, at: Timestamp) -> Record {
-    Record {
-        workload: pod_move.workload.clone(),
-        to: pod_move.to.clone(),
-        at,
     }
 }
 

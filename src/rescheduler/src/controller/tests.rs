@@ -11,12 +11,14 @@ use longhaul_matrix::DelayMatrix;
 use longhaul_policies::placement::NO_DEADLINE;
 
 use super::object::{Spec, Status};
-use super::response::{Responses, Rollback, Verdict, Window, judge};
+use super::observe::checkpoints;
+use super::response::{Limits, Responses, Verdict, Window, judge};
 use super::rounds::{LAST_ROUND, MOVING, Observation, Rounds};
 use super::smoothing::RecentDelays;
 use crate::cluster::Snapshot;
 use crate::fixtures::{CHAIN, at, cluster, delays, object, placer, pod, shop, traffic};
 use crate::moves::Phase;
+use crate::moves::rollback::Progress;
 use crate::recommend::{Request, recommend};
 
 fn window(mean_ms: f64) -> Window {
@@ -63,12 +65,7 @@ impl Simulation {
     /// `Moving` condition.
     fn check(&mut self, mean_ms: f64) -> String {
         self.second += 30;
-        let mut rounds = Rounds {
-            spec: &self.spec,
-            status: &mut self.status,
-            now: at(self.second),
-            events: Vec::new(),
-        };
+        let mut rounds = Rounds::new(&self.spec, &mut self.status, at(self.second));
         let entries = ["front".to_owned()];
         let mut traffic = traffic(self.edges);
         traffic.resolve(&self.snapshot);
@@ -82,23 +79,56 @@ impl Simulation {
         };
         let found = recommend(request, &mut *placer("exact", 1), NO_DEADLINE);
         rounds.check(&Observation {
+            checkpoints: found
+                .iter()
+                .flat_map(|found| checkpoints(found, &self.snapshot))
+                .collect(),
             recommendation: found.map_err(Into::into),
             window: Some(window(mean_ms)),
             is_full: self.second >= 300,
             is_incomplete: false,
         });
         let reason = rounds.status.condition(MOVING).unwrap().reason.clone();
+        let mut moves = Vec::new();
         while let Some(pod_move) = rounds.current_move() {
-            self.moves
-                .push(format!("{} {}", pod_move.workload, pod_move.to));
-            let moved = self
+            moves.push((pod_move.workload.clone(), pod_move.to.clone()));
+            rounds.finish_move(Phase::Done, "");
+        }
+        if let Some(round) = rounds
+            .status
+            .round
+            .clone()
+            .filter(|round| round.is_rollback)
+        {
+            assert_eq!(
+                rounds.status.condition(LAST_ROUND).unwrap().reason,
+                "RollingBack"
+            );
+            moves.extend(
+                round
+                    .checkpoints
+                    .into_iter()
+                    .rev()
+                    .map(|back| (back.workload, back.from)),
+            );
+            for second in [self.second - 10, self.second] {
+                rounds.now = at(second);
+                let restored = Progress::Restored {
+                    placement: String::new(),
+                    is_ready: true,
+                };
+                rounds.follow_rollback(restored, round.baseline.map(|window| window.responses));
+            }
+        }
+        for (workload, to) in moves {
+            self.moves.push(format!("{workload} {to}"));
+            let old = self
                 .snapshot
                 .pods
                 .iter_mut()
-                .find(|pod| pod.workload().1 == pod_move.workload)
+                .find(|pod| pod.workload().1 == workload)
                 .unwrap();
-            *moved = object(pod(&pod_move.workload, 0, &pod_move.to), &json!({}));
-            rounds.finish_move(Phase::Done);
+            *old = object(pod(&workload, 0, &to), &json!({}));
         }
         // The controller may restart at any time.
         self.status = serde_json::from_value(json!(self.status)).unwrap();
@@ -218,12 +248,12 @@ fn noisy_delays_cause_no_moves() {
 fn verdict(change: fn(&mut Window)) -> Verdict {
     let mut after = window(100.0);
     change(&mut after);
-    judge(window(80.0), after, Rollback::default()).0
+    judge(window(80.0), after, Limits::default()).0
 }
 
 #[test]
 fn rollback_decision_accounts_for_noise_and_load() {
-    assert_eq!(verdict(|_| {}), Verdict::RolledBack);
+    assert_eq!(verdict(|_| {}), Verdict::Slower);
     assert_eq!(
         verdict(|after| after.responses.mean_ms = 87.0),
         Verdict::Kept
@@ -240,6 +270,59 @@ fn rollback_decision_accounts_for_noise_and_load() {
     let fast_failures = verdict(|after| {
         after.responses.mean_ms = 1.0;
         after.responses.failed = 2.0;
+        after.load = 100.0;
+        after.delay_ms = 100.0;
     });
-    assert_eq!(fast_failures, Verdict::RolledBack);
+    assert_eq!(fast_failures, Verdict::Failing);
+    let out_of_proportion = verdict(|after| {
+        after.responses.mean_ms = 240.0;
+        after.load = 15.0;
+        after.delay_ms = 30.0;
+    });
+    assert_eq!(out_of_proportion, Verdict::Slower);
+}
+
+#[test]
+fn burst_is_relative_to_earlier_failures() {
+    for (earlier, good, failed, expected) in [
+        (0.0, 8.0, 2.0, false),
+        (0.0, 7.0, 3.0, true),
+        (0.0, 950.0, 50.0, false),
+        (10.0, 6.0, 4.0, false),
+        (10.0, 0.0, 10.0, true),
+    ] {
+        let before = Responses {
+            failed: earlier,
+            ..window(80.0).responses
+        };
+        let latest = Responses {
+            good,
+            failed,
+            ..before
+        };
+        assert_eq!(
+            latest.is_burst(before, Limits::default()),
+            expected,
+            "{earlier} {latest:?}"
+        );
+    }
+}
+
+#[test]
+fn rollback_of_release_0_3_continues() {
+    let back = json!({"workload": "cart", "from": "n1", "to": "n2", "gain": -1.0});
+    let round = json!({"pending": [back], "done": [], "attempts": 0, "isRequested": true, "isRollback": true});
+    let status: Status = object(
+        json!({"round": round, "placement": {"cart": ["n1"]}}),
+        &json!({}),
+    );
+    assert!(status.kept.is_empty());
+    let mut round = status.round.unwrap();
+    round.migrate(at(0));
+    round.migrate(at(1));
+    assert_eq!((round.pending.len(), round.checkpoints.len()), (0, 1));
+    assert_eq!(
+        [&round.checkpoints[0].from, &round.checkpoints[0].to],
+        ["n2", "n1"]
+    );
 }

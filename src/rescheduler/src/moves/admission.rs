@@ -1,7 +1,11 @@
 //! Checks a requested move against the cluster and chooses its pod. Performs no I/O.
 
 use super::object::{MoveSpec, Subject};
-use crate::cluster::{Immovable, Layout, Obstacle, Snapshot};
+use crate::cluster::{Drain, Immovable, Layout, Obstacle, Pod, Snapshot};
+use crate::time::Period;
+
+/// The drain time in a rollback. It is short, because open connections stay with the harmful pod.
+const ROLLBACK_DRAIN: Period = Period::seconds(5);
 
 /// The reason why a move is refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -16,10 +20,38 @@ pub(crate) enum Refusal {
     SameNode(String),
     #[error("it has no pod on {from}; its pods run on {nodes}")]
     NoPod { from: String, nodes: String },
-    #[error(transparent)]
-    Immovable(#[from] Immovable),
+    #[error("its pod {pod} does not run on {from}")]
+    PodGone { pod: String, from: String },
+    #[error("{0}{advice}", advice = advice(.0))]
+    Immovable(Immovable),
     #[error(transparent)]
     Obstacle(#[from] Obstacle),
+}
+
+impl From<Immovable> for Refusal {
+    fn from(reason: Immovable) -> Self {
+        Self::Immovable(reason)
+    }
+}
+
+fn advice(reason: &Immovable) -> String {
+    reason
+        .consent()
+        .map(|annotation| format!("; to accept that, annotate the Deployment with {annotation}"))
+        .unwrap_or_default()
+}
+
+fn blocker(
+    spec: &MoveSpec,
+    snapshot: &Snapshot,
+    pod: &Pod,
+    replicas: &[usize],
+) -> Option<Immovable> {
+    if pod.is_released() {
+        return Some(Immovable::Changing);
+    }
+    let mut blockers = snapshot.blockers(pod, replicas).into_iter();
+    blockers.find(|reason| !spec.rollback || reason.blocks_rollback())
 }
 
 pub(crate) fn admit(spec: &MoveSpec, snapshot: &Snapshot) -> Result<Subject, Refusal> {
@@ -42,8 +74,19 @@ pub(crate) fn admit(spec: &MoveSpec, snapshot: &Snapshot) -> Result<Subject, Ref
     let (index, pod) = pods
         .clone()
         .filter(|(_, pod)| pod.node() == Some(&spec.from))
-        .min_by_key(|(_, pod)| snapshot.check_movable(pod, replicas).is_err())
+        .filter(|(_, pod)| {
+            spec.pod
+                .as_ref()
+                .is_none_or(|name| *name == pod.metadata.name)
+        })
+        .min_by_key(|(_, pod)| blocker(spec, snapshot, pod, replicas).is_some())
         .ok_or_else(|| {
+            if let Some(pod) = spec.pod.clone() {
+                return Refusal::PodGone {
+                    pod,
+                    from: spec.from.clone(),
+                };
+            }
             let mut nodes: Vec<&str> = pods.clone().filter_map(|(_, pod)| pod.node()).collect();
             nodes.sort_unstable();
             nodes.dedup();
@@ -52,7 +95,9 @@ pub(crate) fn admit(spec: &MoveSpec, snapshot: &Snapshot) -> Result<Subject, Ref
                 nodes: nodes.join(", "),
             }
         })?;
-    snapshot.check_movable(pod, replicas)?;
+    if let Some(reason) = blocker(spec, snapshot, pod, replicas) {
+        return Err(reason.into());
+    }
     let layout = Layout::new(snapshot);
     layout.constraints(index).check(&snapshot.nodes[to])?;
     layout.check_room(index, to, 100)?;
@@ -65,7 +110,18 @@ pub(crate) fn admit(spec: &MoveSpec, snapshot: &Snapshot) -> Result<Subject, Ref
     ) else {
         return Err(Immovable::Changing.into());
     };
+    let drain = snapshot.drain(pod, deployment).unwrap_or_default();
     Ok(Subject {
+        move_uid: String::new(),
+        drain: drain.map(|drain| Drain {
+            time: if spec.rollback {
+                ROLLBACK_DRAIN
+            } else {
+                drain.time
+            },
+            ..drain
+        }),
+        discards: snapshot.local_data(pod).map(|data| data.to_string()),
         pod: pod.metadata.name.clone(),
         pod_uid: pod.metadata.uid.clone(),
         replica_set: replica_set.name.clone(),

@@ -1,5 +1,9 @@
-//! Carries out the `PodMove` objects in the managed namespaces, one at a time.
+//! Carries out the `PodMove` objects in the managed namespaces.
+//!
+//! Each namespace runs one move at a time. Rollbacks do not queue: they start as soon as their
+//! workload is free, and other moves wait for them.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::Deserialize;
@@ -7,7 +11,7 @@ use serde_json::Value;
 
 use super::admission::{Refusal, admit};
 use super::object::{MoveStatus, Phase, PodMove, Subject};
-use super::release::{evict, release, released_pods, restore};
+use super::release::{drain, evict, release, released_pods, restore, unmark};
 use super::steering::{Target, Webhook};
 use super::step::{Action, Step, View};
 use crate::api::{self, Api, ApiError, POD_MOVES, Patch, find, list, status_patch};
@@ -28,8 +32,8 @@ pub struct Executor<'a> {
     namespaces: &'a [String],
     webhook: &'a Webhook,
     metrics: &'a Metrics,
-    /// The UID of the move at the head of the queue, and the time at which it got there.
-    head: Option<(String, Timestamp)>,
+    /// The time of the first attempt to start each pending move, by namespace and UID.
+    first_tried: BTreeMap<(String, String), Timestamp>,
 }
 
 impl<'a> Executor<'a> {
@@ -44,49 +48,68 @@ impl<'a> Executor<'a> {
             namespaces,
             webhook,
             metrics,
-            head: None,
+            first_tried: BTreeMap::new(),
         }
     }
 
-    /// Advances the current move by one step. Returns `true` if there is an unfinished move.
+    /// Advances the running moves by one step. Returns `true` if there is an unfinished move. An
+    /// error in one move does not hold up the others.
     pub fn tick(&mut self, now: Timestamp) -> Result<bool, ApiError> {
-        let mut open = Vec::new();
+        let mut is_busy = false;
+        let mut result = Ok(());
         for namespace in self.namespaces {
             match self.open_moves(namespace, now) {
-                Ok(moves) => open.extend(moves),
+                Ok(open) => {
+                    is_busy |= !open.is_empty();
+                    result = result.and(self.run_queue(namespace, open, now));
+                }
                 // The namespace, or the role binding in it, does not exist.
                 Err(error @ ApiError::Forbidden(_)) => {
                     tracing::debug!(%error, namespace, "no access");
+                    self.webhook.retain_targets(namespace, |_| false);
                 }
-                Err(error) => return Err(error),
+                Err(error) => result = Err(error),
             }
         }
+        result.map(|()| is_busy)
+    }
+
+    fn run_queue(
+        &mut self,
+        namespace: &str,
+        mut open: Vec<PodMove>,
+        now: Timestamp,
+    ) -> Result<(), ApiError> {
+        self.first_tried.retain(|(other, uid), _| {
+            other != namespace || open.iter().any(|open| open.metadata.uid == *uid)
+        });
         open.sort_by_key(|pod_move| {
             (
                 pod_move.status.phase == Phase::Pending,
+                !pod_move.spec.rollback,
                 pod_move.metadata.creation_timestamp,
             )
         });
-        let Some((current, queued)) = open.split_first() else {
-            self.webhook.set_target(None);
-            return Ok(false);
-        };
-        if let Some(subject) = &current.status.subject {
-            self.advance(current, subject, now)?;
-        } else {
-            self.webhook.set_target(None);
-            self.start(current, now)?;
+        let mut result = Ok(());
+        for (index, current) in open.iter().enumerate() {
+            let PodMove { spec, status, .. } = current;
+            let is_queued = open[..index]
+                .iter()
+                .any(|earlier| !spec.rollback || earlier.spec.workload == spec.workload);
+            let is_preempted = !spec.rollback
+                && open
+                    .iter()
+                    .any(|other| other.spec.rollback && other.spec.workload == spec.workload);
+            result = result.and(match &status.subject {
+                Some(subject) => self.advance(current, subject, is_preempted, now),
+                None if is_queued => self.store(
+                    current,
+                    &status.enter(Phase::Pending, "waiting for earlier moves", now),
+                ),
+                None => self.start(current, now),
+            });
         }
-        for waiting in queued
-            .iter()
-            .filter(|pod_move| pod_move.status.message.is_empty())
-        {
-            let status = waiting
-                .status
-                .enter(Phase::Pending, "waiting for earlier moves", now);
-            self.store(waiting, &status)?;
-        }
-        Ok(true)
+        result
     }
 
     /// Lists the unfinished moves of a namespace, deletes old finished ones, and hands the pods of
@@ -102,6 +125,9 @@ impl<'a> Executor<'a> {
         let (mut finished, open): (Vec<_>, Vec<_>) = moves
             .into_iter()
             .partition(|pod_move| pod_move.status.phase.is_final());
+        self.webhook.retain_targets(namespace, |uid| {
+            open.iter().any(|open| open.metadata.uid == uid)
+        });
         finished.sort_by_key(|pod_move| std::cmp::Reverse(pod_move.status.since));
         for old in finished.iter().skip(HISTORY) {
             self.api.delete(&POD_MOVES.at(&old.metadata).path())?;
@@ -143,8 +169,8 @@ impl<'a> Executor<'a> {
             spec,
             status,
         } = pod_move;
-        self.head.take_if(|(uid, _)| *uid != metadata.uid);
-        let (_, first_since) = self.head.get_or_insert_with(|| (metadata.uid.clone(), now));
+        let key = (metadata.namespace.clone(), metadata.uid.clone());
+        let first_since = self.first_tried.entry(key).or_insert(now);
         let retry = if now.since(*first_since) < ADMISSION_TIMEOUT {
             Phase::Pending
         } else {
@@ -154,7 +180,7 @@ impl<'a> Executor<'a> {
             Ok(subject) if self.is_webhook_reachable(pod_move) => {
                 let message = format!("releasing {}", subject.pod);
                 MoveStatus {
-                    subject: Some(subject),
+                    subject: Some(Subject { move_uid: metadata.uid.clone(), ..subject }),
                     ..status.enter(Phase::Starting, message, now)
                 }
             }
@@ -189,6 +215,7 @@ impl<'a> Executor<'a> {
         &self,
         pod_move: &PodMove,
         subject: &Subject,
+        is_preempted: bool,
         now: Timestamp,
     ) -> Result<(), ApiError> {
         let PodMove { spec, status, .. } = pod_move;
@@ -207,28 +234,41 @@ impl<'a> Executor<'a> {
             status,
             subject,
             view: &view,
+            is_preempted,
             now,
         };
         let (next, action) = step.next();
-        let is_steering = matches!(next.phase, Phase::Starting | Phase::Evicting);
-        self.webhook.set_target(is_steering.then(|| Target {
-            replica_set_uid: subject.replica_set_uid.clone(),
-            node: spec.to.clone(),
-            steering: spec.steering,
-        }));
+        let Metadata { namespace, uid, .. } = &pod_move.metadata;
+        if next.phase == Phase::Starting && next.replacement.is_none() {
+            let target = Target {
+                namespace: namespace.clone(),
+                replica_set_uid: subject.replica_set_uid.clone(),
+                node: spec.to.clone(),
+                steering: spec.steering,
+            };
+            self.webhook.add_target(uid, target);
+        } else {
+            self.webhook.retain_targets(namespace, |other| other != uid);
+        }
         self.store(pod_move, &next)?;
-        let (Some(action), Some(pod)) = (action, step.old_pod()) else {
+        let pod = match action {
+            Some(Action::Unmark) => step.replacement(),
+            _ => step.old_pod(),
+        };
+        let (Some(action), Some(pod)) = (action, pod) else {
             return Ok(());
         };
         let result = match action {
             Action::Release => release(self.api, pod, &spec.workload, subject),
+            Action::Drain => drain(self.api, pod, subject),
+            Action::Unmark => unmark(self.api, pod, view.deployment.as_ref()),
             Action::Evict => evict(self.api, pod),
             Action::Restore => restore(self.api, pod),
         };
         match result {
             // The next tick sees the new state of the pod.
             Ok(()) | Err(ApiError::Conflict(_)) => Ok(()),
-            Err(error) if action == Action::Restore => Err(error),
+            Err(error) if matches!(action, Action::Restore | Action::Unmark) => Err(error),
             // The status message explains the wait, and also the rollback if the move then times
             // out.
             Err(error) => {

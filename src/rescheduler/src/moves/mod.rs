@@ -4,10 +4,11 @@
 //!    and the `ReplicaSet` creates a replacement.
 //! 2. **Steer** the replacement to the target node with an admission webhook.
 //! 3. **Wait** until the replacement serves.
-//! 4. **Evict** the old pod.
+//! 4. **Drain** an old pod that has no `preStop` hook: take it out of its Services, and wait.
+//! 5. **Evict** the old pod.
 //!
-//! Restoring the hash undoes a move. Every step is derived from the `PodMove` and the pods, and the
-//! status is written before the action, so a new executor can continue after a crash.
+//! Restoring its labels undoes a move. Every step is derived from the `PodMove` and the pods, and
+//! the status is written before the action, so a new executor can continue after a crash.
 
 mod admission;
 pub mod client;
@@ -15,6 +16,7 @@ mod executor;
 mod lease;
 mod object;
 mod release;
+pub mod rollback;
 mod steering;
 mod step;
 #[cfg(test)]

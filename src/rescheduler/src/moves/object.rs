@@ -5,7 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::cluster::Metadata;
+use crate::cluster::{Drain, Metadata};
 use crate::time::{Period, Timestamp};
 
 const DEFAULT_TIMEOUT: Period = Period::seconds(300);
@@ -18,10 +18,13 @@ pub struct PodMove {
     pub status: MoveStatus,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MoveSpec {
     /// The name of the Deployment whose pod is moved.
     pub workload: String,
+    /// The pod to move. By default, any pod of the workload on the node `from`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pod: Option<String>,
     pub from: String,
     pub to: String,
     #[serde(default)]
@@ -29,6 +32,10 @@ pub struct MoveSpec {
     /// The time without progress after which the move is undone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout: Option<Period>,
+    /// True if the move reverses a harmful one. It then goes before other moves, and accepts a
+    /// workload that is unready, scaling or rolling out.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub rollback: bool,
 }
 
 impl MoveSpec {
@@ -69,7 +76,7 @@ pub enum Phase {
     Pending,
     /// The old pod is detached from its `ReplicaSet`, and its replacement is starting.
     Starting,
-    /// The replacement pod is serving traffic, and the old pod is being evicted.
+    /// The replacement pod is serving traffic, and the old pod is being drained or evicted.
     Evicting,
     Undoing,
     Done,
@@ -122,6 +129,9 @@ pub struct MoveStatus {
     /// The time since which the replacement has been serving without interruption.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) serving_since: Option<Timestamp>,
+    /// The time at which the old pod, which has left its Services, may be evicted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) drained_at: Option<Timestamp>,
 }
 
 impl MoveStatus {
@@ -141,6 +151,9 @@ impl MoveStatus {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Subject {
+    /// The UID of the `PodMove`, with which the webhook annotates the replacement.
+    #[serde(default)]
+    pub(crate) move_uid: String,
     pub(crate) pod: String,
     pub(crate) pod_uid: String,
     pub(crate) replica_set: String,
@@ -148,7 +161,12 @@ pub(crate) struct Subject {
     pub(crate) deployment_uid: String,
     pub(crate) generation: i64,
     pub(crate) replicas: usize,
-    /// The creation time of the `ReplicaSet`'s newest pod when the move started. Any pod created
-    /// later is a replacement.
+    /// The creation time of the `ReplicaSet`'s newest pod when the move started. A replacement
+    /// that the webhook has missed is one of the later pods.
     pub(crate) newest_pod: Timestamp,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) drain: Option<Drain>,
+    /// A description of the data that the move loses, with its owner's consent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) discards: Option<String>,
 }

@@ -1,4 +1,4 @@
-//! Detaches (releases) a pod from its `ReplicaSet`, and restores it.
+//! Detaches (releases) a pod from its `ReplicaSet` and its Services, and restores it.
 //!
 //! A released pod carries all the data needed to restore it, so restoring works without the
 //! `PodMove`.
@@ -6,13 +6,19 @@
 use serde_json::{Value, json};
 
 use super::object::Subject;
+use super::steering::CREATED_FOR;
 use crate::api::{self, Api, ApiError, Patch, find, list};
 use crate::cluster::{Deployment, LEAVING, Pod, ReplicaSet, TEMPLATE_HASH};
 use crate::time::Timestamp;
 
 /// The annotation that stores [`Subject::newest_pod`].
 const NEWEST_POD: &str = "longhaul.dev/newest-pod";
+/// The annotation that stores [`Subject::move_uid`].
+const RELEASED_FOR: &str = "longhaul.dev/released-for";
+/// The annotation that stores, as JSON, the labels that draining removes.
+const SERVICE_LABELS: &str = "longhaul.dev/service-labels";
 const DELETION_COST: &str = "controller.kubernetes.io/pod-deletion-cost";
+const LOWEST_COST: &str = "-2147483648";
 
 pub(super) fn release(
     api: &dyn Api,
@@ -23,27 +29,52 @@ pub(super) fn release(
     let patch = json!({"metadata": {
         "resourceVersion": pod.metadata.resource_version,
         "labels": {TEMPLATE_HASH: null, LEAVING: pod.metadata.label(TEMPLATE_HASH)},
-        "annotations": {NEWEST_POD: subject.newest_pod},
-        // GitOps tools prune labelled objects that have no owner. This owner also lets the garbage
-        // collector remove the pod with its Deployment.
-        "ownerReferences": [{
-            "apiVersion": "apps/v1",
-            "kind": "Deployment",
-            "name": workload,
-            "uid": subject.deployment_uid,
-        }],
+        "annotations": {
+            NEWEST_POD: subject.newest_pod,
+            RELEASED_FOR: subject.move_uid,
+            SERVICE_LABELS: subject.drain.as_ref().map(|drain| json!(drain.labels).to_string()),
+        },
+        // Without a controller, GitOps tools would prune the pod, `kubectl drain` would refuse it,
+        // and the garbage collector would not remove it with its Deployment.
+        "ownerReferences": [
+            {"$patch": "delete", "uid": subject.replica_set_uid},
+            {
+                "apiVersion": "apps/v1",
+                "kind": "Deployment",
+                "name": workload,
+                "uid": subject.deployment_uid,
+                "controller": true,
+            },
+        ],
     }});
+    api.patch(api::PODS.at(&pod.metadata), Patch::Strategic, &patch)
+}
+
+/// Takes a released pod out of its Services. That may also hide it from its disruption budget, so
+/// the budget must first allow a dry run of the eviction.
+pub(super) fn drain(api: &dyn Api, pod: &Pod, subject: &Subject) -> Result<(), ApiError> {
+    request_eviction(api, pod, &["All"])?;
+    let labels: Value = (subject.drain.iter())
+        .flat_map(|drain| drain.labels.keys())
+        .map(|key| (key, Value::Null))
+        .collect();
+    let version = &pod.metadata.resource_version;
+    let patch = json!({"metadata": {"resourceVersion": version, "labels": labels}});
     api.patch(api::PODS.at(&pod.metadata), Patch::Strategic, &patch)
 }
 
 /// Evicts a pod through the eviction API, which respects its disruption budget.
 pub(super) fn evict(api: &dyn Api, pod: &Pod) -> Result<(), ApiError> {
+    request_eviction(api, pod, &[])
+}
+
+fn request_eviction(api: &dyn Api, pod: &Pod, dry_run: &[&str]) -> Result<(), ApiError> {
     let metadata = &pod.metadata;
     let eviction = json!({
         "apiVersion": "policy/v1",
         "kind": "Eviction",
         "metadata": {"name": metadata.name, "namespace": metadata.namespace},
-        "deleteOptions": {"preconditions": {"uid": metadata.uid}},
+        "deleteOptions": {"preconditions": {"uid": metadata.uid}, "dryRun": dry_run},
     });
     let path = format!("{}/eviction", api::PODS.at(metadata).path());
     match api.create(&path, &eviction) {
@@ -60,6 +91,7 @@ pub(super) fn restore(api: &dyn Api, pod: &Pod) -> Result<(), ApiError> {
     let hash = metadata.label(LEAVING).unwrap_or_default();
     let (_, workload) = pod.workload();
     let name = format!("{workload}-{hash}");
+    rejoin_services(api, pod)?;
     let Some(replica_set) = find::<ReplicaSet>(api, api::REPLICA_SETS.named(namespace, &name))?
     else {
         return match find::<Deployment>(api, api::DEPLOYMENTS.named(namespace, workload))? {
@@ -76,15 +108,12 @@ pub(super) fn restore(api: &dyn Api, pod: &Pod) -> Result<(), ApiError> {
         "{}?labelSelector={TEMPLATE_HASH}%3D{hash}",
         api::PODS.path(namespace)
     );
-    for sibling in list::<Pod>(api, &siblings)? {
-        if newest.is_some_and(|newest| is_replacement(&sibling, &replica_set.metadata.uid, newest))
-        {
-            let cost = json!({"metadata": {"annotations": {DELETION_COST: i32::MIN.to_string()}}});
-            match api.patch(api::PODS.at(&sibling.metadata), Patch::Strategic, &cost) {
-                Ok(()) | Err(ApiError::NotFound(_)) => {}
-                Err(error) => return Err(error),
-            }
-        }
+    let siblings: Vec<Pod> = list(api, &siblings)?;
+    let move_uid = metadata.annotation(RELEASED_FOR).unwrap_or_default();
+    if let Some(replacement) = newest
+        .and_then(|newest| find_replacement(&siblings, &replica_set.metadata.uid, move_uid, newest))
+    {
+        set_deletion_cost(api, replacement, &json!(LOWEST_COST))?;
     }
     let owners: Vec<Value> = metadata
         .owner_references
@@ -95,17 +124,67 @@ pub(super) fn restore(api: &dyn Api, pod: &Pod) -> Result<(), ApiError> {
     let patch = json!({"metadata": {
         "uid": metadata.uid,
         "labels": {TEMPLATE_HASH: hash, LEAVING: null},
-        "annotations": {NEWEST_POD: null},
+        "annotations": {NEWEST_POD: null, RELEASED_FOR: null, SERVICE_LABELS: null},
         "ownerReferences": owners,
     }});
     api.patch(api::PODS.at(metadata), Patch::Strategic, &patch)
 }
 
-/// Returns `true` if a `ReplicaSet` created this pod after the time `newest`.
-pub(super) fn is_replacement(pod: &Pod, replica_set_uid: &str, newest: Timestamp) -> bool {
-    pod.is_active()
-        && pod.metadata.is_controlled_by(replica_set_uid)
-        && pod.metadata.creation_timestamp > Some(newest)
+fn rejoin_services(api: &dyn Api, pod: &Pod) -> Result<(), ApiError> {
+    let labels = pod.metadata.annotation(SERVICE_LABELS);
+    let Some(labels) = labels.and_then(|text| serde_json::from_str::<Value>(text).ok()) else {
+        return Ok(());
+    };
+    let patch = json!({"metadata": {"uid": pod.metadata.uid, "labels": labels}});
+    api.patch(api::PODS.at(&pod.metadata), Patch::Strategic, &patch)
+}
+
+fn set_deletion_cost(api: &dyn Api, pod: &Pod, cost: &Value) -> Result<(), ApiError> {
+    let patch = json!({"metadata": {"annotations": {DELETION_COST: cost}}});
+    match api.patch(api::PODS.at(&pod.metadata), Patch::Strategic, &patch) {
+        Err(ApiError::NotFound(_)) => Ok(()),
+        result => result,
+    }
+}
+
+/// Returns `true` if [`restore`] has asked the `ReplicaSet` to delete this pod first.
+pub(super) fn is_marked(pod: &Pod) -> bool {
+    pod.metadata.annotation(DELETION_COST) == Some(LOWEST_COST)
+}
+
+/// Gives a replacement that has outlived an undo the deletion cost of its template.
+pub(super) fn unmark(
+    api: &dyn Api,
+    pod: &Pod,
+    deployment: Option<&Deployment>,
+) -> Result<(), ApiError> {
+    let template = deployment.map_or(&Value::Null, |deployment| &deployment.spec.template);
+    set_deletion_cost(
+        api,
+        pod,
+        &template["metadata"]["annotations"][DELETION_COST],
+    )
+}
+
+/// Returns the pod that the webhook steered for a move. If there is none, returns the first pod
+/// that the `ReplicaSet` created after the time `newest`.
+pub(super) fn find_replacement<'a>(
+    pods: &'a [Pod],
+    replica_set_uid: &str,
+    move_uid: &str,
+    newest: Timestamp,
+) -> Option<&'a Pod> {
+    let replicas = pods
+        .iter()
+        .filter(|pod| pod.is_active() && pod.metadata.is_controlled_by(replica_set_uid));
+    let steered = replicas
+        .clone()
+        .find(|pod| pod.metadata.annotation(CREATED_FOR) == Some(move_uid));
+    steered.or_else(|| {
+        replicas
+            .filter(|pod| pod.metadata.creation_timestamp > Some(newest))
+            .min_by_key(|pod| pod.metadata.creation_timestamp)
+    })
 }
 
 /// Lists the active pods that a move has detached from their `ReplicaSet`, in one namespace or in

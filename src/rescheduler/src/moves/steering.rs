@@ -1,7 +1,7 @@
 //! The decisions of the admission webhook that steers new pods to nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use serde::Deserialize;
@@ -11,6 +11,10 @@ use super::object::Steering;
 use crate::api::{self, Api, list};
 use crate::cluster::{Pod, STEERED_TO, STEERING, TEMPLATE_HASH};
 use crate::controller;
+use crate::time::Timestamp;
+
+/// The annotation of a replacement pod that holds the UID of its `PodMove`.
+pub(super) const CREATED_FOR: &str = "longhaul.dev/created-for";
 
 /// The annotation that identifies the admission request in which a pod was given its node affinity.
 const ADMISSION: &str = "longhaul.dev/admission";
@@ -22,9 +26,10 @@ const ADMISSION_LAG: Duration = Duration::from_secs(5);
 /// The nodes of each workload's replicas.
 pub(crate) type Placement = BTreeMap<String, Vec<String>>;
 
-/// The destination of the move in progress, to which the replacement pod is directed.
+/// The destination of a move in progress, to which the replacement pod is directed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Target {
+    pub(super) namespace: String,
     pub(super) replica_set_uid: String,
     pub(super) node: String,
     pub(super) steering: Steering,
@@ -35,13 +40,14 @@ struct Admitted {
     request: String,
     replica_set_uid: String,
     node: String,
-    at: Instant,
+    at: Timestamp,
 }
 
 #[derive(Debug, Default)]
 struct State {
-    target: Option<Target>,
-    /// The placement to preserve in each namespace.
+    /// The targets by the UID of their move, and whether a pod has been steered to each.
+    targets: BTreeMap<String, (Target, bool)>,
+    /// The placements in each namespace that were judged and kept.
     placements: BTreeMap<String, Placement>,
     admitted: Vec<Admitted>,
     /// UIDs of the `PodMove` objects whose dry-run requests have reached the webhook. These
@@ -54,8 +60,31 @@ struct State {
 pub struct Webhook(Mutex<State>);
 
 impl Webhook {
-    pub(super) fn set_target(&self, target: Option<Target>) {
-        self.0.lock().target = target;
+    /// Steers the next pod of a `ReplicaSet`. Repeating this for a move steers no further pod.
+    pub(super) fn add_target(&self, move_uid: &str, target: Target) {
+        self.0
+            .lock()
+            .targets
+            .entry(move_uid.to_owned())
+            .or_insert((target, false));
+    }
+
+    /// Keeps only those targets in a namespace whose move's UID satisfies `keep`.
+    pub(super) fn retain_targets(&self, namespace: &str, keep: impl Fn(&str) -> bool) {
+        self.0
+            .lock()
+            .targets
+            .retain(|uid, (target, _)| target.namespace != namespace || keep(uid));
+    }
+
+    fn claim_target(&self, replica_set_uid: &str) -> Option<(String, Target)> {
+        let mut state = self.0.lock();
+        let (uid, (target, is_claimed)) =
+            (state.targets.iter_mut()).find(|(_, (target, is_claimed))| {
+                !is_claimed && target.replica_set_uid == replica_set_uid
+            })?;
+        *is_claimed = true;
+        Some((uid.clone(), target.clone()))
     }
 
     pub(crate) fn set_placement(&self, namespace: &str, placement: Placement) {
@@ -73,7 +102,7 @@ impl Webhook {
     }
 
     /// Handles the `request` of an `AdmissionReview`, and returns a JSON patch for its object.
-    pub fn admit(&self, api: &dyn Api, request: &Value) -> Option<Value> {
+    pub fn admit(&self, api: &dyn Api, request: &Value, now: Timestamp) -> Option<Value> {
         let object = &request["object"];
         if request["kind"]["kind"] == "PodMove" {
             let pings = &mut self.0.lock().pings;
@@ -84,21 +113,32 @@ impl Webhook {
         }
         let pod = Pod::deserialize(object)
             .ok()
-            .filter(|pod| pod.node().is_none())?;
+            .filter(|pod| pod.node().is_none() && request["dryRun"] != true)?;
         let owner = &pod.metadata.controller()?.uid;
         let id = request["uid"].as_str()?;
-        let target = self.0.lock().target.clone();
-        if let Some(target) = target.filter(|target| target.replica_set_uid == *owner) {
-            return Some(patch(object, &target.node, target.steering, id));
+        if let Some((uid, target)) = self.claim_target(owner) {
+            return Some(patch(
+                object,
+                &target.node,
+                target.steering,
+                (CREATED_FOR, &uid),
+            ));
         }
-        let node = self.vacancy(api, request["namespace"].as_str()?, &pod, id)?;
-        Some(patch(object, &node, Steering::Preferred, id))
+        let node = self.vacancy(api, request["namespace"].as_str()?, &pod, id, now)?;
+        Some(patch(object, &node, Steering::Preferred, (ADMISSION, id)))
     }
 
     /// Reserves, for a new pod, one of the nodes recorded for its workload that has fewer pods of
     /// this `ReplicaSet` than recorded. Replicas beyond the recorded ones get no node, so scaling
     /// up spreads them as usual.
-    fn vacancy(&self, api: &dyn Api, namespace: &str, pod: &Pod, id: &str) -> Option<String> {
+    fn vacancy(
+        &self,
+        api: &dyn Api,
+        namespace: &str,
+        pod: &Pod,
+        id: &str,
+        now: Timestamp,
+    ) -> Option<String> {
         let owner = &pod.metadata.controller()?.uid;
         let mut nodes = self
             .0
@@ -128,7 +168,7 @@ impl Webhook {
             let mut listed = siblings
                 .iter()
                 .map(|pod| pod.metadata.annotation(ADMISSION));
-            entry.at.elapsed() < ADMISSION_LAG && !listed.any(|id| id == Some(&entry.request))
+            now.since(entry.at) < ADMISSION_LAG && !listed.any(|id| id == Some(&entry.request))
         });
         let running = siblings
             .iter()
@@ -147,14 +187,15 @@ impl Webhook {
             request: id.to_owned(),
             replica_set_uid: owner.clone(),
             node: node.clone(),
-            at: Instant::now(),
+            at: now,
         });
         Some(node)
     }
 }
 
-/// Returns the JSON patch that adds an affinity for `node` to a pod's own affinities.
-fn patch(pod: &Value, node: &str, steering: Steering, request: &str) -> Value {
+/// Returns the JSON patch that adds an affinity for `node` to a pod's own affinities, and an
+/// annotation that says why.
+fn patch(pod: &Value, node: &str, steering: Steering, (key, value): (&str, &str)) -> Value {
     let requirement = json!({"key": "metadata.name", "operator": "In", "values": [node]});
     let mut affinity = pod["spec"]["affinity"].clone();
     let nodes = &mut affinity["nodeAffinity"];
@@ -178,7 +219,7 @@ fn patch(pod: &Value, node: &str, steering: Steering, request: &str) -> Value {
     let mut annotations = pod["metadata"]["annotations"].clone();
     annotations[STEERED_TO] = json!(node);
     annotations[STEERING] = json!(steering);
-    annotations[ADMISSION] = json!(request);
+    annotations[key] = json!(value);
     json!([
         {"op": "add", "path": "/spec/affinity", "value": affinity},
         {"op": "add", "path": "/metadata/annotations", "value": annotations},
@@ -237,7 +278,11 @@ mod tests {
         for has_rescheduler in [true, false] {
             let webhook = Webhook::default();
             webhook.set_placement("shop", [("cart".to_owned(), vec!["n1".to_owned()])].into());
-            let patch = webhook.admit(&Namespace { has_rescheduler }, &request);
+            let patch = webhook.admit(
+                &Namespace { has_rescheduler },
+                &request,
+                crate::fixtures::at(0),
+            );
             assert_eq!(patch.is_some(), has_rescheduler);
         }
     }

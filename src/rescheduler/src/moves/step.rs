@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::object::{MoveSpec, MoveStatus, Phase, Subject};
-use super::release::is_replacement;
+use super::release::{find_replacement, is_marked};
 use crate::cluster::{Deployment, EndpointSlice, Pod, ReplicaSet};
 use crate::time::Timestamp;
 
@@ -19,12 +19,15 @@ pub(super) struct View {
     pub(super) slices: Vec<EndpointSlice>,
 }
 
-/// An idempotent action on the old pod.
+/// An idempotent action. All but [`Self::Unmark`] apply to the old pod.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Action {
     Release,
+    Drain,
     Evict,
     Restore,
+    /// Resets the deletion cost of a replacement that stays.
+    Unmark,
 }
 
 /// The next status, and the action to take once it is stored.
@@ -35,6 +38,8 @@ pub(super) struct Step<'a> {
     pub(super) status: &'a MoveStatus,
     pub(super) subject: &'a Subject,
     pub(super) view: &'a View,
+    /// True if a rollback of the same workload is waiting.
+    pub(super) is_preempted: bool,
     pub(super) now: Timestamp,
 }
 
@@ -66,19 +71,21 @@ impl<'a> Step<'a> {
             .filter(move |pod| pod.metadata.is_controlled_by(uid) && !pod.has_finished())
     }
 
-    /// Returns the replacement pod. If the `ReplicaSet` has created several pods since the move
-    /// started, prefers one on the target node, and then one that is not scheduled yet.
-    fn replacement(&self) -> Option<&'a Pod> {
-        self.replicas()
-            .filter(|pod| {
-                is_replacement(pod, &self.subject.replica_set_uid, self.subject.newest_pod)
-            })
-            .max_by_key(|pod| (pod.node() == Some(&self.spec.to), pod.node().is_none()))
+    pub(super) fn replacement(&self) -> Option<&'a Pod> {
+        let subject = self.subject;
+        find_replacement(
+            &self.view.pods,
+            &subject.replica_set_uid,
+            &subject.move_uid,
+            subject.newest_pod,
+        )
     }
 
     fn has_timed_out(&self) -> bool {
+        // Draining counts as progress.
         self.status
             .since
+            .max(self.status.drained_at)
             .is_some_and(|since| self.now.since(since) >= self.spec.timeout().0)
     }
 
@@ -106,6 +113,9 @@ impl<'a> Step<'a> {
             status.serving_since = None;
         }
         if let Some(pending) = self.pending() {
+            if self.is_draining() {
+                return self.abandon(format!("the old pod is needed again: {pending}"));
+            }
             status.message = pending;
             status.serving_since = None;
             return self.wait_or_abandon(status, None);
@@ -117,14 +127,52 @@ impl<'a> Step<'a> {
             "the replacement has begun to serve".clone_into(&mut status.message);
             return self.wait_or_abandon(status, None);
         }
-        if status.phase == Phase::Evicting {
-            return self.wait_or_abandon(status, Some(Action::Evict));
+        self.retire(status)
+    }
+
+    fn is_draining(&self) -> bool {
+        (self.subject.drain.as_ref().zip(self.active_old_pod()))
+            .is_some_and(|(drain, pod)| drain.has_begun(pod))
+    }
+
+    /// Drains and evicts the old pod of a move whose replacement serves.
+    fn retire(&self, mut status: MoveStatus) -> Outcome {
+        let Subject {
+            pod,
+            pod_uid,
+            drain,
+            ..
+        } = self.subject;
+        let (verb, first) = match drain {
+            Some(_) => ("draining", Action::Drain),
+            None => ("evicting", Action::Evict),
+        };
+        if status.phase != Phase::Evicting {
+            return (
+                status.enter(Phase::Evicting, format!("{verb} {pod}"), self.now),
+                Some(first),
+            );
         }
-        let message = format!("evicting {}", self.subject.pod);
-        (
-            status.enter(Phase::Evicting, message, self.now),
-            Some(Action::Evict),
-        )
+        let Some(drain) = drain.as_ref().filter(|_| self.is_draining()) else {
+            return self.wait_or_abandon(status, Some(first));
+        };
+        if self
+            .view
+            .slices
+            .iter()
+            .any(|slice| slice.routes_to(pod_uid))
+        {
+            status.message = format!("waiting for {pod} to leave its Services");
+            return self.wait_or_abandon(status, None);
+        }
+        if self.now < *status.drained_at.get_or_insert(self.now + drain.time.0) {
+            status.message = format!(
+                "{pod} has left its Services, and has {} to finish its requests",
+                drain.time
+            );
+            return (status, None);
+        }
+        self.wait_or_abandon(status, Some(Action::Evict))
     }
 
     /// Returns the reason why the move can no longer succeed, if any.
@@ -137,10 +185,15 @@ impl<'a> Step<'a> {
         else {
             return Some("the Deployment was deleted".to_owned());
         };
-        if deployment.spec.replicas != self.subject.replicas {
+        if self.is_preempted {
+            return Some("a rollback of the workload goes first".to_owned());
+        }
+        // An autoscaler must not be able to delay a rollback for ever.
+        let is_sensitive = !self.spec.rollback || self.replacement().is_none();
+        if is_sensitive && deployment.spec.replicas != self.subject.replicas {
             return Some("the Deployment was scaled".to_owned());
         }
-        if deployment.metadata.generation != self.subject.generation {
+        if is_sensitive && deployment.metadata.generation != self.subject.generation {
             return Some("the Deployment was changed, as by a rollout".to_owned());
         }
         let Some(replacement) = self.replacement() else {
@@ -171,7 +224,9 @@ impl<'a> Step<'a> {
                 .unwrap_or_default();
             return Some(format!("waiting for the replacement to be ready{reason}"));
         }
-        if self.replicas().filter(|pod| pod.is_ready()).count() < self.subject.replicas {
+        if !self.spec.rollback
+            && self.replicas().filter(|pod| pod.is_ready()).count() < self.subject.replicas
+        {
             return Some("waiting for the other replicas to be ready".to_owned());
         }
         let slices = &self.view.slices;
@@ -205,10 +260,20 @@ impl<'a> Step<'a> {
             .replacement()
             .filter(|pod| pod.node() == Some(&self.spec.to))
         {
-            Some(pod) => self.enter(
-                Phase::Done,
-                format!("{} replaced {}", pod.metadata.name, self.subject.pod),
-            ),
+            Some(pod) => {
+                let loss = self
+                    .subject
+                    .discards
+                    .as_ref()
+                    .map(|data| format!(", without {data}"));
+                let message = format!(
+                    "{} replaced {}{}",
+                    pod.metadata.name,
+                    self.subject.pod,
+                    loss.unwrap_or_default()
+                );
+                self.enter(Phase::Done, message)
+            }
             None => self.enter(
                 Phase::Failed,
                 "the replacement was removed after the eviction",
@@ -229,20 +294,37 @@ impl<'a> Step<'a> {
         }
     }
 
+    /// Ends an undo. The `ReplicaSet` decides which pod is surplus, so this reports what is left.
+    fn finish_undo(&self) -> MoveStatus {
+        let is_gone = self.active_old_pod().is_none();
+        let survivor = self
+            .replacement()
+            .filter(|pod| pod.node() == Some(&self.spec.to));
+        let mut parts = vec![self.status.message.clone()];
+        parts.extend(is_gone.then(|| format!("{} has since been deleted", self.subject.pod)));
+        parts
+            .extend(survivor.map(|pod| format!("{} stays on {}", pod.metadata.name, self.spec.to)));
+        let phase = if is_gone && survivor.is_some() {
+            Phase::Failed
+        } else {
+            Phase::Undone
+        };
+        self.enter(phase, parts.join("; "))
+    }
+
     fn continue_undo(&self) -> Outcome {
         let old = self.active_old_pod();
         let wanted = self.view.replica_set.as_ref().map(|set| set.spec.replicas);
-        let is_settled = old
-            .is_none_or(|pod| !pod.is_released() && pod.metadata.controller().is_some())
-            && wanted.is_none_or(|wanted| self.replicas().count() <= wanted);
+        let is_adopted =
+            old.is_none_or(|pod| !pod.is_released() && pod.metadata.controller().is_some());
+        let is_settled =
+            is_adopted && wanted.is_none_or(|wanted| self.replicas().count() <= wanted);
         let action = old.filter(|pod| pod.is_released()).map(|_| Action::Restore);
         let message = &self.status.message;
-        if is_settled || (self.has_timed_out() && action.is_none()) {
-            let message = match old {
-                Some(_) => message.clone(),
-                None => format!("{message}; {} has since been deleted", self.subject.pod),
-            };
-            (self.enter(Phase::Undone, message), None)
+        if is_settled && !self.has_timed_out() && self.replacement().is_some_and(is_marked) {
+            (self.status.clone(), Some(Action::Unmark))
+        } else if is_settled || (self.has_timed_out() && is_adopted) {
+            (self.finish_undo(), None)
         } else if self.has_timed_out() {
             // The executor keeps trying to restore the pod, as it does for every released pod
             // without a move.

@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 
 use super::admission::admit;
-use super::object::{MoveSpec, MoveStatus, Phase, Steering};
+use super::object::{MoveSpec, MoveStatus, Phase};
 use super::step::{Action, Step, View};
 use crate::fixtures::{at, deployment, object, pod, shop};
 
@@ -13,8 +13,7 @@ fn spec(workload: &str, from: &str, to: &str) -> MoveSpec {
         workload: workload.to_owned(),
         from: from.to_owned(),
         to: to.to_owned(),
-        steering: Steering::Preferred,
-        timeout: None,
+        ..MoveSpec::default()
     }
 }
 
@@ -68,6 +67,7 @@ impl Running {
             status: &self.status,
             subject: self.status.subject.as_ref().unwrap(),
             view: &self.view,
+            is_preempted: false,
             now: at(second),
         }
         .next();

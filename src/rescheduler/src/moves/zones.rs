@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use super::admission::{Refusal, admit};
 use super::client::{MoveError, follow, request};
-use super::object::{MoveSpec, Phase, PodMove, Steering};
+use super::object::{MoveSpec, Phase, PodMove};
 use crate::api::{Api, ApiError, POD_MOVES, list};
 use crate::cluster::{Layout, Pod, Snapshot};
 
@@ -18,7 +18,7 @@ pub enum ZoneError {
     #[error("{0}")]
     Refused(String),
     #[error("{0}: {1}")]
-    NotMoved(MoveSpec, String),
+    NotMoved(Box<MoveSpec>, String),
     #[error(transparent)]
     Move(#[from] MoveError),
     #[error(transparent)]
@@ -118,7 +118,7 @@ pub fn gather(api: &dyn Api, namespace: &str, workload: &str, zone: &str) -> Res
         };
         let status = follow(api, namespace, &request(api, namespace, &spec)?, |_| {})?;
         if status.phase != Phase::Done {
-            return Err(ZoneError::NotMoved(spec, status.message));
+            return Err(ZoneError::NotMoved(Box::new(spec), status.message));
         }
         last_move = Instant::now();
     }
@@ -157,8 +157,7 @@ fn next_move(snapshot: &Snapshot, workload: &str, zone: &str) -> Result<Option<M
             workload: workload.to_owned(),
             from: from.to_owned(),
             to: node.metadata.name.clone(),
-            steering: Steering::Preferred,
-            timeout: None,
+            ..MoveSpec::default()
         };
         match admit(&spec, snapshot) {
             Ok(_) => return Ok(Some(spec)),

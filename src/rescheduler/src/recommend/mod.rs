@@ -51,6 +51,9 @@ pub struct Restrictions {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Move {
     pub workload: String,
+    /// The pod to move. If `None`, any pod of the workload on the node `from` will do.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pod: Option<String>,
     pub from: String,
     pub to: String,
     /// The cost reduction from this move, given that the preceding moves are done. It can be

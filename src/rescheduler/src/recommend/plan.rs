@@ -112,6 +112,7 @@ impl Model<'_> {
         replay.evaluator.apply(service, to);
         replay.layout.apply(free.pod, self.nodes[to]);
         replay.moves.push(Move {
+            pod: None,
             workload: free.workload.clone(),
             from: self.name(from).to_owned(),
             to: self.name(to).to_owned(),

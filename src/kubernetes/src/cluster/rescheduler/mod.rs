@@ -193,7 +193,7 @@ impl Shared {
         loop {
             sleep(CONTROLLER_INTERVAL);
             if self.lease.is_held()
-                && let Err(error) = controller.tick()
+                && let Err(error) = controller.tick(Timestamp(SystemTime::now()))
             {
                 tracing::warn!(%error, namespace, "cannot reconcile the Rescheduler");
                 sleep(IDLE_INTERVAL);

@@ -1,7 +1,7 @@
 //! The TLS server of the admission webhook, and its self-signed certificate.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
@@ -15,6 +15,7 @@ use tokio_rustls::rustls::{ServerConfig, crypto};
 
 use longhaul_rescheduler::api::{Api, ApiError, Patch, WEBHOOKS, find};
 use longhaul_rescheduler::moves::NAME;
+use longhaul_rescheduler::time::Timestamp;
 
 use super::Shared;
 use crate::cluster::server::{Answer, accept, serve_connection};
@@ -88,9 +89,14 @@ async fn answer(request: Request<Incoming>, shared: Arc<Shared>) -> Answer {
         return Answer::line(StatusCode::BAD_REQUEST, "expected an AdmissionReview");
     };
     let mut response = json!({"uid": review["request"]["uid"], "allowed": true});
-    if let Ok(Some(patch)) =
-        tokio::task::spawn_blocking(move || shared.webhook.admit(&shared.api, &review["request"]))
-            .await
+    if let Ok(Some(patch)) = tokio::task::spawn_blocking(move || {
+        shared.webhook.admit(
+            &shared.api,
+            &review["request"],
+            Timestamp(SystemTime::now()),
+        )
+    })
+    .await
     {
         response["patchType"] = json!("JSONPatch");
         response["patch"] = json!(ByteString(patch.to_string().into_bytes()));
