@@ -112,6 +112,10 @@ metadata:
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
+    # It creates its Lease, because Argo CD does not. RBAC cannot limit this verb to a name.
+    verbs: [create]
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
     resourceNames: [longhaul-rescheduler]
     verbs: [get, patch]
 ---
@@ -129,13 +133,6 @@ subjects:
   - kind: ServiceAccount
     name: longhaul-rescheduler
     namespace: longhaul-rescheduler
----
-apiVersion: coordination.k8s.io/v1
-kind: Lease
-metadata:
-  name: longhaul-rescheduler
-  namespace: longhaul-rescheduler
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.3.0"}
 ---
 apiVersion: v1
 kind: Service
