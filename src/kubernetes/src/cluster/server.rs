@@ -15,6 +15,22 @@ use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Notify;
+use tokio::time::timeout;
+
+/// Limits on how long a client can hold a connection without starting a request.
+#[derive(Debug, Clone, Copy)]
+struct Timeouts {
+    first_request: Duration,
+    /// Counted from the start of the last request, so that it also ends a stalled body or response.
+    next_request: Duration,
+}
+
+const TIMEOUTS: Timeouts = Timeouts {
+    first_request: Duration::from_secs(10),
+    // Kubernetes reuses idle connections for 90 s. Closing one earlier could lose a webhook call.
+    next_request: Duration::from_secs(100),
+};
 
 /// Returns the wildcard address: dual-stack `::`, or `0.0.0.0` if the kernel lacks IPv6.
 pub(super) fn any_address() -> IpAddr {
@@ -79,7 +95,18 @@ where
     F: Fn(Request<Incoming>) -> A,
     A: Future<Output = Answer>,
 {
+    serve_within(TIMEOUTS, stream, answer).await;
+}
+
+async fn serve_within<S, F, A>(timeouts: Timeouts, stream: S, answer: F)
+where
+    S: AsyncRead + AsyncWrite + Unpin,
+    F: Fn(Request<Incoming>) -> A,
+    A: Future<Output = Answer>,
+{
+    let requests = &Notify::new();
     let service = service_fn(move |request| {
+        requests.notify_one();
         let answer = answer(request);
         async move {
             let Answer {
@@ -95,10 +122,53 @@ where
             Ok::<_, Infallible>(response)
         }
     });
-    if let Err(error) = http1::Builder::new()
-        .serve_connection(TokioIo::new(stream), service)
-        .await
-    {
-        tracing::debug!(%error, "a connection has failed");
+    let idle = async {
+        let mut limit = timeouts.first_request;
+        while timeout(limit, requests.notified()).await.is_ok() {
+            limit = timeouts.next_request;
+        }
+    };
+    tokio::select! {
+        biased;
+        result = http1::Builder::new().serve_connection(TokioIo::new(stream), service) => {
+            if let Err(error) = result {
+                tracing::debug!(%error, "a connection has failed");
+            }
+        }
+        () = idle => tracing::debug!("closed an idle connection"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn idle_and_stalled_connections_are_closed() {
+        let short = Duration::from_millis(10);
+        let long = Duration::from_secs(600);
+        for (request, first_request, next_request, response_bytes) in [
+            ("", short, long, 0),
+            ("GET / HT", short, long, 0),
+            ("GET / HTTP/1.1\r\n\r\n", long, short, 1),
+            ("GET / HTTP/1.1\r\n\r\n", long, short, 10_000),
+        ] {
+            let (mut client, server) = duplex(1_000);
+            client.write_all(request.as_bytes()).await.unwrap();
+            let timeouts = Timeouts {
+                first_request,
+                next_request,
+            };
+            let connection = serve_within(timeouts, server, |_| {
+                std::future::ready(Answer::json("1".repeat(response_bytes)))
+            });
+            timeout(long / 10, connection).await.unwrap();
+            let mut response = String::new();
+            client.read_to_string(&mut response).await.unwrap();
+            assert_eq!(response.contains("200 OK"), response_bytes > 0);
+        }
     }
 }
