@@ -20,9 +20,15 @@ interval: 600
 # Of the version of the cluster; for the set `scheduler`.
 schedulerImage: registry.k8s.io/kube-scheduler:v1.34.0
 # For the set `rescheduler`: the namespaces in which it may move pods, and the Prometheus of a mesh as NAMESPACE/SERVICE:PORT
-# or http://HOST:PORT. Without a Prometheus it needs the set `traffic`.
+# or a URL, each with an optional path. Without a Prometheus it needs the set `traffic`.
 reschedulerNamespaces: [default]
 reschedulerPrometheus: ""
+# A Secret in the rescheduler's namespace with any of token, username, password, headers, ca.crt, tls.crt and tls.key.
+reschedulerPrometheusSecret: ""
+# For a store with several clusters: LABEL=NAME, or all.
+reschedulerPrometheusCluster: ""
+# A ConfigMap in the rescheduler's namespace with your own queries.yaml.
+reschedulerPrometheusQueries: ""
 
 # Namespace of the set `measure`, and the beginning of those of the others: longhaul-testbed, longhaul-pods and so on.
 namespace: longhaul
@@ -32,6 +38,13 @@ nodeSelector: {}
 imagePullSecrets: []
 # Requests and limits that replace those of every container but the guards.
 resources: {}
+
+# Limits the connections to longhaul's pods: see SECURITY.md. The lists hold peers of a NetworkPolicy, and an empty one allows all.
+networkPolicy:
+  enabled: false
+  # Sources of the API server's calls to the webhook and the traffic agents, such as [{ipBlock: {cidr: 10.0.0.0/28}}].
+  apiServerFrom: []
+  metricsFrom: []
 
 # Objects for the Prometheus Operator. They need the set `metrics`.
 serviceMonitor:

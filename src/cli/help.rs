@@ -85,6 +85,11 @@ const HEADINGS: &[(&str, &[&str], &[&str])] = &[
         ],
     ),
     (
+        "Prometheus",
+        &["prometheus_credentials"],
+        &["prometheus_credentials", "prometheus_cluster"],
+    ),
+    (
         "Recommendation",
         &["prometheus", "steering"],
         &[

@@ -22,9 +22,11 @@ mod own_policies;
 mod own_policy_docs;
 mod own_policy_signals;
 mod place_cli;
+mod prometheus_access;
 mod replay_cli;
 mod report_cli;
 mod rule_fields;
+mod security_docs;
 mod shipped_matrices;
 mod table_options;
 #[path = "../../src/formats/src/workbook/xlsx/tests/builder.rs"]

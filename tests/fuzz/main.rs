@@ -84,6 +84,7 @@ targets! {
     http: serving::http, serving::HTTP, 2_000;
     edges: traffic::edges, traffic::EDGES, 500;
     queries: traffic::queries, traffic::QUERIES, 500;
+    prometheus: traffic::prometheus, traffic::PROMETHEUS, 500;
     domains: managers::domains, managers::DOMAINS, 500;
     manager_packet: managers::packet, &[], 300;
 }

@@ -14,10 +14,13 @@ metadata:
   namespace: {{ $namespace }}
   labels: {{ merge (dict) (default dict $monitor.labels) $labels | toJson }}
 spec:
+  namespaceSelector:
+    matchNames: [{{ $namespace }}{{ if .Values.rescheduler }}, {{ $namespace }}-rescheduler{{ end }}]
   selector:
     matchLabels: {app.kubernetes.io/part-of: longhaul}
   endpoints:
-    - {port: metrics, path: /metrics}
+    # The rescheduler's label `namespace` names that of the workloads.
+    - {port: metrics, path: /metrics, honorLabels: true}
 {{- end }}
 {{- if $rule.enabled }}
 {{- range $text := splitList "\n---\n" (.Files.Get "sets/metrics.yaml") }}

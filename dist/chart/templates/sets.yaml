@@ -4,8 +4,34 @@
 {{- $customizes := or .Values.tolerations .Values.nodeSelector .Values.imagePullSecrets .Values.resources }}
 {{- $managed := .Values.reschedulerNamespaces | uniq | sortAlpha }}
 {{- $arguments := printf "--namespaces=%s" (join "," $managed) | toJson }}
+{{- $volumes := list }}
 {{- with .Values.reschedulerPrometheus }}
 {{- $arguments = printf "%s, %s" $arguments (printf "--prometheus=%s" . | toJson) }}
+{{- if and (hasPrefix "https://" .) (not $.Values.reschedulerPrometheusSecret) }}
+{{- fail "the image has no certificate authorities: set reschedulerPrometheusSecret to a Secret with ca.crt" }}
+{{- end }}
+{{- else }}
+{{- if or .Values.reschedulerPrometheusCluster .Values.reschedulerPrometheusSecret .Values.reschedulerPrometheusQueries }}
+{{- fail "a cluster, a Secret and queries need an address: set reschedulerPrometheus" }}
+{{- end }}
+{{- end }}
+{{- with .Values.reschedulerPrometheusCluster }}
+{{- $arguments = printf "%s, %s" $arguments (printf "--prometheus-cluster=%s" . | toJson) }}
+{{- end }}
+{{- with .Values.reschedulerPrometheusSecret }}
+{{- $arguments = printf "%s, %q" $arguments "--prometheus-credentials=/etc/longhaul/credentials" }}
+{{- $volumes = append $volumes (dict "name" "credentials" "secret" (dict "optional" true "secretName" .)) }}
+{{- end }}
+{{- with .Values.reschedulerPrometheusQueries }}
+{{- $arguments = printf "%s, %q" $arguments "--source=/etc/longhaul/queries/queries.yaml" }}
+{{- $volumes = append $volumes (dict "name" "queries" "configMap" (dict "name" .)) }}
+{{- end }}
+{{- $container := "      containers:\n        - name: rescheduler\n" }}
+{{- $withVolumes := $container }}
+{{- with $volumes }}
+{{- $mounts := list }}
+{{- range . }}{{ $mounts = append $mounts (dict "name" .name "mountPath" (printf "/etc/longhaul/%s" .name)) }}{{ end }}
+{{- $withVolumes = printf "      volumes: %s\n%s          volumeMounts: %s\n" (toJson .) $container (toJson $mounts) }}
 {{- end }}
 {{- range $path, $_ := .Files.Glob "sets/*.yaml" }}
 {{- if index $.Values (base $path | trimSuffix ".yaml") }}
@@ -15,6 +41,7 @@
   | replace "--interval=600s" (printf "--interval=%ds" (int $.Values.interval))
   | replace "--mode=score," (printf "%s--mode=score," (ternary "" (printf "--namespace=%s, " $namespace) (eq $namespace "longhaul")))
   | replace "\"--namespaces=default\"" $arguments
+  | replace $container $withVolumes
   | replace "longhaul-trial, \"default\"]" (printf "longhaul-trial, %s" (toJson $managed | trimPrefix "["))
   | replace "resourceNames: [longhaul]" (printf "resourceNames: [%s]" $namespace) }}
 {{- $set = regexReplaceAll "(amespace: |serviceaccount:|kind: Namespace\nmetadata:\n  name: )longhaul" $set (printf "${1}%s" $namespace) }}

@@ -75,6 +75,18 @@ data:
             for: 15m
             annotations:
               summary: Round trips from node {{ $labels.node }} are much longer than usual.
+          # A scrape without honor_labels may rename the label `namespace`.
+          - alert: LonghaulRollbackStuck
+            # A rollback normally takes up to three minutes.
+            expr: longhaul_rescheduler_rollback_pending == 1
+            for: 5m
+            annotations:
+              summary: Harmful moves in namespace {{ or $labels.exported_namespace $labels.namespace }} are not undone yet.
+          - alert: LonghaulEntryFailing
+            expr: longhaul_rescheduler_entry_failing == 1
+            for: 1m
+            annotations:
+              summary: Most requests to the entry of namespace {{ or $labels.exported_namespace $labels.namespace }} fail.
 ---
 # For Grafana's sidecar, which loads dashboards with this label.
 apiVersion: v1

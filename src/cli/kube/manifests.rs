@@ -3,13 +3,14 @@
 use std::io::Write;
 use std::process::ExitCode;
 
+use anyhow::{Context, ensure};
 use clap::{Args, Subcommand};
 use longhaul_rescheduler::api::parse_name;
-use longhaul_rescheduler::traffic::prometheus::Endpoint;
+use longhaul_rescheduler::traffic::prometheus::{Cluster, Endpoint};
 
 use longhaul_core::program::time;
 use longhaul_core::units::Span;
-use longhaul_kubernetes::workloads::{rescheduler_manifests, traffic_manifests};
+use longhaul_kubernetes::workloads::{PrometheusOptions, rescheduler_manifests, traffic_manifests};
 use longhaul_kubernetes::{
     DEFAULT_IMAGE, DEFAULT_SCHEDULER_IMAGE, ManifestOptions, Release, Set, manifests, parse_image,
 };
@@ -114,11 +115,57 @@ enum Manifests {
         /// Namespaces in which it may move pods, separated by commas
         #[arg(long, value_name = "NAMES", default_value = "default", value_delimiter = ',', value_parser = parse_name)]
         namespaces: Vec<String>,
-        /// Prometheus with the metrics of a mesh, as a URL or as NAMESPACE/SERVICE:PORT [default:
-        /// the set `traffic`]
-        #[arg(long, value_name = "ADDRESS")]
-        prometheus: Option<Endpoint>,
+        #[command(flatten)]
+        prometheus: PrometheusArgs,
     },
+}
+
+#[derive(Debug, Args)]
+struct PrometheusArgs {
+    /// Prometheus with the metrics of a mesh, as a URL or as NAMESPACE/SERVICE:PORT[/PATH]
+    /// [default: the set `traffic`]
+    // Parsed later, because clap would print a malformed address with its password.
+    #[arg(long, value_name = "ADDRESS")]
+    prometheus: Option<String>,
+    /// Secret in the rescheduler's namespace with any of the keys token, username, password,
+    /// headers, ca.crt, tls.crt and tls.key
+    #[arg(long = "prometheus-secret", value_name = "NAME", requires = "prometheus", value_parser = parse_name)]
+    secret: Option<String>,
+    /// Cluster to read from a store that has several, such as cluster=prod, or all
+    #[arg(
+        long = "prometheus-cluster",
+        value_name = "LABEL=NAME",
+        requires = "prometheus"
+    )]
+    cluster: Option<Cluster>,
+    /// Config map in the rescheduler's namespace with your own queries.yaml
+    #[arg(long = "prometheus-queries", value_name = "NAME", requires = "prometheus", value_parser = parse_name)]
+    queries: Option<String>,
+}
+
+impl PrometheusArgs {
+    fn options(&self) -> anyhow::Result<Option<PrometheusOptions>> {
+        let Some(address) = &self.prometheus else {
+            return Ok(None);
+        };
+        let endpoint: Endpoint = address.parse().context("--prometheus")?;
+        ensure!(
+            !endpoint.has_password(),
+            "--prometheus: the manifests would show the password; put `username` and `password` \
+             into a Secret, and name it with --prometheus-secret"
+        );
+        ensure!(
+            !endpoint.has_tls() || self.secret.is_some(),
+            "--prometheus: the image has no certificate authorities; put that of the server into \
+             a Secret as `ca.crt`, and name it with --prometheus-secret"
+        );
+        Ok(Some(PrometheusOptions {
+            endpoint,
+            cluster: self.cluster.clone(),
+            secret: self.secret.clone(),
+            queries: self.queries.clone(),
+        }))
+    }
 }
 
 /// The program of the pods.
@@ -177,15 +224,11 @@ pub(in super::super) fn run(args: &ManifestsArgs, out: &mut dyn Write) -> anyhow
             namespaces,
             prometheus,
         } => {
-            anyhow::ensure!(
-                !prometheus.as_ref().is_some_and(Endpoint::needs_curl),
-                "--prometheus: the rescheduler reads Prometheus by plain HTTP, without a password; name its Service"
-            );
             let text = rescheduler_manifests(
                 &image.image,
                 args.kubernetes,
                 namespaces,
-                prometheus.as_ref(),
+                prometheus.options()?.as_ref(),
             )?;
             return print(&text, out);
         }

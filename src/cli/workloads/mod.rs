@@ -12,7 +12,7 @@ use anyhow::Context;
 use clap::Args;
 use longhaul_rescheduler::api::parse_name;
 use longhaul_rescheduler::cluster::Snapshot;
-use longhaul_rescheduler::traffic::prometheus::{Endpoint, Prometheus};
+use longhaul_rescheduler::traffic::prometheus::{Cluster, Prometheus};
 use longhaul_rescheduler::traffic::{Names, Queries, SOURCES, Traffic, sockets};
 
 pub(super) use self::moves::{MoveArgs, clear_moves, run as run_move};
@@ -38,10 +38,18 @@ pub(super) struct NamespaceArgs {
     /// Namespace of the workloads [default: that of kubectl's context]
     #[arg(long, value_name = "NAMESPACE", value_parser = parse_name)]
     namespace: Option<String>,
-    /// Prometheus with the metrics of a mesh, as a URL or as NAMESPACE/SERVICE:PORT [default: ask
-    /// the traffic agents]
+    /// Prometheus with the metrics of a mesh, as a URL or as NAMESPACE/SERVICE:PORT[/PATH]
+    /// [default: ask the traffic agents]
+    // Parsed later, because clap would print a malformed address with its password.
     #[arg(long, value_name = "ADDRESS")]
-    prometheus: Option<Endpoint>,
+    prometheus: Option<String>,
+    /// Directory with any of the files token, username, password, headers, ca.crt, tls.crt and
+    /// tls.key
+    #[arg(long, value_name = "DIR", requires = "prometheus")]
+    prometheus_credentials: Option<PathBuf>,
+    /// Cluster to read from a store that has several, such as cluster=prod, or all
+    #[arg(long, value_name = "LABEL=NAME", requires = "prometheus")]
+    prometheus_cluster: Option<Cluster>,
     /// Metrics to read: istio, linkerd, opentelemetry, or a file of queries [default: the first
     /// that has series]
     #[arg(long, value_name = "NAME", requires = "prometheus")]
@@ -94,9 +102,10 @@ impl NamespaceArgs {
     }
 
     fn prometheus(&self) -> anyhow::Result<Option<Prometheus>> {
-        let Some(endpoint) = self.prometheus.clone() else {
+        let Some(address) = &self.prometheus else {
             return Ok(None);
         };
+        let endpoint = address.parse().context("--prometheus")?;
         let sources = match self.source.as_deref() {
             Some(file) if SOURCES.iter().all(|(name, _)| *name != file) => {
                 let names = SOURCES.map(|(name, _)| name).join(", ");
@@ -111,9 +120,10 @@ impl NamespaceArgs {
             None => Names::default(),
         };
         Ok(Some(Prometheus {
-            endpoint,
-            sources,
             names,
+            credentials: self.prometheus_credentials.clone(),
+            cluster: self.prometheus_cluster.clone(),
+            ..Prometheus::new(endpoint, sources)
         }))
     }
 

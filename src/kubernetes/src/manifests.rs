@@ -76,6 +76,9 @@ impl Release {
     /// moves need.
     pub(crate) const WITH_MOVES: Self = Self(22);
 
+    /// The earliest release with version 1 of `ValidatingAdmissionPolicy`.
+    pub(crate) const WITH_ADMISSION_POLICIES: Self = Self(30);
+
     /// Returns the API version of kube-scheduler's configuration in this release.
     const fn scheduler_configuration(self) -> &'static str {
         match self.0 {

@@ -17,8 +17,8 @@ use longhaul_kubernetes::kubectl::Kubectl;
 use longhaul_rescheduler::api::parse_name;
 use longhaul_rescheduler::cluster::Snapshot;
 use longhaul_rescheduler::moves::zones;
-use longhaul_rescheduler::traffic::prometheus::{Endpoint, Prometheus};
-use longhaul_rescheduler::traffic::{Names, Queries, Traffic, sockets};
+use longhaul_rescheduler::traffic::prometheus::{Cluster, Endpoint, Prometheus};
+use longhaul_rescheduler::traffic::{Queries, Traffic, sockets};
 
 /// Maximum affinity, given to two services whose call rate is at least the `full` setting.
 const FULL_AFFINITY: f64 = 100.0;
@@ -31,6 +31,9 @@ pub(crate) struct Observe {
     namespace: Option<String>,
     context: Option<String>,
     prometheus: Option<Text<Endpoint>>,
+    /// Directory with the credentials for Prometheus.
+    credentials: Option<PathBuf>,
+    cluster: Option<Text<Cluster>>,
     every: Option<Text<Span>>,
     window: Option<Text<Span>>,
     /// The call rate that maps to the maximum affinity. Defaults to the highest rate observed.
@@ -64,6 +67,11 @@ impl Observe {
                 "write {{file: edges.csv}}, or {{namespace: NAME}} with `prometheus` or `context`"
             ),
         }
+        ensure!(
+            self.prometheus.is_some() || (self.credentials.is_none() && self.cluster.is_none()),
+            "`credentials` and `cluster` need `prometheus`"
+        );
+        self.credentials = self.credentials.map(|directory| folder.join(directory));
         ensure!(
             self.every() >= Span::from_millis(100) && self.window() >= Span::from_secs(1),
             "`every` is at least 100ms, and `window` at least 1s"
@@ -108,9 +116,9 @@ impl Observe {
             }
             match &self.prometheus {
                 Some(Text(endpoint)) => Prometheus {
-                    endpoint: endpoint.clone(),
-                    sources: Queries::built_in(None)?,
-                    names: Names::default(),
+                    credentials: self.credentials.clone(),
+                    cluster: self.cluster.clone().map(|Text(cluster)| cluster),
+                    ..Prometheus::new(endpoint.clone(), Queries::built_in(None)?)
                 }
                 .observe(&kubectl, namespace, window)?,
                 None => sockets::observe(&kubectl, &snapshot, window)?,

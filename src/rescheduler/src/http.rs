@@ -1,16 +1,17 @@
-//! A blocking HTTP/1.1 client for single requests without TLS.
+//! A blocking HTTP/1.1 client for single requests. The caller supplies TLS.
 
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Empty, Limited};
 use hyper::client::conn::http1;
-use hyper::header::{CONNECTION, HOST, USER_AGENT};
+use hyper::header::{CONNECTION, HOST, HeaderMap, USER_AGENT};
 use hyper::{Request, Uri};
 use hyper_util::rt::TokioIo;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 
-const MAX_BODY_BYTES: usize = 64 << 20;
+pub(crate) const MAX_BODY_BYTES: usize = 64 << 20;
 
 #[derive(Debug, Clone)]
 pub struct Response {
@@ -38,32 +39,63 @@ pub enum HttpError {
 
 /// Sends a GET request over a new connection. Redirects are not followed.
 pub fn get(url: &str, timeout: Duration) -> Result<Response, HttpError> {
+    get_with(url, &HeaderMap::new(), timeout)
+}
+
+/// Like [`get`], with additional headers.
+pub(crate) fn get_with(
+    url: &str,
+    headers: &HeaderMap,
+    timeout: Duration,
+) -> Result<Response, HttpError> {
+    if !url.starts_with("http://") {
+        return Err(HttpError::Url);
+    }
+    get_over(url, headers, timeout, async |_, stream| Ok(stream))
+}
+
+/// Like [`get`], over the stream that `wrap` makes from the host's name and the connection.
+pub fn get_over<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
+    url: &str,
+    headers: &HeaderMap,
+    timeout: Duration,
+    wrap: impl AsyncFnOnce(String, TcpStream) -> std::io::Result<S>,
+) -> Result<Response, HttpError> {
     let uri: Uri = url.parse().map_err(|_| HttpError::Url)?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
-    let response = runtime.block_on(async { tokio::time::timeout(timeout, exchange(&uri)).await });
+    let response = runtime
+        .block_on(async { tokio::time::timeout(timeout, exchange(&uri, headers, wrap)).await });
     // A name look-up may still be running.
     runtime.shutdown_background();
     response.map_err(|_| HttpError::Timeout(timeout))?
 }
 
-async fn exchange(uri: &Uri) -> Result<Response, HttpError> {
-    let authority = uri
-        .authority()
-        .filter(|_| uri.scheme_str() == Some("http"))
-        .ok_or(HttpError::Url)?;
-    let request = Request::get(uri.path_and_query().map_or("/", |path| path.as_str()))
+async fn exchange<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
+    uri: &Uri,
+    headers: &HeaderMap,
+    wrap: impl AsyncFnOnce(String, TcpStream) -> std::io::Result<S>,
+) -> Result<Response, HttpError> {
+    let authority = uri.authority().ok_or(HttpError::Url)?;
+    let default_port = if uri.scheme_str() == Some("https") {
+        443
+    } else {
+        80
+    };
+    let mut request = Request::get(uri.path_and_query().map_or("/", |path| path.as_str()))
         .header(HOST, authority.as_str())
         .header(USER_AGENT, "longhaul")
         .header(CONNECTION, "close")
         .body(Empty::<Bytes>::new())
         .map_err(|_| HttpError::Url)?;
+    request.headers_mut().extend(headers.clone());
     let host = authority.host().trim_matches(['[', ']']);
     let start = Instant::now();
-    let stream = TcpStream::connect((host, authority.port_u16().unwrap_or(80))).await?;
+    let stream = TcpStream::connect((host, authority.port_u16().unwrap_or(default_port))).await?;
     let connected = Instant::now();
     stream.set_nodelay(true)?;
+    let stream = wrap(host.to_owned(), stream).await?;
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
     tokio::spawn(connection);
     let (head, body) = sender.send_request(request).await?.into_parts();

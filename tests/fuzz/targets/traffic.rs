@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use longhaul_rescheduler::traffic::prometheus::{Cluster, Endpoint, parse_headers};
 use longhaul_rescheduler::traffic::{Names, Queries, Traffic};
 
 use crate::claims;
@@ -47,6 +48,26 @@ pub(crate) fn edges(bytes: &[u8]) {
 
 pub(crate) fn queries(bytes: &[u8]) {
     if let Err(error) = Queries::parse("queries.yaml", bytes) {
+        claims::message(&error);
+    }
+}
+
+pub(crate) const PROMETHEUS: &[&str] =
+    &["http://", "https://", "@", ":", "/", "..", "=", "all", "\n"];
+
+/// Parses the input as an address, a choice of cluster and a file of headers.
+pub(crate) fn prometheus(bytes: &[u8]) {
+    let text = String::from_utf8_lossy(bytes);
+    if let Ok(endpoint) = text.parse::<Endpoint>() {
+        assert!(!endpoint.to_string().contains('@'));
+        if !endpoint.has_password() {
+            assert_eq!(endpoint.to_string().parse(), Ok(endpoint));
+        }
+    }
+    if let Ok(cluster) = text.parse::<Cluster>() {
+        assert_eq!(cluster.to_string(), text);
+    }
+    if let Err(error) = parse_headers(&text) {
         claims::message(&error);
     }
 }

@@ -29,10 +29,15 @@ fn supported_releases_accept_manifests() {
         for set in SETS {
             cluster.install(set);
         }
+        if release != "1.20" {
+            cluster.install("traffic");
+            cluster.install("rescheduler --prometheus https://a --prometheus-secret b");
+        }
         let policy = cluster.longhaul(&format!("manifests own-node-only --kubernetes {release}"));
         if release == "1.30" {
             cluster.apply(&policy.stdout);
             agents_write_only_own_node(&cluster);
+            rescheduler_changes_only_its_certificate(&cluster);
         } else {
             policy.refused("came with 1.30");
         }
@@ -121,4 +126,27 @@ fn agents_write_only_own_node(cluster: &Cluster) {
         !refused.is_success() && refused.stderr.contains("only about its own node")
     });
     patch_status_as("n1").succeeded();
+}
+
+fn rescheduler_changes_only_its_certificate(cluster: &Cluster) {
+    let patch = |mut webhook: Value| {
+        webhook["name"] = json!("pods.longhaul.dev");
+        cluster.try_kubectl(&format!(
+            "--as=system:serviceaccount:longhaul-rescheduler:longhaul-rescheduler patch \
+             mutatingwebhookconfiguration longhaul-rescheduler --dry-run=server --patch={}",
+            json!({"webhooks": [webhook]})
+        ))
+    };
+    for change in [
+        json!({"namespaceSelector": null}),
+        json!({"objectSelector": null}),
+        json!({"failurePolicy": "Fail"}),
+        json!({"clientConfig": {"service": {"name": "other"}}}),
+        json!({"$patch": "delete"}),
+    ] {
+        cluster.eventually("the rescheduler may not change its webhook", || {
+            patch(change.clone()).stderr.contains("only the caBundle")
+        });
+    }
+    patch(json!({"clientConfig": {"caBundle": "YQ=="}})).succeeded();
 }

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use longhaul_rescheduler::traffic::prometheus::Endpoint;
+use longhaul_rescheduler::traffic::prometheus::{Cluster, Endpoint};
 
 use crate::manifests::{IMAGE, Release, for_release};
 
@@ -15,6 +15,70 @@ const RESCHEDULER: [&str; 3] = [
     include_str!("../../manifests/rescheduler/rescheduler.yaml"),
 ];
 const BINDING: &str = include_str!("../../manifests/rescheduler/namespace.yaml");
+const POLICY: &str =
+    include_str!("../../manifests/components/own-webhook-only/own-webhook-only.yaml");
+const NO_POLICY: &str = "# Before Kubernetes 1.30, nothing keeps the rescheduler from widening its \
+                         webhook: see SECURITY.md.\n";
+
+/// The start of the rescheduler's container, and the directory of its volumes.
+const CONTAINER: &str = "      containers:\n        - name: rescheduler\n";
+const MOUNTS: &str = "/etc/longhaul";
+
+/// The rescheduler's access to Prometheus.
+#[derive(Debug, Clone)]
+pub struct PrometheusOptions {
+    pub endpoint: Endpoint,
+    pub cluster: Option<Cluster>,
+    /// Name of a Secret with credentials.
+    pub secret: Option<String>,
+    /// Name of a `ConfigMap` with the key `queries.yaml`.
+    pub queries: Option<String>,
+}
+
+impl PrometheusOptions {
+    fn arguments(&self) -> Vec<String> {
+        let mut arguments = vec![format!("--prometheus={}", self.endpoint)];
+        if let Some(cluster) = &self.cluster {
+            arguments.push(format!("--prometheus-cluster={cluster}"));
+        }
+        if self.secret.is_some() {
+            arguments.push(format!("--prometheus-credentials={MOUNTS}/credentials"));
+        }
+        if self.queries.is_some() {
+            arguments.push(format!("--source={MOUNTS}/queries/queries.yaml"));
+        }
+        arguments
+    }
+
+    /// Returns [`CONTAINER`] with the volumes. They are mounted whole, because the kubelet does not
+    /// update a `subPath`.
+    fn container(&self) -> String {
+        let mut volumes = Vec::new();
+        let mut mounts = Vec::new();
+        if let Some(name) = &self.secret {
+            // A missing Secret must not keep the rescheduler from finishing or undoing a move.
+            let secret = json!({"optional": true, "secretName": name});
+            volumes.push(json!({"name": "credentials", "secret": secret}));
+            mounts.push(mount("credentials"));
+        }
+        if let Some(name) = &self.queries {
+            volumes.push(json!({"configMap": {"name": name}, "name": "queries"}));
+            mounts.push(mount("queries"));
+        }
+        if volumes.is_empty() {
+            return CONTAINER.to_owned();
+        }
+        format!(
+            "      volumes: {}\n{CONTAINER}          volumeMounts: {}\n",
+            Value::from(volumes),
+            Value::from(mounts)
+        )
+    }
+}
+
+fn mount(name: &str) -> Value {
+    json!({"mountPath": format!("{MOUNTS}/{name}"), "name": name})
+}
 
 #[derive(Debug, thiserror::Error)]
 #[error(
@@ -40,7 +104,7 @@ pub fn rescheduler_manifests(
     image: &str,
     release: Release,
     namespaces: &[String],
-    prometheus: Option<&Endpoint>,
+    prometheus: Option<&PrometheusOptions>,
 ) -> Result<String, TooOld> {
     let namespaces = Vec::from_iter(
         namespaces
@@ -49,7 +113,12 @@ pub fn rescheduler_manifests(
             .collect::<BTreeSet<_>>(),
     );
     let mut arguments = vec![format!("--namespaces={}", namespaces.join(","))];
-    arguments.extend(prometheus.map(|endpoint| format!("--prometheus={endpoint}")));
+    arguments.extend(
+        prometheus
+            .into_iter()
+            .flat_map(PrometheusOptions::arguments),
+    );
+    let container = prometheus.map_or(CONTAINER.to_owned(), PrometheusOptions::container);
     // Quote the arguments as JSON, so that YAML reads even a namespace such as `no` or `1` as a
     // string.
     let arguments: Vec<String> = arguments
@@ -58,6 +127,7 @@ pub fn rescheduler_manifests(
         .collect();
     let shared = RESCHEDULER
         .join("---\n")
+        .replace(CONTAINER, &container)
         .replace(r#""--namespaces=default""#, &arguments.join(", "))
         .replace(
             r#""default"]"#,
@@ -70,13 +140,30 @@ pub fn rescheduler_manifests(
         )
     });
     let objects: Vec<String> = std::iter::once(shared).chain(bindings).collect();
-    finish(&objects.join("---\n"), image, release)
+    // The policy comes first, so that it is in place before the right that it limits.
+    let policy = if release < Release::WITH_ADMISSION_POLICIES {
+        NO_POLICY.to_owned()
+    } else {
+        format!("{POLICY}---\n")
+    };
+    finish(&(policy + &objects.join("---\n")), image, release)
 }
 
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
+
+    #[test]
+    fn admission_policy_is_left_out_where_it_cannot_apply() {
+        for (release, has_policy) in [("1.29", false), ("1.30", true)] {
+            let namespaces = ["shop".to_owned()];
+            let text =
+                rescheduler_manifests("a:1", release.parse().unwrap(), &namespaces, None).unwrap();
+            assert_eq!(text.contains("kind: ValidatingAdmissionPolicy"), has_policy);
+            assert_eq!(text.contains(NO_POLICY), !has_policy);
+        }
+    }
 
     #[test]
     fn rescheduler_may_write_only_in_given_namespaces() {

@@ -40,6 +40,10 @@ pub enum TrafficError {
          apply -f -), or name the Prometheus of a mesh with --prometheus"
     )]
     NoAgents,
+    #[error("several namespaces have traffic agents ({0}); remove those that you did not install")]
+    AmbiguousAgents(String),
+    #[error(transparent)]
+    Cluster(#[from] prometheus::ClusterError),
     #[error(
         "the traffic of the node {node} is unknown: {cause}; see: kubectl --namespace \
          longhaul-traffic get pods --output wide"

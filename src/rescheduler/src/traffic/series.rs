@@ -29,6 +29,9 @@ const VERSION: &str = "longhaul/v1";
 pub struct Queries {
     api_version: String,
     pub(super) name: String,
+    /// Labels that the results keep, so that clusters can be told apart.
+    #[serde(skip)]
+    pub(super) cluster_labels: Vec<String>,
     note: Option<String>,
     labels: LabelNames,
     #[serde(default)]
@@ -141,6 +144,7 @@ impl Queries {
             .flatten()
             .chain(from.names())
             .chain(to.names())
+            .chain(&self.cluster_labels)
             .map(String::as_str)
             .collect();
         let mut alternatives: Vec<String> = self

@@ -2,6 +2,7 @@
 //! dedicated threads.
 
 mod api;
+mod prometheus;
 mod webhook;
 
 use std::sync::{Arc, mpsc};
@@ -23,10 +24,10 @@ use longhaul_rescheduler::api::{POD_MOVES, parse_name};
 use longhaul_rescheduler::controller::{Controller, Metrics, Sources};
 use longhaul_rescheduler::moves::{Executor, Lease, Webhook};
 use longhaul_rescheduler::time::Timestamp;
-use longhaul_rescheduler::traffic::prometheus::{Endpoint, Prometheus};
-use longhaul_rescheduler::traffic::{Names, Queries};
+use longhaul_rescheduler::traffic::prometheus::Prometheus;
 
 use self::api::BlockingClient;
+use self::prometheus::PrometheusArgs;
 use self::webhook::Identity;
 use super::follow::watch_config;
 use super::health::answer_probes;
@@ -48,9 +49,8 @@ pub(super) struct ReschedulerArgs {
     /// Namespaces whose pods may be moved
     #[arg(long, required = true, value_delimiter = ',', value_parser = parse_name)]
     namespaces: Vec<String>,
-    /// Prometheus with the metrics of a mesh [default: ask the traffic agents]
-    #[arg(long, value_name = "ADDRESS")]
-    prometheus: Option<Endpoint>,
+    #[command(flatten)]
+    prometheus: PrometheusArgs,
 }
 
 struct Shared {
@@ -75,18 +75,13 @@ pub(super) async fn run(
     namespaces.push(TRIAL_NAMESPACE.to_owned());
     namespaces.sort();
     namespaces.dedup();
-    let sources = Queries::built_in(None)?;
     let shared = Arc::new(Shared {
         api: BlockingClient {
             client: client.clone(),
             runtime: tokio::runtime::Handle::current(),
         },
         namespaces,
-        prometheus: args.prometheus.map(|endpoint| Prometheus {
-            endpoint: endpoint.from_inside(),
-            sources,
-            names: Names::default(),
-        }),
+        prometheus: args.prometheus.open()?,
         identity: Identity::generate(&own_namespace)?,
         lease: Lease::new(own_namespace, pod),
         webhook: Webhook::default(),

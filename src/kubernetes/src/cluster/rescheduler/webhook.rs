@@ -25,6 +25,11 @@ use crate::cluster::server::{Answer, accept, serve_connection};
 const MAX_REVIEW_BYTES: usize = 7 << 20;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
+#[allow(deprecated)] // It lacks post-quantum algorithms, but `kube` links it already.
+pub(super) fn crypto_provider() -> Arc<crypto::CryptoProvider> {
+    crypto::ring::default_provider().into()
+}
+
 /// A certificate for the rescheduler's Service. Its key never leaves this process.
 pub(super) struct Identity {
     acceptor: TlsAcceptor,
@@ -36,9 +41,7 @@ impl Identity {
     pub(super) fn generate(namespace: &str) -> anyhow::Result<Self> {
         let certified = rcgen::generate_simple_self_signed([format!("{NAME}.{namespace}.svc")])?;
         let key = PrivatePkcs8KeyDer::from(certified.signing_key.serialize_der());
-        #[allow(deprecated)] // It lacks post-quantum algorithms, but `kube` links it already.
-        let provider = crypto::ring::default_provider();
-        let config = ServerConfig::builder_with_provider(provider.into())
+        let config = ServerConfig::builder_with_provider(crypto_provider())
             .with_safe_default_protocol_versions()?
             .with_no_client_auth()
             .with_single_cert(vec![certified.cert.der().clone()], key.into())?;

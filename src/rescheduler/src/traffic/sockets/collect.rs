@@ -8,7 +8,7 @@ use std::time::Duration;
 use longhaul_core::formats;
 
 use super::history::Report;
-use super::{NAME, PORT};
+use super::{PORT, agents};
 use crate::api::{Api, ApiError, PODS, decode};
 use crate::cluster::{Pod, Snapshot};
 use crate::time::Period;
@@ -34,15 +34,7 @@ pub fn observe(
     snapshot: &Snapshot,
     window: Duration,
 ) -> Result<Traffic, TrafficError> {
-    let agents: Vec<&Pod> = snapshot
-        .pods
-        .iter()
-        .filter(|pod| pod.metadata.label("app.kubernetes.io/name") == Some(NAME))
-        .filter(|pod| pod.workload() == ("DaemonSet", NAME) && pod.is_active())
-        .collect();
-    if agents.is_empty() {
-        return Err(TrafficError::NoAgents);
-    }
+    let agents = agents::find(&snapshot.pods)?;
     let own: Vec<&Pod> = snapshot
         .pods
         .iter()

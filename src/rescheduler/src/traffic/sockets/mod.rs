@@ -5,6 +5,7 @@
 //! the Service. An agent on each node dumps the sockets of every pod periodically, and listens for
 //! close events to catch the sockets that dumps would miss.
 
+mod agents;
 mod collect;
 mod diag;
 mod history;

@@ -1,0 +1,312 @@
+//! Reads traffic from the HTTP API of Prometheus.
+
+mod clusters;
+mod credentials;
+mod curl;
+mod endpoint;
+
+pub use clusters::{Cluster, ClusterError, InvalidCluster};
+pub use credentials::{Credentials, CredentialsError, parse_headers};
+pub use endpoint::{Endpoint, InvalidEndpoint};
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use hyper::StatusCode;
+use serde::Deserialize;
+
+use longhaul_core::wording::{excerpt, short};
+
+use self::clusters::Filter;
+use super::series::{Names, Queries, Sample, Scope};
+use super::{Traffic, TrafficError};
+use crate::api::{Api, ApiError, SERVICES};
+use crate::http::{self, HttpError};
+use crate::time::Period;
+
+/// Time limit of one query.
+pub const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A query that failed.
+#[derive(Debug, thiserror::Error)]
+pub enum QueryError {
+    #[error("HTTPS and passwords need curl, which cannot be run: {0}")]
+    NoCurl(std::io::Error),
+    /// The HTTPS client failed. Holds its message.
+    #[error("{0}")]
+    Transport(String),
+    #[error(
+        "{0}; check the host name, and add the server's authority as `ca.crt` to {CREDENTIALS}"
+    )]
+    Untrusted(String),
+    /// The directory is not named, since a user may have passed the token in its place.
+    #[error("--prometheus-credentials: {0}")]
+    Credentials(#[from] CredentialsError),
+    #[error("the credentials have certificates, but the address has no TLS; write https://HOST")]
+    NoTls,
+    #[error(
+        "credentials and headers cannot be sent through the API server; write a URL, for example \
+         that of `kubectl port-forward`"
+    )]
+    Proxied,
+    #[error("{}", explain(*status, message))]
+    Status { status: u16, message: String },
+    #[error("the answer is not that of a query API: `{0}`")]
+    NotAnAnswer(String),
+    /// The server rejected the query. Holds its error message.
+    #[error("{0}")]
+    Refused(String),
+    #[error("`{0}` is no number")]
+    NotANumber(String),
+    #[error(transparent)]
+    Http(#[from] HttpError),
+    #[error(transparent)]
+    Api(#[from] ApiError),
+}
+
+const CREDENTIALS: &str = "--prometheus-credentials (for the rescheduler, --prometheus-secret)";
+
+fn explain(status: u16, message: &str) -> String {
+    let advice = match status {
+        300..=399 => &format!(
+            "redirects are not followed, so write the final address, or log in with {CREDENTIALS}"
+        ),
+        401 => &format!("give a valid token, password or tenant header with {CREDENTIALS}"),
+        403 => &format!("give an account and a tenant that may run queries with {CREDENTIALS}"),
+        404 | 405 => "end the address with the path before /api/v1, such as /prometheus for Mimir",
+        429 | 500.. => "try again later, or with a shorter window",
+        _ => "check the queries, and whether the server expects https://",
+    };
+    let code = StatusCode::from_u16(status).ok();
+    let reason = code
+        .and_then(|code| code.canonical_reason())
+        .unwrap_or("status");
+    if message.is_empty() {
+        format!("HTTP {status} {reason}; {advice}")
+    } else {
+        format!("HTTP {status} {reason} ({message}); {advice}")
+    }
+}
+
+/// The status and the body of an HTTP response.
+#[derive(Debug)]
+pub struct Reply {
+    status: u16,
+    body: Vec<u8>,
+}
+
+impl From<http::Response> for Reply {
+    fn from(response: http::Response) -> Self {
+        Self {
+            status: response.status,
+            body: response.body.into(),
+        }
+    }
+}
+
+fn percent_encoded(text: &str) -> String {
+    text.bytes().fold(String::new(), |mut encoded, byte| {
+        if byte.is_ascii_alphanumeric() || byte == b'_' {
+            encoded.push(byte.into());
+        } else {
+            // Writing to a string cannot fail.
+            let _ = write!(encoded, "%{byte:02X}");
+        }
+        encoded
+    })
+}
+
+#[derive(Debug, Deserialize)]
+struct Answer {
+    status: String,
+    data: Option<Data>,
+    error: Option<String>,
+    #[serde(default)]
+    warnings: Vec<String>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Data {
+    result: Vec<Element>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Element {
+    metric: BTreeMap<String, String>,
+    value: (f64, String),
+}
+
+/// Parses the answer to an instant query, and collects its warnings.
+fn samples(
+    reply: &Reply,
+    credentials: &Credentials,
+    warnings: &mut Vec<String>,
+) -> Result<Vec<Sample>, QueryError> {
+    let answer = serde_json::from_slice::<Answer>(&reply.body).ok();
+    let body = String::from_utf8_lossy(&reply.body);
+    if !(200..300).contains(&reply.status) {
+        let message = match answer.and_then(|answer| answer.error) {
+            Some(error) => short(&credentials.redact(&error), 300),
+            None => excerpt(&credentials.redact(body.trim())),
+        };
+        return Err(QueryError::Status {
+            status: reply.status,
+            message,
+        });
+    }
+    let Some(answer) = answer else {
+        return Err(QueryError::NotAnAnswer(excerpt(
+            &credentials.redact(body.trim()),
+        )));
+    };
+    let Some(data) = answer.data.filter(|_| answer.status == "success") else {
+        let message = credentials.redact(&answer.error.unwrap_or(answer.status));
+        return Err(QueryError::Refused(short(&message, 300)));
+    };
+    warnings.extend(answer.warnings.iter().map(|text| credentials.redact(text)));
+    data.result
+        .into_iter()
+        .map(|Element { metric, value }| {
+            let value = value
+                .1
+                .parse()
+                .map_err(|_| QueryError::NotANumber(excerpt(&value.1)))?;
+            Ok(Sample {
+                labels: metric,
+                value,
+            })
+        })
+        .collect()
+}
+
+/// A Prometheus server, and the metric sources to look for in it.
+#[derive(Debug, Clone)]
+pub struct Prometheus {
+    pub endpoint: Endpoint,
+    pub sources: Vec<Queries>,
+    pub names: Names,
+    /// Directory of the [`Credentials`]. Each observation reads it, so that they can rotate.
+    pub credentials: Option<PathBuf>,
+    pub cluster: Option<Cluster>,
+    /// Fetches a URL that has TLS or a password.
+    pub https: fn(&str, &Credentials) -> Result<Reply, QueryError>,
+}
+
+impl Prometheus {
+    pub fn new(endpoint: Endpoint, sources: Vec<Queries>) -> Self {
+        Self {
+            endpoint,
+            sources,
+            names: Names::default(),
+            credentials: None,
+            cluster: None,
+            https: curl::get,
+        }
+    }
+
+    fn read_credentials(&self) -> Result<Credentials, QueryError> {
+        let Some(directory) = &self.credentials else {
+            return Ok(Credentials::default());
+        };
+        if matches!(self.endpoint, Endpoint::Service { .. }) {
+            return Err(QueryError::Proxied);
+        }
+        let credentials = Credentials::read(directory)?;
+        if credentials.has_certificates() && !self.endpoint.has_tls() {
+            return Err(QueryError::NoTls);
+        }
+        Ok(credentials)
+    }
+
+    fn send(
+        &self,
+        api: &dyn Api,
+        credentials: &Credentials,
+        query: &str,
+    ) -> Result<Reply, QueryError> {
+        let target = format!("/api/v1/query?query={}", percent_encoded(query));
+        match &self.endpoint {
+            Endpoint::Url(url) if self.endpoint.has_tls() || self.endpoint.has_password() => {
+                (self.https)(&format!("{url}{target}"), credentials)
+            }
+            Endpoint::Url(url) => {
+                Ok(
+                    http::get_with(&format!("{url}{target}"), &credentials.headers, TIMEOUT)?
+                        .into(),
+                )
+            }
+            Endpoint::Service {
+                namespace,
+                name,
+                port,
+                path,
+            } => {
+                let services = SERVICES.path(Some(namespace));
+                let body = api.get(&format!("{services}/{name}:{port}/proxy{path}{target}"))?;
+                Ok(Reply { status: 200, body })
+            }
+        }
+    }
+
+    fn error(&self, cause: QueryError) -> TrafficError {
+        TrafficError::Prometheus {
+            address: self.endpoint.to_string(),
+            cause,
+        }
+    }
+
+    /// Returns the traffic from the first metric source that has time series for the namespace.
+    pub fn observe(
+        &self,
+        api: &dyn Api,
+        namespace: &str,
+        window: Duration,
+    ) -> Result<Traffic, TrafficError> {
+        let scope = Scope {
+            namespace,
+            window,
+            names: &self.names,
+        };
+        let credentials = self.read_credentials().map_err(|cause| self.error(cause))?;
+        let mut clusters = Filter::new(self.cluster.as_ref());
+        for source in &self.sources {
+            let mut source = source.clone();
+            source.cluster_labels = clusters.labels();
+            let mut warnings = Vec::new();
+            let found = source.evaluate(scope, |query| {
+                let mut samples = self
+                    .send(api, &credentials, query)
+                    .and_then(|reply| samples(&reply, &credentials, &mut warnings))
+                    .map_err(|cause| self.error(cause))?;
+                samples.retain(|sample| clusters.accepts(&sample.labels));
+                Ok(samples)
+            })?;
+            if let Some(mut traffic) = found {
+                traffic.notes.extend(clusters.check_accepted()?);
+                // Thanos and remote reads report partial results as warnings.
+                if let Some(warning) = warnings.first() {
+                    traffic.is_incomplete = true;
+                    traffic
+                        .notes
+                        .push(format!("Prometheus warns: {}", short(warning, 300)));
+                }
+                return Ok(traffic);
+            }
+        }
+        if let Some(error) = clusters.mismatch() {
+            return Err(error.into());
+        }
+        let names: Vec<&str> = self
+            .sources
+            .iter()
+            .map(|source| source.name.as_str())
+            .collect();
+        Err(TrafficError::NoSeries {
+            sources: names.join(", "),
+            namespace: namespace.to_owned(),
+            window: Period(window).to_string(),
+        })
+    }
+}
