@@ -23,6 +23,8 @@ pub(super) const MARK: &str = "longhaul-in";
 /// The tc preference of the IPv4 filter list, which sorts after commonly used values. The IPv6 list
 /// uses the next value.
 const PREFERENCE: u16 = 49_150;
+/// The interface index that the kernel reports for a redirect to a deleted device.
+const DELETED: u32 = 0;
 
 /// The parts of the downlink that exist in the kernel.
 #[derive(Debug, Default)]
@@ -36,27 +38,13 @@ impl Inbound {
     pub(super) fn read(
         connection: &mut Connection,
         interface: &str,
-
         ingress: &[Object],
     ) -> Result<Self, TcError> {
-        let Some(device) = find(connection, interface)? else {
-            return Ok(Self::default());
-        };
-
-        let mut senders = BTreeMap::new();
-        for object in ingress.iter().filter(|object| is_ours(object)) {
-            if object.options().is_empty() {
-                continue;
-            }
-            if let Options::Rule(rule) = Options::parse(object.options())?
-                && let Some(sender) = sender(object, &rule, device.index)
-            {
-                senders.insert(sender, object.handle.0);
-            }
-        }
+        let device = find(connection, interface)?;
+        let index = device.as_ref().map_or(DELETED, |device| device.index);
         Ok(Self {
-            device: Some(device),
-            senders,
+            device,
+            senders: senders(ingress, index)?,
         })
     }
 
@@ -66,10 +54,9 @@ impl Inbound {
 
     /// Returns the state of the kernel's objects. The rate and the queue are known only to the line.
     pub(super) fn state(&self) -> impl Iterator<Item = (Key, Setting)> {
-        let queue = self
-            .device
-            .as_ref()
-            .map(|_| (Key::Inbound, Setting::Present));
+        // Filters that have lost their device are a broken downlink, to be repaired or removed.
+        let exists = self.device.is_some() || self.is_used();
+        let queue = exists.then_some((Key::Inbound, Setting::Present));
         let senders = self
             .senders
             .keys()
@@ -110,11 +97,11 @@ fn filter(
     interface: &str,
 ) -> Result<Object, TcError> {
     let family = Family::from_prefix(&sender);
-    let device = inbound
-        .device
-        .as_ref()
-        .map(|device| device.index)
-        .ok_or_else(|| TcError::missing(operation, Key::Inbound))?;
+    let device = match &inbound.device {
+        Some(device) => device.index,
+        None if new => return Err(TcError::missing(operation, Key::Inbound)),
+        None => DELETED,
+    };
     let mut handle = 0;
     if !new {
         let known = inbound.senders.remove(&sender);
@@ -168,6 +155,20 @@ fn keys(sender: &IpNet) -> Vec<KeyMatch> {
 #[allow(clippy::cast_possible_truncation)] // One word of four.
 fn address_word(bits: u128, number: i32) -> u32 {
     (bits >> (96 - 32 * number)) as u32
+}
+
+/// Returns the handles of the filters that redirect to `device`, by sender network.
+fn senders(ingress: &[Object], device: u32) -> Result<BTreeMap<IpNet, u32>, TcError> {
+    let mut senders = BTreeMap::new();
+    for object in ingress.iter().filter(|object| is_ours(object)) {
+        if !object.options().is_empty()
+            && let Options::Rule(rule) = Options::parse(object.options())?
+            && let Some(sender) = sender(object, &rule, device)
+        {
+            senders.insert(sender, object.handle.0);
+        }
+    }
+    Ok(senders)
 }
 
 /// Returns the sender network of a filter that redirects to `device`.
@@ -236,6 +237,21 @@ pub(super) fn remove(
     remove_filters(connection, &interface)?;
     connection.execute_one(link::delete(&device))?;
     Ok(Some(interface))
+}
+
+/// Removes the filters of `interface` if their device is gone, and returns `true` in that case.
+/// If `dry` is set, nothing is changed.
+pub(super) fn remove_stale_filters(
+    connection: &mut Connection,
+    interface: &Link,
+    dry: bool,
+) -> Result<bool, TcError> {
+    let ingress = filters_at(connection, interface.index, Handle::INGRESS)?;
+    let is_stale = !senders(&ingress, DELETED)?.is_empty();
+    if is_stale && !dry {
+        remove_filters(connection, &interface.name)?;
+    }
+    Ok(is_stale)
 }
 
 /// Removes the filters from `interface`, including those whose device is gone.

@@ -65,6 +65,10 @@ pub fn remove_all(only: Option<&str>, dry: bool) -> Result<Removal, TcError> {
         sweeper.program(link);
     }
     for link in hooked {
+        if inbound::remove_stale_filters(sweeper.connection, link, dry)? {
+            let what = format!("the downlink's filters of {}", link.name);
+            sweeper.removal.removed.push(what);
+        }
         let own = devices
             .iter()
             .find(|device| device.serves.as_deref() == Some(&link.name));

@@ -31,7 +31,11 @@ pub fn sweep(interface: &str) -> Result<(), TcError> {
     if cleared && link::find(&mut connection, device::NAME)?.is_none() {
         return Ok(());
     }
-    let index = link::find(&mut connection, interface)?.map(|link| link.index);
+    let outer = link::find(&mut connection, interface)?;
+    if let Some(outer) = &outer {
+        inbound::remove_stale_filters(&mut connection, outer, false)?;
+    }
+    let index = outer.map(|link| link.index);
     if let Some(index) = index {
         for family in Family::ALL {
             delete_list(&mut connection, index, family, interface)?;

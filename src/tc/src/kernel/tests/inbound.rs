@@ -57,6 +57,33 @@ fn downlink_works_again_after_its_device_was_deleted() {
 }
 
 #[test]
+fn filters_are_removed_after_their_device_was_deleted() {
+    let Some(_lab) = lab(FILTERS) else { return };
+    // The filters would otherwise vanish with longhaul's own qdisc.
+    run("tc qdisc add dev eth0 clsact");
+    let before = everything();
+    let removals: [fn(&mut KernelTc); 4] = [
+        |tc| _ = clear(tc).unwrap(),
+        |tc| _ = apply(tc, &some_row(), Backend::Userspace),
+        |_| sweep("eth0").unwrap(),
+        |_| _ = remove_all(None, false).unwrap(),
+    ];
+    for (index, remove) in removals.into_iter().enumerate() {
+        let mut tc = KernelTc::open("eth0").unwrap();
+        let row = with_downlink("1mbit", some_row());
+        apply(&mut tc, &row, Backend::Userspace);
+        run("ip link del lhin0");
+        remove_all(None, true).unwrap();
+        assert_ne!(run("tc filter show dev eth0 ingress"), "");
+        remove(&mut tc);
+        assert_eq!(run("tc filter show dev eth0 ingress"), "", "{index}");
+        drop(tc);
+        sweep("eth0").unwrap();
+        assert_eq!(everything(), before, "{index}");
+    }
+}
+
+#[test]
 fn orphaned_downlink_is_removed() {
     let Some(_lab) = lab(FILTERS) else { return };
     let before = everything();
