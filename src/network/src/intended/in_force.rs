@@ -283,6 +283,25 @@ mod tests {
     }
 
     #[test]
+    fn removed_link_returns_with_its_applied_queue() {
+        let change = |rows: &[Row], up, down| {
+            set(rows, ["n1", "*"], false, &links(Some(up), Some(down))).rows
+        };
+        let mut first = change(&with_service(), ["8mbit", "20ms"], ["4mbit", "30ms"]);
+        first[0].applied = None;
+        let removed = change(&first, ["none", ""], ["none", ""]);
+        assert_eq!(removed[0].downlink, None);
+        assert_eq!(removed[0].paths[0].impairment.uplink, None);
+        assert_eq!(change(&removed, ["8mbit", ""], ["4mbit", ""]), first);
+
+        // A queue alone brings no link back, and a given queue overrides the applied one.
+        let other = change(&removed, ["", "5ms"], ["2mbit", "5ms"]);
+        assert_eq!(other[0].paths, removed[0].paths);
+        let downlink = other[0].downlink.as_ref().unwrap();
+        assert_eq!(downlink.link.to_string(), "2mbit queue 5ms");
+    }
+
+    #[test]
     fn link_reset_requires_all_node_paths() {
         let down = set(
             &applied(),

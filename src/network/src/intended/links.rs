@@ -11,6 +11,12 @@ pub struct LinkChange {
 }
 
 impl LinkChange {
+    /// Returns the link to change. A new rate brings a removed link back as it was `applied`, so
+    /// that it has its queue again.
+    pub(super) fn base(self, current: Option<Link>, applied: Option<Link>) -> Option<Link> {
+        current.or(self.rate.and(applied))
+    }
+
     /// Returns the link after the change. Setting only a queue size does not create a link.
     pub(super) fn on(self, before: Option<Link>) -> Option<Link> {
         let rate = match self.rate {

@@ -22,7 +22,7 @@ use longhaul_core::yaml::{At, Spot, Text};
 use longhaul_formats::ReadError;
 use longhaul_matrix::{DelayMatrix, MatrixError};
 use longhaul_shaping::QueueDocument;
-use longhaul_shaping::{Distribution, Downlink, Impairment, Link, Queue, Row};
+use longhaul_shaping::{Distribution, Downlink, Impairment, Link, PathIntent, Queue, Row};
 
 /// A rule that changes paths at run time. A rule that has nothing but endpoints resets its paths.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -250,9 +250,10 @@ impl PathRule {
         let mut has_link = false;
         for (node, row) in rows.iter_mut().enumerate().filter(|(node, _)| from[*node]) {
             if let Some(change) = self.0.downlink {
-                let link = change.on(row.downlink.as_ref().map(|downlink| downlink.link));
-
-                let link = link
+                let [current, original] = [&*row, &applied[node]]
+                    .map(|row| row.downlink.as_ref().map(|downlink| downlink.link));
+                let link = change
+                    .on(change.base(current, original))
                     .map(Link::checked)
                     .transpose()
                     .map_err(FileProblem::Link)?;
@@ -271,6 +272,13 @@ impl PathRule {
             return Err(FileProblem::QueueAlone);
         }
         Ok(())
+    }
+}
+
+fn set_uplink(intent: &mut PathIntent, uplink: Option<Link>) {
+    intent.all.uplink = uplink;
+    for (_, impairment) in &mut intent.services {
+        impairment.uplink = uplink;
     }
 }
 
@@ -317,14 +325,16 @@ impl Intended {
                 // them.
                 if !covers_all_paths[path.0] {
                     let uplink = self.path_intent(path.0, path.1).all.uplink;
-                    intent.all.uplink = uplink;
-                    for (_, impairment) in &mut intent.services {
-                        impairment.uplink = uplink;
-                    }
+                    set_uplink(&mut intent, uplink);
                 }
                 intent
             } else {
-                let before = self.path_intent(path.0, path.1);
+                let mut before = self.path_intent(path.0, path.1);
+                if let Some(change) = rule.0.uplink {
+                    let original = applied.path_intent(path.0, path.1).all.uplink;
+                    let uplink = change.base(before.all.uplink, original);
+                    set_uplink(&mut before, uplink);
+                }
                 step.changed(&names, *path, before, spot)?
             };
             delays[path.0 * names.len() + path.1] = intent.all.delay;
