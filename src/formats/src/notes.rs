@@ -67,6 +67,15 @@ pub(crate) fn drop_rates(matrix: &mut DelayMatrix, what: &str) {
     ));
 }
 
+/// Notes that `matrix` lacks the variation of the measurements that it was made from.
+pub(crate) fn drop_jitter(matrix: &mut DelayMatrix) {
+    matrix.remark(
+        "the measured jitter is dropped, since a delay matrix holds only delays; to emulate it, \
+         set `jitter` in an impairment file"
+            .to_owned(),
+    );
+}
+
 /// Returns `true` if `name` denotes a link property such as delay or loss.
 pub(crate) fn is_quantity(name: &str) -> bool {
     matches!(

@@ -9,6 +9,7 @@ use super::addresses::AddressList;
 use super::csv::cell;
 use super::error::{Kind, Place, Problem, ReadError};
 use super::graph::GraphProblem;
+use super::notes::drop_jitter;
 use super::options::ReadOptions;
 use super::ping::paste;
 use super::reader::{FormatReader, NamedFormat, PlainFile};
@@ -177,6 +178,7 @@ impl Paths {
         for remark in self.remarks {
             matrix.remark(remark);
         }
+        drop_jitter(&mut matrix);
         let comments = &mut matrix.metadata.comments;
         comments.push("median one-way delays of owping".to_owned());
         comments.extend(self.comments);
@@ -243,6 +245,14 @@ SENT\t5\nSYNC\t1\nMAXERR\t0.000645\nLOST\t0\nMEDIAN\t0.0125
     }
 
     #[test]
+    fn dropped_jitter_is_named() {
+        for text in [BOTH, MACHINE] {
+            let matrix = read(text).unwrap();
+            assert!(matches!(matrix.remarks(), [note] if note.contains("jitter is dropped")));
+        }
+    }
+
+    #[test]
     fn owping_output_variants_give_same_matrix() {
         let header = "--- owping statistics from [paris]:8774 to [10.77.0.2]:9071 ---\n";
         let packet = "seq_no=0          delay=9.11 ms\t(sync, err=0.645 ms)\n";
@@ -276,7 +286,7 @@ SENT\t5\nSYNC\t1\nMAXERR\t0.000645\nLOST\t0\nMEDIAN\t0.0125
 
     #[test]
     fn large_clock_error_is_reported() {
-        assert!(read(BOTH).unwrap().remarks().is_empty());
+        assert!(!read(BOTH).unwrap().remarks().concat().contains("wrong by"));
         let rough = read(&BOTH.replace("0.645 ms", "3 ms")).unwrap();
         assert!(rough.remarks()[0].contains("from paris to oslo may be wrong by 3 ms"));
     }

@@ -6,6 +6,7 @@ use super::PingProblem;
 use super::target::{Host, Results, Target};
 use crate::addresses::{AddressList, assumption_note, parse_address};
 use crate::error::{Problem, ReadError};
+use crate::notes::drop_jitter;
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::{Delay, Rtt};
 use longhaul_matrix::{DelayMatrix, MAX_NODES, half};
@@ -174,6 +175,9 @@ impl Pairs {
         matrix.metadata.comments = comments;
         for remark in remarks.into_iter().flatten() {
             matrix.remark(remark);
+        }
+        if self.measured.values().any(|path| path.results.may_vary()) {
+            drop_jitter(&mut matrix);
         }
         Ok(matrix)
     }

@@ -126,6 +126,11 @@ impl Results {
         (shown > 0 && shown < self.answered).then_some(shown)
     }
 
+    /// Returns `true` if the round trips differ, or are hidden in an average.
+    pub(super) fn may_vary(&self) -> bool {
+        !self.averages.is_empty() || self.replies.windows(2).any(|pair| pair[0] != pair[1])
+    }
+
     pub(super) fn lost(&self) -> u64 {
         self.sent.saturating_sub(self.answered)
     }

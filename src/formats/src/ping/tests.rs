@@ -483,7 +483,12 @@ fn atlas_probes_map_to_nodes() {
     let failed =
         r#"{"prb_id":12,"dst_name":"x.example","dnserr":"failure","result":[{"error":"dns"}]}"#;
     let rest = read_atlas(&format!("[{there},{back},{failed}]"), &[], halves).unwrap();
-    assert!(rest.remarks()[0].ends_with("left out (1), such as `x.example` from probe 12"));
+    assert!(
+        rest.remarks()
+            .last()
+            .unwrap()
+            .ends_with("left out (1), such as `x.example` from probe 12")
+    );
     let alone = read_atlas(&there, &[], halves).unwrap_err();
     assert!(alone.contains("target `x` is not a node"), "{alone}");
     let whole = read_atlas(&there, &[], ReadOptions::default()).unwrap_err();

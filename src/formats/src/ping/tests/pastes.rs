@@ -205,6 +205,20 @@ fn error_for_unsupported_output_suggests_option() {
 }
 
 #[test]
+fn dropped_jitter_is_named() {
+    for (text, varies) in [
+        (PING, true),
+        (QUIET, true),
+        ("10.77.0.2 : 4 - 5\n", true),
+        ("10.77.0.2 : 4 - 4\n", false),
+    ] {
+        let matrix = parse_pings(&[log("a", None, text)], &addresses(), HALVES).unwrap();
+        let notes = matrix.remarks().concat();
+        assert_eq!(notes.contains("jitter is dropped"), varies, "{text}");
+    }
+}
+
+#[test]
 fn incomplete_logs_and_assumed_addresses_are_reported() {
     let cut = PING.replace("3 packets transmitted, 3", "90 packets transmitted, 90");
     let lab = AddressList::assumed(addresses().entries().to_vec());
