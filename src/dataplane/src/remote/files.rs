@@ -48,6 +48,8 @@ enum Request {
     Traffic(String),
     /// Reads the monotonic clock in nanoseconds.
     Clock,
+    /// Reads the TCP settings that the trial's programs get by default.
+    Tcp,
 }
 
 /// Serves file requests from standard input until it closes.
@@ -144,6 +146,7 @@ fn get(folder: &Path, name: &str, from: u64, output: &mut impl Write) -> anyhow:
 fn answer(folder: &Path, request: Request) -> anyhow::Result<Value> {
     Ok(match request {
         Request::Clock => json!(monotonic_ns()?),
+        Request::Tcp => tcp_settings()?,
         Request::Read(name) => {
             json!(
                 fs::read_to_string(top_level_path(folder, &name)?)
@@ -164,6 +167,23 @@ fn answer(folder: &Path, request: Request) -> anyhow::Result<Value> {
         // `serve_all` handles these, as they involve chunks.
         Request::Put { .. } | Request::Get { .. } => Value::Null,
     })
+}
+
+fn tcp_settings() -> anyhow::Result<Value> {
+    Ok(json!({
+        "congestion": last_sysctl_value("tcp_congestion_control")?,
+        "byRoute": false,
+        "sendBuffer": last_sysctl_value("tcp_wmem")?.parse::<u32>()?,
+        "receiveBuffer": last_sysctl_value("tcp_rmem")?.parse::<u32>()?,
+    }))
+}
+
+/// Reads the last value of a setting in `net.ipv4`. For a buffer, that is its maximum size.
+fn last_sysctl_value(name: &str) -> anyhow::Result<String> {
+    let file = format!("/proc/sys/net/ipv4/{name}");
+    let text = fs::read_to_string(&file).with_context(|| format!("read {file}"))?;
+    let value = text.split_whitespace().next_back();
+    Ok(value.with_context(|| format!("{file} is empty"))?.into())
 }
 
 /// Joins `name` to `folder`, rejecting names that are empty, start with `.` or contain `/`.
