@@ -3,8 +3,6 @@
 //! A file that longhaul did not write for the same purpose is replaced only with `--force`. This is
 //! checked before a command starts.
 
-use std::fs::File;
-use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use anyhow::ensure;
@@ -13,6 +11,7 @@ use clap::{Arg, ArgAction, ArgMatches, Command};
 use longhaul_core::storage::{self, own};
 use longhaul_core::wording::shown_path;
 use longhaul_report::plot::{ENDINGS, converted, png};
+use longhaul_rescheduler::traffic;
 use own::Content;
 
 /// Options that name an output file, as `(command, option, content)`. An entry also applies to the
@@ -22,7 +21,7 @@ const OUTPUTS: [(&str, &str, Content); 13] = [
     ("measure", "csv", Content::Matrix(own::MEASURED)),
     ("place", "output", Content::Placement),
     ("place", "plot", Content::Picture),
-    ("traffic", "output", Content::Requests),
+    ("traffic", "output", Content::Table(traffic::HEADER)),
     ("traffic", "plot", Content::Picture),
     ("matrix convert", "output", Content::Matrix(own::WRITTEN)),
     ("matrix generate", "output", Content::Matrix(own::GENERATED)),
@@ -152,19 +151,6 @@ fn check_pages(folder: &Path, force: bool) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns `true` if a traffic table may be written to `file`: it is new, empty, or has the header
-/// that `longhaul traffic` writes.
-fn may_hold_edges(file: &Path) -> bool {
-    if !file.is_file() || storage::is_output(file) {
-        return true;
-    }
-    let header = format!("{}\n", longhaul_rescheduler::traffic::HEADER);
-    let mut head = Vec::new();
-    let read =
-        File::open(file).and_then(|file| file.take(header.len() as u64).read_to_end(&mut head));
-    read.is_ok() && (head.is_empty() || head == header.as_bytes())
-}
-
 fn check_file(
     command: &str,
     option: &str,
@@ -172,13 +158,8 @@ fn check_file(
     content: Content,
     force: bool,
 ) -> anyhow::Result<()> {
-    let may_replace = match (command, option) {
-        // `Content` is part of the released API, so a variant for edge files cannot be added to it.
-        ("traffic", "output") => force || may_hold_edges(file),
-        // The command itself refuses a file that it cannot write.
-        _ => storage::may_replace(file, content, force).unwrap_or(true),
-    };
-    if may_replace {
+    // The command itself refuses a file that it cannot write.
+    if storage::may_replace(file, content, force).unwrap_or(true) {
         return Ok(());
     }
     ensure!(

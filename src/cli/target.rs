@@ -126,7 +126,7 @@ fn current_project() -> anyhow::Result<Option<String>> {
     let name = ComposeFiles::exist_here()
         .then(|| ComposeFiles::default().project_name().ok())
         .flatten()
-        .filter(|name| compose::has_nodes(name) == Ok(true));
+        .filter(|name| compose::has_nodes(name).unwrap_or(false));
     if let Some(name) = &name {
         writeln!(
             super::terminal::errors(),

@@ -10,12 +10,14 @@
 )]
 
 pub(crate) mod agent;
+pub(crate) mod compose;
 pub(crate) mod judgement;
 pub(crate) mod kubernetes;
 pub(crate) mod lab;
 pub(crate) mod protocol;
 pub(crate) mod shaping;
 pub(crate) mod sim;
+pub(crate) mod storage;
 pub(crate) mod tc;
 pub(crate) mod testbed;
 pub(crate) mod timeline;

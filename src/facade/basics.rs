@@ -70,9 +70,9 @@ pub mod sheet {
 
 #[doc(hidden)]
 pub mod storage {
+    pub use crate::compat::storage::may_replace;
     pub use longhaul_core::storage::{
-        STDOUT, WriteError, append, check, is_output, may_replace, remove_all, sweep, write,
-        write_with,
+        STDOUT, WriteError, append, check, is_output, remove_all, sweep, write, write_with,
     };
 
     pub mod folder {
@@ -83,9 +83,9 @@ pub mod storage {
     }
 
     pub mod own {
+        pub use crate::compat::storage::{Content, may_replace_bytes as may_replace};
         pub use longhaul_core::storage::own::{
-            CONVERTED, Content, GENERATED, MEASURED, PDF_CREATOR, PNG_SOFTWARE, SVG_FONT, WRITTEN,
-            may_replace,
+            CONVERTED, GENERATED, MEASURED, PDF_CREATOR, PNG_SOFTWARE, SVG_FONT, WRITTEN,
         };
     }
 }

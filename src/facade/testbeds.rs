@@ -151,9 +151,9 @@ pub mod testbed {
         pub use longhaul_testbed::containers::{Container, find, with_label};
 
         pub mod compose {
+            pub use crate::compat::compose::{has_nodes, inventory, runs, stopped};
             pub use longhaul_testbed::containers::compose::{
-                NO_REGION, REGION, Stopped, exists, has_nodes, inventory, project_name, runs,
-                stopped,
+                NO_REGION, REGION, Stopped, exists, project_name,
             };
         }
 

@@ -8,6 +8,7 @@ use serde::de::{Deserialize, Deserializer, IgnoredAny, MapAccess, SeqAccess, Vis
 use crate::formats;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Content {
     /// Results as JSON or JSON Lines.
     Json,
@@ -16,6 +17,8 @@ pub enum Content {
     Matrix(&'static [&'static str]),
     /// The request log of a load test, as CSV.
     Requests,
+    /// A CSV table with this header line.
+    Table(&'static str),
     /// A placement, in the format that `place --from` reads.
     Placement,
     /// An SVG, PNG or PDF picture.
@@ -103,6 +106,9 @@ fn is_own(bytes: &[u8], content: Content) -> bool {
             .lines()
             .find(|line| !line.starts_with('#'))
             .is_some_and(|line| line.starts_with(REQUESTS)),
+        Content::Table(header) => head
+            .split_once('\n')
+            .is_some_and(|(first, _)| first == header),
         Content::Placement => is_placement(&head),
         Content::Picture => is_picture(bytes, &head),
         Content::ManPage => head
@@ -272,6 +278,8 @@ mod tests {
             &["client,intended_ms,lateness_ms,latency_ms,outcome\n"],
         );
         check(Content::Requests, false, &["client,latency_ms\n"]);
+        check(Content::Table("a,b"), true, &["", "a,b\n1,2\n"]);
+        check(Content::Table("a,b"), false, &["a,b,c\n", "# mine\na,b\n"]);
         let placement = "apiVersion: longhaul/v1\nplacement:\n  \"a\": \"b\"\n";
         check(
             Content::Placement,

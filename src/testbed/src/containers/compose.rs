@@ -11,6 +11,7 @@ use super::error::{self, EngineError, ProjectError};
 use super::inspect::Details;
 use crate::inventory::{ContainerName, Engine, Host, Inventory, MAX_HOSTS};
 use crate::parallel;
+use crate::{ErrorKind, TestbedError};
 use longhaul_core::topology::NodeName;
 use longhaul_core::wording::OneLine;
 use longhaul_core::yaml;
@@ -68,12 +69,12 @@ pub(super) fn normalize(folder: &str) -> String {
 }
 
 /// Returns `true` if any container of the project is running.
-pub fn runs(project: &str) -> Result<bool, String> {
+pub fn runs(project: &str) -> Result<bool, TestbedError> {
     Ok(!own(project, Scope::Running)?.is_empty())
 }
 
 /// Returns `true` if any running container of the project is a node.
-pub fn has_nodes(project: &str) -> Result<bool, String> {
+pub fn has_nodes(project: &str) -> Result<bool, TestbedError> {
     let found = own(project, Scope::Running)?;
     Ok(!residents(project, &found, &BTreeSet::new())?.is_empty())
 }
@@ -85,11 +86,14 @@ pub fn exists(project: &str) -> bool {
 
 /// Returns the running containers of a project as hosts named after their services. Replicas are
 /// numbered.
-pub fn inventory(project: &str) -> Result<Inventory, String> {
+pub fn inventory(project: &str) -> Result<Inventory, TestbedError> {
     let found = candidates(project, &ENGINES, Scope::Running)?;
     let residents = residents(project, &found, &BTreeSet::new())?;
     if residents.is_empty() {
-        return Err(without_members(project));
+        return Err(TestbedError::new(
+            ErrorKind::NoNodes,
+            without_members(project),
+        ));
     }
     Ok(inventory_of(project, &residents)?)
 }
@@ -120,7 +124,7 @@ pub struct Stopped {
 }
 
 /// Returns the stopped containers of a project that would be nodes if they were running.
-pub fn stopped(project: &str) -> Result<Vec<Stopped>, String> {
+pub fn stopped(project: &str) -> Result<Vec<Stopped>, TestbedError> {
     Ok(stopped_among(project, &own(project, Scope::All)?)?)
 }
 

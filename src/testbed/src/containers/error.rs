@@ -50,10 +50,3 @@ impl From<ProjectError> for TestbedError {
         Self::new(kind, error)
     }
 }
-
-// The public functions of `compose` were released with `String` errors.
-impl From<ProjectError> for String {
-    fn from(error: ProjectError) -> Self {
-        error.to_string()
-    }
-}
