@@ -7,6 +7,7 @@ mod campaign;
 mod user;
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
@@ -403,6 +404,14 @@ fn rare_failure_is_found_and_replayed() {
         .find_map(|line| line.strip_prefix("replay the first failure with: longhaul "))
         .unwrap();
     let trial = replay.rsplit(' ').next().unwrap();
+    // The replay must not depend on the folders of other runs on this machine.
+    let other_run = tempfile::Builder::new()
+        .prefix("lhrun")
+        .tempdir_in("/tmp")
+        .unwrap();
+    fs::set_permissions(other_run.path(), fs::Permissions::from_mode(0o755)).unwrap();
+    let lock = fs::File::create(other_run.path().join("lock")).unwrap();
+    lock.lock().unwrap();
     // The output folder contains everything that a replay needs.
     for file in ["plan.yaml", "pings.sh", "net.yaml"] {
         fs::remove_file(user.folder().join(file)).unwrap();

@@ -30,7 +30,11 @@ impl MountPoint {
         } else {
             std::env::temp_dir()
         };
-        remove_abandoned(&base);
+        // A guest kernel sees the host's folders, but not their locks. Removing them would draw on
+        // its random numbers, so that other runs on the host would change a seeded trial.
+        if std::env::var_os("LONGHAUL_VIRTUAL").is_none() {
+            remove_abandoned(&base);
+        }
         loop {
             let folder = tempfile::Builder::new().prefix(PREFIX).tempdir_in(&base)?;
             let path = folder.path().join(LOCK);
