@@ -16,6 +16,7 @@ mod processes;
 mod proxy;
 mod releases;
 mod rescheduling;
+mod rollback;
 mod safety;
 mod scheduler;
 mod shared;

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::cluster::{Cluster, file, program};
 use crate::shop::{Load, OnFirstNode, PORT, SERVICES, start_shop};
 
-const OBJECT: &str = "rescheduler longhaul --namespace=shop";
+pub(crate) const OBJECT: &str = "rescheduler longhaul --namespace=shop";
 
 fn parse(json: &str) -> Value {
     serde_json::from_str(json).unwrap()
@@ -163,7 +163,7 @@ fn apply_rescheduler(cluster: &Cluster, mode: &str, pinned: &[&str]) {
     }));
 }
 
-fn wait_for_condition(cluster: &Cluster, kind: &str, reason: &str) {
+pub(crate) fn wait_for_condition(cluster: &Cluster, kind: &str, reason: &str) {
     let path = format!(".status.conditions[?(@.type==\"{kind}\")].reason");
     cluster.within(240, &format!("{kind} is {reason}"), || {
         cluster.field(OBJECT, &path) == reason
@@ -182,6 +182,7 @@ fn slower_responses_are_rolled_back(cluster: &Cluster) {
     wait_for_condition(cluster, "LastRoundKept", "RolledBack");
     wait_for_condition(cluster, "Moving", "NothingToGain");
     assert_eq!(moves(cluster), "n1 n2");
+    assert_eq!(cluster.field(OBJECT, ".status.kept.cart"), "");
     assert_eq!(cluster.nodes_of("cart"), "n2");
     cluster.kubectl(&format!("delete {OBJECT}"));
     cluster.eventually("its moves are deleted with it", || {
@@ -192,8 +193,13 @@ fn slower_responses_are_rolled_back(cluster: &Cluster) {
 }
 
 fn placement_survives_a_rollout(cluster: &Cluster) {
-    cluster.kubectl("rollout restart deployment --namespace=shop");
-    for (name, _) in SERVICES {
+    // `front` has not moved, so it is not steered.
+    assert_eq!(
+        parse(&cluster.field(OBJECT, ".status.kept")),
+        json!({"cart": ["n1"], "store": ["n1"]})
+    );
+    cluster.kubectl("rollout restart deployment cart store --namespace=shop");
+    for name in ["cart", "store"] {
         cluster.kubectl(&format!(
             "rollout status deployment {name} --namespace=shop"
         ));

@@ -31,10 +31,13 @@ pub(crate) enum OnFirstNode {
     NeverReady,
     /// Every response is delayed by 200 ms.
     Slow,
+    /// The pod is ready, but answers every request with an error.
+    Failing,
 }
 
 fn configuration(next: Option<&str>, behaviour: OnFirstNode) -> String {
     let answer = match next {
+        _ if behaviour == OnFirstNode::Failing => "return 503;",
         Some(_) => {
             "proxy_pass http://next; proxy_http_version 1.1; proxy_set_header Connection '';"
         }
@@ -83,6 +86,8 @@ pub(crate) fn config_map(index: usize, on_first_node: OnFirstNode) -> Value {
 fn workload(name: &str, address: &str) -> [Value; 3] {
     let metadata = json!({"name": name, "namespace": "shop"});
     let labels = json!({"app": name});
+    // The `emptyDir` holds only temporary files.
+    let annotations = json!({"longhaul.dev/local-data": "discard"});
     let container = json!({
         "name": "nginx",
         "image": "localhost/nginx:1",
@@ -114,7 +119,7 @@ fn workload(name: &str, address: &str) -> [Value; 3] {
         json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": metadata, "spec": {
             "replicas": 1,
             "selector": {"matchLabels": labels},
-            "template": {"metadata": {"labels": labels}, "spec": pod},
+            "template": {"metadata": {"labels": labels, "annotations": annotations}, "spec": pod},
         }}),
     ]
 }
@@ -277,13 +282,19 @@ impl Load {
         outcomes.len()
     }
 
-    /// Returns the shortest response time of the next 100 requests, in milliseconds. The minimum is
-    /// used because a busy machine can only make requests slower.
-    pub(crate) fn next_fastest_ms(&self, cluster: &Cluster) -> f64 {
+    /// Waits for 100 more requests, and returns the index of the first.
+    pub(crate) fn wait_for_requests(&self, cluster: &Cluster) -> usize {
         let first = self.outcomes.lock().unwrap().len();
         cluster.eventually("there are requests", || {
             self.outcomes.lock().unwrap().len() >= first + 100
         });
+        first
+    }
+
+    /// Returns the shortest response time of the next 100 requests, in milliseconds. The minimum is
+    /// used because a busy machine can only make requests slower.
+    pub(crate) fn next_fastest_ms(&self, cluster: &Cluster) -> f64 {
+        let first = self.wait_for_requests(cluster);
         let outcomes = self.outcomes.lock().unwrap();
         outcomes[first..]
             .iter()
