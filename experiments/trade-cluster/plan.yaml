@@ -1,7 +1,7 @@
 # TraDE (arXiv 2411.05323), section 8, on real Deployments. README.md says how to prepare the cluster.
 apiVersion: longhaul/v1
 name: trade-cluster
-question: Delays between the nodes of a cluster grow. Which policy keeps the response times of a social network of nginx, Redis and memcached?
+question: Delays between the nodes of a cluster grow. Which policy keeps the response times and the throughput of a social network of nginx, Redis and memcached?
 testbed: kubernetes
 seed: 1
 repetitions: 3
@@ -21,19 +21,19 @@ rescheduling:
     requests: {compose-post: /compose-post, read-user-timeline: /read-user-timeline, read-home-timeline: /read-home-timeline}
   pinned: {front: n1}
   start: spread
-  duration: 300s
+  duration: 180s
   warmUp: 5s
   load:
     rate: 20/s
     arrivals: poisson
     mix: {compose-post: 6, read-user-timeline: 2, read-home-timeline: 2}      # section 8.4, figure 11d
+  loadTest: {each: 10s, rates: [30/s, 60/s, 90/s, 120/s, 150/s]}
   timeout: 3s
   traffic: bytes
   trigger: {every: 5s, target: 170ms, errors: 5%, window: 15s, coolDown: 20s}
 
 timeline:
-  - {at: 30s, do: {matrix: mid.csv}}
-  - {at: 160s, do: {matrix: heavy.csv}}
+  - {at: 10s, do: {matrix: mid.csv}}
 
 claims:
   - id: T8
@@ -57,3 +57,36 @@ claims:
     metric: meanTime
     of: TraDE
     below: Kubernetes
+  - id: T13
+    source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 12"}
+    says: "throughput is higher with TraDE than with NetMARKS"
+    deviation: "the entry has eight workers and rejects requests after 2 s; the load rises to 150/s once pods have moved"
+    metric: throughput
+    of: TraDE
+    above: NetMARKS
+  - id: T13
+    source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 12"}
+    says: "TraDE's throughput for mixed requests is up to 1.2 times NetMARKS'"
+    deviation: "the entry has eight workers and rejects requests after 2 s; the load rises to 150/s once pods have moved"
+    metric: throughput
+    of: TraDE
+    over: NetMARKS
+    about: 1.2
+  - id: T14
+    source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 13"}
+    says: "more requests succeed with TraDE than with NetMARKS"
+    deviation: "the entry has eight workers and rejects requests after 2 s; the load rises to 150/s once pods have moved"
+    metric: goodput
+    of: TraDE
+    above: NetMARKS
+  - id: T14
+    source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 13"}
+    says: "more requests succeed with NetMARKS than with Kubernetes' default"
+    deviation: "the entry has eight workers and rejects requests after 2 s; the load rises to 150/s once pods have moved"
+    metric: goodput
+    of: NetMARKS
+    above: Kubernetes
+  - id: T14
+    source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 13"}
+    says: "95.35 % of requests succeed with TraDE, 71.99 % with NetMARKS and 65.43 % with Kubernetes' default"
+    notTestable: "the shares follow from the number of workers and the steps of load, which are our choices"

@@ -14,7 +14,7 @@ data:
     env COMPOSE_SERVICE_HOST; env TEXT_SERVICE_HOST; env USERS_SERVICE_HOST; env POSTS_SERVICE_HOST;
     env USER_TIMELINE_SERVICE_HOST; env HOME_TIMELINE_SERVICE_HOST; env GRAPH_SERVICE_HOST;
     env POSTS_MEMCACHED_SERVICE_HOST; env TIMELINE_REDIS_SERVICE_HOST; env GRAPH_REDIS_SERVICE_HOST;
-    events {}
+    events { worker_connections 1024; }
     http {
       access_log off;
       keepalive_requests 1000000;
@@ -141,9 +141,22 @@ data:
       end,
     }
 
+    -- The entry works on eight requests at a time, like a server with a pool of threads. Others wait
+    -- for up to 2 s, and then get a 503.
+    local ENTRY = {["/compose-post"] = true, ["/read-user-timeline"] = true, ["/read-home-timeline"] = true}
+    local workers = require("ngx.semaphore").new(8)
+
+    local function with_worker(handler)
+      if not workers:wait(2) then return ngx.exit(ngx.HTTP_SERVICE_UNAVAILABLE) end
+      local ok, result = pcall(handler)
+      workers:post()
+      assert(ok, result)
+      return result
+    end
+
     local function serve()
       local handler = handlers[ngx.var.uri] or ngx.exit(ngx.HTTP_NOT_FOUND)
-      local body = handler(ngx.req.get_uri_args())
+      local body = ENTRY[ngx.var.uri] and with_worker(handler) or handler(ngx.req.get_uri_args())
       ngx.header.content_length = #body
       ngx.print(body)
     end

@@ -51,7 +51,7 @@ items:
     spec: {selector: {matchLabels: {app: graph}}, template: {metadata: {labels: {app: graph}}, spec: *nginx}}
   - apiVersion: apps/v1
     kind: Deployment
-    metadata: {name: posts-memcached}
+    metadata: {name: posts-memcached, annotations: {longhaul.dev/local-data: discard}}
     spec:
       selector: {matchLabels: {app: posts-memcached}}
       template:
@@ -64,7 +64,7 @@ items:
               volumeMounts: []
   - apiVersion: apps/v1
     kind: Deployment
-    metadata: {name: timeline-redis}
+    metadata: {name: timeline-redis, annotations: {longhaul.dev/local-data: discard}}
     spec:
       selector: {matchLabels: {app: timeline-redis}}
       template:
@@ -77,7 +77,7 @@ items:
               volumeMounts: []
   - apiVersion: apps/v1
     kind: Deployment
-    metadata: {name: graph-redis}
+    metadata: {name: graph-redis, annotations: {longhaul.dev/local-data: discard}}
     spec: {selector: {matchLabels: {app: graph-redis}}, template: {metadata: {labels: {app: graph-redis}}, spec: *redis}}
   - {apiVersion: v1, kind: Service, metadata: {name: front}, spec: {selector: {app: front}, ports: [{port: 8080}]}}
   - {apiVersion: v1, kind: Service, metadata: {name: compose}, spec: {selector: {app: compose}, ports: [{port: 8080}]}}

@@ -365,6 +365,12 @@ impl<'a> TrialNamespace<'a> {
         Ok(())
     }
 
+    /// Deletes the `Rescheduler` with its moves, which undoes a move that is still running.
+    pub fn stop_rescheduler(&self) -> Result<(), TrialError> {
+        let object = RESCHEDULERS.named(Some(TRIAL_NAMESPACE), "longhaul");
+        Ok(self.kubectl.delete(&object.path())?)
+    }
+
     pub fn summary(&self) -> Result<Summary, TrialError> {
         let object: Option<Value> = find(
             self.kubectl,

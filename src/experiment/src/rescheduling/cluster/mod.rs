@@ -1,6 +1,7 @@
 //! Rescheduling experiments in which the real controller moves a user's application in a Kubernetes
 //! cluster.
 
+mod load_test;
 mod running;
 #[cfg(test)]
 mod tests;
@@ -20,6 +21,7 @@ use longhaul_dataplane::workload::ServiceTime;
 use longhaul_matrix::DelayMatrix;
 use longhaul_rescheduler::time::Period;
 
+use self::load_test::{LoadTestDocument, Step};
 use super::build::{load, start, times, watch};
 use super::document::{EventDocument, LoadDocument, Names, Pinned, TriggerDocument};
 use super::layout::node;
@@ -69,6 +71,7 @@ struct Document {
     duration: At<Text<Span>>,
     warm_up: Option<At<Text<Span>>>,
     load: At<LoadDocument>,
+    load_test: Option<At<LoadTestDocument>>,
     timeout: Option<Text<Span>>,
     trigger: TriggerDocument,
     traffic: Option<At<String>>,
@@ -107,6 +110,8 @@ pub(super) struct InCluster {
     /// The scenario's load, rescheduling trigger and timeline. Its service graph contains only the
     /// entry service.
     plan: Rescheduling,
+    /// The steps of the load test, if there is one.
+    steps: Vec<Step>,
     /// The name and content of each manifest file.
     manifests: Vec<(PathBuf, String)>,
     entry: String,
@@ -256,8 +261,15 @@ impl InCluster {
             watch,
             changes,
         };
+        let mut metrics = [&METRICS[..SHARED_METRICS], &OWN_METRICS].concat();
+        let mut steps = Vec::new();
+        if let Some(test) = &document.load_test {
+            steps = load_test::steps(test, document.load.value.arrivals.as_ref(), &plan)?;
+            metrics.extend(load_test::METRICS);
+        }
         Ok(Self {
             plan,
+            steps,
             manifests,
             entry: application.entry.clone(),
             port: application.port,
@@ -268,11 +280,7 @@ impl InCluster {
                 .as_ref()
                 .map(|name| node(name, part))
                 .transpose()?,
-            metrics: METRICS[..SHARED_METRICS]
-                .iter()
-                .cloned()
-                .chain(OWN_METRICS)
-                .collect(),
+            metrics,
         })
     }
 
@@ -379,6 +387,14 @@ impl Scenario for InCluster {
         words
             .0
             .extend(rest.filter(|(name, _)| shared.iter().any(|start| name.starts_with(start))));
+        for (step, number) in self.steps.iter().zip(1..) {
+            let load = format!(
+                "for {}: {}",
+                step.plan.duration,
+                step.plan.requests_in_words()
+            );
+            words.0.push((format!("load test, step {number}"), load));
+        }
         if !self.pinned.is_empty() {
             let names: Vec<&str> = self.pinned.keys().map(String::as_str).collect();
             words.add("services that do not move", names.join(", "));

@@ -15,6 +15,7 @@ use longhaul_kubernetes::workloads::{Objects, Summary, TrialError, TrialNamespac
 use longhaul_rescheduler::moves::{Phase, PodMove};
 use longhaul_rescheduler::time::Timestamp;
 
+use super::load_test;
 use super::{InCluster, workload};
 use crate::lab::programs::{Programs, load_args_to};
 use crate::lab::trial::LabTrial;
@@ -23,7 +24,7 @@ use crate::outcome::Outcome;
 use crate::plan::{PlanProblem, Trial};
 use crate::rescheduling::Change;
 use crate::rescheduling::conduct::{HistoryEntry, HistoryEvent};
-use crate::rescheduling::lab::records::outcome_of_requests;
+use crate::rescheduling::lab::records::{ended, outcome_of_requests};
 use crate::rescheduling::rescheduler::Move;
 use crate::rescheduling::sends::Sends;
 use crate::time_scale::TimeScale;
@@ -41,7 +42,9 @@ impl Live for InCluster {
     }
 
     fn duration(&self) -> Span {
-        self.plan.duration
+        self.steps
+            .last()
+            .map_or(self.plan.duration, |step| step.end().since(Moment::START))
     }
 
     fn play(&self, trial: &Trial, lab: LabTrial) -> anyhow::Result<Outcome> {
@@ -103,6 +106,11 @@ impl InCluster {
             Timestamp(SystemTime::now() + lab.start.saturating_duration_since(Instant::now()));
         let mut history = self.play_timeline(&mut lab, &mut programs)?;
         let summary = namespace.summary()?;
+        if let Some(last) = self.steps.last() {
+            // The controller would blame the overload on its last round, and roll that back.
+            namespace.stop_rescheduler()?;
+            wait_until(last.end(), &mut lab, &mut programs)?;
+        }
         programs.wait_for_loads(&lab, self.plan.timeout, |_| {})?;
         let requests = programs.records(&lab)?;
         let conduct = lab.conduct()?;
@@ -126,7 +134,16 @@ impl InCluster {
                 .filter_map(|pod_move| history_entry(pod_move, &workloads, &nodes, begun)),
         );
         history.sort_by_key(|event| event.at);
-        let mut outcome = outcome_of_requests(&plan, trial, &requests, &history);
+        let (regular, tested): (Vec<_>, Vec<_>) = requests
+            .iter()
+            .cloned()
+            .partition(|(_, record)| record.intended < Moment::START + plan.duration);
+        let tested: Vec<_> = tested
+            .iter()
+            .map(|(kind, record)| ended(&plan, *kind, record))
+            .collect();
+        let mut outcome = outcome_of_requests(&plan, trial, &regular, &history);
+        load_test::add_results(&mut outcome, &self.steps, &tested);
         add_summary(&mut outcome, &summary);
         let departures: Vec<_> = requests
             .iter()
@@ -150,7 +167,8 @@ impl InCluster {
         address: SocketAddr,
     ) -> anyhow::Result<Programs> {
         let mut traces = BTreeMap::<usize, String>::new();
-        for (at, kind) in Sends::new(&self.plan, trial.streams) {
+        let steps = self.steps.iter().flat_map(|step| step.sends(trial.streams));
+        for (at, kind) in Sends::new(&self.plan, trial.streams).chain(steps) {
             let trace = traces
                 .entry(kind)
                 .or_insert_with(|| "at_ms,client\n".to_owned());

@@ -105,12 +105,7 @@ pub(in crate::rescheduling) fn outcome_of_requests(
 ) -> Outcome {
     let mut tally = Tally::default();
     for (kind, record) in requests {
-        let is_good = record.outcome == "ok" && record.latency <= plan.timeout;
-        tally.end(Ended {
-            kind: *kind,
-            sent: record.intended,
-            took: is_good.then_some(record.latency),
-        });
+        tally.end(ended(plan, *kind, record));
     }
     let mut outcome = tally.outcome(plan, trial.topology.matrix.names(), history);
     let every = requests.iter().map(|(kind, record)| RequestRow {
@@ -122,6 +117,15 @@ pub(in crate::rescheduling) fn outcome_of_requests(
     });
     outcome.evidence = vec![Table::from_rows(every)];
     outcome
+}
+
+pub(in crate::rescheduling) fn ended(plan: &Rescheduling, kind: usize, record: &Record) -> Ended {
+    let is_good = record.outcome == "ok" && record.latency <= plan.timeout;
+    Ended {
+        kind,
+        sent: record.intended,
+        took: is_good.then_some(record.latency),
+    }
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
