@@ -1,6 +1,10 @@
 //! The interface to a cluster's API server.
 
+mod mirror;
 mod pages;
+#[cfg(test)]
+mod tests;
+mod watch;
 
 use std::panic::resume_unwind;
 use std::thread::Scope;
@@ -8,8 +12,10 @@ use std::thread::Scope;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+pub(crate) use self::mirror::{Mirror, Mirrored};
 pub use self::pages::{list, list_map};
-use crate::cluster::Metadata;
+pub use self::watch::{Chunks, Notifier, StreamingApi};
+use crate::cluster::{Cache, Metadata};
 
 /// A Kubernetes resource type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -144,6 +150,16 @@ pub trait Api: Send + Sync {
     /// Returns `true` if requests must come from the calling thread, in a fixed order.
     fn is_sequential(&self) -> bool {
         false
+    }
+
+    /// Returns the number of objects per page of a list.
+    fn page_size(&self) -> usize {
+        500
+    }
+
+    /// Returns the cache for the cluster-wide part of snapshots. No other read uses it.
+    fn cache(&self) -> Option<&Cache> {
+        None
     }
 }
 

@@ -7,7 +7,6 @@ use serde::de::DeserializeOwned;
 
 use super::{Api, ApiError, decode};
 
-const PAGE_SIZE: usize = 500;
 /// How often a list is started if its continue token keeps expiring.
 const ATTEMPTS: usize = 3;
 
@@ -46,7 +45,7 @@ pub(crate) fn list_with_version<T: DeserializeOwned, U>(
     path: &str,
     reduce: impl Fn(T) -> U,
 ) -> Result<(Vec<U>, String), ApiError> {
-    let first = with_parameter(path, "limit", &PAGE_SIZE.to_string());
+    let first = with_parameter(path, "limit", &api.page_size().to_string());
     let mut next = first.clone();
     let mut items = Vec::new();
     let mut attempt = 1;

@@ -1,5 +1,6 @@
 //! The state of a cluster, and the rules that decide whether and where a pod may move.
 
+mod cache;
 mod drain;
 mod eligibility;
 mod layout;
@@ -14,6 +15,7 @@ mod snapshot;
 #[cfg(test)]
 mod tests;
 
+pub use cache::Cache;
 pub(crate) use drain::Drain;
 pub use drain::Undrainable;
 pub use eligibility::Immovable;
@@ -22,6 +24,6 @@ pub use local_data::LocalData;
 pub(crate) use objects::{Deployment, ReplicaSet};
 pub use objects::{EndpointSlice, Metadata, Node, PartialObject, Service};
 pub use obstacle::Obstacle;
-pub use pod::Pod;
-pub(crate) use pod::{LEAVING, STEERED_TO, STEERING, TEMPLATE_HASH};
+pub use pod::{LEAVING, Pod};
+pub(crate) use pod::{STEERED_TO, STEERING, TEMPLATE_HASH};
 pub use snapshot::Snapshot;

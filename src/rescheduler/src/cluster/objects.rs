@@ -12,6 +12,8 @@ use super::selector::{LabelSelector, Labels, Taint, contains_all};
 use crate::time::Timestamp;
 
 const ZONE: &str = "topology.kubernetes.io/zone";
+/// Length above which an annotation is a document of another tool, such as an applied manifest.
+const MAX_ANNOTATION_BYTES: usize = 512;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
@@ -36,6 +38,13 @@ pub struct PartialObject {
 }
 
 impl Metadata {
+    /// Frees the memory that is never read.
+    pub(super) fn compact(&mut self) {
+        self.annotations.retain(|key, value| {
+            value.len() <= MAX_ANNOTATION_BYTES || key.starts_with("longhaul.dev/")
+        });
+    }
+
     pub(crate) fn controller(&self) -> Option<&Owner> {
         self.owner_references.iter().find(|owner| owner.controller)
     }
@@ -343,7 +352,7 @@ impl EndpointSlice {
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct PodMetrics {
-    pub(crate) metadata: Metadata,
+    pub(crate) metadata: ObjectName,
     pub(crate) containers: Vec<ContainerMetrics>,
 }
 
@@ -351,4 +360,12 @@ pub(crate) struct PodMetrics {
 #[serde(default)]
 pub(crate) struct ContainerMetrics {
     pub(crate) usage: Resources,
+}
+
+/// Metadata without labels, which matters because metrics-server does not page its lists.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct ObjectName {
+    pub(crate) name: String,
+    pub(crate) namespace: String,
 }

@@ -17,7 +17,7 @@ use super::selector::{LabelSelector, Labels, NodeTerm, Toleration, contains_all}
 pub(crate) const TEMPLATE_HASH: &str = "pod-template-hash";
 /// The label that marks a pod as detached from its `ReplicaSet` for a move. Its value is the pod's
 /// former template hash.
-pub(crate) const LEAVING: &str = "longhaul.dev/leaving";
+pub const LEAVING: &str = "longhaul.dev/leaving";
 /// The annotation that names the node for which the admission webhook gave a pod an affinity.
 pub(crate) const STEERED_TO: &str = "longhaul.dev/steered-to";
 /// The annotation that records whether the node affinity added by the admission webhook is
@@ -198,6 +198,34 @@ struct Waiting {
 }
 
 impl Pod {
+    /// Frees the memory that is never read.
+    pub(super) fn compact(mut self) -> Self {
+        self.metadata.compact();
+        // The API server fills these volumes, so they neither hold data nor tie a pod to a node.
+        self.spec.volumes.retain(|volume| {
+            ["projected", "configMap", "secret", "downwardAPI"]
+                .iter()
+                .all(|source| !volume.contains_key(*source))
+        });
+        self.status
+            .conditions
+            .retain(|condition| condition.kind == "Ready" || condition.status != "True");
+        // A copy has no spare capacity.
+        Self::from(PodFields::clone(&self))
+    }
+
+    /// Like [`Self::compact`], for a pod of another namespace. It keeps only the fields that affect
+    /// the placement and the traffic of other pods.
+    pub(super) fn into_foreign(mut self) -> Self {
+        self.metadata.annotations.clear();
+        self.spec.volumes.clear();
+        self.spec.tolerations.clear();
+        self.spec.node_selector.clear();
+        self.spec.affinity.nodes = Required::default();
+        self.spec.topology_spread_constraints.clear();
+        self.compact()
+    }
+
     pub fn node(&self) -> Option<&str> {
         Some(self.spec.node_name.as_str()).filter(|name| !name.is_empty())
     }

@@ -35,17 +35,26 @@ fn thousandths(text: &str) -> Option<u64> {
     (amount.is_finite() && amount >= 0.0).then(|| amount.round() as u64)
 }
 
-/// Amounts by resource name, in thousandths of a core, a byte or a device.
+/// Amounts by resource name, in thousandths of a core, a byte or a device. They are sorted by
+/// name in a vector, because every container has them and a map takes several times the memory.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Resources(BTreeMap<String, u64>);
+pub(crate) struct Resources(Vec<(String, u64)>);
 
 impl Resources {
+    fn position(&self, name: &str) -> Result<usize, usize> {
+        self.0
+            .binary_search_by(|(known, _)| known.as_str().cmp(name))
+    }
+
     pub(crate) fn get(&self, name: &str) -> u64 {
-        self.0.get(name).copied().unwrap_or_default()
+        self.position(name).map_or(0, |index| self.0[index].1)
     }
 
     pub(crate) fn set(&mut self, name: &str, amount: u64) {
-        self.0.insert(name.to_owned(), amount);
+        match self.position(name) {
+            Ok(index) => self.0[index].1 = amount,
+            Err(index) => self.0.insert(index, (name.to_owned(), amount)),
+        }
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&str, u64)> {

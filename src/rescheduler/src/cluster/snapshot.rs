@@ -1,26 +1,31 @@
 //! A snapshot of the cluster objects that affect moves in one namespace.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::thread;
 
 use super::objects::{Deployment, DisruptionBudget, Node, PodMetrics, Service, Untyped};
 use super::pod::Pod;
 use super::resources::Resources;
-use crate::api::{self, Api, ApiError, list, start};
+use crate::api::{self, Api, ApiError, list, list_map, start};
+
+/// Measured usage by namespace and pod.
+pub(crate) type Usage = BTreeMap<(String, String), Resources>;
 
 #[derive(Debug, Clone, Default)]
 pub struct Snapshot {
     pub namespace: String,
     pub nodes: Vec<Node>,
-    /// The pods of all namespaces, since they all use resources and can have affinities.
+    /// The pods of all namespaces, since they all use resources and can have affinities. Those of
+    /// other namespaces lack the fields that matter only for moving them.
     pub pods: Vec<Pod>,
     pub(crate) deployments: Vec<Deployment>,
     pub(crate) services: Vec<Service>,
     pub(crate) budgets: Vec<DisruptionBudget>,
     pub(crate) network_policies: Vec<Untyped>,
     pub(crate) claims: Vec<Untyped>,
-    /// Measured usage by namespace and pod. Empty without a metrics server.
-    pub(crate) usage: BTreeMap<(String, String), Resources>,
+    /// Empty without a metrics server.
+    pub(crate) usage: Arc<Usage>,
 }
 
 impl Snapshot {
@@ -28,15 +33,23 @@ impl Snapshot {
     pub fn read(api: &dyn Api, namespace: &str) -> Result<Self, ApiError> {
         let own = Some(namespace);
         thread::scope(|scope| {
-            let nodes = start(api, scope, || list(api, &api::NODES.path(None)));
-            let pods = start(api, scope, || list(api, &api::PODS.path(None)));
+            let nodes = start(api, scope, || match api.cache() {
+                Some(cache) => cache.nodes(api),
+                None => list(api, &api::NODES.path(None)),
+            });
+            let pods = start(api, scope, || match api.cache() {
+                Some(cache) => cache.pods(api, namespace),
+                None => read_pods(api, namespace),
+            });
             let deployments = start(api, scope, || list(api, &api::DEPLOYMENTS.path(own)));
             let services = start(api, scope, || list(api, &api::SERVICES.path(own)));
             let budgets = start(api, scope, || list(api, &api::BUDGETS.path(own)));
             let policies = start(api, scope, || list(api, &api::NETWORK_POLICIES.path(own)));
             let claims = start(api, scope, || list(api, &api::CLAIMS.path(own)));
-            // The metrics API is optional.
-            let metrics = list(api, &api::POD_METRICS.path(None)).unwrap_or_default();
+            let usage = match api.cache() {
+                Some(cache) => cache.usage(api),
+                None => read_usage(api),
+            };
             Ok(Self {
                 namespace: namespace.to_owned(),
                 nodes: nodes()?,
@@ -46,7 +59,7 @@ impl Snapshot {
                 budgets: budgets()?,
                 network_policies: policies()?,
                 claims: claims()?,
-                usage: usage_by_pod(metrics),
+                usage,
             })
         })
     }
@@ -108,15 +121,24 @@ impl Snapshot {
     }
 }
 
-fn usage_by_pod(metrics: Vec<PodMetrics>) -> BTreeMap<(String, String), Resources> {
-    metrics
-        .into_iter()
-        .map(|pod| {
-            let mut usage = Resources::default();
-            for container in &pod.containers {
-                usage.add(&container.usage);
-            }
-            ((pod.metadata.namespace, pod.metadata.name), usage)
-        })
-        .collect()
+fn read_pods(api: &dyn Api, namespace: &str) -> Result<Vec<Pod>, ApiError> {
+    list_map(api, &api::PODS.path(None), |pod: Pod| {
+        if pod.metadata.namespace == namespace {
+            pod.compact()
+        } else {
+            pod.into_foreign()
+        }
+    })
+}
+
+pub(super) fn read_usage(api: &dyn Api) -> Arc<Usage> {
+    let entries = list_map(api, &api::POD_METRICS.path(None), |pod: PodMetrics| {
+        let mut usage = Resources::default();
+        for container in &pod.containers {
+            usage.add(&container.usage);
+        }
+        ((pod.metadata.namespace, pod.metadata.name), usage)
+    });
+    // The metrics API is optional.
+    Arc::new(entries.unwrap_or_default().into_iter().collect())
 }

@@ -210,9 +210,7 @@ fn pod_with_consent_is_movable_with_local_and_shared_volumes() {
         .budgets
         .push(named(&json!({"selector": {}, "minAvailable": 1})));
     let usage = object(json!({"cpu": "12000000n"}), &json!({}));
-    snapshot
-        .usage
-        .insert(("shop".into(), "cart-h-0".into()), usage);
+    std::sync::Arc::make_mut(&mut snapshot.usage).insert(("shop".into(), "cart-h-0".into()), usage);
     assert_eq!(verdict(&snapshot), Ok(()));
 }
 

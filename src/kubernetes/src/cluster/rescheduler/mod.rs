@@ -3,24 +3,24 @@
 
 mod api;
 mod prometheus;
+mod wakeups;
 mod webhook;
 
-use std::sync::{Arc, mpsc};
+use std::sync::Arc;
 use std::thread::sleep;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, bail};
 use clap::Args;
-use futures_util::StreamExt;
 use hyper::StatusCode;
 use kube::Client;
-use kube::api::{ApiResource, DynamicObject, GroupVersionKind};
-use kube::runtime::{WatchStreamExt, watcher};
 use tokio::net::TcpListener;
+use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
 use longhaul_rescheduler::TRIAL_NAMESPACE;
-use longhaul_rescheduler::api::{POD_MOVES, parse_name};
+use longhaul_rescheduler::api::parse_name;
+use longhaul_rescheduler::cluster::Cache;
 use longhaul_rescheduler::controller::{Controller, Metrics, Sources};
 use longhaul_rescheduler::moves::{Executor, Lease, Webhook};
 use longhaul_rescheduler::time::Timestamp;
@@ -28,8 +28,8 @@ use longhaul_rescheduler::traffic::prometheus::Prometheus;
 
 use self::api::BlockingClient;
 use self::prometheus::PrometheusArgs;
+use self::wakeups::Wakeups;
 use self::webhook::Identity;
-use super::follow::watch_config;
 use super::health::answer_probes;
 use super::server::{Answer, any_address, serve};
 use crate::workloads::measured_delays;
@@ -40,8 +40,9 @@ const METRICS_PORT: u16 = 9100;
 const LEASE_INTERVAL: Duration = Duration::from_secs(3);
 /// Polling interval while a pod move is in progress.
 const MOVE_INTERVAL: Duration = Duration::from_millis(500);
-/// Polling interval while no pod move is in progress. A watch reports new moves immediately.
-const IDLE_INTERVAL: Duration = Duration::from_secs(5);
+/// Pause of a controller after an error.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+/// Shortest time between two steps of a controller.
 const CONTROLLER_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Args)]
@@ -55,6 +56,7 @@ pub(super) struct ReschedulerArgs {
 
 struct Shared {
     api: BlockingClient,
+    wakeups: Wakeups,
     namespaces: Vec<String>,
     prometheus: Option<Prometheus>,
     lease: Lease,
@@ -77,9 +79,11 @@ pub(super) async fn run(
     namespaces.dedup();
     let shared = Arc::new(Shared {
         api: BlockingClient {
-            client: client.clone(),
+            client,
             runtime: tokio::runtime::Handle::current(),
+            cache: Cache::default(),
         },
+        wakeups: Wakeups::new(&namespaces),
         namespaces,
         prometheus: args.prometheus.open()?,
         identity: Identity::generate(&own_namespace)?,
@@ -90,17 +94,7 @@ pub(super) async fn run(
     start_servers(&shared, health).await?;
 
     // The loops never return, so one that finishes has panicked.
-    let mut loops = JoinSet::new();
-    let (wake, wakeups) = mpsc::sync_channel(1);
-    for namespace in shared.namespaces.clone() {
-        loops.spawn(watch_moves(client.clone(), namespace.clone(), wake.clone()));
-        let shared = Arc::clone(&shared);
-        loops.spawn_blocking(move || shared.control(&namespace));
-    }
-    let executor = Arc::clone(&shared);
-    loops.spawn_blocking(move || executor.execute(&wakeups));
-    let holder = Arc::clone(&shared);
-    loops.spawn_blocking(move || holder.hold_lease());
+    let mut loops = start_loops(&shared);
     tokio::select! {
         _ = loops.join_next() => bail!("a loop of the rescheduler has ended"),
         () = stop => {}
@@ -132,16 +126,42 @@ async fn listen(port: u16) -> anyhow::Result<TcpListener> {
         .with_context(|| format!("listen at port {port}"))
 }
 
-/// Wakes the thread that carries out pod moves whenever a `PodMove` object changes.
-async fn watch_moves(client: Client, namespace: String, wake: mpsc::SyncSender<()>) {
-    let kind = GroupVersionKind::gvk(POD_MOVES.group, POD_MOVES.version, "PodMove");
-    let resource = ApiResource::from_gvk_with_plural(&kind, POD_MOVES.plural);
-    let api = kube::Api::<DynamicObject>::namespaced_with(client, &namespace, &resource);
-    let mut events = watcher(api, watch_config()).default_backoff().boxed();
-    while events.next().await.is_some() {
-        // If the channel is full, a wake-up is already pending.
-        let _ = wake.try_send(());
+fn start_loops(shared: &Arc<Shared>) -> JoinSet<()> {
+    let per_namespace: [fn(&Shared, &str); 3] = [
+        Shared::control,
+        |shared, namespace| shared.wakeups.watch_reschedulers(&shared.api, namespace),
+        |shared, namespace| shared.wakeups.watch_moves(&shared.api, namespace),
+    ];
+    let per_cluster: [fn(&Shared); 5] = [
+        Shared::hold_lease,
+        Shared::execute,
+        |shared| shared.wakeups.watch_released_pods(&shared.api),
+        |shared| shared.api.cache.watch_nodes(&shared.api),
+        |shared| shared.api.cache.watch_pods(&shared.api),
+    ];
+    let mut loops = JoinSet::new();
+    for run in per_cluster {
+        let shared = Arc::clone(shared);
+        loops.spawn(on_thread(move || run(&shared)));
     }
+    for run in per_namespace {
+        for namespace in shared.namespaces.clone() {
+            let shared = Arc::clone(shared);
+            loops.spawn(on_thread(move || run(&shared, &namespace)));
+        }
+    }
+    loops
+}
+
+/// Runs a loop until it ends or panics. The runtime's limited pool of blocking threads stays free
+/// for the webhook.
+async fn on_thread(run: impl FnOnce() + Send + 'static) {
+    let (running, ended) = oneshot::channel::<()>();
+    std::thread::spawn(move || {
+        run();
+        drop(running);
+    });
+    let _ = ended.await;
 }
 
 impl Shared {
@@ -160,7 +180,7 @@ impl Shared {
         }
     }
 
-    fn execute(&self, wakeups: &mpsc::Receiver<()>) {
+    fn execute(&self) {
         let mut executor = Executor::new(&self.api, &self.namespaces, &self.webhook, &self.metrics);
         loop {
             sleep(MOVE_INTERVAL);
@@ -169,7 +189,7 @@ impl Shared {
             }
             match executor.tick(Timestamp(SystemTime::now())) {
                 Ok(true) => {}
-                Ok(false) => _ = wakeups.recv_timeout(IDLE_INTERVAL),
+                Ok(false) => self.wakeups.wait_for_moves(),
                 Err(error) => {
                     tracing::warn!(%error, "cannot take the next step of the moves");
                     sleep(CONTROLLER_INTERVAL);
@@ -187,11 +207,18 @@ impl Shared {
             Controller::new(&self.api, namespace, &sources, &self.webhook, &self.metrics);
         loop {
             sleep(CONTROLLER_INTERVAL);
-            if self.lease.is_held()
-                && let Err(error) = controller.tick(Timestamp(SystemTime::now()))
-            {
-                tracing::warn!(%error, namespace, "cannot reconcile the Rescheduler");
-                sleep(IDLE_INTERVAL);
+            if !self.lease.is_held() {
+                continue;
+            }
+            match controller.tick(Timestamp(SystemTime::now())) {
+                Ok(pause) => {
+                    let rest = pause.map(|pause| pause.saturating_sub(CONTROLLER_INTERVAL));
+                    self.wakeups.wait_for_change(namespace, rest);
+                }
+                Err(error) => {
+                    tracing::warn!(%error, namespace, "cannot reconcile the Rescheduler");
+                    sleep(RETRY_INTERVAL);
+                }
             }
         }
     }
