@@ -11,7 +11,9 @@ use serde_json::Value;
 
 use super::admission::{Refusal, admit};
 use super::object::{MoveStatus, Phase, PodMove, Subject};
-use super::release::{drain, evict, release, released_pods, restore, unmark};
+use super::release::{
+    drain, evict, release, released_pods, restore_once_serving, unmark_survivors,
+};
 use super::steering::{Target, Webhook};
 use super::step::{Action, Step, View};
 use crate::api::{self, Api, ApiError, POD_MOVES, Patch, find, list, status_patch};
@@ -52,7 +54,7 @@ impl<'a> Executor<'a> {
         }
     }
 
-    /// Advances the running moves by one step. Returns `true` if there is an unfinished move. An
+    /// Advances the running moves by one step. Returns `true` if there is unfinished work. An
     /// error in one move does not hold up the others.
     pub fn tick(&mut self, now: Timestamp) -> Result<bool, ApiError> {
         let mut is_busy = false;
@@ -60,8 +62,11 @@ impl<'a> Executor<'a> {
         for namespace in self.namespaces {
             match self.open_moves(namespace, now) {
                 Ok(open) => {
-                    is_busy |= !open.is_empty();
-                    result = result.and(self.run_queue(namespace, open, now));
+                    let cleaned = self.clean_up(namespace, &open);
+                    is_busy |= !open.is_empty() || cleaned == Ok(true);
+                    result = result
+                        .and(self.run_queue(namespace, open, now))
+                        .and(cleaned.map(drop));
                 }
                 // The namespace, or the role binding in it, does not exist.
                 Err(error @ ApiError::Forbidden(_)) => {
@@ -112,8 +117,7 @@ impl<'a> Executor<'a> {
         result
     }
 
-    /// Lists the unfinished moves of a namespace, deletes old finished ones, and hands the pods of
-    /// deleted moves back to their `ReplicaSet`.
+    /// Lists the unfinished moves of a namespace, and deletes old finished ones.
     fn open_moves(&self, namespace: &str, now: Timestamp) -> Result<Vec<PodMove>, ApiError> {
         let mut moves = Vec::new();
         for object in list::<Value>(self.api, &POD_MOVES.path(Some(namespace)))? {
@@ -132,17 +136,25 @@ impl<'a> Executor<'a> {
         for old in finished.iter().skip(HISTORY) {
             self.api.delete(&POD_MOVES.at(&old.metadata).path())?;
         }
-        for pod in released_pods(self.api, Some(namespace))? {
-            if !open
+        Ok(open)
+    }
+
+    /// Hands the pods of deleted moves back to their `ReplicaSet`, and removes the marks of undone
+    /// moves. Returns `true` if there was anything to do.
+    fn clean_up(&self, namespace: &str, open: &[PodMove]) -> Result<bool, ApiError> {
+        let mut abandoned = released_pods(self.api, Some(namespace))?;
+        abandoned.retain(|pod| {
+            !open
                 .iter()
                 .filter_map(|pod_move| pod_move.status.subject.as_ref())
                 .any(|subject| subject.pod_uid == pod.metadata.uid)
-                && let Err(error) = restore(self.api, &pod)
-            {
+        });
+        for pod in &abandoned {
+            if let Err(error) = restore_once_serving(self.api, pod) {
                 tracing::warn!(%error, namespace, pod.metadata.name, "cannot return a pod");
             }
         }
-        Ok(open)
+        Ok(unmark_survivors(self.api, namespace)? || !abandoned.is_empty())
     }
 
     fn refuse_unreadable(
@@ -251,24 +263,19 @@ impl<'a> Executor<'a> {
             self.webhook.retain_targets(namespace, |other| other != uid);
         }
         self.store(pod_move, &next)?;
-        let pod = match action {
-            Some(Action::Unmark) => step.replacement(),
-            _ => step.old_pod(),
-        };
-        let (Some(action), Some(pod)) = (action, pod) else {
+        let (Some(action), Some(pod)) = (action, step.old_pod()) else {
             return Ok(());
         };
         let result = match action {
             Action::Release => release(self.api, pod, &spec.workload, subject),
             Action::Drain => drain(self.api, pod, subject),
-            Action::Unmark => unmark(self.api, pod, view.deployment.as_ref()),
             Action::Evict => evict(self.api, pod),
-            Action::Restore => restore(self.api, pod),
+            Action::Restore => restore_once_serving(self.api, pod),
         };
         match result {
             // The next tick sees the new state of the pod.
             Ok(()) | Err(ApiError::Conflict(_)) => Ok(()),
-            Err(error) if matches!(action, Action::Restore | Action::Unmark) => Err(error),
+            Err(error) if action == Action::Restore => Err(error),
             // The status message explains the wait, and also the rollback if the move then times
             // out.
             Err(error) => {

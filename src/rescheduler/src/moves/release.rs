@@ -3,12 +3,14 @@
 //! A released pod carries all the data needed to restore it, so restoring works without the
 //! `PodMove`.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Value, json};
 
 use super::object::Subject;
 use super::steering::CREATED_FOR;
 use crate::api::{self, Api, ApiError, Patch, find, list};
-use crate::cluster::{Deployment, LEAVING, Pod, ReplicaSet, TEMPLATE_HASH};
+use crate::cluster::{Deployment, EndpointSlice, LEAVING, Pod, ReplicaSet, Service, TEMPLATE_HASH};
 use crate::time::Timestamp;
 
 /// The annotation that stores [`Subject::newest_pod`].
@@ -17,6 +19,8 @@ const NEWEST_POD: &str = "longhaul.dev/newest-pod";
 const RELEASED_FOR: &str = "longhaul.dev/released-for";
 /// The annotation that stores, as JSON, the labels that draining removes.
 const SERVICE_LABELS: &str = "longhaul.dev/service-labels";
+/// The label of a replacement whose deletion cost an undo has lowered.
+const SURPLUS: &str = "longhaul.dev/surplus";
 const DELETION_COST: &str = "controller.kubernetes.io/pod-deletion-cost";
 const LOWEST_COST: &str = "-2147483648";
 
@@ -83,6 +87,34 @@ fn request_eviction(api: &dyn Api, pod: &Pod, dry_run: &[&str]) -> Result<(), Ap
     }
 }
 
+/// Takes the next step towards [`restore`]. A drained pod must serve again before it returns to its
+/// `ReplicaSet`, because that deletes the replacement at once.
+pub(super) fn restore_once_serving(api: &dyn Api, pod: &Pod) -> Result<(), ApiError> {
+    let labels = service_labels(pod);
+    if labels.keys().any(|key| pod.metadata.label(key).is_none()) {
+        return rejoin_services(api, pod);
+    }
+    if !labels.is_empty() && pod.is_ready() && is_rejoining(api, pod)? {
+        return Ok(());
+    }
+    restore(api, pod)
+}
+
+/// Returns `true` if a Service that selects the pod has endpoints, but does not route to it yet.
+fn is_rejoining(api: &dyn Api, pod: &Pod) -> Result<bool, ApiError> {
+    let namespace = Some(pod.metadata.namespace.as_str());
+    let mut services: Vec<Service> = list(api, &api::SERVICES.path(namespace))?;
+    services.retain(|service| service.selects(&pod.metadata.labels));
+    let slices: Vec<EndpointSlice> = list(api, &api::SLICES.path(namespace))?;
+    Ok(services.iter().any(|service| {
+        let mut own = slices
+            .iter()
+            .filter(|slice| slice.service() == Some(&service.metadata.name));
+        own.clone().any(|slice| slice.addresses().next().is_some())
+            && !own.any(|slice| slice.routes_to(&pod.metadata.uid))
+    }))
+}
+
 /// Hands a released pod back to its `ReplicaSet`, which then deletes the replacement. If a rollout
 /// has removed the `ReplicaSet`, evicts the pod once the Deployment is available without it.
 pub(super) fn restore(api: &dyn Api, pod: &Pod) -> Result<(), ApiError> {
@@ -113,7 +145,7 @@ pub(super) fn restore(api: &dyn Api, pod: &Pod) -> Result<(), ApiError> {
     if let Some(replacement) = newest
         .and_then(|newest| find_replacement(&siblings, &replica_set.metadata.uid, move_uid, newest))
     {
-        set_deletion_cost(api, replacement, &json!(LOWEST_COST))?;
+        set_mark(api, replacement, Some(hash), Some(LOWEST_COST))?;
     }
     let owners: Vec<Value> = metadata
         .owner_references
@@ -130,17 +162,31 @@ pub(super) fn restore(api: &dyn Api, pod: &Pod) -> Result<(), ApiError> {
     api.patch(api::PODS.at(metadata), Patch::Strategic, &patch)
 }
 
+/// Returns the labels that draining removes.
+fn service_labels(pod: &Pod) -> BTreeMap<String, String> {
+    let stored = pod.metadata.annotation(SERVICE_LABELS).unwrap_or_default();
+    serde_json::from_str(stored).unwrap_or_default()
+}
+
 fn rejoin_services(api: &dyn Api, pod: &Pod) -> Result<(), ApiError> {
-    let labels = pod.metadata.annotation(SERVICE_LABELS);
-    let Some(labels) = labels.and_then(|text| serde_json::from_str::<Value>(text).ok()) else {
+    let labels = service_labels(pod);
+    if labels.is_empty() {
         return Ok(());
-    };
+    }
     let patch = json!({"metadata": {"uid": pod.metadata.uid, "labels": labels}});
     api.patch(api::PODS.at(&pod.metadata), Patch::Strategic, &patch)
 }
 
-fn set_deletion_cost(api: &dyn Api, pod: &Pod, cost: &Value) -> Result<(), ApiError> {
-    let patch = json!({"metadata": {"annotations": {DELETION_COST: cost}}});
+fn set_mark(
+    api: &dyn Api,
+    pod: &Pod,
+    label: Option<&str>,
+    cost: Option<&str>,
+) -> Result<(), ApiError> {
+    let patch = json!({"metadata": {
+        "labels": {SURPLUS: label},
+        "annotations": {DELETION_COST: cost},
+    }});
     match api.patch(api::PODS.at(&pod.metadata), Patch::Strategic, &patch) {
         Err(ApiError::NotFound(_)) => Ok(()),
         result => result,
@@ -149,21 +195,49 @@ fn set_deletion_cost(api: &dyn Api, pod: &Pod, cost: &Value) -> Result<(), ApiEr
 
 /// Returns `true` if [`restore`] has asked the `ReplicaSet` to delete this pod first.
 pub(super) fn is_marked(pod: &Pod) -> bool {
-    pod.metadata.annotation(DELETION_COST) == Some(LOWEST_COST)
+    pod.metadata.label(SURPLUS).is_some()
 }
 
-/// Gives a replacement that has outlived an undo the deletion cost of its template.
-pub(super) fn unmark(
-    api: &dyn Api,
-    pod: &Pod,
-    deployment: Option<&Deployment>,
-) -> Result<(), ApiError> {
-    let template = deployment.map_or(&Value::Null, |deployment| &deployment.spec.template);
-    set_deletion_cost(
-        api,
-        pod,
-        &template["metadata"]["annotations"][DELETION_COST],
-    )
+/// Gives the replacements that have outlived an undo the deletion cost of their template. Returns
+/// `true` if any pod was still marked.
+pub(super) fn unmark_survivors(api: &dyn Api, namespace: &str) -> Result<bool, ApiError> {
+    let namespace = Some(namespace);
+    let path = format!("{}?labelSelector={SURPLUS}", api::PODS.path(namespace));
+    let mut marked: Vec<Pod> = list(api, &path)?;
+    marked.retain(|pod| pod.is_active() && is_marked(pod));
+    for pod in &marked {
+        if has_surplus(api, pod)? {
+            continue;
+        }
+        let template =
+            find::<Deployment>(api, api::DEPLOYMENTS.named(namespace, pod.workload().1))?
+                .map_or(Value::Null, |deployment| deployment.spec.template);
+        set_mark(
+            api,
+            pod,
+            None,
+            template["metadata"]["annotations"][DELETION_COST].as_str(),
+        )?;
+    }
+    Ok(!marked.is_empty())
+}
+
+/// Returns `true` if a marked pod's `ReplicaSet` has too many pods, counting released ones.
+fn has_surplus(api: &dyn Api, marked: &Pod) -> Result<bool, ApiError> {
+    let namespace = Some(marked.metadata.namespace.as_str());
+    let Some(owner) = marked.metadata.controller() else {
+        return Ok(false);
+    };
+    let replica_set = find::<ReplicaSet>(api, api::REPLICA_SETS.named(namespace, &owner.name))?;
+    let mut pods: Vec<Pod> = list(api, &api::PODS.path(namespace))?;
+    pods.retain(|pod| {
+        let hash = pod
+            .metadata
+            .label(TEMPLATE_HASH)
+            .or(pod.metadata.label(LEAVING));
+        pod.is_active() && hash == marked.metadata.label(SURPLUS)
+    });
+    Ok(replica_set.is_some_and(|set| pods.len() > set.spec.replicas))
 }
 
 /// Returns the pod that the webhook steered for a move. If there is none, returns the first pod

@@ -65,6 +65,14 @@ pub(crate) fn is_steered(pod: &Pod) -> bool {
     pod.node().is_some() && pod.metadata.annotation(STEERED_TO) == pod.node()
 }
 
+fn is_moving(pod: &Pod, moves: &[PodMove]) -> bool {
+    moves
+        .iter()
+        .filter(|pod_move| matches!(pod_move.status.phase, Phase::Starting | Phase::Evicting))
+        .filter_map(|pod_move| pod_move.status.subject.as_ref())
+        .any(|subject| subject.pod_uid == pod.metadata.uid)
+}
+
 fn pods<'a>(snapshot: &'a Snapshot, workload: &'a str) -> impl Iterator<Item = &'a Pod> {
     snapshot.pods.iter().filter(move |pod| {
         pod.metadata.namespace == snapshot.namespace
@@ -162,7 +170,9 @@ impl Rollback<'_> {
                 });
                 continue;
             }
+            // A running move is no reason to wait, because a move back preempts it.
             if let Some(pod) = pods(snapshot, workload)
+                .filter(|pod| !is_moving(pod, moves))
                 .find(|pod| pod.is_released() && pod.node() != Some(&checkpoint.to))
             {
                 running.push(format!(

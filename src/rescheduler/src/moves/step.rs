@@ -19,15 +19,13 @@ pub(super) struct View {
     pub(super) slices: Vec<EndpointSlice>,
 }
 
-/// An idempotent action. All but [`Self::Unmark`] apply to the old pod.
+/// An idempotent action on the old pod.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Action {
     Release,
     Drain,
     Evict,
     Restore,
-    /// Resets the deletion cost of a replacement that stays.
-    Unmark,
 }
 
 /// The next status, and the action to take once it is stored.
@@ -71,7 +69,7 @@ impl<'a> Step<'a> {
             .filter(move |pod| pod.metadata.is_controlled_by(uid) && !pod.has_finished())
     }
 
-    pub(super) fn replacement(&self) -> Option<&'a Pod> {
+    fn replacement(&self) -> Option<&'a Pod> {
         let subject = self.subject;
         find_replacement(
             &self.view.pods,
@@ -197,7 +195,15 @@ impl<'a> Step<'a> {
             return Some("the Deployment was changed, as by a rollout".to_owned());
         }
         let Some(replacement) = self.replacement() else {
-            let failure = self.view.replica_set.as_ref()?.failure()?;
+            let replica_set = self.view.replica_set.as_ref()?;
+            // A rollout that was under way may have scaled the ReplicaSet down.
+            let others = self
+                .replicas()
+                .filter(|pod| pod.is_active() && pod.metadata.uid != self.subject.pod_uid);
+            if others.count() >= replica_set.spec.replicas {
+                return Some("the ReplicaSet needs no replacement".to_owned());
+            }
+            let failure = replica_set.failure()?;
             return Some(format!("no replacement can be created: {failure}"));
         };
         match replacement.node() {
@@ -322,7 +328,7 @@ impl<'a> Step<'a> {
         let action = old.filter(|pod| pod.is_released()).map(|_| Action::Restore);
         let message = &self.status.message;
         if is_settled && !self.has_timed_out() && self.replacement().is_some_and(is_marked) {
-            (self.status.clone(), Some(Action::Unmark))
+            (self.status.clone(), None)
         } else if is_settled || (self.has_timed_out() && is_adopted) {
             (self.finish_undo(), None)
         } else if self.has_timed_out() {
