@@ -1,3 +1,4 @@
+//! Tests of pages, watches and the cache against a server with prepared answers.
 #![allow(clippy::unwrap_used)]
 
 use std::cell::RefCell;
