@@ -206,7 +206,7 @@ fn measurements_keep_released_fields() {
 }
 
 #[test]
-fn saved_traffic_gives_the_same_recommendation() {
+fn saved_traffic_gives_a_recommendation_with_released_fields() {
     programs::require("python3");
     let folder = Folder::with(&[]);
     for name in ["kubectl", "pods.txt", "edges.csv", "delays.csv"] {
@@ -215,10 +215,19 @@ fn saved_traffic_gives_the_same_recommendation() {
     let released = "traffic/recommendation.json";
     let line =
         "place --kube --namespace shop --traffic edges.csv --delays delays.csv --pin gateway";
-    assert_eq!(
-        folder.assert_fields(line, released)["moves"],
-        read(&stored(released))["moves"]
+    // The released move took cart away from redis, although the calls between them are unknown.
+    let current = folder.assert_fields(line, released);
+    assert_eq!(current["before"], read(&stored(released))["before"]);
+    assert_eq!(current["moves"], json!([]));
+    assert_eq!(current["possibleGainRange"], json!([10.0, 10.0]));
+    let command = current["blocked"][0]["command"].as_str().unwrap();
+    assert!(
+        command.contains("deployment redis longhaul.dev/"),
+        "{command}"
     );
+    let by_bytes = folder.assert_fields(&format!("{line} --by bytes --save saved"), released);
+    assert_eq!(by_bytes["moves"][0]["pod"], "cart-abc-1");
+    assert_eq!(read(&folder.join("saved/recommendation.json")), by_bytes);
 }
 
 #[test]

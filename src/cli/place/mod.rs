@@ -42,7 +42,7 @@ const CURRENT: &str = include_str!("../../../placements/social-network/current.y
 #[command(group(ArgGroup::new("running").args(["from", "kube", "context", "kubeconfig"]).multiple(true)))]
 #[command(group(
     ArgGroup::new("cluster").args(["kube", "context", "kubeconfig"]).multiple(true).conflicts_with_all([
-        "example", "nodes", "services", "from", "program", "move_price", "overload_price", "weights", "output",
+        "example", "services", "from", "program", "move_price", "overload_price", "weights", "output",
     ])
 ))]
 #[command(group(
@@ -81,7 +81,7 @@ pub(super) struct PlaceArgs {
     delays: Option<PathBuf>,
     #[command(flatten)]
     split: SplitRtt,
-    /// Nodes with their capacities and existing usage
+    /// Nodes with their capacities and existing usage; with --kube, -n is --namespace
     #[arg(long, short, value_name = "FILE", required_unless_present_any = ["list", "example", "cluster"])]
     nodes: Option<PathBuf>,
     /// Services with their resource requests and allowed nodes
@@ -134,7 +134,7 @@ pub(super) struct PlaceArgs {
     namespace: NamespaceArgs,
     #[command(flatten)]
     goal: GoalArgs,
-    /// Write the problem into a new folder, as input files of `longhaul place`
+    /// Write recommendation.json and the input files of `longhaul place` into a new folder
     #[arg(long, value_name = "FOLDER")]
     save: Option<PathBuf>,
     #[command(flatten)]
@@ -167,7 +167,11 @@ pub(super) fn run(args: &PlaceArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
             plot: args.plot.as_deref(),
             json: &args.json,
         };
-        return run_place(&args.namespace, options, &outputs, out);
+        let namespace = args
+            .namespace
+            .clone()
+            .with_short_namespace(args.nodes.as_deref())?;
+        return run_place(&namespace, options, &outputs, out);
     }
     let problem = problem(args)?;
     let answer = Answer {

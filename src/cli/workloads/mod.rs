@@ -1,5 +1,6 @@
 //! The commands for a user's workloads: `traffic`, `place --kube` and `move`.
 
+mod advice;
 mod moves;
 mod picture;
 mod place;
@@ -67,6 +68,20 @@ impl NamespaceArgs {
         self.kube || self.context.is_some() || self.kubeconfig.is_some()
     }
 
+    /// Takes the value of `-n` as the namespace, for a command in which it is otherwise `--nodes`.
+    pub(super) fn with_short_namespace(mut self, value: Option<&Path>) -> anyhow::Result<Self> {
+        if let Some(value) = value {
+            let name = value
+                .to_str()
+                .filter(|name| !name.contains('.') && self.namespace.is_none());
+            self.namespace = Some(
+                name.and_then(|name| parse_name(name).ok())
+                    .context("--nodes cannot be used with --kube, where -n names the namespace")?,
+            );
+        }
+        Ok(self)
+    }
+
     fn kubectl(&self) -> anyhow::Result<Kubectl> {
         Ok(Kubectl::from_environment(
             self.context.as_deref(),
@@ -83,7 +98,11 @@ impl NamespaceArgs {
 
     /// Returns the options that choose the same cluster and namespace, for a suggested command.
     fn as_flags(&self, namespace: &str) -> String {
-        let mut flags = vec!["--kube".to_owned()];
+        format!("--kube {}", self.as_kubectl_flags(namespace))
+    }
+
+    fn as_kubectl_flags(&self, namespace: &str) -> String {
+        let mut flags = Vec::new();
         flags.extend(
             self.context
                 .iter()
@@ -94,7 +113,8 @@ impl NamespaceArgs {
                 .iter()
                 .map(|file| format!("--kubeconfig {}", quoted(&file.to_string_lossy()))),
         );
-        format!("{} --namespace {namespace}", flags.join(" "))
+        flags.push(format!("--namespace {namespace}"));
+        flags.join(" ")
     }
 
     fn window(&self) -> Duration {

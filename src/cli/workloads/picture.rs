@@ -10,6 +10,9 @@ use longhaul_report::plot::{Arc, ArcRow, Arcs, arcs};
 /// Maximum number of arcs to draw. Those with the most traffic are chosen.
 const MAX_ARCS: usize = 100;
 
+/// Arcs with less than this share of the heaviest one's traffic are left out.
+const MIN_SHARE: f64 = 0.005;
+
 /// Formats a number of bytes with a decimal unit, as in `1.5 MB`.
 pub(super) fn format_bytes(amount: f64) -> String {
     match amount {
@@ -20,53 +23,48 @@ pub(super) fn format_bytes(amount: f64) -> String {
     }
 }
 
-/// Returns the diagram rows that represent a traffic endpoint, each with its fraction of the
-/// endpoint's traffic.
-fn rows_of(peer: &Peer, locations: &Locations) -> Vec<(ArcRow, f64)> {
-    let mut nodes = locations.nodes(peer);
-    if nodes.is_empty() {
-        nodes.insert("", 1);
+/// Returns the row for the replicas of a caller or callee on one node.
+fn row(peer: &Peer, node: &str, locations: &Locations) -> ArcRow {
+    ArcRow {
+        zone: locations.zone(node).unwrap_or_default().to_owned(),
+        node: node.to_owned(),
+        name: match locations.nodes(peer).get(node) {
+            Some(count @ 2..) => format!("{peer} ×{count}"),
+            _ => peer.to_string(),
+        },
     }
-    let replicas: usize = nodes.values().sum();
-    nodes
-        .into_iter()
-        .map(|(node, count)| {
-            let row = ArcRow {
-                zone: locations.zone(node).unwrap_or_default().to_owned(),
-                node: node.to_owned(),
-                name: match count {
-                    1 => peer.to_string(),
-                    _ => format!("{peer} ×{count}"),
-                },
-            };
-            (row, count as f64 / replicas as f64)
-        })
-        .collect()
 }
 
 pub(super) fn svg(title: &str, subtitle: &str, traffic: &Traffic, locations: &Locations) -> String {
     let has_bytes = traffic.edges.values().all(|edge| edge.bytes().is_some());
     let mut links = Vec::new();
     for ((from, to), edge) in &traffic.edges {
-        let amount = if has_bytes { edge.bytes() } else { edge.calls };
-        let rate = amount.unwrap_or_default() / traffic.window.as_secs_f64();
-        let callees = rows_of(to, locations);
-        for (caller, caller_share) in rows_of(from, locations) {
-            for (callee, callee_share) in &callees {
-                links.push((
-                    caller.clone(),
-                    callee.clone(),
-                    rate * caller_share * callee_share,
-                ));
-            }
+        for ((caller, callee), part) in locations.between_nodes(from, to, edge) {
+            let amount = if has_bytes { part.bytes() } else { part.calls };
+            let rate = amount.unwrap_or_default() / traffic.window.as_secs_f64();
+            links.push(((from, caller), (to, callee), rate));
         }
     }
     links.sort_by(|a, b| b.2.total_cmp(&a.2));
+    // An edge that lacks the drawn quantity has a rate of zero, but may be heavy.
+    let least = links.first().map_or(0.0, |link| link.2 * MIN_SHARE);
+    let all = links.len();
+    let links: Vec<_> = links
+        .into_iter()
+        .filter(|link| link.2 >= least || link.2 == 0.0)
+        .take(MAX_ARCS)
+        .map(|(from, to, rate)| {
+            (
+                row(from.0, from.1, locations),
+                row(to.0, to.1, locations),
+                rate,
+            )
+        })
+        .collect();
     let subtitle = match links.len() {
-        0..=MAX_ARCS => subtitle.to_owned(),
-        all => format!("{subtitle}; the heaviest {MAX_ARCS} of {all} arcs"),
+        shown if shown < all => format!("{subtitle}; the heaviest {shown} of {all} arcs"),
+        _ => subtitle.to_owned(),
     };
-    links.truncate(MAX_ARCS);
     let rows: BTreeSet<&ArcRow> = links.iter().flat_map(|(from, to, _)| [from, to]).collect();
     let positions: BTreeMap<&ArcRow, usize> = rows.iter().copied().zip(0..).collect();
     let drawn = links.iter().map(|(from, to, rate)| Arc {

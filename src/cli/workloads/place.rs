@@ -10,16 +10,13 @@ use clap::Args;
 use longhaul_rescheduler::cluster::Snapshot;
 use longhaul_rescheduler::locations::Locations;
 use longhaul_rescheduler::recommend::{
-    By, RecommendError, Recommendation, Request, Restrictions, Unit, recommend,
+    By, RecommendError, Recommendation, Request, Restrictions, possible, recommend,
 };
-use longhaul_rescheduler::time::Period;
 use longhaul_rescheduler::traffic::Traffic;
-use serde_json::{Value, json};
 
-use super::{NamespaceArgs, picture};
+use super::{NamespaceArgs, picture, quoted};
 use crate::cli::json::JsonText;
 use crate::cli::matrix::print_note;
-use crate::cli::terminal::hanging;
 use crate::cli::{outputs, print};
 use longhaul_core::formats;
 use longhaul_core::storage;
@@ -33,8 +30,8 @@ use longhaul_policies::placement::Placer;
 /// Default time limit of the placement policy. `--within` overrides it.
 const SEARCH_TIME: Duration = Duration::from_secs(1);
 
-/// Maximum number of unmoved workloads for which the reasons are shown without `--explain`.
-const SHOWN_STAYS: usize = 30;
+/// The file of `--save` that `move --recommendation` reads.
+const SAVED: &str = "recommendation.json";
 
 /// The goal of a recommendation.
 #[derive(Debug, Clone, Args)]
@@ -69,6 +66,10 @@ pub(super) struct Advice {
     pub(super) traffic: Traffic,
     delays: Option<DelayMatrix>,
     pub(super) recommendation: Recommendation,
+    /// A better plan that needs blocked moves.
+    pub(super) possible: Option<Recommendation>,
+    /// The options of `kubectl` that choose the same cluster and namespace.
+    pub(super) kubectl_flags: String,
 }
 
 pub(in crate::cli) fn run(
@@ -91,17 +92,12 @@ pub(in crate::cli) fn run(
     })? {
         advice.print(out)?;
         advice.print_stays(outputs.explain, out)?;
-        if !found.moves.is_empty() {
-            writeln!(out, "\nTo carry out the moves:")?;
-        }
-        let flags = args.as_flags(&advice.snapshot.namespace);
-        for step in &found.moves {
-            writeln!(
-                out,
-                "  longhaul move {flags} {} {} {}",
-                step.workload, step.from, step.to
-            )?;
-        }
+        print_commands(
+            found,
+            &args.as_flags(&advice.snapshot.namespace),
+            outputs.save,
+            out,
+        )?;
     }
     if let Some(folder) = outputs.save {
         std::fs::create_dir_all(folder)
@@ -109,9 +105,14 @@ pub(in crate::cli) fn run(
         for (name, text) in found.files() {
             storage::write(&folder.join(name), text)?;
         }
+        storage::write(
+            &folder.join(SAVED),
+            print::to_json(formats::RECOMMENDATION, advice.document()),
+        )?;
     }
     if let Some(file) = outputs.plot {
-        let mut locations = Locations::new(&advice.snapshot, advice.delays.clone());
+        let mut locations =
+            Locations::new(&advice.snapshot, &advice.traffic, advice.delays.clone());
         found.moves.iter().for_each(|step| locations.apply(step));
         let title = format!(
             "Traffic in {} after the recommended moves",
@@ -121,6 +122,36 @@ pub(in crate::cli) fn run(
         outputs::write_picture(file, &svg, 2.0)?;
     }
     Ok(ExitCode::SUCCESS)
+}
+
+fn print_commands(
+    found: &Recommendation,
+    flags: &str,
+    saved: Option<&Path>,
+    out: &mut dyn Write,
+) -> std::io::Result<()> {
+    if found.moves.is_empty() {
+        return Ok(());
+    }
+    writeln!(out, "\nTo carry out the moves:")?;
+    if let Some(folder) = saved {
+        let file = quoted(&folder.join(SAVED).to_string_lossy());
+        return writeln!(out, "  longhaul move {flags} --recommendation {file}");
+    }
+    for step in &found.moves {
+        writeln!(
+            out,
+            "  longhaul move {flags} {} {} {}",
+            step.workload, step.from, step.to
+        )?;
+    }
+    Ok(())
+}
+
+/// Returns a function that tells whether `limit` has passed since this call.
+fn timer(limit: Duration) -> impl Fn() -> bool {
+    let start = Instant::now();
+    move || start.elapsed() >= limit
 }
 
 impl Advice {
@@ -160,116 +191,25 @@ impl Advice {
             entries: &[],
             restrictions: &restrictions,
         };
-        let deadline = Instant::now() + options.within.map_or(SEARCH_TIME, Span::as_duration);
-        let recommendation = recommend(request, &mut *options.placer, &|| {
-            Instant::now() >= deadline
-        })?;
+        let limit = options.within.map_or(SEARCH_TIME, Span::as_duration);
+        let recommendation = recommend(request, &mut *options.placer, &timer(limit))?;
+        let possible = possible(
+            request,
+            &recommendation,
+            &mut *options.placer,
+            &timer(limit),
+        )?;
         recommendation
             .notes
             .iter()
             .for_each(|note| print_note(note));
         Ok(Self {
+            kubectl_flags: args.as_kubectl_flags(&snapshot.namespace),
+            possible,
             snapshot,
             traffic,
             delays,
             recommendation,
-        })
-    }
-
-    fn costs(&self) -> String {
-        let Recommendation {
-            unit,
-            before,
-            after,
-            moves,
-            ..
-        } = &self.recommendation;
-        if moves.is_empty() {
-            return format!("{unit}: {}", unit.amount(*before));
-        }
-        let saving = unit.amount(before - after);
-        // Parallel calls overlap, so response times may improve by less than the predicted gain.
-        let bound = if matches!(unit, Unit::PerRequest(_)) {
-            "at most "
-        } else {
-            ""
-        };
-        format!(
-            "{unit}: {} → {}, {bound}{saving} less",
-            unit.amount(*before),
-            unit.amount(*after)
-        )
-    }
-
-    /// Prints the source of the traffic data, the placement costs and the recommended moves.
-    pub(super) fn print(&self, out: &mut dyn Write) -> std::io::Result<()> {
-        let found = &self.recommendation;
-        writeln!(
-            out,
-            "traffic of {} over {}, from {}; {:.1} % unassigned",
-            self.snapshot.namespace,
-            Period(self.traffic.window),
-            self.traffic.source,
-            100.0 * found.unassigned
-        )?;
-        writeln!(out, "{}\n", self.costs())?;
-        if found.moves.is_empty() {
-            return writeln!(out, "Nothing moves.");
-        }
-        let mut table = print::table(["WORKLOAD", "FROM", "TO", "GAIN"]);
-        for step in &found.moves {
-            table.add_row([
-                &step.workload,
-                &step.from,
-                &step.to,
-                &found.unit.amount(step.gain),
-            ]);
-        }
-        writeln!(out, "{}", table.trim_fmt())?;
-        if found.moves.len() > 1 {
-            writeln!(out, "Each gain assumes the moves above it.")?;
-        }
-        Ok(())
-    }
-
-    fn print_stays(&self, explain: bool, out: &mut dyn Write) -> std::io::Result<()> {
-        let stays = &self.recommendation.stays;
-        if stays.len() > SHOWN_STAYS && !explain {
-            return writeln!(out, "\n{} workloads stay; --explain says why.", stays.len());
-        }
-        if !stays.is_empty() {
-            writeln!(out, "\nWhy the others stay:")?;
-        }
-        let width = stays
-            .iter()
-            .map(|stay| stay.workload.len())
-            .max()
-            .unwrap_or_default();
-        for stay in stays {
-            let name = format!("  {:width$}  ", stay.workload);
-            writeln!(
-                out,
-                "{}",
-                hanging(&name, &stay.why, name.len().min(40), 100)
-            )?;
-        }
-        Ok(())
-    }
-
-    fn document(&self) -> Value {
-        let found = &self.recommendation;
-        json!({
-            "namespace": self.snapshot.namespace,
-            "source": self.traffic.source,
-            "seconds": self.traffic.window.as_secs(),
-            "unassigned": found.unassigned,
-            "cost": found.unit.to_string(),
-            "unit": found.unit.symbol(),
-            "before": found.before,
-            "after": found.after,
-            "moves": found.moves,
-            "stays": found.stays,
-            "notes": self.traffic.notes.iter().chain(&found.notes).collect::<Vec<_>>(),
         })
     }
 }

@@ -9,7 +9,7 @@ use comfy_table::CellAlignment;
 use longhaul_rescheduler::locations::Locations;
 use longhaul_rescheduler::time::Period;
 use longhaul_rescheduler::traffic::prometheus::Endpoint;
-use longhaul_rescheduler::traffic::{Peer, Traffic};
+use longhaul_rescheduler::traffic::{Edge, Peer, Traffic};
 use serde_json::{Value, json};
 
 use super::{NamespaceArgs, picture};
@@ -24,6 +24,7 @@ use longhaul_kubernetes::workloads::measured_delays;
 
 /// Show who talks to whom in a Kubernetes namespace
 #[derive(Debug, Args)]
+#[command(mut_arg("namespace", |arg| arg.short('n')))]
 #[command(after_help = "\
 Examples:
   longhaul traffic --kube --namespace shop
@@ -58,7 +59,13 @@ pub(in crate::cli) fn run(args: &TrafficArgs, out: &mut dyn Write) -> anyhow::Re
         if !traffic.edges.is_empty() {
             writeln!(out, "{}", table(&traffic, &locations))?;
         }
-        writeln!(out, "{}", summary(&traffic))?;
+        writeln!(out, "{}", summary("totals", &traffic))?;
+        if traffic.edges.values().any(Edge::is_estimate) {
+            writeln!(
+                out,
+                "~ marks a range: a call may take several segments, as with gRPC"
+            )?;
+        }
     }
     if let Some(file) = &args.output {
         storage::write(file, traffic.to_csv())?;
@@ -66,7 +73,7 @@ pub(in crate::cli) fn run(args: &TrafficArgs, out: &mut dyn Write) -> anyhow::Re
     if let Some(file) = &args.plot {
         let svg = picture::svg(
             &format!("Traffic in {namespace}"),
-            &summary(&traffic),
+            &summary("mean rates", &traffic),
             &traffic,
             &locations,
         );
@@ -96,7 +103,7 @@ fn observe(args: &NamespaceArgs) -> anyhow::Result<(String, Traffic, Locations)>
     let (snapshot, traffic) = args.observe(&kubectl, None)?;
     // Ignore errors: the delays only add one column, and reading them needs an extra permission.
     let delays = measured_delays(&kubectl).unwrap_or_default();
-    let locations = Locations::new(&snapshot, delays);
+    let locations = Locations::new(&snapshot, &traffic, delays);
     Ok((snapshot.namespace, traffic, locations))
 }
 
@@ -109,7 +116,11 @@ fn table(traffic: &Traffic, locations: &Locations) -> String {
     let rows: Vec<[Option<String>; 8]> = edges
         .into_iter()
         .map(|((from, to), edge)| {
-            let mark = if edge.is_estimate { "~" } else { "" };
+            let mark = edge
+                .least_calls()
+                .filter(|_| edge.is_estimate())
+                .map(|least| format!("~{least:.0}–"))
+                .unwrap_or_default();
             let mean = edge
                 .milliseconds
                 .zip(edge.calls.filter(|calls| *calls > 0.0));
@@ -122,7 +133,7 @@ fn table(traffic: &Traffic, locations: &Locations) -> String {
                 edge.response.map(picture::format_bytes),
                 mean.map(|(total, calls)| format!("{:.1}", total / calls)),
                 locations
-                    .mean_round_trip_ms(from, to)
+                    .mean_round_trip_ms(from, to, edge)
                     .map(|ms| format!("{ms:.1}")),
             ]
         })
@@ -154,18 +165,13 @@ fn table(traffic: &Traffic, locations: &Locations) -> String {
     table.trim_fmt()
 }
 
-fn summary(traffic: &Traffic) -> String {
+fn summary(amounts: &str, traffic: &Traffic) -> String {
     let origin = format!("over {}, from {}", Period(traffic.window), traffic.source);
     if traffic.edges.is_empty() {
         return format!("no traffic {origin}");
     }
-    let estimates = if traffic.edges.values().any(|edge| edge.is_estimate) {
-        "; ~ marks calls that may be far too many"
-    } else {
-        ""
-    };
     let percent = 100.0 * traffic.unassigned_share(&[]);
-    format!("totals {origin}; {percent:.1} % unassigned{estimates}")
+    format!("{amounts} {origin}; {percent:.1} % unassigned")
 }
 
 fn name(peer: &Peer) -> Option<String> {
@@ -180,11 +186,12 @@ fn document(namespace: &str, traffic: &Traffic, locations: &Locations) -> Value 
             "request": edge.request,
             "response": edge.response,
             "calls": edge.calls,
-            "callsEstimated": edge.is_estimate,
+            "callsEstimated": edge.is_estimate(),
+            "callsRange": edge.least_calls().zip(edge.calls),
             "failed": edge.failed,
             "timeMs": edge.milliseconds,
             "connections": edge.connections,
-            "rttMs": locations.mean_round_trip_ms(from, to),
+            "rttMs": locations.mean_round_trip_ms(from, to, edge),
         })
     });
     json!({

@@ -150,7 +150,7 @@ fn links(
         .zip(0..)
         .collect();
     let mut rates = BTreeMap::<(ServiceIndex, ServiceIndex), f64>::new();
-    for (from, to, edge) in traffic.assigned().filter(|(from, to, _)| from != to) {
+    for (from, to, edge) in traffic.end_to_end().filter(|(from, to, _)| from != to) {
         if let [Some(a), Some(b)] = [from, to].map(|peer| services.get(peer.local()?).copied()) {
             let calls = edge
                 .calls

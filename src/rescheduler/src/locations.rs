@@ -7,13 +7,16 @@ use longhaul_matrix::DelayMatrix;
 
 use crate::cluster::Snapshot;
 use crate::recommend::Move;
-use crate::traffic::Peer;
+use crate::traffic::{Edge, Peer, Split, Traffic};
 
 /// The node and zone of each replica, and the delays between the nodes.
 #[derive(Debug, Clone, Default)]
 pub struct Locations {
     /// The node of each replica.
     replicas: BTreeMap<Peer, Vec<String>>,
+    /// The position of each of the namespace's pods among the replicas of its workload.
+    pods: BTreeMap<String, usize>,
+    splits: BTreeMap<(Peer, Peer), Split>,
     zones: BTreeMap<String, String>,
     delays: Option<DelayMatrix>,
     /// The index of each node in the delay matrix.
@@ -21,8 +24,25 @@ pub struct Locations {
 }
 
 impl Locations {
-    pub fn new(snapshot: &Snapshot, delays: Option<DelayMatrix>) -> Self {
-        let workloads = snapshot.workloads().into_iter().map(|(name, pods)| {
+    pub fn new(snapshot: &Snapshot, traffic: &Traffic, delays: Option<DelayMatrix>) -> Self {
+        let workloads = snapshot.workloads();
+        let splits = traffic
+            .edges
+            .keys()
+            .map(|ends| {
+                (
+                    ends.clone(),
+                    Split::new(snapshot, &workloads, traffic, ends),
+                )
+            })
+            .collect();
+        let pods = workloads
+            .iter()
+            .filter(|(name, _)| !name.contains('/'))
+            .flat_map(|(_, pods)| pods.iter().zip(0..))
+            .map(|(pod, replica)| (snapshot.pods[*pod].metadata.name.clone(), replica))
+            .collect();
+        let workloads = workloads.into_iter().map(|(name, pods)| {
             let nodes = pods.iter().filter_map(|pod| snapshot.pods[*pod].node());
             (Peer::Workload(name), nodes.map(str::to_owned).collect())
         });
@@ -30,6 +50,8 @@ impl Locations {
         let nodes = names.map(|name| (Peer::Node(name.clone()), vec![name.clone()]));
         Self {
             replicas: workloads.chain(nodes).collect(),
+            pods,
+            splits,
             zones: (snapshot.nodes.iter())
                 .filter_map(|node| Some((node.metadata.name.clone(), node.zone()?.to_owned())))
                 .collect(),
@@ -45,10 +67,10 @@ impl Locations {
         let nodes = self
             .replicas
             .get_mut(&Peer::Workload(pod_move.workload.clone()));
+        let replica = pod_move.pod.as_ref().and_then(|pod| self.pods.get(pod));
         if let Some(node) = nodes
-            .into_iter()
-            .flatten()
-            .find(|node| **node == pod_move.from)
+            .zip(replica)
+            .and_then(|(nodes, replica)| nodes.get_mut(*replica))
         {
             node.clone_from(&pod_move.to);
         }
@@ -75,17 +97,36 @@ impl Locations {
         Some(round_trip.as_millis_f64())
     }
 
-    /// Returns the mean round-trip time over all pairs of replicas, or `None` if any is unknown.
-    pub fn mean_round_trip_ms(&self, from: &Peer, to: &Peer) -> Option<f64> {
-        let callees = self.nodes(to);
-        let mut total = 0.0;
-        let mut pairs = 0;
-        for (caller, callers) in self.nodes(from) {
-            for (callee, count) in &callees {
-                total += self.round_trip_ms(caller, callee)? * (callers * count) as f64;
-                pairs += callers * count;
-            }
+    /// Returns an edge's traffic by the nodes of its ends. An unknown node has an empty name.
+    pub fn between_nodes(
+        &self,
+        from: &Peer,
+        to: &Peer,
+        edge: &Edge,
+    ) -> BTreeMap<(&str, &str), Edge> {
+        match self.splits.get(&(from.clone(), to.clone())) {
+            Some(split) => split.grouped(
+                |replica| self.node(from, replica),
+                |replica| self.node(to, replica),
+            ),
+            None => [(("", ""), *edge)].into(),
         }
-        (pairs > 0).then(|| total / pairs as f64)
+    }
+
+    fn node(&self, peer: &Peer, replica: usize) -> &str {
+        self.replicas.get(peer).map_or("", |nodes| &nodes[replica])
+    }
+
+    /// Returns the mean round-trip time of an edge's traffic, or `None` if any part's is unknown.
+    pub fn mean_round_trip_ms(&self, from: &Peer, to: &Peer, edge: &Edge) -> Option<f64> {
+        let has_calls = edge.calls > Some(0.0);
+        let mut total = 0.0;
+        let mut weights = 0.0;
+        for ((caller, callee), part) in self.between_nodes(from, to, edge) {
+            let weight = if has_calls { part.calls } else { part.bytes() }?;
+            total += self.round_trip_ms(caller, callee)? * weight;
+            weights += weight;
+        }
+        (weights > 0.0).then(|| total / weights)
     }
 }

@@ -240,9 +240,22 @@ pub(crate) struct ServiceSpec {
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
-#[serde(default)]
+#[serde(default, rename_all = "camelCase")]
 pub(crate) struct ServicePort {
     pub(crate) port: u16,
+    pub(crate) name: String,
+    pub(crate) app_protocol: Option<String>,
+    target_port: Value,
+}
+
+impl ServicePort {
+    /// Returns the number of the pods' port, unless the Service refers to it by name.
+    pub(crate) fn target(&self) -> Option<u16> {
+        match &self.target_port {
+            Value::Null => Some(self.port),
+            port => port.as_u64()?.try_into().ok(),
+        }
+    }
 }
 
 impl Service {

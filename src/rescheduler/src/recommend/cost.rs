@@ -6,13 +6,16 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use super::RecommendError;
-use crate::traffic::{Edge, Peer, Traffic};
+use super::Estimate;
+use crate::traffic::{Edge, Traffic};
 
 const SECONDS_PER_DAY: f64 = 86_400.0;
 
 /// The assumed size of a call in bytes, used if no edge reports both calls and bytes.
 const DEFAULT_CALL_BYTES: f64 = 2_000.0;
+
+/// The size of the smallest plausible call, which bounds the calls of an edge that has only bytes.
+const MIN_CALL_BYTES: f64 = 20.0;
 
 /// The quantity that a recommendation minimises.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -69,6 +72,15 @@ impl Unit {
         };
         format!("{amount:.decimals$} {}", self.symbol())
     }
+
+    /// Formats a range as in `20.0 to 40.0 ms`, or as one amount if its ends are the same.
+    pub fn range(&self, estimate: Estimate) -> String {
+        let [low, high] = estimate.range().map(|end| self.amount(end));
+        if low == high {
+            return high;
+        }
+        format!("{}to {high}", low.trim_end_matches(self.symbol()))
+    }
 }
 
 impl fmt::Display for Unit {
@@ -81,6 +93,23 @@ impl fmt::Display for Unit {
     }
 }
 
+/// The contribution of some traffic to the cost.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Weight {
+    /// The cost in KB·ms for each millisecond of one-way delay.
+    pub(super) kilobytes: Estimate,
+    /// The part of the weight that applies to the delay from the caller to the callee.
+    pub(super) request_share: f64,
+}
+
+impl Weight {
+    /// Returns the request and response bytes for a placement problem, which weights each by ½.
+    pub(super) fn bytes(self) -> [f64; 2] {
+        [self.request_share, 1.0 - self.request_share]
+            .map(|share| 2_000.0 * self.kilobytes.expected * share)
+    }
+}
+
 /// Converts traffic edges to the byte counts of a placement problem, and the problem's cost to a
 /// [`Unit`].
 #[derive(Debug, Clone)]
@@ -89,7 +118,7 @@ pub(super) struct Scale {
     call_bytes: f64,
     pub(super) unit: Unit,
     /// Conversion factor from the problem's cost in KB·ms to the unit.
-    pub(super) factor: f64,
+    pub(super) factor: Estimate,
     pub(super) entries: Vec<String>,
 }
 
@@ -109,7 +138,7 @@ impl Scale {
                 DEFAULT_CALL_BYTES
             },
             unit: Unit::KilobyteMilliseconds,
-            factor: 1.0,
+            factor: Estimate::exact(1.0),
             entries: entries.to_vec(),
         };
         if entries.is_empty() {
@@ -118,12 +147,18 @@ impl Scale {
         match by {
             By::Calls => {
                 scale.unit = Unit::PerRequest(scale.entries.join(", "));
-                scale.factor = 1.0 / scale.requests(traffic).max(1.0);
+                let requests = scale.requests(traffic);
+                scale.factor = Estimate {
+                    low: 1.0 / requests.high.max(1.0),
+                    expected: 1.0 / requests.expected.max(1.0),
+                    high: 1.0 / requests.low.max(1.0),
+                };
             }
             By::Bytes => {}
             By::Zones => {
                 scale.unit = Unit::GigabytesPerDay;
-                scale.factor = SECONDS_PER_DAY / traffic.window.as_secs_f64() / 1e6;
+                scale.factor =
+                    Estimate::exact(SECONDS_PER_DAY / traffic.window.as_secs_f64() / 1e6);
             }
         }
         scale
@@ -131,22 +166,37 @@ impl Scale {
 
     /// Returns the number of calls on an edge. If the edge has no call count, it is estimated from
     /// the bytes.
-    fn calls(&self, edge: &Edge) -> f64 {
-        edge.calls
-            .unwrap_or_else(|| edge.bytes().unwrap_or_default() / self.call_bytes)
+    pub(super) fn calls(&self, edge: &Edge) -> Estimate {
+        if let Some((calls, low)) = edge.calls.zip(edge.least_calls()) {
+            return Estimate {
+                low,
+                ..Estimate::exact(calls)
+            };
+        }
+        let bytes = edge.bytes().unwrap_or_default();
+        Estimate {
+            low: 0.0,
+            expected: bytes / self.call_bytes,
+            high: bytes / self.call_bytes.min(MIN_CALL_BYTES),
+        }
+    }
+
+    /// Returns `true` if the cost depends on calls, and the edge has no count of them.
+    pub(super) fn lacks_calls(&self, edge: &Edge) -> bool {
+        self.by == By::Calls && edge.calls.is_none()
     }
 
     /// Infers the entry workload: the busiest one that no other workload in the namespace calls.
     fn infer_entry(&self, traffic: &Traffic) -> Option<String> {
         let mut outgoing = BTreeMap::<&str, f64>::new();
         let mut called = BTreeSet::new();
-        for (from, to, edge) in traffic.assigned().filter(|(from, to, _)| from != to) {
+        for (from, to, edge) in traffic.end_to_end().filter(|(from, to, _)| from != to) {
             if let Some(to) = to.local() {
                 outgoing.entry(to).or_default();
                 called.extend(from.local().map(|_| to));
             }
             if let Some(from) = from.local() {
-                *outgoing.entry(from).or_default() += self.calls(edge);
+                *outgoing.entry(from).or_default() += self.calls(edge).expected;
             }
         }
         let entry = outgoing.into_iter().max_by(|a, b| {
@@ -160,39 +210,43 @@ impl Scale {
     /// Returns the number of requests that enter the application. An entry workload that receives
     /// hardly any, such as a load generator that only gets readiness probes, is assumed to generate
     /// the requests itself.
-    fn requests(&self, traffic: &Traffic) -> f64 {
+    fn requests(&self, traffic: &Traffic) -> Estimate {
         let arriving = self.calls(&traffic.arriving_at(&self.entries));
         let leaving = traffic
-            .assigned()
+            .end_to_end()
             .filter(|(from, _, _)| self.entries.iter().any(|entry| from.local() == Some(entry)))
             .map(|(_, _, edge)| self.calls(edge))
-            .fold(0.0, f64::max);
-        if arriving >= leaving / 20.0 {
+            .max_by(|a, b| a.expected.total_cmp(&b.expected))
+            .unwrap_or_default();
+        let requests = if arriving.expected >= leaving.expected / 20.0 {
             arriving
         } else {
             leaving
+        };
+        // Without a lower bound, the estimate defines what a request is.
+        if requests.low > 0.0 {
+            requests
+        } else {
+            Estimate::exact(requests.expected)
         }
     }
 
-    /// Returns the request and response bytes that represent a traffic edge in the placement
-    /// problem. The problem's cost function weights each direction by ½.
-    pub(super) fn bytes(
-        &self,
-        from: &Peer,
-        to: &Peer,
-        edge: &Edge,
-    ) -> Result<[f64; 2], RecommendError> {
+    pub(super) fn weight(&self, edge: &Edge) -> Weight {
         if self.by == By::Calls {
-            let round_trips = self.calls(edge) + edge.connections.unwrap_or_default();
-            return Ok([2_000.0 * round_trips; 2]);
+            let handshakes = Estimate::exact(edge.connections.unwrap_or_default());
+            return Weight {
+                kilobytes: self
+                    .calls(edge)
+                    .plus(handshakes)
+                    .times(Estimate::exact(2.0)),
+                request_share: 0.5,
+            };
         }
-        if edge.bytes().is_none() {
-            return Err(RecommendError::NoBytes {
-                from: from.to_string(),
-                to: to.to_string(),
-            });
+        let bytes = edge.bytes().unwrap_or_default();
+        let weight = if self.by == By::Zones { 1.0 } else { 0.5 };
+        Weight {
+            kilobytes: Estimate::exact(weight * bytes / 1_000.0),
+            request_share: edge.request.unwrap_or_default() / bytes.max(f64::MIN_POSITIVE),
         }
-        let weight = if self.by == By::Zones { 2.0 } else { 1.0 };
-        Ok([edge.request, edge.response].map(|bytes| weight * bytes.unwrap_or_default()))
     }
 }

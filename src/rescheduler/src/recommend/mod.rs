@@ -3,12 +3,17 @@
 //! One replica of each movable workload may move, and all other pods are pinned. This turns
 //! spreading constraints into lists of allowed nodes, so any placement policy can solve the
 //! problem. The policy's moves are then checked in order against the cluster's scheduling rules,
-//! and those that break one are dropped.
+//! and those that break one are dropped, as are those whose worst outcome is a loss.
 
 mod cost;
+mod estimate;
 mod files;
+mod forecast;
+mod links;
 mod model;
 mod plan;
+mod risk;
+mod sites;
 #[cfg(test)]
 mod tests;
 
@@ -21,11 +26,15 @@ use longhaul_policies::placement::trade::decision::decide;
 use longhaul_policies::placement::{Placer, Problem, ProblemError, TimeUp};
 
 pub use self::cost::{By, Unit};
+pub use self::estimate::Estimate;
 use self::model::Model;
-use crate::cluster::Snapshot;
+use crate::cluster::{Immovable, Snapshot};
 use crate::traffic::Traffic;
 
 const MAX_UNASSIGNED: f64 = 0.2;
+
+/// The number of times that the policy is asked again, without the moves that proved risky.
+const RETRIES: usize = 3;
 
 #[derive(Debug, Clone, Copy)]
 pub struct Request<'a> {
@@ -61,6 +70,17 @@ pub struct Move {
     pub gain: f64,
 }
 
+/// The outlook and the preconditions of a move.
+#[derive(Debug, Clone)]
+pub struct Detail {
+    /// The gain of this move and the preceding ones together.
+    pub total_gain: Estimate,
+    /// A description of the data that the move discards.
+    pub local_data: Option<String>,
+    /// The reasons why the pod may not move yet. Only [`possible`] returns such moves.
+    pub blockers: Vec<Immovable>,
+}
+
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Stay {
     pub workload: String,
@@ -73,8 +93,16 @@ pub struct Recommendation {
     pub unit: Unit,
     pub before: f64,
     pub after: f64,
+    /// `before` with its range.
+    pub cost: Estimate,
+    /// `before - after` with its range, which includes no loss.
+    pub gain: Estimate,
     /// The moves, ordered so that each is feasible after the preceding ones.
     pub moves: Vec<Move>,
+    /// One entry for each move.
+    pub details: Vec<Detail>,
+    /// The callers and callees of the edges that the moves may lengthen.
+    pub lengthened: Vec<[String; 2]>,
     pub stays: Vec<Stay>,
     /// The share of the traffic whose caller or callee is unknown.
     pub unassigned: f64,
@@ -116,7 +144,82 @@ pub fn recommend(
     placer: &mut dyn Placer,
     time_up: TimeUp<'_>,
 ) -> Result<Recommendation, RecommendError> {
-    let model = Model::new(request)?;
-    let decision = decide(&model.problem, placer, time_up);
-    Ok(model.plan(decision.placement))
+    solve(&Model::new(request, Blockers::All)?, placer, time_up)
+}
+
+/// Recommends as if the operator had removed all blockers that can be removed. Returns `None`
+/// unless that takes a blocked move and gains more than `allowed`.
+pub fn possible(
+    request: Request<'_>,
+    allowed: &Recommendation,
+    placer: &mut dyn Placer,
+    time_up: TimeUp<'_>,
+) -> Result<Option<Recommendation>, RecommendError> {
+    let model = Model::new(request, Blockers::Permanent)?;
+    if model.problem == allowed.problem {
+        return Ok(None);
+    }
+    let found = solve(&model, placer, time_up)?;
+    let is_blocked = found
+        .details
+        .iter()
+        .any(|detail| !detail.blockers.is_empty());
+    Ok((is_blocked && found.after < allowed.after * (1.0 - plan::EPSILON)).then_some(found))
+}
+
+/// The blockers that keep a pod in place.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Blockers {
+    All,
+    /// Only those that follow from the nature of the workload, or from an explicit mark.
+    Permanent,
+}
+
+impl Blockers {
+    fn includes(self, blocker: &Immovable) -> bool {
+        self == Self::All
+            || matches!(
+                blocker,
+                Immovable::Kind(_)
+                    | Immovable::Marked(_)
+                    | Immovable::NodeName
+                    | Immovable::Volume(_)
+                    | Immovable::HostPorts
+                    | Immovable::ResourceClaims
+                    | Immovable::Critical
+            )
+    }
+}
+
+fn solve(
+    model: &Model<'_>,
+    placer: &mut dyn Placer,
+    time_up: TimeUp<'_>,
+) -> Result<Recommendation, RecommendError> {
+    let mut risky = BTreeSet::new();
+    let mut best = model.plan(
+        decide(&model.problem, placer, time_up).placement,
+        &mut risky,
+    );
+    let mut excluded = 0;
+    for _ in 0..RETRIES {
+        if risky.len() == excluded || time_up() {
+            break;
+        }
+        excluded = risky.len();
+        let mut draft = model.problem.draft().clone();
+        for (service, host) in &risky {
+            if let Some(allowed) = &mut draft.services[*service].allowed {
+                allowed.retain(|other| other != host);
+            }
+        }
+        let found = model.plan(
+            decide(&Problem::new(draft)?, placer, time_up).placement,
+            &mut risky,
+        );
+        if found.after < best.after {
+            best = found;
+        }
+    }
+    Ok(best)
 }

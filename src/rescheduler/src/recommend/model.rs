@@ -2,16 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use longhaul_core::topology::{NodeIndex, NodeName};
-use longhaul_core::units::Delay;
-use longhaul_policies::placement::problem::{Draft, Edge, Host, Resource, Service, ServiceIndex};
+use longhaul_core::topology::NodeIndex;
+use longhaul_policies::placement::problem::{Draft, Host, Resource, Service, ServiceIndex};
 use longhaul_policies::placement::{Objective, Problem};
 
 use super::cost::Scale;
-use super::{By, RecommendError, Request};
+use super::forecast::Link;
+use super::links::{self, Route};
+use super::sites::Sites;
+use super::{Blockers, By, RecommendError, Request};
 use crate::cluster::{Layout, Obstacle};
 use crate::moves;
-use crate::traffic::Peer;
+use crate::traffic::{Peer, Split};
 
 /// The share of a node's CPU and memory that moves may fill.
 pub(super) const FILL_PERCENT: u64 = 80;
@@ -32,8 +34,8 @@ pub(super) struct Free {
     pub(super) pod: usize,
 }
 
-/// A traffic edge with its request and response bytes.
-type Flow<'a> = (&'a Peer, &'a Peer, [f64; 2]);
+/// The weight of a replica's traffic with each node.
+type Pull = BTreeMap<NodeIndex, f64>;
 
 pub(super) struct Model<'a> {
     pub(super) request: Request<'a>,
@@ -46,67 +48,12 @@ pub(super) struct Model<'a> {
     /// For each workload of the namespace that has no movable replica, the reason why.
     pub(super) fixed: BTreeMap<String, String>,
     pub(super) notes: Vec<String>,
+    pub(super) links: Vec<Link<'a>>,
     pub(super) problem: Problem,
 }
 
-/// The nodes for which delays are known.
-struct Sites {
-    nodes: Vec<usize>,
-    names: Vec<NodeName>,
-    delays: Vec<Delay>,
-}
-
-impl Sites {
-    fn new(request: Request<'_>) -> Result<Self, RecommendError> {
-        let all = &request.snapshot.nodes;
-        let candidates = all.iter().enumerate().filter_map(|(index, node)| {
-            Some((index, node.metadata.name.parse::<NodeName>().ok()?))
-        });
-        if request.by == By::Zones {
-            let (nodes, names): (Vec<usize>, _) = candidates
-                .filter(|(index, _)| all[*index].zone().is_some())
-                .unzip();
-            let delays = pairs(&nodes)
-                .map(|(from, to)| Delay::from_millis((all[from].zone() != all[to].zone()).into()))
-                .collect();
-            return Ok(Self {
-                nodes,
-                names,
-                delays,
-            });
-        }
-        let matrix = request.delays.ok_or(RecommendError::NoDelays)?;
-        let rows: BTreeMap<&NodeName, usize> = matrix.names().iter().zip(0..).collect();
-        let (nodes, names): (_, Vec<NodeName>) = candidates
-            .filter(|(_, name)| rows.contains_key(name))
-            .unzip();
-        let rows: Vec<usize> = names.iter().map(|name| rows[name]).collect();
-        let delays = pairs(&rows)
-            .map(|(from, to)| matrix.delay(from, to))
-            .collect();
-        Ok(Self {
-            nodes,
-            names,
-            delays,
-        })
-    }
-
-    fn host(&self, node: usize) -> Option<NodeIndex> {
-        self.nodes.binary_search(&node).ok()
-    }
-
-    fn delay_ms(&self, from: NodeIndex, to: NodeIndex) -> f64 {
-        self.delays[from * self.nodes.len() + to].as_millis_f64()
-    }
-}
-
-fn pairs(items: &[usize]) -> impl Iterator<Item = (usize, usize)> {
-    items
-        .iter()
-        .flat_map(|from| items.iter().map(|to| (*from, *to)))
-}
-
 struct Builder<'a> {
+    blockers: Blockers,
     request: Request<'a>,
     layout: Layout<'a>,
     workloads: BTreeMap<String, Vec<usize>>,
@@ -120,7 +67,7 @@ struct Builder<'a> {
 }
 
 impl<'a> Model<'a> {
-    pub(super) fn new(request: Request<'a>) -> Result<Self, RecommendError> {
+    pub(super) fn new(request: Request<'a>, blockers: Blockers) -> Result<Self, RecommendError> {
         let workloads = request.snapshot.workloads();
         if let Some(entry) = request
             .entries
@@ -131,6 +78,7 @@ impl<'a> Model<'a> {
         }
         let scale = Scale::new(request.by, request.traffic, request.entries);
         let mut builder = Builder {
+            blockers,
             request,
             layout: Layout::new(request.snapshot),
             workloads,
@@ -141,8 +89,9 @@ impl<'a> Model<'a> {
             fixed: BTreeMap::new(),
             notes: Vec::new(),
         };
-        let flows = builder.flows(&scale)?;
-        let edges = builder.add_services(&flows);
+        let routes = builder.routes(&scale)?;
+        let services = builder.add_services(&routes, &scale);
+        let links = links::links(&routes, &services, request.traffic, &scale);
         let draft = Draft {
             resources: RESOURCES
                 .map(|(name, _, unit)| Resource {
@@ -152,7 +101,7 @@ impl<'a> Model<'a> {
                 .into(),
             hosts: builder.hosts(),
             services: builder.services,
-            edges,
+            edges: links::edges(&links),
             delays: builder.sites.delays,
             objective: Objective {
                 max_moves: request.restrictions.max_moves,
@@ -169,6 +118,7 @@ impl<'a> Model<'a> {
             free: builder.free,
             fixed: builder.fixed,
             notes: builder.notes,
+            links,
             problem: Problem::new(draft)?,
         })
     }
@@ -176,11 +126,17 @@ impl<'a> Model<'a> {
 
 impl<'a> Builder<'a> {
     /// Returns the edges whose caller and callee both run on nodes with known delays.
-    fn flows(&mut self, scale: &Scale) -> Result<Vec<Flow<'a>>, RecommendError> {
-        let mut flows = Vec::new();
+    fn routes(&mut self, scale: &Scale) -> Result<Vec<Route<'a>>, RecommendError> {
+        let Request {
+            snapshot,
+            traffic,
+            by,
+            ..
+        } = self.request;
+        let mut routes = Vec::new();
         let mut left_out = BTreeSet::new();
         let mut without_calls = Vec::new();
-        for (from, to, edge) in self.request.traffic.assigned() {
+        for (from, to, edge) in traffic.assigned() {
             // The controller's own probes are not part of the application's traffic.
             if matches!(from, Peer::Workload(name) if name.rsplit('/').next() == Some(moves::NAME))
             {
@@ -196,13 +152,24 @@ impl<'a> Builder<'a> {
                 }
             }
             if self.positions.contains_key(from) && self.positions.contains_key(to) {
-                flows.push((from, to, scale.bytes(from, to, edge)?));
-                if self.request.by == By::Calls && edge.calls.is_none() {
+                if by != By::Calls && edge.bytes().is_none() {
+                    return Err(RecommendError::NoBytes {
+                        from: from.to_string(),
+                        to: to.to_string(),
+                    });
+                }
+                let ends = (from.clone(), to.clone());
+                routes.push((
+                    from,
+                    to,
+                    Split::new(snapshot, &self.workloads, traffic, &ends),
+                ));
+                if scale.lacks_calls(edge) {
                     without_calls.push(format!("{from} → {to}"));
                 }
             }
         }
-        if !flows
+        if !routes
             .iter()
             .any(|(from, _, _)| matches!(from, Peer::Workload(_)))
         {
@@ -219,7 +186,7 @@ impl<'a> Builder<'a> {
             self.notes
                 .push(format!("calls are estimated from bytes for {names}"));
         }
-        Ok(flows)
+        Ok(routes)
     }
 
     fn locate(&self, peer: &Peer) -> Result<Vec<NodeIndex>, RecommendError> {
@@ -256,68 +223,69 @@ impl<'a> Builder<'a> {
             .collect()
     }
 
-    /// Adds every caller and callee to the placement problem as services, and splits the traffic
-    /// between two of them evenly over their pairs of replicas.
-    fn add_services(&mut self, flows: &[Flow<'a>]) -> Vec<Edge> {
-        let mut neighbours = BTreeMap::<&Peer, Vec<(&Peer, f64)>>::new();
-        for (from, to, [request, response]) in flows {
-            neighbours
-                .entry(from)
-                .or_default()
-                .push((to, request + response));
-            neighbours
-                .entry(to)
-                .or_default()
-                .push((from, request + response));
-        }
-        let mut shares = BTreeMap::new();
-        for (peer, links) in &neighbours {
-            shares.insert(*peer, self.add_peer(peer, links));
-        }
-        let mut edges = Vec::new();
-        for (from, to, bytes) in flows {
-            for (caller, caller_share) in &shares[from] {
-                for (callee, callee_share) in
-                    shares[to].iter().filter(|(callee, _)| callee != caller)
+    /// Adds every caller and callee to the placement problem. Returns the service of each replica.
+    fn add_services(
+        &mut self,
+        routes: &[Route<'a>],
+        scale: &Scale,
+    ) -> BTreeMap<&'a Peer, Vec<ServiceIndex>> {
+        let peers: BTreeSet<&Peer> = routes
+            .iter()
+            .flat_map(|(from, to, _)| [*from, *to])
+            .collect();
+        let services = peers.into_iter().map(|peer| {
+            let pulls = self.pulls(peer, routes, scale);
+            (peer, self.add_peer(peer, &pulls))
+        });
+        services.collect()
+    }
+
+    fn pulls(&self, peer: &Peer, routes: &[Route<'_>], scale: &Scale) -> Vec<Pull> {
+        let mut pulls = vec![Pull::new(); self.positions[peer].len()];
+        for (from, to, split) in routes {
+            if *from == peer {
+                for ((replica, host), edge) in
+                    split.grouped(|own| own, |other| self.positions[to][other])
                 {
-                    #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // Saturates.
-                    let [request, response] =
-                        bytes.map(|bytes| (bytes * caller_share * callee_share).round() as u64);
-                    edges.push(Edge {
-                        from: *caller,
-                        to: *callee,
-                        request,
-                        response,
-                    });
+                    *pulls[replica].entry(host).or_default() +=
+                        scale.weight(&edge).kilobytes.expected;
+                }
+            }
+            if *to == peer {
+                for ((host, replica), edge) in
+                    split.grouped(|other| self.positions[from][other], |own| own)
+                {
+                    *pulls[replica].entry(host).or_default() +=
+                        scale.weight(&edge).kilobytes.expected;
                 }
             }
         }
-        edges
+        pulls
     }
 
     /// Adds a caller or callee to the placement problem: one service for its movable replica, and
-    /// one pinned service per node for its other replicas. Returns these services, each with its
-    /// fraction of the traffic.
-    fn add_peer(&mut self, peer: &Peer, links: &[(&Peer, f64)]) -> Vec<(ServiceIndex, f64)> {
-        let mut hosts = self.positions[peer].clone();
-        let share = 1.0 / hosts.len() as f64;
+    /// one pinned service per node for its other replicas. Returns the service of each replica.
+    fn add_peer(&mut self, peer: &Peer, pulls: &[Pull]) -> Vec<ServiceIndex> {
+        let hosts = self.positions[peer].clone();
         let is_single = hosts.len() == 1;
-        let mut shares = Vec::new();
+        let mut services = vec![0; hosts.len()];
+        let mut pinned: Vec<usize> = (0..hosts.len()).collect();
         if let Some(workload) = peer.local() {
-            match self.choose_replica(workload, &hosts, links) {
+            match self.choose_replica(workload, &hosts, pulls) {
                 Ok((replica, allowed)) => {
                     let pod = self.workloads[workload][replica];
                     let snapshot = self.request.snapshot;
                     let demand = snapshot.demand(&snapshot.pods[pod]);
                     let workload = workload.to_owned();
-                    shares.push((self.services.len(), share));
+                    services[replica] = self.services.len();
+                    pinned.remove(replica);
                     self.services.push(Service {
                         name: workload.clone(),
                         demand: RESOURCES
                             .map(|(name, scale, _)| demand.get(name) / scale)
                             .into(),
                         allowed: Some(allowed),
-                        current: Some(hosts.remove(replica)),
+                        current: Some(hosts[replica]),
                         group: 0,
                     });
                     self.free
@@ -326,10 +294,12 @@ impl<'a> Builder<'a> {
                 Err(why) => _ = self.fixed.insert(workload.to_owned(), why),
             }
         }
-        hosts.sort_unstable();
-        for replicas in hosts.chunk_by(|a, b| a == b) {
-            let host = replicas[0];
-            shares.push((self.services.len(), share * replicas.len() as f64));
+        pinned.sort_by_key(|replica| hosts[*replica]);
+        for replicas in pinned.chunk_by(|a, b| hosts[*a] == hosts[*b]) {
+            let host = hosts[replicas[0]];
+            for replica in replicas {
+                services[*replica] = self.services.len();
+            }
             self.services.push(Service {
                 name: if is_single {
                     peer.to_string()
@@ -342,7 +312,7 @@ impl<'a> Builder<'a> {
                 group: 0,
             });
         }
-        shares
+        services
     }
 
     /// Chooses the replica whose move alone would reduce the cost most, or else the one with the
@@ -351,25 +321,29 @@ impl<'a> Builder<'a> {
         &self,
         workload: &str,
         hosts: &[NodeIndex],
-        links: &[(&Peer, f64)],
+        pulls: &[Pull],
     ) -> Result<(usize, Vec<NodeIndex>), String> {
         let snapshot = self.request.snapshot;
         let replicas = &self.workloads[workload];
         if let Some(why) = self.request.restrictions.pinned.get(workload) {
             return Err(why.clone());
         }
-        let costs: Vec<f64> = (0..self.sites.nodes.len())
-            .map(|host| self.cost_at(host, links))
-            .collect();
+        let mut costs = Vec::new();
         let mut best = None;
         let mut refusal = String::new();
         let mut tried = BTreeSet::new();
         for (replica, (index, host)) in replicas.iter().zip(hosts).enumerate() {
             let pod = &snapshot.pods[*index];
+            // Replicas with the same traffic and the same node are equivalent.
+            if replica == 0 || pulls[replica] != pulls[replica - 1] {
+                costs = self.costs(&pulls[replica]);
+                tried.clear();
+            }
             if tried.contains(host) {
                 continue;
             }
-            if let Err(why) = snapshot.check_movable(pod, replicas) {
+            let blockers = snapshot.blockers(pod, replicas);
+            if let Some(why) = blockers.iter().find(|why| self.blockers.includes(why)) {
                 refusal = why.to_string();
                 continue;
             }
@@ -396,15 +370,15 @@ impl<'a> Builder<'a> {
         best.map(|(_, choice)| choice).ok_or(refusal)
     }
 
-    fn cost_at(&self, host: NodeIndex, links: &[(&Peer, f64)]) -> f64 {
-        links
-            .iter()
-            .map(|(peer, bytes)| {
-                let others = &self.positions[peer];
-                let delays = others.iter().map(|other| self.sites.delay_ms(host, *other));
-                bytes * delays.sum::<f64>() / others.len() as f64
+    /// Returns the cost of a replica on each node.
+    fn costs(&self, pull: &Pull) -> Vec<f64> {
+        (0..self.sites.nodes.len())
+            .map(|host| {
+                pull.iter()
+                    .map(|(other, weight)| weight * self.sites.delay_ms(host, *other))
+                    .sum()
             })
-            .sum()
+            .collect()
     }
 
     fn allowed_hosts(&self, workload: &str, pod: usize, current: NodeIndex) -> Vec<NodeIndex> {

@@ -7,48 +7,78 @@ use longhaul_core::topology::NodeIndex;
 use longhaul_policies::placement::problem::ServiceIndex;
 use longhaul_policies::placement::{Evaluator, Placement, explain, start};
 
+use super::forecast::{Forecast, current_cost};
 use super::model::{FILL_PERCENT, Free, Model};
-use super::{Move, Recommendation, Stay};
+use super::{Detail, Estimate, Move, Recommendation, Stay};
 use crate::cluster::{Layout, Obstacle};
 use crate::traffic::Peer;
 
 /// Relative differences of cost below this are rounding errors.
-const EPSILON: f64 = 1e-9;
+pub(super) const EPSILON: f64 = 1e-9;
 
 /// The state of the cluster after simulating some of the moves.
 struct Replay<'a> {
     layout: Layout<'a>,
     evaluator: Evaluator<'a>,
-    moves: Vec<Move>,
+    moves: Vec<(ServiceIndex, NodeIndex)>,
 }
 
 fn cost(evaluator: &Evaluator<'_>) -> f64 {
     evaluator.valuation().traffic.as_kb_ms()
 }
 
+/// Returns zero for a value that is only a rounding error of `scale`.
+fn without_noise(value: f64, scale: f64) -> f64 {
+    if value.abs() <= scale * EPSILON {
+        0.0
+    } else {
+        value
+    }
+}
+
 impl Model<'_> {
-    pub(super) fn plan(&self, mut wanted: Placement) -> Recommendation {
+    /// Plans the moves towards `wanted`, and adds those that could raise the cost to `risky`.
+    pub(super) fn plan(
+        &self,
+        mut wanted: Placement,
+        risky: &mut BTreeSet<(ServiceIndex, NodeIndex)>,
+    ) -> Recommendation {
         let current = start(&self.problem);
         let before = cost(&Evaluator::new(&self.problem, current.clone()));
         // Dropping a move can make others pointless, so repeat until all remaining ones are kept.
         let mut replay = loop {
             let useful = self.without_useless_moves(wanted, &current, before);
-            let replay = self.replay(&useful, &current);
+            let safe = self.without_risky_moves(useful.clone(), &current, before * EPSILON);
+            risky.extend(
+                useful
+                    .iter()
+                    .filter(|(service, host)| safe.node(*service) != *host),
+            );
+            let replay = self.replay(&safe, &current);
             if *replay.evaluator.placement() == useful {
                 break replay;
             }
             wanted = replay.evaluator.into_placement();
         };
-        if cost(&replay.evaluator) >= before * (1.0 - EPSILON) {
+        let mut outlook = self.forecast(replay.evaluator.placement());
+        if outlook.gain.expected <= before * EPSILON {
+            outlook = Forecast::default();
             replay = self.replay(&current, &current);
         }
         let traffic = self.request.traffic;
+        let cost = current_cost(&self.problem, &self.links).times(self.scale.factor);
+        let gain = self.in_unit(outlook.gain, before);
+        let (moves, details) = self.steps(&replay, before);
         Recommendation {
             unit: self.scale.unit.clone(),
-            before: before * self.scale.factor,
-            after: cost(&replay.evaluator).max(0.0) * self.scale.factor,
-            stays: self.stays(&replay),
-            moves: replay.moves,
+            before: cost.expected,
+            after: without_noise(cost.expected - gain.expected, cost.expected),
+            cost,
+            gain,
+            moves,
+            details,
+            lengthened: self.lengthened(&outlook),
+            stays: self.stays(&replay, &outlook),
             unassigned: traffic.unassigned_share(&self.scale.entries),
             notes: self
                 .notes
@@ -58,6 +88,47 @@ impl Model<'_> {
                 .collect(),
             problem: self.problem.clone(),
         }
+    }
+
+    /// Converts a gain in KB·ms, from a cost of `before`, to the unit of the recommendation.
+    fn in_unit(&self, gain: Estimate, before: f64) -> Estimate {
+        let [low, expected, high] =
+            [gain.low, gain.expected, gain.high].map(|value| without_noise(value, before));
+        Estimate {
+            low,
+            expected,
+            high,
+        }
+        .times(self.scale.factor)
+    }
+
+    fn steps(&self, replay: &Replay<'_>, before: f64) -> (Vec<Move>, Vec<Detail>) {
+        let snapshot = self.request.snapshot;
+        let mut evaluator = Evaluator::new(&self.problem, start(&self.problem));
+        let mut gained = 0.0;
+        let mut moves = Vec::new();
+        let mut details = Vec::new();
+        for (service, to) in replay.moves.iter().copied() {
+            let free = &self.free[&service];
+            let pod = &snapshot.pods[free.pod];
+            let from = evaluator.node(service);
+            evaluator.apply(service, to);
+            let total_gain = self.in_unit(self.forecast(evaluator.placement()).gain, before);
+            moves.push(Move {
+                workload: free.workload.clone(),
+                pod: Some(pod.metadata.name.clone()),
+                from: self.name(from).to_owned(),
+                to: self.name(to).to_owned(),
+                gain: without_noise(total_gain.expected - gained, gained),
+            });
+            details.push(Detail {
+                total_gain,
+                local_data: snapshot.local_data(pod).map(|data| data.to_string()),
+                blockers: snapshot.blockers(pod, &self.workloads[&free.workload]),
+            });
+            gained = total_gain.expected;
+        }
+        (moves, details)
     }
 
     /// Reverts each move that neither lowers the cost nor frees capacity for another move.
@@ -107,17 +178,9 @@ impl Model<'_> {
         if !self.problem.allows(service, to) || self.check(&replay.layout, free, to).is_err() {
             return false;
         }
-        let from = replay.evaluator.node(service);
-        let before = cost(&replay.evaluator);
         replay.evaluator.apply(service, to);
         replay.layout.apply(free.pod, self.nodes[to]);
-        replay.moves.push(Move {
-            pod: None,
-            workload: free.workload.clone(),
-            from: self.name(from).to_owned(),
-            to: self.name(to).to_owned(),
-            gain: (before - cost(&replay.evaluator)) * self.scale.factor,
-        });
+        replay.moves.push((service, to));
         true
     }
 
@@ -134,7 +197,7 @@ impl Model<'_> {
         &self.request.snapshot.nodes[self.nodes[host]].metadata.name
     }
 
-    fn stays(&self, replay: &Replay<'_>) -> Vec<Stay> {
+    fn stays(&self, replay: &Replay<'_>, outlook: &Forecast) -> Vec<Stay> {
         let snapshot = self.request.snapshot;
         let services: BTreeMap<&str, (ServiceIndex, &Free)> = self
             .free
@@ -144,7 +207,7 @@ impl Model<'_> {
         let moved: BTreeSet<&String> = replay
             .moves
             .iter()
-            .map(|pod_move| &pod_move.workload)
+            .map(|(service, _)| &self.free[service].workload)
             .collect();
         self.workloads
             .iter()
@@ -153,7 +216,9 @@ impl Model<'_> {
                 let pods = replicas.iter().map(|index| &snapshot.pods[*index]);
                 let nodes: BTreeSet<&str> = pods.filter_map(|pod| pod.node()).collect();
                 let why = match (services.get(name.as_str()), self.fixed.get(name)) {
-                    (Some((service, free)), _) => self.why_not_moved(replay, *service, free),
+                    (Some((service, free)), _) => {
+                        self.why_not_moved(replay, outlook, *service, free)
+                    }
                     (None, Some(why)) => why.clone(),
                     (None, None) => {
                         match snapshot.check_movable(&snapshot.pods[replicas[0]], replicas) {
@@ -171,7 +236,13 @@ impl Model<'_> {
             .collect()
     }
 
-    fn why_not_moved(&self, replay: &Replay<'_>, service: ServiceIndex, free: &Free) -> String {
+    fn why_not_moved(
+        &self,
+        replay: &Replay<'_>,
+        outlook: &Forecast,
+        service: ServiceIndex,
+        free: &Free,
+    ) -> String {
         let mut costs = Vec::new();
         replay.evaluator.traffic_row(service, None, &mut costs);
         let here = costs[replay.evaluator.node(service)];
@@ -188,12 +259,17 @@ impl Model<'_> {
             Ok(()) if limit.is_some_and(|limit| replay.moves.len() >= limit) => {
                 "the limit of moves is reached".to_owned()
             }
-            Ok(()) => "the policy does not choose it in this round".to_owned(),
+            Ok(()) => {
+                let mut moved = Evaluator::new(&self.problem, replay.evaluator.placement().clone());
+                moved.apply(service, best);
+                self.added_risk(outlook, &self.forecast(moved.placement()))
+                    .unwrap_or_else(|| "the policy does not choose it in this round".to_owned())
+            }
         };
         let gain = self
             .scale
             .unit
-            .amount((here - costs[best]) * self.scale.factor);
+            .amount((here - costs[best]) * self.scale.factor.expected);
         format!("{} would save {gain}, but {but}", self.name(best))
     }
 

@@ -60,8 +60,10 @@ pub struct Edge {
     pub milliseconds: Option<f64>,
     /// Number of new connections, each of which costs a round trip.
     pub connections: Option<f64>,
-    /// True if `calls` is an estimate that may be far too high.
-    pub is_estimate: bool,
+    /// The largest amount by which `calls` may be too high.
+    pub excess_calls: f64,
+    /// True if a proxy chooses a replica for each call.
+    pub is_balanced: bool,
 }
 
 pub(super) fn sum(a: Option<f64>, b: Option<f64>) -> Option<f64> {
@@ -80,7 +82,34 @@ impl Edge {
         self.failed = sum(self.failed, other.failed);
         self.milliseconds = sum(self.milliseconds, other.milliseconds);
         self.connections = sum(self.connections, other.connections);
-        self.is_estimate |= other.is_estimate;
+        self.excess_calls += other.excess_calls;
+        self.is_balanced |= other.is_balanced;
+    }
+
+    pub(crate) fn scaled(mut self, factor: f64) -> Self {
+        let amounts = [
+            &mut self.request,
+            &mut self.response,
+            &mut self.calls,
+            &mut self.failed,
+            &mut self.milliseconds,
+            &mut self.connections,
+        ];
+        for amount in amounts.into_iter().flatten() {
+            *amount *= factor;
+        }
+        self.excess_calls *= factor;
+        self
+    }
+
+    /// Returns `true` if `calls` may be more than 10 % too high.
+    pub fn is_estimate(&self) -> bool {
+        self.least_calls()
+            .is_some_and(|least| self.excess_calls > least / 10.0)
+    }
+
+    pub fn least_calls(&self) -> Option<f64> {
+        self.calls.map(|calls| calls - self.excess_calls)
     }
 
     fn is_idle(&self) -> bool {
@@ -95,6 +124,11 @@ pub struct Traffic {
     pub window: Duration,
     /// Edges by caller and callee.
     pub edges: BTreeMap<(Peer, Peer), Edge>,
+    /// The parts of each edge by the names of the calling and the called pod, if the source reports
+    /// them. The name is empty for an end that is not a pod.
+    pub(super) pairs: BTreeMap<(Peer, Peer), BTreeMap<[String; 2], Edge>>,
+    /// Calls through a waypoint, with that waypoint. `edges` holds their two hops instead.
+    pub(super) relayed: BTreeMap<(Peer, Peer), (Peer, Edge)>,
     /// Warnings about the data, to be shown to the user.
     pub notes: Vec<String>,
     /// True if the traffic source is known to have missed some traffic.
@@ -107,6 +141,8 @@ impl Traffic {
             source: source.to_owned(),
             window,
             edges: BTreeMap::new(),
+            pairs: BTreeMap::new(),
+            relayed: BTreeMap::new(),
             notes: Vec::new(),
             is_incomplete: false,
         }
@@ -116,6 +152,16 @@ impl Traffic {
     pub(crate) fn add(&mut self, from: Peer, to: Peer, edge: &Edge) {
         if !edge.is_idle() && (from.local().is_some() || to.local().is_some()) {
             self.edges.entry((from, to)).or_default().add(edge);
+        }
+    }
+
+    /// Adds traffic like [`Self::add`], and records the pods at its ends.
+    pub(crate) fn add_pair(&mut self, from: Peer, to: Peer, pods: [&str; 2], edge: &Edge) {
+        self.add(from.clone(), to.clone(), edge);
+        let ends = (from, to);
+        if !edge.is_idle() && self.edges.contains_key(&ends) {
+            let pairs = self.pairs.entry(ends).or_default();
+            pairs.entry(pods.map(str::to_owned)).or_default().add(edge);
         }
     }
 

@@ -6,10 +6,13 @@ mod file;
 pub mod prometheus;
 mod series;
 pub mod sockets;
+mod split;
+mod waypoints;
 
 pub use edges::{Edge, Peer, Traffic};
 pub use file::HEADER;
 pub use series::{Names, Queries, SOURCES};
+pub(crate) use split::{Routing, Split, shares};
 
 use longhaul_core::wording::OneLine;
 

@@ -1,7 +1,7 @@
 //! Parses files of `PromQL` queries and converts the query results to traffic edges. Performs no
 //! I/O.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::Deserialize;
@@ -36,6 +36,11 @@ pub struct Queries {
     labels: LabelNames,
     #[serde(default)]
     reporters: Vec<String>,
+    /// The reporter that is a proxy in a pod of its own, between the caller and the callee.
+    relay: Option<String>,
+    /// True if callers that report their calls choose a replica for each call.
+    #[serde(default)]
+    balanced: bool,
     /// Label values that denote an unknown peer.
     #[serde(default)]
     unknown: Vec<String>,
@@ -229,13 +234,21 @@ impl Queries {
         };
         let mut edges = BTreeMap::<(Peer, Peer), Edge>::new();
         let mut call_reporters = BTreeMap::new();
+        let relay = self
+            .reporters
+            .iter()
+            .position(|name| Some(name) == self.relay.as_ref());
+        let mut relayed = BTreeSet::new();
         for (ends, reporter, value) in run(&self.calls)?.iter().flat_map(preferred) {
             call_reporters.entry(ends.clone()).or_insert(reporter);
             let edge = edges.entry(ends.clone()).or_default();
             edge.calls = sum(edge.calls, Some(value));
+            edge.is_balanced = self.balanced && (reporter == 0 || self.reporters.is_empty());
+            relayed.extend((Some(reporter) == relay).then(|| ends.clone()));
             edge.failed = (!self.failed.is_empty()).then_some(0.0);
         }
-        for (ends, _, value) in run(&self.request)?.iter().flat_map(preferred) {
+        for (ends, reporter, value) in run(&self.request)?.iter().flat_map(preferred) {
+            relayed.extend((Some(reporter) == relay).then(|| ends.clone()));
             let edge = edges.entry(ends.clone()).or_default();
             edge.request = sum(edge.request, Some(value));
         }
@@ -258,6 +271,7 @@ impl Queries {
             }
             traffic.add(ends.0, ends.1, &edge);
         }
+        traffic.route_through_waypoints(&relayed);
         Ok(Some(traffic))
     }
 }

@@ -9,6 +9,10 @@ labels:
   reporter: reporter
 # Both ends report each call. For every edge the first reporter with traffic counts.
 reporters: [source, waypoint, destination]
+# Calls from this reporter take two hops, which ztunnel reports as TCP traffic.
+relay: waypoint
+# The first reporter chooses a replica for each call.
+balanced: true
 unknown: [unknown]
 scopes:
   - destination_workload_namespace="$namespace"

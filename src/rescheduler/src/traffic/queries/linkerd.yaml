@@ -15,6 +15,8 @@ failed:
   - increase(response_total{$scope, classification="failure"}[$window])
 milliseconds:
   - increase(response_latency_ms_sum{$scope}[$window])
+  # The proxy rounds each latency down to whole milliseconds.
+  - 0.5 * increase(response_latency_ms_count{$scope}[$window])
 request:
   - increase(tcp_write_bytes_total{$scope, peer="dst"}[$window])
 response:

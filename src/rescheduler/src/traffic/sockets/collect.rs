@@ -8,7 +8,7 @@ use std::time::Duration;
 use longhaul_core::formats;
 
 use super::history::Report;
-use super::{PORT, agents};
+use super::{NAME, PORT, agents, calls};
 use crate::api::{Api, ApiError, PODS, decode};
 use crate::cluster::{Pod, Snapshot};
 use crate::time::Period;
@@ -130,16 +130,46 @@ fn peers(snapshot: &Snapshot) -> BTreeMap<IpAddr, Peer> {
     nodes.chain(pods).collect()
 }
 
+/// Returns the addresses from which the kubelets probe, with their nodes. Some networks, such as
+/// Cilium, use one that the Node does not list. It calls the agent of that node alone, once per
+/// connection.
+fn kubelets<'a>(reports: &Reports<'a>, pods: &BTreeMap<IpAddr, &Pod>) -> BTreeMap<IpAddr, &'a str> {
+    let mut callers = BTreeMap::<IpAddr, Vec<&str>>::new();
+    for (node, report) in reports {
+        for flow in report.iter().flat_map(|report| &report.flows) {
+            let is_agent = pods
+                .get(&flow.server)
+                .is_some_and(|pod| pod.workload() == ("DaemonSet", NAME));
+            if is_agent && flow.amounts.connections > flow.amounts.calls / 2 {
+                callers.entry(flow.caller).or_default().push(node);
+            }
+        }
+    }
+    callers
+        .into_iter()
+        .filter(|(_, nodes)| nodes.len() == 1)
+        .map(|(address, nodes)| (address, nodes[0]))
+        .collect()
+}
+
 fn assemble(
     snapshot: &Snapshot,
     reports: &Reports<'_>,
     own_nodes: &BTreeSet<&str>,
     requested: Duration,
 ) -> Traffic {
-    let peers = peers(snapshot);
-    let servers: BTreeMap<IpAddr, &Pod> = (snapshot.pods.iter().filter(|pod| !pod.has_finished()))
+    let mut peers = peers(snapshot);
+    let pods: BTreeMap<IpAddr, &Pod> = snapshot
+        .pods
+        .iter()
+        .filter(|pod| !pod.has_finished() && !pod.spec.host_network)
         .flat_map(|pod| pod.addresses().map(move |address| (address, pod)))
         .collect();
+    for (address, node) in kubelets(reports, &pods) {
+        peers
+            .entry(address)
+            .or_insert_with(|| Peer::Node(node.to_owned()));
+    }
     // Agents that started at different times cover different windows. Totals are scaled down to
     // the shortest one that concerns the namespace.
     let windows = own_nodes
@@ -171,7 +201,13 @@ fn assemble(
         } else {
             1.0
         };
-        for flow in &report.flows {
+        // Older agents report the connections from a pod to its own sidecar.
+        for flow in report
+            .flows
+            .iter()
+            .filter(|flow| !flow.server.is_loopback())
+        {
+            let server = pods.get(&flow.server).copied();
             let amounts = flow.amounts;
             let [request, response, calls, connections] = [
                 amounts.request,
@@ -185,7 +221,7 @@ fn assemble(
                 response,
                 calls,
                 connections,
-                is_estimate: amounts.uncertain_calls > amounts.calls / 10,
+                excess_calls: calls::excess(flow, snapshot, server) as f64 * scale,
                 ..Edge::default()
             };
             let [from, to] = [flow.caller, flow.server]
@@ -195,11 +231,11 @@ fn assemble(
             // connection.
             let is_local = from == Peer::Node((*node).to_owned())
                 || matches!(flow.caller, IpAddr::V4(caller) if caller.is_link_local());
-            let probes = servers
-                .get(&flow.server)
-                .map_or(0, |pod| pod.probe_connections(report.window()));
+            let probes = server.map_or(0, |pod| pod.probe_connections(report.window()));
             if !is_local || amounts.connections.max(amounts.calls / 2) > probes {
-                traffic.add(from, to, &edge);
+                let names = [flow.caller, flow.server]
+                    .map(|address| pods.get(&address).map_or("", |pod| &pod.metadata.name));
+                traffic.add_pair(from, to, names, &edge);
             }
         }
     }
@@ -211,4 +247,47 @@ fn assemble(
         ));
     }
     traffic
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::fixtures::{cluster, object};
+
+    #[test]
+    fn records_pairs_and_omits_sidecars_and_probes_from_unlisted_addresses() {
+        let mut snapshot = cluster(&["a"]);
+        for (name, address) in [
+            ("front", "10.0.0.2"),
+            ("cart", "10.0.0.3"),
+            (NAME, "10.0.0.4"),
+        ] {
+            let mut patch = json!({"status": {"podIPs": [{"ip": address}]}});
+            if name == NAME {
+                let owner = json!({"kind": "DaemonSet", "name": NAME, "controller": true});
+                patch["metadata"] = json!({"namespace": NAME, "ownerReferences": [owner]});
+            }
+            snapshot.deploy(name, &["n1"], &patch);
+        }
+        let flows = [
+            ("10.0.0.2", "10.0.0.3"),
+            ("10.0.0.2", "127.0.0.1"),
+            ("10.0.0.177", "10.0.0.3"),
+            ("10.0.0.177", "10.0.0.4"),
+            ("10.0.0.99", "10.0.0.2"),
+        ]
+        .map(|(caller, server)| {
+            json!({
+                "caller": caller, "server": server, "request": 900, "response": 900,
+                "calls": 6, "uncertainCalls": 0, "connections": 6,
+            })
+        });
+        let report = json!({"format": "", "milliseconds": 60_000, "observed": [], "gaps": 0});
+        let reports = [("n1", Ok(object(report, &json!({"flows": flows}))))].into();
+        let traffic = assemble(&snapshot, &reports, &["n1"].into(), Duration::from_secs(60));
+        let pairs: Vec<_> = traffic.pairs.values().flat_map(BTreeMap::keys).collect();
+        assert_eq!(pairs, [&["front-h-0", "cart-h-0"], &["", "front-h-0"]]);
+    }
 }

@@ -1,7 +1,7 @@
 //! The recent traffic of a node's pods, stored per time interval. Performs no I/O.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -52,13 +52,13 @@ impl Amounts {
 /// Traffic totals by server and caller address.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Flows {
-    amounts: BTreeMap<(IpAddr, IpAddr), Amounts>,
+    amounts: BTreeMap<(SocketAddr, IpAddr), Amounts>,
     /// The number of times that some traffic could not be counted.
     pub(super) gaps: u64,
 }
 
 impl Flows {
-    pub(super) fn add(&mut self, server: IpAddr, mut caller: IpAddr, amounts: Amounts) {
+    pub(super) fn add(&mut self, server: SocketAddr, mut caller: IpAddr, amounts: Amounts) {
         if amounts == Amounts::default() {
             return;
         }
@@ -69,7 +69,7 @@ impl Flows {
         *total = total.combine(amounts, u64::saturating_add);
     }
 
-    pub(super) fn get(&self, server: IpAddr, caller: IpAddr) -> Option<Amounts> {
+    pub(super) fn get(&self, server: SocketAddr, caller: IpAddr) -> Option<Amounts> {
         self.amounts.get(&(server, caller)).copied()
     }
 }
@@ -77,6 +77,8 @@ impl Flows {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Flow {
     pub(super) server: IpAddr,
+    /// The server's port. Agents of release 0.3 do not report it.
+    pub(super) port: Option<u16>,
     pub(super) caller: IpAddr,
     #[serde(flatten)]
     pub(super) amounts: Amounts,
@@ -147,7 +149,7 @@ impl History {
             .iter()
             .rev()
             .map(|interval| (interval.end.since(interval.start), &interval.flows));
-        let mut totals = BTreeMap::<(IpAddr, IpAddr), Amounts>::new();
+        let mut totals = BTreeMap::<(SocketAddr, IpAddr), Amounts>::new();
         let mut covered = Span::ZERO;
         let mut gaps = 0;
         for (length, flows) in std::iter::once((self.open_for(now), &self.open)).chain(closed) {
@@ -163,7 +165,8 @@ impl History {
             }
         }
         let flows = totals.into_iter().map(|((server, caller), amounts)| Flow {
-            server,
+            server: server.ip(),
+            port: Some(server.port()),
             caller,
             amounts,
         });
@@ -197,7 +200,7 @@ mod tests {
         let mut now = Moment::from_millis(0);
         for _ in 0..6 {
             now += Span::from_secs(10);
-            history.open.add(address, address, CALLS);
+            history.open.add((address, 80).into(), address, CALLS);
             history.close_interval(now);
         }
         for (asked, covered) in [(25, 25), (60, 60), (300, 60)] {
@@ -211,7 +214,11 @@ mod tests {
     fn callers_beyond_the_limit_are_counted_together() {
         let mut flows = Flows::default();
         for caller in 1..=5_000_u32 {
-            flows.add([10, 0, 0, 1].into(), Ipv4Addr::from(caller).into(), CALLS);
+            flows.add(
+                ([10, 0, 0, 1], 80).into(),
+                Ipv4Addr::from(caller).into(),
+                CALLS,
+            );
         }
         assert_eq!(flows.amounts.len(), MAX_PAIRS + 1);
         assert_eq!(

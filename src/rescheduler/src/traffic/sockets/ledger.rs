@@ -57,7 +57,9 @@ impl Ledger {
     }
 
     fn record(&mut self, socket: &TcpSocket, flows: &mut Flows) {
-        let is_internal = socket.peer.is_loopback()
+        // A connection that is redirected to the pod's own sidecar has a local loopback address.
+        let is_internal = socket.local.is_loopback()
+            || socket.peer.is_loopback()
             || socket.peer.is_unspecified()
             || socket.peer == socket.local;
         if socket.is_listening || is_internal || !self.listens_on(socket.port) {
@@ -87,7 +89,7 @@ impl Ledger {
             uncertain_calls: if is_bulk { calls } else { 0 },
             connections: is_new.into(),
         };
-        flows.add(socket.local, socket.peer, amounts);
+        flows.add((socket.local, socket.port).into(), socket.peer, amounts);
     }
 }
 
@@ -138,7 +140,10 @@ mod tests {
             uncertain_calls: 0,
             connections: 2,
         };
-        assert_eq!(flows.get(SERVER.into(), CLIENT.into()), Some(expected));
+        assert_eq!(
+            flows.get((SERVER, 80).into(), CLIENT.into()),
+            Some(expected)
+        );
         assert!(ledger.entries.is_empty());
     }
 

@@ -6,6 +6,7 @@
 //! close events to catch the sockets that dumps would miss.
 
 mod agents;
+mod calls;
 mod collect;
 mod diag;
 mod history;

@@ -1,6 +1,8 @@
 //! Tests of recommendations, against values worked out by hand and an independent check.
 #![allow(clippy::unwrap_used)]
 
+mod predictions;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
@@ -15,9 +17,18 @@ use longhaul_policies::placement::{Evaluator, NO_DEADLINE, Problem, start};
 use super::*;
 use crate::fixtures::{CHAIN, cluster, delays, placer, shop, traffic};
 
+/// Returns traffic that a mesh spreads evenly over the replicas.
+fn balanced(edges: &str) -> Traffic {
+    let mut traffic = traffic(edges);
+    for edge in traffic.edges.values_mut() {
+        edge.is_balanced = true;
+    }
+    traffic
+}
+
 /// Computes a recommendation with `front` pinned and a one-way delay of 20 ms between all nodes.
 fn advise(snapshot: &Snapshot, edges: &str, by: By) -> Result<Recommendation, RecommendError> {
-    let mut traffic = traffic(edges);
+    let mut traffic = balanced(edges);
     traffic.resolve(snapshot);
     let request = Request {
         snapshot,
@@ -304,7 +315,7 @@ fn moves_satisfy_constraints_in_random_clusters() {
         }
         let request = Request {
             snapshot: &world.snapshot(),
-            traffic: &traffic(&edges),
+            traffic: &balanced(&edges),
             delays: Some(&delays(world.zones.len(), |_, _| {
                 rng.random_range(1..50_000)
             })),

@@ -1,0 +1,229 @@
+//! A recommendation as text and as JSON.
+
+use std::io::{self, Write};
+
+use longhaul_rescheduler::cluster::Immovable;
+use longhaul_rescheduler::recommend::{Detail, Move, Recommendation, Unit};
+use longhaul_rescheduler::time::Period;
+use serde_json::{Value, json};
+
+use super::place::Advice;
+use super::quoted;
+use crate::cli::print;
+use crate::cli::terminal::hanging;
+
+/// Maximum number of unmoved workloads for which the reasons are shown without `--explain`.
+const SHOWN_STAYS: usize = 30;
+
+const COLUMNS: usize = 100;
+
+impl Advice {
+    pub(super) fn costs(&self) -> String {
+        let found = &self.recommendation;
+        let unit = &found.unit;
+        let [cost, gain] = [found.cost, found.gain].map(|estimate| unit.range(estimate));
+        if found.moves.is_empty() {
+            format!("{unit}: {cost}")
+        } else if cost == unit.amount(found.before) && gain == unit.amount(found.gain.expected) {
+            format!("{unit}: {cost} → {}, {gain} less", unit.amount(found.after))
+        } else {
+            format!("{unit}: {cost} now, {gain} less after the moves")
+        }
+    }
+
+    /// Prints the source of the traffic data, the costs, and the moves that are recommended or
+    /// blocked.
+    pub(super) fn print(&self, out: &mut dyn Write) -> io::Result<()> {
+        let found = &self.recommendation;
+        writeln!(
+            out,
+            "traffic of {} over {}, from {}; {:.1} % unassigned",
+            self.snapshot.namespace,
+            Period(self.traffic.window),
+            self.traffic.source,
+            100.0 * found.unassigned
+        )?;
+        writeln!(out, "{}\n", self.costs())?;
+        print_moves(found, out)?;
+        for warning in self.warnings() {
+            writeln!(out, "{}", hanging("warning: ", &warning, 2, COLUMNS))?;
+        }
+        if let Some(possible) = &self.possible {
+            let gain = possible.unit.range(possible.gain);
+            writeln!(
+                out,
+                "\nWith these blocked moves, the total gain would be {gain}:"
+            )?;
+        }
+        for (step, detail) in self.blocked() {
+            let gain = found.unit.amount(step.gain);
+            writeln!(
+                out,
+                "  {} from {} to {}: {gain}",
+                step.workload, step.from, step.to
+            )?;
+            for blocker in &detail.blockers {
+                writeln!(out, "{}", hanging("    ", &blocker.to_string(), 4, COLUMNS))?;
+            }
+            if let Some(command) = self.consent(step, detail) {
+                writeln!(out, "    to allow it: {command}")?;
+            }
+        }
+        Ok(())
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        let found = &self.recommendation;
+        let mut warnings: Vec<String> = steps(found)
+            .filter_map(|(step, detail)| {
+                Some(format!(
+                    "moving {} discards {}",
+                    step.workload,
+                    detail.local_data.as_ref()?
+                ))
+            })
+            .collect();
+        if !found.lengthened.is_empty() {
+            let edges: Vec<String> = found
+                .lengthened
+                .iter()
+                .map(|ends| ends.join(" → "))
+                .collect();
+            warnings.push(format!(
+                "the moves may lengthen {}. If requests do not wait for the calls that get shorter, \
+                 they get slower. `move --probe SERVICE/PATH` measures that and moves back.",
+                edges.join(", ")
+            ));
+        }
+        warnings
+    }
+
+    fn blocked(&self) -> impl Iterator<Item = (&Move, &Detail)> {
+        self.possible
+            .iter()
+            .flat_map(steps)
+            .filter(|(_, detail)| !detail.blockers.is_empty())
+    }
+
+    /// Returns the command that allows a blocked move, if annotations lift all of its blockers.
+    fn consent(&self, step: &Move, detail: &Detail) -> Option<String> {
+        let annotations: Vec<&str> = detail
+            .blockers
+            .iter()
+            .map(Immovable::consent)
+            .collect::<Option<_>>()?;
+        Some(format!(
+            "kubectl {} annotate --overwrite deployment {} {}",
+            self.kubectl_flags,
+            quoted(&step.workload),
+            annotations.join(" ")
+        ))
+    }
+
+    pub(super) fn print_stays(&self, explain: bool, out: &mut dyn Write) -> io::Result<()> {
+        let stays: Vec<_> = self
+            .recommendation
+            .stays
+            .iter()
+            .filter(|stay| {
+                self.blocked()
+                    .all(|(step, _)| step.workload != stay.workload)
+            })
+            .collect();
+        if stays.len() > SHOWN_STAYS && !explain {
+            return writeln!(out, "\n{} workloads stay; --explain says why.", stays.len());
+        }
+        if !stays.is_empty() {
+            writeln!(out, "\nWhy the others stay:")?;
+        }
+        let width = stays
+            .iter()
+            .map(|stay| stay.workload.len())
+            .max()
+            .unwrap_or_default();
+        for stay in stays {
+            let name = format!("  {:width$}  ", stay.workload);
+            writeln!(
+                out,
+                "{}",
+                hanging(&name, &stay.why, name.len().min(40), COLUMNS)
+            )?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn document(&self) -> Value {
+        let found = &self.recommendation;
+        let possible = self.possible.as_ref().unwrap_or(found);
+        let moves = steps(found).map(|(step, detail)| {
+            let mut entry = json!(step);
+            entry["totalGainRange"] = json!(detail.total_gain.range());
+            entry["localData"] = json!(detail.local_data);
+            entry
+        });
+        let blocked = self.blocked().map(|(step, detail)| {
+            let mut entry = json!(step);
+            entry["blockers"] = detail.blockers.iter().map(ToString::to_string).collect();
+            entry["command"] = json!(self.consent(step, detail));
+            entry["localData"] = json!(detail.local_data);
+            entry
+        });
+        let lengthened = found
+            .lengthened
+            .iter()
+            .map(|[from, to]| json!({"from": from, "to": to}));
+        json!({
+            "namespace": self.snapshot.namespace,
+            "source": self.traffic.source,
+            "seconds": self.traffic.window.as_secs(),
+            "unassigned": found.unassigned,
+            "complete": !self.traffic.is_incomplete,
+            "cost": found.unit.to_string(),
+            "unit": found.unit.symbol(),
+            "before": found.before,
+            "beforeRange": found.cost.range(),
+            "after": found.after,
+            "gain": found.gain.expected,
+            "gainRange": found.gain.range(),
+            "possibleGain": possible.gain.expected,
+            "possibleGainRange": possible.gain.range(),
+            "moves": moves.collect::<Value>(),
+            "blocked": blocked.collect::<Value>(),
+            "lengthened": lengthened.collect::<Value>(),
+            "stays": found.stays,
+            "warnings": self.warnings(),
+            "notes": self.traffic.notes.iter().chain(&found.notes).collect::<Vec<_>>(),
+        })
+    }
+}
+
+fn steps(found: &Recommendation) -> impl Iterator<Item = (&Move, &Detail)> {
+    found.moves.iter().zip(&found.details)
+}
+
+fn print_moves(found: &Recommendation, out: &mut dyn Write) -> io::Result<()> {
+    if found.moves.is_empty() {
+        return writeln!(out, "Nothing moves.");
+    }
+    let mut table = print::table(["WORKLOAD", "FROM", "TO", "GAIN", "IN TOTAL"]);
+    for (step, detail) in steps(found) {
+        table.add_row([
+            &step.workload,
+            &step.from,
+            &step.to,
+            &found.unit.amount(step.gain),
+            &found.unit.range(detail.total_gain),
+        ]);
+    }
+    writeln!(out, "{}", table.trim_fmt())?;
+    if found.moves.len() > 1 {
+        writeln!(out, "Each gain assumes the moves above it.")?;
+    }
+    if matches!(found.unit, Unit::PerRequest(_)) {
+        writeln!(
+            out,
+            "Responses gain less if calls run in parallel or are not awaited."
+        )?;
+    }
+    Ok(())
+}

@@ -1,0 +1,196 @@
+//! Predicts the gain of a placement, with a range. Performs no I/O.
+//!
+//! Placement policies assume that traffic follows a pod. In fact a move breaks the pod's
+//! connections, and each may reopen to any replica. That replica then also makes the calls that
+//! result from them, so the uncertainty spreads down the call graph. The range covers all of these
+//! outcomes, and the uncertainty of the call counts.
+
+use std::collections::BTreeMap;
+
+use longhaul_policies::placement::problem::ServiceIndex;
+use longhaul_policies::placement::{Placement, Problem, start};
+
+use super::Estimate;
+use super::cost::Weight;
+use crate::traffic::{Peer, Routing};
+
+/// Services of the placement problem, each with its share of a workload's replicas.
+pub(super) type Shares = BTreeMap<ServiceIndex, f64>;
+
+/// The traffic between two services of the placement problem.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Flow {
+    pub(super) from: ServiceIndex,
+    pub(super) to: ServiceIndex,
+    pub(super) weight: Weight,
+    /// The probability of this flow if the routing is unknown, and otherwise 1.
+    pub(super) probability: f64,
+}
+
+/// The traffic from one workload to another.
+#[derive(Debug, Clone)]
+pub(super) struct Link<'a> {
+    pub(super) from: &'a Peer,
+    pub(super) to: &'a Peer,
+    pub(super) routing: Routing,
+    pub(super) lacks_calls: bool,
+    /// The number of pods that a new connection may reach.
+    pub(super) target_pods: usize,
+    /// False if the link is a negligible part of the callee's load, such as a metrics scrape.
+    pub(super) carries_load: bool,
+    /// True if the caller receives requests that no link describes.
+    pub(super) has_outside_load: bool,
+    pub(super) callers: Shares,
+    /// The callees that a new connection may reach.
+    pub(super) targets: Shares,
+    /// The parts of the traffic or, if the routing is unknown, the alternatives for all of it.
+    pub(super) flows: Vec<Flow>,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Forecast {
+    /// The gain in KB·ms.
+    pub(super) gain: Estimate,
+    /// The links that may become longer, each with its largest loss.
+    pub(super) lengthened: Vec<(usize, f64)>,
+    /// The links without call counts that may become longer, so that the loss has no bound.
+    pub(super) unbounded: Vec<usize>,
+}
+
+/// The transition from the current placement to another one.
+struct Change<'a> {
+    problem: &'a Problem,
+    before: Placement,
+    after: &'a Placement,
+    /// For each service, whether other replicas may take over its load.
+    unloaded: Vec<bool>,
+}
+
+pub(super) fn forecast(problem: &Problem, links: &[Link<'_>], after: &Placement) -> Forecast {
+    let mut change = Change {
+        problem,
+        before: start(problem),
+        after,
+        unloaded: vec![false; after.len()],
+    };
+    while change.spread_load(links) {}
+    let mut forecast = Forecast::default();
+    for (index, link) in links.iter().enumerate() {
+        let mut services = link.callers.keys().chain(link.targets.keys());
+        if !services.any(|service| change.moves(*service) || change.unloaded[*service]) {
+            continue;
+        }
+        let gain = change.gain(link);
+        forecast.gain = forecast.gain.plus(gain);
+        if gain.low < 0.0 {
+            forecast.lengthened.push((index, -gain.low));
+            forecast.unbounded.extend(link.lacks_calls.then_some(index));
+        }
+    }
+    forecast
+}
+
+/// Returns the cost of the current placement in KB·ms.
+pub(super) fn current_cost(problem: &Problem, links: &[Link<'_>]) -> Estimate {
+    let current = start(problem);
+    let costs = links.iter().map(|link| {
+        link.total(|flow| {
+            Estimate::exact(delay(problem, &current, flow.from, flow.to, flow.weight))
+        })
+    });
+    costs.fold(Estimate::default(), Estimate::plus)
+}
+
+/// Returns the mean of the delays in both directions, weighted by their bytes.
+fn delay(
+    problem: &Problem,
+    placement: &Placement,
+    from: ServiceIndex,
+    to: ServiceIndex,
+    weight: Weight,
+) -> f64 {
+    let from = placement.node(from);
+    let to = placement.node(to);
+    let hosts = problem.hosts().len();
+    let delays = &problem.draft().delays;
+    let forward = delays[from * hosts + to].as_millis_f64();
+    let back = delays[to * hosts + from].as_millis_f64();
+    back + weight.request_share * (forward - back)
+}
+
+impl Link<'_> {
+    /// Multiplies a delay of each flow by the flow's weight, and combines the results.
+    fn total(&self, mut delay: impl FnMut(&Flow) -> Estimate) -> Estimate {
+        let costs = (self.flows.iter())
+            .map(|flow| (delay(flow).times(flow.weight.kilobytes), flow.probability));
+        if self.routing == Routing::Unknown {
+            Estimate::one_of(costs)
+        } else {
+            costs.fold(Estimate::default(), |sum, (cost, _)| sum.plus(cost))
+        }
+    }
+}
+
+impl Change<'_> {
+    fn moves(&self, service: ServiceIndex) -> bool {
+        self.before.node(service) != self.after.node(service)
+    }
+
+    fn may_change_caller(&self, link: &Link<'_>, flow: &Flow) -> bool {
+        link.callers.len() > 1
+            && (self.unloaded[flow.from] || link.has_outside_load && self.moves(flow.from))
+    }
+
+    fn may_change_callee(&self, link: &Link<'_>, flow: &Flow) -> bool {
+        link.routing != Routing::Balanced
+            && link.target_pods > 1
+            && (self.unloaded[flow.from] || self.moves(flow.from) || self.moves(flow.to))
+    }
+
+    /// Marks the callees that may lose load. Returns `true` if it found a new one.
+    fn spread_load(&mut self, links: &[Link<'_>]) -> bool {
+        let mut has_spread = false;
+        for link in links.iter().filter(|link| link.carries_load) {
+            for flow in &link.flows {
+                if !self.unloaded[flow.to] && self.may_change_callee(link, flow) {
+                    self.unloaded[flow.to] = true;
+                    has_spread = true;
+                }
+            }
+        }
+        has_spread
+    }
+
+    fn gain(&self, link: &Link<'_>) -> Estimate {
+        let mut known = BTreeMap::new();
+        link.total(|flow| {
+            let from = (!self.may_change_caller(link, flow)).then_some(flow.from);
+            let to = (!self.may_change_callee(link, flow)).then_some(flow.to);
+            if from.is_some() && to.is_some() && !self.moves(flow.from) && !self.moves(flow.to) {
+                return Estimate::default();
+            }
+            let after = known
+                .entry((from, to, flow.weight.request_share.to_bits()))
+                .or_insert_with(|| {
+                    Estimate::one_of(choices(from, &link.callers).flat_map(|(from, share)| {
+                        choices(to, &link.targets).map(move |(to, other)| {
+                            let delay = delay(self.problem, self.after, from, to, flow.weight);
+                            (Estimate::exact(delay), share * other)
+                        })
+                    }))
+                });
+            let before = delay(self.problem, &self.before, flow.from, flow.to, flow.weight);
+            Estimate::exact(before).minus(*after)
+        })
+    }
+}
+
+/// Returns the `certain` service if there is one, and otherwise `all`, with their probabilities.
+fn choices(
+    certain: Option<ServiceIndex>,
+    all: &Shares,
+) -> impl Iterator<Item = (ServiceIndex, f64)> {
+    let open = all.iter().take_while(move |_| certain.is_none());
+    open.map(|(service, share)| (*service, *share))
+        .chain(certain.map(|service| (service, 1.0)))
+}
