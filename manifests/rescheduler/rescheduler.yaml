@@ -185,6 +185,9 @@ spec:
           args: [rescheduler, "--namespaces=default", --health=9092]
           env:
             - {name: RUST_LOG, value: info}
+            # Without these, glibc keeps the freed memory of large lists, once for each thread.
+            - {name: MALLOC_ARENA_MAX, value: "1"}
+            - {name: MALLOC_MMAP_THRESHOLD_, value: "131072"}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

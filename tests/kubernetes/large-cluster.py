@@ -181,7 +181,9 @@ def controller(folder: Path, url: str) -> subprocess.Popen[bytes]:
     }
     (folder / "config").write_text(json.dumps(config))
     namespaces = ",".join(f"team{number}" for number in range(8))
-    child = subprocess.Popen([options.program, "rescheduler", f"--namespaces={namespaces}"], env={"KUBECONFIG": str(folder / "config")})
+    # The allocator has the same settings as in the manifest.
+    environment = {"KUBECONFIG": str(folder / "config"), "MALLOC_ARENA_MAX": "1", "MALLOC_MMAP_THRESHOLD_": "131072"}
+    child = subprocess.Popen([options.program, "rescheduler", f"--namespaces={namespaces}"], env=environment)
     time.sleep(WARM_UP_SECONDS)
     reads.clear()
     time.sleep(options.seconds)
