@@ -111,7 +111,7 @@ fn workload(name: &str, address: &str) -> [Value; 3] {
     });
     [
         json!({"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": {
-            "selector": labels, "clusterIP": address, "ports": [{"port": PORT}],
+            "selector": labels, "clusterIP": address, "ports": [{"name": "http", "port": PORT}],
         }}),
         json!({"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": metadata, "spec": {
             "selector": {"matchLabels": labels}, "minAvailable": 1,
