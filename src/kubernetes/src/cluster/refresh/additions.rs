@@ -139,8 +139,15 @@ pub(super) async fn write_topology(
         changes["metadata"] = json!({ "ownerReferences": [owner] });
     }
     if known.is_some() {
-        api.patch(&name, &PatchParams::default(), &Patch::Merge(changes))
-            .await?;
+        let params = PatchParams::default();
+        match api.patch(&name, &params, &Patch::Merge(&changes)).await {
+            // Under `OwnerReferencesPermissionEnforcement`, adding an owner needs `delete`.
+            Err(kube::Error::Api(status)) if status.code == 403 && !has_owner => {
+                let spec = json!({ "spec": changes["spec"] });
+                api.patch(&name, &params, &Patch::Merge(spec)).await?
+            }
+            result => result?,
+        };
         return Ok(());
     }
     let mut object = DynamicObject::new(&name, &resource).data(json!({ "spec": changes["spec"] }));
