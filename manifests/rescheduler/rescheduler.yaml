@@ -102,6 +102,10 @@ rules:
   - apiGroups: [longhaul.dev]
     resources: [podmoves, reschedulers]
     verbs: [get, list, watch, create, update, patch, delete]
+  # For `longhaul move --probe`.
+  - apiGroups: [""]
+    resources: [services/proxy]
+    verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role

@@ -93,6 +93,7 @@ const HEADINGS: &[(&str, &[&str], &[&str])] = &[
         "Recommendation",
         &["prometheus", "steering"],
         &[
+            "recommendation",
             "prometheus",
             "source",
             "names",

@@ -46,6 +46,13 @@ pub(super) struct StatusArgs {
 
 pub(super) fn run(args: &StatusArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let selection = args.target.select(&KubeMatrixArgs::default())?;
+    // Pods can move in a cluster that has no testbed to connect to.
+    let activity = selection.activity();
+    if !args.json.is_wanted() {
+        for line in &activity {
+            writeln!(out, "{line}")?;
+        }
+    }
     // With `--json`, report the connection error instead of printing prose.
     if !args.json.is_wanted()
         && let Some(report) = selection.kept_without_nodes()?
@@ -86,7 +93,11 @@ pub(super) fn run(args: &StatusArgs, out: &mut dyn Write) -> anyhow::Result<Exit
             .iter()
             .map(set::SetDownlink::document)
             .collect();
-        json!({ target.identity.kind: target.identity.name, "nodes": all, "set_by_hand": set, "downlinks_set_by_hand": downlinks })
+        let mut status = json!({ target.identity.kind: target.identity.name, "nodes": all, "set_by_hand": set, "downlinks_set_by_hand": downlinks });
+        if !activity.is_empty() {
+            status["activity"] = json!(activity);
+        }
+        status
     })? {
         return Ok(code);
     }

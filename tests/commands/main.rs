@@ -18,6 +18,7 @@ mod limits;
 mod log;
 mod matrix_cli;
 mod mistakes;
+mod move_cli;
 mod own_policies;
 mod own_policy_docs;
 mod own_policy_signals;

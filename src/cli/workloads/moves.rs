@@ -3,24 +3,46 @@
 use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
-use std::time::Instant;
 
+use anyhow::Context;
 use clap::{ArgGroup, Args};
-use longhaul_rescheduler::api::parse_name;
+use longhaul_rescheduler::api::{ApiError, parse_name};
+use longhaul_rescheduler::cluster::Snapshot;
+use longhaul_rescheduler::moves::client::{
+    Batch, Check, Outcome, ProbeTarget, Prober, Record, Report, Samples, Saved, SystemClock,
+};
 use longhaul_rescheduler::moves::{MoveSpec, Phase, Steering, client};
+use longhaul_rescheduler::recommend::Move;
 use longhaul_rescheduler::time::Period;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::place::Advice;
 use super::{GoalArgs, NamespaceArgs, Options};
 use crate::cli::exit::yes_or_no;
+use crate::cli::input::read_text;
 use crate::cli::json::JsonFile;
-use crate::cli::matrix::SplitRtt;
+use crate::cli::matrix::{SplitRtt, print_note};
 use crate::cli::{complete, place, print};
 use longhaul_core::formats;
 use longhaul_core::program::{YEAR, time};
 use longhaul_core::units::Span;
+use longhaul_core::wording::shown_path;
 use longhaul_kubernetes::kubectl::Kubectl;
+
+/// The options that compute a new recommendation.
+const RECOMMENDING: [&str; 11] = [
+    "prometheus",
+    "over",
+    "by",
+    "pin",
+    "traffic",
+    "delays",
+    "policy",
+    "set",
+    "max_moves",
+    "within",
+    "seed",
+];
 
 /// Move pods of Deployments to other nodes without losing requests
 #[derive(Debug, Args)]
@@ -29,20 +51,20 @@ use longhaul_kubernetes::kubectl::Kubectl;
 #[command(after_help = "\
 Examples:
   longhaul move --kube --namespace shop cart n2 n1
-  longhaul move --kube --namespace shop --pin front
+  longhaul move --kube --namespace shop --pin front --dry-run
+  longhaul move --kube --recommendation moves.json --probe front/cart
 
 Without a workload it carries out the moves that `longhaul place --kube` recommends, and stops at
 the first that fails. The Deployment is not edited, and the new pod serves before the old one goes.
 
 The rescheduler does the work: longhaul manifests rescheduler --namespaces shop. A move continues
-after Ctrl-C; `longhaul clear --kube --moves` undoes it.
+after Ctrl-C, without probes; `longhaul clear --kube --moves` undoes it.
 
-Exit code: 0 all pods have moved, 1 a move was refused or undone, 2 input or system error.")]
+Exit code: 0 all pods have moved, 1 a move was refused, undone or rolled back, 2 input or system
+error, or a blocked rollback.")]
 pub(in crate::cli) struct MoveArgs {
     /// Deployment of which one pod moves
-    #[arg(value_parser = parse_name, requires = "to", conflicts_with_all = [
-        "prometheus", "over", "by", "pin", "traffic", "delays", "policy", "set", "max_moves", "within", "seed",
-    ])]
+    #[arg(value_parser = parse_name, requires = "to", conflicts_with_all = RECOMMENDING)]
     workload: Option<String>,
     /// Node that the pod runs on
     #[arg(value_parser = parse_name)]
@@ -52,6 +74,18 @@ pub(in crate::cli) struct MoveArgs {
     to: Option<String>,
     #[command(flatten)]
     namespace: NamespaceArgs,
+    /// Carry out exactly the saved output of `longhaul place --kube --json`
+    #[arg(long, value_name = "FILE", conflicts_with = "workload", conflicts_with_all = RECOMMENDING)]
+    recommendation: Option<PathBuf>,
+    /// Check the moves and show the data that they would lose, but change nothing
+    #[arg(long)]
+    dry_run: bool,
+    /// Measure SERVICE[:PORT]/PATH or an http:// URL, and roll back harmful moves
+    #[arg(long, value_name = "TARGET")]
+    probe: Option<ProbeTarget>,
+    /// Move a pod back at once, even if its workload is unready, scaling or rolling out
+    #[arg(long, requires = "workload", conflicts_with_all = ["probe", "recommendation"], conflicts_with_all = RECOMMENDING)]
+    rollback: bool,
     /// Node affinity of the new pod; a required one cannot lose to other scores, but the pod may
     /// preempt others
     #[arg(long, value_name = "HOW", default_value = "preferred", value_parser = ["preferred", "required"])]
@@ -88,11 +122,21 @@ pub(in crate::cli) struct MoveArgs {
     json: JsonFile,
 }
 
+/// The moves to carry out.
+struct Plan {
+    namespace: String,
+    moves: Vec<MoveSpec>,
+    /// The predicted gain of each move; empty unless it is a response time.
+    gains_ms: Vec<f64>,
+    /// True if recommended moves were left out for lack of traffic data.
+    is_withheld: bool,
+}
+
 impl MoveArgs {
     fn spec(&self, workload: &str, from: &str, to: &str) -> MoveSpec {
         MoveSpec {
             pod: None,
-            rollback: false,
+            rollback: self.rollback,
             workload: workload.to_owned(),
             from: from.to_owned(),
             to: to.to_owned(),
@@ -108,14 +152,50 @@ impl MoveArgs {
         }
     }
 
-    /// Returns the moves to perform, or `None` if there is too little traffic data.
-    fn moves(
-        &self,
-        kubectl: &Kubectl,
-        out: &mut dyn Write,
-    ) -> anyhow::Result<Option<Vec<MoveSpec>>> {
+    fn recommended(&self, namespace: String, moves: &[Move], unit: &str) -> Plan {
+        let specs = moves.iter().map(|step| MoveSpec {
+            pod: step.pod.clone(),
+            ..self.spec(&step.workload, &step.from, &step.to)
+        });
+        Plan {
+            namespace,
+            moves: specs.collect(),
+            gains_ms: moves
+                .iter()
+                .filter(|_| unit == "ms")
+                .map(|step| step.gain)
+                .collect(),
+            is_withheld: false,
+        }
+    }
+
+    fn plan(&self, kubectl: &Kubectl, out: &mut dyn Write) -> anyhow::Result<Plan> {
+        if let Some(file) = &self.recommendation {
+            let saved = Saved::parse(read_text(file)?.as_bytes())
+                .with_context(|| format!("cannot use {}", shown_path(file)))?;
+            anyhow::ensure!(
+                self.namespace
+                    .namespace
+                    .as_ref()
+                    .is_none_or(|given| *given == saved.namespace),
+                "{} is for the namespace {}; leave --namespace out",
+                shown_path(file),
+                saved.namespace
+            );
+            if saved.moves.is_empty() {
+                writeln!(out, "Nothing moves.")?;
+            }
+            return Ok(self.recommended(saved.namespace, &saved.moves, &saved.unit));
+        }
+        let mut plan = Plan {
+            namespace: self.namespace.namespace(kubectl)?,
+            moves: Vec::new(),
+            gains_ms: Vec::new(),
+            is_withheld: false,
+        };
         if let (Some(workload), Some(from), Some(to)) = (&self.workload, &self.from, &self.to) {
-            return Ok(Some(vec![self.spec(workload, from, to)]));
+            plan.moves.push(self.spec(workload, from, to));
+            return Ok(plan);
         }
         let options = Options {
             goal: &self.goal,
@@ -138,99 +218,244 @@ impl MoveArgs {
                 "\nNothing was moved, as too much traffic is unassigned or was missed. Use a window \
                  without rollouts or moves (--over), or name each move."
             )?;
-            return Ok(None);
+            plan.is_withheld = true;
+            return Ok(plan);
         }
-        Ok(Some(
-            found
-                .moves
-                .iter()
-                .map(|step| self.spec(&step.workload, &step.from, &step.to))
-                .collect(),
+        Ok(self.recommended(plan.namespace, &found.moves, found.unit.symbol()))
+    }
+
+    fn check(&self, kubectl: &Kubectl, plan: &Plan) -> anyhow::Result<Vec<Check>> {
+        if plan.moves.is_empty() {
+            return Ok(Vec::new());
+        }
+        match client::check_installed(kubectl, &plan.namespace) {
+            Err(error) if self.dry_run => print_note(&error.to_string()),
+            result => result?,
+        }
+        match Snapshot::read(kubectl, &plan.namespace) {
+            // The right to create a `PodMove` is enough for a plain move.
+            Err(ApiError::Forbidden(_))
+                if self.workload.is_some() && !self.dry_run && self.probe.is_none() =>
+            {
+                print_note(
+                    "data that the move discards is shown only with the role longhaul-observer",
+                );
+                Ok(vec![Check::default()])
+            }
+            snapshot => Ok(client::check(snapshot?, &plan.moves)),
+        }
+    }
+
+    /// Returns `true` if a check ends the command. Other refusals are left to the rescheduler,
+    /// which waits for earlier moves and for pods that are starting.
+    fn is_stopped_by(&self, check: &Check) -> bool {
+        self.dry_run
+            || !check.consents.is_empty()
+            || (self.recommendation.is_some() && check.refusal.is_some())
+    }
+
+    fn carry_out(
+        &self,
+        kubectl: &Kubectl,
+        plan: &Plan,
+        checks: &[Check],
+        out: &mut dyn Write,
+    ) -> anyhow::Result<Report> {
+        for (spec, check) in plan.moves.iter().zip(checks) {
+            if let Some(data) = &check.discards {
+                writeln!(out, "{spec} discards {data}; no rollback restores that")?;
+            }
+        }
+        out.flush()?;
+        let target = self.probe.as_ref().filter(|_| !plan.moves.is_empty());
+        let prober = target
+            .map(|target| Prober::start(target, kubectl, &plan.namespace, kubectl.command()))
+            .transpose()
+            .context("--probe")?;
+        let mut batch = Batch {
+            api: kubectl,
+            namespace: &plan.namespace,
+            clock: &SystemClock::default(),
+            // A closed output must not abandon a move or a rollback.
+            progress: &mut |line| {
+                let _ = writeln!(out, "{line}");
+                let _ = out.flush();
+            },
+        };
+        Ok(batch.run(
+            &plan.moves,
+            prober.as_ref().map(|prober| prober as &dyn Samples),
         ))
     }
+
+    /// Prints the results of checks, and returns them as a report of moves that did not start.
+    fn print_checks(
+        &self,
+        kubectl: &Kubectl,
+        plan: &Plan,
+        checks: &[Check],
+        out: &mut dyn Write,
+    ) -> std::io::Result<Report> {
+        let mut report = Report::default();
+        for (spec, check) in plan.moves.iter().zip(checks) {
+            let mut record = Record::new(spec);
+            if let Some(refusal) = &check.refusal {
+                record.phase = Phase::Refused;
+                record.message.clone_from(refusal);
+                writeln!(out, "{spec}: Refused: {refusal}")?;
+            } else {
+                writeln!(out, "{spec}: possible")?;
+            }
+            if let Some(data) = check
+                .discards
+                .as_ref()
+                .filter(|data| !record.message.contains(*data))
+            {
+                writeln!(out, "  It would discard {data}.")?;
+            }
+            if !check.consents.is_empty() {
+                writeln!(
+                    out,
+                    "  To accept that: {} -n {} annotate deployment {} {} --overwrite",
+                    kubectl.command_line(),
+                    plan.namespace,
+                    spec.workload,
+                    check.consents.join(" ")
+                )?;
+            }
+            report.moves.push(record);
+        }
+        writeln!(out, "Nothing was moved.")?;
+        if self.recommendation.is_some()
+            && checks
+                .iter()
+                .any(|check| check.refusal.is_some() && check.consents.is_empty())
+        {
+            writeln!(
+                out,
+                "The recommendation is stale; save a new one with `longhaul place --kube --json`."
+            )?;
+        }
+        Ok(report)
+    }
+
+    /// Prints the verdict, and the commands that the user may need next.
+    fn print_report(
+        &self,
+        plan: &Plan,
+        report: &Report,
+        out: &mut dyn Write,
+    ) -> std::io::Result<()> {
+        let command = format!("longhaul move {}", self.namespace.as_flags(&plan.namespace));
+        if let Some(judgement) = &report.judgement {
+            writeln!(out)?;
+            if let Some(measured) = judgement.measured_gain_ms {
+                let predicted = plan
+                    .predicted_ms(report)
+                    .map(|gain| format!(", {gain:.1} ms predicted"));
+                writeln!(
+                    out,
+                    "gain: {measured:.1} ms measured{}",
+                    predicted.unwrap_or_default()
+                )?;
+            }
+            writeln!(out, "{:?}: {}", judgement.outcome, judgement.message)?;
+            if !judgement.unreversed.is_empty() {
+                writeln!(out, "\nTo finish the rollback:")?;
+            }
+            for step in &judgement.unreversed {
+                writeln!(
+                    out,
+                    "  {command} {} {} {} --rollback",
+                    step.workload, step.to, step.from
+                )?;
+            }
+            if judgement.outcome != Outcome::Kept {
+                return Ok(());
+            }
+        }
+        if let [only] = report.moves.as_slice()
+            && self.workload.is_some()
+            && !self.rollback
+            && only.phase == Phase::Refused
+            && client::is_waived_by_rollback(&only.message)
+        {
+            writeln!(out, "\nIf this reverses a harmful move:")?;
+            writeln!(
+                out,
+                "  {command} {} {} {} --rollback",
+                only.workload, only.from, only.to
+            )?;
+        }
+        if done(report).next().is_some() {
+            writeln!(out, "\nTo move back:")?;
+        }
+        for step in done(report).rev() {
+            writeln!(
+                out,
+                "  {command} {} {} {}",
+                step.workload, step.to, step.from
+            )?;
+        }
+        Ok(())
+    }
+}
+
+impl Plan {
+    /// Returns the predicted gain of the moves that were carried out.
+    fn predicted_ms(&self, report: &Report) -> Option<f64> {
+        let gains = self.gains_ms.iter().take(done(report).count());
+        gains.copied().reduce(|sum, gain| sum + gain)
+    }
+}
+
+fn done(report: &Report) -> impl DoubleEndedIterator<Item = &Record> {
+    report
+        .moves
+        .iter()
+        .filter(|record| record.phase == Phase::Done)
 }
 
 pub(in crate::cli) fn run(args: &MoveArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     args.json.check()?;
     let kubectl = args.namespace.kubectl()?;
-    let namespace = args.namespace.namespace(&kubectl)?;
     let mut text = args.json.text(out);
-    let moves = args.moves(&kubectl, &mut text)?;
-    let mut results = Vec::new();
-    let mut done = Vec::new();
-    let mut outcome = Ok(());
-    for spec in moves.iter().flatten() {
-        match carry_out(&kubectl, &namespace, spec, &mut text) {
-            Ok((phase, result)) => {
-                results.push(result);
-                if phase != Phase::Done {
-                    break;
-                }
-                done.push(spec);
-            }
-            Err(error) => {
-                outcome = Err(error);
-                break;
-            }
-        }
-    }
-    if !done.is_empty() {
-        writeln!(text, "\nTo move back:")?;
-    }
-    let flags = args.namespace.as_flags(&namespace);
-    for spec in done.iter().rev() {
-        writeln!(
-            text,
-            "  longhaul move {flags} {} {} {}",
-            spec.workload, spec.to, spec.from
-        )?;
-    }
+    let plan = args.plan(&kubectl, &mut text)?;
+    let checks = args.check(&kubectl, &plan)?;
+    let report = if checks.iter().any(|check| args.is_stopped_by(check)) {
+        args.print_checks(&kubectl, &plan, &checks, &mut text)?
+    } else {
+        args.carry_out(&kubectl, &plan, &checks, &mut text)?
+    };
+    args.print_report(&plan, &report, &mut text)?;
     text.flush()?;
     drop(text);
-    let document = json!({"namespace": namespace, "moves": results});
+    let mut document = json!({
+        "namespace": plan.namespace,
+        "moves": report.moves,
+        "predictedGainMs": plan.predicted_ms(&report),
+        "probe": report.judgement,
+    });
+    for (index, check) in checks.iter().enumerate().take(report.moves.len()) {
+        document["moves"][index]["discards"] = json!(check.discards);
+    }
     args.json
         .write(|| print::to_json(formats::MOVES, document))?;
-    outcome?;
-    Ok(yes_or_no(
-        moves
-            .as_ref()
-            .is_some_and(|moves| moves.len() == done.len()),
-    ))
-}
-
-/// Requests a move and prints its progress. Returns its last phase, and its record for `--json`.
-fn carry_out(
-    kubectl: &Kubectl,
-    namespace: &str,
-    spec: &MoveSpec,
-    out: &mut dyn Write,
-) -> anyhow::Result<(Phase, Value)> {
-    let start = Instant::now();
-    let name = client::request(kubectl, namespace, spec)?;
-    writeln!(out, "{spec} (podmove/{name})")?;
-    out.flush()?;
-    let status = client::follow(kubectl, namespace, &name, |status| {
-        let seconds = start.elapsed().as_secs_f64();
-        // Ignore write errors so as not to abandon the move; the next write reports a closed
-        // output.
-        let _ = writeln!(
-            out,
-            "{seconds:6.1} s  {:8}  {}",
-            status.phase.name(),
-            status.message
-        );
-        let _ = out.flush();
-    })?;
-    let record = json!({
-        "name": name,
-        "workload": spec.workload,
-        "from": spec.from,
-        "to": spec.to,
-        "phase": status.phase,
-        "message": status.message,
-        "seconds": start.elapsed().as_secs_f64(),
-    });
-    Ok((status.phase, record))
+    let is_complete = if args.dry_run {
+        checks.iter().all(|check| check.refusal.is_none())
+    } else {
+        done(&report).count() == plan.moves.len()
+    };
+    if let Some(error) = report.error {
+        return Err(error.into());
+    }
+    match report.judgement.map(|judgement| judgement.outcome) {
+        Some(Outcome::RollbackBlocked) => {
+            anyhow::bail!("the moves did harm, and their rollback is blocked")
+        }
+        Some(Outcome::RolledBack | Outcome::NotRecovered) => Ok(yes_or_no(false)),
+        Some(Outcome::Kept) | None => Ok(yes_or_no(is_complete && !plan.is_withheld)),
+    }
 }
 
 /// Undoes the unfinished moves in a comma-separated list of namespaces, or in all namespaces.

@@ -343,6 +343,14 @@ impl Kubectl {
         serde_json::from_slice(&self.run(args, None)?).map_err(KubectlError::Malformed)
     }
 
+    /// Returns the program with the options that choose the cluster.
+    #[doc(hidden)]
+    pub fn command(&self) -> Command {
+        let mut command = Command::new(self.program());
+        command.args(&self.arguments);
+        command
+    }
+
     fn program(&self) -> &str {
         self.program.as_deref().unwrap_or("kubectl")
     }
@@ -352,8 +360,8 @@ impl Kubectl {
     pub fn run(&self, args: &[&str], input: Option<String>) -> Result<Vec<u8>, KubectlError> {
         let program = self.program().to_owned();
         let timeout = self.timeout.unwrap_or(TIMEOUT);
-        let mut command = Command::new(&program);
-        command.args(&self.arguments).args(args);
+        let mut command = self.command();
+        command.args(args);
         let output = match process::output(
             &mut command,
             input.map_or(Input::Inherit, Input::Text),

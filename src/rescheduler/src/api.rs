@@ -100,6 +100,8 @@ impl Address<'_> {
 pub enum Patch {
     /// A strategic merge patch of the object.
     Strategic,
+    /// A JSON merge patch. Custom resources accept no strategic one.
+    Merge,
     /// A JSON patch of the status subresource.
     Status,
     /// Like [`Self::Status`], but as a dry run.

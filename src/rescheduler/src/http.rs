@@ -1,5 +1,6 @@
 //! A blocking HTTP/1.1 client for single requests. The caller supplies TLS.
 
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -9,7 +10,7 @@ use hyper::header::{CONNECTION, HOST, HeaderMap, USER_AGENT};
 use hyper::{Request, Uri};
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, UnixStream};
 
 pub(crate) const MAX_BODY_BYTES: usize = 64 << 20;
 
@@ -61,12 +62,39 @@ pub fn get_over<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
     timeout: Duration,
     wrap: impl AsyncFnOnce(String, TcpStream) -> std::io::Result<S>,
 ) -> Result<Response, HttpError> {
+    send(url, headers, timeout, async |host: String, port| {
+        let stream = TcpStream::connect((host.as_str(), port)).await?;
+        let connected = Instant::now();
+        stream.set_nodelay(true)?;
+        Ok((wrap(host, stream).await?, connected))
+    })
+}
+
+/// Like [`get`], to a server on a Unix socket.
+pub(crate) fn get_unix(
+    socket: &Path,
+    path: &str,
+    timeout: Duration,
+) -> Result<Response, HttpError> {
+    let url = format!("http://localhost{path}");
+    send(&url, &HeaderMap::new(), timeout, async |_, _| {
+        Ok((UnixStream::connect(socket).await?, Instant::now()))
+    })
+}
+
+/// Sends a request. `connect` returns a stream to a host and port, and the end of its handshake.
+fn send<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
+    url: &str,
+    headers: &HeaderMap,
+    timeout: Duration,
+    connect: impl AsyncFnOnce(String, u16) -> std::io::Result<(S, Instant)>,
+) -> Result<Response, HttpError> {
     let uri: Uri = url.parse().map_err(|_| HttpError::Url)?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
     let response = runtime
-        .block_on(async { tokio::time::timeout(timeout, exchange(&uri, headers, wrap)).await });
+        .block_on(async { tokio::time::timeout(timeout, exchange(&uri, headers, connect)).await });
     // A name look-up may still be running.
     runtime.shutdown_background();
     response.map_err(|_| HttpError::Timeout(timeout))?
@@ -75,7 +103,7 @@ pub fn get_over<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
 async fn exchange<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
     uri: &Uri,
     headers: &HeaderMap,
-    wrap: impl AsyncFnOnce(String, TcpStream) -> std::io::Result<S>,
+    connect: impl AsyncFnOnce(String, u16) -> std::io::Result<(S, Instant)>,
 ) -> Result<Response, HttpError> {
     let authority = uri.authority().ok_or(HttpError::Url)?;
     let default_port = if uri.scheme_str() == Some("https") {
@@ -92,10 +120,8 @@ async fn exchange<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
     request.headers_mut().extend(headers.clone());
     let host = authority.host().trim_matches(['[', ']']);
     let start = Instant::now();
-    let stream = TcpStream::connect((host, authority.port_u16().unwrap_or(default_port))).await?;
-    let connected = Instant::now();
-    stream.set_nodelay(true)?;
-    let stream = wrap(host.to_owned(), stream).await?;
+    let port = authority.port_u16().unwrap_or(default_port);
+    let (stream, connected) = connect(host.to_owned(), port).await?;
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
     tokio::spawn(connection);
     let (head, body) = sender.send_request(request).await?.into_parts();

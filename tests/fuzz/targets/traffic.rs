@@ -1,7 +1,8 @@
-//! Fuzz targets for the input files of `longhaul traffic`: call-graph edges, names and queries.
+//! Fuzz targets for the input files of `longhaul traffic` and `longhaul move`.
 
 use std::time::Duration;
 
+use longhaul_rescheduler::moves::client::{ProbeTarget, Saved};
 use longhaul_rescheduler::traffic::prometheus::{Cluster, Endpoint, parse_headers};
 use longhaul_rescheduler::traffic::{Names, Queries, Traffic};
 
@@ -40,6 +41,12 @@ pub(crate) fn edges(bytes: &[u8]) {
     match Traffic::from_csv("edges.csv", bytes, Duration::from_secs(60)) {
         Ok(traffic) => assert!((0.0..=1.0).contains(&traffic.unassigned_share(&[]))),
         Err(error) => claims::message(&error),
+    }
+    if let Err(error) = Saved::parse(bytes) {
+        claims::message(&error);
+    }
+    if let Err(error) = String::from_utf8_lossy(bytes).parse::<ProbeTarget>() {
+        claims::message(&error);
     }
     if let Err(error) = Names::parse("names.csv", bytes) {
         claims::message(&error);

@@ -156,7 +156,7 @@ impl Trial<'_> {
         let moved = self.interrupt("cart n2 n3", "disruption budget", || {
             self.shop("delete podmoves --all");
         });
-        moved.refused("was deleted, which undoes it");
+        moved.refused("is back in its ReplicaSet");
         assert_eq!(cluster.settled_pod("cart"), pod);
         cluster.apply(manifests());
 

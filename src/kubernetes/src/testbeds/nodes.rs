@@ -226,7 +226,21 @@ impl Selection for NodeSelection {
         Ok(report)
     }
 
+    fn activity(&self) -> Vec<String> {
+        moves::client::activity(&self.kubectl)
+    }
+
     fn sweep(&self, dry_run: bool) -> Result<Option<Sweep>, TestbedError> {
+        let sweep = || self.sweep_nodes(dry_run);
+        if self.is_whole() {
+            return pod_sweep::suspend_before(&self.kubectl, dry_run, sweep).map(Some);
+        }
+        sweep().map(Some)
+    }
+}
+
+impl NodeSelection {
+    fn sweep_nodes(&self, dry_run: bool) -> Result<Sweep, TestbedError> {
         let (deleted, nodes) = if dry_run {
             (0, Some(self.nodes(Purpose::Inspect)?))
         } else {
@@ -242,21 +256,8 @@ impl Selection for NodeSelection {
                 ..Sweep::default()
             },
         };
-        if dry_run {
-            sweep
-                .removed
-                .extend(pod_objects::describe_active(&self.kubectl)?);
-            if self.is_whole()
-                && let Ok(moves) = moves::client::clear(&self.kubectl, None, true)
-            {
-                sweep.removed.extend(moves.undone);
-            }
-        } else if self.is_whole() {
-            pod_sweep::sweep_cluster(&self.kubectl, &mut sweep)?;
-        } else {
-            sweep.remaining = pod_objects::describe_active(&self.kubectl)?;
-        }
-        Ok(Some(sweep))
+        pod_sweep::sweep_pods(&self.kubectl, self.is_whole(), dry_run, &mut sweep)?;
+        Ok(sweep)
     }
 }
 

@@ -13,8 +13,49 @@ use longhaul_testbed::port::Sweep;
 use longhaul_testbed::process::{self, Input};
 use std::process::Command;
 
+/// Suspends the cluster's Reschedulers, so that they start no further moves, and then runs `sweep`.
+pub(super) fn suspend_before(
+    kubectl: &Kubectl,
+    dry_run: bool,
+    sweep: impl FnOnce() -> Result<Sweep, TestbedError>,
+) -> Result<Sweep, TestbedError> {
+    let suspended = moves::client::suspend(kubectl, &kubectl.command_line(), dry_run);
+    let mut sweep = match sweep() {
+        // The user must still learn what was suspended.
+        Err(error) if !suspended.undone.is_empty() => Sweep {
+            remaining: vec![error.to_string()],
+            ..Sweep::default()
+        },
+        result => result?,
+    };
+    sweep.removed.splice(..0, suspended.undone);
+    sweep.remaining.extend(suspended.remaining);
+    Ok(sweep)
+}
+
+/// Sweeps the pods if the whole cluster is selected. Otherwise lists their delays and moves.
+pub(super) fn sweep_pods(
+    kubectl: &Kubectl,
+    is_whole: bool,
+    dry_run: bool,
+    sweep: &mut Sweep,
+) -> Result<(), TestbedError> {
+    if dry_run {
+        sweep.removed.extend(pod_objects::describe_active(kubectl)?);
+        if is_whole && let Ok(moves) = moves::client::clear(kubectl, None, true) {
+            sweep.removed.extend(moves.undone);
+        }
+    } else if is_whole {
+        sweep_cluster(kubectl, sweep)?;
+    } else {
+        sweep.remaining = pod_objects::describe_active(kubectl)?;
+        sweep.remaining.extend(moves::client::activity(kubectl));
+    }
+    Ok(())
+}
+
 /// Deletes all `PodDelays` objects, and removes all longhaul state from the pods of every node.
-pub(super) fn sweep_cluster(kubectl: &Kubectl, sweep: &mut Sweep) -> Result<(), TestbedError> {
+fn sweep_cluster(kubectl: &Kubectl, sweep: &mut Sweep) -> Result<(), TestbedError> {
     for object in pod_objects::list_visible(kubectl)? {
         match object.delete(kubectl) {
             Ok(()) => sweep.removed.push(format!("deleted {object}")),

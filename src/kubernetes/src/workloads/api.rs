@@ -43,6 +43,18 @@ impl Kubectl {
         })
     }
 
+    /// Returns the start of a suggested `kubectl` command for the same cluster.
+    #[doc(hidden)]
+    pub fn command_line(&self) -> String {
+        let options = self
+            .arguments
+            .iter()
+            .map(|word| format!(" '{}'", word.replace('\'', r"'\''")));
+        std::iter::once("kubectl".to_owned())
+            .chain(options)
+            .collect()
+    }
+
     fn request(&self, args: &[&str], input: Option<String>) -> Result<Vec<u8>, ApiError> {
         Ok(self.run(args, input)?)
     }
@@ -90,8 +102,12 @@ impl Api for Kubectl {
         if let Some(namespace) = object.namespace {
             args.extend(["--namespace", namespace]);
         }
-        if patch != Patch::Strategic {
-            args.extend(["--type=json", "--subresource=status"]);
+        match patch {
+            Patch::Strategic => {}
+            Patch::Merge => args.push("--type=merge"),
+            Patch::Status | Patch::StatusDryRun => {
+                args.extend(["--type=json", "--subresource=status"]);
+            }
         }
         if patch == Patch::StatusDryRun {
             args.push("--dry-run=server");

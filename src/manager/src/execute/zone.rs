@@ -35,6 +35,7 @@ impl Executor for Zone {
                 &self.namespace,
                 workload,
                 zone,
+                step.stage == Stage::Restart,
             )?);
         }
         // Each move has already evicted its old pod, so the other steps only verify.

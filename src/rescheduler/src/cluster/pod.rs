@@ -234,6 +234,10 @@ impl Pod {
         self.status.node_address.parse().ok()
     }
 
+    pub(crate) fn set_node(&mut self, name: &str) {
+        self.spec.node_name = name.into();
+    }
+
     pub fn uses_host_network(&self) -> bool {
         self.spec.host_network
     }

@@ -48,7 +48,7 @@ impl Checkpoint {
 
     /// Returns a pod that must leave the target of the move. Further replicas that the scheduler
     /// put there by itself may stay, once the source has its pods back.
-    fn misplaced_pod<'a>(&'a self, snapshot: &'a Snapshot) -> Option<&'a Pod> {
+    pub(super) fn misplaced_pod<'a>(&'a self, snapshot: &'a Snapshot) -> Option<&'a Pod> {
         let pods: Vec<&Pod> = pods_on(snapshot, &self.workload, &self.to).collect();
         if pods.len() <= self.pods_at_target {
             return None;

@@ -95,7 +95,14 @@ pub fn obstacles_to_leaving(
 }
 
 /// Moves every replica of a workload into a zone. It can be repeated after an interruption.
-pub fn gather(api: &dyn Api, namespace: &str, workload: &str, zone: &str) -> Result<(), ZoneError> {
+/// A `rollback` also moves a workload that is unready, scaling or rolling out.
+pub fn gather(
+    api: &dyn Api,
+    namespace: &str,
+    workload: &str,
+    zone: &str,
+    rollback: bool,
+) -> Result<(), ZoneError> {
     let earlier: Vec<PodMove> = list(api, &POD_MOVES.path(Some(namespace)))?;
     for open in earlier
         .iter()
@@ -105,7 +112,7 @@ pub fn gather(api: &dyn Api, namespace: &str, workload: &str, zone: &str) -> Res
     }
     let mut last_move = Instant::now();
     loop {
-        let spec = match next_move(&Snapshot::read(api, namespace)?, workload, zone) {
+        let spec = match next_move(&Snapshot::read(api, namespace)?, workload, zone, rollback) {
             Ok(Some(spec)) => spec,
             Ok(None) => return Ok(()),
             Err(Refusal::Immovable(why))
@@ -126,7 +133,12 @@ pub fn gather(api: &dyn Api, namespace: &str, workload: &str, zone: &str) -> Res
 
 /// Returns a move for a replica that is outside the zone. The target is the permitted node in the
 /// zone with the fewest replicas, with ties broken by the most free CPU.
-fn next_move(snapshot: &Snapshot, workload: &str, zone: &str) -> Result<Option<MoveSpec>, Refusal> {
+pub(super) fn next_move(
+    snapshot: &Snapshot,
+    workload: &str,
+    zone: &str,
+    rollback: bool,
+) -> Result<Option<MoveSpec>, Refusal> {
     let pods = replicas(snapshot, workload);
     if pods.is_empty() {
         return Err(Refusal::NoWorkload(workload.to_owned()));
@@ -157,6 +169,7 @@ fn next_move(snapshot: &Snapshot, workload: &str, zone: &str) -> Result<Option<M
             workload: workload.to_owned(),
             from: from.to_owned(),
             to: node.metadata.name.clone(),
+            rollback,
             ..MoveSpec::default()
         };
         match admit(&spec, snapshot) {

@@ -73,6 +73,11 @@ pub trait Selection {
         ))
     }
 
+    /// Describes longhaul's changes other than delays, such as moves of pods.
+    fn activity(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Describes any delays that remain configured while none of the selected nodes is running.
     fn kept_without_nodes(&self) -> Result<Option<Report>, TestbedError> {
         Ok(None)

@@ -58,6 +58,7 @@ impl Api for BlockingClient {
     fn patch(&self, object: Address<'_>, patch: Patch, body: &Value) -> Result<(), ApiError> {
         let (suffix, media_type) = match patch {
             Patch::Strategic => ("", "application/strategic-merge-patch+json"),
+            Patch::Merge => ("", "application/merge-patch+json"),
             Patch::Status => ("/status", "application/json-patch+json"),
             Patch::StatusDryRun => ("/status?dryRun=All", "application/json-patch+json"),
         };

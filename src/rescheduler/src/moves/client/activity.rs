@@ -1,0 +1,140 @@
+//! Lists everything that moves pods in a cluster, and suspends its `Rescheduler` objects.
+
+use serde_json::{Value, json};
+
+use longhaul_core::wording::OneLine;
+
+use super::{Cleared, open_moves};
+use crate::api::{Api, ApiError, Patch, RESCHEDULERS, decode, list};
+use crate::moves::release::released_pods;
+
+/// A `Rescheduler`, untyped so that an invalid one can still be suspended.
+#[derive(serde::Deserialize)]
+struct Rescheduler(Value);
+
+impl Rescheduler {
+    fn text(&self, pointer: &str) -> &str {
+        self.0
+            .pointer(pointer)
+            .and_then(Value::as_str)
+            .unwrap_or_default()
+    }
+
+    fn namespace(&self) -> &str {
+        self.text("/metadata/namespace")
+    }
+
+    fn is_moving(&self) -> bool {
+        self.text("/spec/mode") == "Move"
+    }
+
+    fn degradation(&self) -> Option<&str> {
+        let mut conditions = self.0["status"]["conditions"].as_array()?.iter();
+        let degraded =
+            conditions.find(|found| found["type"] == "Degraded" && found["status"] == "True")?;
+        degraded["message"].as_str()
+    }
+}
+
+fn reschedulers(api: &dyn Api) -> Result<Vec<Rescheduler>, ApiError> {
+    match list(api, &RESCHEDULERS.path(None)) {
+        Err(ApiError::NotFound(_)) => Ok(Vec::new()),
+        // The server checks rights before it checks that the kind exists.
+        Err(ApiError::Forbidden(_)) if !is_installed(api)? => Ok(Vec::new()),
+        objects => objects,
+    }
+}
+
+fn is_installed(api: &dyn Api) -> Result<bool, ApiError> {
+    let path = format!("/apis/{}/{}", RESCHEDULERS.group, RESCHEDULERS.version);
+    let group: Value = match api.get(&path) {
+        Err(ApiError::NotFound(_)) => return Ok(false),
+        answer => decode(&path, &answer?)?,
+    };
+    let mut kinds = group["resources"].as_array().into_iter().flatten();
+    Ok(kinds.any(|kind| kind["name"] == RESCHEDULERS.plural))
+}
+
+/// Sets every `Rescheduler` to the mode `Recommend`. `kubectl` begins the suggested commands.
+pub fn suspend(api: &dyn Api, kubectl: &str, dry_run: bool) -> Cleared {
+    let mut cleared = Cleared::default();
+    let objects = reschedulers(api).unwrap_or_else(|error| {
+        cleared
+            .remaining
+            .push(format!("Reschedulers may still move pods: {error}"));
+        Vec::new()
+    });
+    let patch = |mode| json!({"spec": {"mode": mode}});
+    for object in objects.iter().filter(|object| object.is_moving()) {
+        let namespace = object.namespace();
+        let name = object.text("/metadata/name");
+        let address = RESCHEDULERS.named(Some(namespace), name);
+        let rollback = if object.0["status"]["round"]["isRollback"] == true {
+            ", which pauses its rollback of harmful moves"
+        } else {
+            ""
+        };
+        if dry_run {
+            cleared.undone.push(format!(
+                "would suspend the Rescheduler of {namespace}{rollback}"
+            ));
+            continue;
+        }
+        match api.patch(address, Patch::Merge, &patch("Recommend")) {
+            Ok(()) => cleared.undone.push(format!(
+                "suspended the Rescheduler of {namespace}{rollback}; to resume it: {kubectl} \
+                 --namespace {namespace} patch rescheduler {name} --type=merge --patch '{}'",
+                patch("Move")
+            )),
+            Err(ApiError::NotFound(_)) => {}
+            Err(error) => cleared.remaining.push(format!(
+                "the Rescheduler of {namespace} still moves pods: {error}"
+            )),
+        }
+    }
+    cleared
+}
+
+/// Describes the moving or degraded Reschedulers, the unfinished moves and the released pods that
+/// the user may see.
+pub fn activity(api: &dyn Api) -> Vec<String> {
+    let mut lines = Vec::new();
+    for object in visible(reschedulers(api), "Reschedulers", &mut lines) {
+        let namespace = object.namespace();
+        if object.is_moving() {
+            lines.push(format!("the Rescheduler of {namespace} is in mode Move"));
+        }
+        if let Some(why) = object.degradation() {
+            lines.push(format!(
+                "the Rescheduler of {namespace} is Degraded: {}",
+                OneLine(why)
+            ));
+        }
+    }
+    let moves = visible(open_moves(api, None), "PodMoves", &mut lines);
+    for open in &moves {
+        lines.push(format!(
+            "the PodMove {}/{} ({}) is {}",
+            open.metadata.namespace,
+            open.metadata.name,
+            open.spec,
+            open.status.phase.name()
+        ));
+    }
+    for pod in visible(released_pods(api, None), "released pods", &mut lines) {
+        lines.push(format!(
+            "the pod {}/{} is released from its ReplicaSet; to return it: longhaul clear --kube --moves",
+            pod.metadata.namespace, pod.metadata.name
+        ));
+    }
+    lines
+}
+
+fn visible<T>(objects: Result<Vec<T>, ApiError>, kind: &str, lines: &mut Vec<String>) -> Vec<T> {
+    objects.unwrap_or_else(|error| {
+        if !matches!(error, ApiError::Forbidden(_)) {
+            lines.push(format!("cannot list {kind}: {error}"));
+        }
+        Vec::new()
+    })
+}

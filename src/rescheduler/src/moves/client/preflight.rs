@@ -1,0 +1,128 @@
+//! Checks moves before they are requested, and reads saved recommendations. Performs no I/O.
+
+use serde::Deserialize;
+use serde_json::Value;
+
+use longhaul_core::formats::RECOMMENDATION;
+use longhaul_core::wording::short;
+
+use crate::api::{InvalidName, parse_name};
+use crate::cluster::{Immovable, Snapshot};
+use crate::moves::MoveSpec;
+use crate::moves::admission::{Refusal, admit};
+use crate::recommend::Move;
+
+/// The executor's expected answer to a move.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Check {
+    pub refusal: Option<String>,
+    /// The annotations, as `key=value`, that accept all the risks in `refusal`.
+    pub consents: Vec<&'static str>,
+    /// A description of the data that the move would lose.
+    pub discards: Option<String>,
+}
+
+/// Checks each move in the state that the preceding ones leave.
+pub fn check(mut snapshot: Snapshot, moves: &[MoveSpec]) -> Vec<Check> {
+    let mut checks = Vec::new();
+    for spec in moves {
+        checks.push(match admit(spec, &snapshot) {
+            Ok(subject) => {
+                let mut pods = snapshot.pods.iter_mut();
+                if let Some(pod) = pods.find(|pod| {
+                    pod.metadata.name == subject.pod && pod.metadata.uid == subject.pod_uid
+                }) {
+                    pod.set_node(&spec.to);
+                }
+                Check {
+                    discards: subject.discards,
+                    ..Check::default()
+                }
+            }
+            Err(refusal) => explain(&snapshot, spec, &refusal),
+        });
+    }
+    checks
+}
+
+fn explain(snapshot: &Snapshot, spec: &MoveSpec, refusal: &Refusal) -> Check {
+    let replicas = snapshot
+        .workloads()
+        .remove(&spec.workload)
+        .unwrap_or_default();
+    let pod = replicas
+        .iter()
+        .map(|index| &snapshot.pods[*index])
+        .find(|pod| {
+            pod.node() == Some(&spec.from)
+                && spec
+                    .pod
+                    .as_ref()
+                    .is_none_or(|name| *name == pod.metadata.name)
+        });
+    let mut check = Check {
+        refusal: Some(refusal.to_string()),
+        consents: Vec::new(),
+        discards: pod
+            .and_then(|pod| snapshot.local_data(pod))
+            .map(|data| data.to_string()),
+    };
+    if let (Some(pod), Refusal::Immovable(first)) = (pod, refusal)
+        && first.consent().is_some()
+    {
+        let mut risks = snapshot.blockers(pod, &replicas);
+        risks.retain(|risk| risk.consent().is_some() && (!spec.rollback || risk.blocks_rollback()));
+        check.consents = risks.iter().filter_map(Immovable::consent).collect();
+        let reasons: Vec<String> = risks.iter().map(ToString::to_string).collect();
+        check.refusal = Some(reasons.join("; "));
+    }
+    check
+}
+
+/// Returns `true` if a refusal's message names a state of the workload that a rollback accepts.
+pub fn is_waived_by_rollback(refusal: &str) -> bool {
+    [Immovable::Unready, Immovable::Changing, Immovable::Paused]
+        .iter()
+        .any(|reason| refusal.starts_with(&reason.to_string()))
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum SavedError {
+    #[error("not a recommendation ({}); write one with `longhaul place --kube --json`", short(.0, 100))]
+    Malformed(String),
+    #[error("invalid name `{}`: {InvalidName}", short(.0, 60))]
+    Name(String),
+}
+
+/// The output of `place --kube --json`.
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+pub struct Saved {
+    pub namespace: String,
+    pub moves: Vec<Move>,
+    /// The symbol of the gains' unit.
+    #[serde(default)]
+    pub unit: String,
+}
+
+impl Saved {
+    pub fn parse(bytes: &[u8]) -> Result<Self, SavedError> {
+        let malformed = |error: serde_json::Error| SavedError::Malformed(error.to_string());
+        let document: Value = serde_json::from_slice(bytes).map_err(malformed)?;
+        if let Some(format) = document
+            .get("format")
+            .filter(|format| *format != RECOMMENDATION)
+        {
+            return Err(SavedError::Malformed(format!("its format is {format}")));
+        }
+        let saved = Self::deserialize(document).map_err(malformed)?;
+        let names = saved.moves.iter().flat_map(|step| {
+            [&step.workload, &step.from, &step.to]
+                .into_iter()
+                .chain(&step.pod)
+        });
+        for name in names.chain([&saved.namespace]) {
+            parse_name(name).map_err(|_| SavedError::Name(name.clone()))?;
+        }
+        Ok(saved)
+    }
+}

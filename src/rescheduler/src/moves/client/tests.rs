@@ -1,0 +1,491 @@
+//! Tests against a small model of a cluster and its executor, in virtual time.
+#![allow(clippy::unwrap_used)]
+
+use parking_lot::Mutex;
+use proptest::prelude::*;
+use rand::{Rng, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+
+use super::measurement::Measurement;
+use super::*;
+use crate::api::{Address, Patch};
+use crate::cluster::{LEAVING, STEERED_TO, TEMPLATE_HASH};
+use crate::fixtures::{at, deployment, object, pod, shop};
+use crate::moves::admission::admit;
+use crate::moves::{Phase, zones};
+
+const MOVE_SECONDS: u64 = 10;
+
+/// A move of `cart`, which starts on n2.
+fn cart(from: &str, to: &str) -> MoveSpec {
+    MoveSpec {
+        workload: "cart".to_owned(),
+        from: from.to_owned(),
+        to: to.to_owned(),
+        ..MoveSpec::default()
+    }
+}
+
+/// A response from a cluster that is 500 ms away.
+fn answer(ms: f64) -> Sample {
+    Sample::Answered {
+        ms: 500.0 + ms,
+        access_ms: 500.0,
+    }
+}
+
+fn failure() -> Sample {
+    Sample::Failed("status 503".to_owned())
+}
+
+fn released() -> Value {
+    let patch = json!({"metadata": {
+        "labels": {TEMPLATE_HASH: null, LEAVING: "h"},
+        "ownerReferences": [{"kind": "Deployment", "name": "cart", "controller": true}],
+    }});
+    object(pod("cart", 0, "n2"), &patch)
+}
+
+#[derive(Default)]
+struct State {
+    second: u64,
+    /// The second at which the last move was requested.
+    requested: u64,
+    cart: Value,
+    moves: Vec<Value>,
+    reschedulers: Vec<Value>,
+    cordoned: &'static str,
+    /// The verb that is forbidden for Reschedulers.
+    forbidden: &'static str,
+    samples: Vec<Sample>,
+}
+
+impl State {
+    fn has_moved(&self) -> bool {
+        self.cart["spec"]["nodeName"] == "n1"
+    }
+
+    fn turn_unready(&mut self) {
+        self.cart["status"]["conditions"] = json!([]);
+    }
+}
+
+/// Answers a probe, and may change the cluster.
+type Application = fn(&mut State) -> Sample;
+
+struct World(Mutex<State>, Application);
+
+impl World {
+    fn new(application: Application) -> Self {
+        let state = State {
+            cart: pod("cart", 0, "n2"),
+            ..State::default()
+        };
+        Self(Mutex::new(state), application)
+    }
+
+    fn run(&self, moves: &[MoveSpec]) -> Report {
+        let mut batch = Batch {
+            api: self,
+            namespace: "shop",
+            clock: self,
+            progress: &mut |_| {},
+        };
+        batch.run(moves, Some(self))
+    }
+
+    fn judge(&self) -> Judgement {
+        let report = self.run(&[cart("n2", "n1")]);
+        assert!(report.error.is_none(), "{report:?}");
+        report.judgement.unwrap()
+    }
+}
+
+impl Clock for World {
+    fn now(&self) -> Timestamp {
+        at(self.0.lock().second)
+    }
+
+    fn sleep(&self, time: Duration) {
+        let state = &mut *self.0.lock();
+        state.second += time.as_secs();
+        if let Some(open) = state.moves.last_mut()
+            && state.second == state.requested + MOVE_SECONDS
+        {
+            open["status"] = json!({"phase": "Done", "message": "moved"});
+            let to = open["spec"]["to"].as_str().unwrap();
+            state.cart = object(
+                pod("cart", 1, to),
+                &json!({"metadata": {"annotations": {STEERED_TO: to}}}),
+            );
+        }
+        for _ in 0..time.as_millis() / probe::INTERVAL.as_millis() {
+            let sample = self.1(state);
+            state.samples.push(sample);
+        }
+    }
+}
+
+impl Samples for World {
+    fn all(&self) -> Vec<Sample> {
+        self.0.lock().samples.clone()
+    }
+}
+
+impl Api for World {
+    fn get(&self, path: &str) -> Result<Vec<u8>, ApiError> {
+        let state = self.0.lock();
+        let node = |name| {
+            json!({
+                "metadata": {"name": name},
+                "spec": {"unschedulable": name == state.cordoned},
+                "status": {
+                    "allocatable": {"cpu": "4", "pods": "9"},
+                    "conditions": [{"type": "Ready", "status": "True"}],
+                },
+            })
+        };
+        let missing = || ApiError::NotFound(path.to_owned());
+        let found = match path.split('?').next().unwrap().rsplit('/').next().unwrap() {
+            "nodes" => json!({"items": [node("n1"), node("n2")]}),
+            "pods" if path.starts_with("/api/") => json!({"items": [state.cart]}),
+            "deployments" => json!({"items": [deployment("cart", 1)]}),
+            "podmoves" => json!({"items": state.moves}),
+            "reschedulers" if state.forbidden == "list" => {
+                return Err(ApiError::Forbidden("no".to_owned()));
+            }
+            "reschedulers" => json!({"items": state.reschedulers}),
+            "v1alpha1" if state.reschedulers.is_empty() => return Err(missing()),
+            "v1alpha1" => json!({"resources": [{"name": "reschedulers"}]}),
+            name if path.contains("/podmoves/") => {
+                let mut moves = state.moves.iter();
+                moves
+                    .find(|found| found["metadata"]["name"] == name)
+                    .ok_or_else(missing)?
+                    .clone()
+            }
+            _ => json!({}),
+        };
+        Ok(found.to_string().into_bytes())
+    }
+
+    fn create(&self, _: &str, new: &Value) -> Result<Vec<u8>, ApiError> {
+        let mut state = self.0.lock();
+        let name = format!(
+            "{}{:05}",
+            new["metadata"]["generateName"].as_str().unwrap(),
+            state.second
+        );
+        let subject = admit(&cart("n2", "n1"), &shop()).unwrap();
+        let patch = json!({
+            "metadata": {"name": name, "namespace": "shop"},
+            "status": {"phase": "Starting", "message": "releasing", "subject": subject},
+        });
+        let created: Value = object(new.clone(), &patch);
+        state.requested = state.second;
+        state.moves.push(created.clone());
+        Ok(created.to_string().into_bytes())
+    }
+
+    fn patch(&self, address: Address<'_>, patch: Patch, body: &Value) -> Result<(), ApiError> {
+        let mut state = self.0.lock();
+        if state.forbidden == "patch" {
+            return Err(ApiError::Forbidden("no".to_owned()));
+        }
+        if address.kind != PODS {
+            assert_eq!(patch, Patch::Merge);
+            state.reschedulers[0] = object(state.reschedulers[0].clone(), body);
+        }
+        Ok(())
+    }
+
+    fn delete(&self, path: &str) -> Result<(), ApiError> {
+        self.0
+            .lock()
+            .moves
+            .retain(|found| !path.ends_with(found["metadata"]["name"].as_str().unwrap()));
+        Ok(())
+    }
+}
+
+#[test]
+fn faster_move_is_kept_with_its_gain() {
+    let world = World::new(|state| answer(if state.has_moved() { 1.0 } else { 41.0 }));
+    let judgement = world.judge();
+    assert_eq!(
+        (judgement.outcome, judgement.measured_gain_ms),
+        (Outcome::Kept, Some(40.0))
+    );
+    assert!(world.0.lock().has_moved());
+}
+
+#[test]
+fn harmful_moves_are_rolled_back() {
+    let slower: Application = |state| answer(if state.has_moved() { 41.0 } else { 0.6 });
+    let fails_late: Application = |state| {
+        if state.has_moved() && state.second > 50 {
+            state.turn_unready();
+            return failure();
+        }
+        answer(1.0)
+    };
+    let only_unready: Application = |state| {
+        if state.has_moved() {
+            state.turn_unready();
+        }
+        answer(1.0)
+    };
+    for application in [slower, fails_late, only_unready] {
+        let world = World::new(application);
+        assert_eq!(world.judge().outcome, Outcome::RolledBack);
+        let state = world.0.lock();
+        assert!(!state.has_moved());
+        assert_eq!(state.moves[1]["spec"]["rollback"], true);
+    }
+}
+
+#[test]
+fn burst_stops_the_running_move_and_the_later_ones() {
+    let world = World::new(|state| {
+        if state.moves.is_empty() {
+            answer(1.0)
+        } else {
+            failure()
+        }
+    });
+    let report = world.run(&[cart("n2", "n1"), cart("n1", "n2")]);
+    assert_eq!(
+        (report.moves.len(), report.moves[0].phase),
+        (1, Phase::Starting)
+    );
+    assert_eq!(report.judgement.unwrap().outcome, Outcome::RolledBack);
+    let samples = world.all();
+    assert_eq!(
+        samples
+            .iter()
+            .filter(|sample| **sample == failure())
+            .count(),
+        5
+    );
+}
+
+#[test]
+fn failing_probe_prevents_moves() {
+    let world = World::new(|_| failure());
+    assert!(matches!(
+        world.run(&[cart("n2", "n1")]).error,
+        Some(MoveError::ProbeFails(_))
+    ));
+    assert!(world.0.lock().moves.is_empty());
+}
+
+#[test]
+fn only_observed_outcomes_are_reported() {
+    let world = World::new(|state| answer(if state.has_moved() { 41.0 } else { 1.0 }));
+    world.0.lock().cordoned = "n2";
+    let blocked = world.judge();
+    assert_eq!(
+        (blocked.outcome, blocked.unreversed.len()),
+        (Outcome::RollbackBlocked, 1)
+    );
+    assert!(blocked.message.contains("cordoned"), "{blocked:?}");
+
+    let world = World::new(|state| answer(if state.moves.is_empty() { 1.0 } else { 41.0 }));
+    assert_eq!(world.judge().outcome, Outcome::NotRecovered);
+
+    let world = World::new(|state| {
+        if state.second > 35 {
+            Sample::Unknown(String::new())
+        } else {
+            answer(1.0)
+        }
+    });
+    assert!(matches!(
+        world.run(&[cart("n2", "n1")]).error,
+        Some(MoveError::NotJudged)
+    ));
+}
+
+#[test]
+fn stalls_do_not_hide_a_slowdown() {
+    for seed in 0..1_000 {
+        let mut random = ChaCha8Rng::seed_from_u64(seed);
+        let mut measure = |ms: f64, count: usize| {
+            let samples: Vec<Sample> = (0..count)
+                .map(|index| {
+                    let noise = if index % 20 == 0 { 3_000 } else { 30 };
+                    answer(ms + f64::from(random.next_u32() % noise))
+                })
+                .collect();
+            Measurement::new(&samples).unwrap()
+        };
+        assert!(
+            measure(0.6, 50)
+                .compare(measure(41.0, 150))
+                .verdict
+                .is_harmful(),
+            "{seed}"
+        );
+    }
+}
+
+#[test]
+fn changes_on_the_way_to_the_cluster_are_no_harm() {
+    let before = Measurement::new(&[answer(0.6)]).unwrap();
+    for after in [
+        answer(1.2),
+        Sample::Answered {
+            ms: 900.6,
+            access_ms: 900.0,
+        },
+    ] {
+        assert!(
+            !before
+                .compare(Measurement::new(&[after]).unwrap())
+                .verdict
+                .is_harmful()
+        );
+    }
+}
+
+#[test]
+fn deleted_move_reports_the_state_of_its_pod() {
+    for (pod, expected) in [
+        (released(), "cart-h-0 still runs outside its ReplicaSet"),
+        (pod("cart", 0, "n2"), "cart-h-0 is back in its ReplicaSet"),
+        (pod("cart", 1, "n1"), "cart-h-0 is gone"),
+    ] {
+        let world = World::new(|state| {
+            state.moves.clear();
+            answer(1.0)
+        });
+        world.0.lock().cart = pod;
+        let name = request(&world, "shop", &cart("n2", "n1")).unwrap();
+        let error = follow_until(&world, &world, "shop", &name, |_| {}, || false).unwrap_err();
+        assert!(error.to_string().contains(expected), "{error}");
+    }
+}
+
+#[test]
+fn clear_reports_the_state_of_each_pod() {
+    let clear = |application: Application| {
+        let world = World::new(application);
+        world.0.lock().cart = released();
+        clear_with(&world, &world, None, false).unwrap()
+    };
+    let adopted = clear(|state| {
+        state.cart = pod("cart", 0, "n2");
+        answer(1.0)
+    });
+    assert_eq!(
+        adopted.undone,
+        ["returned the pod shop/cart-h-0 to its Deployment"]
+    );
+    let deleted = clear(|state| {
+        state.cart = pod("cart", 1, "n1");
+        answer(1.0)
+    });
+    assert!(deleted.undone[0].contains("is gone"), "{deleted:?}");
+    let ignored = clear(|_| answer(1.0));
+    assert_eq!((ignored.undone.len(), ignored.remaining.len()), (0, 1));
+}
+
+#[test]
+fn reschedulers_are_listed_and_suspended() {
+    let world = World::new(|_| answer(1.0));
+    world.0.lock().forbidden = "list";
+    assert!(suspend(&world, "kubectl", false).remaining.is_empty());
+    world.0.lock().reschedulers.push(json!({
+        "metadata": {"name": "longhaul", "namespace": "shop"},
+        "spec": {"mode": "Move"},
+        "status": {
+            "round": {"isRollback": true},
+            "conditions": [{"type": "Degraded", "status": "True", "message": "blocked"}],
+        },
+    }));
+    for verb in ["list", "patch"] {
+        world.0.lock().forbidden = verb;
+        let refused = suspend(&world, "kubectl", false);
+        assert_eq!((refused.undone.len(), refused.remaining.len()), (0, 1));
+    }
+    world.0.lock().forbidden = "";
+    world.0.lock().cart = released();
+    request(&world, "shop", &cart("n2", "n1")).unwrap();
+    assert!(suspend(&world, "kubectl", true).undone[0].starts_with("would suspend"));
+    let before = activity(&world);
+    for (index, text) in [
+        "mode Move",
+        "Degraded: blocked",
+        "is Starting",
+        "is released",
+    ]
+    .iter()
+    .enumerate()
+    {
+        assert!(before[index].contains(text), "{before:?}");
+    }
+    let line = suspend(&world, "kubectl", false).undone.remove(0);
+    assert!(
+        line.contains("pauses its rollback") && line.ends_with(r#"'{"spec":{"mode":"Move"}}'"#),
+        "{line}"
+    );
+    assert_eq!(activity(&world), before[1..]);
+}
+
+#[test]
+fn each_check_assumes_the_earlier_moves() {
+    let checks = check(
+        shop(),
+        &[cart("n2", "n1"), cart("n1", "n3"), cart("n2", "n1")],
+    );
+    let refused: Vec<bool> = checks.iter().map(|check| check.refusal.is_some()).collect();
+    assert_eq!(refused, [false, false, true]);
+}
+
+#[test]
+fn unready_workload_returns_to_its_zone_only_in_a_rollback() {
+    let mut snapshot = shop();
+    snapshot.deploy("api", &["n1"], &json!({"status": {"conditions": []}}));
+    let refusal = zones::next_move(&snapshot, "api", "b", false).unwrap_err();
+    assert!(is_waived_by_rollback(&refusal.to_string()));
+    let back = zones::next_move(&snapshot, "api", "b", true)
+        .unwrap()
+        .unwrap();
+    assert!(back.rollback && back.to == "n2");
+}
+
+#[test]
+fn malformed_probe_targets_are_rejected() {
+    for text in [
+        "front",
+        "https://front/",
+        "front:x/",
+        "/a",
+        "a/b c",
+        "a//b",
+        "a/../b",
+        "a/%2e%2E/b",
+    ] {
+        assert!(text.parse::<ProbeTarget>().is_err(), "{text}");
+    }
+}
+
+proptest! {
+    #[test]
+    fn probe_target_keeps_its_parts(
+        name in "[a-z]{1,9}",
+        port: u16,
+        path in "(/[a-z%,]{1,5}){1,3}(\\?[a-z=/.]*)?",
+    ) {
+        let parsed = format!("{name}:{port}{path}").parse().ok();
+        prop_assert_eq!(parsed, Some(ProbeTarget::Service { name, port: Some(port), path }));
+    }
+
+    #[test]
+    fn saved_recommendation_has_only_valid_names(name in "[a-c/ .-]{0,4}") {
+        let step = json!({"workload": "a", "pod": name, "from": "b", "to": "c", "gain": 1});
+        let text = json!({"namespace": "shop", "moves": [step]}).to_string();
+        let is_valid = crate::api::parse_name(&name).is_ok();
+        prop_assert_eq!(Saved::parse(text.as_bytes()).is_ok(), is_valid);
+    }
+}

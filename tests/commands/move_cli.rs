@@ -1,0 +1,132 @@
+//! Tests of `longhaul move`, with a stand-in for `kubectl`.
+
+use std::fs;
+use std::process::Command;
+
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+/// A namespace with one pod of `redis` on n2.
+struct Cluster(TempDir);
+
+impl Cluster {
+    fn new(annotations: &Value, ready: &str) -> Self {
+        let cluster = Self(tempfile::tempdir().unwrap());
+        let conditions = json!([{"type": "Ready", "status": "True"}]);
+        let status = json!({"allocatable": {"cpu": "4", "pods": "9"}, "conditions": conditions});
+        let nodes = ["n1", "n2"].map(|name| json!({"metadata": {"name": name}, "status": status}));
+        let container =
+            json!({"resources": {"requests": {"cpu": "1"}}, "lifecycle": {"preStop": {}}});
+        let pod = json!({
+            "metadata": {
+                "name": "redis-h-0",
+                "namespace": "shop",
+                "creationTimestamp": "2026-01-01T00:00:00Z",
+                "labels": {"pod-template-hash": "h"},
+                "ownerReferences": [{"kind": "ReplicaSet", "name": "redis-h", "controller": true}],
+            },
+            "spec": {"nodeName": "n2", "containers": [container]},
+            "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": ready}]},
+        });
+        let deployment = json!({
+            "metadata": {"name": "redis", "annotations": annotations},
+            "spec": {"replicas": 1},
+            "status": {"replicas": 1, "updatedReplicas": 1, "availableReplicas": 1},
+        });
+        let done = json!({
+            "metadata": {"name": "move"},
+            "spec": {"workload": "redis", "from": "n2", "to": "n1"},
+            "status": {"phase": "Done", "message": "moved"},
+        });
+        cluster.write("nodes", &json!({"items": nodes}));
+        cluster.write("pods", &json!({"items": [pod]}));
+        cluster.write("deployments", &json!({"items": [deployment]}));
+        cluster.write("move", &done);
+        // With `sh` as kubectl, each verb is the name of a script.
+        cluster.write(
+            "get",
+            &r#"cat "$(basename "${2%%[?]*}")" || echo '{"items": []}'"#,
+        );
+        cluster.write("create", &"cat > created; cat move");
+        cluster
+    }
+
+    fn with_consent(ready: &str) -> Self {
+        Self::new(
+            &json!({"longhaul.dev/local-data": "discard", "longhaul.dev/move": "safe"}),
+            ready,
+        )
+    }
+
+    fn write(&self, name: &str, content: &dyn ToString) {
+        fs::write(self.0.path().join(name), content.to_string()).unwrap();
+    }
+
+    fn requested(&self) -> Option<Value> {
+        let bytes = fs::read(self.0.path().join("created")).ok()?;
+        Some(serde_json::from_slice::<Value>(&bytes).unwrap()["spec"].take())
+    }
+
+    fn assert_move(&self, options: &str, code: i32, expected: &str) {
+        let output = Command::new(env!("CARGO_BIN_EXE_longhaul"))
+            .args(["move", "--kube", "--namespace=shop"])
+            .args(options.split(' '))
+            .env("LONGHAUL_KUBECTL", "sh")
+            .current_dir(&self.0)
+            .output()
+            .unwrap();
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert_eq!(output.status.code(), Some(code), "{options}: {text}");
+        assert!(text.contains(expected), "{options}: {text}");
+    }
+}
+
+#[test]
+fn data_is_discarded_only_with_consent_and_a_warning() {
+    let cluster = Cluster::new(&json!({}), "True");
+    let command = "kubectl -n shop annotate deployment redis longhaul.dev/local-data=discard \
+                   longhaul.dev/move=safe";
+    cluster.assert_move("redis n2 n1", 1, command);
+    assert_eq!(cluster.requested(), None);
+
+    let cluster = Cluster::with_consent("True");
+    cluster.assert_move("redis n2 n1 --dry-run", 0, "would discard the data");
+    assert_eq!(cluster.requested(), None);
+    cluster.assert_move("redis n2 n1", 0, "discards the data");
+}
+
+#[test]
+fn saved_recommendation_is_carried_out_exactly_or_not_at_all() {
+    let cluster = Cluster::with_consent("True");
+    let step = |pod| json!({"workload": "redis", "pod": pod, "from": "n2", "to": "n1", "gain": 1});
+    for (namespace, moves, code, expected) in [
+        ("other", vec![step("redis-h-0")], 2, "namespace other"),
+        ("shop", vec![step("../x")], 2, "invalid name"),
+        ("shop", vec![step("redis-h-0"), step("gone")], 1, "is stale"),
+        ("shop", vec![step("redis-h-0")], 0, "To move back"),
+    ] {
+        assert_eq!(cluster.requested(), None);
+        cluster.write("saved", &json!({"namespace": namespace, "moves": moves}));
+        cluster.assert_move("--recommendation saved", code, expected);
+    }
+    assert_eq!(cluster.requested().unwrap()["pod"], "redis-h-0");
+}
+
+#[test]
+fn refusal_of_an_unready_pod_names_the_rollback() {
+    let cluster = Cluster::with_consent("False");
+    cluster.assert_move("redis n2 n1 --dry-run", 1, "redis n2 n1 --rollback");
+    cluster.assert_move("redis n2 n1 --rollback", 0, "Done");
+    assert_eq!(cluster.requested().unwrap()["rollback"], true);
+}
+
+#[test]
+fn nothing_moves_without_the_proxy_for_probes() {
+    let cluster = Cluster::with_consent("True");
+    cluster.assert_move("redis n2 n1 --probe front/", 2, "no Service `front`");
+    let service = json!({"metadata": {"name": "front"}, "spec": {"ports": [{"port": 80}]}});
+    cluster.write("services", &json!({"items": [service]}));
+    cluster.write("proxy", &"echo unknown flag >&2");
+    cluster.assert_move("redis n2 n1 --probe front/", 2, "unknown flag");
+    assert_eq!(cluster.requested(), None);
+}
