@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use longhaul_core::topology::{Node, NodeIndex, NodeName};
+use longhaul_experiment::compat::error::DirectoryError;
 use longhaul_experiment::plan::PlanError;
 use longhaul_network::compat::{FromEngine, forward, mirror, released, serialized, wrapper};
 use longhaul_testbed::TestbedError;
@@ -74,7 +75,10 @@ impl LabPrograms {
     forward! { to [.0]
         pub fn parse(file: &Path, text: &str, names: &[NodeName])
             -> Result<Option<Self>, PlanError>;
-        pub fn copy_files(&self, run: &Path) -> anyhow::Result<()>;
+    }
+
+    pub fn copy_files(&self, run: &Path) -> anyhow::Result<()> {
+        Ok(self.0.copy_files(run).map_err(released::<DirectoryError>)?)
     }
 
     pub fn run(

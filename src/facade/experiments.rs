@@ -17,7 +17,8 @@ pub mod experiment {
     }
 
     pub mod claims {
-        pub use longhaul_experiment::claims::{JudgedRun, MARK, page};
+        pub use longhaul_experiment::claims::MARK;
+        pub use longhaul_experiment::compat::report::{JudgedRun, page};
     }
 
     pub mod domains {
@@ -27,30 +28,31 @@ pub mod experiment {
     }
 
     pub mod kind {
+        pub use longhaul_experiment::compat::kind::Shown;
         pub use longhaul_experiment::kind::{
-            ByRequest, Clock, Facts, Kind, Mentioned, Policy, Reading, Scenario, Shown, Simulated,
+            ByRequest, Clock, Facts, Kind, Mentioned, Policy, Reading, Scenario, Simulated,
             Unplayed,
         };
     }
 
     pub mod lab {
-        pub use longhaul_experiment::lab::{
-            BringUp, LabExecutor, Live, Reach, RemoteNodes, Steps, about, estimate,
-        };
+        pub use longhaul_experiment::compat::run::{LabExecutor, estimate};
+        pub use longhaul_experiment::lab::{BringUp, Live, Reach, RemoteNodes, Steps, about};
     }
 
     pub mod placement {
+        pub use longhaul_experiment::compat::kind::compare;
         pub use longhaul_experiment::placement::{
             ALIKE_METRICS, Capacities, Capacity, Generated, GraphError, GraphService, METRICS,
-            PlacementFacts, Placing, ServiceGraph, Services, Start, compare, solve,
+            PlacementFacts, Placing, ServiceGraph, Services, Start, solve,
         };
     }
 
     pub mod plan {
+        pub use longhaul_experiment::compat::plan::{Claim, Expectation, Plan, Source};
         pub use longhaul_experiment::plan::{
-            Bound, Claim, Expectation, Failure, MAX_POINTS, MAX_TRIALS, Part, Plan, PlanError,
-            PlanProblem, Point, Points, Setting, Source, Strategy, TestbedLabels as Testbed,
-            Topology, Trial, TrialId,
+            Bound, Failure, MAX_POINTS, MAX_TRIALS, Part, PlanError, PlanProblem, Point, Points,
+            Setting, Strategy, TestbedLabels as Testbed, Topology, Trial, TrialId,
         };
     }
 
@@ -60,24 +62,29 @@ pub mod experiment {
     }
 
     pub mod report {
-        pub use longhaul_experiment::report::{
-            Given, Judged, MOST_PICTURED, Report, ReportError, Results, TrialTables, Verdict,
-            judged, make, quoted, verdicts,
+        pub use longhaul_experiment::compat::error::ReportError;
+        pub use longhaul_experiment::compat::kind::{Given, TrialTables};
+        pub use longhaul_experiment::compat::report::{
+            Judged, Report, Results, Verdict, judged, make, verdicts,
         };
+        pub use longhaul_experiment::report::{MOST_PICTURED, quoted};
     }
 
     pub mod rescheduling {
+        pub use longhaul_experiment::compat::rescheduling::Rescheduling;
         pub use longhaul_experiment::rescheduling::{
-            Capacities, Change, Load, Rescheduling, Source, Start, Traffic, Watch,
+            Capacities, Change, Load, Source, Start, Traffic, Watch,
         };
     }
 
     pub mod run {
+        pub use longhaul_experiment::compat::error::{DirectoryError, RunError};
+        pub use longhaul_experiment::compat::run::{
+            Description, Inputs, RunDirectory, Simulation, Sources, TrialRecord, run, versions,
+        };
         pub use longhaul_experiment::run::{
-            CONVERSATION, Description, DirectoryError, Ended, ExecuteError, Executor, FailedTrial,
-            Inputs, MetricDescription, PointDescription, ProgramFailure, RunDirectory, RunError,
-            Simulation, Sources, StrategyDescription, Tool, TopologyDescription, TrialRecord, run,
-            versions,
+            CONVERSATION, Ended, ExecuteError, Executor, FailedTrial, MetricDescription,
+            PointDescription, ProgramFailure, StrategyDescription, Tool, TopologyDescription,
         };
     }
 

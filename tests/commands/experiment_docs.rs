@@ -14,7 +14,7 @@ fn root() -> PathBuf {
 /// Asserts that `experiments/claims.md` lists the current claims of a simulated plan.
 fn check_page_of_claims(plan: &Plan, page: &str) {
     let claims = plan.claims.iter().filter(|claim| claim.source.is_some());
-    for claim in claims.filter(|_| plan.testbed.name == "simulation") {
+    for claim in claims.filter(|_| plan.testbed.labels().name == "simulation") {
         let (Some(id), None) = (&claim.id, claim.expectation.reason()) else {
             continue;
         };
@@ -152,7 +152,7 @@ fn every_experiment_kind_has_starter_plan() {
         longhaul(&format!("plan new {name} --output plan.yaml"));
         let plan = Plan::load(&folder.path().join("plan.yaml"), read_bytes).unwrap();
         assert_eq!(plan.name, name);
-        if plan.testbed().is_simulated() {
+        if plan.testbed.is_simulated() {
             let printed = longhaul("run plan.yaml --output run");
             assert!(printed.contains("to be seen"), "{printed}");
         }

@@ -10,6 +10,7 @@ mod benches {
     mod balance_decisions;
     mod scheduler_plugins;
 }
+mod experiments;
 mod files;
 mod hosts;
 mod lab;

@@ -62,7 +62,23 @@ fn trials_run_on_hosts() {
         );
 
         let run = |plan| ["run", plan, "--hosts", "edge.yaml", "--output"];
-        fixture.run_expecting(&[&run("balancing.yaml")[..], &["one"]].concat(), 0);
+        for (host, max) in [1_000_000, 2_000_000, 1_000_000].into_iter().enumerate() {
+            let script = format!(
+                "cd /proc/sys/net/ipv4\necho reno > tcp_congestion_control\n\
+                 echo 4096 16384 {max} > tcp_wmem\necho 4096 131072 3000000 > tcp_rmem\n"
+            );
+            fixture.write("tcp.sh", &script);
+            fixture.on(host, &format!("sh -e {}", fixture.path("tcp.sh").display()));
+        }
+        let (summary, _) =
+            fixture.run_expecting(&[&run("balancing.yaml")[..], &["one"]].concat(), 0);
+        let tcp = "reno, send buffer up to 1MB, receive buffer up to 3MB on n1, n3; \
+                   reno, send buffer up to 2MB, receive buffer up to 3MB on n2 (1 trial)";
+        assert!(summary.contains(tcp), "{summary}");
+        let read = |file| fs::read_to_string(fixture.path("one").join(file)).unwrap();
+        assert!(read("report.html").contains(tcp));
+        let record: Value = serde_json::from_str(&read("run.json")).unwrap();
+        assert_eq!(record["tcp"][0]["nodes"]["n2"]["sendBuffer"], 2_000_000);
         let metrics = &outcome(&fixture, "one")["metrics"];
         // The median is about 20 ms, the round trip from n2 to its nearest instance.
         let median = metrics["p50"].as_f64().unwrap();

@@ -129,7 +129,7 @@ fn attach_command(args: &RunArgs, run: &Path) -> String {
 }
 
 fn request(args: &RunArgs, plan: &Plan) -> anyhow::Result<Request> {
-    let is_real_time = plan.testbed().is_real_time();
+    let is_real_time = plan.testbed.is_real_time();
     // A lab needs one CPU for its programs and one for its delays.
     let workers = args.workers.unwrap_or(if is_real_time { 2 } else { 1 });
     let mut arguments = args.kernel.arguments();
@@ -169,12 +169,12 @@ pub(super) fn check(args: &RunArgs, plan: &Plan) -> anyhow::Result<()> {
         return Ok(());
     }
     let Some(engine) = args.job.engine() else {
-        return args.hosts.check(plan.testbed());
+        return args.hosts.check(plan.testbed);
     };
     ensure!(
-        !plan.testbed().is_remote(),
+        !plan.testbed.is_remote(),
         "--on spreads trials of simulation, labs and virtual time; `testbed: {}` has its own nodes",
-        plan.testbed.name
+        plan.testbed.labels().name
     );
     Ok(engine.check(&request(args, plan)?)?)
 }

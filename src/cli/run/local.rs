@@ -41,7 +41,7 @@ pub(super) fn run_all(
         executor.stops_at_failure = args.until_failure;
         executor
     });
-    let is_live = !plan.testbed().is_simulated() && machine.is_none();
+    let is_live = !plan.testbed.is_simulated() && machine.is_none();
     let progress = Arc::new(if is_live {
         Trials::timed(trials.len(), lab::estimate(plan, trials))
     } else {
@@ -56,8 +56,8 @@ pub(super) fn run_all(
         stop,
         Box::new(move |step| shown.step(step)),
     )
-    .on_hosts(plan.testbed().is_remote().then_some(bring_up))
-    .with_kubectl(args.hosts.kubectl_for(plan.testbed())?);
+    .on_hosts(plan.testbed.is_remote().then_some(bring_up))
+    .with_kubectl(args.hosts.kubectl_for(plan.testbed)?);
     let executor: &dyn Executor = match &in_kernels {
         Some(executor) => executor,
         None if is_live => &lab,
@@ -104,7 +104,7 @@ pub(super) fn run_all(
         record["files"] = json!(inputs.files);
     }
     campaign::complete(directory)?;
-    if !plan.testbed().is_simulated() {
+    if !plan.testbed.is_simulated() {
         let states = directory.tcp_states(&directory.records()?)?;
         record["tcp"] = states.iter().map(|(state, _)| json!(state)).collect();
     }

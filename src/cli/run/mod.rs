@@ -117,7 +117,7 @@ impl RunArgs {
     /// Returns the virtual machine for a plan in virtual time. Rejects virtual-time options for
     /// other plans.
     fn machine(&self, plan: &Plan) -> anyhow::Result<Option<Machine>> {
-        let is_virtual = plan.testbed() == Testbed::Virtual;
+        let is_virtual = plan.testbed == Testbed::Virtual;
         let remedy = "write `testbed: virtual`, or add --set testbed=virtual";
         self.kernel.require(is_virtual, remedy)?;
         anyhow::ensure!(
@@ -161,7 +161,7 @@ impl RunArgs {
 /// Runs `longhaul run`.
 pub(super) fn run(args: &RunArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let mut plan = super::plan::load(&args.plan, &args.settings.with_repetitions(args.seeds))?;
-    let is_real_time = plan.testbed().is_real_time();
+    let is_real_time = plan.testbed.is_real_time();
     let trials = args.trials(&plan)?;
     ensure!(
         !is_real_time || args.workers.is_none() || args.job.engine().is_some(),
@@ -183,14 +183,14 @@ pub(super) fn run(args: &RunArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
             writeln!(
                 out,
                 "  {} they take {}",
-                plan.testbed.there,
+                plan.testbed.labels().there,
                 lab::about(lab::estimate(&plan, &trials))
             )?;
         }
         return Ok(ExitCode::SUCCESS);
     }
     // The summary has the notes too, but it comes late for real programs, and a shard has none.
-    if !plan.testbed().is_simulated() || args.shard.is_some() {
+    if !plan.testbed.is_simulated() || args.shard.is_some() {
         write!(super::terminal::errors(), "{}", super::plan::notes(&plan))?;
     }
     let folder = folder::given_or_new(args.output.as_deref(), &plan.name, SystemTime::now())?;
@@ -367,7 +367,7 @@ fn finish(
     if let Some(first) = ended
         .failed
         .first()
-        .filter(|_| plan.testbed() == Testbed::Virtual)
+        .filter(|_| plan.testbed == Testbed::Virtual)
     {
         let copy = quoted(&folder.join("plan.yaml").to_string_lossy());
         let record = if args.recording() == Recording::None {

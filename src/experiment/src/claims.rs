@@ -275,6 +275,7 @@ mod tests {
                     says: (*says).to_owned(),
                     deviation: None,
                     expectation: Expectation::NotTestable(String::new()),
+                    margin: None,
                     request: None,
                     topology: None,
                     at: None,

@@ -252,7 +252,7 @@ pub struct Facts {
 
 impl Facts {
     /// Wraps the report parameters of a scenario of the given kind.
-    pub fn new(kind: &'static str, facts: impl Shown + Serialize + 'static) -> Self {
+    pub fn from_report(kind: &'static str, facts: impl Shown + Serialize + 'static) -> Self {
         // Facts hold only numbers, strings and lists, so this cannot fail.
         let written = serde_json::to_value(&facts).unwrap_or_default();
         Self {
@@ -267,10 +267,13 @@ impl Facts {
         kind: &'static str,
         written: Value,
     ) -> serde_json::Result<Self> {
-        Ok(Self::new(kind, serde_json::from_value::<T>(written)?))
+        Ok(Self::from_report(
+            kind,
+            serde_json::from_value::<T>(written)?,
+        ))
     }
 
-    pub fn shown(&self) -> &dyn Shown {
+    pub fn report(&self) -> &dyn Shown {
         &*self.shown
     }
 }

@@ -16,6 +16,12 @@ use longhaul_shaping::{Impairment, Jitter, Link, Queue};
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct TimeScale(f64);
 
+impl Default for TimeScale {
+    fn default() -> Self {
+        Self::ONE
+    }
+}
+
 impl TimeScale {
     /// Real time, without dilation.
     pub const ONE: Self = Self(1.0);

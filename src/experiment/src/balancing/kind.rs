@@ -105,7 +105,7 @@ impl Scenario for Balancing {
                 .map(|(at, change)| (*at, change.words()))
                 .collect(),
         };
-        Facts::new(NAME, facts)
+        Facts::from_report(NAME, facts)
     }
 
     fn later_delays(&self) -> Vec<(String, &DelayMatrix)> {

@@ -64,7 +64,7 @@ impl Kind for ChainsKind {
 
     fn facts(&self, written: Value) -> serde_json::Result<Facts> {
         let facts: ChainsFacts = serde_json::from_value(written)?;
-        Ok(Facts::new(NAME, facts))
+        Ok(Facts::from_report(NAME, facts))
     }
 }
 
@@ -115,7 +115,7 @@ impl Scenario for Chains {
 
     fn facts(&self) -> Facts {
         let work_ms = self.work.as_millis_f64() * self.services as f64;
-        Facts::new(NAME, ChainsFacts { work_ms })
+        Facts::from_report(NAME, ChainsFacts { work_ms })
     }
 
     /// Returns `true` for strategies with a real `solver`, whose computing time is measured by the

@@ -67,7 +67,7 @@ impl Scenario for Managing {
                 .map(|(at, change)| (*at, change.words()))
                 .collect(),
         };
-        Facts::new(NAME, facts)
+        Facts::from_report(NAME, facts)
     }
 
     fn simulate(&self, trial: &Trial, _: Clock) -> Result<Simulated, String> {

@@ -19,6 +19,7 @@ use longhaul_core::topology::NodeIndex;
 use longhaul_dataplane::proxy::{ask_instances, ask_traffic};
 use longhaul_dataplane::remote::chunks;
 use longhaul_dataplane::remote::folder::{self, Listed, NewFile};
+use longhaul_testbed::lab::TcpState;
 
 /// Number of times that a node's clock is sampled. The sample with the shortest round trip is used.
 const READINGS: usize = 5;
@@ -219,6 +220,12 @@ impl Files {
             admin_socket(node)
         );
         Ok(ask(Path::new(&path))?)
+    }
+
+    /// Returns a remote node's TCP settings, or `None` if it does not report them, as with an
+    /// earlier longhaul.
+    pub(super) fn tcp(&self, node: NodeIndex) -> Option<TcpState> {
+        serde_json::from_value(self.ask(node, &json!("tcp")).ok()?).ok()
     }
 
     /// Returns the offset of a node's monotonic clock from this machine's, in nanoseconds.

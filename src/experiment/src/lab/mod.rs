@@ -149,6 +149,7 @@ impl LabExecutor {
         let folders = (folder, plan_folder);
         let mut lab = LabTrial::new(setup, trial.topology, folders, self.scale, &self.stop)?;
         lab.kubectl.clone_from(&self.kubectl);
+        let tcp = lab.tcp();
         let played = live.play(trial, lab);
         recorder.map(Recorder::finish).transpose()?;
         let mut outcome = match played {
@@ -156,7 +157,7 @@ impl LabExecutor {
             Err(error) => return Err(self.keep_logs(trial, &work, error)),
         };
         self.directory.adopt(trial.id, &work.join(KEPT))?;
-        if let Some(tcp) = &setup.tcp {
+        if let Some(tcp) = &tcp {
             self.directory.keep_tcp(trial.id, tcp)?;
         }
         // Files of a failed trial are kept for inspection.

@@ -13,6 +13,7 @@ use super::situation::Situation;
 use super::{Interrupted, KEPT};
 use crate::link::Link;
 use crate::plan::Topology;
+use crate::run::TcpRecord;
 use crate::time_scale::TimeScale;
 use longhaul_core::host::NoiseMeter;
 use longhaul_core::topology::{Node, NodeIndex};
@@ -72,6 +73,19 @@ impl<'a> LabTrial<'a> {
 
     pub(crate) fn nodes(&self) -> &[Node] {
         &self.setup.nodes
+    }
+
+    /// Returns the TCP settings in force on the nodes.
+    pub(super) fn tcp(&self) -> Option<TcpRecord> {
+        if self.files.are_local() {
+            return self.setup.tcp.clone().map(TcpRecord::Uniform);
+        }
+        let states = self
+            .nodes()
+            .iter()
+            .enumerate()
+            .map(|(index, node)| (node.name.to_string(), self.files.tcp(index)));
+        Some(TcpRecord::from_nodes(states.collect()))
     }
 
     /// Returns the local folder for the trial's files, which is initially empty.

@@ -69,7 +69,7 @@ mod tests {
                 .into(),
             caveats: Vec::new(),
             tables: Vec::new(),
-            program: None,
+            ..TrialRecord::default()
         }
     }
 

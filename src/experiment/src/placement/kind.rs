@@ -71,7 +71,7 @@ impl Kind for PlacementKind {
 
     fn facts(&self, written: Value) -> serde_json::Result<Facts> {
         let facts: PlacementFacts = serde_json::from_value(written)?;
-        Ok(Facts::new(NAME, facts))
+        Ok(Facts::from_report(NAME, facts))
     }
 }
 
@@ -111,7 +111,7 @@ impl Scenario for Placing {
             services,
             timed: self.time.is_some(),
         };
-        Facts::new(NAME, facts)
+        Facts::from_report(NAME, facts)
     }
 
     fn simulate(&self, trial: &Trial, clock: Clock) -> Result<Simulated, String> {

@@ -13,7 +13,7 @@ use longhaul_matrix::DelayMatrix;
 use longhaul_network::intended::Regions;
 
 use super::bounds::Varied;
-use super::document::{Document, Overrides};
+use super::document::{Document, FigureDocument, Overrides};
 use super::error::{Failure, LocatedProblem, PlanProblem, out_of_range};
 use super::mistakes::ErrorCollector;
 use super::name::folder_name;
@@ -70,12 +70,17 @@ pub(super) fn plan(bytes: &[u8], overrides: Overrides, read: Reader) -> Result<P
     let plan = Plan {
         name,
         question: document.question.iter().map(|text| text.trim()).collect(),
-        testbed: testbed.labels(),
+        testbed,
         seed: document.seed(),
         repetitions: repetitions.unwrap_or(1),
         time_scale: time_scale.unwrap_or(TimeScale::ONE),
         points,
         claims,
+        figures: document
+            .figures
+            .iter()
+            .map(FigureDocument::figure)
+            .collect(),
         cross_check: cross_check.unwrap_or_default(),
         folder: PathBuf::new(),
         files: BTreeMap::new(),

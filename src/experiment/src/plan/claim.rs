@@ -10,12 +10,14 @@ use self::points::{point, points};
 use super::bounds::{self, Bounds, Varied};
 use super::document::{ClaimDocument, CrossingDocument, RelativeDocument, SourceDocument};
 use super::error::{Failure, LocatedProblem, PlanProblem, both};
+use super::open_ends;
 use crate::kind::Facts;
 use crate::outcome::Metric;
 use longhaul_core::yaml::{At, Ordered, Spot};
 
 /// A statement to test, for example from a paper.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Claim {
     /// Short identifier of the claim, such as a figure number in the publication.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -27,6 +29,10 @@ pub struct Claim {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deviation: Option<String>,
     pub expectation: Expectation,
+    /// Bounds on the difference between the means that `above` or `below` compares. A run stores
+    /// them in `campaign.json`.
+    #[serde(skip)]
+    pub margin: Option<(f64, f64)>,
     /// Restricts the claim to this kind of request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request: Option<String>,
@@ -126,6 +132,12 @@ pub enum Expectation {
     NotTestable(String),
 }
 
+impl Default for Expectation {
+    fn default() -> Self {
+        Self::NotTestable(String::new())
+    }
+}
+
 impl Expectation {
     /// Returns the metric's name, or `None` for an untestable claim.
     pub fn metric(&self) -> Option<&str> {
@@ -152,37 +164,6 @@ impl Expectation {
     /// Returns `true` if the claim is that two strategies' curves cross in a sweep.
     pub fn is_crossing(&self) -> bool {
         matches!(self, Self::Crossing { .. })
-    }
-}
-
-/// Bounds on the difference between two means. This is a separate type because [`Expectation`] is
-/// public API and cannot gain fields.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Margin(#[serde(with = "open_ends")] pub(crate) (f64, f64));
-
-/// Serializes infinite bounds as `null`, since JSON has no infinity.
-mod open_ends {
-    use serde::{Deserialize, Deserializer, Serialize, Serializer};
-
-    pub(super) fn serialize<S: Serializer>(
-        (low, high): &(f64, f64),
-        serializer: S,
-    ) -> Result<S::Ok, S::Error> {
-        (
-            low.is_finite().then_some(*low),
-            high.is_finite().then_some(*high),
-        )
-            .serialize(serializer)
-    }
-
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(
-        deserializer: D,
-    ) -> Result<(f64, f64), D::Error> {
-        let (low, high) = <(Option<f64>, Option<f64>)>::deserialize(deserializer)?;
-        Ok((
-            low.unwrap_or(f64::NEG_INFINITY),
-            high.unwrap_or(f64::INFINITY),
-        ))
     }
 }
 
@@ -239,9 +220,14 @@ pub(super) fn claim(At { value, spot }: &At<ClaimDocument>, all: &Names) -> Resu
         .transpose();
     let names = document.id.as_ref().map(label).transpose();
     let source = document.source.as_ref().map(source).transpose();
-    let expectation = expectation(document, *spot, all);
+    let expectation = expectation(document, *spot, all).and_then(|expectation| {
+        Ok((
+            expectation,
+            margin(document, all.metrics.unwrap_or_default())?,
+        ))
+    });
     let at = points(document, all);
-    let ((topology, expectation), ((id, source), at)) =
+    let ((topology, (expectation, margin)), ((id, source), at)) =
         both(both(topology, expectation), both(both(names, source), at))?;
     Ok(Claim {
         id,
@@ -250,6 +236,7 @@ pub(super) fn claim(At { value, spot }: &At<ClaimDocument>, all: &Names) -> Resu
         deviation: document.deviation.clone(),
         request: request(document, &expectation, all)?,
         expectation,
+        margin,
         topology,
         at,
     })
@@ -301,13 +288,11 @@ fn expectation(claim: &ClaimDocument, spot: Spot, all: &Names) -> Result<Expecta
         (Some(name), Some(of), (_, Some(than), None, None), (None, None)) => {
             let than = other_strategy(than, all, PlanProblem::AboveNumber);
             let ((metric, of), than) = both(both(all.metric(name), all.strategy(of)), than)?;
-            margin(claim, all.metrics.unwrap_or_default())?;
             Ok(Expectation::Above { metric, of, than })
         }
         (Some(name), Some(of), (_, None, Some(than), None), (None, None)) => {
             let than = other_strategy(than, all, PlanProblem::BelowNumber);
             let ((metric, of), than) = both(both(all.metric(name), all.strategy(of)), than)?;
-            margin(claim, all.metrics.unwrap_or_default())?;
             Ok(Expectation::Below { metric, of, than })
         }
         _ => {
@@ -320,17 +305,14 @@ fn expectation(claim: &ClaimDocument, spot: Spot, all: &Names) -> Result<Expecta
 }
 
 /// Returns the bounds of the difference in a claim with `above` or `below`, if it has any.
-pub(super) fn margin(
-    claim: &ClaimDocument,
-    metrics: &[Metric],
-) -> Result<Option<Margin>, LocatedProblem> {
+fn margin(claim: &ClaimDocument, metrics: &[Metric]) -> Result<Option<(f64, f64)>, LocatedProblem> {
     let name = claim
         .metric
         .as_ref()
         .filter(|_| claim.above.is_some() || claim.below.is_some());
     let metric = name.and_then(|name| metrics.iter().find(|metric| metric.name == name.value));
     match (Bounds::from_claim(claim)?, metric) {
-        (Some(given), Some(metric)) => Ok(Some(Margin(given.for_metric(Some(metric))?))),
+        (Some(given), Some(metric)) => given.for_metric(Some(metric)).map(Some),
         _ => Ok(None),
     }
 }
@@ -409,7 +391,7 @@ fn request(
     let (Some(at), Some(facts)) = (&claim.request, &all.facts) else {
         return Ok(None);
     };
-    let by_request = facts.shown().by_request();
+    let by_request = facts.report().by_request();
     let is_compared = !expectation.is_crossing();
     let (Some(by_request), Some(metric), true) = (by_request, expectation.metric(), is_compared)
     else {

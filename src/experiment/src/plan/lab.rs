@@ -70,7 +70,7 @@ pub(super) fn check(document: &Document, plan: &Plan) -> Result<(), LocatedProbl
             let checked = point.scenario.check(strategy);
             checked.map_err(|problem| (strategies.unwrap_or_default(), problem))?;
         }
-        if let Some(why) = point.scenario.refusal(plan.testbed) {
+        if let Some(why) = point.scenario.refusal(plan.testbed.labels()) {
             return Err((testbed, PlanProblem::Unplayable(why)));
         }
         let refusal = point.scenario.refusal(Testbed::Simulation.labels());
@@ -78,7 +78,7 @@ pub(super) fn check(document: &Document, plan: &Plan) -> Result<(), LocatedProbl
             return Err((at.spot, PlanProblem::NotCompared));
         }
     }
-    if plan.testbed().is_simulated() {
+    if plan.testbed.is_simulated() {
         return Ok(());
     }
     plan.points.iter().try_for_each(|point| {

@@ -18,6 +18,7 @@ mod lab;
 mod mistakes;
 mod name;
 mod notes;
+mod open_ends;
 mod outline;
 mod part;
 mod setting;
@@ -44,6 +45,7 @@ pub use testbed::{Testbed, TestbedLabels};
 pub use topology::Topology;
 pub(crate) use topology::can_be_simulated;
 pub(crate) use tree::Tree;
+pub(crate) use trials::trials;
 pub use trials::{Trial, TrialId};
 pub(crate) use value::{number_and_unit, plain_text};
 
@@ -68,11 +70,12 @@ pub const MAX_POINTS: u64 = 10_000;
 #[doc(hidden)]
 pub const MAX_REPETITIONS: u32 = 10_000;
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
 pub struct Plan {
     pub name: String,
     pub question: String,
-    pub testbed: TestbedLabels,
+    pub testbed: Testbed,
     pub seed: u64,
     /// Number of repetitions of each strategy on each topology, each with different random numbers.
     pub repetitions: u32,
@@ -81,6 +84,7 @@ pub struct Plan {
     /// Points of the sweep; the first is the plan as written.
     pub points: Vec<Point>,
     pub claims: Vec<Claim>,
+    pub(crate) figures: Vec<Figure>,
     /// Maximum deviations of lab results from simulation. If there are any, trials are also
     /// simulated.
     pub cross_check: Vec<Bound>,
@@ -118,12 +122,6 @@ pub struct Strategy {
 }
 
 impl Plan {
-    /// Returns where the trials run.
-    #[doc(hidden)]
-    pub fn testbed(&self) -> Testbed {
-        self.testbed.into()
-    }
-
     /// Reads and validates a plan. `read` returns a file's bytes; paths in the plan are relative to
     /// its folder.
     pub fn load(

@@ -35,7 +35,7 @@ impl Plan {
             ("mtu", intended.mtu().is_some()),
             ("tcp", topology.tcp().is_some()),
         ] {
-            if is_set && !self.testbed().is_lab() {
+            if is_set && !self.testbed.is_lab() {
                 notes.push(format!(
                     "`{field}:` applies only to labs, and has no effect on this testbed"
                 ));

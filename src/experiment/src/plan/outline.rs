@@ -7,14 +7,13 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::claim::{Margin, margin};
-use super::document::{AxisDocument, Document, FigureDocument};
+use super::document::{AxisDocument, Document};
 use super::figure::Figure;
 use super::part::parse;
 use super::setting::applied;
 use super::tree::Tree;
 use super::value::plain_text;
-use super::{Plan, Setting, TrialId, sweep};
+use super::{Claim, Plan, Setting, TrialId, open_ends, sweep};
 use longhaul_core::random::fnv1a;
 
 /// The fields of a plan that do not change what a trial does.
@@ -36,7 +35,7 @@ pub(crate) struct Outline {
     /// The values that the swept fields have in the plan as written, if all of them are known.
     pub(crate) written: Vec<(String, String)>,
     /// The bounds on claimed differences, keyed by claim index.
-    pub(crate) margins: BTreeMap<usize, Margin>,
+    pub(crate) margins: BTreeMap<usize, OpenBounds>,
     pub(crate) figures: Vec<Figure>,
     /// The notes on the plan's networks, which are caveats of the report.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -44,6 +43,10 @@ pub(crate) struct Outline {
     /// Number of times that `--until-decided` has evaluated the claims; 0 without that option.
     pub(crate) look: u32,
 }
+
+/// Bounds as they are written in JSON.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub(crate) struct OpenBounds(#[serde(with = "open_ends")] (f64, f64));
 
 impl Outline {
     /// Derives the outline from a valid plan. `scripts` holds the digests of the files that its
@@ -88,24 +91,26 @@ impl Outline {
             let (first, swept) = digests.split_first_mut()?;
             swept[twin].clone_from(first);
         }
-        let metrics = plan.points.first()?.scenario.metrics();
         Some(Self {
             digests,
             written,
-            margins: document
+            margins: plan
                 .claims
                 .iter()
                 .enumerate()
-                .filter_map(|(index, claim)| Some((index, margin(&claim.value, metrics).ok()??)))
+                .filter_map(|(index, claim)| Some((index, OpenBounds(claim.margin?))))
                 .collect(),
-            figures: document
-                .figures
-                .iter()
-                .map(FigureDocument::figure)
-                .collect(),
+            figures: plan.figures.clone(),
             notes: plan.notes(),
             look: 0,
         })
+    }
+
+    /// Adds their margins to the claims of `plan.json`.
+    pub(crate) fn restore_margins(&self, claims: &mut [Claim]) {
+        for (index, claim) in claims.iter_mut().enumerate() {
+            claim.margin = self.margins.get(&index).map(|bounds| bounds.0);
+        }
     }
 
     /// Returns the sweep point that is identical to the plan as written, if any.

@@ -1,9 +1,10 @@
 //! [`Testbed`]: where the trials of a plan run.
 
 /// A testbed that a plan can name. Adding one takes a variant and an adapter in `longhaul run`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Testbed {
+    #[default]
     Simulation,
     Lab,
     /// A lab inside a dedicated kernel, whose clock jumps from event to event.

@@ -45,38 +45,46 @@ impl Plan {
     /// Returns all trials. The strategies of a repetition are adjacent, so that an interrupted run
     /// still has comparable results.
     pub fn trials(&self) -> impl Iterator<Item = Trial<'_>> {
-        let root = Streams::new(self.seed);
-        self.points
-            .iter()
-            .enumerate()
-            .flat_map(|(number, point)| {
-                point
-                    .topologies
-                    .iter()
-                    .enumerate()
-                    .map(move |(index, topology)| (number, point, index, topology))
-            })
-            .flat_map(move |index| (0..self.repetitions).map(move |repetition| (index, repetition)))
-            .flat_map(move |((number, point, index, topology), repetition)| {
-                let layout = root.below("topology", index as u64);
-                let streams = layout.below("repetition", u64::from(repetition));
-                point
-                    .strategies
-                    .iter()
-                    .enumerate()
-                    .map(move |(strategy_number, strategy)| Trial {
-                        id: TrialId {
-                            point: number,
-                            topology: index,
-                            repetition,
-                            strategy: strategy_number,
-                        },
-                        point,
-                        topology,
-                        strategy,
-                        streams,
-                        layout,
-                    })
-            })
+        trials(&self.points, self.seed, self.repetitions)
     }
+}
+
+pub(crate) fn trials(
+    points: &[Point],
+    seed: u64,
+    repetitions: u32,
+) -> impl Iterator<Item = Trial<'_>> {
+    let root = Streams::new(seed);
+    points
+        .iter()
+        .enumerate()
+        .flat_map(|(number, point)| {
+            point
+                .topologies
+                .iter()
+                .enumerate()
+                .map(move |(index, topology)| (number, point, index, topology))
+        })
+        .flat_map(move |index| (0..repetitions).map(move |repetition| (index, repetition)))
+        .flat_map(move |((number, point, index, topology), repetition)| {
+            let layout = root.below("topology", index as u64);
+            let streams = layout.below("repetition", u64::from(repetition));
+            point
+                .strategies
+                .iter()
+                .enumerate()
+                .map(move |(strategy_number, strategy)| Trial {
+                    id: TrialId {
+                        point: number,
+                        topology: index,
+                        repetition,
+                        strategy: strategy_number,
+                    },
+                    point,
+                    topology,
+                    strategy,
+                    streams,
+                    layout,
+                })
+        })
 }

@@ -91,7 +91,7 @@ impl Scenario for Programs {
             headlines: headlines.map(|metric| metric.name.to_string()).collect(),
             drawn: drawn.collect(),
         };
-        Facts::new(NAME, facts)
+        Facts::from_report(NAME, facts)
     }
 
     fn refusal(&self, testbed: TestbedLabels) -> Option<&'static str> {

@@ -13,7 +13,7 @@ use super::document::LabProgramsDocument;
 use super::mentioned::mentioned;
 use crate::lab::on_running_lab;
 use crate::plan::{PlanError, Topology, parse_all};
-use crate::run::Inputs;
+use crate::run::{DirectoryError, Inputs};
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::Delay;
 use longhaul_core::yaml::At;
@@ -85,9 +85,9 @@ impl LabPrograms {
     }
 
     /// Copies the files that the commands name into the log folder `run`.
-    pub fn copy_files(&self, run: &Path) -> anyhow::Result<()> {
+    pub fn copy_files(&self, run: &Path) -> Result<(), DirectoryError> {
         let inputs = Inputs::find(&self.folder, mentioned(&self.programs, &[]))?;
-        Ok(inputs.copy(&self.folder, run)?)
+        inputs.copy(&self.folder, run)
     }
 
     /// Starts the programs in the caller's lab and blocks until the last has exited.

@@ -14,7 +14,7 @@ pub(super) fn caveats(results: &Results) -> Vec<String> {
     points.extend(left_out(results));
     points.extend(results.conditions.busy.clone());
     let written = results.written();
-    if let Some(caveat) = written.facts.shown().caveat() {
+    if let Some(caveat) = written.facts.report().caveat() {
         points.push(caveat.to_owned());
     } else if testbed.is_some_and(Testbed::is_simulated) {
         let beyond = written

@@ -76,7 +76,7 @@ pub(super) fn short_table(judged: &[Judged]) -> PageTable {
 }
 
 fn explanation(results: &Results) -> String {
-    let shared = results.written().facts.shown().shared();
+    let shared = results.written().facts.report().shared();
     let swept = if results.description.points.len() > 1 {
         " Claims that name no point of the sweep are judged on the plan as written. One that held there, and did not at another \
          point, depends: the first such point is shown beside it."

@@ -211,7 +211,7 @@ fn choose_metrics<'a>(
         })
         .collect();
     let names = if names.is_empty() {
-        old.written().facts.shown().headlines()
+        old.written().facts.report().headlines()
     } else {
         names.iter().map(String::as_str).collect()
     };

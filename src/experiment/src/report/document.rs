@@ -137,7 +137,7 @@ fn headlines<'a>(results: &'a Results) -> Vec<&'a MetricDescription> {
     results
         .written()
         .facts
-        .shown()
+        .report()
         .headlines()
         .into_iter()
         .filter_map(|name| results.metric(name))
@@ -192,7 +192,7 @@ fn details(material: &Material, drawn: &Drawn) -> Vec<Block> {
         return vec![Block::Text(text.to_owned())];
     }
     let point = drawn.results.written();
-    point.facts.shown().figures(&Given {
+    point.facts.report().figures(&Given {
         point,
         trials: drawn.trials,
         matrix: &first.intended,

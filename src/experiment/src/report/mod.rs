@@ -41,7 +41,7 @@ pub use fewer::MAX_PICTURED;
 #[allow(deprecated)]
 pub use fewer::MOST_PICTURED;
 pub use given::Given;
-use results::Conditions;
+pub(crate) use results::Conditions;
 pub use results::{Results, TrialTables};
 pub use verdict::{Judged, Verdict, verdicts};
 
@@ -53,7 +53,7 @@ use std::path::Path;
 use self::document::Material;
 use self::matrices::Delays;
 use super::run::{
-    Description, DirectoryError, RunDirectory, TrialRecord, refused, with_other_program,
+    Description, DirectoryError, Refusal, RunDirectory, TrialRecord, with_other_program,
     write_atomic,
 };
 use super::table::Table;
@@ -116,21 +116,20 @@ fn results<'a>(
                 record.point >= description.points.len()
                     || record.repetition >= description.repetitions
             }),
-            "the plan has no such trial; use `longhaul merge` to join runs",
+            Refusal::Unplanned,
         ),
-        (
-            with_other_program(&records),
-            "it ran with another version of its strategy's program; remove it",
-        ),
+        (with_other_program(&records), Refusal::OtherProgram),
     ];
     if let Some((record, reason)) = foreign
         .into_iter()
         .find_map(|(record, reason)| Some((record?, reason)))
         .filter(|_| !directory.outline().digests.is_empty())
     {
-        return Err(refused(&directory.path().join("trials").join(&record.id), reason).into());
+        return Err(reason
+            .at(&directory.path().join("trials").join(&record.id))
+            .into());
     }
-    description.points[0].facts.shown().compare(&mut records);
+    description.points[0].facts.report().compare(&mut records);
     add_metrics_by_request(directory, description, &mut records)?;
     let is_timed = records.iter().any(|record| directory.is_timed(record));
     let tcp = directory.tcp_states(&records)?;
@@ -227,7 +226,7 @@ fn add_metrics_by_request(
         let Some(point) = description.points.get(record.point) else {
             continue;
         };
-        let shown = point.facts.shown();
+        let shown = point.facts.report();
         let Some(by_request) = shown.by_request() else {
             continue;
         };

@@ -6,13 +6,13 @@ use std::fmt;
 use serde_json::Value;
 
 use crate::outcome::{Better, MetricUnit, Table, limits};
-use crate::plan::Testbed;
-use crate::plan::{Claim, Outline};
-use crate::run::{Description, MetricDescription, PointDescription, TrialRecord, occurrences};
+use crate::plan::{Outline, Testbed};
+use crate::run::{
+    Description, MetricDescription, PointDescription, TcpRecord, TrialRecord, occurrences,
+};
 use crate::table::TableRow;
 use longhaul_report::number;
 use longhaul_report::statistics::{Cells, Estimate, Printed, interval_words};
-use longhaul_testbed::lab::TcpState;
 
 use super::bimodal::{Mode, modes};
 use super::blocks::counted;
@@ -38,7 +38,7 @@ pub struct Conditions {
     pub(super) busy: Option<String>,
     pub(super) outline: Outline,
     /// The TCP settings in force, each with its number of trials.
-    pub(super) tcp: Vec<(TcpState, usize)>,
+    pub(super) tcp: Vec<(TcpRecord, usize)>,
 }
 
 impl Conditions {
@@ -46,7 +46,7 @@ impl Conditions {
         record: Option<&Value>,
         is_timed: bool,
         outline: Outline,
-        tcp: Vec<(TcpState, usize)>,
+        tcp: Vec<(TcpRecord, usize)>,
     ) -> Self {
         Self {
             left: record.and_then(|record| record["left"].as_u64()),
@@ -160,20 +160,6 @@ impl Results<'_> {
         }
     }
 
-    /// Returns the claimed bounds on the difference between two means, if the claim has any.
-    pub(super) fn margin(&self, claim: &Claim) -> Option<(f64, f64)> {
-        let index = self
-            .description
-            .claims
-            .iter()
-            .position(|other| std::ptr::eq(other, claim))?;
-        self.conditions
-            .outline
-            .margins
-            .get(&index)
-            .map(|margin| margin.0)
-    }
-
     /// Returns a metric's values for a strategy at a sweep point, by topology and repetition.
     pub fn cells(&self, point: usize, strategy: usize, metric: &str) -> Cells {
         cells(self.records_for(point, strategy), metric).at_look(self.conditions.outline.look)
@@ -189,7 +175,7 @@ impl Results<'_> {
         topology: Option<usize>,
     ) -> Option<Absent> {
         let facts = &self.description.points.get(point)?.facts;
-        let label = facts.shown().absence(metric)?;
+        let label = facts.report().absence(metric)?;
         let values: Vec<&Option<f64>> = self
             .records_for(point, strategy)
             .filter(|record| topology.is_none_or(|topology| record.topology == topology))
@@ -278,7 +264,9 @@ impl Results<'_> {
 
     /// Describes the TCP settings with which the trials ran.
     pub(super) fn tcp(&self) -> Vec<String> {
-        if Testbed::named(&self.description.testbed).is_some_and(Testbed::is_remote) {
+        if self.conditions.tcp.is_empty()
+            && Testbed::named(&self.description.testbed).is_some_and(Testbed::is_remote)
+        {
             return vec![
                 "the nodes' own settings, which were neither changed nor recorded".to_owned(),
             ];

@@ -242,7 +242,7 @@ fn recovery_time_has_no_mean_if_target_is_never_reached() {
                 metrics: BTreeMap::from([("recovery".to_owned(), took[index / 2][index % 2])]),
                 caveats: Vec::new(),
                 tables: Vec::new(),
-                program: None,
+                ..TrialRecord::default()
             })
             .collect(),
         simulated: Vec::new(),

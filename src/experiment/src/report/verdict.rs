@@ -11,7 +11,7 @@ use self::compare::compare;
 use self::words::{expected, values_in_words};
 use super::results::Results;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Verdict {
     /// The whole 95 % confidence interval is within the claimed bounds.
     Held,
@@ -20,12 +20,14 @@ pub enum Verdict {
     /// The claim held at one sweep point but not at another.
     Depends,
     /// The confidence interval straddles a bound, or there are too few trials to compute one.
+    #[default]
     Unclear,
     /// The plan marks the claim as not testable here.
     NotTestable,
 }
 
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, Default, PartialEq)]
+#[non_exhaustive]
 pub struct Judged {
     /// Short name of the claim.
     pub id: Option<String>,
@@ -110,10 +112,7 @@ fn judge(claim: &Claim, results: &Results) -> Judged {
             let expected = "cannot be tested here".to_owned();
             (expected, Finding::new(Verdict::NotTestable, reason))
         }
-        (Some(_), Some(metric)) => (
-            expected(claim, metric, results.margin(claim)),
-            find(claim, metric, results),
-        ),
+        (Some(_), Some(metric)) => (expected(claim, metric), find(claim, metric, results)),
         (Some(name), None) => {
             let seen = format!("this run has no {name}");
             (String::new(), Finding::new(Verdict::Unclear, seen))

@@ -27,7 +27,7 @@ use crate::plan::{
 use crate::timeline::timeline;
 
 /// Builds the scenario from a plan. Fails if any topology does not support it.
-pub(super) fn rescheduling(part: &Part) -> Result<(Rescheduling, Layout), Failure> {
+pub(super) fn rescheduling(part: &Part) -> Result<Rescheduling, Failure> {
     let own: Sections = part.parse()?;
     let document = &own.rescheduling.value;
     let independent = check_all([
@@ -50,8 +50,8 @@ pub(super) fn rescheduling(part: &Part) -> Result<(Rescheduling, Layout), Failur
             }
         })
     })?;
-    let layout = Layout::read(document, &built.application, part)?;
-    Ok((built, layout))
+    built.layout = Layout::read(document, &built.application, part)?;
+    Ok(built)
 }
 
 /// Parses the application definition and returns it with its source text.
@@ -135,6 +135,7 @@ fn without_events(
         ApplicationDocument::Inline(_) => OsStr::new("the plan's own"),
     };
     Ok(Rescheduling {
+        layout: Layout::default(),
         duration,
         warm_up,
         file: file.to_string_lossy().into_owned(),

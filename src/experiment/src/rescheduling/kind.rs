@@ -1,6 +1,5 @@
 //! The [`Kind`] and [`Scenario`] implementations for rescheduling.
 
-use std::any::Any;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -8,9 +7,8 @@ use serde_json::Value;
 
 use super::build::rescheduling;
 use super::conduct::Decider;
-use super::layout::{Layout, WithLayout};
 use super::tally::METRICS;
-use super::{Change, Rescheduling, cluster, simulate};
+use super::{Rescheduling, cluster, later_delays, simulate};
 use crate::kind::{Clock, Facts, Kind, Policy, Scenario, Simulated, Unplayed};
 use crate::lab::Live;
 use crate::outcome::Metric;
@@ -64,29 +62,11 @@ impl Kind for ReschedulingKind {
         if cluster::has_manifests(part) {
             return Ok(Arc::new(cluster::InCluster::read(part)?));
         }
-        let (plan, layout) = rescheduling(part)?;
-        if layout == Layout::default() {
-            return Ok(Arc::new(plan));
-        }
-        Ok(Arc::new(WithLayout { plan, layout }))
+        Ok(Arc::new(rescheduling(part)?))
     }
 
     fn facts(&self, written: Value) -> serde_json::Result<Facts> {
         Facts::read::<ReschedulingFacts>(NAME, written)
-    }
-}
-
-impl Rescheduling {
-    /// Returns the scenario and policy of `trial`, or `None` if it is of another kind.
-    pub(super) fn from_trial<'a>(
-        trial: &Trial<'a>,
-    ) -> Option<(&'a Self, &'static placement::Policy)> {
-        let scenario: &dyn Any = &*trial.point.scenario;
-        let policy = placement::find(trial.strategy.policy.name)?;
-        let inner = scenario
-            .downcast_ref::<WithLayout>()
-            .map(|scenario| &scenario.plan);
-        Some((inner.or(scenario.downcast_ref())?, policy))
     }
 }
 
@@ -96,7 +76,9 @@ impl Scenario for Rescheduling {
     }
 
     fn words(&self) -> Vec<(String, String)> {
-        self.in_words().0
+        let mut words = self.in_words();
+        self.layout.describe(&self.application, &mut words);
+        words.0
     }
 
     fn facts(&self) -> Facts {
@@ -113,17 +95,11 @@ impl Scenario for Rescheduling {
                 .collect(),
             changes: self.path_changes().collect(),
         };
-        Facts::new(NAME, facts)
+        Facts::from_report(NAME, facts)
     }
 
     fn later_delays(&self) -> Vec<(String, &DelayMatrix)> {
-        self.changes
-            .iter()
-            .filter_map(|(at, change)| match change {
-                Change::Delays(new) => Some((format!("{}, from {at} on", new.file), &new.matrix)),
-                _ => None,
-            })
-            .collect()
+        later_delays(&self.changes)
     }
 
     fn simulate(&self, trial: &Trial, clock: Clock) -> Result<Simulated, String> {
@@ -146,44 +122,6 @@ impl Scenario for Rescheduling {
 
     fn live(&self) -> Option<&dyn Live> {
         Some(self)
-    }
-}
-
-/// Delegates to the wrapped scenario. Trials get the layout from [`Layout::from_trial`].
-impl Scenario for WithLayout {
-    fn metrics(&self) -> &[Metric] {
-        self.plan.metrics()
-    }
-
-    fn words(&self) -> Vec<(String, String)> {
-        let mut words = self.plan.in_words();
-        self.layout.describe(&self.plan.application, &mut words);
-        words.0
-    }
-
-    fn facts(&self) -> Facts {
-        self.plan.facts()
-    }
-
-    fn later_delays(&self) -> Vec<(String, &DelayMatrix)> {
-        self.plan.later_delays()
-    }
-
-    fn simulate(&self, trial: &Trial, clock: Clock) -> Result<Simulated, String> {
-        self.plan.simulate(trial, clock)
-    }
-
-    fn simulate_program(
-        &self,
-        trial: &Trial,
-        clock: Clock,
-        partner: &mut dyn Partner,
-    ) -> Option<Result<Simulated, Unplayed>> {
-        self.plan.simulate_program(trial, clock, partner)
-    }
-
-    fn live(&self) -> Option<&dyn Live> {
-        self.plan.live()
     }
 }
 

@@ -3,7 +3,6 @@
 //! Policies place *replicas*. The first replica of a service has the same index as the service.
 //! Additional replicas are numbered after all first replicas.
 
-use std::any::Any;
 use std::collections::BTreeMap;
 
 use longhaul_application::ServiceGraph;
@@ -18,20 +17,12 @@ use super::document::{ReschedulingDocument, SettingsDocument};
 use crate::fields::{cores, service_time, time_in_words, unknown};
 use crate::kind::Words;
 use crate::nodes::known;
-use crate::plan::{LocatedProblem, Part, PlanProblem, Trial, out_of_range};
+use crate::plan::{LocatedProblem, Part, PlanProblem, out_of_range};
 
 const MAX_REPLICAS: usize = 100;
 
-/// A rescheduling scenario with its per-service settings. This is a separate type because
-/// [`Rescheduling`] is public API and cannot gain fields.
-#[derive(Debug)]
-pub(super) struct WithLayout {
-    pub(super) plan: Rescheduling,
-    pub(super) layout: Layout,
-}
-
 #[derive(Debug, Clone, Default, PartialEq)]
-pub(super) struct Layout {
+pub(crate) struct Layout {
     services: BTreeMap<ServiceIndex, Settings>,
     clients: Option<NodeName>,
 }
@@ -134,6 +125,24 @@ impl Settings {
     }
 }
 
+impl Rescheduling {
+    pub(super) fn service_time(&self, service: ServiceIndex) -> ServiceTime {
+        self.layout
+            .services
+            .get(&service)
+            .and_then(|settings| settings.time)
+            .unwrap_or(self.time)
+    }
+
+    pub(super) fn service_cores(&self, service: ServiceIndex) -> usize {
+        self.layout
+            .services
+            .get(&service)
+            .and_then(|settings| settings.cores)
+            .unwrap_or(self.cores)
+    }
+}
+
 impl Layout {
     pub(super) fn read(
         document: &ReschedulingDocument,
@@ -165,19 +174,6 @@ impl Layout {
             }
         }
         Ok(layout)
-    }
-
-    /// Returns a trial's per-service settings and client node. The result is empty if the plan sets
-    /// none.
-    pub(super) fn from_trial<'a>(trial: &Trial<'a>) -> &'a Self {
-        static EMPTY: Layout = Layout {
-            services: BTreeMap::new(),
-            clients: None,
-        };
-        let scenario: &dyn Any = &*trial.point.scenario;
-        scenario
-            .downcast_ref::<WithLayout>()
-            .map_or(&EMPTY, |scenario| &scenario.layout)
     }
 
     pub(super) fn replica_count(&self, service: ServiceIndex) -> usize {
@@ -213,20 +209,6 @@ impl Layout {
                 }
             })
             .collect()
-    }
-
-    pub(super) fn time(&self, plan: &Rescheduling, service: ServiceIndex) -> ServiceTime {
-        self.services
-            .get(&service)
-            .and_then(|settings| settings.time)
-            .unwrap_or(plan.time)
-    }
-
-    pub(super) fn cores(&self, plan: &Rescheduling, service: ServiceIndex) -> usize {
-        self.services
-            .get(&service)
-            .and_then(|settings| settings.cores)
-            .unwrap_or(plan.cores)
     }
 
     /// Returns the node that runs the clients whose requests enter the application at service

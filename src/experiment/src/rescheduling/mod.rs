@@ -21,6 +21,7 @@ mod tally;
 mod words;
 
 pub(crate) use kind::KIND;
+pub(crate) use layout::Layout;
 
 use crate::fields::NewDelays;
 use crate::link::{Event, Link, OnPaths};
@@ -29,7 +30,7 @@ use longhaul_application::ServiceGraph;
 use longhaul_core::units::{Delay, Moment, Rtt, Span};
 use longhaul_dataplane::workload::load::Trace;
 use longhaul_dataplane::workload::{Profile, ServiceTime};
-use longhaul_matrix::MAX_DELAY;
+use longhaul_matrix::{DelayMatrix, MAX_DELAY};
 use longhaul_policies::placement::problem::ServiceIndex;
 use longhaul_policies::placement::trade::trigger::Rule;
 
@@ -60,6 +61,7 @@ pub struct Rescheduling {
     /// The conditions that trigger a new placement.
     pub watch: Watch,
     pub changes: Vec<(Moment, Change)>,
+    pub(crate) layout: Layout,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -85,18 +87,33 @@ impl Event for Change {
 }
 
 impl Rescheduling {
+    fn path_changes(&self) -> impl Iterator<Item = Moment> {
+        path_changes(&self.changes)
+    }
+
     /// Returns the delay assumed for an unreachable path: half the clients' timeout.
     fn unreachable(&self) -> Delay {
         Delay::from_nanos(self.timeout.as_nanos() / 2).min(MAX_DELAY)
     }
+}
 
-    /// Returns the times at which delays or links change, in order.
-    pub fn path_changes(&self) -> impl Iterator<Item = Moment> {
-        self.changes.iter().filter_map(|(at, change)| match change {
-            Change::Delays(_) | Change::Link(_) => Some(*at),
-            Change::FailMove(_) => None,
+/// Returns the delay matrices among `changes`, with their labels.
+pub(crate) fn later_delays(changes: &[(Moment, Change)]) -> Vec<(String, &DelayMatrix)> {
+    changes
+        .iter()
+        .filter_map(|(at, change)| match change {
+            Change::Delays(new) => Some((format!("{}, from {at} on", new.file), &new.matrix)),
+            _ => None,
         })
-    }
+        .collect()
+}
+
+/// Returns the times at which delays or links change, in order.
+pub(crate) fn path_changes(changes: &[(Moment, Change)]) -> impl Iterator<Item = Moment> {
+    changes.iter().filter_map(|(at, change)| match change {
+        Change::Delays(_) | Change::Link(_) => Some(*at),
+        Change::FailMove(_) => None,
+    })
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

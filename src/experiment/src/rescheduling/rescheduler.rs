@@ -13,7 +13,7 @@ use longhaul_policies::placement::trade::stress::{Counters, StressGraph};
 use longhaul_policies::placement::trade::trigger::{Reason, Seen, Trigger};
 use longhaul_policies::placement::{Cost, NO_DEADLINE, Placement, Placer, Problem, ProblemError};
 
-use super::layout::{Layout, Replica};
+use super::layout::Replica;
 use super::{Capacities, Rescheduling, Traffic, Watch};
 use crate::nodes::resources;
 use crate::plan::Trial;
@@ -58,7 +58,7 @@ impl<'a> Site<'a> {
             pinned: &plan.pinned,
             nodes,
             capacities: &plan.capacities,
-            replicas: Layout::from_trial(trial).replicas(services.len(), nodes),
+            replicas: plan.layout.replicas(services.len(), nodes),
         }
     }
 
@@ -432,7 +432,7 @@ mod tests {
                 pinned,
                 nodes: &nodes,
                 capacities: &capacities,
-                replicas: Layout::default().replicas(2, &nodes),
+                replicas: crate::rescheduling::Layout::default().replicas(2, &nodes),
             };
             let delays = [0, 8, 8, 0].map(Delay::from_millis).to_vec();
             let found = rescheduler.decide(&site, &running, delays, &mut *placer(policy));

@@ -12,7 +12,6 @@ use longhaul_sim::{Fifo, Network, Passage, Queue, Streams};
 
 use super::Rescheduling;
 use super::conduct::{Conductor, Decider, Running};
-use super::layout::Layout;
 use super::migration::{Command, Instance, InstanceEvent};
 use super::rescheduler::Counted;
 use super::sends::Sends;
@@ -134,7 +133,6 @@ pub(super) fn simulate(
 
 struct Virtual<'a> {
     plan: &'a Rescheduling,
-    layout: &'a Layout,
     /// Number of calls per service, for round-robin over its replicas.
     turns: Vec<usize>,
     /// Index of the trial's topology in the plan.
@@ -161,7 +159,7 @@ struct Virtual<'a> {
 
 impl<'a> Virtual<'a> {
     fn new(plan: &'a Rescheduling, trial: &Trial<'a>, placement: &Placement) -> Self {
-        let layout = Layout::from_trial(trial);
+        let layout = &plan.layout;
         let nodes = trial.topology.matrix.names();
         let services = plan.application.services.len();
         let clients = plan
@@ -171,7 +169,6 @@ impl<'a> Virtual<'a> {
             .map(|kind| layout.clients(kind.calls[0].to, placement, nodes));
         let mut world = Self {
             plan,
-            layout,
             turns: vec![0; services],
             topology: trial.id.topology,
             streams: trial.streams,
@@ -245,7 +242,7 @@ impl<'a> Virtual<'a> {
         let works = self.plan.application.requests[kind]
             .calls
             .iter()
-            .map(|call| self.layout.time(self.plan, call.to).draw(&mut self.works))
+            .map(|call| self.plan.service_time(call.to).draw(&mut self.works))
             .collect();
         let sent = now;
         let request = self.requests.add(Request { kind, sent, works });
@@ -264,7 +261,7 @@ impl<'a> Virtual<'a> {
     ) {
         let kind = self.requests.all[request].kind;
         let service = self.plan.application.requests[kind].calls[index].to;
-        let turn = self.turns[service] % self.layout.replica_count(service);
+        let turn = self.turns[service] % self.plan.layout.replica_count(service);
         self.turns[service] += 1;
         let open = (0..self.servers.len())
             .rev()
@@ -397,7 +394,7 @@ impl Running for Virtual<'_> {
         self.servers.push(Server {
             service,
             node,
-            cores: Fifo::new(self.layout.cores(self.plan, service)),
+            cores: Fifo::new(self.plan.service_cores(service)),
             is_open: false,
             in_flight: 0,
         });

@@ -133,7 +133,8 @@ fn idle_latency_matches_model() {
     let plan = load(&alone).unwrap();
     let outcome = &run(&plan)[0];
     let trial = plan.trials().next().unwrap();
-    let (scenario, _) = Rescheduling::from_trial(&trial).unwrap();
+    let scenario: &dyn Any = &*trial.point.scenario;
+    let scenario: &Rescheduling = scenario.downcast_ref().unwrap();
     let placement = super::start::begin(scenario, &trial).unwrap();
     let matrix = &trial.topology.matrix;
     let rows: Vec<KindRow> = outcome.rows();
@@ -202,7 +203,8 @@ fn initial_placement_respects_unequal_capacities() {
     let sizes = "{each: {cpu: 300, memory: 8192}, n3: {cpu: 9000}}";
     let plan = load(&PLAN.replace("{cpu: 1000, memory: 8192}", sizes)).unwrap();
     let trial = plan.trials().last().unwrap();
-    let (scenario, _) = Rescheduling::from_trial(&trial).unwrap();
+    let scenario: &dyn Any = &*trial.point.scenario;
+    let scenario: &Rescheduling = scenario.downcast_ref().unwrap();
     let placement = super::start::begin(scenario, &trial).unwrap();
     let mut used = vec![0; trial.topology.matrix.len()];
     for (service, node) in placement.iter() {

@@ -10,8 +10,9 @@ use longhaul_core::formats::{self, Named};
 use longhaul_network::intended::Intended;
 
 /// A resolved plan, as stored in `plan.json`.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[non_exhaustive]
 pub struct Description {
     /// The version of longhaul that resolved the plan.
     pub version: String,
@@ -94,7 +95,7 @@ impl Description {
             version: version.to_owned(),
             name: plan.name.clone(),
             question: plan.question.clone(),
-            testbed: plan.testbed.name.to_owned(),
+            testbed: plan.testbed.labels().name.to_owned(),
             seed: plan.seed,
             repetitions: plan.repetitions,
             time_scale: plan.time_scale.plan_seconds(),
@@ -154,9 +155,13 @@ impl Description {
     /// cause are also allowed: reworded descriptions, and additional parameters and metrics.
     pub fn goes_on(&self, kept: &Self, same_text: bool) -> bool {
         // Round-trip through JSON like `kept`, since that can change the last digit of numbers.
-        let Ok(own) = serde_json::from_str::<Self>(&self.to_json()) else {
+        let Ok(mut own) = serde_json::from_str::<Self>(&self.to_json()) else {
             return false;
         };
+        // Margins are not part of the JSON, and do not affect trials.
+        for (own, kept) in own.claims.iter_mut().zip(&kept.claims) {
+            own.margin = kept.margin;
+        }
         let version = kept.version.clone();
         if (Self {
             version,

@@ -19,11 +19,11 @@ use std::path::{Path, PathBuf};
 
 use super::delays::{later, matrices};
 use super::description::Description;
-use super::error::DirectoryError;
+use super::error::{DirectoryError, Refusal};
 use super::failure::ProgramFailure;
-use super::files::{file_error, read, read_json, refused, write_atomic};
+use super::files::{file_error, read, read_json, write_atomic};
 use super::inputs::{INPUTS, Inputs, RECORD};
-use super::record::{self, CLOCK, StoredRecord, TrialRecord, program_hash, versions};
+use super::record::{self, CLOCK, TrialRecord, program_hash, versions};
 use super::sources::{LIST, Sources};
 use crate::outcome::Outcome;
 use crate::plan::{Outline, Plan, Setting, Trial, TrialId};
@@ -145,10 +145,7 @@ impl RunDirectory {
             return Err(DirectoryError::NoRun(path.to_path_buf()));
         }
         if super::resume::is_interrupted(path) {
-            return Err(refused(
-                path,
-                "it was interrupted while it was extended; finish that with `longhaul run --resume`",
-            ));
+            return Err(Refusal::Interrupted.at(path));
         }
         let mut directory = Self::at(path, "", Path::new(""));
         directory.read_outline()?;
@@ -160,11 +157,12 @@ impl RunDirectory {
     /// Reads `plan.json`: the plan as resolved by the longhaul version that began the run.
     pub(crate) fn description(&self) -> Result<Description, DirectoryError> {
         let file = self.path.join("plan.json");
-        let description: Description = read_json(&file)?;
+        let mut description: Description = read_json(&file)?;
         if description.points.is_empty() {
             let what = "the plan has no points".to_owned();
             return Err(DirectoryError::Content { path: file, what });
         }
+        self.outline.restore_margins(&mut description.claims);
         Ok(description)
     }
 
@@ -283,13 +281,11 @@ impl RunDirectory {
                 .program
                 .as_ref()
                 .map(|command| program_hash(&self.plan_folder, command)),
+            digest: self.outline.digest(id),
         };
         let record = Named {
             format: formats::TRIAL,
-            document: StoredRecord {
-                record,
-                digest: self.outline.digest(id),
-            },
+            document: record,
         };
         self.write(&format!("{folder}/trial.json"), &record.to_json())
     }

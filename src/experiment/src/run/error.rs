@@ -1,12 +1,13 @@
 //! [`DirectoryError`]: why a run directory cannot be used, and how to fix it.
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use longhaul_core::wording::{excerpt, shown_path};
 
 /// An error that prevents a run directory from being used.
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum DirectoryError {
     #[error("{operation} {}: {error}", shown_path(.path))]
     File {
@@ -24,7 +25,7 @@ pub enum DirectoryError {
     OutsidePlan(PathBuf),
     #[error("files: names {}, and there is no such file beside the plan", shown_path(.0))]
     MissingInput(PathBuf),
-    #[error("{} holds a run {}; name a new directory with --output, or set the same values", shown_path(.path), with(.settings))]
+    #[error("{} holds a run {}; name a new directory with --output, or set the same values", shown_path(.path), describe_settings(.settings))]
     OtherSettings {
         path: PathBuf,
         settings: Vec<(String, String)>,
@@ -37,10 +38,37 @@ pub enum DirectoryError {
     OtherProgram { path: PathBuf, strategy: String },
     #[error("{} holds a run already; add --resume to continue it", shown_path(.0))]
     Unasked(PathBuf),
+    #[error("cannot use {}: {reason}", shown_path(.path))]
+    Refused { path: PathBuf, reason: Refusal },
+}
+
+/// The reason why the intact folder of a run or trial cannot be used.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum Refusal {
+    #[error("another longhaul command is writing to it; wait until that has ended")]
+    Locked,
+    #[error("it was interrupted while it was extended; finish that with `longhaul run --resume`")]
+    Interrupted,
+    #[error("it is a trial of another plan, seed, --set value or file; remove it")]
+    OtherInputs,
+    #[error("it ran with another version of its strategy's program; remove it")]
+    OtherProgram,
+    #[error("the plan has no such trial; use `longhaul merge` to join runs")]
+    Unplanned,
+}
+
+impl Refusal {
+    pub(crate) fn at(self, folder: &Path) -> DirectoryError {
+        DirectoryError::Refused {
+            path: folder.to_path_buf(),
+            reason: self,
+        }
+    }
 }
 
 /// Describes a run's overrides for an error message.
-fn with(settings: &[(String, String)]) -> String {
+pub(crate) fn describe_settings(settings: &[(String, String)]) -> String {
     if settings.is_empty() {
         return "of the plan as written".to_owned();
     }

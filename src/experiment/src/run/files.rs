@@ -21,12 +21,6 @@ pub(crate) fn file_error(
     }
 }
 
-/// Returns the error for a folder that is intact but cannot be used for the given reason. There is
-/// no dedicated variant, because [`DirectoryError`] is public API and cannot gain one.
-pub(crate) fn refused(folder: &Path, reason: &str) -> DirectoryError {
-    file_error("cannot use", folder)(io::Error::other(reason))
-}
-
 pub(super) fn read(path: &Path) -> Result<String, DirectoryError> {
     Input::open(path)
         .and_then(io::read_to_string)

@@ -56,7 +56,7 @@ impl Inputs {
             }
         }
         // Remote nodes have their own programs, which trials look up.
-        if plan.testbed().is_remote() {
+        if plan.testbed.is_remote() {
             all.programs.clear();
         }
         all

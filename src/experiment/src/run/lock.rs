@@ -3,8 +3,8 @@
 use std::fs::{self, File, TryLockError};
 use std::path::Path;
 
-use super::error::DirectoryError;
-use super::files::{file_error, refused};
+use super::error::{DirectoryError, Refusal};
+use super::files::file_error;
 
 /// An exclusive lock on a run directory, released on drop or when the process exits.
 #[derive(Debug)]
@@ -24,10 +24,7 @@ impl RunLock {
         fs::create_dir_all(path).map_err(file_error("create", path))?;
         let directory = File::open(path).map_err(file_error("open", path))?;
         if let Err(TryLockError::WouldBlock) = directory.try_lock() {
-            return Err(refused(
-                path,
-                "another longhaul command is writing to it; wait until that has ended",
-            ));
+            return Err(Refusal::Locked.at(path));
         }
         Ok(Self {
             _directory: directory,

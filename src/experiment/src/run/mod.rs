@@ -22,9 +22,10 @@ pub use description::{
 };
 pub(crate) use directory::TRIALS;
 pub use directory::{CONVERSATION, RunDirectory};
-pub use error::DirectoryError;
+pub(crate) use error::describe_settings;
+pub use error::{DirectoryError, Refusal};
 pub use failure::ProgramFailure;
-pub(crate) use files::{file_error, read_json, refused, remove, write_atomic};
+pub(crate) use files::{file_error, read_json, remove, write_atomic};
 pub use inputs::{Inputs, Tool};
 #[doc(hidden)]
 pub use lock::RunLock;
@@ -36,6 +37,7 @@ pub use runner::{Ended, ExecuteError, Executor, FailedTrial, RunError, run};
 pub use simulation::Simulation;
 pub(crate) use simulation::{reading, simulated};
 pub use sources::Sources;
+pub use tcp::TcpRecord;
 
 #[cfg(test)]
 mod tests;

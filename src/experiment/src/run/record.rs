@@ -6,8 +6,8 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use super::error::DirectoryError;
-use super::files::{read_json, refused};
+use super::error::{DirectoryError, Refusal};
+use super::files::read_json;
 use crate::plan::{Outline, TrialId};
 use longhaul_core::random::fnv1a;
 
@@ -15,8 +15,9 @@ use longhaul_core::random::fnv1a;
 pub(super) const CLOCK: &str = "clock.json";
 
 /// Content of `trial.json`.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[non_exhaustive]
 pub struct TrialRecord {
     pub id: String,
     /// The longhaul version that ran the trial. It is omitted if it equals the version in
@@ -35,6 +36,9 @@ pub struct TrialRecord {
     /// Hash of the files that make up the strategy's external program.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub program: Option<String>,
+    /// The digest of the trial's inputs. Earlier versions wrote none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub digest: Option<String>,
 }
 
 impl TrialRecord {
@@ -58,29 +62,15 @@ impl TrialRecord {
     }
 }
 
-/// A trial record as stored on disk, with the digest of its inputs. This is a separate type because
-/// [`TrialRecord`] is public API and cannot gain fields.
-#[derive(Serialize, Deserialize)]
-pub(super) struct StoredRecord {
-    #[serde(flatten)]
-    pub(super) record: TrialRecord,
-    /// The digest of the trial's inputs. Earlier versions wrote none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) digest: Option<String>,
-}
-
 /// Reads a trial's record, including its wall-clock metrics. Fails if its input digest does not
 /// match `outline`.
 pub(super) fn read(folder: &Path, outline: &Outline) -> Result<TrialRecord, DirectoryError> {
-    let StoredRecord { mut record, digest } = read_json(&folder.join("trial.json"))?;
-    if digest.is_some()
+    let mut record: TrialRecord = read_json(&folder.join("trial.json"))?;
+    if record.digest.is_some()
         && !outline.digests.is_empty()
-        && (digest != outline.digest(record.trial_id()) || !folder.ends_with(&record.id))
+        && (record.digest != outline.digest(record.trial_id()) || !folder.ends_with(&record.id))
     {
-        return Err(refused(
-            folder,
-            "it is a trial of another plan, seed, --set value or file; remove it",
-        ));
+        return Err(Refusal::OtherInputs.at(folder));
     }
     let clock = folder.join(CLOCK);
     if clock.exists() {

@@ -91,15 +91,15 @@ impl RunDirectory {
         if !self.outline().digests.is_empty() {
             return self.outline().clone();
         }
-        let settings = kept.settings.clone();
-        Outline::new(
-            &Plan {
-                text,
-                settings,
-                ..plan.clone()
-            },
-            scripts,
-        )
+        let mut stored = plan.clone();
+        if text != plan.text || kept.settings != plan.settings {
+            // Those versions had neither margins nor figures.
+            stored.claims.clone_from(&kept.claims);
+            stored.figures.clear();
+        }
+        stored.text = text;
+        stored.settings.clone_from(&kept.settings);
+        Outline::new(&stored, scripts)
     }
 
     /// Returns `true` if `plan` contains every trial of the run. Equal digests are not enough, as

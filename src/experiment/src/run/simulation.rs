@@ -35,12 +35,6 @@ impl Simulation {
         }
     }
 
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `from_plan`")]
-    pub fn of(plan: &Plan) -> Self {
-        Self::from_plan(plan)
-    }
-
     /// Returns the total number of simulated events.
     pub fn events(&self) -> u64 {
         self.events.load(Ordering::Relaxed)

@@ -1,4 +1,9 @@
-//! A trial's `tcp.json`: the TCP settings that were in force in its lab.
+//! A trial's `tcp.json`: the TCP settings that were in force on its nodes.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
 
 use super::directory::{RunDirectory, TRIALS};
 use super::error::DirectoryError;
@@ -11,8 +16,52 @@ use longhaul_testbed::lab::TcpState;
 const FILE: &str = "tcp.json";
 const FORMAT: &str = "longhaul/tcp/v1";
 
+/// The TCP settings of a trial's nodes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(untagged)]
+pub enum TcpRecord {
+    /// All nodes have the same settings.
+    Uniform(TcpState),
+    /// The settings by node name; `None` for a node that did not report them.
+    ByNode {
+        nodes: BTreeMap<String, Option<TcpState>>,
+    },
+}
+
+impl TcpRecord {
+    pub(crate) fn from_nodes(nodes: BTreeMap<String, Option<TcpState>>) -> Self {
+        match nodes.values().next() {
+            Some(first @ Some(state)) if nodes.values().all(|other| other == first) => {
+                Self::Uniform(state.clone())
+            }
+            _ => Self::ByNode { nodes },
+        }
+    }
+}
+
+impl fmt::Display for TcpRecord {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let nodes = match self {
+            Self::Uniform(state) => return state.fmt(f),
+            Self::ByNode { nodes } => nodes,
+        };
+        let mut groups: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+        for (name, state) in nodes {
+            let text = state
+                .as_ref()
+                .map_or_else(|| "unknown".to_owned(), TcpState::to_string);
+            groups.entry(text).or_default().push(name);
+        }
+        let parts: Vec<String> = groups
+            .iter()
+            .map(|(text, names)| format!("{text} on {}", names.join(", ")))
+            .collect();
+        f.write_str(&parts.join("; "))
+    }
+}
+
 impl RunDirectory {
-    pub(crate) fn keep_tcp(&self, id: TrialId, state: &TcpState) -> Result<(), DirectoryError> {
+    pub(crate) fn keep_tcp(&self, id: TrialId, state: &TcpRecord) -> Result<(), DirectoryError> {
         let named = Named {
             format: FORMAT,
             document: state,
@@ -26,8 +75,8 @@ impl RunDirectory {
     pub fn tcp_states(
         &self,
         records: &[TrialRecord],
-    ) -> Result<Vec<(TcpState, usize)>, DirectoryError> {
-        let mut all: Vec<(TcpState, usize)> = Vec::new();
+    ) -> Result<Vec<(TcpRecord, usize)>, DirectoryError> {
+        let mut all: Vec<(TcpRecord, usize)> = Vec::new();
         for record in records {
             let file = self.path().join(TRIALS).join(&record.id).join(FILE);
             if !file.exists() {
@@ -40,5 +89,37 @@ impl RunDirectory {
             }
         }
         Ok(all)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn nodes_are_named_only_if_they_differ() {
+        let reno = json!({
+            "congestion": "reno", "byRoute": false, "sendBuffer": 8000, "receiveBuffer": 9000
+        });
+        let text = "reno, send buffer up to 8kB, receive buffer up to 9kB";
+        for (nodes, expected) in [
+            (json!({"a": reno, "b": reno}), text.to_owned()),
+            (
+                json!({"a": reno, "b": null, "c": reno}),
+                format!("{text} on a, c; unknown on b"),
+            ),
+            (json!({"a": null, "b": null}), "unknown on a, b".to_owned()),
+        ] {
+            let record = TcpRecord::from_nodes(serde_json::from_value(nodes).unwrap());
+            assert_eq!(record.to_string(), expected);
+            let file = Named {
+                format: FORMAT,
+                document: &record,
+            }
+            .to_json();
+            assert_eq!(serde_json::from_str::<TcpRecord>(&file).unwrap(), record);
+        }
     }
 }

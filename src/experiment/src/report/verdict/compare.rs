@@ -63,13 +63,13 @@ pub(super) fn compare(
         }
         Expectation::Above { of, than, .. } => ordered(
             metric,
-            (Order::Above, results.margin(claim)),
+            (Order::Above, claim.margin),
             (of, than),
             &[side(of), side(than)],
         ),
         Expectation::Below { of, than, .. } => ordered(
             metric,
-            (Order::Below, results.margin(claim)),
+            (Order::Below, claim.margin),
             (of, than),
             &[side(of), side(than)],
         ),

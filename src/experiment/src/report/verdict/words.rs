@@ -4,11 +4,7 @@ use crate::plan::{Claim, Expectation, Points};
 use crate::run::MetricDescription;
 
 /// Describes the expected result in a sentence.
-pub(super) fn expected(
-    claim: &Claim,
-    metric: &MetricDescription,
-    margin: Option<(f64, f64)>,
-) -> String {
+pub(super) fn expected(claim: &Claim, metric: &MetricDescription) -> String {
     let what = match &claim.request {
         Some(request) => format!("{} for {request}", metric.what),
         None => metric.what.clone(),
@@ -17,7 +13,7 @@ pub(super) fn expected(
         Some(topology) => format!(" on {topology}"),
         None => String::new(),
     };
-    let by = margin.map_or_else(String::new, |bounds| {
+    let by = claim.margin.map_or_else(String::new, |bounds| {
         format!(", by {}", range(bounds, &|bound| metric.value(bound)))
     });
     let sentence = match &claim.expectation {

@@ -24,7 +24,7 @@ use longhaul_rescheduler::time::Period;
 use self::load_test::{LoadTestDocument, Step};
 use super::build::{load, start, times, watch};
 use super::document::{EventDocument, LoadDocument, Names, Pinned, TriggerDocument};
-use super::layout::node;
+use super::layout::{Layout, node};
 use super::tally::METRICS;
 use super::{Capacities, Change, Rescheduling, Start, Traffic};
 use crate::fields::{delays_only, event_matrix};
@@ -244,6 +244,7 @@ impl InCluster {
             );
         }
         let plan = Rescheduling {
+            layout: Layout::default(),
             duration,
             warm_up,
             file: names.join(", "),

@@ -9,7 +9,6 @@ use super::Placed;
 use crate::lab::programs::{PROXY, address, proxy_config, service_args};
 use crate::plan::Trial;
 use crate::rescheduling::Rescheduling;
-use crate::rescheduling::layout::Layout;
 use crate::rescheduling::migration::Instance;
 use crate::rescheduling::sends::Sends;
 use crate::rescheduling::start::begin;
@@ -61,13 +60,12 @@ pub(super) fn proxy(plan: &Rescheduling, timeout: Span, node: NodeIndex) -> Valu
 /// Returns the command-line arguments for a service instance.
 pub(super) fn service(
     plan: &Rescheduling,
-    layout: &Layout,
     scale: TimeScale,
     nodes: &[Node],
     number: Instance,
     instance: Placed,
 ) -> Vec<String> {
-    let time = match layout.time(plan, instance.service) {
+    let time = match plan.service_time(instance.service) {
         ServiceTime::Fixed(mean) => ServiceTime::Fixed(scale.on_testbed(mean)),
         ServiceTime::Exponential(mean) => ServiceTime::Exponential(scale.on_testbed(mean)),
         ServiceTime::LogNormal { mean, cv } => ServiceTime::LogNormal {
@@ -82,7 +80,7 @@ pub(super) fn service(
         address,
         &name,
         &time.to_string(),
-        layout.cores(plan, instance.service),
+        plan.service_cores(instance.service),
     );
     args.extend(["--application", APPLICATION, "--proxy", PROXY].map(str::to_owned));
     args.extend(["--call-timeout".to_owned(), timeout]);
@@ -100,11 +98,10 @@ pub(super) fn loads(
     for (at, kind) in Sends::new(plan, trial.streams) {
         let kind = &plan.application.requests[kind];
         let trace = traces
-            .entry(Layout::from_trial(trial).clients(
-                kind.calls[0].to,
-                &placement,
-                trial.topology.matrix.names(),
-            ))
+            .entry(
+                plan.layout
+                    .clients(kind.calls[0].to, &placement, trial.topology.matrix.names()),
+            )
             .or_insert_with(|| "at_ms,client,work_ms,request\n".to_owned());
         let ns = scale.on_testbed(at.since(Moment::START)).as_nanos();
         let ms = ns / 1_000_000;

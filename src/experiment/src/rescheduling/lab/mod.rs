@@ -14,7 +14,6 @@ use serde_json::Value;
 use self::files::{APPLICATION, instance_name, instances, loads, proxy, service};
 use self::records::{outcome, requests};
 use super::conduct::{Conductor, Decider, HistoryEntry};
-use super::layout::Layout;
 use super::migration::{Instance, InstanceEvent};
 use super::start::{begin, overload_caveat};
 use super::{Change, Rescheduling};
@@ -29,7 +28,7 @@ use crate::run::{reading, with_program};
 use crate::time_scale::TimeScale;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Span;
-use longhaul_policies::placement::Placement;
+use longhaul_policies::placement::{self, Placement};
 
 impl Live for Rescheduling {
     fn check(&self, scale: TimeScale) -> Result<(), PlanProblem> {
@@ -51,7 +50,6 @@ impl Live for Rescheduling {
         let nodes = lab.nodes().len();
         let mut lab = LabApplication {
             plan: self,
-            layout: Layout::from_trial(trial),
             lab,
             programs: Programs::default(),
             placed: Vec::new(),
@@ -91,8 +89,8 @@ fn conduct(
     let begun = Instant::now();
     let clock = || reading(begun);
     let Some(command) = &trial.strategy.program else {
-        let (_, policy) =
-            Rescheduling::from_trial(trial).context("this strategy does not place services")?;
+        let policy = placement::find(trial.strategy.policy.name)
+            .context("this strategy does not place services")?;
         let decider = Decider::policy(policy, trial);
         return Conductor::new(plan, decider, trial, placement, &clock).play(lab);
     };
@@ -112,7 +110,6 @@ struct Placed {
 /// An application that runs in a lab.
 struct LabApplication<'a> {
     plan: &'a Rescheduling,
-    layout: &'a Layout,
     lab: LabTrial<'a>,
     programs: Programs,
     /// All instances, including those that have ended.
@@ -133,6 +130,7 @@ impl LabApplication<'_> {
     fn assemble(&mut self, trial: &Trial) -> anyhow::Result<()> {
         let services = self.plan.application.services.len();
         let replicas = self
+            .plan
             .layout
             .replicas(services, trial.topology.matrix.names());
         for (replica, node) in begin(self.plan, trial)?.iter() {
@@ -167,7 +165,6 @@ impl LabApplication<'_> {
         let instance = self.placed[number];
         let args = service(
             self.plan,
-            self.layout,
             self.lab.scale,
             self.lab.nodes(),
             number,

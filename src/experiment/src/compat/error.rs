@@ -1,0 +1,137 @@
+//! Errors of runs and reports.
+
+use std::io;
+use std::path::PathBuf;
+
+use longhaul_core::wording::{excerpt, shown_path};
+use longhaul_formats::ReadError;
+use longhaul_network::compat::{FromEngine, released};
+use longhaul_report::plot::PlotError;
+
+use crate::report;
+use crate::run::{self, ExecuteError, describe_settings};
+
+#[derive(Debug, thiserror::Error)]
+pub enum DirectoryError {
+    #[error("{operation} {}: {error}", shown_path(.path))]
+    File {
+        operation: &'static str,
+        path: PathBuf,
+        error: io::Error,
+    },
+    #[error("{}: not in the format that longhaul writes: {}", shown_path(.path), excerpt(.what))]
+    Content { path: PathBuf, what: String },
+    #[error("{} holds a run of another plan; name a new directory with --output", shown_path(.0))]
+    OtherPlan(PathBuf),
+    #[error("`{}` is not what {} began with; name a new directory with --output", excerpt(.name), shown_path(.run))]
+    OtherInput { run: PathBuf, name: String },
+    #[error("{} is not below the folder of the plan; copy it there", shown_path(.0))]
+    OutsidePlan(PathBuf),
+    #[error("files: names {}, and there is no such file beside the plan", shown_path(.0))]
+    MissingInput(PathBuf),
+    #[error("{} holds a run {}; name a new directory with --output, or set the same values", shown_path(.path), describe_settings(.settings))]
+    OtherSettings {
+        path: PathBuf,
+        settings: Vec<(String, String)>,
+    },
+    #[error("{} is not the folder of a run: it has no plan.json; name one that `longhaul run` made", shown_path(.0))]
+    NoRun(PathBuf),
+    #[error("{} exists already and is not a run; name a new directory with --output", shown_path(.0))]
+    Taken(PathBuf),
+    #[error("{} has trials of {strategy} with another version of its program; name a new directory with --output", shown_path(.path))]
+    OtherProgram { path: PathBuf, strategy: String },
+    #[error("{} holds a run already; add --resume to continue it", shown_path(.0))]
+    Unasked(PathBuf),
+}
+
+impl FromEngine for DirectoryError {
+    type Engine = run::DirectoryError;
+
+    fn from_engine(error: Self::Engine) -> Self {
+        use run::DirectoryError as Engine;
+        match error {
+            Engine::File {
+                operation,
+                path,
+                error,
+            } => Self::File {
+                operation,
+                path,
+                error,
+            },
+            Engine::Content { path, what } => Self::Content { path, what },
+            Engine::OtherPlan(path) => Self::OtherPlan(path),
+            Engine::OtherInput { run, name } => Self::OtherInput { run, name },
+            Engine::OutsidePlan(path) => Self::OutsidePlan(path),
+            Engine::MissingInput(path) => Self::MissingInput(path),
+            Engine::OtherSettings { path, settings } => Self::OtherSettings { path, settings },
+            Engine::NoRun(path) => Self::NoRun(path),
+            Engine::Taken(path) => Self::Taken(path),
+            Engine::OtherProgram { path, strategy } => Self::OtherProgram { path, strategy },
+            Engine::Unasked(path) => Self::Unasked(path),
+            Engine::Refused { path, reason } => Self::File {
+                operation: "cannot use",
+                path,
+                error: io::Error::other(reason),
+            },
+        }
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum RunError {
+    #[error("trial {id} ({strategy} on {topology}): {error}")]
+    Trial {
+        id: String,
+        strategy: String,
+        topology: String,
+        error: ExecuteError,
+    },
+    #[error(transparent)]
+    Directory(#[from] DirectoryError),
+}
+
+impl FromEngine for RunError {
+    type Engine = run::RunError;
+
+    fn from_engine(error: Self::Engine) -> Self {
+        use run::RunError as Engine;
+        match error {
+            Engine::Trial {
+                id,
+                strategy,
+                topology,
+                error,
+            } => Self::Trial {
+                id,
+                strategy,
+                topology,
+                error,
+            },
+            Engine::Directory(error) => Self::Directory(released(error)),
+        }
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum ReportError {
+    #[error(transparent)]
+    Directory(#[from] DirectoryError),
+    #[error(transparent)]
+    Matrix(#[from] ReadError),
+    #[error("figure {name}: {error}")]
+    Plot { name: String, error: PlotError },
+}
+
+impl FromEngine for ReportError {
+    type Engine = report::ReportError;
+
+    fn from_engine(error: Self::Engine) -> Self {
+        use report::ReportError as Engine;
+        match error {
+            Engine::Matrix(error) => Self::Matrix(error),
+            Engine::Plot { name, error } => Self::Plot { name, error },
+            Engine::Directory(error) => Self::Directory(released(error)),
+        }
+    }
+}

@@ -1,0 +1,160 @@
+//! The part that a kind of experiment has in a report, in terms of the released trial records.
+
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+
+use longhaul_matrix::DelayMatrix;
+use longhaul_network::compat::{ToEngine, forward, mirror, released};
+use longhaul_report::page::Block;
+use serde::Serialize;
+
+use super::run::TrialRecord;
+use crate::chains::ChainsFacts;
+use crate::kind::{self as engine, ByRequest, Facts};
+use crate::placement::{self, PlacementFacts};
+use crate::report;
+use crate::run::{self, PointDescription};
+use crate::table::{Table, TableRow};
+
+mirror! {
+    #[derive(Debug, Clone)]
+    pub struct TrialTables: exact report::TrialTables {
+        pub record: TrialRecord,
+        pub tables: BTreeMap<String, Table>,
+    }
+}
+
+impl TrialTables {
+    pub fn rows<R: TableRow>(&self) -> Vec<R> {
+        self.to_engine().rows()
+    }
+}
+
+#[derive(Debug, Clone, Copy)]
+pub struct Given<'a> {
+    pub point: &'a PointDescription,
+    pub trials: &'a [TrialTables],
+    pub matrix: &'a DelayMatrix,
+    pub over: &'a str,
+}
+
+pub trait Shown: Debug + Send + Sync {
+    fn headlines(&self) -> Vec<&str>;
+
+    fn figures(&self, given: &Given) -> Vec<Block>;
+
+    fn shared(&self) -> &'static str;
+
+    fn caveat(&self) -> Option<&'static str> {
+        None
+    }
+
+    fn absence(&self, _metric: &str) -> Option<&'static str> {
+        None
+    }
+
+    fn by_request(&self) -> Option<ByRequest<'_>> {
+        None
+    }
+
+    fn of_request(&self, _table: &Table, _metric: &str, _request: &str) -> Option<f64> {
+        None
+    }
+
+    fn compare(&self, _records: &mut [TrialRecord]) {}
+}
+
+/// Forwards the methods that are the same in both traits.
+macro_rules! forward_unchanged {
+    ($target:tt) => {
+        forward! { to $target
+            fn headlines(&self) -> Vec<&str>;
+            fn shared(&self) -> &'static str;
+            fn caveat(&self) -> Option<&'static str>;
+            fn absence(&self, metric: &str) -> Option<&'static str>;
+            fn by_request(&self) -> Option<ByRequest<'_>>;
+            fn of_request(&self, table: &Table, metric: &str, request: &str) -> Option<f64>;
+        }
+    };
+}
+
+/// Implements the released trait for types whose method `report` returns the engine's.
+macro_rules! released_shown {
+    ($($name:ty),*) => {$(
+        impl Shown for $name {
+            forward_unchanged!([.report()]);
+
+            fn figures(&self, given: &Given) -> Vec<Block> {
+                let Given { point, trials, matrix, over } = *given;
+                let trials = &trials.to_vec().to_engine();
+                self.report().figures(&report::Given { point, trials, matrix, over })
+            }
+
+            fn compare(&self, records: &mut [TrialRecord]) {
+                change_in_engine(records, |records| self.report().compare(records));
+            }
+        }
+    )*};
+}
+
+released_shown!(Facts, ChainsFacts, PlacementFacts);
+
+impl ChainsFacts {
+    fn report(&self) -> &dyn engine::Shown {
+        self
+    }
+}
+
+impl PlacementFacts {
+    fn report(&self) -> &dyn engine::Shown {
+        self
+    }
+}
+
+impl Facts {
+    pub fn new(kind: &'static str, facts: impl Shown + Serialize + 'static) -> Self {
+        Self::from_report(kind, Adapter(facts))
+    }
+
+    pub fn shown(&self) -> &dyn Shown {
+        self
+    }
+}
+
+/// Implements the engine's trait for a caller's type.
+#[derive(Debug, Serialize)]
+#[serde(transparent)]
+struct Adapter<T>(T);
+
+impl<T: Shown> engine::Shown for Adapter<T> {
+    forward_unchanged!([.0]);
+
+    fn figures(&self, given: &report::Given) -> Vec<Block> {
+        self.0.figures(&Given {
+            point: given.point,
+            trials: &released::<Vec<TrialTables>>(given.trials.to_vec()),
+            matrix: given.matrix,
+            over: given.over,
+        })
+    }
+
+    fn compare(&self, records: &mut [run::TrialRecord]) {
+        let mut changed: Vec<TrialRecord> = released(records.to_vec());
+        self.0.compare(&mut changed);
+        for (record, changed) in records.iter_mut().zip(changed) {
+            *record = changed.over(std::mem::take(record));
+        }
+    }
+}
+
+pub fn compare(records: &mut [TrialRecord]) {
+    change_in_engine(records, placement::compare);
+}
+
+fn change_in_engine(records: &mut [TrialRecord], change: impl FnOnce(&mut [run::TrialRecord])) {
+    let mut changed = records.to_vec().to_engine();
+    change(&mut changed);
+    for (record, changed) in records.iter_mut().zip(changed) {
+        *record = released(changed);
+    }
+}

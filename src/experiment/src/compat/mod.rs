@@ -1,0 +1,103 @@
+//! Items of this crate as earlier releases had them. Each converts to the engine's item of the
+//! same name, which has the documentation. They are here because they name types without a path.
+
+// Released signatures cannot change.
+#![allow(clippy::needless_pass_by_value)]
+
+/// Declares a released struct whose counterpart in the engine may have further fields.
+macro_rules! subset {
+    (
+        $(#[$attribute:meta])*
+        pub struct $name:ident: $engine:path { $(pub $field:ident: $type:ty,)* }
+    ) => {
+        longhaul_network::compat::mirror! {
+            $(#[$attribute])*
+            pub struct $name: output $engine { $(pub $field: $type,)* }
+        }
+
+        impl $name {
+            /// Converts to the engine's type, and takes the further fields from `base`.
+            pub(super) fn over(&self, mut base: $engine) -> $engine {
+                $(base.$field = longhaul_network::compat::field_to_engine(&self.$field);)*
+                base
+            }
+        }
+
+        impl longhaul_network::compat::ToEngine for $name {
+            fn to_engine(&self) -> $engine {
+                self.over(Default::default())
+            }
+        }
+    };
+}
+
+pub mod error;
+pub mod kind;
+pub mod plan;
+pub mod report;
+pub mod rescheduling;
+pub mod run;
+
+use longhaul_network::compat::{FromEngine, Impairment, ToEngine, released};
+
+use crate::kind::Kind;
+use crate::plan::{Testbed, TestbedLabels};
+use crate::time_scale::TimeScale;
+use crate::{balancing, chains, domains, placement, programs};
+
+impl TimeScale {
+    pub fn impairment_on_testbed(self, impairment: Impairment) -> Impairment {
+        released(self.path_on_testbed(impairment.to_engine()))
+    }
+}
+
+/// The experiment kinds of 0.2.0.
+pub static KINDS: [&dyn Kind; 6] = [
+    &balancing::KIND,
+    &placement::KIND,
+    &crate::rescheduling::KIND,
+    &domains::KIND,
+    &chains::KIND,
+    &programs::KIND,
+];
+
+impl FromEngine for TestbedLabels {
+    type Engine = Testbed;
+
+    fn from_engine(testbed: Testbed) -> Self {
+        testbed.labels()
+    }
+}
+
+impl ToEngine for TestbedLabels {
+    fn to_engine(&self) -> Testbed {
+        (*self).into()
+    }
+}
+
+/// This type was released as `Testbed`.
+impl TestbedLabels {
+    pub const KUBERNETES: Self = Testbed::Kubernetes.labels();
+    pub const HOSTS: Self = Testbed::Hosts.labels();
+    /// The testbeds of 0.2.0.
+    pub const ALL: [Self; 4] = [
+        Testbed::Simulation.labels(),
+        Testbed::Lab.labels(),
+        Self::HOSTS,
+        Self::KUBERNETES,
+    ];
+
+    pub fn named(name: &str) -> Option<Self> {
+        Testbed::named(name).map(Testbed::labels)
+    }
+
+    /// Returns `true` if trials are simulated.
+    pub fn is_virtual(self) -> bool {
+        self.nodes.is_none()
+    }
+
+    /// Returns `true` if the nodes are other machines.
+    pub fn is_elsewhere(self) -> bool {
+        [Self::HOSTS, Self::KUBERNETES].contains(&self)
+    }
+}

@@ -1,0 +1,143 @@
+//! Results, verdicts and reports.
+
+use std::path::Path;
+
+use longhaul_network::compat::{ToEngine, forward, mirror, released};
+use longhaul_report::plot::Paper;
+use longhaul_report::statistics::Cells;
+
+use super::error::ReportError;
+use super::plan::Claim;
+use super::run::{Description, RunDirectory, TrialRecord};
+use crate::claims;
+use crate::report::{self as engine, Conditions};
+use crate::run::{self, MetricDescription, PointDescription};
+
+mirror! {
+    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+    pub enum Verdict: engine::Verdict { Held, NotHeld, Depends, Unclear, NotTestable, }
+}
+
+impl Verdict {
+    forward! { to [.to_engine()]
+        pub fn word(self) -> &'static str;
+        pub fn sign(self) -> &'static str;
+    }
+}
+
+mirror! {
+    #[derive(Debug, Clone, PartialEq)]
+    pub struct Judged: extended engine::Judged {
+        pub id: Option<String>,
+        pub source: Option<String>,
+        pub says: String,
+        pub deviation: Option<String>,
+        pub expected: String,
+        pub seen: String,
+        pub verdict: Verdict,
+    }
+}
+
+mirror! {
+    #[derive(Debug, Clone)]
+    pub struct JudgedRun: exact claims::JudgedRun {
+        pub name: String,
+        pub file: Option<String>,
+        pub claims: Vec<Claim>,
+        pub judged: Vec<Judged>,
+    }
+}
+
+pub fn page(runs: &[JudgedRun]) -> String {
+    claims::page(&runs.to_vec().to_engine())
+}
+
+#[derive(Debug, Clone)]
+pub struct Results<'a> {
+    pub description: &'a Description,
+    pub records: Vec<TrialRecord>,
+    pub simulated: Vec<TrialRecord>,
+    pub conditions: Conditions,
+}
+
+// The methods of the engine's type are not generic enough over its lifetime to be passed by name.
+#[allow(clippy::redundant_closure_for_method_calls)]
+impl Results<'_> {
+    fn with_engine<T>(&self, read: impl FnOnce(&engine::Results) -> T) -> T {
+        read(&engine::Results {
+            description: &self.description.to_engine(),
+            records: self.records.to_engine(),
+            simulated: self.simulated.to_engine(),
+            conditions: self.conditions.clone(),
+        })
+    }
+
+    pub fn written(&self) -> &PointDescription {
+        &self.description.points[0]
+    }
+
+    pub fn metric(&self, name: &str) -> Option<&MetricDescription> {
+        self.description
+            .metrics
+            .iter()
+            .find(|metric| metric.name == name)
+    }
+
+    pub fn cells(&self, point: usize, strategy: usize, metric: &str) -> Cells {
+        // Callers loop over this method, so it does not convert all records.
+        let records = self
+            .records
+            .iter()
+            .filter(|record| record.point == point && record.strategy == strategy);
+        Cells::new(records.filter_map(|record| Some((record.place(), record.metric(metric)?))))
+    }
+
+    pub fn planned(&self) -> usize {
+        self.with_engine(|results| results.planned())
+    }
+
+    pub fn interval_words(&self) -> String {
+        self.with_engine(|results| results.interval_words())
+    }
+}
+
+pub fn verdicts(results: &Results) -> Vec<Judged> {
+    released(results.with_engine(engine::verdicts))
+}
+
+#[derive(Debug)]
+pub struct Report {
+    pub judged: Vec<Judged>,
+    engine: engine::Report,
+}
+
+impl Report {
+    pub fn summary(&self, columns: Option<usize>) -> String {
+        self.engine.summary(columns)
+    }
+
+    pub fn write(&self, output: &Path, paper: Paper) -> Result<usize, ReportError> {
+        self.engine.write(output, paper).map_err(released)
+    }
+}
+
+/// Takes the fields that `description` lacks from the run.
+fn complete(directory: &RunDirectory, description: &Description) -> run::Description {
+    description.complete(directory.0.description().unwrap_or_default())
+}
+
+pub fn judged(
+    directory: &RunDirectory,
+    description: &Description,
+) -> Result<Vec<Judged>, ReportError> {
+    engine::judged(&directory.0, &complete(directory, description))
+        .map(released)
+        .map_err(released)
+}
+
+pub fn make(directory: &RunDirectory, description: &Description) -> Result<Report, ReportError> {
+    let engine = engine::make(&directory.0, &complete(directory, description))
+        .map_err(released::<ReportError>)?;
+    let judged = released(engine.judged.clone());
+    Ok(Report { judged, engine })
+}
