@@ -19,6 +19,8 @@ pub mod http;
 pub mod locations;
 pub mod moves;
 pub mod recommend;
+#[cfg(test)]
+mod simulation;
 pub mod time;
 pub mod traffic;
 

@@ -1,4 +1,4 @@
-//! Tests of the state machine of a move. Whole moves are tested on a real cluster.
+//! Tests of the state machine of a move. Whole moves are tested in `simulation`.
 #![allow(clippy::unwrap_used)]
 
 use serde_json::{Value, json};

@@ -1,0 +1,264 @@
+//! Applications and disturbances, drawn from a seed. Times are in seconds.
+
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+
+pub(super) const NODES: [&str; 3] = ["n1", "n2", "n3"];
+/// The node of the entry. Moves lead there, and it is where `api` has its defect.
+pub(super) const HUB: &str = "n1";
+/// The index of the workload `api`.
+pub(super) const API: usize = 1;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Defect {
+    None,
+    Slow,
+    /// Calls fail, and the caller tries each three times.
+    Failing,
+    Unready,
+}
+
+/// The source of response times.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Sensor {
+    None,
+    Probe,
+    Mesh,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Data {
+    None,
+    Protected,
+    Discardable,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Budget {
+    None,
+    OneAvailable,
+    OneUnavailable,
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct Workload {
+    pub(super) name: &'static str,
+    pub(super) replicas: usize,
+    pub(super) has_hook: bool,
+    pub(super) is_marked_never: bool,
+    pub(super) data: Data,
+    pub(super) budget: Budget,
+    pub(super) start_time: u64,
+}
+
+impl Workload {
+    fn plain(name: &'static str) -> Self {
+        Self {
+            name,
+            replicas: 1,
+            has_hook: true,
+            is_marked_never: false,
+            data: Data::None,
+            budget: Budget::None,
+            start_time: 2,
+        }
+    }
+
+    fn draw(name: &'static str, rng: &mut ChaCha8Rng) -> Self {
+        Self {
+            name,
+            replicas: pick(rng, &[1, 1, 1, 2, 2, 3]),
+            has_hook: rng.random(),
+            is_marked_never: rng.random_bool(0.04),
+            data: if rng.random_bool(0.12) {
+                pick(rng, &[Data::Protected, Data::Discardable])
+            } else {
+                Data::None
+            },
+            budget: pick(
+                rng,
+                &[Budget::None, Budget::OneAvailable, Budget::OneUnavailable],
+            ),
+            start_time: pick(rng, &[1, 2, 3, 12]),
+        }
+    }
+}
+
+/// A change from outside. A leading `usize` is the index of a workload.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Disturbance {
+    Scale(usize, usize),
+    Rollout(usize),
+    DeletePod(usize),
+    UnreadyFor(usize, u64),
+    MarkNever(usize),
+    UserMove(usize, &'static str),
+    DeleteMove,
+    Cordon(&'static str, bool),
+    Load(f64),
+    Mode(&'static str),
+    /// Budgets allow no disruption, as when they also select unready pods of other workloads.
+    BudgetSpentFor(u64),
+    ApiErrorsFor(u64),
+    WebhookDownFor(u64),
+    /// The process dies after this many further requests.
+    Crash(u32),
+}
+
+/// A disturbance that occurs `delay` after the history first has the fact `after`.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Planned {
+    pub(super) after: &'static str,
+    pub(super) delay: u64,
+    pub(super) disturbance: Disturbance,
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct Scenario {
+    pub(super) seed: u64,
+    /// The entry, followed by the workloads that it calls.
+    pub(super) workloads: Vec<Workload>,
+    pub(super) zones: [&'static str; 3],
+    pub(super) defect: Defect,
+    /// The time from a pod's readiness until its defect shows.
+    pub(super) onset: u64,
+    pub(super) sensor: Sensor,
+    pub(super) window: u64,
+    /// The time between two steps of the rescheduler.
+    pub(super) step: u64,
+    pub(super) endpoint_lag: u64,
+    /// The probability that a preferred affinity loses to other scores.
+    pub(super) preference_loss: f64,
+    pub(super) plan: Vec<Planned>,
+}
+
+impl Scenario {
+    /// Returns an undisturbed, probed application of two pods.
+    pub(super) fn plain(defect: Defect) -> Self {
+        Self {
+            seed: 0,
+            workloads: vec![Workload::plain("front"), Workload::plain("api")],
+            zones: ["a", "b", "c"],
+            defect,
+            onset: 10,
+            sensor: Sensor::Probe,
+            window: 30,
+            step: 1,
+            endpoint_lag: 1,
+            preference_loss: 0.0,
+            plan: Vec::new(),
+        }
+    }
+
+    pub(super) fn with(
+        mut self,
+        after: &'static str,
+        delay: u64,
+        disturbance: Disturbance,
+    ) -> Self {
+        self.plan.push(Planned {
+            after,
+            delay,
+            disturbance,
+        });
+        self
+    }
+
+    pub(super) fn draw(seed: u64) -> Self {
+        let rng = &mut ChaCha8Rng::seed_from_u64(seed);
+        let mut workloads = vec![Workload::plain("front"), Workload::draw("api", rng)];
+        if rng.random_bool(0.25) {
+            workloads.push(Workload::draw("cart", rng));
+        }
+        let mut scenario = Self {
+            seed,
+            workloads,
+            zones: ["a", "b", pick(rng, &["b", "c"])],
+            defect: pick(
+                rng,
+                &[Defect::None, Defect::Slow, Defect::Failing, Defect::Unready],
+            ),
+            onset: pick(rng, &[1, 8, 12, 16, 24]),
+            sensor: pick(
+                rng,
+                &[
+                    Sensor::Probe,
+                    Sensor::Probe,
+                    Sensor::Mesh,
+                    Sensor::Mesh,
+                    Sensor::None,
+                ],
+            ),
+            window: pick(rng, &[10, 20]),
+            step: pick(rng, &[1, 3, 3, 5, 5, 5]),
+            endpoint_lag: pick(rng, &[0, 1, 2, 7]),
+            preference_loss: pick(rng, &[0.0, 0.0, 0.3]),
+            plan: Vec::new(),
+        };
+        for _ in 0..rng.random_range(0..9) {
+            scenario = scenario.with_random_disturbance(rng);
+        }
+        // These coincidences are too rare to be left to independent draws.
+        match rng.random_range(0..20) {
+            0 => scenario.with("released with data None", 0, Disturbance::Scale(API, 5)),
+            1 | 2 => scenario.with("move Evicting", 0, Disturbance::Cordon("n2", true)),
+            3 | 4 => scenario.with("round Kept", 1, Disturbance::Rollout(API)),
+            5 | 6 => scenario.with(
+                pick(rng, &["move Starting", "rollback Starting"]),
+                0,
+                Disturbance::BudgetSpentFor(pick(rng, &[25, 40, 400])),
+            ),
+            _ => scenario,
+        }
+    }
+
+    fn with_random_disturbance(self, rng: &mut ChaCha8Rng) -> Self {
+        let after = pick(
+            rng,
+            &[
+                "start",
+                "move Starting",
+                "released with data None",
+                "move Evicting",
+                "move Undoing",
+                "move Done",
+                "round Kept",
+                "round RollingBack",
+                "rollback Starting",
+                "rollback Evicting",
+            ],
+        );
+        let delay = pick(rng, &[0, 1, 2, 4, 7, 12]);
+        let length = rng.random_range(2..25);
+        let workload = rng.random_range(1..self.workloads.len());
+        let node = pick(rng, &NODES);
+        let disturbance = match rng.random_range(0..21) {
+            0..3 => Disturbance::Scale(workload, rng.random_range(1..5)),
+            3..5 => Disturbance::Rollout(workload),
+            5..7 => Disturbance::DeletePod(workload),
+            7..9 => Disturbance::UnreadyFor(workload, length),
+            9 => pick(
+                rng,
+                &[Disturbance::MarkNever(workload), Disturbance::DeleteMove],
+            ),
+            10..12 => Disturbance::UserMove(workload, node),
+            12 => Disturbance::Cordon(node, true),
+            13 => Disturbance::Load(pick(rng, &[0.7, 2.0])),
+            14 => Disturbance::Mode("Recommend"),
+            15..17 => Disturbance::ApiErrorsFor(length),
+            17 => Disturbance::WebhookDownFor(length),
+            _ => Disturbance::Crash(rng.random_range(0..30)),
+        };
+        let scenario = self.with(after, delay, disturbance);
+        let reversal = match disturbance {
+            Disturbance::Cordon(..) if rng.random() => Disturbance::Cordon(node, false),
+            Disturbance::Mode(_) if rng.random() => Disturbance::Mode("Move"),
+            _ => return scenario,
+        };
+        scenario.with(after, delay + length, reversal)
+    }
+}
+
+pub(super) fn pick<T: Copy>(rng: &mut ChaCha8Rng, choices: &[T]) -> T {
+    choices[rng.random_range(0..choices.len())]
+}
