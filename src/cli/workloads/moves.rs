@@ -47,6 +47,7 @@ const RECOMMENDING: [&str; 11] = [
 /// Move pods of Deployments to other nodes without losing requests
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("cluster").args(["kube", "context", "kubeconfig"]).multiple(true).required(true)))]
+#[command(mut_arg("namespace", |arg| arg.short('n')))]
 #[command(override_usage = "longhaul move --kube [OPTIONS] [WORKLOAD FROM TO]")]
 #[command(after_help = "\
 Examples:

@@ -234,6 +234,10 @@ impl Reconciler<'_> {
                     .latest(RECOVERY_PROBES, round.restored.or(Some(now)), now))
                 .filter(|responses| responses.good + responses.failed >= RECOVERY_PROBES as f64);
             rounds.follow_rollback(progress, responses);
+            if rounds.outcome.is_some() {
+                // The next check replaces the outcome in the condition `Moving`.
+                self.next_check = now + spec.trigger.every.0;
+            }
             return Ok(());
         }
         if let Some((before, latest)) =

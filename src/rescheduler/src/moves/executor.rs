@@ -1,6 +1,6 @@
-//! Carries out the `PodMove` objects in the managed namespaces.
+//! Carries out the `PodMove` objects of one namespace.
 //!
-//! Each namespace runs one move at a time. Rollbacks do not queue: they start as soon as their
+//! Moves run one at a time. Rollbacks do not queue: they start as soon as their
 //! workload is free, and other moves wait for them.
 
 use std::collections::BTreeMap;
@@ -31,23 +31,23 @@ const HISTORY: usize = 100;
 
 pub struct Executor<'a> {
     api: &'a dyn Api,
-    namespaces: &'a [String],
+    namespace: &'a str,
     webhook: &'a Webhook,
     metrics: &'a Metrics,
-    /// The time of the first attempt to start each pending move, by namespace and UID.
-    first_tried: BTreeMap<(String, String), Timestamp>,
+    /// The time of the first attempt to start each pending move, by UID.
+    first_tried: BTreeMap<String, Timestamp>,
 }
 
 impl<'a> Executor<'a> {
     pub fn new(
         api: &'a dyn Api,
-        namespaces: &'a [String],
+        namespace: &'a str,
         webhook: &'a Webhook,
         metrics: &'a Metrics,
     ) -> Self {
         Self {
             api,
-            namespaces,
+            namespace,
             webhook,
             metrics,
             first_tried: BTreeMap::new(),
@@ -57,37 +57,24 @@ impl<'a> Executor<'a> {
     /// Advances the running moves by one step. Returns `true` if there is unfinished work. An
     /// error in one move does not hold up the others.
     pub fn tick(&mut self, now: Timestamp) -> Result<bool, ApiError> {
-        let mut is_busy = false;
-        let mut result = Ok(());
-        for namespace in self.namespaces {
-            match self.open_moves(namespace, now) {
-                Ok(open) => {
-                    let cleaned = self.clean_up(namespace, &open);
-                    is_busy |= !open.is_empty() || cleaned == Ok(true);
-                    result = result
-                        .and(self.run_queue(namespace, open, now))
-                        .and(cleaned.map(drop));
-                }
-                // The namespace, or the role binding in it, does not exist.
-                Err(error @ ApiError::Forbidden(_)) => {
-                    tracing::debug!(%error, namespace, "no access");
-                    self.webhook.retain_targets(namespace, |_| false);
-                }
-                Err(error) => result = Err(error),
+        let open = match self.open_moves(now) {
+            // The namespace, or the role binding in it, does not exist.
+            Err(error @ ApiError::Forbidden(_)) => {
+                tracing::debug!(%error, self.namespace, "no access");
+                self.webhook.retain_targets(self.namespace, |_| false);
+                return Ok(false);
             }
-        }
-        result.map(|()| is_busy)
+            open => open?,
+        };
+        let is_busy = self
+            .clean_up(&open)
+            .map(|has_leftovers| has_leftovers || !open.is_empty());
+        self.run_queue(open, now).and(is_busy)
     }
 
-    fn run_queue(
-        &mut self,
-        namespace: &str,
-        mut open: Vec<PodMove>,
-        now: Timestamp,
-    ) -> Result<(), ApiError> {
-        self.first_tried.retain(|(other, uid), _| {
-            other != namespace || open.iter().any(|open| open.metadata.uid == *uid)
-        });
+    fn run_queue(&mut self, mut open: Vec<PodMove>, now: Timestamp) -> Result<(), ApiError> {
+        self.first_tried
+            .retain(|uid, _| open.iter().any(|open| open.metadata.uid == *uid));
         open.sort_by_key(|pod_move| {
             (
                 pod_move.status.phase == Phase::Pending,
@@ -118,7 +105,8 @@ impl<'a> Executor<'a> {
     }
 
     /// Lists the unfinished moves of a namespace, and deletes old finished ones.
-    fn open_moves(&self, namespace: &str, now: Timestamp) -> Result<Vec<PodMove>, ApiError> {
+    fn open_moves(&self, now: Timestamp) -> Result<Vec<PodMove>, ApiError> {
+        let namespace = self.namespace;
         let mut moves = Vec::new();
         for object in list::<Value>(self.api, &POD_MOVES.path(Some(namespace)))? {
             match PodMove::deserialize(&object) {
@@ -141,7 +129,8 @@ impl<'a> Executor<'a> {
 
     /// Hands the pods of deleted moves back to their `ReplicaSet`, and removes the marks of undone
     /// moves. Returns `true` if there was anything to do.
-    fn clean_up(&self, namespace: &str, open: &[PodMove]) -> Result<bool, ApiError> {
+    fn clean_up(&self, open: &[PodMove]) -> Result<bool, ApiError> {
+        let namespace = self.namespace;
         let mut abandoned = released_pods(self.api, Some(namespace))?;
         abandoned.retain(|pod| {
             !open
@@ -181,8 +170,7 @@ impl<'a> Executor<'a> {
             spec,
             status,
         } = pod_move;
-        let key = (metadata.namespace.clone(), metadata.uid.clone());
-        let first_since = self.first_tried.entry(key).or_insert(now);
+        let first_since = self.first_tried.entry(metadata.uid.clone()).or_insert(now);
         let retry = if now.since(*first_since) < ADMISSION_TIMEOUT {
             Phase::Pending
         } else {

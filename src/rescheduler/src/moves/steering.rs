@@ -50,7 +50,7 @@ struct State {
     /// The placements in each namespace that were judged and kept.
     placements: BTreeMap<String, Placement>,
     admitted: Vec<Admitted>,
-    /// UIDs of the `PodMove` objects whose dry-run requests have reached the webhook. These
+    /// UIDs of the `PodMove` objects whose dry-run requests have yet to reach the webhook. These
     /// requests test that the API server can call it.
     pings: BTreeSet<String>,
 }
@@ -96,18 +96,20 @@ impl Webhook {
 
     /// Returns `true` if `request`, a dry run on the `PodMove` with this UID, reaches the webhook.
     pub(super) fn is_reached_by(&self, uid: &str, request: impl FnOnce()) -> bool {
-        self.0.lock().pings.clear();
+        self.0.lock().pings.insert(uid.to_owned());
         request();
-        self.0.lock().pings.contains(uid)
+        !self.0.lock().pings.remove(uid)
     }
 
     /// Handles the `request` of an `AdmissionReview`, and returns a JSON patch for its object.
     pub fn admit(&self, api: &dyn Api, request: &Value, now: Timestamp) -> Option<Value> {
         let object = &request["object"];
         if request["kind"]["kind"] == "PodMove" {
-            let pings = &mut self.0.lock().pings;
-            if request["dryRun"] == true && pings.len() < 100 {
-                pings.insert(object["metadata"]["uid"].as_str()?.to_owned());
+            if request["dryRun"] == true {
+                self.0
+                    .lock()
+                    .pings
+                    .remove(object["metadata"]["uid"].as_str()?);
             }
             return None;
         }

@@ -41,10 +41,9 @@ pub(super) fn run(scenario: &Scenario) -> Cluster {
 
 /// Runs the rescheduler until it crashes or the run ends.
 fn run_process(server: &Server) {
-    let namespaces = ["shop".to_owned()];
     let metrics = Metrics::default();
     let mut controller = Controller::new(server, "shop", server, &server.webhook, &metrics);
-    let mut executor = Executor::new(server, &namespaces, &server.webhook, &metrics);
+    let mut executor = Executor::new(server, "shop", &server.webhook, &metrics);
     let mut controller_due = 0;
     let mut is_executor_busy = true;
     let mut step = 1;

@@ -127,15 +127,14 @@ async fn listen(port: u16) -> anyhow::Result<TcpListener> {
 }
 
 fn start_loops(shared: &Arc<Shared>) -> JoinSet<()> {
-    let per_namespace: [fn(&Shared, &str); 3] = [
+    let per_namespace: [fn(&Shared, &str); 4] = [
+        Shared::execute,
         Shared::control,
         |shared, namespace| shared.wakeups.watch_reschedulers(&shared.api, namespace),
         |shared, namespace| shared.wakeups.watch_moves(&shared.api, namespace),
     ];
-    let per_cluster: [fn(&Shared); 5] = [
+    let per_cluster: [fn(&Shared); 3] = [
         Shared::hold_lease,
-        Shared::execute,
-        |shared| shared.wakeups.watch_released_pods(&shared.api),
         |shared| shared.api.cache.watch_nodes(&shared.api),
         |shared| shared.api.cache.watch_pods(&shared.api),
     ];
@@ -180,8 +179,8 @@ impl Shared {
         }
     }
 
-    fn execute(&self) {
-        let mut executor = Executor::new(&self.api, &self.namespaces, &self.webhook, &self.metrics);
+    fn execute(&self, namespace: &str) {
+        let mut executor = Executor::new(&self.api, namespace, &self.webhook, &self.metrics);
         loop {
             sleep(MOVE_INTERVAL);
             if !self.lease.is_held() {
@@ -189,9 +188,9 @@ impl Shared {
             }
             match executor.tick(Timestamp(SystemTime::now())) {
                 Ok(true) => {}
-                Ok(false) => self.wakeups.wait_for_moves(),
+                Ok(false) => self.wakeups.wait_for_moves(namespace),
                 Err(error) => {
-                    tracing::warn!(%error, "cannot take the next step of the moves");
+                    tracing::warn!(%error, namespace, "cannot take the next step of the moves");
                     sleep(CONTROLLER_INTERVAL);
                 }
             }

@@ -1,13 +1,11 @@
 //! Wakes the rescheduler's loops when the objects that they act on change.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Condvar, Mutex, PoisonError};
 use std::thread::sleep;
 use std::time::Duration;
 
-use longhaul_rescheduler::api::{Notifier, POD_MOVES, PODS, RESCHEDULERS, StreamingApi};
-use longhaul_rescheduler::cluster::LEAVING;
+use longhaul_rescheduler::api::{Notifier, POD_MOVES, RESCHEDULERS, StreamingApi};
 
 /// Polling interval for objects that cannot be watched.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -44,40 +42,39 @@ impl Signal {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Wakeups {
+struct Signals {
     executor: Signal,
-    controllers: BTreeMap<String, Signal>,
-    has_released_pods: AtomicBool,
+    controller: Signal,
 }
+
+/// The signals of each namespace.
+#[derive(Debug)]
+pub(super) struct Wakeups(BTreeMap<String, Signals>);
 
 impl Wakeups {
     pub(super) fn new(namespaces: &[String]) -> Self {
-        Self {
-            controllers: namespaces
+        Self(
+            namespaces
                 .iter()
-                .map(|name| (name.clone(), Signal::default()))
+                .map(|name| (name.clone(), Signals::default()))
                 .collect(),
-            ..Self::default()
-        }
+        )
     }
 
-    /// Waits until the executor may have work.
-    pub(super) fn wait_for_moves(&self) {
-        // A failed attempt to return a released pod changes no object, but must be repeated.
-        if self.has_released_pods.load(Ordering::SeqCst) {
-            self.executor.wait(POLL_INTERVAL);
-        } else {
-            self.executor.wait(RESYNC_INTERVAL);
-        }
+    /// Waits until a namespace's executor may have work.
+    pub(super) fn wait_for_moves(&self, namespace: &str) {
+        self.0[namespace].executor.wait(RESYNC_INTERVAL);
     }
 
     /// Waits until a namespace's `Rescheduler` or one of its moves changes, at most for `timeout`.
     pub(super) fn wait_for_change(&self, namespace: &str, timeout: Option<Duration>) {
-        self.controllers[namespace].wait(timeout.unwrap_or(RESYNC_INTERVAL));
+        self.0[namespace]
+            .controller
+            .wait(timeout.unwrap_or(RESYNC_INTERVAL));
     }
 
     pub(super) fn watch_reschedulers(&self, api: &dyn StreamingApi, namespace: &str) -> ! {
-        let controller = &self.controllers[namespace];
+        let controller = &self.0[namespace].controller;
         let mut notifier = Notifier::new(RESCHEDULERS.path(Some(namespace)));
         loop {
             // The role of release 0.3.0 may only get the object, so the controller has to look.
@@ -89,27 +86,17 @@ impl Wakeups {
     }
 
     pub(super) fn watch_moves(&self, api: &dyn StreamingApi, namespace: &str) -> ! {
-        follow(api, &POD_MOVES.path(Some(namespace)), &|_| {
-            self.executor.raise();
-            self.controllers[namespace].raise();
-        })
-    }
-
-    pub(super) fn watch_released_pods(&self, api: &dyn StreamingApi) -> ! {
-        let path = format!("{}?labelSelector={LEAVING}", PODS.path(None));
-        follow(api, &path, &|count| {
-            self.has_released_pods.store(count > 0, Ordering::SeqCst);
-            self.executor.raise();
-        })
-    }
-}
-
-fn follow(api: &dyn StreamingApi, path: &str, notify: &dyn Fn(usize)) -> ! {
-    let mut notifier = Notifier::new(path.to_owned());
-    loop {
-        if let Err(error) = notifier.run(api, notify) {
-            tracing::debug!(%error, path, "cannot list");
+        let signals = &self.0[namespace];
+        let mut notifier = Notifier::new(POD_MOVES.path(Some(namespace)));
+        loop {
+            let result = notifier.run(api, &|_| {
+                signals.executor.raise();
+                signals.controller.raise();
+            });
+            if let Err(error) = result {
+                tracing::debug!(%error, namespace, "cannot list the moves");
+            }
+            sleep(POLL_INTERVAL);
         }
-        sleep(POLL_INTERVAL);
     }
 }
