@@ -129,6 +129,8 @@ struct Plan {
     moves: Vec<MoveSpec>,
     /// The predicted gain of each move; empty unless it is a response time.
     gains_ms: Vec<f64>,
+    /// The range of their sum.
+    gain_range: Option<[f64; 2]>,
     /// True if recommended moves were left out for lack of traffic data.
     is_withheld: bool,
 }
@@ -153,7 +155,13 @@ impl MoveArgs {
         }
     }
 
-    fn recommended(&self, namespace: String, moves: &[Move], unit: &str) -> Plan {
+    fn recommended(
+        &self,
+        namespace: String,
+        moves: &[Move],
+        unit: &str,
+        gain_range: Option<[f64; 2]>,
+    ) -> Plan {
         let specs = moves.iter().map(|step| MoveSpec {
             pod: step.pod.clone(),
             ..self.spec(&step.workload, &step.from, &step.to)
@@ -166,6 +174,7 @@ impl MoveArgs {
                 .filter(|_| unit == "ms")
                 .map(|step| step.gain)
                 .collect(),
+            gain_range,
             is_withheld: false,
         }
     }
@@ -186,12 +195,18 @@ impl MoveArgs {
             if saved.moves.is_empty() {
                 writeln!(out, "Nothing moves.")?;
             }
-            return Ok(self.recommended(saved.namespace, &saved.moves, &saved.unit));
+            return Ok(self.recommended(
+                saved.namespace,
+                &saved.moves,
+                &saved.unit,
+                saved.gain_range,
+            ));
         }
         let mut plan = Plan {
             namespace: self.namespace.namespace(kubectl)?,
             moves: Vec::new(),
             gains_ms: Vec::new(),
+            gain_range: None,
             is_withheld: false,
         };
         if let (Some(workload), Some(from), Some(to)) = (&self.workload, &self.from, &self.to) {
@@ -222,7 +237,12 @@ impl MoveArgs {
             plan.is_withheld = true;
             return Ok(plan);
         }
-        Ok(self.recommended(plan.namespace, &found.moves, found.unit.symbol()))
+        Ok(self.recommended(
+            plan.namespace,
+            &found.moves,
+            found.unit.symbol(),
+            Some([found.gain.low, found.gain.high]),
+        ))
     }
 
     fn check(&self, kubectl: &Kubectl, plan: &Plan) -> anyhow::Result<Vec<Check>> {
@@ -351,9 +371,14 @@ impl MoveArgs {
         if let Some(judgement) = &report.judgement {
             writeln!(out)?;
             if let Some(measured) = judgement.measured_gain_ms {
-                let predicted = plan
-                    .predicted_ms(report)
-                    .map(|gain| format!(", {gain:.1} ms predicted"));
+                let predicted = plan.predicted_ms(report).map(|gain| match plan.gain_range {
+                    Some([low, high])
+                        if high - low >= 0.1 && done(report).count() == plan.moves.len() =>
+                    {
+                        format!(", {low:.1} to {high:.1} ms predicted")
+                    }
+                    _ => format!(", {gain:.1} ms predicted"),
+                });
                 writeln!(
                     out,
                     "gain: {measured:.1} ms measured{}",

@@ -112,7 +112,10 @@ impl<'a> Step<'a> {
         }
         if let Some(pending) = self.pending() {
             if self.is_draining() {
-                return self.abandon(format!("the old pod is needed again: {pending}"));
+                return self.abandon(
+                    "the replacement or another replica stopped serving during the drain"
+                        .to_owned(),
+                );
             }
             status.message = pending;
             status.serving_since = None;

@@ -122,9 +122,11 @@ pub fn activity(api: &dyn Api) -> Vec<String> {
         ));
     }
     for pod in visible(released_pods(api, None), "released pods", &mut lines) {
+        let namespace = &pod.metadata.namespace;
         lines.push(format!(
-            "the pod {}/{} is released from its ReplicaSet; to return it: longhaul clear --kube --moves",
-            pod.metadata.namespace, pod.metadata.name
+            "the pod {namespace}/{} is released from its ReplicaSet; if its move has stopped, \
+             return it: longhaul clear --kube --moves --namespace {namespace}",
+            pod.metadata.name
         ));
     }
     lines

@@ -102,6 +102,9 @@ pub struct Saved {
     /// The symbol of the gains' unit.
     #[serde(default)]
     pub unit: String,
+    /// The range of the gain of all moves.
+    #[serde(default, rename = "gainRange")]
+    pub gain_range: Option<[f64; 2]>,
 }
 
 impl Saved {
