@@ -42,6 +42,11 @@ fn pod_without_hook_moves(cluster: &Cluster, pod: &str, load: &Load) {
     });
     assert_ne!(cluster.settled_pod("front"), pod);
     assert_eq!(cluster.nodes_of("front"), "n3");
+    assert_eq!(
+        cluster.field("pdb front --namespace=shop", ".status.currentHealthy"),
+        "1",
+        "the budget still counts the drained pod"
+    );
     load.wait_for_requests(cluster);
     load.assert_lossless();
 }

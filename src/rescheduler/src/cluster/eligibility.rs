@@ -62,6 +62,8 @@ pub enum Immovable {
     Volume(String),
     #[error("it uses host ports")]
     HostPorts,
+    #[error("its Service `{0}` has the traffic policy Local, so callers on its node would lose it")]
+    NodeLocal(String),
     #[error("it has resource claims")]
     ResourceClaims,
     #[error("it has a critical priority")]
@@ -230,6 +232,11 @@ impl Snapshot {
             .flat_map(|container| &container.ports);
         if spec.host_network || ports.any(|port| port.host_port != 0) {
             return Err(Immovable::HostPorts);
+        }
+        if let Some(service) = (self.services.iter())
+            .find(|service| service.is_node_local() && service.selects(&pod.metadata.labels))
+        {
+            return Err(Immovable::NodeLocal(service.metadata.name.clone()));
         }
         if !spec.resource_claims.is_empty() {
             return Err(Immovable::ResourceClaims);

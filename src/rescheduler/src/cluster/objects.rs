@@ -237,6 +237,7 @@ pub(crate) struct ServiceSpec {
     pub(crate) ports: Vec<ServicePort>,
     traffic_distribution: Option<String>,
     internal_traffic_policy: String,
+    external_traffic_policy: String,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -280,10 +281,20 @@ impl Service {
         !self.spec.selector.is_empty() && contains_all(labels, &self.spec.selector)
     }
 
+    /// Returns `true` if pods reach the Service only on the nodes of its endpoints.
+    pub(crate) fn is_internally_local(&self) -> bool {
+        self.spec.internal_traffic_policy == "Local"
+    }
+
+    /// Returns `true` if some callers reach the Service only on the nodes of its endpoints.
+    pub(crate) fn is_node_local(&self) -> bool {
+        self.is_internally_local() || self.spec.external_traffic_policy == "Local"
+    }
+
     /// Returns `true` if the Service routes callers to nearby pods instead of evenly to all pods.
     pub(crate) fn routes_by_topology(&self) -> bool {
         self.spec.traffic_distribution.is_some()
-            || self.spec.internal_traffic_policy == "Local"
+            || self.is_internally_local()
             || self
                 .metadata
                 .annotation("service.kubernetes.io/topology-mode")

@@ -145,6 +145,17 @@ fn local_data_needs_its_own_consent() {
 }
 
 #[test]
+fn pod_behind_node_local_service_stays() {
+    for policy in ["internalTrafficPolicy", "externalTrafficPolicy"] {
+        let mut snapshot = with_cart(&json!({}));
+        snapshot.services.push(named(
+            &json!({"selector": {"app": "cart"}, policy: "Local"}),
+        ));
+        assert_eq!(verdict(&snapshot), Err(Immovable::NodeLocal("x".into())));
+    }
+}
+
+#[test]
 fn injected_probe_does_not_count() {
     let app = json!({"name": "app", "resources": {"requests": {"cpu": "1"}}});
     let proxy = json!({"name": "istio-proxy", "readinessProbe": {}, "lifecycle": {"preStop": {}}});

@@ -177,6 +177,19 @@ fn moving_condition_explains_why_no_moves_start() {
 }
 
 #[test]
+fn caller_of_node_local_service_stays() {
+    for (policy, expected) in [("Cluster", "RoundStarted"), ("Local", "NothingToGain")] {
+        let mut simulation = Simulation::new(&json!({"pinned": ["store"]}));
+        let spec = json!({"selector": {"app": "store"}, "internalTrafficPolicy": policy});
+        simulation
+            .snapshot
+            .services
+            .push(object(json!({"spec": spec}), &json!({})));
+        assert_eq!(simulation.run(10, 80.0), ["Settling", expected]);
+    }
+}
+
+#[test]
 fn changed_recommendation_is_confirmed_before_moves_start() {
     let mut simulation = Simulation::new(&json!({}));
     simulation.run(9, 80.0);

@@ -12,7 +12,7 @@ use serde_json::Value;
 use super::admission::{Refusal, admit};
 use super::object::{MoveStatus, Phase, PodMove, Subject};
 use super::release::{
-    drain, evict, release, released_pods, restore_once_serving, unmark_survivors,
+    drain, evict, recount_budget, release, released_pods, restore_once_serving, unmark_survivors,
 };
 use super::steering::{Target, Webhook};
 use super::step::{Action, Step, View};
@@ -251,12 +251,20 @@ impl<'a> Executor<'a> {
             self.webhook.retain_targets(namespace, |other| other != uid);
         }
         self.store(pod_move, &next)?;
+        let recount = || {
+            step.replacement()
+                .map_or(Ok(()), |pod| recount_budget(self.api, pod, subject))
+        };
+        if next.phase == Phase::Evicting && step.is_draining() {
+            // The step that began the drain may have been interrupted.
+            recount()?;
+        }
         let (Some(action), Some(pod)) = (action, step.old_pod()) else {
             return Ok(());
         };
         let result = match action {
             Action::Release => release(self.api, pod, &spec.workload, subject),
-            Action::Drain => drain(self.api, pod, subject),
+            Action::Drain => drain(self.api, pod, subject).and_then(|()| recount()),
             Action::Evict => evict(self.api, pod),
             Action::Restore => restore_once_serving(self.api, pod),
         };

@@ -19,6 +19,8 @@ const NEWEST_POD: &str = "longhaul.dev/newest-pod";
 const RELEASED_FOR: &str = "longhaul.dev/released-for";
 /// The annotation that stores, as JSON, the labels that draining removes.
 const SERVICE_LABELS: &str = "longhaul.dev/service-labels";
+/// The annotation of a replacement that names the drained pod.
+const REPLACES: &str = "longhaul.dev/replaces";
 /// The label of a replacement whose deletion cost an undo has lowered.
 const SURPLUS: &str = "longhaul.dev/surplus";
 const DELETION_COST: &str = "controller.kubernetes.io/pod-deletion-cost";
@@ -65,6 +67,24 @@ pub(super) fn drain(api: &dyn Api, pod: &Pod, subject: &Subject) -> Result<(), A
     let version = &pod.metadata.resource_version;
     let patch = json!({"metadata": {"resourceVersion": version, "labels": labels}});
     api.patch(api::PODS.at(&pod.metadata), Patch::Strategic, &patch)
+}
+
+/// Makes Kubernetes recount a disruption budget after [`drain`], by changing the replacement. It
+/// only looks at the budgets that select a changed pod, so it would go on counting the drained one.
+pub(super) fn recount_budget(
+    api: &dyn Api,
+    replacement: &Pod,
+    subject: &Subject,
+) -> Result<(), ApiError> {
+    if replacement.metadata.annotation(REPLACES) == Some(&subject.pod) {
+        return Ok(());
+    }
+    let patch = json!({"metadata": {"annotations": {REPLACES: subject.pod}}});
+    api.patch(
+        api::PODS.at(&replacement.metadata),
+        Patch::Strategic,
+        &patch,
+    )
 }
 
 /// Evicts a pod through the eviction API, which respects its disruption budget.

@@ -69,7 +69,7 @@ impl<'a> Step<'a> {
             .filter(move |pod| pod.metadata.is_controlled_by(uid) && !pod.has_finished())
     }
 
-    fn replacement(&self) -> Option<&'a Pod> {
+    pub(super) fn replacement(&self) -> Option<&'a Pod> {
         let subject = self.subject;
         find_replacement(
             &self.view.pods,
@@ -131,7 +131,7 @@ impl<'a> Step<'a> {
         self.retire(status)
     }
 
-    fn is_draining(&self) -> bool {
+    pub(super) fn is_draining(&self) -> bool {
         (self.subject.drain.as_ref().zip(self.active_old_pod()))
             .is_some_and(|(drain, pod)| drain.has_begun(pod))
     }
@@ -211,6 +211,9 @@ impl<'a> Step<'a> {
         };
         match replacement.node() {
             Some(node) if node == self.spec.to => None,
+            Some(_) if self.status.serving_since.is_some() => {
+                Some("the replacement was deleted".to_owned())
+            }
             Some(node) => Some(format!(
                 "the scheduler put the replacement on {node} instead of {}",
                 self.spec.to

@@ -185,6 +185,7 @@ impl Blockers {
                     | Immovable::NodeName
                     | Immovable::Volume(_)
                     | Immovable::HostPorts
+                    | Immovable::NodeLocal(_)
                     | Immovable::ResourceClaims
                     | Immovable::Critical
             )

@@ -328,6 +328,11 @@ impl<'a> Builder<'a> {
         if let Some(why) = self.request.restrictions.pinned.get(workload) {
             return Err(why.clone());
         }
+        if let Some(service) = self.node_local_callee(workload) {
+            return Err(format!(
+                "it calls the Service {service}, which answers only on the nodes of its pods"
+            ));
+        }
         let mut costs = Vec::new();
         let mut best = None;
         let mut refusal = String::new();
@@ -368,6 +373,27 @@ impl<'a> Builder<'a> {
             }
         }
         best.map(|(_, choice)| choice).ok_or(refusal)
+    }
+
+    /// Returns a Service that a workload calls, and could not reach from every node.
+    fn node_local_callee(&self, workload: &str) -> Option<&str> {
+        let snapshot = self.request.snapshot;
+        let mut local = snapshot
+            .services
+            .iter()
+            .filter(|service| service.is_internally_local());
+        let service = local.find(|service| {
+            let nodes: BTreeSet<&str> = (self.request.traffic.assigned())
+                .filter(|(from, _, _)| from.local() == Some(workload))
+                .filter_map(|(_, to, _)| self.workloads.get(to.local()?))
+                .flatten()
+                .map(|index| &snapshot.pods[*index])
+                .filter(|pod| service.selects(&pod.metadata.labels))
+                .filter_map(|pod| pod.node())
+                .collect();
+            !nodes.is_empty() && nodes.len() < snapshot.nodes.len()
+        })?;
+        Some(&service.metadata.name)
     }
 
     /// Returns the cost of a replica on each node.

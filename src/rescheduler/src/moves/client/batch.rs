@@ -130,7 +130,16 @@ impl Batch<'_> {
             .iter()
             .any(|record| !matches!(record.phase, Phase::Refused | Phase::Undone));
         if let Some(guard) = guard.filter(|_| has_moved) {
-            let judgement = self.judge(&guard, &report.moves)?;
+            let mut judgement = self.judge(&guard, &report.moves)?;
+            let probes = times(&guard.samples.all()[guard.first..]);
+            let failed = probes.iter().filter(|time| time.is_none()).count();
+            if failed > 0 {
+                judgement.message = format!(
+                    "{}; {failed} of {} probes have failed since the first move",
+                    judgement.message,
+                    probes.len()
+                );
+            }
             // After an error a move may still be running, so it cannot be called harmless.
             if result.is_ok() || judgement.outcome != Outcome::Kept {
                 report.judgement = Some(judgement);
@@ -368,7 +377,7 @@ impl Batch<'_> {
         let deadline = self.clock.now() + RECOVERY_TIMEOUT;
         while let Some(after) = self.measure(guard.samples, BASELINE_TIME, &|| false) {
             let found = guard.before.compare(after);
-            let change = format!("since the start, {}", found.change);
+            let change = format!("from before the moves to now, {}", found.change);
             if !found.verdict.is_harmful() {
                 return (Outcome::RolledBack, change);
             }
