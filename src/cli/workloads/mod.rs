@@ -1,6 +1,7 @@
 //! The commands for a user's workloads: `traffic`, `place --kube` and `move`.
 
 mod advice;
+mod clear;
 mod moves;
 mod picture;
 mod place;
@@ -16,7 +17,8 @@ use longhaul_rescheduler::cluster::Snapshot;
 use longhaul_rescheduler::traffic::prometheus::{Cluster, Prometheus};
 use longhaul_rescheduler::traffic::{Names, Queries, SOURCES, Traffic, sockets};
 
-pub(super) use self::moves::{MoveArgs, clear_moves, run as run_move};
+pub(super) use self::clear::clear_moves;
+pub(super) use self::moves::{MoveArgs, run as run_move};
 pub(super) use self::place::{GoalArgs, Options, Outputs, run as run_place};
 pub(super) use self::traffic::{TrafficArgs, run as run_traffic};
 use super::input::{read_text, table_text};
