@@ -13,7 +13,8 @@ use super::scenario::{API, Defect, HUB, NODES, Sensor};
 
 const CREATED_FOR: &str = "longhaul.dev/created-for";
 /// The annotations that record why a pod has its affinity, and therefore stay.
-const PROVENANCE: [&str; 4] = [
+const PROVENANCE: [&str; 5] = [
+    "longhaul.dev/replaces",
     CREATED_FOR,
     "longhaul.dev/admission",
     "longhaul.dev/steered-to",
