@@ -188,7 +188,9 @@ mod tests {
     use crate::cli::Cli;
 
     /// Options that name files or folders to read.
-    const INPUTS: [&str; 37] = [
+    const INPUTS: [&str; 39] = [
+        "prometheus_credentials",
+        "recommendation",
         "after",
         "before",
         "intro",

@@ -12,7 +12,7 @@ use super::objects::text;
 use super::scenario::{API, Defect, HUB, NODES, Sensor};
 
 const CREATED_FOR: &str = "longhaul.dev/created-for";
-/// The annotations that record why a pod has its affinity, and therefore stay.
+/// The annotations that record why a pod was created and steered, and therefore stay.
 const PROVENANCE: [&str; 5] = [
     "longhaul.dev/replaces",
     CREATED_FOR,
