@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 
 use super::{Api, ApiError, decode};
 
-/// How often a list is started if its continue token keeps expiring.
+/// The number of attempts at a list whose continue token keeps expiring.
 const ATTEMPTS: usize = 3;
 
 #[derive(Deserialize)]

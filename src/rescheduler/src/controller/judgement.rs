@@ -9,9 +9,9 @@ use crate::events::Event;
 use crate::moves::rollback::Progress;
 use crate::recommend::By;
 
-/// How long the pods must have been back before a rollback ends.
+/// The time for which the pods must have been back before a rollback ends.
 const MIN_RESTORED: Duration = Duration::from_secs(5);
-/// How long responses get to recover after the pods are back.
+/// The time that responses get to recover after the pods are back.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(120);
 
 impl Rounds<'_> {

@@ -22,7 +22,7 @@ const PROBES_PER_WINDOW: u32 = 120;
 const MIN_INTERVAL: Duration = Duration::from_millis(250);
 const MAX_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long results are kept. This is the longest observation window.
+/// The time for which results are kept. This is the longest observation window.
 const RETENTION: Duration = Duration::from_secs(3_600);
 
 /// A running series of requests to one URL.

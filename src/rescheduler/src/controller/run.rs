@@ -30,7 +30,7 @@ const IDLE_INTERVAL: Duration = Duration::from_secs(5);
 const BURST_PROBES: usize = 10;
 /// The number of probes that must show a recovery.
 const RECOVERY_PROBES: usize = 20;
-/// How long a pod that has moved may be unready before its round is rolled back.
+/// The time for which a moved pod may be unready before its round is rolled back.
 const MAX_UNREADY: Duration = Duration::from_secs(10);
 
 pub struct Controller<'a> {

@@ -29,7 +29,7 @@ const VERSION: &str = "longhaul/v1";
 pub struct Queries {
     api_version: String,
     pub(super) name: String,
-    /// Labels that the results keep, so that clusters can be told apart.
+    /// Labels that the results keep, so that clusters can be distinguished.
     #[serde(skip)]
     pub(super) cluster_labels: Vec<String>,
     note: Option<String>,

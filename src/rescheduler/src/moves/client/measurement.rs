@@ -6,7 +6,7 @@ use crate::controller::response::{Limits, Responses, Verdict, Window, judge};
 /// The number of successive probes in which a burst of failures is looked for.
 const BURST_PROBES: usize = 10;
 
-/// The smallest slowdown that can be told from changes on the way to the cluster.
+/// The smallest slowdown that can be distinguished from changes on the way to the cluster.
 const RESOLUTION_MS: f64 = 1.0;
 
 /// Response times without the round trip to the cluster, which would hide a relative slowdown.
