@@ -136,7 +136,7 @@ fn seconds(example: &str) -> u32 {
 }
 
 /// Runs the lines in order in a new folder, and returns their outputs.
-fn run(lines: &[&str]) -> Vec<Output> {
+fn run(lines: &[String]) -> Vec<Output> {
     let folder = tempfile::Builder::new().prefix("lh").tempdir().unwrap();
     let results = folder.path().join("results");
     let work = folder.path().join("work");
@@ -221,6 +221,20 @@ fn fault(example: &str, output: &Output) -> Option<String> {
     (!is_fine).then(|| format!("{example}\n{}", describe(output)))
 }
 
+/// Returns the command that prepares an example: `before`, and a stand-in for the recommendation
+/// that `place --kube` would have saved if there were a cluster.
+fn preparation(before: &str, example: &str) -> String {
+    const SAVED: &str =
+        r#"{"namespace":"shop","moves":[{"workload":"cart","from":"n2","to":"n1","gain":1}]}"#;
+    let mut words = example
+        .split(' ')
+        .skip_while(|word| *word != "--recommendation");
+    match words.nth(1) {
+        Some(file) => format!("{before} && mkdir -p $(dirname {file}) && echo '{SAVED}' > {file}"),
+        None => before.to_owned(),
+    }
+}
+
 /// Number of pages to run in parallel. Most examples spend their time waiting.
 const AT_ONCE: usize = 4;
 
@@ -231,8 +245,11 @@ fn check(pages: &[Page], before: &str) {
     let check_some = || {
         let mut faults = String::new();
         while let Some(page) = pages.get(next.fetch_add(1, Ordering::Relaxed)) {
-            let lines = page.examples.iter().flat_map(|example| [before, example]);
-            let lines: Vec<&str> = lines.collect();
+            let lines: Vec<String> = page
+                .examples
+                .iter()
+                .flat_map(|example| [preparation(before, example), example.clone()])
+                .collect();
             for (line, output) in lines.iter().zip(run(&lines)) {
                 if let Some(fault) = fault(line, &output) {
                     let _ = write!(faults, "\n=== {}: {fault}", page.name);
