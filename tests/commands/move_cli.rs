@@ -84,8 +84,8 @@ impl Cluster {
 #[test]
 fn data_is_discarded_only_with_consent_and_a_warning() {
     let cluster = Cluster::new(&json!({}), "True");
-    let command = "kubectl -n shop annotate deployment redis longhaul.dev/local-data=discard \
-                   longhaul.dev/move=safe";
+    let command = "kubectl --namespace shop annotate --overwrite deployment redis \
+                   longhaul.dev/local-data=discard longhaul.dev/move=safe";
     cluster.assert_move("redis n2 n1", 1, command);
     assert_eq!(cluster.requested(), None);
 

@@ -17,6 +17,14 @@ const SHOWN_STAYS: usize = 30;
 
 const COLUMNS: usize = 100;
 
+/// Returns the command that adds `annotations` to a Deployment.
+pub(super) fn consent_command(kubectl_flags: &str, workload: &str, annotations: &str) -> String {
+    format!(
+        "kubectl {kubectl_flags} annotate --overwrite deployment {} {annotations}",
+        quoted(workload)
+    )
+}
+
 impl Advice {
     pub(super) fn costs(&self) -> String {
         let found = &self.recommendation;
@@ -112,11 +120,10 @@ impl Advice {
             .iter()
             .map(Immovable::consent)
             .collect::<Option<_>>()?;
-        Some(format!(
-            "kubectl {} annotate --overwrite deployment {} {}",
-            self.kubectl_flags,
-            quoted(&step.workload),
-            annotations.join(" ")
+        Some(consent_command(
+            &self.kubectl_flags,
+            &step.workload,
+            &annotations.join(" "),
         ))
     }
 

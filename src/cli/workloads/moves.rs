@@ -16,6 +16,7 @@ use longhaul_rescheduler::recommend::Move;
 use longhaul_rescheduler::time::Period;
 use serde_json::json;
 
+use super::advice::consent_command;
 use super::place::Advice;
 use super::{GoalArgs, NamespaceArgs, Options};
 use crate::cli::exit::yes_or_no;
@@ -312,7 +313,6 @@ impl MoveArgs {
     /// Prints the results of checks, and returns them as a report of moves that did not start.
     fn print_checks(
         &self,
-        kubectl: &Kubectl,
         plan: &Plan,
         checks: &[Check],
         out: &mut dyn Write,
@@ -335,14 +335,9 @@ impl MoveArgs {
                 writeln!(out, "  It would discard {data}.")?;
             }
             if !check.consents.is_empty() {
-                writeln!(
-                    out,
-                    "  To accept that: {} -n {} annotate deployment {} {} --overwrite",
-                    kubectl.command_line(),
-                    plan.namespace,
-                    spec.workload,
-                    check.consents.join(" ")
-                )?;
+                let flags = self.namespace.as_kubectl_flags(&plan.namespace);
+                let command = consent_command(&flags, &spec.workload, &check.consents.join(" "));
+                writeln!(out, "  To accept that: {command}")?;
             }
             report.moves.push(record);
         }
@@ -449,7 +444,7 @@ pub(in crate::cli) fn run(args: &MoveArgs, out: &mut dyn Write) -> anyhow::Resul
     let plan = args.plan(&kubectl, &mut text)?;
     let checks = args.check(&kubectl, &plan)?;
     let report = if checks.iter().any(|check| args.is_stopped_by(check)) {
-        args.print_checks(&kubectl, &plan, &checks, &mut text)?
+        args.print_checks(&plan, &checks, &mut text)?
     } else {
         args.carry_out(&kubectl, &plan, &checks, &mut text)?
     };

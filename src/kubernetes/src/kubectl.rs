@@ -16,7 +16,7 @@ pub use self::error::KubectlError;
 pub(crate) use self::error::{Reason, default_if};
 use super::delays::{DELAYS_PLURAL, Declared};
 use super::objects::{GROUP, PLURAL, Row, read_row};
-use longhaul_rescheduler::cluster::{Metadata, Node, PartialObject, Pod};
+use longhaul_rescheduler::cluster::{Endpoints, Metadata, Node, PartialObject, Pod};
 use longhaul_rescheduler::time::Timestamp;
 use longhaul_testbed::process::{self, Input};
 
@@ -292,15 +292,8 @@ impl Kubectl {
     /// Returns the ports of the API server.
     pub fn server_ports(&self) -> Result<Vec<u16>, KubectlError> {
         let endpoints = "get endpoints kubernetes --namespace=default --output=json";
-        let found: Value = self.read(&endpoints.split(' ').collect::<Vec<_>>())?;
-        Ok(found["subsets"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .filter_map(|subset| subset["ports"].as_array())
-            .flatten()
-            .filter_map(|port| u16::try_from(port["port"].as_u64()?).ok())
-            .collect())
+        let found: Endpoints = self.read(&endpoints.split(' ').collect::<Vec<_>>())?;
+        Ok(found.ports().collect())
     }
 
     /// Reads the `NodeDelays` objects of all nodes. Returns an empty list if the cluster lacks the

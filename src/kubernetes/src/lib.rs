@@ -28,6 +28,7 @@ mod peers;
 mod pod_delays;
 #[cfg(feature = "cluster")]
 mod pod_peers;
+mod pod_state;
 mod pod_task;
 mod pods;
 #[cfg(feature = "cluster")]

@@ -13,10 +13,10 @@ use prometheus_client::registry::{Registry, Unit};
 use serde_json::Value;
 
 use super::delays::DelaysObject;
-use super::kubectl::text;
 use super::lifetime::instant;
 use super::matrix::Latencies;
 use super::objects::Row;
+use super::pod_state::PodDelaysState;
 use super::pod_task::PodTask;
 use super::topology::{NodeLabels, between};
 
@@ -196,25 +196,20 @@ fn pod_delays(registry: &mut Registry, all: &[Value], now: SystemTime) {
         if task.as_ref().is_some_and(|task| !task.is_active(now)) {
             continue;
         }
+        let PodDelaysState { metadata, status } = PodDelaysState::read(object);
         // Prometheus would rename a label called `namespace`, as it uses that name for the scraped
         // pod's namespace.
         let labels = [
-            ("object_namespace", text(object, "/metadata/namespace")),
-            ("object", text(object, "/metadata/name")),
+            ("object_namespace", metadata.namespace.as_str()),
+            ("object", metadata.name.as_str()),
         ];
         for (kind, series) in &conditions {
-            let is_true = object["status"]["conditions"]
-                .as_array()
-                .into_iter()
-                .flatten()
-                .any(|condition| condition["type"] == *kind && condition["status"] == "True");
+            let is_true = status
+                .condition(kind)
+                .is_some_and(|condition| condition.status == "True");
             set(series, labels, f64::from(is_true));
         }
-        set(
-            &pods,
-            labels,
-            object["status"]["delayed"].as_f64().unwrap_or_default(),
-        );
+        set(&pods, labels, status.delayed as f64);
         if let Some(end) = task.and_then(|task| task.end?.duration_since(UNIX_EPOCH).ok()) {
             set(&expires, labels, end.as_secs_f64());
         }

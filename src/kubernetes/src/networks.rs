@@ -3,12 +3,11 @@
 use std::net::IpAddr;
 
 use ipnet::IpNet;
-use serde_json::Value;
 
 use longhaul_rescheduler::api::{PODS, list_map};
-use longhaul_rescheduler::cluster::Pod;
+use longhaul_rescheduler::cluster::{BlockAffinity, Pod};
 
-use super::kubectl::{Kubectl, KubectlError, Reason, TestbedNode, node_name, text};
+use super::kubectl::{Kubectl, KubectlError, Reason, TestbedNode, node_name};
 
 /// The resource kinds that record Calico's per-node address blocks: one from its CRD and one from
 /// its own API server.
@@ -73,16 +72,13 @@ impl Kubectl {
     }
 }
 
-fn add_blocks(nodes: &mut [TestbedNode], blocks: &[Value]) {
-    for block in blocks.iter().map(|block| &block["spec"]) {
-        // This is a string in Calico's CRD and a boolean in its API server's objects.
-        if block["deleted"] == "true" || block["deleted"] == true {
-            continue;
-        }
-        let network = text(block, "/cidr").to_owned();
-        let owner = nodes.iter_mut().find(|node| block["node"] == node.name);
-        if let Some(owner) = owner.filter(|owner| !owner.pod_networks.contains(&network)) {
-            owner.pod_networks.push(network);
+fn add_blocks(nodes: &mut [TestbedNode], affinities: &[BlockAffinity]) {
+    for BlockAffinity { spec: block } in affinities {
+        if !block.is_deleted()
+            && let Some(owner) = nodes.iter_mut().find(|node| node.name == block.node)
+            && !owner.pod_networks.contains(&block.cidr)
+        {
+            owner.pod_networks.push(block.cidr.clone());
         }
     }
 }
@@ -131,7 +127,10 @@ mod tests {
             json!({"node": "b", "cidr": "192.168.8.0/26", "deleted": true}),
             json!({"node": "gone", "cidr": "192.168.9.0/26"}),
         ];
-        add_blocks(&mut nodes, &blocks.map(|spec| json!({ "spec": spec })));
+        add_blocks(
+            &mut nodes,
+            &blocks.map(|spec| serde_json::from_value(json!({ "spec": spec })).unwrap()),
+        );
         assert_eq!(nodes[0].pod_networks, ["10.244.0.0/24"]);
         assert_eq!(nodes[1].pod_networks, ["192.168.7.0/26"]);
     }

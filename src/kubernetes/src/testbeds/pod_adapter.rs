@@ -184,10 +184,10 @@ impl Adapter for PodAdapter {
                 object.labels()
             )));
         }
-        let task = PodTask::read(&object.0)
+        let task = PodTask::read(&object.json)
             .map_err(|error| mismatch(format!("{object} is invalid: {error}")))?;
         let (overrides, paths) = overrides_after(&task, &self.pods, &self.names, rule)?;
-        let mut spec = object.0["spec"].clone();
+        let mut spec = object.json["spec"].clone();
         spec["overrides"] = json!(overrides);
         replace(&self.selection.kubectl, &object, &spec)?;
         if let Some(problem) = self.selection.wait_for_agents(&object)?.0.problems().pop() {

@@ -7,16 +7,19 @@ use serde_json::Value;
 
 use super::quoted;
 use crate::kubectl::{Kubectl, KubectlError, Reason, default_if, text};
+use crate::pod_state::PodDelaysState;
 use crate::pod_task::{PodTask, namespaces};
-use crate::{
-    Condition, GROUP, NodeState, POD_DELAYS_KIND, POD_DELAYS_PLURAL, PodDelaysStatus, RegionPod,
-};
-use longhaul_rescheduler::cluster::PartialObject;
+use crate::{GROUP, NodeState, POD_DELAYS_KIND, POD_DELAYS_PLURAL, RegionPod};
+use longhaul_rescheduler::cluster::{Condition, PartialObject};
 use longhaul_testbed::TestbedError;
 
 /// A `PodDelays` object, which may be invalid.
 #[derive(Debug, Clone)]
-pub(super) struct PodObject(pub(super) Value);
+pub(super) struct PodObject {
+    /// The object as it was written, so that an update keeps the fields of other versions.
+    pub(super) json: Value,
+    pub(super) state: PodDelaysState,
+}
 
 fn kind() -> String {
     format!("{POD_DELAYS_PLURAL}.{GROUP}")
@@ -33,7 +36,7 @@ pub(super) fn list(
         found => found,
     };
     let objects = default_if(Reason::UnknownKind, found)?;
-    Ok(objects.into_iter().map(PodObject).collect())
+    Ok(objects.into_iter().map(PodObject::new).collect())
 }
 
 /// Like [`list`], but returns an empty list if the user may not list any objects. Used by commands
@@ -82,16 +85,23 @@ impl std::fmt::Display for PodObject {
 }
 
 impl PodObject {
+    pub(super) fn new(json: Value) -> Self {
+        Self {
+            state: PodDelaysState::read(&json),
+            json,
+        }
+    }
+
     pub(super) fn name(&self) -> &str {
-        text(&self.0, "/metadata/name")
+        &self.state.metadata.name
     }
 
     pub(super) fn namespace(&self) -> &str {
-        text(&self.0, "/metadata/namespace")
+        &self.state.metadata.namespace
     }
 
     pub(super) fn labels(&self) -> &str {
-        text(&self.0, "/spec/pods")
+        text(&self.json, "/spec/pods")
     }
 
     pub(super) fn clear_command(&self) -> String {
@@ -105,7 +115,7 @@ impl PodObject {
     /// Returns `true` if the object is neither expired nor suspended. An invalid object counts as
     /// active.
     pub(super) fn is_active(&self) -> bool {
-        PodTask::read(&self.0).map_or(true, |task| task.is_active(SystemTime::now()))
+        PodTask::read(&self.json).map_or(true, |task| task.is_active(SystemTime::now()))
     }
 
     /// Asks the API server for the UIDs of the pods that this object selects. Returns `None` if its
@@ -116,7 +126,7 @@ impl PodObject {
     ) -> Result<Option<BTreeSet<String>>, KubectlError> {
         let labels = format!("--selector={}", self.labels());
         match kubectl
-            .list_in::<PartialObject>(Some(&namespaces(&self.0).join(",")), &["pods", &labels])
+            .list_in::<PartialObject>(Some(&namespaces(&self.json).join(",")), &["pods", &labels])
         {
             Ok(pods) => Ok(Some(
                 pods.iter().map(|pod| pod.metadata.uid.clone()).collect(),
@@ -147,20 +157,19 @@ impl PodObject {
         kubectl
             .list_in(namespace, &[&kind()])?
             .into_iter()
-            .map(Self)
+            .map(Self::new)
             .find(|object| object.name() == self.name())
             .ok_or_else(|| format!("{self} has been deleted meanwhile").into())
     }
 
     /// Returns the per-node status entries that refer to the object's current generation.
     fn states(&self) -> Vec<(String, NodeState)> {
-        let status: PodDelaysStatus =
-            serde_json::from_value(self.0["status"].clone()).unwrap_or_default();
-        let generation = &self.0["metadata"]["generation"];
-        status
+        self.state
+            .status
             .nodes
+            .clone()
             .into_iter()
-            .filter(|(_, state)| *generation == state.generation)
+            .filter(|(_, state)| state.generation == self.state.metadata.generation)
             .collect()
     }
 
@@ -187,19 +196,16 @@ impl PodObject {
             .collect()
     }
 
-    fn condition(&self, kind: &str) -> Option<Condition> {
-        let status = &self.0["status"];
-        let is_current = status["observedGeneration"] == self.0["metadata"]["generation"];
-        let found = status["conditions"]
-            .as_array()?
-            .iter()
-            .find(|condition| condition["type"] == kind);
-        serde_json::from_value(found.filter(|_| is_current)?.clone()).ok()
+    fn condition(&self, kind: &str) -> Option<&Condition> {
+        let PodDelaysState { metadata, status } = &self.state;
+        status
+            .condition(kind)
+            .filter(|_| status.observed_generation == metadata.generation)
     }
 
     /// Returns the distinct reasons why the object's delays are not in effect.
     pub(super) fn problems(&self) -> Vec<String> {
-        if let Err(error) = PodTask::read(&self.0) {
+        if let Err(error) = PodTask::read(&self.json) {
             return vec![format!("{self} is invalid, so it delays nothing: {error}")];
         }
         let mut problems = Vec::new();
@@ -220,7 +226,7 @@ impl PodObject {
 
     /// Describes the object's delays for the user.
     pub(super) fn lines(&self) -> Vec<String> {
-        let Ok(task) = PodTask::read(&self.0) else {
+        let Ok(task) = PodTask::read(&self.json) else {
             return self.problems();
         };
         let labels = self.labels();

@@ -96,7 +96,7 @@ impl Selection for PodSelection {
                 lines.push(error);
             }
         }
-        if let (Ok(task), Ok(frontends)) = (PodTask::read(&object.0), self.frontends()) {
+        if let (Ok(task), Ok(frontends)) = (PodTask::read(&object.json), self.frontends()) {
             let pods: Vec<RegionPod> = selected.pods.into_iter().map(|(pod, _)| pod).collect();
             lines.extend(services::route(&mut task.network(&pods), &pods, &frontends));
         }

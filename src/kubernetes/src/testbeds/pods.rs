@@ -117,7 +117,7 @@ impl PodSelection {
         let mut related = Vec::new();
         let mut others = Vec::new();
         for object in objects {
-            let theirs: BTreeSet<String> = namespaces(&object.0).into_iter().collect();
+            let theirs: BTreeSet<String> = namespaces(&object.json).into_iter().collect();
             let has_same_labels = canonical(object.labels()) == canonical(&self.labels);
             let (overlaps, is_same) = if theirs.is_disjoint(&own_namespaces) {
                 (false, false)
@@ -276,7 +276,7 @@ impl PodSelection {
             self.kubectl
                 .write("create", std::slice::from_ref(&object))?;
         }
-        Ok(PodObject(object))
+        Ok(PodObject::new(object))
     }
 
     /// Waits until the agents of all selected pods have applied `object`.
@@ -324,7 +324,7 @@ pub(super) fn replace(
     spec: &Value,
 ) -> Result<(), TestbedError> {
     let patch = json!([
-        {"op": "test", "path": "/metadata/generation", "value": object.0["metadata"]["generation"]},
+        {"op": "test", "path": "/metadata/generation", "value": object.state.metadata.generation},
         {"op": "replace", "path": "/spec", "value": spec},
     ]);
     let namespace = format!("--namespace={}", object.namespace());

@@ -10,7 +10,8 @@ use serde_json::{Value, json};
 
 use longhaul_rescheduler::TRIAL_NAMESPACE;
 use longhaul_rescheduler::api::{Api, ApiError, POD_MOVES, RESCHEDULERS, WEBHOOKS, find, list};
-use longhaul_rescheduler::cluster::{PartialObject, Service, Snapshot};
+use longhaul_rescheduler::cluster::{PartialObject, Pod, Service, Snapshot};
+use longhaul_rescheduler::controller::Overview;
 use longhaul_rescheduler::moves::{NAME, PodMove};
 use longhaul_rescheduler::traffic::{TrafficError, sockets};
 
@@ -372,50 +373,26 @@ impl<'a> TrialNamespace<'a> {
     }
 
     pub fn summary(&self) -> Result<Summary, TrialError> {
-        let object: Option<Value> = find(
+        let overview: Overview = find(
             self.kubectl,
             RESCHEDULERS.named(Some(TRIAL_NAMESPACE), "longhaul"),
-        )?;
-        let status = &object.unwrap_or_default()["status"];
-        let mut conditions = status["conditions"].as_array().into_iter().flatten();
-        let problem = match conditions.find(|condition| condition["type"] == "Ready") {
-            Some(ready) if ready["status"] == "True" => None,
-            Some(ready) => Some(text(ready, "/message").to_owned()),
-            None => Some("it has not looked at the namespace".to_owned()),
-        };
-        // All moves of one rollback are barred with the same timestamp, so count distinct
-        // timestamps.
-        let mut rollbacks: Vec<&Value> = status["budget"]["barred"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .map(|record| &record["at"])
-            .collect();
-        rollbacks.dedup();
-        let [predicted, observed] =
-            ["predictedMs", "observedMs"].map(|key| status["lastGain"][key].as_f64());
+        )?
+        .unwrap_or_default();
         Ok(Summary {
             moves: list(self.kubectl, &POD_MOVES.path(Some(TRIAL_NAMESPACE)))?,
-            rollbacks: rollbacks.len(),
-            prediction_error: predicted
-                .zip(observed)
-                .map(|(predicted, observed)| (1.0 - observed / predicted).abs()),
-            problem,
+            rollbacks: overview.rollbacks(),
+            prediction_error: overview.prediction_error(),
+            problem: overview.problem().map(str::to_owned),
         })
     }
 }
 
 fn reads_prometheus(kubectl: &Kubectl) -> Result<bool, KubectlError> {
-    let pods: Vec<Value> = kubectl.pods_of_application(NAME, NAME)?;
-    let mut arguments = pods
+    let pods: Vec<Pod> = kubectl.pods_of_application(NAME, NAME)?;
+    Ok(pods
         .iter()
-        .filter_map(|pod| pod["spec"]["containers"][0]["args"].as_array())
-        .flatten();
-    Ok(arguments.any(|argument| {
-        argument
-            .as_str()
-            .is_some_and(|text| text.starts_with("--prometheus="))
-    }))
+        .flat_map(Pod::arguments)
+        .any(|argument| argument.starts_with("--prometheus=")))
 }
 
 impl Drop for TrialNamespace<'_> {

@@ -22,7 +22,7 @@ pub struct Metadata {
     pub namespace: String,
     pub uid: String,
     pub(crate) resource_version: String,
-    pub(crate) generation: i64,
+    pub generation: i64,
     pub labels: Labels,
     pub(crate) annotations: Labels,
     pub(crate) owner_references: Vec<Owner>,
@@ -73,12 +73,12 @@ pub(crate) struct Owner {
 
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
-pub(crate) struct Condition {
+pub struct Condition {
     #[serde(rename = "type")]
-    pub(crate) kind: String,
-    pub(crate) status: String,
-    pub(crate) reason: String,
-    pub(crate) message: String,
+    pub kind: String,
+    pub status: String,
+    pub reason: String,
+    pub message: String,
 }
 
 pub(crate) fn true_condition<'a>(conditions: &'a [Condition], kind: &str) -> Option<&'a Condition> {

@@ -126,6 +126,7 @@ pub(crate) struct Spread {
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct Container {
     pub(crate) name: String,
+    args: Vec<String>,
     resources: Requirements,
     restart_policy: String,
     pub(crate) ports: Vec<Port>,
@@ -201,6 +202,10 @@ impl Pod {
     /// Frees the memory that is never read.
     pub(super) fn compact(mut self) -> Self {
         self.metadata.compact();
+        let spec = &mut self.spec;
+        for container in spec.containers.iter_mut().chain(&mut spec.init_containers) {
+            container.args.clear();
+        }
         // The API server fills these volumes, so they neither hold data nor tie a pod to a node.
         self.spec.volumes.retain(|volume| {
             ["projected", "configMap", "secret", "downwardAPI"]
@@ -224,6 +229,14 @@ impl Pod {
         self.spec.affinity.nodes = Required::default();
         self.spec.topology_spread_constraints.clear();
         self.compact()
+    }
+
+    /// Returns the arguments of all containers. The pods of a snapshot do not keep them.
+    pub fn arguments(&self) -> impl Iterator<Item = &String> {
+        self.spec
+            .containers
+            .iter()
+            .flat_map(|container| &container.args)
     }
 
     pub fn node(&self) -> Option<&str> {

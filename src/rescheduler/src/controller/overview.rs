@@ -1,0 +1,44 @@
+//! The status of a `Rescheduler` as its clients read it. Performs no I/O.
+
+use serde::Deserialize;
+
+use super::object::Status;
+
+/// A `Rescheduler` object, of which only the status is read.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Overview {
+    status: Status,
+}
+
+impl Overview {
+    /// Returns why the controller is not ready, or `None` if it is.
+    pub fn problem(&self) -> Option<&str> {
+        match self
+            .status
+            .conditions
+            .iter()
+            .find(|condition| condition.kind == "Ready")
+        {
+            Some(ready) if ready.status == "True" => None,
+            Some(ready) => Some(&ready.message),
+            None => Some("it has not looked at the namespace"),
+        }
+    }
+
+    /// Returns the number of rollbacks whose moves are still barred.
+    pub fn rollbacks(&self) -> usize {
+        // All moves of one rollback are barred with the same timestamp.
+        self.status
+            .budget
+            .barred
+            .chunk_by(|a, b| a.at == b.at)
+            .count()
+    }
+
+    /// Returns the relative error of the last predicted gain.
+    pub fn prediction_error(&self) -> Option<f64> {
+        let gain = self.status.last_gain?;
+        Some((1.0 - gain.observed_ms / gain.predicted_ms).abs())
+    }
+}
