@@ -10,7 +10,6 @@ use clap_complete::engine::{
 use clap_complete::{CompleteEnv, Shell};
 
 use super::Cli;
-use longhaul_experiment as experiment;
 use longhaul_policies::placement;
 use longhaul_testbed::Testbed;
 use longhaul_testbed::lab::{Lab, living};
@@ -74,7 +73,7 @@ pub(super) fn nodes() -> ArgValueCandidates {
 /// Completes the names of all policies.
 pub(super) fn policies() -> ArgValueCandidates {
     ArgValueCandidates::new(|| {
-        experiment::policies()
+        longhaul_kinds::policies()
             .into_iter()
             .map(|policy| CompletionCandidate::new(policy.name).help(Some(policy.what.into())))
             .collect()

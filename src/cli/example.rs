@@ -10,7 +10,7 @@ use clap::Args;
 
 use longhaul_core::storage;
 use longhaul_core::wording::shown_path;
-use longhaul_experiment::KINDS;
+use longhaul_kinds::KINDS;
 
 /// Write the files used in the examples to a folder.
 #[derive(Debug, Args)]

@@ -18,7 +18,7 @@ use longhaul_agent::process::leave_starter;
 use longhaul_core::formats;
 use longhaul_core::storage::folder;
 use longhaul_core::topology::{NodeIndex, NodeName};
-use longhaul_experiment::programs::{LIST, LabProgramList, LabPrograms};
+use longhaul_kinds::programs::{LIST, LabProgramList, LabPrograms};
 use longhaul_testbed::Testbed;
 use longhaul_testbed::lab::{self, Lab, NodeNamespaces};
 

@@ -6,7 +6,6 @@ use anyhow::{Context, ensure};
 
 use longhaul_core::program;
 use longhaul_core::wording::excerpt;
-use longhaul_experiment as experiment;
 use longhaul_policies::balance;
 use longhaul_policies::chains;
 use longhaul_policies::parameters::Definition;
@@ -70,7 +69,7 @@ impl Commands {
         balance::add(self.balancers)?;
         placement::add(self.placers)?;
         chains::add(self.schedulers)?;
-        let mut known: Vec<_> = experiment::KINDS
+        let mut known: Vec<_> = longhaul_kinds::KINDS
             .iter()
             .flat_map(|kind| kind.policies())
             .map(|policy| (policy.kind, policy.name))

@@ -14,9 +14,9 @@ use super::complete;
 use longhaul_core::storage;
 use longhaul_core::terminal;
 use longhaul_core::wording::{OneLine, shown_path};
-use longhaul_experiment::KINDS;
 use longhaul_experiment::plan::{Plan, Setting, Trial};
 use longhaul_experiment::run::{Inputs, RunDirectory, Sources};
+use longhaul_kinds::KINDS;
 use longhaul_network::intended::Intended;
 
 /// Create and check experiment plans.

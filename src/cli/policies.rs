@@ -11,7 +11,7 @@ use super::json::JsonText;
 use super::print;
 use longhaul_core::formats;
 use longhaul_experiment::kind::Policy;
-use longhaul_experiment::{KINDS, policies};
+use longhaul_kinds::{KINDS, policies};
 
 /// List the available policies and their parameters.
 #[derive(Debug, Args)]
@@ -117,7 +117,7 @@ mod tests {
         let list: Vec<serde_json::Value> =
             serde_json::from_str(&printed(None, true).expect("JSON")).expect("a list");
         let chains = longhaul_policies::chains::POLICIES;
-        let domains = longhaul_experiment::domains::POLICIES;
+        let domains = longhaul_kinds::domains::POLICIES;
         let shared = longhaul_policies::balance::POLICIES.len()
             + longhaul_policies::placement::POLICIES.len();
         assert_eq!(list.len(), shared + chains.len() + domains.len());

@@ -2,18 +2,18 @@
 
 #[doc(hidden)]
 pub mod experiment {
-    pub use longhaul_experiment::compat::KINDS;
-    pub use longhaul_experiment::policies;
+    pub use longhaul_kinds::compat::KINDS;
+    pub use longhaul_kinds::policies;
 
     pub mod balancing {
-        pub use longhaul_experiment::balancing::{
+        pub use longhaul_kinds::balancing::{
             Balancing, Change, Clients, Connections, Crowd, Discipline, Instances, Nodes, Ready,
             Service, Source, TracedRequest, simulate,
         };
     }
 
     pub mod chains {
-        pub use longhaul_experiment::chains::{Chains, ChainsFacts, Link, METRICS, MOST_HOSTS};
+        pub use longhaul_kinds::chains::{Chains, ChainsFacts, Link, METRICS, MOST_HOSTS};
     }
 
     pub mod claims {
@@ -22,7 +22,7 @@ pub mod experiment {
     }
 
     pub mod domains {
-        pub use longhaul_experiment::domains::{
+        pub use longhaul_kinds::domains::{
             Application, Change, Generated, MOST_DOMAINS, Managing, POLICIES, Who,
         };
     }
@@ -41,8 +41,8 @@ pub mod experiment {
     }
 
     pub mod placement {
-        pub use longhaul_experiment::compat::kind::compare;
-        pub use longhaul_experiment::placement::{
+        pub use longhaul_kinds::compat::compare;
+        pub use longhaul_kinds::placement::{
             ALIKE_METRICS, Capacities, Capacity, Generated, GraphError, GraphService, METRICS,
             PlacementFacts, Placing, ServiceGraph, Services, Start, solve,
         };
@@ -58,7 +58,7 @@ pub mod experiment {
 
     pub mod programs {
         pub use crate::compat::lab::LabPrograms;
-        pub use longhaul_experiment::programs::{LIST, LabProgram, LabProgramList, Programs};
+        pub use longhaul_kinds::programs::{LIST, LabProgram, LabProgramList, Programs};
     }
 
     pub mod report {
@@ -71,8 +71,8 @@ pub mod experiment {
     }
 
     pub mod rescheduling {
-        pub use longhaul_experiment::compat::rescheduling::Rescheduling;
-        pub use longhaul_experiment::rescheduling::{
+        pub use longhaul_kinds::compat::rescheduling::Rescheduling;
+        pub use longhaul_kinds::rescheduling::{
             Capacities, Change, Load, Source, Start, Traffic, Watch,
         };
     }

@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use longhaul_experiment::KINDS;
 use longhaul_experiment::plan::Plan;
 use longhaul_formats::{ReadError, read_bytes};
+use longhaul_kinds::KINDS;
 
 fn root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))

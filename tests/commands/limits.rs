@@ -7,7 +7,8 @@ use longhaul_testbed::inventory;
 
 use longhaul_core::yaml;
 use longhaul_dataplane::proxy;
-use longhaul_experiment::{chains, domains, plan, report};
+use longhaul_experiment::{plan, report};
+use longhaul_kinds::{chains, domains};
 use longhaul_network::timeline;
 use longhaul_policies::placement;
 use longhaul_testbed as testbed;

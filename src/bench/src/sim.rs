@@ -14,8 +14,8 @@ use super::figures::{Row, Unit};
 use super::run::{BenchOptions, Run};
 use longhaul_console::progress::Progress;
 use longhaul_core::units::{Moment, Span};
-use longhaul_experiment::balancing::{Balancing, Ready};
 use longhaul_experiment::plan::{Plan, PlanError, Trial};
+use longhaul_kinds::balancing::{Balancing, Ready};
 use longhaul_sim::{Queue, Streams};
 
 /// Measure how many events a second the simulation does on one core.

@@ -1,5 +1,5 @@
-//! The traits through which plans, runs, reports and labs use an experiment kind. [`crate::KINDS`]
-//! lists the kinds.
+//! The traits through which plans, runs, reports and labs use an experiment kind. The
+//! [registry](crate::registry) lists the kinds.
 
 use std::any::Any;
 use std::fmt::{Debug, Display};
@@ -167,10 +167,10 @@ impl Policy {
 
 /// A scenario's description as human-readable name-value pairs.
 #[derive(Default)]
-pub(crate) struct Words(pub(crate) Vec<(String, String)>);
+pub struct Words(pub Vec<(String, String)>);
 
 impl Words {
-    pub(crate) fn add(&mut self, name: &str, value: impl Display) {
+    pub fn add(&mut self, name: &str, value: impl Display) {
         self.0.push((name.to_owned(), value.to_string()));
     }
 }
@@ -263,7 +263,7 @@ impl Facts {
     }
 
     /// Deserializes the stored report parameters of a scenario of the given kind.
-    pub(crate) fn read<T: Shown + Serialize + DeserializeOwned + 'static>(
+    pub fn read<T: Shown + Serialize + DeserializeOwned + 'static>(
         kind: &'static str,
         written: Value,
     ) -> serde_json::Result<Self> {

@@ -50,7 +50,7 @@ enum Lifetime {
 
 impl Link {
     /// Creates an event whose effect on the paths is not yet known. [`Paths::follow`] computes it.
-    pub(crate) fn new(rule: &PathRule) -> Self {
+    pub fn new(rule: &PathRule) -> Self {
         Self {
             rule: Box::new(rule.clone()),
             lasts: Lifetime::Always,
@@ -60,7 +60,8 @@ impl Link {
     }
 
     /// Makes the change temporary with the ID `number`, and returns the event that ends it.
-    pub(crate) fn until(&mut self, number: usize) -> Self {
+    #[must_use]
+    pub fn until(&mut self, number: usize) -> Self {
         self.lasts = Lifetime::From(number);
         Self {
             lasts: Lifetime::Until(number),
@@ -69,14 +70,14 @@ impl Link {
     }
 
     /// Returns the changed paths in the topology with this index.
-    pub(crate) fn paths(&self, topology: usize) -> &[ChangedPath] {
+    pub fn paths(&self, topology: usize) -> &[ChangedPath] {
         self.changed
             .get(topology)
             .map_or(&[], |changed| &changed[..])
     }
 
     /// Describes the event in a phrase such as `links between a and b: loss 100%`.
-    pub(crate) fn words(&self) -> String {
+    pub fn words(&self) -> String {
         let links = match self.drawn.as_slice() {
             [] => self.rule.to_string(),
             drawn => drawn.join(", or "),
@@ -88,7 +89,7 @@ impl Link {
     }
 
     /// Fails if the testbed cannot emulate these paths at the given time scale.
-    pub(crate) fn check(&self, scale: TimeScale) -> Result<(), PlanProblem> {
+    pub fn check(&self, scale: TimeScale) -> Result<(), PlanProblem> {
         for (_, intent) in self.changed.iter().flat_map(|changed| changed.iter()) {
             let services = intent.services.iter().map(|(_, impairment)| impairment);
             for impairment in services.chain([&intent.all]) {
@@ -108,7 +109,7 @@ impl Link {
 }
 
 /// Effect of an event on the paths of a topology.
-pub(crate) enum OnPaths<'a> {
+pub enum OnPaths<'a> {
     Nothing,
     /// Replaces the delays of all paths.
     Delays(&'a DelayMatrix),
@@ -117,7 +118,7 @@ pub(crate) enum OnPaths<'a> {
 
 /// An event in a plan's timeline. Each kind of experiment has its own event type; this trait gives
 /// shared code access to the events that change network paths.
-pub(crate) trait Event {
+pub trait Event {
     fn from_link(link: Link) -> Self;
 
     fn on_paths(&mut self) -> OnPaths<'_>;
@@ -136,7 +137,7 @@ impl Event for Link {
 
 /// Tracks the paths of all topologies through a plan's events, in plan time. Later events override
 /// earlier ones.
-pub(crate) struct Paths<'a> {
+pub struct Paths<'a> {
     part: &'a Part<'a>,
     states: Vec<State>,
     /// Number of links chosen at random so far.
@@ -174,7 +175,7 @@ struct Temporary {
 
 impl<'a> Paths<'a> {
     /// Creates the state before the first event.
-    pub(crate) fn new(part: &'a Part) -> Self {
+    pub fn new(part: &'a Part) -> Self {
         let states = part.topologies.iter().map(|topology| {
             let intended = topology
                 .impaired
@@ -190,7 +191,7 @@ impl<'a> Paths<'a> {
     }
 
     /// Applies the next timeline event. `spot` is its location in the plan.
-    pub(crate) fn follow(&mut self, event: OnPaths, spot: Spot) -> Result<(), Failure> {
+    pub fn follow(&mut self, event: OnPaths, spot: Spot) -> Result<(), Failure> {
         match event {
             OnPaths::Nothing => Ok(()),
             OnPaths::Delays(matrix) => {

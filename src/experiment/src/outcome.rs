@@ -27,7 +27,7 @@ pub struct Outcome {
 }
 
 impl Outcome {
-    pub(crate) fn new<const N: usize>(metrics: [(&str, f64); N], tables: Vec<Table>) -> Self {
+    pub fn new<const N: usize>(metrics: [(&str, f64); N], tables: Vec<Table>) -> Self {
         let metrics = metrics.map(|(name, value)| (name.to_owned(), value));
         Self {
             metrics: metrics.into(),
@@ -37,7 +37,7 @@ impl Outcome {
     }
 
     /// Returns the rows of table `R`, or an empty list if it is missing.
-    pub(crate) fn rows<R: TableRow>(&self) -> Vec<R> {
+    pub fn rows<R: TableRow>(&self) -> Vec<R> {
         let table = self.tables.iter().find(|table| table.name == R::TABLE);
         table
             .and_then(|table| table.read().ok())
@@ -58,12 +58,12 @@ pub struct Metric {
 
 impl MetricUnit {
     /// Defines a metric in this unit for which higher is better.
-    pub(crate) const fn more(self, name: &'static str, what: &'static str) -> Metric {
+    pub const fn more(self, name: &'static str, what: &'static str) -> Metric {
         self.metric(name, what, Better::More)
     }
 
     /// Defines a metric in this unit for which lower is better.
-    pub(crate) const fn less(self, name: &'static str, what: &'static str) -> Metric {
+    pub const fn less(self, name: &'static str, what: &'static str) -> Metric {
         self.metric(name, what, Better::Less)
     }
 
@@ -78,7 +78,7 @@ impl MetricUnit {
 }
 
 /// Returns the nearest-rank percentile of sorted values, or NaN if there are none.
-pub(crate) fn percentile(ascending: &[f64], share: f64) -> f64 {
+pub fn percentile(ascending: &[f64], share: f64) -> f64 {
     nearest_rank_of_share(ascending, share).unwrap_or(f64::NAN)
 }
 
@@ -109,7 +109,7 @@ pub enum MetricUnit {
 
 impl MetricUnit {
     /// Returns the name of the unit in plans and in `metrics.csv`.
-    pub(crate) const fn name(self) -> &'static str {
+    pub const fn name(self) -> &'static str {
         match self {
             Self::Share => "share",
             Self::Index => "index",
@@ -129,13 +129,13 @@ impl MetricUnit {
         }
     }
 
-    pub(crate) fn is_bit_rate(self) -> bool {
+    pub fn is_bit_rate(self) -> bool {
         self.name().ends_with("bit/s")
     }
 
     /// Returns the factor that converts values from the unit called `name` to this unit, if both
     /// have the same dimension.
-    pub(crate) fn factor_from(self, name: &str) -> Option<f64> {
+    pub fn factor_from(self, name: &str) -> Option<f64> {
         const DIMENSIONS: [&[(&str, f64)]; 4] = [
             &[("ns", 1.0), ("us", 1e3), ("ms", 1e6), ("s", 1e9)],
             &[("bytes", 1.0), ("kB", 1e3), ("MB", 1e6)],

@@ -81,7 +81,7 @@ impl TimeScale {
     }
 
     /// Fails if the scaled delays are out of range.
-    pub(crate) fn check(self, matrix: &DelayMatrix) -> Result<(), PlanProblem> {
+    pub fn check(self, matrix: &DelayMatrix) -> Result<(), PlanProblem> {
         let scaled = self.matrix_on_testbed(matrix);
         scaled.map(drop).map_err(|error| PlanProblem::Pace {
             what: error.to_string(),
@@ -159,38 +159,7 @@ fn scaled(matrix: &DelayMatrix, change: impl Fn(Span) -> Span) -> Result<DelayMa
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::policies;
     use proptest::prelude::*;
-
-    #[test]
-    fn only_duration_parameters_are_scaled() {
-        let quarter = TimeScale::new(0.25).expect("a scale");
-        let [short, long] = [80, 320].map(Span::from_millis);
-        assert_eq!(quarter.on_testbed(short), long);
-        assert_eq!(quarter.in_plan(long), short);
-        let policy = policies()
-            .into_iter()
-            .find(|policy| policy.name == "qedgeproxy")
-            .expect("is there");
-        let defaults = Parameters::new(policy.name, policy.parameters, &Given::new());
-        let plan = defaults.expect("defaults");
-        let live = quarter.parameters_on_testbed(policy, &plan);
-        for ((name, plan), (_, live)) in plan.iter().zip(live.expect("within bounds").iter()) {
-            match (plan, live) {
-                (Value::Time(plan), Value::Time(live)) => {
-                    assert_eq!(live, quarter.on_testbed(plan), "{name}");
-                }
-                (plan, live) => assert_eq!(plan, live, "{name}"),
-            }
-        }
-        // At this scale, ten seconds of plan time take hours.
-        let slow = TimeScale::new(0.001).expect("a scale");
-        let refused = slow
-            .parameters_on_testbed(policy, &plan)
-            .expect_err("too long")
-            .to_string();
-        assert!(refused.contains("is not a value of"), "{refused}");
-    }
 
     #[test]
     fn new_rejects_out_of_range() {

@@ -105,7 +105,7 @@ fn stray(nodes: &[TestbedNode], pod: &Pod) -> Option<StrayPod> {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
 

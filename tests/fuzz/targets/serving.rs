@@ -6,8 +6,8 @@ use std::path::Path;
 use longhaul_core::yaml::{MAX_ERRORS, Spot};
 use longhaul_dataplane::proxy;
 use longhaul_dataplane::serving::{Framing, Refusal};
-use longhaul_experiment::placement::ServiceGraph;
 use longhaul_experiment::plan::{MAX_TRIALS, Plan, PlanError};
+use longhaul_kinds::placement::ServiceGraph;
 
 use crate::claims;
 

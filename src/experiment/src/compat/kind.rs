@@ -9,9 +9,7 @@ use longhaul_report::page::Block;
 use serde::Serialize;
 
 use super::run::TrialRecord;
-use crate::chains::ChainsFacts;
 use crate::kind::{self as engine, ByRequest, Facts};
-use crate::placement::{self, PlacementFacts};
 use crate::report;
 use crate::run::{self, PointDescription};
 use crate::table::{Table, TableRow};
@@ -65,6 +63,7 @@ pub trait Shown: Debug + Send + Sync {
 }
 
 /// Forwards the methods that are the same in both traits.
+#[macro_export]
 macro_rules! forward_unchanged {
     ($target:tt) => {
         forward! { to $target
@@ -78,37 +77,33 @@ macro_rules! forward_unchanged {
     };
 }
 
-/// Implements the released trait for types whose method `report` returns the engine's.
-macro_rules! released_shown {
-    ($($name:ty),*) => {$(
-        impl Shown for $name {
-            forward_unchanged!([.report()]);
+impl Shown for Facts {
+    forward_unchanged!([.report()]);
 
-            fn figures(&self, given: &Given) -> Vec<Block> {
-                let Given { point, trials, matrix, over } = *given;
-                let trials = &trials.to_vec().to_engine();
-                self.report().figures(&report::Given { point, trials, matrix, over })
-            }
+    fn figures(&self, given: &Given) -> Vec<Block> {
+        figures(self.report(), given)
+    }
 
-            fn compare(&self, records: &mut [TrialRecord]) {
-                change_in_engine(records, |records| self.report().compare(records));
-            }
-        }
-    )*};
-}
-
-released_shown!(Facts, ChainsFacts, PlacementFacts);
-
-impl ChainsFacts {
-    fn report(&self) -> &dyn engine::Shown {
-        self
+    fn compare(&self, records: &mut [TrialRecord]) {
+        change_in_engine(records, |records| self.report().compare(records));
     }
 }
 
-impl PlacementFacts {
-    fn report(&self) -> &dyn engine::Shown {
-        self
-    }
+/// Draws the figures of an engine's report from released inputs.
+pub fn figures(report: &dyn engine::Shown, given: &Given) -> Vec<Block> {
+    let Given {
+        point,
+        trials,
+        matrix,
+        over,
+    } = *given;
+    let trials = &trials.to_vec().to_engine();
+    report.figures(&report::Given {
+        point,
+        trials,
+        matrix,
+        over,
+    })
 }
 
 impl Facts {
@@ -147,11 +142,8 @@ impl<T: Shown> engine::Shown for Adapter<T> {
     }
 }
 
-pub fn compare(records: &mut [TrialRecord]) {
-    change_in_engine(records, placement::compare);
-}
-
-fn change_in_engine(records: &mut [TrialRecord], change: impl FnOnce(&mut [run::TrialRecord])) {
+/// Applies a change of the engine's records to released ones.
+pub fn change_in_engine(records: &mut [TrialRecord], change: impl FnOnce(&mut [run::TrialRecord])) {
     let mut changed = records.to_vec().to_engine();
     change(&mut changed);
     for (record, changed) in records.iter_mut().zip(changed) {

@@ -35,31 +35,18 @@ pub mod error;
 pub mod kind;
 pub mod plan;
 pub mod report;
-pub mod rescheduling;
 pub mod run;
 
 use longhaul_network::compat::{FromEngine, Impairment, ToEngine, released};
 
-use crate::kind::Kind;
 use crate::plan::{Testbed, TestbedLabels};
 use crate::time_scale::TimeScale;
-use crate::{balancing, chains, domains, placement, programs};
 
 impl TimeScale {
     pub fn impairment_on_testbed(self, impairment: Impairment) -> Impairment {
         released(self.path_on_testbed(impairment.to_engine()))
     }
 }
-
-/// The experiment kinds of 0.2.0.
-pub static KINDS: [&dyn Kind; 6] = [
-    &balancing::KIND,
-    &placement::KIND,
-    &crate::rescheduling::KIND,
-    &domains::KIND,
-    &chains::KIND,
-    &programs::KIND,
-];
 
 impl FromEngine for TestbedLabels {
     type Engine = Testbed;

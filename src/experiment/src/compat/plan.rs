@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use longhaul_formats::ReadError;
 use longhaul_network::compat::{ToEngine, mirror, released, serialized};
 
-use super::rescheduling::release_scenario;
 use crate::plan::{self as engine, Bound, PlanError, Point, Points, Setting, TestbedLabels, Trial};
 use crate::time_scale::TimeScale;
 
@@ -29,6 +28,11 @@ subset! {
     }
 }
 
+/// Replaces a point's scenario by its released type, if the kind has one.
+pub struct ScenarioConversion(pub fn(&mut Point));
+
+inventory::collect!(ScenarioConversion);
+
 impl Plan {
     pub fn load(
         path: &Path,
@@ -43,7 +47,9 @@ impl Plan {
         read: impl Fn(&Path) -> Result<Vec<u8>, ReadError>,
     ) -> Result<Self, PlanError> {
         let mut plan = engine::Plan::load_with(path, settings, read)?;
-        plan.points.iter_mut().for_each(release_scenario);
+        for conversion in inventory::iter::<ScenarioConversion> {
+            plan.points.iter_mut().for_each(conversion.0);
+        }
         Ok(released(plan))
     }
 

@@ -64,7 +64,7 @@ fn increase(now: u64, then: u64) -> u64 {
 
 /// Measurements of how closely a testbed followed the plan.
 #[derive(Debug, Default)]
-pub(crate) struct Conduct {
+pub struct Conduct {
     /// Fraction of CPU time stolen by other virtual machines, 0 to 1.
     pub(crate) steal: Option<f64>,
     /// One-minute load average at the end of the trial.
@@ -132,7 +132,7 @@ impl Conduct {
     ///
     /// `requests` holds how late each request was sent, or `None` if it was not sent. `within` is
     /// the latency target.
-    pub(crate) fn note(
+    pub fn note(
         self,
         outcome: &mut Outcome,
         requests: &[Option<Span>],

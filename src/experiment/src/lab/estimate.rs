@@ -65,32 +65,3 @@ pub fn about(duration: Duration) -> String {
         format!("about {} min", (seconds + 30) / 60)
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use std::path::Path;
-
-    #[test]
-    fn estimate_is_trial_time_plus_overhead() {
-        let text = "apiVersion: longhaul/v1\nname: it\nquestion: what\ntestbed: lab\ntimeScale: 0.25\nrepetitions: 3\n\
-                    topologies: [{random: {nodes: 4, base: 5ms, addition: 20ms}, seed: 1}]\n\
-                    strategies: [{policy: round-robin}, {policy: qedgeproxy}]\nbalancing:\n  duration: 20s\n\
-                    \x20 service: {time: {fixed: 5ms}}\n  instances: {on: [n1]}\n\
-                    \x20 clients: {each: 2, rate: 10/s, arrivals: fixed}\n  qos: {within: 80ms, atLeast: 90%, window: 10s}\n";
-        let plan =
-            Plan::load(Path::new("plan.yaml"), |_| Ok(text.as_bytes().to_vec())).expect("a plan");
-        let trials: Vec<Trial> = plan.trials().collect();
-        // 2 strategies × 3 repetitions × 20 s, stretched by a factor of four.
-        let min = Duration::from_secs(480);
-        let estimate = estimate(&plan, &trials);
-        assert!(
-            (min..min + Duration::from_secs(40)).contains(&estimate),
-            "{estimate:?}"
-        );
-        assert_eq!(
-            [about(estimate), about(Duration::from_millis(300))],
-            ["about 8 min", "about 1 s"]
-        );
-    }
-}

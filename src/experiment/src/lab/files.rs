@@ -30,13 +30,13 @@ pub(super) fn admin_socket(node: NodeIndex) -> String {
 }
 
 /// Access to the files of a trial's programs, on this machine or on remote nodes.
-pub(crate) enum Files {
+pub enum Files {
     Local(PathBuf),
     Remote(Vec<Mutex<Server>>),
 }
 
 /// A connection to the file server on a remote node.
-pub(crate) struct Server {
+pub struct Server {
     child: Child,
     /// Marker line that precedes the first reply; earlier output is skipped.
     mark: Option<&'static str>,
@@ -85,7 +85,7 @@ impl Files {
     /// Copies a local file, or a folder recursively, to a node and preserves the executable bit.
     ///
     /// `name` is relative to the trial's folder, where programs start, as in `inputs/put.py`.
-    pub(crate) fn put(&self, node: NodeIndex, name: &str, source: &Path) -> anyhow::Result<()> {
+    pub fn put(&self, node: NodeIndex, name: &str, source: &Path) -> anyhow::Result<()> {
         if source.is_dir() {
             let entries = fs::read_dir(source);
             for entry in entries.with_context(|| format!("read {}", source.display()))? {
@@ -114,7 +114,7 @@ impl Files {
     }
 
     /// Copies a node's folder recursively to `to`. `name` is as for [`put`](Self::put).
-    pub(crate) fn fetch(&self, node: NodeIndex, name: &str, to: &Path) -> anyhow::Result<()> {
+    pub fn fetch(&self, node: NodeIndex, name: &str, to: &Path) -> anyhow::Result<()> {
         let files: Vec<Listed> = match self {
             Self::Local(folder) => folder::list(folder, name)?,
             Self::Remote(_) => serde_json::from_value(self.ask(node, &json!({ "list": name }))?)?,
@@ -150,13 +150,13 @@ impl Files {
     }
 
     /// Appends the new data in a node's file, such as a log, to the local `copy`.
-    pub(crate) fn follow(&self, node: NodeIndex, name: &str, copy: &Path) -> anyhow::Result<()> {
+    pub fn follow(&self, node: NodeIndex, name: &str, copy: &Path) -> anyhow::Result<()> {
         let mut file = OpenOptions::new().create(true).append(true).open(copy)?;
         let from = file.seek(SeekFrom::End(0))?;
         self.server(node)?.get(name, from, &mut file)
     }
 
-    pub(crate) fn write(&self, node: NodeIndex, name: &str, text: &str) -> anyhow::Result<()> {
+    pub fn write(&self, node: NodeIndex, name: &str, text: &str) -> anyhow::Result<()> {
         match self {
             Self::Local(folder) => Ok(storage::write(&folder.join(name), text)?),
             Self::Remote(_) => self
@@ -180,7 +180,7 @@ impl Files {
         }
     }
 
-    pub(crate) fn read(&self, node: NodeIndex, name: &str) -> anyhow::Result<String> {
+    pub fn read(&self, node: NodeIndex, name: &str) -> anyhow::Result<String> {
         match self {
             Self::Local(folder) => {
                 let path = folder.join(name);
@@ -199,7 +199,7 @@ impl Files {
     }
 
     /// Queries a proxy's byte counts and request outcomes, grouped by caller and service.
-    pub(crate) fn traffic(&self, node: NodeIndex) -> anyhow::Result<Value> {
+    pub fn traffic(&self, node: NodeIndex) -> anyhow::Result<Value> {
         self.proxy(node, "traffic", ask_traffic)
     }
 
@@ -229,7 +229,7 @@ impl Files {
     }
 
     /// Returns the offset of a node's monotonic clock from this machine's, in nanoseconds.
-    pub(crate) fn clock_offset(&self, node: NodeIndex) -> anyhow::Result<i64> {
+    pub fn clock_offset(&self, node: NodeIndex) -> anyhow::Result<i64> {
         if let Self::Local(_) = self {
             return Ok(0);
         }

@@ -4,16 +4,16 @@
 mod conduct;
 mod estimate;
 mod files;
-pub(crate) mod own_program;
-pub(crate) mod process;
-pub(crate) mod programs;
-pub(crate) mod proxies;
-pub(crate) mod questions;
+pub mod own_program;
+pub mod process;
+pub mod programs;
+pub mod proxies;
+pub mod questions;
 mod recorder;
 mod setup;
-pub(crate) mod situation;
+pub mod situation;
 mod stage;
-pub(crate) mod trial;
+pub mod trial;
 #[doc(hidden)]
 pub mod virtual_time;
 
@@ -63,7 +63,7 @@ pub trait Live {
 /// The error returned when the user interrupts a run.
 #[derive(Debug, thiserror::Error)]
 #[error("interrupted")]
-pub(crate) struct Interrupted;
+pub struct Interrupted;
 
 /// A callback that receives a description of each step of a trial.
 pub type Steps = Box<dyn Fn(&str) + Send + Sync>;
@@ -237,7 +237,7 @@ impl Executor for LabExecutor {
 
 /// Calls `run` with a trial on an already running lab. `work` is the programs' working directory,
 /// and logs and results go to `kept`.
-pub(crate) fn on_running_lab(
+pub fn on_running_lab(
     lab: Lab,
     namespaces: Vec<NodeNamespaces>,
     topology: &Topology,

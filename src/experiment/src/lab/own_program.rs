@@ -31,7 +31,7 @@ const FOREIGN: [&str; 5] = [
 ];
 
 /// Copies a program's files to a remote node, and returns the folder to start the program in.
-pub(crate) fn provide(
+pub fn provide(
     files: &Files,
     node: NodeIndex,
     plan_folder: &Path,

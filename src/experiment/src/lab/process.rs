@@ -22,13 +22,13 @@ use longhaul_core::wording::short;
 const MAX_LINE_LENGTH: usize = 4_096;
 
 /// Maximum number of characters that an error message quotes from a program's last output line.
-pub(crate) const MAX_QUOTED_CHARS: usize = 400;
+pub const MAX_QUOTED_CHARS: usize = 400;
 
 /// Timeout for reading the rest of a partially received line.
 const LINE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A child process of a trial.
-pub(crate) struct Program {
+pub struct Program {
     name: String,
     child: Child,
     input: Option<ChildStdin>,
@@ -80,7 +80,7 @@ impl Program {
     }
 
     /// Waits until the program reports that it is ready, unless it already has.
-    pub(crate) fn ready(&mut self, deadline: Instant) -> anyhow::Result<()> {
+    pub fn ready(&mut self, deadline: Instant) -> anyhow::Result<()> {
         if self.is_ready {
             return Ok(());
         }
@@ -110,7 +110,7 @@ impl Program {
     }
 
     /// Returns `true` if the program has reported readiness, without waiting for it.
-    pub(crate) fn is_ready(&mut self) -> anyhow::Result<bool> {
+    pub fn is_ready(&mut self) -> anyhow::Result<bool> {
         let mut fds = [PollFd::new(self.output.as_fd(), PollFlags::POLLIN)];
         if !self.is_ready && poll(&mut fds, PollTimeout::ZERO)? > 0 {
             // The rest of the line follows immediately.
@@ -132,7 +132,7 @@ impl Program {
     }
 
     /// Returns the exit code if the program has exited. Fails if a signal killed it.
-    pub(crate) fn ended(&mut self) -> anyhow::Result<Option<i32>> {
+    pub fn ended(&mut self) -> anyhow::Result<Option<i32>> {
         match self
             .child
             .try_wait()
@@ -147,7 +147,7 @@ impl Program {
     }
 
     /// Returns an error that says `what` happened and quotes the program's last error line.
-    pub(crate) fn error_with_stderr(&self, what: &str) -> anyhow::Error {
+    pub fn error_with_stderr(&self, what: &str) -> anyhow::Error {
         let last_line = std::fs::read_to_string(&self.errors)
             .unwrap_or_default()
             .lines()
@@ -159,7 +159,7 @@ impl Program {
     }
 
     /// Asks the program to shut down gracefully.
-    pub(crate) fn finish(&mut self) {
+    pub fn finish(&mut self) {
         if self.is_remote {
             // If this write fails, closing the connection stops the program.
             let _ = self.tell(FINISH);
@@ -169,7 +169,7 @@ impl Program {
     }
 
     /// Sends a signal to a local program.
-    pub(crate) fn signal(&self, signal: Signal) {
+    pub fn signal(&self, signal: Signal) {
         let Ok(pid) = i32::try_from(self.child.id()) else {
             return;
         };
@@ -183,7 +183,7 @@ impl Program {
     }
 
     /// Kills the program.
-    pub(crate) fn kill(&mut self) {
+    pub fn kill(&mut self) {
         let _ = self.child.kill();
     }
 }
@@ -196,7 +196,7 @@ impl Drop for Program {
 }
 
 /// Returns the startup timeout for this many programs on a busy machine.
-pub(crate) fn start_timeout(programs: usize) -> Duration {
+pub fn start_timeout(programs: usize) -> Duration {
     Duration::from_secs(20)
         + Duration::from_millis(200) * u32::try_from(programs).unwrap_or(u32::MAX)
 }

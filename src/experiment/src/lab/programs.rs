@@ -23,7 +23,7 @@ use longhaul_core::units::{Moment, Span};
 const INSTANCES: &str = "instances.yaml";
 
 /// Address on which each node's proxy accepts local requests.
-pub(crate) const PROXY: &str = "127.0.0.1:8080";
+pub const PROXY: &str = "127.0.0.1:8080";
 
 /// Port of the first instance. Later instances use the following ports.
 const SERVICE_PORT: u16 = 10_000;
@@ -35,7 +35,7 @@ const UNLIMITED: u32 = 1_000_000;
 const MAX_TIMEOUT: &str = "86400s";
 
 /// Delay from the moment when all programs are ready until the load generators start together.
-pub(crate) const LEAD: Duration = Duration::from_millis(500);
+pub const LEAD: Duration = Duration::from_millis(500);
 
 /// Timeout for load generators to write their request records after the last response.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -45,15 +45,15 @@ const TICK: Duration = Duration::from_millis(50);
 
 /// The services, proxies and load generators of a trial.
 #[derive(Default)]
-pub(crate) struct Programs {
+pub struct Programs {
     /// Service processes by instance index.
-    pub(crate) services: BTreeMap<usize, Program>,
+    pub services: BTreeMap<usize, Program>,
     pub(crate) proxies: Vec<Program>,
     loads: Vec<(NodeIndex, Program)>,
     /// The number that identifies each load generator in file names.
     load_numbers: Vec<usize>,
     /// Number of times that the instance file has been written.
-    pub(crate) generation: u64,
+    pub generation: u64,
 }
 
 impl Drop for Programs {
@@ -71,7 +71,7 @@ impl Programs {
     }
 
     /// Starts a proxy on the next node that has none yet.
-    pub(crate) fn add_proxy(&mut self, lab: &LabTrial, config: &Value) -> anyhow::Result<()> {
+    pub fn add_proxy(&mut self, lab: &LabTrial, config: &Value) -> anyhow::Result<()> {
         lab.check_stop()?;
         let node = self.proxies.len();
         let name = format!("proxy-{}", node + 1);
@@ -84,7 +84,7 @@ impl Programs {
 
     /// Starts a node's load generator, which waits for the shared start time and then replays
     /// `trace`.
-    pub(crate) fn add_load(
+    pub fn add_load(
         &mut self,
         lab: &LabTrial,
         node: NodeIndex,
@@ -95,7 +95,7 @@ impl Programs {
     }
 
     /// Like [`Self::add_load`], for one of several load generators on a node.
-    pub(crate) fn add_numbered_load(
+    pub fn add_numbered_load(
         &mut self,
         lab: &LabTrial,
         node: NodeIndex,
@@ -111,7 +111,7 @@ impl Programs {
         Ok(())
     }
 
-    pub(crate) fn wait_until_ready(&mut self, lab: &LabTrial) -> anyhow::Result<()> {
+    pub fn wait_until_ready(&mut self, lab: &LabTrial) -> anyhow::Result<()> {
         let count = self.services.len() + self.proxies.len() + self.loads.len();
         let deadline = Instant::now() + start_timeout(count);
         let services = self.services.values_mut();
@@ -124,7 +124,7 @@ impl Programs {
     }
 
     /// Sends the common start time to all load generators.
-    pub(crate) fn start_load(&mut self, lab: &mut LabTrial) -> anyhow::Result<()> {
+    pub fn start_load(&mut self, lab: &mut LabTrial) -> anyhow::Result<()> {
         let offsets: Vec<i64> = self
             .loads
             .iter()
@@ -140,11 +140,7 @@ impl Programs {
 
     /// Atomically replaces the instance file that all proxies watch. The file has a generation
     /// number, which each proxy reports once it has read the file.
-    pub(crate) fn write_instances(
-        &mut self,
-        lab: &LabTrial,
-        instances: &[Value],
-    ) -> anyhow::Result<()> {
+    pub fn write_instances(&mut self, lab: &LabTrial, instances: &[Value]) -> anyhow::Result<()> {
         self.generation += 1;
         let text = json!({
             "apiVersion": "longhaul/v1",
@@ -155,7 +151,7 @@ impl Programs {
     }
 
     /// Fails if a proxy or a load generator has exited prematurely.
-    pub(crate) fn check(&mut self) -> anyhow::Result<()> {
+    pub fn check(&mut self) -> anyhow::Result<()> {
         for proxy in &mut self.proxies {
             if proxy.ended()?.is_some() {
                 return Err(proxy.error_with_stderr("has ended"));
@@ -170,7 +166,7 @@ impl Programs {
     }
 
     /// Waits for all load generators to exit, calling `meanwhile` on each poll.
-    pub(crate) fn wait_for_loads(
+    pub fn wait_for_loads(
         &mut self,
         lab: &LabTrial,
         timeout: Span,
@@ -204,7 +200,7 @@ impl Programs {
 
     /// Stops proxies and services, and returns each request record with the number of the load
     /// generator that wrote it. That number defaults to the generator's node index.
-    pub(crate) fn records(&mut self, lab: &LabTrial) -> anyhow::Result<Vec<(NodeIndex, Record)>> {
+    pub fn records(&mut self, lab: &LabTrial) -> anyhow::Result<Vec<(NodeIndex, Record)>> {
         // Stop the proxies now: on a cluster, their folder is removed with `lab`, and the next
         // trial needs their ports.
         self.end_proxies();
@@ -229,12 +225,12 @@ fn records_file(node: NodeIndex) -> String {
 }
 
 /// Returns the address of an instance on `node`.
-pub(crate) fn address(nodes: &[Node], instance: usize, node: NodeIndex) -> SocketAddr {
+pub fn address(nodes: &[Node], instance: usize, node: NodeIndex) -> SocketAddr {
     let number = u16::try_from(instance).unwrap_or(u16::MAX);
     (ipv4(nodes, node), SERVICE_PORT.saturating_add(number)).into()
 }
 
-pub(crate) fn ipv4(nodes: &[Node], node: NodeIndex) -> Ipv4Addr {
+pub fn ipv4(nodes: &[Node], node: NodeIndex) -> Ipv4Addr {
     nodes
         .get(node)
         .and_then(|node| node.ipv4)
@@ -242,7 +238,7 @@ pub(crate) fn ipv4(nodes: &[Node], node: NodeIndex) -> Ipv4Addr {
 }
 
 /// Returns the configuration of a node's proxy, which uses the clients' `timeout`.
-pub(crate) fn proxy_config(node: NodeIndex, timeout: Span, services: &[Value]) -> Value {
+pub fn proxy_config(node: NodeIndex, timeout: Span, services: &[Value]) -> Value {
     let timeout = timeout.to_string();
     json!({
         "apiVersion": "longhaul/v1",
@@ -256,12 +252,7 @@ pub(crate) fn proxy_config(node: NodeIndex, timeout: Span, services: &[Value]) -
 }
 
 /// Returns the command-line arguments for a service instance.
-pub(crate) fn service_args(
-    address: SocketAddr,
-    name: &str,
-    time: &str,
-    cores: usize,
-) -> Vec<String> {
+pub fn service_args(address: SocketAddr, name: &str, time: &str, cores: usize) -> Vec<String> {
     let address = address.to_string();
     let cores = cores.to_string();
     let unlimited = UNLIMITED.to_string();
@@ -276,17 +267,12 @@ pub(crate) fn service_args(
 ///
 /// Its timeout exceeds the proxy's, so that the proxy's timeout response is recorded. Whether
 /// requests were sent too late is checked afterwards, across all nodes.
-pub(crate) fn load_args(node: NodeIndex, timeout: Span, within: Span) -> Vec<String> {
+pub fn load_args(node: NodeIndex, timeout: Span, within: Span) -> Vec<String> {
     load_args_to(&format!("http://{PROXY}/"), node, timeout, within)
 }
 
 /// Like [`load_args`], but takes the target URL and the load generator's number.
-pub(crate) fn load_args_to(
-    target: &str,
-    number: usize,
-    timeout: Span,
-    within: Span,
-) -> Vec<String> {
+pub fn load_args_to(target: &str, number: usize, timeout: Span, within: Span) -> Vec<String> {
     let limit = (timeout + timeout + Span::from_secs(1)).to_string();
     let within = within.to_string();
     let unlimited = UNLIMITED.to_string();
@@ -307,27 +293,27 @@ pub(crate) fn load_args_to(
 
 /// A request with its outcome, in plan time.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Record {
+pub struct Record {
     /// Index of the client among the clients on the same node.
-    pub(crate) client: usize,
-    pub(crate) intended: Moment,
+    pub client: usize,
+    pub intended: Moment,
     /// How much later than planned the request was sent.
-    pub(crate) lateness: Span,
+    pub lateness: Span,
     /// Time from the planned send time to completion.
-    pub(crate) latency: Span,
+    pub latency: Span,
     /// Outcome as reported by the load generator: ok, refused, failed, timed out, not sent.
-    pub(crate) outcome: String,
+    pub outcome: String,
     /// The instance that answered or was tried last, if known.
-    pub(crate) instance: Option<String>,
+    pub instance: Option<String>,
     /// Time that the request spent at the service instance.
-    pub(crate) processing: Option<Span>,
+    pub processing: Option<Span>,
     /// The request kind, if there are several.
-    pub(crate) request: Option<String>,
+    pub request: Option<String>,
 }
 
 impl Record {
     /// Returns how late the request was sent, or `None` if it was not sent.
-    pub(crate) fn departure(&self) -> Option<Span> {
+    pub fn departure(&self) -> Option<Span> {
         (self.outcome != "not sent").then_some(self.lateness)
     }
 }
@@ -347,7 +333,7 @@ struct Line {
 }
 
 /// Parses a load generator's CSV file and converts its times to plan time.
-pub(crate) fn parse_records(scale: TimeScale, text: &str) -> anyhow::Result<Vec<Record>> {
+pub fn parse_records(scale: TimeScale, text: &str) -> anyhow::Result<Vec<Record>> {
     let named = |name: String| unescape_formula(&name).to_owned();
     let mut records = Vec::new();
     for line in csv::Reader::from_reader(text.as_bytes()).deserialize() {

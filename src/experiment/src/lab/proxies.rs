@@ -10,20 +10,20 @@ use longhaul_core::topology::NodeIndex;
 
 /// A change of the instance file that some proxies have not applied yet.
 #[derive(Debug)]
-pub(crate) struct Pending<T> {
+pub struct Pending<T> {
     /// Value returned once all proxies have applied the change.
-    pub(crate) then: T,
+    pub then: T,
     /// Generation number of the instance file that the proxies must have read.
-    pub(crate) generation: u64,
+    pub generation: u64,
     /// Name of an instance that proxies must have drained; may be empty.
-    pub(crate) without: String,
+    pub without: String,
     /// Nodes whose proxies have not applied the change yet.
-    pub(crate) nodes: Vec<NodeIndex>,
+    pub nodes: Vec<NodeIndex>,
 }
 
 /// Polls the proxies that have changes pending. Removes and returns the first change that all
 /// proxies have applied.
-pub(crate) fn followed<T>(pending: &mut Vec<Pending<T>>, files: &Files) -> Option<T> {
+pub fn followed<T>(pending: &mut Vec<Pending<T>>, files: &Files) -> Option<T> {
     let mut nodes: Vec<NodeIndex> = pending
         .iter()
         .flat_map(|change| change.nodes.clone())

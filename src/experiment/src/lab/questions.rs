@@ -12,7 +12,7 @@ const REMOTE_HINT: &str = "\n  the files beside the program are there; install o
 
 /// Query counts summed over all nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) struct QueryCounts {
+pub struct QueryCounts {
     asked: u64,
     late: u64,
 }
@@ -35,7 +35,7 @@ struct Questions {
 
 /// Collects the query counts from all proxies. If any balancer program has failed, returns the
 /// first failure.
-pub(crate) fn asked(lab: &LabTrial) -> anyhow::Result<QueryCounts> {
+pub fn asked(lab: &LabTrial) -> anyhow::Result<QueryCounts> {
     let mut all = QueryCounts::default();
     for (node, name) in lab.nodes().iter().map(|node| &node.name).enumerate() {
         let services: Vec<ServiceStatus> = serde_json::from_value(lab.files.instances(node)?)?;
@@ -59,7 +59,7 @@ pub(crate) fn asked(lab: &LabTrial) -> anyhow::Result<QueryCounts> {
 
 impl QueryCounts {
     /// Adds a caveat if any replies were late.
-    pub(crate) fn note(self, strategy: &str, outcome: &mut Outcome) {
+    pub fn note(self, strategy: &str, outcome: &mut Outcome) {
         if self.late > 0 {
             outcome.caveats.push(format!(
                 "the program of {strategy} had no answer within 50 ms to {} of {} questions; the last weights or the nearest instance held instead",

@@ -13,8 +13,8 @@ use longhaul_shaping::{Downlink, Impairment, Loss, PathIntent, Row, Share};
 
 /// The desired state of the network.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Situation {
-    pub(crate) matrix: DelayMatrix,
+pub struct Situation {
+    pub matrix: DelayMatrix,
     /// Impairments other than delay, in plan time.
     pub(crate) beyond: Option<Intended>,
     /// Paths that timeline events have changed, in plan time. Their delays are stored in the delay
@@ -22,12 +22,12 @@ pub(crate) struct Situation {
     changed: BTreeMap<(NodeIndex, NodeIndex), PathIntent>,
     scale: TimeScale,
     /// Nodes that are cut off from all others.
-    pub(crate) cut: Vec<NodeIndex>,
+    pub cut: Vec<NodeIndex>,
 }
 
 impl Situation {
     /// Returns the initial state for a topology.
-    pub(crate) fn new(topology: &Topology, scale: TimeScale) -> Result<Self, MatrixError> {
+    pub fn new(topology: &Topology, scale: TimeScale) -> Result<Self, MatrixError> {
         Ok(Self {
             matrix: scale.matrix_on_testbed(&topology.matrix)?,
             beyond: topology.impaired.clone(),
@@ -38,13 +38,13 @@ impl Situation {
     }
 
     /// Replaces all delays with `matrix`, which is in plan time.
-    pub(crate) fn set_delays(&mut self, matrix: &DelayMatrix) -> Result<(), MatrixError> {
+    pub fn set_delays(&mut self, matrix: &DelayMatrix) -> Result<(), MatrixError> {
         self.matrix = self.scale.matrix_on_testbed(matrix)?;
         Ok(())
     }
 
     /// Replaces the given paths, which are in plan time.
-    pub(crate) fn set_paths(&mut self, paths: &[ChangedPath]) -> Result<(), MatrixError> {
+    pub fn set_paths(&mut self, paths: &[ChangedPath]) -> Result<(), MatrixError> {
         let nodes = self.matrix.len();
         let mut delays = self.matrix.delays().to_vec();
         for ((from, to), intent) in paths {
@@ -83,7 +83,7 @@ impl Situation {
     }
 
     /// Returns the impairment between two nodes, in testbed time.
-    pub(crate) fn path(&self, from: NodeIndex, to: NodeIndex) -> PathIntent {
+    pub fn path(&self, from: NodeIndex, to: NodeIndex) -> PathIntent {
         if self.cut.contains(&from) || self.cut.contains(&to) {
             let all = Share {
                 probability: Probability::ONE,

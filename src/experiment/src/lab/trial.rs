@@ -30,13 +30,13 @@ pub struct LabTrial<'a> {
     /// Folder for logs and results.
     kept: PathBuf,
     /// The plan's folder, in which the strategies' external programs start.
-    pub(crate) plan_folder: PathBuf,
-    pub(crate) files: Files,
+    pub plan_folder: PathBuf,
+    pub files: Files,
     /// Access to the cluster; `None` unless the nodes are cluster nodes.
-    pub(crate) kubectl: Option<Kubectl>,
-    pub(crate) scale: TimeScale,
+    pub kubectl: Option<Kubectl>,
+    pub scale: TimeScale,
     /// The instant at which the load starts.
-    pub(crate) start: Instant,
+    pub start: Instant,
     stop: &'a AtomicBool,
     situation: Situation,
     noise: NoiseMeter,
@@ -71,7 +71,7 @@ impl<'a> LabTrial<'a> {
         })
     }
 
-    pub(crate) fn nodes(&self) -> &[Node] {
+    pub fn nodes(&self) -> &[Node] {
         &self.setup.nodes
     }
 
@@ -89,12 +89,12 @@ impl<'a> LabTrial<'a> {
     }
 
     /// Returns the local folder for the trial's files, which is initially empty.
-    pub(crate) fn folder(&self) -> &Path {
+    pub fn folder(&self) -> &Path {
         &self.folder
     }
 
     /// Returns the local folder for logs and results.
-    pub(crate) fn kept(&self) -> &Path {
+    pub fn kept(&self) -> &Path {
         &self.kept
     }
 
@@ -104,12 +104,12 @@ impl<'a> LabTrial<'a> {
     }
 
     /// Returns the flag that is set when the user asks to stop.
-    pub(crate) fn stop_flag(&self) -> &'a AtomicBool {
+    pub fn stop_flag(&self) -> &'a AtomicBool {
         self.stop
     }
 
     /// Fails if the user asked to stop.
-    pub(crate) fn check_stop(&self) -> anyhow::Result<()> {
+    pub fn check_stop(&self) -> anyhow::Result<()> {
         if self.stop.load(Ordering::Relaxed) {
             Err(Interrupted.into())
         } else {
@@ -118,60 +118,51 @@ impl<'a> LabTrial<'a> {
     }
 
     /// Fails if a node has been lost.
-    pub(crate) fn check_nodes(&mut self) -> anyhow::Result<()> {
+    pub fn check_nodes(&mut self) -> anyhow::Result<()> {
         self.setup.stage.check()
     }
 
     /// Starts longhaul with `args` on a node.
-    pub(crate) fn program(
-        &self,
-        name: &str,
-        args: &[String],
-        node: NodeIndex,
-    ) -> anyhow::Result<Program> {
+    pub fn program(&self, name: &str, args: &[String], node: NodeIndex) -> anyhow::Result<Program> {
         let call = self.setup.stage.call(name, args, node)?;
         Program::start(name, call, &self.folder)
     }
 
     /// Returns the commands that start a program supervisor on each node, or `None` in a local lab.
-    pub(crate) fn stewards(&self) -> Option<Vec<Command>> {
+    pub fn stewards(&self) -> Option<Vec<Command>> {
         self.setup.stage.calls(STEWARD_COMMAND)
     }
 
     /// Returns the time since the start of the load, in plan time.
-    pub(crate) fn now(&self) -> Moment {
+    pub fn now(&self) -> Moment {
         let passed = u64::try_from(self.start.elapsed().as_nanos()).unwrap_or(u64::MAX);
         Moment::START + self.scale.in_plan(Span::from_nanos(passed))
     }
 
     /// Converts plan time to an instant of this machine's clock.
-    pub(crate) fn instant(&self, at: Moment) -> Instant {
+    pub fn instant(&self, at: Moment) -> Instant {
         self.start + self.scale.on_testbed(at.since(Moment::START)).as_duration()
     }
 
-    pub(crate) fn set_delays(&mut self, matrix: &DelayMatrix) -> anyhow::Result<()> {
+    pub fn set_delays(&mut self, matrix: &DelayMatrix) -> anyhow::Result<()> {
         self.situation.set_delays(matrix)?;
         self.setup.set(&self.situation)
     }
 
-    pub(crate) fn set_link(&mut self, link: &Link) -> anyhow::Result<()> {
+    pub fn set_link(&mut self, link: &Link) -> anyhow::Result<()> {
         let (_, topology) = self.setup.key;
         self.situation.set_paths(link.paths(topology))?;
         self.setup.set(&self.situation)
     }
 
-    pub(crate) fn cut(&mut self, node: NodeIndex, apart: bool) -> anyhow::Result<()> {
+    pub fn cut(&mut self, node: NodeIndex, apart: bool) -> anyhow::Result<()> {
         self.situation.cut(node, apart);
         self.setup.set(&self.situation)
     }
 
     /// Measures the row-major delay matrix in plan time. If events have changed links, paths that
     /// lose all probes get the delay `unreachable`.
-    pub(crate) fn measure(
-        &mut self,
-        probes: u32,
-        unreachable: Delay,
-    ) -> anyhow::Result<Vec<Delay>> {
+    pub fn measure(&mut self, probes: u32, unreachable: Delay) -> anyhow::Result<Vec<Delay>> {
         let unreachable = self.scale.on_testbed(unreachable.into()).as_nanos();
         let unreachable = Delay::from_nanos(unreachable).min(MAX_DELAY);
         let unreachable = self.situation.has_changed_links().then_some(unreachable);
@@ -181,7 +172,7 @@ impl<'a> LabTrial<'a> {
     }
 
     /// Records the timing of a plan event that began at `begun` and has just finished.
-    pub(crate) fn note(&mut self, what: String, planned: Moment, begun: Moment) {
+    pub fn note(&mut self, what: String, planned: Moment, begun: Moment) {
         self.events.push(EventRow {
             what,
             at_s: planned.as_secs_f64(),
@@ -191,13 +182,13 @@ impl<'a> LabTrial<'a> {
     }
 
     /// Records the current emulation counters as the baseline for this trial.
-    pub(crate) fn reset_counters(&mut self) -> anyhow::Result<()> {
+    pub fn reset_counters(&mut self) -> anyhow::Result<()> {
         self.before = self.setup.emulations()?;
         Ok(())
     }
 
     /// Returns how closely the testbed followed the plan.
-    pub(crate) fn conduct(self) -> anyhow::Result<Conduct> {
+    pub fn conduct(self) -> anyhow::Result<Conduct> {
         let emulation = self
             .setup
             .emulations()?

@@ -194,17 +194,17 @@ impl StrategyDocument {
 /// A timeline entry: a one-time or periodic event.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct EntryDocument<E> {
-    pub(crate) at: Option<Text<Span>>,
-    pub(crate) every: Option<At<Text<Span>>>,
+pub struct EntryDocument<E> {
+    pub at: Option<Text<Span>>,
+    pub every: Option<At<Text<Span>>>,
     /// Time of the first occurrence of a periodic event.
-    pub(crate) from: Option<At<Text<Span>>>,
-    pub(crate) until: Option<At<Text<Span>>>,
+    pub from: Option<At<Text<Span>>>,
+    pub until: Option<At<Text<Span>>>,
     /// Duration of a temporary link change.
     #[serde(rename = "for")]
-    pub(crate) lasts: Option<At<Text<Span>>>,
+    pub lasts: Option<At<Text<Span>>>,
     #[serde(rename = "do")]
-    pub(crate) event: At<E>,
+    pub event: At<E>,
 }
 
 /// A sweep axis: a plan field and the values that it takes.

@@ -50,7 +50,8 @@ pub type Failure = PlanError;
 
 impl PlanError {
     /// Sets the file name of the plan that the error is in.
-    pub(crate) fn in_file(self, path: &Path) -> Self {
+    #[must_use]
+    pub fn in_file(self, path: &Path) -> Self {
         match self {
             Self::Plan { spot, problem, .. } => Self::Plan {
                 file: path.display().to_string(),
@@ -107,7 +108,7 @@ pub(super) fn joined(errors: impl IntoIterator<Item = Failure>) -> Option<Failur
 }
 
 /// Returns both values, or the errors of both results.
-pub(crate) fn both<A, B>(
+pub fn both<A, B>(
     first: Result<A, impl Into<Failure>>,
     second: Result<B, impl Into<Failure>>,
 ) -> Result<(A, B), Failure> {
@@ -120,7 +121,7 @@ pub(crate) fn both<A, B>(
 }
 
 /// Returns all values, or the errors of all results.
-pub(crate) fn all<T, E: Into<Failure>>(
+pub fn all<T, E: Into<Failure>>(
     parts: impl IntoIterator<Item = Result<T, E>>,
 ) -> Result<Vec<T>, Failure> {
     let mut values = Vec::new();
@@ -136,12 +137,12 @@ pub(crate) fn all<T, E: Into<Failure>>(
 }
 
 /// Returns the error of `result`, if any, in the form that [`check_all`] takes.
-pub(crate) fn failure_of<T>(result: Result<T, impl Into<Failure>>) -> Option<Failure> {
+pub fn failure_of<T>(result: Result<T, impl Into<Failure>>) -> Option<Failure> {
     result.err().map(Into::into)
 }
 
 /// Fails with all given errors, if there are any.
-pub(crate) fn check_all(errors: impl IntoIterator<Item = Option<Failure>>) -> Result<(), Failure> {
+pub fn check_all(errors: impl IntoIterator<Item = Option<Failure>>) -> Result<(), Failure> {
     match joined(errors.into_iter().flatten()) {
         Some(error) => Err(error),
         None => Ok(()),
@@ -149,7 +150,7 @@ pub(crate) fn check_all(errors: impl IntoIterator<Item = Option<Failure>>) -> Re
 }
 
 /// A problem with its source location.
-pub(crate) type LocatedProblem = (Spot, PlanProblem);
+pub type LocatedProblem = (Spot, PlanProblem);
 
 impl From<LocatedProblem> for PlanError {
     fn from((spot, problem): LocatedProblem) -> Self {
@@ -162,7 +163,7 @@ impl From<LocatedProblem> for PlanError {
 }
 
 /// Returns an error for a value that is out of range.
-pub(crate) fn out_of_range(
+pub fn out_of_range(
     spot: Spot,
     what: &'static str,
     value: &dyn ToString,

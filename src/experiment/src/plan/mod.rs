@@ -32,22 +32,24 @@ mod value;
 
 pub use claim::{Claim, Expectation, Points, Source};
 pub use cross_check::Bound;
-pub(crate) use document::{EntryDocument, Scale};
-pub use error::{Failure, PlanError, PlanProblem};
-pub(crate) use error::{LocatedProblem, all, both, check_all, failure_of, out_of_range};
+pub use document::EntryDocument;
+pub(crate) use document::Scale;
+pub use error::{
+    Failure, LocatedProblem, PlanError, PlanProblem, all, both, check_all, failure_of, out_of_range,
+};
 pub(crate) use figure::{Figure, STRATEGY, TOPOLOGY};
-pub(crate) use name::folder_name;
+pub use name::folder_name;
 pub(crate) use outline::Outline;
-pub use part::Part;
-pub(crate) use part::parse_all;
+pub use part::{Part, parse_all};
 pub use setting::Setting;
 pub use testbed::{Testbed, TestbedLabels};
 pub use topology::Topology;
 pub(crate) use topology::can_be_simulated;
-pub(crate) use tree::Tree;
+pub use tree::Tree;
 pub(crate) use trials::trials;
 pub use trials::{Trial, TrialId};
-pub(crate) use value::{number_and_unit, plain_text};
+pub(crate) use value::number_and_unit;
+pub use value::plain_text;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

@@ -8,9 +8,9 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use super::document::{FIELDS, REQUIRED, TIMELINE};
 use super::error::{Failure, LocatedProblem, PlanProblem, joined};
 use super::topology::{Reader, Topology};
-use crate::KINDS;
 use crate::kind::Kind;
 use crate::listing;
+use crate::registry::kinds;
 use longhaul_core::wording::excerpt;
 use longhaul_core::yaml::{self, At, MAX_ERRORS, Ordered, Spot};
 
@@ -57,7 +57,7 @@ impl Part<'_> {
     }
 
     /// Returns the files in a folder that the plan names, or `None` if it is not a folder.
-    pub(crate) fn list(&self, folder: &Path) -> Option<Vec<PathBuf>> {
+    pub fn list(&self, folder: &Path) -> Option<Vec<PathBuf>> {
         let names = (self.read)(&folder.join(listing::NAME)).ok()?;
         let names = String::from_utf8_lossy(&names);
         Some(names.lines().map(|name| folder.join(name)).collect())
@@ -83,7 +83,7 @@ pub(super) fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, LocatedProbl
 }
 
 /// Deserializes a plan as `T`, reporting all errors.
-pub(crate) fn parse_all<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Failure> {
+pub fn parse_all<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Failure> {
     let checked = yaml::check(bytes);
     match (checked.value, mistakes(checked.complaints)) {
         (_, Some(error)) => Err(error),
@@ -133,7 +133,7 @@ impl Fields {
             .iter()
             .position(|field| *field == TIMELINE)
             .unwrap_or(0);
-        known.splice(timeline..timeline, KINDS.iter().map(|kind| kind.name()));
+        known.splice(timeline..timeline, kinds().map(Kind::name));
         self.0
             .0
             .iter()
@@ -171,21 +171,17 @@ impl Fields {
     /// Returns the plan's experiment kind. If there is none, the error points to the source
     /// location `name`.
     pub(super) fn kind(&self, name: Spot) -> Result<&'static dyn Kind, LocatedProblem> {
-        let found: Vec<(&dyn Kind, Spot)> = KINDS
-            .iter()
-            .filter_map(|kind| Some((*kind, self.value(kind.name())?)))
+        let found: Vec<(&dyn Kind, Spot)> = kinds()
+            .filter_map(|kind| Some((kind, self.value(kind.name())?)))
             .collect();
         match found.as_slice() {
             [(kind, _)] => Ok(*kind),
             [] => {
-                let names: Vec<_> = KINDS
-                    .iter()
-                    .map(|kind| format!("`{}:`", kind.name()))
-                    .collect();
+                let names: Vec<_> = kinds().map(|kind| format!("`{}:`", kind.name())).collect();
                 Err((name, PlanProblem::NoKind(listed(&names, "or"))))
             }
             [.., (_, spot)] => {
-                let names: Vec<_> = KINDS.iter().map(|kind| kind.name().to_owned()).collect();
+                let names: Vec<_> = kinds().map(|kind| kind.name().to_owned()).collect();
                 Err((*spot, PlanProblem::Kinds(listed(&names, "and"))))
             }
         }

@@ -30,7 +30,7 @@ pub struct Topology {
 
 impl Topology {
     /// Returns `true` if a path does more than delay its packets.
-    pub(crate) fn has_impairments(&self) -> bool {
+    pub fn has_impairments(&self) -> bool {
         self.impaired
             .as_ref()
             .and_then(Intended::beyond_delay)

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 /// A document tree that preserves field order, unlike [`Value`], which sorts fields.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Tree {
+pub enum Tree {
     Scalar(Value),
     List(Vec<Tree>),
     Fields(Vec<(String, Tree)>),
@@ -16,7 +16,7 @@ pub(crate) enum Tree {
 
 impl Tree {
     /// Sets a field, appending it if it is new. Does nothing on scalars and lists.
-    pub(crate) fn insert(&mut self, name: &str, value: Value) {
+    pub fn insert(&mut self, name: &str, value: Value) {
         let Self::Fields(fields) = self else {
             return;
         };

@@ -1,7 +1,7 @@
 //! Conversions between plan values and text.
 
 /// Formats a document value without quotation marks.
-pub(crate) fn plain_text(value: &serde_json::Value) -> String {
+pub fn plain_text(value: &serde_json::Value) -> String {
     value
         .as_str()
         .map_or_else(|| value.to_string(), str::to_owned)

@@ -12,7 +12,7 @@ pub(super) fn section(title: &str, blocks: Vec<Block>) -> Section {
     }
 }
 
-pub(crate) fn table(caption: impl Into<String>, head: &[&str], rows: Vec<Vec<Cell>>) -> PageTable {
+pub fn table(caption: impl Into<String>, head: &[&str], rows: Vec<Vec<Cell>>) -> PageTable {
     PageTable {
         caption: caption.into(),
         head: head.iter().map(|&name| name.to_owned()).collect(),
@@ -21,7 +21,7 @@ pub(crate) fn table(caption: impl Into<String>, head: &[&str], rows: Vec<Vec<Cel
 }
 
 /// Returns a figure block with its file name and caption.
-pub(crate) fn figure(name: &str, caption: String, picture: impl Into<Picture>) -> Block {
+pub fn figure(name: &str, caption: String, picture: impl Into<Picture>) -> Block {
     Block::Figure(Box::new(PageFigure {
         name: name.to_owned(),
         caption,
@@ -30,7 +30,7 @@ pub(crate) fn figure(name: &str, caption: String, picture: impl Into<Picture>) -
 }
 
 /// Returns a line chart without event markers or bound lines.
-pub(crate) fn picture(
+pub fn picture(
     title: &str,
     subtitle: Vec<String>,
     (x, y): (Axis, Axis),
@@ -49,7 +49,7 @@ pub(crate) fn picture(
 }
 
 /// Returns the y values of all points.
-pub(crate) fn heights(lines: &[Line]) -> Vec<f64> {
+pub fn heights(lines: &[Line]) -> Vec<f64> {
     lines
         .iter()
         .flat_map(|line| &line.points)
@@ -58,7 +58,7 @@ pub(crate) fn heights(lines: &[Line]) -> Vec<f64> {
 }
 
 /// Returns the upper end of each point's interval.
-pub(crate) fn tops(lines: &[Line]) -> Vec<f64> {
+pub fn tops(lines: &[Line]) -> Vec<f64> {
     lines
         .iter()
         .flat_map(|line| &line.points)
@@ -67,7 +67,7 @@ pub(crate) fn tops(lines: &[Line]) -> Vec<f64> {
 }
 
 /// Returns the minimum and maximum of non-negative values.
-pub(crate) fn extent(values: impl IntoIterator<Item = f64>) -> (f64, f64) {
+pub fn extent(values: impl IntoIterator<Item = f64>) -> (f64, f64) {
     values
         .into_iter()
         .fold((f64::INFINITY, 0.0), |(low, high), value| {
@@ -77,7 +77,7 @@ pub(crate) fn extent(values: impl IntoIterator<Item = f64>) -> (f64, f64) {
 
 /// Returns the plot point at `x` for the mean of the trial values `cells`, with its confidence
 /// interval clamped to `min..=max`. Without trials, the point is a gap in the line.
-pub(crate) fn mean_point(x: f64, cells: &Cells, (min, max): (f64, f64)) -> LinePoint {
+pub fn mean_point(x: f64, cells: &Cells, (min, max): (f64, f64)) -> LinePoint {
     match cells.estimate() {
         Some(estimate) => {
             let (low, high) = estimate.bounds();
@@ -120,7 +120,7 @@ pub(crate) fn counted(count: usize, what: &str) -> String {
 }
 
 /// Capitalizes the first letter.
-pub(crate) fn capital(text: &str) -> String {
+pub fn capital(text: &str) -> String {
     let mut chars = text.chars();
     chars.next().map_or_else(String::new, |first| {
         first.to_uppercase().chain(chars).collect()
@@ -132,7 +132,7 @@ const WIDE: f64 = 30.0;
 
 /// Returns a logarithmic axis if `values` span orders of magnitude, and otherwise a linear axis
 /// that starts at zero.
-pub(crate) fn wide_axis(title: &str, values: impl IntoIterator<Item = f64>) -> Axis {
+pub fn wide_axis(title: &str, values: impl IntoIterator<Item = f64>) -> Axis {
     let values: Vec<f64> = values
         .into_iter()
         .filter(|value| value.is_finite())

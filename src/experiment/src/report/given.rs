@@ -19,28 +19,24 @@ pub struct Given<'a> {
 }
 
 impl<'a> Given<'a> {
-    pub(crate) fn trials_for(self, strategy: usize) -> impl Iterator<Item = &'a TrialTables> {
+    pub fn trials_for(self, strategy: usize) -> impl Iterator<Item = &'a TrialTables> {
         self.trials
             .iter()
             .filter(move |trial| trial.record.strategy == strategy)
     }
 
     /// Returns a strategy's trials on one topology.
-    pub(crate) fn on(
-        self,
-        topology: usize,
-        strategy: usize,
-    ) -> impl Iterator<Item = &'a TrialTables> {
+    pub fn on(self, topology: usize, strategy: usize) -> impl Iterator<Item = &'a TrialTables> {
         self.trials_for(strategy)
             .filter(move |trial| trial.record.topology == topology)
     }
 
-    pub(crate) fn on_first(self, strategy: usize) -> impl Iterator<Item = &'a TrialTables> {
+    pub fn on_first(self, strategy: usize) -> impl Iterator<Item = &'a TrialTables> {
         self.on(0, strategy)
     }
 
     /// Returns the index and name of each strategy.
-    pub(crate) fn strategies(self) -> impl Iterator<Item = (usize, &'a str)> {
+    pub fn strategies(self) -> impl Iterator<Item = (usize, &'a str)> {
         self.point
             .strategies
             .iter()
@@ -49,7 +45,7 @@ impl<'a> Given<'a> {
     }
 
     /// Returns one line per strategy.
-    pub(crate) fn lines(self, points: impl Fn(usize) -> Vec<LinePoint>) -> Vec<Line> {
+    pub fn lines(self, points: impl Fn(usize) -> Vec<LinePoint>) -> Vec<Line> {
         self.strategies()
             .map(|(category, name)| Line {
                 name: name.to_owned(),
@@ -60,16 +56,16 @@ impl<'a> Given<'a> {
     }
 
     /// Returns a metric's values in all trials of a strategy.
-    pub(crate) fn cells(self, strategy: usize, metric: &str) -> Cells {
+    pub fn cells(self, strategy: usize, metric: &str) -> Cells {
         cells(self.trials_for(strategy).map(|trial| &trial.record), metric)
     }
 
-    pub(crate) fn subtitle(self) -> Vec<String> {
+    pub fn subtitle(self) -> Vec<String> {
         self.subtitle_for(0)
     }
 
     /// Returns subtitle lines for a topology, such as "scenario-1" and "5 repetitions".
-    pub(crate) fn subtitle_for(self, topology: usize) -> Vec<String> {
+    pub fn subtitle_for(self, topology: usize) -> Vec<String> {
         let name = self.point.topologies.get(topology);
         // If only some strategies were run, the first strategy may have no trials.
         let counts =

@@ -30,18 +30,16 @@ mod numbers;
 mod overview;
 mod results;
 mod sweep;
-mod text;
+pub mod text;
 mod verdict;
 
-pub(super) use blocks::{
-    capital, extent, figure, heights, mean_point, picture, table, tops, wide_axis,
-};
+pub use blocks::{capital, extent, figure, heights, mean_point, picture, table, tops, wide_axis};
 pub use document::quoted;
 pub use fewer::MAX_PICTURED;
 #[allow(deprecated)]
 pub use fewer::MOST_PICTURED;
 pub use given::Given;
-pub(crate) use results::Conditions;
+pub use results::Conditions;
 pub use results::{Results, TrialTables};
 pub use verdict::{Judged, Verdict, verdicts};
 
@@ -82,7 +80,7 @@ pub struct Report {
     pub judged: Vec<Judged>,
     summary: text::Summary,
     metrics: Table,
-    page: Page,
+    pub page: Page,
     /// Tables to export for use in papers, with their file names.
     tables: Vec<(&'static str, PageTable)>,
     /// Multi-panel figures with their file names. The page shows their panels separately.
@@ -311,6 +309,3 @@ fn optional(directory: &RunDirectory, file: &str) -> Result<Option<String>, Dire
         }),
     }
 }
-
-#[cfg(test)]
-mod tests;

@@ -16,7 +16,7 @@ use super::verdict::Judged;
 
 /// A summary with a table whose layout depends on the terminal's width.
 #[derive(Debug)]
-pub(super) struct Summary {
+pub struct Summary {
     before: String,
     /// Rows of equal length; the first is the header.
     rows: Vec<Vec<String>>,
@@ -28,7 +28,7 @@ const GAP: usize = 2;
 
 impl Summary {
     /// Formats the summary, splitting the table to fit `columns` characters if that is given.
-    pub(super) fn text(&self, columns: Option<usize>) -> String {
+    pub fn text(&self, columns: Option<usize>) -> String {
         let tables: Vec<String> = self
             .parts(columns)
             .iter()
@@ -94,7 +94,7 @@ impl Summary {
 }
 
 /// Builds the terminal summary: verdicts, the metrics of the plan as written, and trial caveats.
-pub(super) fn summary(results: &Results, judged: &[Judged]) -> Summary {
+pub fn summary(results: &Results, judged: &[Judged]) -> Summary {
     // Writing to a string cannot fail.
     let mut text = String::new();
     let done = results.records.len();

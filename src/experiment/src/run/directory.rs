@@ -93,7 +93,7 @@ impl RunDirectory {
 
     /// Removes what [`begin`](Self::begin) wrote, so that the folder is empty again and the command
     /// can be retried.
-    pub(super) fn clear(&self) {
+    pub fn clear(&self) {
         for folder in ["matrices", "impairments", INPUTS] {
             let _ = fs::remove_dir_all(self.path.join(folder));
         }

@@ -14,7 +14,7 @@ pub struct ProgramFailure {
 
 impl ProgramFailure {
     /// Creates a failure without a transcript, for programs that write logs instead.
-    pub(crate) fn new(why: String) -> Self {
+    pub fn new(why: String) -> Self {
         Self {
             why,
             conversation: Vec::new(),

@@ -36,7 +36,7 @@ pub(crate) fn read_json<T: serde::de::DeserializeOwned>(file: &Path) -> Result<T
 }
 
 /// Writes a file atomically, creating its parent folders.
-pub(crate) fn write_atomic(path: &Path, bytes: &[u8]) -> Result<(), DirectoryError> {
+pub fn write_atomic(path: &Path, bytes: &[u8]) -> Result<(), DirectoryError> {
     let folder = path.parent().unwrap_or(Path::new(""));
     fs::create_dir_all(folder).map_err(file_error("create", folder))?;
     storage::write(path, bytes).map_err(|failure| file_error("write", path)(failure.error))

@@ -63,7 +63,7 @@ impl Inputs {
     }
 
     /// Resolves and hashes the mentioned programs, and the mentioned files in `folder`.
-    pub(crate) fn find(folder: &Path, all: Mentioned) -> Result<Self, DirectoryError> {
+    pub fn find(folder: &Path, all: Mentioned) -> Result<Self, DirectoryError> {
         let files = files(folder, &all)?;
         let sources: Vec<PathBuf> = files.iter().map(|file| folder.join(file)).collect();
         let tools: BTreeMap<String, PathBuf> = all
@@ -100,7 +100,7 @@ impl Inputs {
     }
 
     /// Copies the input files into the run directory and writes their digests there.
-    pub(crate) fn copy(&self, from: &Path, run: &Path) -> Result<(), DirectoryError> {
+    pub fn copy(&self, from: &Path, run: &Path) -> Result<(), DirectoryError> {
         let folder = run.join(INPUTS);
         for file in self.files.keys() {
             let copy = folder.join(file);
@@ -140,7 +140,7 @@ impl Inputs {
         Self::read_in(directory.path())
     }
 
-    pub(crate) fn read_in(run: &Path) -> Result<Option<Self>, DirectoryError> {
+    pub fn read_in(run: &Path) -> Result<Option<Self>, DirectoryError> {
         let file = run.join(RECORD);
         if file.exists() {
             read_json(&file).map(Some)
@@ -149,7 +149,7 @@ impl Inputs {
         }
     }
 
-    pub(crate) fn write_in(&self, run: &Path) -> Result<(), DirectoryError> {
+    pub fn write_in(&self, run: &Path) -> Result<(), DirectoryError> {
         let record = Named {
             format: formats::PROGRAMS,
             document: self,

@@ -25,19 +25,17 @@ pub use directory::{CONVERSATION, RunDirectory};
 pub(crate) use error::describe_settings;
 pub use error::{DirectoryError, Refusal};
 pub use failure::ProgramFailure;
-pub(crate) use files::{file_error, read_json, remove, write_atomic};
+pub use files::write_atomic;
+pub(crate) use files::{file_error, read_json, remove};
 pub use inputs::{Inputs, Tool};
 #[doc(hidden)]
 pub use lock::RunLock;
-pub(crate) use program::with_program;
+pub use program::with_program;
 pub use record::{TrialRecord, versions};
 pub(crate) use record::{occurrences, with_other_program};
 pub(crate) use runner::failed;
 pub use runner::{Ended, ExecuteError, Executor, FailedTrial, RunError, run};
-pub use simulation::Simulation;
-pub(crate) use simulation::{reading, simulated};
+pub(crate) use simulation::simulated;
+pub use simulation::{Simulation, reading};
 pub use sources::Sources;
 pub use tcp::TcpRecord;
-
-#[cfg(test)]
-mod tests;

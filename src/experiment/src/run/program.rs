@@ -8,7 +8,7 @@ use longhaul_external::{Failure, Partner, ReplyError};
 
 /// Starts a program, runs `work` with it and shuts it down. Protocol errors become a
 /// [`ProgramFailure`].
-pub(crate) fn with_program<T>(
+pub fn with_program<T>(
     command: &[String],
     folder: &Path,
     work: impl FnOnce(&mut dyn Partner) -> anyhow::Result<T>,

@@ -17,7 +17,6 @@ pub(super) const CLOCK: &str = "clock.json";
 /// Content of `trial.json`.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct TrialRecord {
     pub id: String,
     /// The longhaul version that ran the trial. It is omitted if it equals the version in

@@ -85,7 +85,7 @@ fn by_program(
 }
 
 /// Reads the clocks of this machine; elapsed time counts from `begun`.
-pub(crate) fn reading(begun: Instant) -> Reading {
+pub fn reading(begun: Instant) -> Reading {
     let processor =
         clock_gettime(ClockId::CLOCK_PROCESS_CPUTIME_ID).map_or(0, |time| time.num_nanoseconds());
     Reading {

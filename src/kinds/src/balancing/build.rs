@@ -1,0 +1,348 @@
+//! Builds a [`Balancing`] from its plan section and validates it against every topology.
+
+use longhaul_core::topology::NodeName;
+use longhaul_core::units::{Rtt, Span};
+use longhaul_core::yaml::{At, OneOrMany, Spot};
+use longhaul_dataplane::workload::load::Trace;
+use longhaul_network::intended::is_impairment_file;
+use longhaul_policies::balance::Qos;
+
+use super::document::{
+    BalancingDocument, ClientsDocument, CrowdDocument, EventDocument, InstancesDocument,
+    OnDocument, Sections, ServiceDocument,
+};
+use super::layout::find;
+use super::{
+    Balancing, Change, Clients, Connections, Crowd, Discipline, Instances, Nodes, Service, Source,
+    TracedRequest,
+};
+use crate::fields::{
+    MAX_DURATION, bounded, cores, event_matrix, profile, service_time, trace, unknown, word,
+};
+use crate::timeline::timeline;
+use longhaul_experiment::link::Link;
+use longhaul_experiment::plan::{
+    Failure, LocatedProblem, Part, PlanProblem, Topology, all, both, check_all, failure_of,
+    out_of_range,
+};
+
+/// Maximum number of clients per node in one `clients` entry or timeline event.
+const MAX_CLIENTS: u32 = 10_000;
+
+/// Builds the balancing scenario from a plan. Fails if it is invalid for any of the plan's
+/// topologies.
+pub(super) fn balancing(part: &Part) -> Result<Balancing, Failure> {
+    let own: Sections = part.parse()?;
+    let document = &own.balancing.value;
+    let built = without_events(document, part);
+    // Events are validated even if the other fields are invalid.
+    let end = built.as_ref().map_or(MAX_DURATION, |built| built.duration);
+    let mut instances = match &document.instances.value {
+        InstancesDocument::KCenter(document) => document.count,
+        InstancesDocument::On(OnDocument::Names(names)) => names.len(),
+        InstancesDocument::On(OnDocument::Instances(instances)) => instances.0.len(),
+    };
+    if instances == 0 {
+        // The missing instances are already reported; avoid a further error for each event.
+        instances = usize::MAX / 2;
+    }
+    let has_rate = document
+        .clients
+        .value
+        .0
+        .iter()
+        .any(|entry| entry.rate.is_some());
+    let events = timeline(part, &own.timeline, end, |event, spot| {
+        if matches!(event, EventDocument::Join(_)) && !has_rate {
+            let what = "entry of clients with a rate, which those that join follow";
+            return Err((spot, PlanProblem::NoneOf(what)).into());
+        }
+        change(event, spot, &mut instances, part)
+    });
+    let (built, events) = both(built, events)?;
+    Ok(Balancing { events, ..built })
+}
+
+/// Builds the scenario, leaving out its timeline events.
+fn without_events(document: &BalancingDocument, part: &Part) -> Result<Balancing, Failure> {
+    let ways = [
+        ("ready", Connections::Ready),
+        ("opened", Connections::Opened),
+    ];
+    let connections = || word(document.connections.as_ref(), "way of connections", &ways);
+    let independent = check_all([
+        failure_of(times(document)),
+        failure_of(window(document)),
+        failure_of(service(&document.service)),
+        failure_of(instances(&document.instances, 1, part.topologies)),
+        failure_of(connections()),
+    ]);
+    let end = times(document).map_or(MAX_DURATION, |(duration, _)| duration);
+    let (clients, ()) = both(clients(&document.clients, end, part), independent)?;
+    let (duration, warm_up) = times(document)?;
+    let probe_every = document.probe_every.map(|text| text.0);
+    let service = service(&document.service)?;
+    Ok(Balancing {
+        duration,
+        warm_up,
+        service,
+        instances: instances(&document.instances, service.cores, part.topologies)?,
+        clients,
+        qos: Qos {
+            within: document.qos.within.0,
+            at_least: document.qos.at_least.0.as_f64(),
+            window: window(document)?,
+        },
+        timeout: document.timeout.map_or(Span::from_secs(1), |text| text.0),
+        local_rtt: document
+            .local_rtt
+            .map_or(Rtt::from_micros(500), |text| text.0),
+        connections: connections()?,
+        probe_every: probe_every.map_or(Span::from_secs(5), |span| span.max(Span::from_millis(1))),
+        events: Vec::new(),
+    })
+}
+
+/// Returns the duration and the warm-up.
+fn times(document: &BalancingDocument) -> Result<(Span, Span), LocatedProblem> {
+    let duration = bounded(
+        &document.duration,
+        "duration",
+        (Span::from_millis(1), MAX_DURATION),
+        "from 1ms to 1000000s",
+    )?;
+    match &document.warm_up {
+        None => Ok((duration, Span::ZERO)),
+        Some(at) if at.value.0 < duration => Ok((duration, at.value.0)),
+        Some(at) => {
+            let wanted = "shorter than the duration";
+            Err(out_of_range(at.spot, "warmUp", &at.value.0, wanted))
+        }
+    }
+}
+
+fn window(document: &BalancingDocument) -> Result<Span, LocatedProblem> {
+    bounded(
+        &document.qos.window,
+        "window",
+        (Span::from_secs(1), Span::from_secs(3_600)),
+        "from 1s to 3600s",
+    )
+}
+
+fn service(document: &ServiceDocument) -> Result<Service, Failure> {
+    let disciplines = [("fifo", Discipline::Fifo), ("sharing", Discipline::Sharing)];
+    let discipline = word(document.discipline.as_ref(), "discipline", &disciplines);
+    let time = service_time(&document.time);
+    let ((time, cores), discipline) = both(both(time, cores(document.cores.as_ref())), discipline)?;
+    Ok(Service {
+        time,
+        cores,
+        discipline,
+    })
+}
+
+fn clients(
+    at: &At<OneOrMany<ClientsDocument>>,
+    duration: Span,
+    part: &Part,
+) -> Result<Vec<Clients>, Failure> {
+    if at.value.0.is_empty() {
+        return Err((at.spot, PlanProblem::NoneOf("entry of clients")).into());
+    }
+    let entries = at
+        .value
+        .0
+        .iter()
+        .map(|document| entry(document, at.spot, duration, part));
+    all(entries)
+}
+
+fn entry(
+    document: &ClientsDocument,
+    spot: Spot,
+    duration: Span,
+    part: &Part,
+) -> Result<Clients, Failure> {
+    let on = match &document.on {
+        None => None,
+        Some(at) if at.value.is_empty() => {
+            return Err((at.spot, PlanProblem::NoneOf("node")).into());
+        }
+        Some(at) => {
+            let names = at
+                .value
+                .iter()
+                .map(|name| node(&name.value, name.spot, part.topologies));
+            Some(names.collect::<Result<Vec<_>, _>>()?)
+        }
+    };
+    let is_timed = document.arrivals.is_some() || !document.stages.is_empty();
+    match (&document.each, document.rate, &document.trace) {
+        (Some(number), Some(rate), None) => {
+            let kind = document.arrivals.as_ref();
+            Ok(Clients {
+                on,
+                each: each(number.value, number.spot)?,
+                source: Source::Drawn(profile(rate.0, kind, &document.stages, duration)?),
+            })
+        }
+        (None, None, Some(file)) if !is_timed => {
+            let (name, trace) = trace(file, &[], part)?;
+            let clients = by_client(&trace);
+            let number = u32::try_from(clients.len()).unwrap_or(u32::MAX);
+            Ok(Clients {
+                on,
+                each: each(number, file.spot)?,
+                source: Source::Traced {
+                    file: name,
+                    clients,
+                },
+            })
+        }
+        _ => Err((spot, PlanProblem::Clients).into()),
+    }
+}
+
+/// Groups the requests of a trace by client.
+fn by_client(trace: &Trace) -> Vec<Vec<TracedRequest>> {
+    let mut clients: Vec<Vec<TracedRequest>> = Vec::new();
+    for slot in trace.slots() {
+        let client = slot.client as usize;
+        if client >= clients.len() {
+            clients.resize(client + 1, Vec::new());
+        }
+        clients[client].push(TracedRequest {
+            at: slot.at,
+            work: slot.work,
+        });
+    }
+    clients
+}
+
+fn each(clients: u32, spot: Spot) -> Result<u32, LocatedProblem> {
+    if clients > MAX_CLIENTS {
+        return Err(out_of_range(spot, "each", &clients, "from 0 to 10000"));
+    }
+    Ok(clients)
+}
+
+/// Builds the instances. `default_cores` applies to those that do not set `cores`.
+fn instances(
+    at: &At<InstancesDocument>,
+    default_cores: usize,
+    topologies: &[Topology],
+) -> Result<Instances, LocatedProblem> {
+    match &at.value {
+        InstancesDocument::On(document) => {
+            let mut placed = Vec::new();
+            match document {
+                OnDocument::Names(names) => {
+                    for name in names {
+                        placed.push((node(&name.value, name.spot, topologies)?, default_cores));
+                    }
+                }
+                OnDocument::Instances(instances) => {
+                    for (name, own) in &instances.0 {
+                        let own = match &own.cores {
+                            None => default_cores,
+                            given => cores(given.as_ref())?,
+                        };
+                        placed.push((node(&name.value, name.spot, topologies)?, own));
+                    }
+                    // Sort by name, because overrides and sweeps also sort the fields of a value.
+                    placed.sort();
+                }
+            }
+            if placed.is_empty() {
+                return Err((at.spot, PlanProblem::NoneOf("instance")));
+            }
+            Ok(Instances::On(placed))
+        }
+        InstancesDocument::KCenter(document) => {
+            let nodes = topologies.iter().map(|topology| topology.matrix.len());
+            let count = document.count;
+            if !(1..=nodes.min().unwrap_or(0)).contains(&count) {
+                let wanted = "from 1 to the number of nodes";
+                return Err(out_of_range(at.spot, "count", &count, wanted));
+            }
+            let first = match document.first.value.as_str() {
+                "random" => None,
+                name => Some(node(name, document.first.spot, topologies)?),
+            };
+            Ok(Instances::KCenter { count, first })
+        }
+    }
+}
+
+/// Parses a node name and checks that every topology has it.
+fn node(name: &str, spot: Spot, topologies: &[Topology]) -> Result<NodeName, LocatedProblem> {
+    let parsed: NodeName = name
+        .parse()
+        .map_err(|_| unknown(spot, "node", name, String::new()))?;
+    for topology in topologies {
+        if find(&topology.matrix, &parsed).is_none() {
+            let known = format!(" in {}", topology.name);
+            return Err(unknown(spot, "node", name, known));
+        }
+    }
+    Ok(parsed)
+}
+
+fn change(
+    event: &EventDocument,
+    spot: Spot,
+    instances: &mut usize,
+    part: &Part,
+) -> Result<Change, Failure> {
+    let topologies = part.topologies;
+    Ok(match event {
+        EventDocument::Join(document) => Change::Join(crowd(document, spot, topologies)?),
+        EventDocument::Leave(document) => Change::Leave(crowd(document, spot, topologies)?),
+        EventDocument::Add(name) => {
+            *instances += 1;
+            Change::Add(node(name, spot, topologies)?)
+        }
+        EventDocument::Remove(name) => Change::Remove(instance(name, spot, *instances)?),
+        EventDocument::Fail(name) => Change::Fail(instance(name, spot, *instances)?),
+        EventDocument::Cut(name) => Change::Cut(node(name, spot, topologies)?),
+        EventDocument::Rejoin(name) => Change::Rejoin(node(name, spot, topologies)?),
+        EventDocument::Matrix(path) if is_impairment_file(path) => {
+            return Err((spot, PlanProblem::EventImpairments).into());
+        }
+        EventDocument::Matrix(path) => Change::Matrix(event_matrix(part, path, spot)?),
+        EventDocument::Link(rule) => Change::Link(Link::new(rule)),
+    })
+}
+
+fn crowd(
+    document: &CrowdDocument,
+    spot: Spot,
+    topologies: &[Topology],
+) -> Result<Crowd, LocatedProblem> {
+    let each = each(document.each, spot)?;
+    let nodes = match (document.nodes, document.on.as_slice()) {
+        (Some(count), []) if count > 0 => Nodes::Drawn(count),
+        (None, names @ [_, ..]) => {
+            let names = names.iter().map(|name| node(name, spot, topologies));
+            Nodes::Named(names.collect::<Result<_, _>>()?)
+        }
+        _ => {
+            let problem = PlanProblem::NoneOf("node: `nodes: 15` or `on: [a, b]`");
+            return Err((spot, problem));
+        }
+    };
+    Ok(Crowd { nodes, each })
+}
+
+/// Parses an instance name such as `i3` into a zero-based index.
+fn instance(name: &str, spot: Spot, instances: usize) -> Result<usize, LocatedProblem> {
+    let digits = name.strip_prefix('i').unwrap_or_default();
+    match digits.parse::<usize>() {
+        Ok(number) if (1..=instances).contains(&number) => Ok(number - 1),
+        _ => {
+            let known = format!("; there are i1 to i{instances}");
+            Err(unknown(spot, "instance", name, known))
+        }
+    }
+}

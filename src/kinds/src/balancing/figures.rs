@@ -1,0 +1,411 @@
+//! Report figures for request balancing with the plan's base parameters, ordered like figures 5 to
+//! 9 of the QEdgeProxy paper.
+
+use std::collections::BTreeMap;
+
+use super::kind::BalancingFacts;
+use super::tables::{ClientRow, InstanceRow, RouteRow, SecondRow};
+use crate::curves::{Curves, seconds};
+use longhaul_core::topology::NodeName;
+use longhaul_core::units::Span;
+use longhaul_experiment::kind::Shown;
+use longhaul_experiment::report::{Given, TrialTables, figure, picture};
+use longhaul_experiment::table::LatencyShare;
+use longhaul_report::number;
+use longhaul_report::page::Block;
+use longhaul_report::plot::{
+    Axis, Bar, BarGroup, Bars, Bound, Boxes, Part, Spread, StackPanel, Stacks,
+};
+use longhaul_report::statistics::{Cells, FiveNumberSummary};
+
+impl Shown for BalancingFacts {
+    fn headlines(&self) -> Vec<&str> {
+        vec!["clientsOk", "requestsOk", "jain", "p90"]
+    }
+
+    fn figures(&self, given: &Given) -> Vec<Block> {
+        let first = given
+            .point
+            .topologies
+            .first()
+            .map_or("", |topology| topology.name.as_str());
+        let mut blocks = vec![
+            Block::Heading("All topologies".to_owned()),
+            rolling(self, given),
+            latency(self, given),
+            Block::Heading(format!("One topology: {first}")),
+            clients(self, given),
+            rates(self, given),
+            processing(given),
+        ];
+        blocks.extend(routing(given));
+        blocks
+    }
+
+    fn shared(&self) -> &'static str {
+        "meet the same requests"
+    }
+}
+
+fn qos_bound(facts: &BalancingFacts) -> Bound {
+    let percent = number(facts.at_least * 100.0, 0, false);
+    Bound::Level(facts.at_least, format!("to be kept: {percent} %"))
+}
+
+/// Returns, for each second, the fraction of requests answered in time in the rolling window that
+/// ends there.
+///
+/// The value is NaN for windows that are incomplete, overlap the first `skipped` seconds (the
+/// warm-up) or have no requests.
+fn windows(counts: &[SecondRow], length: usize, skipped: usize) -> Vec<f64> {
+    (0..counts.len())
+        .map(|second| {
+            if second + 1 < length + skipped {
+                return f64::NAN;
+            }
+            let window = &counts[second + 1 - length..=second];
+            let requests: u32 = window.iter().map(|row| row.requests).sum();
+            let good: u32 = window.iter().map(|row| row.good).sum();
+            // An empty window gives 0 / 0, which is NaN.
+            f64::from(good) / f64::from(requests)
+        })
+        .collect()
+}
+
+/// Plots the rolling fraction of requests answered in time (QEdgeProxy paper, figures 6, 10 and
+/// 11).
+fn rolling(facts: &BalancingFacts, given: &Given) -> Block {
+    let length = whole_seconds(facts.window).max(1);
+    let skipped = whole_seconds(facts.warm_up);
+    let curves = Curves::read(given, |trial| windows(&trial.rows(), length, skipped));
+    let strategies = curves.lines(&seconds(facts.duration), 1.0, |shares, second| {
+        shares.get(second).copied().unwrap_or(f64::NAN)
+    });
+    let mut points = strategies.iter().flat_map(|line| &line.points);
+    let subtitle = if points.all(|point| !point.at.1.is_finite()) {
+        vec![format!(
+            "no line: the measured part of the run is shorter than the window of {}",
+            facts.window
+        )]
+    } else {
+        let mut subtitle = vec![format!(
+            "within {}, rolling window of {}",
+            facts.within, facts.window
+        )];
+        subtitle.extend(curves.subtitle());
+        subtitle
+    };
+    let end = facts.duration.as_millis_f64() / 1_000.0;
+    let x = Axis::over("time since the start of the run (s)", [0.0, end]);
+    let y = Axis::percent("requests answered in time");
+    let title = "Requests answered in time, over time";
+    let mut picture = picture(title, subtitle, (x, y), strategies);
+    for (at, what) in &facts.events {
+        picture.events.push((at.as_secs_f64(), what.clone()));
+    }
+    picture.bounds.push(qos_bound(facts));
+    let caption = format!(
+        "The share of requests answered within {} of those sent in the last {}, by strategy.",
+        facts.within, facts.window
+    );
+    figure("rolling-success", caption, picture)
+}
+
+fn whole_seconds(span: Span) -> usize {
+    usize::try_from(span.as_nanos() / 1_000_000_000).unwrap_or(1)
+}
+
+const LATENCIES: u32 = 120;
+
+fn latency(facts: &BalancingFacts, given: &Given) -> Block {
+    let curves = Curves::read(given, TrialTables::rows::<LatencyShare>);
+    let within = facts.within.as_millis_f64();
+    let mut low = within;
+    let mut high = within;
+    for point in curves.iter().flatten() {
+        if point.latency_ms > 0.0 {
+            low = low.min(point.latency_ms);
+            high = high.max(point.latency_ms);
+        }
+    }
+    let xs: Vec<f64> = (0..=LATENCIES)
+        .map(|number| low * (high / low).powf(f64::from(number) / f64::from(LATENCIES)))
+        .collect();
+    let mut subtitle = vec!["requests that were answered".to_owned()];
+    subtitle.extend(curves.subtitle());
+    let x = Axis::log("latency, sent to answered (ms)", [low, high]);
+    let y = Axis::percent("requests answered within x");
+    let strategies = curves.lines(&xs, 1.0, |curve, at| share_within(curve, xs[at]));
+    let mut picture = picture("Distribution of latency", subtitle, (x, y), strategies);
+    let in_time = format!("in time: {}", facts.within);
+    picture.bounds.push(Bound::Upright(within, in_time));
+    let caption = "Cumulative distribution of the latency of answered requests; the time axis is logarithmic.";
+    figure("latency", caption.to_owned(), picture)
+}
+
+/// Returns the fraction of requests answered within `ms`, interpolated linearly between
+/// percentiles. Returns NaN if nothing was answered.
+fn share_within(curve: &[LatencyShare], ms: f64) -> f64 {
+    let above = curve.partition_point(|point| point.latency_ms <= ms);
+    let below = above.checked_sub(1).map(|below| curve[below]);
+    match (below, curve.get(above)) {
+        (Some(low), Some(high)) => {
+            let width = high.latency_ms - low.latency_ms;
+            low.share + (high.share - low.share) * (ms - low.latency_ms) / width
+        }
+        (Some(last), None) => last.share,
+        (None, Some(_)) => 0.0,
+        (None, None) => f64::NAN,
+    }
+}
+
+/// Plots each client's fraction of requests answered in time (QEdgeProxy paper, figure 5).
+fn clients(facts: &BalancingFacts, given: &Given) -> Block {
+    let spread = |(category, name): (usize, &str)| {
+        let values: Vec<f64> = given
+            .on_first(category)
+            .flat_map(TrialTables::rows::<ClientRow>)
+            .filter(|client| client.requests > 0)
+            .map(|client| client.share)
+            .collect();
+        let below = values.iter().filter(|share| **share < facts.at_least);
+        Spread {
+            name: name.to_owned(),
+            note: format!("{} of {} under", below.count(), values.len()),
+            category,
+            values,
+        }
+    };
+    let share = number(facts.at_least * 100.0, 0, false);
+    let mut subtitle = given.subtitle();
+    subtitle.extend([
+        "dot: a client in a repetition".to_owned(),
+        "box: the middle half and the median".to_owned(),
+        format!("below the names: how many are under {share} %"),
+    ]);
+    let picture = Boxes {
+        title: "What each client got".to_owned(),
+        subtitle,
+        y: Axis::percent("requests answered in time, per client"),
+        boxes: given.strategies().map(spread).collect(),
+        bounds: vec![qos_bound(facts)],
+    };
+    let caption =
+        "The share of each client's requests that was answered in time, over the whole run.";
+    figure("clients", caption.to_owned(), picture)
+}
+
+/// Builds a bar chart of one value per instance of the first topology, by strategy.
+fn instance_bars(
+    given: &Given,
+    title: &str,
+    what: &str,
+    read: impl Fn(&InstanceRow) -> f64,
+) -> Bars {
+    let mut groups: Vec<BarGroup> = Vec::new();
+    for (category, _) in given.strategies() {
+        // The instance rows of each trial, with its repetition.
+        let trials: Vec<(u32, Vec<InstanceRow>)> = given
+            .on_first(category)
+            .map(|trial| (trial.record.repetition, trial.rows()))
+            .collect();
+        let instances = trials.iter().map(|(_, rows)| rows.len()).max();
+        for instance in 0..instances.unwrap_or(0) {
+            if groups.len() <= instance {
+                groups.push(BarGroup {
+                    name: format!("i{}", instance + 1),
+                    bars: Vec::new(),
+                });
+            }
+            let values = trials.iter().filter_map(|(repetition, rows)| {
+                Some(((0, *repetition), read(rows.get(instance)?)))
+            });
+            let cells = Cells::new(values);
+            // With only two or three repetitions, the confidence interval would exceed the axis.
+            let five =
+                FiveNumberSummary::from_samples(&cells.values()).filter(|_| cells.trials() > 1);
+            groups[instance].bars.push(Bar {
+                category,
+                value: cells.estimate().map(|estimate| estimate.mean),
+                interval: five.map(|five| (five.low, five.high)),
+                dots: Vec::new(),
+                text: String::new(),
+            });
+        }
+    }
+    let reached = groups
+        .iter()
+        .flat_map(|group| &group.bars)
+        .filter_map(|bar| bar.interval.map(|(_, high)| high).or(bar.value));
+    let y = Axis::from_zero(what, reached, false);
+    let mut subtitle = given.subtitle();
+    subtitle.push("bar: mean over the repetitions".to_owned());
+    subtitle.push("line: their minimum to maximum".to_owned());
+    let strategies = given.strategies();
+    Bars {
+        title: title.to_owned(),
+        subtitle,
+        y,
+        x: "instance".to_owned(),
+        groups,
+        categories: strategies.map(|(_, name)| name.to_owned()).collect(),
+        bounds: Vec::new(),
+    }
+}
+
+/// Plots the request rate per instance (QEdgeProxy paper, figure 7).
+fn rates(facts: &BalancingFacts, given: &Given) -> Block {
+    let seconds = (facts.duration.as_millis_f64() - facts.warm_up.as_millis_f64()) / 1_000.0;
+    let title = "Requests of each instance";
+    let picture = instance_bars(given, title, "requests per second", |row| {
+        row.requests as f64 / seconds
+    });
+    let caption = "How many requests each instance got, as a rate over the whole run, by strategy.";
+    figure("instance-rates", caption.to_owned(), picture)
+}
+
+/// Plots the 90th percentile of processing latency per instance (QEdgeProxy paper, figure 8).
+fn processing(given: &Given) -> Block {
+    let title = "Processing latency of each instance";
+    let what = "90th percentile of processing latency (ms)";
+    let picture = instance_bars(given, title, what, |row| row.processing_p90_ms);
+    let caption = "Time of a request at the instance (queue and service, without the network): 90th percentile by strategy.";
+    figure("instance-processing", caption.to_owned(), picture)
+}
+
+/// Plots where two nodes send their requests, one node with a local instance and one without
+/// (QEdgeProxy paper, figure 9).
+fn routing(given: &Given) -> Option<Block> {
+    let first = given
+        .trials
+        .iter()
+        .find(|trial| trial.record.topology == 0)?;
+    let instances: Vec<InstanceRow> = first.rows();
+    let routes: Vec<RouteRow> = first.rows();
+    let panels: Vec<StackPanel> = [
+        first_sender(&routes, &instances, true),
+        first_sender(&routes, &instances, false),
+    ]
+    .into_iter()
+    .flatten()
+    .map(|node| panel(given, node, &instances))
+    .collect();
+    if panels.is_empty() {
+        return None;
+    }
+    let mut subtitle = given.subtitle();
+    subtitle.push("all requests of the node's clients".to_owned());
+    let picture = Stacks {
+        title: "Where nodes send their requests".to_owned(),
+        subtitle,
+        panels,
+        shade: "round trip to the instance at the start (ms)".to_owned(),
+    };
+    let caption = "Which share of a node's requests each instance got, from the nearest instance to the farthest; of the \
+                   nodes with and without an instance of their own the first of each kind.";
+    Some(figure("routing", caption.to_owned(), picture))
+}
+
+fn first_sender<'a>(
+    routes: &'a [RouteRow],
+    instances: &[InstanceRow],
+    has_instance: bool,
+) -> Option<&'a str> {
+    routes
+        .iter()
+        .map(|route| route.node.as_str())
+        .find(|node| instances.iter().any(|row| row.node == *node) == has_instance)
+}
+
+fn panel(given: &Given, node: &str, instances: &[InstanceRow]) -> StackPanel {
+    let names = given.matrix.names();
+    let rtt_ms = |instance: &str| {
+        let found = instances.iter().find(|row| row.instance == instance);
+        match (
+            node_index(names, node),
+            found.and_then(|row| node_index(names, &row.node)),
+        ) {
+            (Some(from), Some(to)) if from != to => {
+                given.matrix.round_trip(from, to).as_millis_f64()
+            }
+            _ => 0.0,
+        }
+    };
+    let own: Vec<&str> = instances
+        .iter()
+        .filter(|row| row.node == node)
+        .map(|row| row.instance.as_str())
+        .collect();
+    let title = if own.is_empty() {
+        format!("{node}, without an instance")
+    } else {
+        format!("{node}, with {}", own.join(", "))
+    };
+    StackPanel {
+        title,
+        bars: given
+            .strategies()
+            .map(|(category, name)| {
+                let mut counts: BTreeMap<String, f64> = BTreeMap::new();
+                for route in given
+                    .on_first(category)
+                    .flat_map(TrialTables::rows::<RouteRow>)
+                {
+                    if route.node == node {
+                        *counts.entry(route.instance).or_default() += route.requests as f64;
+                    }
+                }
+                let all: f64 = counts.values().sum();
+                let mut parts: Vec<Part> = counts
+                    .into_iter()
+                    .map(|(name, count)| Part {
+                        share: count / all,
+                        shade: rtt_ms(&name),
+                        name,
+                    })
+                    .collect();
+                parts.sort_by(|a, b| a.shade.total_cmp(&b.shade));
+                (name.to_owned(), parts)
+            })
+            .collect(),
+    }
+}
+
+fn node_index(names: &[NodeName], name: &str) -> Option<usize> {
+    names.iter().position(|other| other.as_str() == name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The input has ten requests per second. From second 3 on, half of them are answered in time,
+    /// and second 6 has no requests.
+    #[test]
+    fn windows_cover_preceding_seconds() {
+        let counts: Vec<SecondRow> = [10, 10, 10, 5, 5, 5, 0, 5]
+            .into_iter()
+            .enumerate()
+            .map(|(second, good)| SecondRow {
+                second,
+                requests: if good == 0 { 0 } else { 10 },
+                good,
+            })
+            .collect();
+        let shares = windows(&counts, 2, 1);
+        assert!(shares[..2].iter().all(|share| share.is_nan()), "{shares:?}");
+        assert_eq!(shares[2..], [1.0, 0.75, 0.5, 0.5, 0.5, 0.5]);
+        assert!(windows(&counts, 1, 0)[6].is_nan());
+    }
+
+    #[test]
+    fn latency_cdf_interpolates_between_percentiles() {
+        let curve = [(10.0, 0.01), (20.0, 0.5), (40.0, 1.0)]
+            .map(|(latency_ms, share)| LatencyShare { share, latency_ms });
+        let shares = [5.0, 10.0, 15.0, 30.0, 99.0].map(|ms| share_within(&curve, ms));
+        for (share, expected) in shares.iter().zip([0.0, 0.01, 0.255, 0.75, 1.0]) {
+            assert!((share - expected).abs() < 1e-12, "{shares:?}");
+        }
+        assert!(share_within(&[], 1.0).is_nan());
+    }
+}

@@ -1,0 +1,244 @@
+//! Regret: how many more requests an oracle with fixed weights would have answered in time.
+//!
+//! The oracle knows all request rates, round trips and service times; see
+//! [`longhaul_policies::balance::oracle`].
+
+use longhaul_core::topology::NodeIndex;
+use longhaul_dataplane::workload::ServiceTime;
+use longhaul_experiment::outcome::Outcome;
+use longhaul_experiment::plan::Trial;
+use longhaul_matrix::DelayMatrix;
+use longhaul_policies::balance::oracle::{self, Best, Demand, PerSecond};
+use longhaul_sim::Network;
+
+use super::layout;
+use super::{Balancing, Discipline, Source};
+
+/// Candidate limits on instance utilization. The oracle applies each to all instances and keeps the
+/// best result.
+const LOADS: [f64; 10] = [0.5, 0.55, 0.6, 0.65, 0.7, 0.75, 0.8, 0.85, 0.9, 0.95];
+
+/// Maximum number of weights in the linear program. Solving a larger one would take longer than the
+/// trial.
+const MAX_WEIGHTS: usize = 10_000;
+
+/// Returns the fraction of requests that the oracle (optimal fixed weights) expects to be answered
+/// in time.
+///
+/// Returns `None` if the model does not apply: with events, jitter, loss, shared or multiple cores,
+/// no clients, or more than [`MAX_WEIGHTS`] weights.
+fn oracle_share(plan: &Balancing, trial: &Trial) -> Option<f64> {
+    let steady = plan.events.is_empty() && !trial.topology.has_impairments();
+    let simple = steady && plan.service.discipline == Discipline::Fifo;
+    let instances = layout::instances(plan, &trial.topology.matrix, trial.layout);
+    let simple = simple && (0..instances.len()).all(|number| plan.service_of(number).cores == 1);
+    let nodes = trial.topology.matrix.len();
+    if !simple || instances.len() * nodes > MAX_WEIGHTS {
+        return None;
+    }
+    let rates = rates(plan, &trial.topology.matrix)?;
+    let network = Network::new(&trial.topology.matrix, plan.local_rtt);
+    let (mean, variation) = match plan.service.time {
+        ServiceTime::Fixed(mean) => (mean, 0.0),
+        ServiceTime::LogNormal { mean, cv } => (mean, cv),
+        ServiceTime::Exponential(mean) => (mean, 1.0),
+    };
+    let service = oracle::ServiceTime { mean, variation };
+    LOADS
+        .iter()
+        .filter_map(|load| {
+            let demands: Vec<Demand> = rates
+                .iter()
+                .map(|(node, rate)| {
+                    let rtts: Vec<_> = instances
+                        .iter()
+                        .map(|to| network.round_trip(*node, *to))
+                        .collect();
+                    Demand {
+                        rate: PerSecond(*rate),
+                        chances: oracle::chances(&plan.qos, &rtts, service, *load),
+                    }
+                })
+                .collect();
+            let limits = vec![service.rate(*load); instances.len()];
+            let best = oracle::best_shares(&demands, &limits, plan.qos.at_least).ok()?;
+            Some(kept(&demands, &best))
+        })
+        .reduce(f64::max)
+}
+
+/// Returns the requests per second of each node with clients, or `None` if there are no clients or
+/// rates vary.
+fn rates(plan: &Balancing, matrix: &DelayMatrix) -> Option<Vec<(NodeIndex, f64)>> {
+    let mut rates = Vec::new();
+    for (node, name) in matrix.names().iter().enumerate() {
+        let mut sum = 0.0;
+        for clients in plan.clients.iter().filter(|clients| clients.are_on(name)) {
+            match &clients.source {
+                Source::Drawn(profile) if profile.stages.is_empty() => {
+                    sum += f64::from(clients.each) * profile.pace.per_second();
+                }
+                _ => return None,
+            }
+        }
+        if sum > 0.0 {
+            rates.push((node, sum));
+        }
+    }
+    (!rates.is_empty()).then_some(rates)
+}
+
+/// Adds the regret metric to `outcome`, if the oracle's model applies to the trial.
+pub(super) fn with_regret(mut outcome: Outcome, plan: &Balancing, trial: &Trial) -> Outcome {
+    let kept = outcome.metrics.get("requestsOk").copied();
+    if let Some((best, kept)) = oracle_share(plan, trial).zip(kept) {
+        outcome.metrics.insert("regret".to_owned(), best - kept);
+    }
+    outcome
+}
+
+/// Returns the expected fraction of requests answered in time with the weights in `best`. Requests
+/// assigned to no instance count as late.
+fn kept(demands: &[Demand], best: &Best) -> f64 {
+    let good = demands.iter().zip(&best.shares).map(|(demand, shares)| {
+        let pairs = shares.iter().zip(&demand.chances);
+        demand.rate.0 * pairs.map(|(share, chance)| share * chance).sum::<f64>()
+    });
+    let all: f64 = demands.iter().map(|demand| demand.rate.0).sum();
+    good.sum::<f64>() / all
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::tests::{change, plan, plan_on};
+    use super::*;
+    use longhaul_experiment::plan::Plan;
+
+    const MEAN_MS: f64 = 5.0;
+
+    fn oracle(plan: &Plan) -> Option<f64> {
+        let trial = plan.trials().next().expect("one");
+        let (balancing, _) = Balancing::from_trial(&trial).expect("of this kind");
+        oracle_share(balancing, &trial)
+    }
+
+    /// Builds a plan with a fixed 5 ms service, two nodes 10 ms apart and `each` clients per node
+    /// at 10/s.
+    fn world(on: &str, each: u32, within: &str) -> Plan {
+        let text = format!(
+            "  service: {{time: {{fixed: 5ms}}}}\n  instances: {{on: [{on}]}}\n\
+             \x20 clients: {{each: {each}, rate: 10/s, arrivals: poisson}}\n"
+        );
+        let mut plan = plan(&text, "");
+        change(&mut plan, |balancing| {
+            balancing.qos.within = within.parse().expect("a time");
+        });
+        plan
+    }
+
+    /// Returns the probability of a timely answer from an instance at utilization `load` and
+    /// distance `rtt`. Waiting times are exponential with mean `mean / (2 (1 − load))` for constant
+    /// service times.
+    fn chance(within: f64, rtt: f64, load: f64) -> f64 {
+        let left = within - rtt - MEAN_MS;
+        if left < 0.0 {
+            0.0
+        } else {
+            1.0 - load * (-left * 2.0 * (1.0 - load) / MEAN_MS).exp()
+        }
+    }
+
+    /// Returns the highest fraction of requests answered in time, over all utilization limits and
+    /// all traffic splits in steps of 5 %. Both nodes send `rate` requests per second.
+    fn brute_force(rtts: [[f64; 2]; 2], rate: f64, within: f64) -> f64 {
+        let splits: Vec<[f64; 2]> = (0..=20)
+            .flat_map(|first| {
+                (0..=20 - first)
+                    .map(move |second| [f64::from(first) / 20.0, f64::from(second) / 20.0])
+            })
+            .collect();
+        let mut best = 0.0f64;
+        for load in LOADS {
+            let limit = load * 1e3 / MEAN_MS + 1e-9;
+            let chances = rtts.map(|row| row.map(|rtt| chance(within, rtt, load)));
+            for first in &splits {
+                for second in &splits {
+                    if (0..2).all(|at| rate * (first[at] + second[at]) <= limit) {
+                        let good = |split: &[f64; 2], of: usize| {
+                            split[0] * chances[of][0] + split[1] * chances[of][1]
+                        };
+                        best = best.max(f64::midpoint(good(first, 0), good(second, 1)));
+                    }
+                }
+            }
+        }
+        best
+    }
+
+    #[test]
+    fn oracle_matches_brute_force() {
+        let near = 0.5;
+        let far = 20.0;
+        let own = [[0.5, 20.0], [20.0, 0.5]];
+        for (on, rtts, each, within, ms) in [
+            // First, each node has a local instance. Second, both use instances on n1. Third, the
+            // same with a latency limit below the round trip.
+            ("n1, n2", own, 1, "80ms", 80.0),
+            ("n1, n1", [[near, near], [far, far]], 1, "80ms", 80.0),
+            ("n1, n1", [[near, near], [far, far]], 1, "12ms", 12.0),
+            // The load is twice the capacity of both instances, and the latency limit is tight.
+            ("n1, n2", own, 40, "30ms", 30.0),
+            ("n1, n1", [[near, near], [far, far]], 40, "80ms", 80.0),
+        ] {
+            let found = oracle(&world(on, each, within)).expect("there is one");
+            let best = brute_force(rtts, f64::from(each) * 10.0, ms);
+            assert!(
+                found >= best - 1e-6 && found <= best + 0.03,
+                "{on}, {each}, {within}: {found}, not {best}"
+            );
+        }
+    }
+
+    #[test]
+    fn oracle_matches_hand_calculation() {
+        fn near(found: Option<f64>, expected: f64) {
+            let found = found.expect("an oracle");
+            assert!((found - expected).abs() < 1e-4, "{found}, not {expected}");
+        }
+        // Node n2 has a 20 ms round trip to the only instance, so none of its requests finishes
+        // within 12 ms. At load 0.5, the share of n1's requests that do is 1 − 0.5 e^(−6.5 / 5).
+        near(
+            oracle(&world("n1", 1, "12ms")),
+            (1.0 - 0.5 * (-6.5f64 / 5.0).exp()) / 2.0,
+        );
+        // The load is 800 requests/s and the capacity 400. Each instance serves its own node at the
+        // load L that maximizes L · c(L), where c is the share answered in time. That is L = 0.8
+        // with c = 1 − 0.8 e^(−24.5 · 0.4 / 5), or 160 of each node's 400 requests/s.
+        near(
+            oracle(&world("n1, n2", 40, "30ms")),
+            0.4 * (1.0 - 0.8 * (-24.5f64 * 0.4 / 5.0).exp()),
+        );
+    }
+
+    #[test]
+    fn unsupported_scenarios_have_no_oracle() {
+        assert!(oracle(&plan(&section("", 1), "")).is_some());
+        let cut = "timeline: [{at: 1s, do: {cut: n2}}]\n";
+        for plan in [
+            plan(&section("", 0), ""),
+            plan(&section(", cores: 2", 1), ""),
+            plan(&section(", discipline: sharing", 1), ""),
+            plan(&section("", 1), cut),
+            plan_on("matrix: m.csv, jitter: 1ms", &section("", 1), ""),
+        ] {
+            assert_eq!(oracle(&plan), None);
+        }
+    }
+
+    fn section(service: &str, each: u32) -> String {
+        format!(
+            "  service: {{time: {{fixed: 5ms}}{service}}}\n  instances: {{on: [n1]}}\n\
+                 \x20 clients: {{each: {each}, rate: 10/s, arrivals: fixed}}\n"
+        )
+    }
+}

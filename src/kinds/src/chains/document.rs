@@ -1,0 +1,64 @@
+//! Serde types for the `chains:` section and its events.
+
+use serde::Deserialize;
+
+use crate::fields::StageDocument;
+use longhaul_core::units::{Probability, Rate, Span};
+use longhaul_core::yaml::{At, Text};
+use longhaul_dataplane::workload::Pace;
+use longhaul_experiment::plan::EntryDocument;
+use longhaul_network::intended::PathRule;
+
+#[derive(Deserialize)]
+pub(super) struct Sections {
+    pub(super) chains: At<ChainsDocument>,
+    #[serde(default)]
+    pub(super) timeline: Vec<At<EntryDocument<EventDocument>>>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub(super) enum EventDocument {
+    Link(Box<PathRule>),
+}
+
+/// The `chains:` section: requests that visit a sequence of services.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub(super) struct ChainsDocument {
+    pub(super) services: At<usize>,
+    pub(super) replicas: At<usize>,
+    pub(super) cores: At<usize>,
+    /// Maximum number of concurrent requests per host.
+    pub(super) actors: Option<At<usize>>,
+    /// Service time on one core.
+    pub(super) work: Text<Span>,
+    /// Size in bytes of a request between services.
+    pub(super) message_bytes: u32,
+    /// One-way latency between hosts in the same region. Defaults to the smallest delay between two
+    /// regions.
+    pub(super) within_region: Option<Text<Span>>,
+    pub(super) bandwidth: Option<Text<Rate>>,
+    pub(super) latency_factor: Option<At<f64>>,
+    /// Fraction of the bandwidth that is available to messages.
+    pub(super) bandwidth_factor: Option<Text<Probability>>,
+    /// Maximum total latency of a request's route through the services.
+    pub(super) within: Option<Text<Span>>,
+    pub(super) load: LoadDocument,
+    pub(super) duration: At<Text<Span>>,
+    /// Initial period that is excluded from the results.
+    pub(super) warm_up: Option<At<Text<Span>>>,
+    /// Carbon intensity per region, in g/kWh.
+    pub(super) carbon: Option<At<Vec<f64>>>,
+    /// Power draw of a busy core, in watts.
+    pub(super) core_power: Option<f64>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct LoadDocument {
+    pub(super) rate: Text<Pace>,
+    pub(super) arrivals: Option<At<String>>,
+    #[serde(default)]
+    pub(super) stages: Vec<At<StageDocument>>,
+}

@@ -1,0 +1,187 @@
+//! The [`Kind`] and [`Scenario`] implementations for service chains.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::build::scenario;
+use super::tally::TIMES;
+use super::{Chains, METRICS, figures, simulate};
+use crate::fields::profile_in_words;
+use longhaul_experiment::kind::{Clock, Facts, Kind, Policy, Scenario, Shown, Simulated, Unplayed};
+use longhaul_experiment::outcome::Metric;
+use longhaul_experiment::plan::{Failure, Part, PlanProblem, Strategy, Trial};
+use longhaul_experiment::report::Given;
+use longhaul_external::Partner;
+use longhaul_policies::chains::{self, Place, Solver, milp};
+use longhaul_policies::parameters::Value as Parameter;
+use longhaul_report::page::Block;
+
+/// Name of this kind's section in a plan.
+const NAME: &str = "chains";
+
+/// The experiment kind in which requests visit chains of services.
+pub(crate) static KIND: ChainsKind = ChainsKind;
+
+pub(crate) struct ChainsKind;
+
+impl Kind for ChainsKind {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn title(&self) -> &'static str {
+        "Scheduling chains of services"
+    }
+
+    fn template(&self) -> &'static str {
+        include_str!("template.yaml")
+    }
+
+    fn policies(&self) -> Vec<Policy> {
+        chains::policies()
+            .map(|policy| Policy {
+                kind: NAME,
+                name: policy.name,
+                what: policy.what,
+                parameters: policy.parameters,
+            })
+            .collect()
+    }
+
+    fn program(&self) -> Option<Policy> {
+        Some(Policy::program(NAME))
+    }
+
+    fn metrics(&self) -> Option<&'static [Metric]> {
+        Some(&METRICS)
+    }
+
+    fn scenario(&self, part: &Part) -> Result<Arc<dyn Scenario>, Failure> {
+        Ok(Arc::new(scenario(part)?))
+    }
+
+    fn facts(&self, written: Value) -> serde_json::Result<Facts> {
+        let facts: ChainsFacts = serde_json::from_value(written)?;
+        Ok(Facts::from_report(NAME, facts))
+    }
+}
+
+/// Scenario parameters that the figures need.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ChainsFacts {
+    /// Total service time of a request, in milliseconds.
+    pub work_ms: f64,
+}
+
+impl Scenario for Chains {
+    fn metrics(&self) -> &'static [Metric] {
+        &METRICS
+    }
+
+    fn words(&self) -> Vec<(String, String)> {
+        let hosts = format!(
+            "{} with {} cores each, {} requests at once: {} services with {} replicas",
+            self.services * self.replicas,
+            self.cores,
+            self.actors,
+            self.services,
+            self.replicas
+        );
+        let link = format!(
+            "{} within a region, {}, {} bytes a message; latencies × {}",
+            self.link.within_region, self.link.rate, self.message, self.link.latency_factor
+        );
+        let mut words = [
+            ("duration", self.duration.to_string()),
+            ("requests", profile_in_words(&self.load)),
+            ("hosts", hosts),
+            ("time of a service", self.work.to_string()),
+            ("links", link),
+            ("longest sum of latencies", self.within.to_string()),
+            ("power of a busy core", format!("{} W", self.core_power)),
+        ]
+        .map(|(name, value)| (name.to_owned(), value))
+        .to_vec();
+        words.extend(
+            self.events
+                .iter()
+                .map(|(at, link)| (format!("at {at}"), link.words())),
+        );
+        words
+    }
+
+    fn facts(&self) -> Facts {
+        let work_ms = self.work.as_millis_f64() * self.services as f64;
+        Facts::from_report(NAME, ChainsFacts { work_ms })
+    }
+
+    /// Returns `true` for strategies with a real `solver`, whose computing time is measured by the
+    /// wall clock.
+    fn is_timed(&self, strategy: &Strategy) -> bool {
+        strategy
+            .parameters
+            .iter()
+            .any(|(name, value)| name == "solver" && value != Parameter::Choice("assumed"))
+    }
+
+    fn check(&self, strategy: &Strategy) -> Result<(), PlanProblem> {
+        let policy = chains::find(strategy.policy.name);
+        let place = policy.map(|policy| (policy.place)(&strategy.parameters));
+        match place {
+            Some(Place::Central(central))
+                if central.solver == Solver::Milp && !milp::fits(self.services, self.replicas) =>
+            {
+                Err(PlanProblem::Bounds {
+                    what: "replicas",
+                    value: self.replicas.to_string(),
+                    wanted: "smaller with `solver: milp`, whose memory grows by its square; or write `solver: labels`",
+                })
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn simulate(&self, trial: &Trial, clock: Clock) -> Result<Simulated, String> {
+        let policy = trial.strategy.policy.name;
+        let policy =
+            chains::find(policy).ok_or_else(|| format!("`{policy}` does not schedule chains"))?;
+        Ok(simulate::simulate(self, policy, trial, clock))
+    }
+
+    fn simulate_program(
+        &self,
+        trial: &Trial,
+        _: Clock,
+        partner: &mut dyn Partner,
+    ) -> Option<Result<Simulated, Unplayed>> {
+        Some(simulate::simulate_program(self, trial, partner).map_err(Unplayed::Program))
+    }
+}
+
+impl Shown for ChainsFacts {
+    fn headlines(&self) -> Vec<&str> {
+        vec!["makespan", "unfinished", "schedulerLoad", "emissions"]
+    }
+
+    fn figures(&self, given: &Given) -> Vec<Block> {
+        figures::figures(self, given)
+    }
+
+    fn shared(&self) -> &'static str {
+        "meet the same requests"
+    }
+
+    fn absence(&self, metric: &str) -> Option<&'static str> {
+        TIMES.contains(&metric).then_some("saturated")
+    }
+
+    fn caveat(&self) -> Option<&'static str> {
+        Some(
+            "Which of central scheduler and sidecars is faster follows from times that are assumed: of a central decision, and of \
+             a sidecar at each hop. The sweep shows where that changes. Links are never full, and hosts do not fail.",
+        )
+    }
+}

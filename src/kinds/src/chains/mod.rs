@@ -1,0 +1,79 @@
+//! Service chains that span many hosts, modelled on a published study of service mesh scheduling.
+//!
+//! Either a central scheduler chooses each request's whole path, or a sidecar at every service
+//! chooses the next hop from its own, possibly stale, view of the loads.
+
+mod build;
+mod document;
+mod figures;
+mod kind;
+mod scheduler;
+mod server;
+mod simulate;
+mod tally;
+
+pub use build::MAX_HOSTS;
+#[allow(deprecated)]
+pub use build::MOST_HOSTS;
+pub use kind::ChainsFacts;
+pub(crate) use kind::KIND;
+pub use tally::METRICS;
+
+use longhaul_core::units::{Moment, Rate, Span};
+use longhaul_dataplane::workload::Profile;
+use longhaul_experiment::link::Link as LinkEvent;
+
+/// The service chain scenario of a plan. Each topology node is a region, and hosts are spread
+/// evenly over the regions.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Chains {
+    /// Number of services in a chain, which a request visits in order.
+    pub services: usize,
+    pub replicas: usize,
+    pub cores: usize,
+    /// Maximum number of concurrent requests per host; further ones wait.
+    pub actors: usize,
+    /// Time to process one request on one core.
+    pub work: Span,
+    /// Size of the message that carries a request from one service to the next.
+    pub message: u32,
+    pub link: Link,
+    /// Maximum total latency of a path, for policies that enforce a bound.
+    pub within: Span,
+    pub load: Profile,
+    /// Length of the period in which requests are sent.
+    pub duration: Span,
+    /// Initial period that is excluded from the results.
+    pub warm_up: Span,
+    /// Carbon intensity per region, in g/kWh.
+    pub carbon: Vec<f64>,
+    /// Power draw of a busy core, in watts.
+    pub core_power: f64,
+    /// Scheduled changes to the links between regions.
+    pub(crate) events: Vec<(Moment, LinkEvent)>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct Link {
+    /// One-way latency between hosts of a region.
+    pub within_region: Span,
+    pub rate: Rate,
+    /// Multiplier for all latencies. `SimGrid`'s default model uses 13.01 to account for TCP
+    /// overhead.
+    pub latency_factor: f64,
+    /// Fraction of the bandwidth that is available to messages. `SimGrid` uses 0.97.
+    pub bandwidth_factor: f64,
+}
+
+impl Chains {
+    /// Returns the transfer time of a message over a path with this one-way latency.
+    pub fn transfer(&self, latency: Span) -> Span {
+        let bytes = f64::from(self.message) * 8.0
+            / (self.link.rate.bits_per_second() as f64 * self.link.bandwidth_factor);
+        Span::from_millis_f64(latency.as_millis_f64() * self.link.latency_factor + bytes * 1_000.0)
+            .unwrap_or_default()
+    }
+}
+
+#[cfg(test)]
+mod tests;

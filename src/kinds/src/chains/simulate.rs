@@ -1,0 +1,417 @@
+//! Simulates service chains in virtual time.
+
+mod paths;
+mod program;
+
+use rand_chacha::ChaCha8Rng;
+
+use longhaul_core::units::{Moment, Span};
+use longhaul_external::{Partner, ReplyError};
+use longhaul_policies::chains::{Central, Chooser, Place, Policy, Sidecars};
+use longhaul_sim::{Fifo, Network, Queue, Streams, unit_interval};
+
+use self::paths::{delays, network};
+use self::program::Program;
+use super::Chains;
+use super::scheduler::{Beliefs, Calendar, Map, choice_time, decision_time, emission};
+use super::server::{Host, Next as AtHost};
+use super::tally::{Seen, outcome};
+use longhaul_experiment::kind::{Clock, Simulated};
+use longhaul_experiment::plan::Trial;
+
+/// A simulation event. Requests are identified by their slot (index) in the request table.
+#[derive(Debug, Clone, Copy)]
+enum Next {
+    Send,
+    Decided(u32),
+    /// The path that the external program chose for a request takes effect.
+    Chosen(u32),
+    /// Retransmits a request that has been lost the given number of times.
+    Again(u32, u32),
+    /// A request reaches its next host.
+    Arrive(u32),
+    Done(u32),
+    /// Checks a processor-sharing host for finished requests.
+    Check(u32, u32),
+    /// Sidecars take a new snapshot of all loads.
+    Refresh,
+    /// Applies the link change with this index.
+    Change(u32),
+}
+
+/// A request that is passing through the chain.
+#[derive(Debug, Clone, Copy)]
+struct Request {
+    sent: Moment,
+    hop: u32,
+    /// The host that the request is at or is travelling to.
+    host: u32,
+    /// The region in which the request's current hop started.
+    from: u32,
+}
+
+/// Policy or program that chooses hosts.
+enum Decider<'a> {
+    Policy(Box<dyn Chooser>),
+    Program(Box<Program<'a>>),
+}
+
+struct World<'a> {
+    plan: &'a Chains,
+    place: Place,
+    decider: Decider<'a>,
+    queue: Queue<Next>,
+    /// Index of the trial's topology in the plan.
+    topology: usize,
+    network: Network,
+    streams: Streams,
+    /// True if links have changed since the schedulers last saw them.
+    has_changed: bool,
+    map: Map,
+    hosts: Vec<Host>,
+    beliefs: Beliefs,
+    calendar: Calendar,
+    /// Transfer times between regions, as known to the schedulers.
+    transfers: Vec<Vec<Span>>,
+    scheduler: Fifo,
+    requests: Vec<Request>,
+    /// The hosts that the central scheduler chose, indexed by request slot and hop.
+    paths: Vec<u32>,
+    free: Vec<u32>,
+    arrivals: ChaCha8Rng,
+    rng: ChaCha8Rng,
+    seen: Seen,
+}
+
+/// Runs a trial of a policy.
+pub(super) fn simulate(plan: &Chains, policy: &Policy, trial: &Trial, clock: Clock) -> Simulated {
+    let parameters = &trial.strategy.parameters;
+    let network = network(plan, trial);
+    let delays = delays(&network);
+    let mut map = Map::new(plan, &delays);
+    let mut place = (policy.place)(parameters);
+    let mut chooser = (policy.build)(parameters);
+    let mut measured = None;
+    let mut schedulers = 1;
+    match &mut place {
+        Place::Central(central) => {
+            measured = decision_time(plan, &map, &delays, central.solver, clock);
+            central.takes = measured.unwrap_or(central.takes);
+            schedulers = central.schedulers;
+        }
+        Place::Sidecars(sidecars) if sidecars.is_measured => {
+            sidecars.takes = choice_time(&mut map, &mut *chooser, clock);
+            // The client chooses the first host, and every sidecar except the last chooses the next
+            // host.
+            let all = sidecars.takes.as_nanos() * plan.services as u64;
+            measured = Some(Span::from_nanos(all));
+        }
+        Place::Sidecars(_) => {}
+    }
+    let decider = Decider::Policy(chooser);
+    let mut world = World::new(plan, trial, network, place, decider);
+    world.run();
+    world.simulated(schedulers, measured)
+}
+
+/// Runs a trial in which an external program chooses the hosts.
+pub(super) fn simulate_program(
+    plan: &Chains,
+    trial: &Trial,
+    partner: &mut dyn Partner,
+) -> Result<Simulated, ReplyError> {
+    let network = network(plan, trial);
+    let program = Box::new(Program::start(partner, plan, trial, &delays(&network))?);
+    let place = program.place();
+    let mut world = World::new(plan, trial, network, place, Decider::Program(program));
+    world.run();
+    let simulated = world.simulated(1, None);
+    match world.decider {
+        Decider::Program(program) => program.finish().map(|()| simulated),
+        Decider::Policy(_) => Ok(simulated),
+    }
+}
+
+impl<'a> World<'a> {
+    fn new(
+        plan: &'a Chains,
+        trial: &Trial,
+        network: Network,
+        place: Place,
+        decider: Decider<'a>,
+    ) -> Self {
+        let schedulers = match place {
+            Place::Central(central) => central.schedulers,
+            Place::Sidecars(_) => 1,
+        };
+        let hosts = (0..plan.services * plan.replicas).map(|_| Host::new(plan.cores, plan.actors));
+        let delays = delays(&network);
+        Self {
+            plan,
+            place,
+            decider,
+            queue: Queue::new(),
+            map: Map::new(plan, &delays),
+            transfers: transfers(plan, &delays),
+            topology: trial.id.topology,
+            network,
+            streams: trial.streams,
+            has_changed: false,
+            hosts: hosts.collect(),
+            beliefs: Beliefs::new(plan),
+            calendar: Calendar::new(plan),
+            scheduler: Fifo::new(schedulers),
+            requests: Vec::new(),
+            paths: Vec::new(),
+            free: Vec::new(),
+            arrivals: trial.streams.stream("client", 0),
+            rng: trial.streams.stream("policy", 0),
+            seen: Seen::default(),
+        }
+    }
+
+    fn simulated(&self, schedulers: usize, measured: Option<Span>) -> Simulated {
+        let served: Vec<u64> = self.hosts.iter().map(|host| host.served).collect();
+        Simulated {
+            outcome: outcome(self.plan, &self.seen, &served, schedulers, measured),
+            events: self.queue.taken(),
+        }
+    }
+
+    fn run(&mut self) {
+        for ((at, _), event) in self.plan.events.iter().zip(0..) {
+            self.queue.at(*at, Next::Change(event));
+        }
+        let first = self.plan.load.first(Moment::START, &mut self.arrivals);
+        self.queue.at(first, Next::Send);
+        if let Place::Sidecars(Sidecars { refresh, .. }) = self.place
+            && refresh > Span::ZERO
+        {
+            self.queue.after(refresh, Next::Refresh);
+        }
+        // Requests still in flight at the end count as unfinished.
+        while let Some((now, next)) = self.queue.next_until(Moment::START + self.plan.duration) {
+            self.step(now, next);
+            if matches!(&self.decider, Decider::Program(program) if program.has_failed()) {
+                return;
+            }
+        }
+    }
+
+    fn step(&mut self, now: Moment, next: Next) {
+        match next {
+            Next::Send => {
+                let next = self.plan.load.next(now, &mut self.arrivals);
+                self.queue.at(next, Next::Send);
+                self.send(now);
+            }
+            Next::Decided(slot) => self.decided(now, slot),
+            Next::Chosen(slot) => self.chosen(now, slot),
+            Next::Again(slot, losses) => self.pass(now, slot, losses),
+            Next::Arrive(slot) => {
+                let host = self.requests[slot as usize].host;
+                match self.hosts[host as usize].take(now, slot, self.plan.work) {
+                    AtHost::Done(at) => self.queue.at(at, Next::Done(slot)),
+                    AtHost::Check(at, version) => self.queue.at(at, Next::Check(host, version)),
+                }
+            }
+            Next::Done(slot) => self.done(now, slot),
+            Next::Check(host, version) => {
+                let Some((done, next)) =
+                    self.hosts[host as usize].check(now, version, self.plan.work)
+                else {
+                    return;
+                };
+                if let Some(AtHost::Check(at, version)) = next {
+                    self.queue.at(at, Next::Check(host, version));
+                }
+                for slot in done {
+                    self.done(now, slot);
+                }
+            }
+            Next::Change(event) => self.change(now, event),
+            Next::Refresh => {
+                self.beliefs.refresh(&self.hosts);
+                self.learn_delays(now);
+                if let Place::Sidecars(Sidecars { refresh, .. }) = self.place {
+                    self.queue.after(refresh, Next::Refresh);
+                }
+            }
+        }
+    }
+
+    fn send(&mut self, now: Moment) {
+        let request = Request {
+            sent: now,
+            hop: 0,
+            host: 0,
+            from: 0,
+        };
+        let slot = self.free.pop().unwrap_or_else(|| {
+            self.requests.push(request);
+            self.paths
+                .resize(self.requests.len() * self.plan.services, 0);
+            u32::try_from(self.requests.len() - 1).unwrap_or(u32::MAX)
+        });
+        self.requests[slot as usize] = request;
+        self.seen.sent(now);
+        if let Decider::Program(program) = &mut self.decider {
+            program.begin(slot);
+        }
+        match (self.place, &self.decider) {
+            (Place::Central(_), Decider::Program(_)) => self.wait_for_path(now, slot),
+            (Place::Central(Central { takes, .. }), Decider::Policy(_)) => {
+                self.seen.decided = self.seen.decided + takes;
+                let done = self.scheduler.take(now, takes);
+                self.queue.at(done, Next::Decided(slot));
+            }
+            (Place::Sidecars(_), _) => self.forward(now, slot, self.hosts.len(), 0),
+        }
+    }
+
+    /// Plans a request's path. The central scheduler knows when its requests reach each host, and
+    /// chooses by the load expected on arrival.
+    fn decided(&mut self, now: Moment, slot: u32) {
+        let (Place::Central(Central { through, .. }), Decider::Policy(chooser)) =
+            (self.place, &mut self.decider)
+        else {
+            return;
+        };
+        let detour = if through {
+            self.plan.transfer(self.plan.link.within_region)
+        } else {
+            Span::ZERO
+        };
+        let services = self.plan.services;
+        let replicas = self.plan.replicas;
+        let mut region = 0;
+        let mut leaves = now + detour;
+        for hop in 0..services {
+            let first = hop * replicas;
+            let arrivals: Vec<Moment> = self
+                .map
+                .regions
+                .iter()
+                .map(|to| leaves + self.transfers[region][*to])
+                .collect();
+            let loads = arrivals
+                .iter()
+                .enumerate()
+                .map(|(replica, at)| self.calendar.load(first + replica, *at));
+            let seen = self.map.see(region, loads, &[]);
+            let replica = chooser.choose(seen, &mut random_index(&mut self.rng));
+            self.calendar.enter(first + replica, now, arrivals[replica]);
+            let host = u32::try_from(first + replica).unwrap_or(u32::MAX);
+            self.paths[slot as usize * services + hop] = host;
+            region = self.map.regions[replica];
+            leaves = arrivals[replica] + self.plan.work;
+        }
+        self.begin_path(now + detour, slot);
+    }
+
+    /// Sends a request on the path that was chosen for it.
+    fn begin_path(&mut self, now: Moment, slot: u32) {
+        let first = slot as usize * self.plan.services;
+        for host in &self.paths[first..first + self.plan.services] {
+            self.hosts[*host as usize].load += 1;
+        }
+        self.transmit(now, slot, 0, self.paths[first] as usize);
+    }
+
+    /// Lets the policy choose a replica for `hop` from the true loads.
+    fn choose(&mut self, region: usize, hop: usize) -> Option<usize> {
+        let Decider::Policy(chooser) = &mut self.decider else {
+            return None;
+        };
+        let first = hop * self.plan.replicas;
+        let replicas = self.plan.replicas;
+        let hosts = &self.hosts[first..first + replicas];
+        let loads = hosts.iter().map(|host| host.load);
+        let seen = self.map.see(region, loads, &[]);
+        Some(chooser.choose(seen, &mut random_index(&mut self.rng)))
+    }
+
+    /// Lets the policy choose a replica for `hop` from a sidecar's view of the loads.
+    fn choose_by_belief(&mut self, chooser: usize, region: usize, hop: usize) -> Option<usize> {
+        let Decider::Policy(policy) = &mut self.decider else {
+            return None;
+        };
+        let replicas = self.plan.replicas;
+        let (loads, own) = self.beliefs.loads(chooser, hop * replicas, replicas);
+        let seen = self.map.see(region, loads, own);
+        Some(policy.choose(seen, &mut random_index(&mut self.rng)))
+    }
+
+    fn done(&mut self, now: Moment, slot: u32) {
+        let Request {
+            sent, hop, host, ..
+        } = self.requests[slot as usize];
+        self.hosts[host as usize].load -= 1;
+        let region = self.map.regions[host as usize % self.plan.replicas];
+        self.seen.emission += emission(self.plan, region);
+        self.requests[slot as usize].hop += 1;
+        if hop as usize + 1 == self.plan.services {
+            self.seen.finished(sent, now);
+            self.free.push(slot);
+            if let Decider::Program(program) = &mut self.decider {
+                program.end(now, slot, now.since(sent));
+            }
+            return;
+        }
+        match self.place {
+            Place::Central(_) => {
+                let next =
+                    self.paths[slot as usize * self.plan.services + hop as usize + 1] as usize;
+                self.transmit(now, slot, region, next);
+            }
+            Place::Sidecars(Sidecars { takes, .. }) => {
+                self.forward(now + takes, slot, host as usize, region);
+            }
+        }
+    }
+
+    /// Forwards a request to the next host that a sidecar or the client chooses.
+    fn forward(&mut self, now: Moment, slot: u32, chooser: usize, region: usize) {
+        let Place::Sidecars(sidecars) = self.place else {
+            return;
+        };
+        let hop = self.requests[slot as usize].hop as usize;
+        let is_informed = sidecars.refresh == Span::ZERO;
+        let chosen = match &self.decider {
+            Decider::Program(_) => self.ask_pick(now, slot, chooser, region),
+            Decider::Policy(_) if is_informed => self
+                .choose(region, hop)
+                .map(|replica| (replica, Span::ZERO)),
+            Decider::Policy(_) => self
+                .choose_by_belief(chooser, region, hop)
+                .map(|replica| (replica, Span::ZERO)),
+        };
+        // A missing choice means that the program failed, which ends the trial.
+        let Some((replica, took)) = chosen else {
+            return;
+        };
+        if sidecars.counts_own && !is_informed {
+            self.beliefs.count(chooser, replica);
+        }
+        let host = hop * self.plan.replicas + replica;
+        self.hosts[host].load += 1;
+        self.transmit(now + took, slot, region, host);
+    }
+}
+
+/// Returns the transfer times between regions for these delays.
+fn transfers(plan: &Chains, delays: &[Vec<Span>]) -> Vec<Vec<Span>> {
+    delays
+        .iter()
+        .map(|row| row.iter().map(|delay| plan.transfer(*delay)).collect())
+        .collect()
+}
+
+/// Returns a function that draws a random index less than its argument.
+fn random_index(rng: &mut ChaCha8Rng) -> impl FnMut(usize) -> usize + '_ {
+    #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // below the factor
+    |below| (unit_interval(rng) * below as f64) as usize
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,55 @@
+//! Items of this crate as earlier releases had them.
+
+pub mod rescheduling;
+
+use longhaul_experiment::compat::kind::{Given, Shown, change_in_engine, figures};
+use longhaul_experiment::compat::plan::ScenarioConversion;
+use longhaul_experiment::compat::run::TrialRecord;
+use longhaul_experiment::forward_unchanged;
+use longhaul_experiment::kind::{self as engine, ByRequest, Kind};
+use longhaul_experiment::table::Table;
+use longhaul_network::compat::forward;
+use longhaul_report::page::Block;
+
+use crate::{balancing, chains, domains, placement, programs};
+
+/// The experiment kinds of 0.2.0.
+pub static KINDS: [&dyn Kind; 6] = [
+    &balancing::KIND,
+    &placement::KIND,
+    &crate::rescheduling::KIND,
+    &domains::KIND,
+    &chains::KIND,
+    &programs::KIND,
+];
+
+inventory::submit!(ScenarioConversion(rescheduling::release_scenario));
+
+/// Implements the released trait for types that implement the engine's.
+macro_rules! released_shown {
+    ($($name:ty),*) => {$(
+        impl $name {
+            fn report(&self) -> &dyn engine::Shown {
+                self
+            }
+        }
+
+        impl Shown for $name {
+            forward_unchanged!([.report()]);
+
+            fn figures(&self, given: &Given) -> Vec<Block> {
+                figures(self, given)
+            }
+
+            fn compare(&self, records: &mut [TrialRecord]) {
+                change_in_engine(records, |records| self.report().compare(records));
+            }
+        }
+    )*};
+}
+
+released_shown!(chains::ChainsFacts, placement::PlacementFacts);
+
+pub fn compare(records: &mut [TrialRecord]) {
+    change_in_engine(records, placement::compare);
+}

@@ -1,0 +1,117 @@
+//! The rescheduling scenario without settings of single services.
+
+use std::any::Any;
+use std::sync::Arc;
+
+use longhaul_application::ServiceGraph;
+use longhaul_core::units::{Moment, Rtt, Span};
+use longhaul_dataplane::workload::ServiceTime;
+use longhaul_external::Partner;
+use longhaul_matrix::DelayMatrix;
+use longhaul_network::compat::{ToEngine, forward, mirror, released};
+use longhaul_policies::placement::problem::ServiceIndex;
+
+use crate::rescheduling::{self as engine, Capacities, Change, Layout, Load, Start, Watch};
+use longhaul_experiment::kind::{Clock, Facts, Kind, Scenario, Simulated, Unplayed};
+use longhaul_experiment::lab::Live;
+use longhaul_experiment::lab::trial::LabTrial;
+use longhaul_experiment::outcome::{Metric, Outcome};
+use longhaul_experiment::plan::{PlanProblem, Point, Trial};
+use longhaul_experiment::time_scale::TimeScale;
+
+mirror! {
+    #[derive(Debug, Clone, PartialEq)]
+    pub struct Rescheduling: output engine::Rescheduling {
+        pub duration: Span,
+        pub warm_up: Span,
+        pub file: String,
+        pub application: ServiceGraph,
+        pub text: String,
+        pub capacities: Capacities,
+        pub pinned: Vec<ServiceIndex>,
+        pub start: Start,
+        pub load: Load,
+        pub time: ServiceTime,
+        pub cores: usize,
+        pub timeout: Span,
+        pub local_rtt: Rtt,
+        pub start_time: Span,
+        pub watch: Watch,
+        pub changes: Vec<(Moment, Change)>,
+    }
+}
+
+impl ToEngine for Rescheduling {
+    fn to_engine(&self) -> engine::Rescheduling {
+        let own = self.clone();
+        engine::Rescheduling {
+            duration: own.duration,
+            warm_up: own.warm_up,
+            file: own.file,
+            application: own.application,
+            text: own.text,
+            capacities: own.capacities,
+            pinned: own.pinned,
+            start: own.start,
+            load: own.load,
+            time: own.time,
+            cores: own.cores,
+            timeout: own.timeout,
+            local_rtt: own.local_rtt,
+            start_time: own.start_time,
+            watch: own.watch,
+            changes: own.changes,
+            layout: Layout::default(),
+        }
+    }
+}
+
+/// Lets callers downcast the point's scenario to [`Rescheduling`], if that can express all of it.
+pub(super) fn release_scenario(point: &mut Point) {
+    let scenario: &dyn Any = &*point.scenario;
+    if let Some(engine) = scenario.downcast_ref::<engine::Rescheduling>() {
+        let scenario: Rescheduling = released(engine.clone());
+        if scenario.to_engine() == *engine {
+            point.scenario = Arc::new(scenario);
+        }
+    }
+}
+
+impl Rescheduling {
+    pub fn path_changes(&self) -> impl Iterator<Item = Moment> {
+        engine::path_changes(&self.changes)
+    }
+}
+
+impl Scenario for Rescheduling {
+    forward! { to [.to_engine()]
+        fn words(&self) -> Vec<(String, String)>;
+        fn facts(&self) -> Facts;
+        fn simulate(&self, trial: &Trial, clock: Clock) -> Result<Simulated, String>;
+        fn simulate_program(&self, trial: &Trial, clock: Clock, partner: &mut dyn Partner)
+            -> Option<Result<Simulated, Unplayed>>;
+    }
+
+    fn metrics(&self) -> &'static [Metric] {
+        engine::KIND.metrics().unwrap_or_default()
+    }
+
+    fn later_delays(&self) -> Vec<(String, &DelayMatrix)> {
+        engine::later_delays(&self.changes)
+    }
+
+    fn live(&self) -> Option<&dyn Live> {
+        Some(self)
+    }
+}
+
+impl Live for Rescheduling {
+    forward! { to [.to_engine()]
+        fn duration(&self) -> Span;
+        fn play(&self, trial: &Trial, lab: LabTrial) -> anyhow::Result<Outcome>;
+    }
+
+    fn check(&self, scale: TimeScale) -> Result<(), PlanProblem> {
+        Live::check(&self.to_engine(), scale)
+    }
+}

@@ -1,0 +1,128 @@
+//! Figures for domain management: cross-domain affinity over time, and the managers' logs.
+
+use super::kind::DomainsFacts;
+use super::order::OrderRow;
+use super::tally::{CutRow, LogRow};
+use crate::curves::Curves;
+use longhaul_experiment::kind::Shown;
+use longhaul_experiment::report::{Given, TrialTables, figure, picture, table, tops};
+use longhaul_report::page::{Block, Cell};
+use longhaul_report::plot::Axis;
+
+const POINTS: u32 = 240;
+
+impl Shown for DomainsFacts {
+    fn headlines(&self) -> Vec<&str> {
+        vec!["cut", "migrations", "voteTime", "leaderless"]
+    }
+
+    fn figures(&self, given: &Given) -> Vec<Block> {
+        let mut blocks = vec![cut_over_time(self, given)];
+        blocks.extend(order(given));
+        for (strategy, name) in given.strategies() {
+            if let Some(trial) = given.on_first(strategy).next() {
+                let title = format!("{name}: one trial");
+                blocks.push(Block::Fold(title, vec![log(name, trial)]));
+            }
+        }
+        blocks
+    }
+
+    fn shared(&self) -> &'static str {
+        "have the same services"
+    }
+
+    fn caveat(&self) -> Option<&'static str> {
+        Some(
+            "Services have affinities and no traffic here: a migration changes what managers know, and nothing is copied.",
+        )
+    }
+}
+
+fn cut_over_time(facts: &DomainsFacts, given: &Given) -> Block {
+    let end = facts.duration.as_secs_f64();
+    let moments: Vec<f64> = (0..=POINTS)
+        .map(|number| end * f64::from(number) / f64::from(POINTS))
+        .collect();
+    let curves = Curves::read(given, TrialTables::rows::<CutRow>).of_one_size();
+    let strategies = curves.lines(&moments, f64::INFINITY, |steps, index| {
+        steps
+            .iter()
+            .take_while(|step| step.at_s <= moments[index])
+            .last()
+            .map_or(f64::NAN, |step| step.cut as f64)
+    });
+    let x = Axis::over("time since the start of the run (s)", [0.0, end]);
+    let what = "affinity between services of different domains";
+    let y = Axis::from_zero(what, tops(&strategies), false);
+    let title = "Affinity between domains, over time";
+    let mut picture = picture(title, curves.subtitle().to_vec(), (x, y), strategies);
+    for (at, what) in &facts.events {
+        picture.events.push((at.as_secs_f64(), what.clone()));
+    }
+    let caption = "Affinity between services of different domains. Migrations should lower it.";
+    figure("cut", caption.to_owned(), picture)
+}
+
+/// Builds a table that shows, for each trial, the first decision on which lab and simulation
+/// differ. Requires results from both.
+fn order(given: &Given) -> Option<Block> {
+    let mut rows = Vec::new();
+    for (strategy, name) in given.strategies() {
+        for trial in given.trials_for(strategy) {
+            let decisions: Vec<OrderRow> = trial.rows();
+            let Some(last) = decisions.last() else {
+                continue;
+            };
+            let topology = given.point.topologies.get(trial.record.topology);
+            let mut texts = vec![
+                topology.map_or_else(String::new, |topology| topology.name.clone()),
+                name.to_owned(),
+                trial.record.repetition.to_string(),
+            ];
+            if last.why.is_empty() {
+                texts.push(decisions.len().to_string());
+                texts.extend(["", "", "", "all the same"].map(str::to_owned));
+            } else {
+                texts.push((decisions.len() - 1).to_string());
+                texts.extend([last.lab_s, last.simulation_s].map(seconds));
+                texts.extend([last.event.clone(), last.why.clone()]);
+            }
+            rows.push(texts.into_iter().map(Cell::plain).collect());
+        }
+    }
+    let head = [
+        "topology",
+        "strategy",
+        "repetition",
+        "same decisions",
+        "then, lab (s)",
+        "simulation (s)",
+        "lab | simulation",
+        "why",
+    ];
+    let caption =
+        "The order of leaders, migrations and failures in the lab beside that in simulation";
+    (!rows.is_empty()).then(|| Block::Table(table(caption, &head, rows)))
+}
+
+/// Formats seconds as in the CSV tables.
+fn seconds(at: f64) -> String {
+    if at.is_finite() {
+        format!("{at:.3}")
+    } else {
+        String::new()
+    }
+}
+
+/// Builds a table of all manager events in a trial.
+fn log(name: &str, trial: &TrialTables) -> Block {
+    let entries = trial.rows::<LogRow>();
+    let rows = entries.iter().map(|row| {
+        let cells = [&seconds(row.at_s), &row.manager, &row.event];
+        cells.map(Cell::plain).to_vec()
+    });
+    let caption = format!("What managers did in a trial of {name}");
+    let head = ["at (s)", "manager", "event"];
+    Block::Table(table(caption, &head, rows.collect()))
+}

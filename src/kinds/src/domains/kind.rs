@@ -1,0 +1,92 @@
+//! The [`Kind`] and [`Scenario`] implementations for domain management.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::build::managing;
+use super::tally::METRICS;
+use super::{Managing, NAME, POLICIES, order, simulate};
+use longhaul_core::units::{Moment, Span};
+use longhaul_experiment::kind::{Clock, Facts, Kind, Policy, Scenario, Simulated};
+use longhaul_experiment::lab::Live;
+use longhaul_experiment::outcome::{Metric, Outcome};
+use longhaul_experiment::plan::{Failure, Part, Trial};
+
+/// The experiment kind in which domain managers agree on migrations.
+pub(crate) static KIND: DomainsKind = DomainsKind;
+
+pub(crate) struct DomainsKind;
+
+impl Kind for DomainsKind {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn title(&self) -> &'static str {
+        "Managing domains"
+    }
+
+    fn template(&self) -> &'static str {
+        include_str!("template.yaml")
+    }
+
+    fn policies(&self) -> Vec<Policy> {
+        POLICIES.to_vec()
+    }
+
+    fn metrics(&self) -> Option<&'static [Metric]> {
+        Some(&METRICS)
+    }
+
+    fn scenario(&self, part: &Part) -> Result<Arc<dyn Scenario>, Failure> {
+        Ok(Arc::new(managing(part)?))
+    }
+
+    fn facts(&self, written: Value) -> serde_json::Result<Facts> {
+        Facts::read::<DomainsFacts>(NAME, written)
+    }
+}
+
+impl Scenario for Managing {
+    fn metrics(&self) -> &'static [Metric] {
+        &METRICS
+    }
+
+    fn words(&self) -> Vec<(String, String)> {
+        self.in_words().0
+    }
+
+    fn facts(&self) -> Facts {
+        let facts = DomainsFacts {
+            duration: self.duration,
+            events: self
+                .events
+                .iter()
+                .map(|(at, change)| (*at, change.words()))
+                .collect(),
+        };
+        Facts::from_report(NAME, facts)
+    }
+
+    fn simulate(&self, trial: &Trial, _: Clock) -> Result<Simulated, String> {
+        simulate::simulate(self, trial).map_err(|error| error.to_string())
+    }
+
+    fn compare(&self, lab: &mut Outcome, simulated: &Outcome) {
+        lab.tables.push(order::beside(lab, simulated));
+    }
+
+    fn live(&self) -> Option<&dyn Live> {
+        Some(self)
+    }
+}
+
+/// Scenario parameters that the figures need. Times are in nanoseconds.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct DomainsFacts {
+    pub(super) duration: Span,
+    pub(super) events: Vec<(Moment, String)>,
+}

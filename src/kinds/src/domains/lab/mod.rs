@@ -1,0 +1,208 @@
+//! Runs domain managers as real processes, one per node.
+
+mod files;
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, bail};
+
+use self::files::{application, config, log_name, logged};
+use super::Managing;
+use super::group::{Entry, Group, Logged, domains, leader, play, seed, settings};
+use super::policy::SAGA;
+use super::tally::outcome;
+use crate::world::World;
+use longhaul_consensus::Domains;
+use longhaul_core::host::monotonic_ns;
+use longhaul_core::topology::NodeIndex;
+use longhaul_core::units::{Moment, Span};
+use longhaul_experiment::lab::Live;
+use longhaul_experiment::lab::process::{Program, start_timeout};
+use longhaul_experiment::lab::trial::LabTrial;
+use longhaul_experiment::link::Link;
+use longhaul_experiment::outcome::Outcome;
+use longhaul_experiment::plan::{PlanProblem, Trial};
+use longhaul_experiment::time_scale::TimeScale;
+use longhaul_matrix::DelayMatrix;
+
+/// Polling interval for signals.
+const TICK: Duration = Duration::from_millis(20);
+
+impl Live for Managing {
+    fn check(&self, scale: TimeScale) -> Result<(), PlanProblem> {
+        if scale.is_one() {
+            return Ok(());
+        }
+        Err(PlanProblem::Unplayable(
+            "managers have Raft's own timeouts, which no timeScale changes; leave it out",
+        ))
+    }
+
+    fn duration(&self) -> Span {
+        self.duration
+    }
+
+    fn play(&self, trial: &Trial, lab: LabTrial) -> anyhow::Result<Outcome> {
+        if trial.strategy.policy.name == SAGA {
+            bail!("`{SAGA}` has no managers that could run; write testbed: simulation");
+        }
+        let mut group = LabGroup {
+            plan: self,
+            trial,
+            domains: domains(self, trial),
+            lab,
+            managers: BTreeMap::new(),
+            done: Vec::new(),
+            start_ns: 0,
+            offsets: Vec::new(),
+        };
+        play(self, &trial.topology.matrix, &mut group)?;
+        let alive: Vec<bool> = (0..group.domains.names.len())
+            .map(|node| group.managers.contains_key(&node))
+            .collect();
+        let log = group.log()?;
+        let conduct = group.lab.conduct()?;
+        let mut outcome = outcome(self, trial, &log, &alive);
+        conduct.note(&mut outcome, &[], self.timeout, TimeScale::ONE);
+        Ok(outcome)
+    }
+}
+
+/// Managers that run in a lab.
+struct LabGroup<'a> {
+    plan: &'a Managing,
+    trial: &'a Trial<'a>,
+    domains: Domains,
+    lab: LabTrial<'a>,
+    managers: BTreeMap<NodeIndex, Program>,
+    /// Log of the kills, restarts and network cuts applied to managers.
+    done: Vec<Logged>,
+    /// Start time of the trial on the monotonic clock, which is also the clock of the managers'
+    /// logs.
+    start_ns: u64,
+    /// Offset of each node's clock from this machine's, in nanoseconds.
+    offsets: Vec<i64>,
+}
+
+impl LabGroup<'_> {
+    /// Records an action that the current plan event applied to a manager.
+    fn record(&mut self, by: NodeIndex, what: Entry) {
+        let at = self.lab.now();
+        self.done.push(Logged { at, by, what });
+        self.note(format!("{} {}", self.domains.names[by], what.words()), at);
+    }
+
+    /// Records the timing of the plan event that was due at `begun`.
+    fn note(&mut self, what: String, begun: Moment) {
+        let events = self.plan.events.iter().map(|(at, _)| *at);
+        if let Some(planned) = events.rev().find(|planned| *planned <= begun) {
+            self.lab.note(what, planned, begun);
+        }
+    }
+
+    /// Returns all manager events and the actions applied to them, sorted by time.
+    fn log(&self) -> anyhow::Result<Vec<Logged>> {
+        let mut all = self.done.clone();
+        for node in 0..self.domains.names.len() {
+            // A manager without events has no log file.
+            let text = self.lab.files.read(node, &log_name(node));
+            let entries = logged(
+                &self.domains,
+                node,
+                self.start_ns.saturating_add_signed(self.offsets[node]),
+                &text.unwrap_or_default(),
+            );
+            all.extend(entries.context("read what managers said")?);
+        }
+        all.sort_by_key(|entry| entry.at);
+        Ok(all)
+    }
+}
+
+impl World for LabGroup<'_> {
+    type Error = anyhow::Error;
+
+    fn start_load(&mut self) -> anyhow::Result<()> {
+        let application = application(&self.domains).to_string();
+        for settings in settings(self.plan, self.trial) {
+            let node = settings.own;
+            let config = config(&settings, self.lab.nodes(), seed(self.trial, node));
+            let files = &self.lab.files;
+            files.write(node, files::APPLICATION, &application)?;
+            files.write(node, &config_name(node), &config.to_string())?;
+        }
+        let nodes = 0..self.domains.names.len();
+        let offsets = nodes.map(|node| self.lab.files.clock_offset(node));
+        self.offsets = offsets.collect::<anyhow::Result<_>>()?;
+        self.lab.reset_counters()?;
+        self.lab.start = Instant::now();
+        self.start_ns = monotonic_ns()?;
+        (0..self.domains.names.len()).try_for_each(|node| self.start(node))?;
+        let deadline = Instant::now() + start_timeout(self.managers.len());
+        self.managers
+            .values_mut()
+            .try_for_each(|manager| manager.ready(deadline))
+    }
+
+    fn advance(&mut self, until: Moment) -> anyhow::Result<()> {
+        let due = self.lab.instant(until);
+        loop {
+            self.lab.check_stop()?;
+            for manager in self.managers.values_mut() {
+                if manager.ended()?.is_some() {
+                    return Err(manager.error_with_stderr("has ended"));
+                }
+            }
+            let left = due.saturating_duration_since(Instant::now());
+            if left.is_zero() {
+                return Ok(());
+            }
+            std::thread::sleep(left.min(TICK));
+        }
+    }
+
+    fn set_delays(&mut self, matrix: &DelayMatrix) -> anyhow::Result<()> {
+        self.lab.set_delays(matrix)
+    }
+
+    fn set_link(&mut self, link: &Link) -> anyhow::Result<()> {
+        let begun = self.lab.now();
+        self.lab.set_link(link)?;
+        self.note(link.words(), begun);
+        Ok(())
+    }
+
+    fn cut(&mut self, node: NodeIndex, apart: bool) -> anyhow::Result<()> {
+        self.lab.cut(node, apart)?;
+        self.record(node, if apart { Entry::Cut } else { Entry::Rejoined });
+        Ok(())
+    }
+}
+
+impl Group for LabGroup<'_> {
+    fn start(&mut self, node: NodeIndex) -> anyhow::Result<()> {
+        if !self.managers.contains_key(&node) {
+            self.record(node, Entry::Started);
+            let name = format!("manager-{}", node + 1);
+            let args = ["manager", "--config", &config_name(node)].map(str::to_owned);
+            let manager = self.lab.program(&name, &args, node)?;
+            self.managers.insert(node, manager);
+        }
+        Ok(())
+    }
+
+    fn kill(&mut self, node: NodeIndex) {
+        // Dropping the process kills it.
+        self.managers.remove(&node);
+        self.record(node, Entry::Failed);
+    }
+
+    fn leader(&self) -> Option<NodeIndex> {
+        leader(&self.log().ok()?)
+    }
+}
+
+fn config_name(node: NodeIndex) -> String {
+    format!("manager-{}.yaml", node + 1)
+}

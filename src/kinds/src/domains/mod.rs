@@ -1,0 +1,104 @@
+//! Experiments in which domain managers vote on service migrations, as in the DREAMS paper.
+//!
+//! Trials measure the final placement, the duration of votes and the cost of failures.
+
+mod build;
+mod document;
+mod figures;
+mod generated;
+mod group;
+mod kind;
+mod lab;
+mod order;
+mod policy;
+mod simulate;
+mod tally;
+mod words;
+
+pub use build::MAX_DOMAINS;
+#[allow(deprecated)]
+pub use build::MOST_DOMAINS;
+pub(crate) use kind::KIND;
+pub use policy::POLICIES;
+
+use serde::Deserialize;
+
+use longhaul_consensus::Domains;
+use longhaul_core::topology::NodeName;
+use longhaul_core::units::{Moment, Span};
+use longhaul_experiment::link::{Event, Link, OnPaths};
+
+/// Name of this kind's section in a plan.
+const NAME: &str = "domains";
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Managing {
+    pub application: Application,
+    /// Time during which managers run.
+    pub duration: Span,
+    /// Interval at which the leader makes proposals.
+    pub every: Span,
+    pub timeout: Span,
+    /// Number of seed managers, whose addresses every manager knows. The others are discovered by
+    /// gossip. `None` means that all are seeds.
+    pub seeds: Option<usize>,
+    /// Simulated time to write a record to disk. Testbeds use the real disk.
+    pub disk: Span,
+    pub events: Vec<(Moment, Change)>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Application {
+    File {
+        name: String,
+        /// The services for each topology, since topologies number their nodes differently.
+        domains: Vec<Domains>,
+    },
+    /// Random services, different in each repetition.
+    Generated(Generated),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Generated {
+    /// Number of services per domain.
+    pub each: usize,
+    /// Number of random affinities generated per service.
+    pub links: usize,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Change {
+    /// A manager is killed.
+    Fail(Who),
+    /// A manager restarts with its persisted state.
+    Restart(Who),
+    /// All packets to and from a manager are dropped.
+    Cut(Who),
+    Rejoin(Who),
+    Link(Link),
+}
+
+impl Event for Change {
+    fn from_link(link: Link) -> Self {
+        Self::Link(link)
+    }
+
+    fn on_paths(&mut self) -> OnPaths<'_> {
+        match self {
+            Self::Link(link) => OnPaths::Link(link),
+            _ => OnPaths::Nothing,
+        }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Who {
+    /// The current leader. In restart and rejoin events, it means the manager that most recently
+    /// failed or was cut off.
+    Leader,
+    Node(NodeName),
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,148 @@
+//! The policies for domain managers, and their parameters.
+
+use super::NAME;
+use longhaul_consensus::affinity::{Rules, Voters};
+use longhaul_consensus::rounds::Rotation;
+use longhaul_core::units::{Rtt, Span};
+use longhaul_experiment::kind::Policy;
+use longhaul_policies::parameters::{Definition, Kind, Parameters, Value};
+
+const FIRST: Definition = Definition {
+    name: "first",
+    what: "the domain that leads first, by its place in the topology",
+    kind: Kind::Count(1, 1_000),
+    default: Value::Count(1),
+};
+
+const BACKWARDS: Definition = Definition {
+    name: "backwards",
+    what: "domains lead in the reverse order of the topology",
+    kind: Kind::Flag,
+    default: Value::Flag(false),
+};
+
+const ROTATION: Definition = Definition {
+    name: "rotation",
+    what: "another domain leads after each migration, or when the leader has none to propose",
+    kind: Kind::Choice(&["each", "idle"]),
+    default: Value::Choice("each"),
+};
+
+const VIEWS: Definition = Definition {
+    name: "views",
+    what: "where services take others to be: as the application says, or where they are",
+    kind: Kind::Choice(&["declared", "accurate"]),
+    default: Value::Choice("declared"),
+};
+
+const LEAST: Definition = Definition {
+    name: "least",
+    what: "services that a domain keeps at least",
+    kind: Kind::Count(0, 10_000),
+    default: Value::Count(0),
+};
+
+const LONGEST: Definition = Definition {
+    name: "longest",
+    what: "the distance that counts as the longest in votes (l_max)",
+    kind: Kind::Time(Span::from_millis(1), Span::from_secs(60)),
+    default: Value::Time(Span::from_millis(1_000)),
+};
+
+const PROPOSAL_SCALE: Definition = Definition {
+    name: "proposal_scale",
+    what: "gain in affinity by which the distance counts less (γ of proposals)",
+    kind: Kind::Number(0.001, 1e6),
+    default: Value::Number(20.0),
+};
+
+const VOTERS: Definition = Definition {
+    name: "voters",
+    what: "most of these have to agree: all managers, or (others) all but the leader",
+    kind: Kind::Choice(&["all", "others"]),
+    default: Value::Choice("all"),
+};
+
+pub const POLICIES: &[Policy] = &[
+    Policy {
+        kind: NAME,
+        name: "dreams",
+        what: "the leading manager proposes the migration that gains most, the others vote",
+        parameters: &[
+            FIRST,
+            BACKWARDS,
+            ROTATION,
+            VIEWS,
+            LEAST,
+            LONGEST,
+            PROPOSAL_SCALE,
+            VOTERS,
+        ],
+    },
+    Policy {
+        kind: NAME,
+        name: SAGA,
+        what: "a central planner partitions services into even sets, as SAGA does",
+        parameters: &[],
+    },
+];
+
+/// Name of the centralized placement policy, which needs no managers.
+pub(super) const SAGA: &str = "saga";
+
+/// The policy parameters of a trial.
+#[derive(Debug, Clone, PartialEq)]
+pub(super) struct Chosen {
+    pub(super) order: Vec<usize>,
+    pub(super) rotation: Rotation,
+    pub(super) is_accurate: bool,
+    pub(super) rules: Rules,
+}
+
+impl Chosen {
+    /// Reads the parameters for a topology with `domains` domains.
+    pub(super) fn new(policy: &str, parameters: &Parameters, domains: usize) -> Self {
+        if policy == SAGA {
+            let order = (0..domains).collect();
+            return Self {
+                order,
+                rotation: Rotation::default(),
+                is_accurate: true,
+                rules: Rules::default(),
+            };
+        }
+        let first = (count(parameters, &FIRST) - 1) % domains;
+        let step = if parameters.flag(BACKWARDS.name) {
+            domains - 1
+        } else {
+            1
+        };
+        let rules = Rules {
+            proposal_scale: parameters.number(PROPOSAL_SCALE.name),
+            longest: Rtt::from_nanos(parameters.time(LONGEST.name).as_nanos()),
+            least: count(parameters, &LEAST),
+            voters: if parameters.choice(VOTERS.name) == "others" {
+                Voters::Others
+            } else {
+                Voters::All
+            },
+            ..Rules::default()
+        };
+        Self {
+            order: (0..domains)
+                .map(|index| (first + index * step) % domains)
+                .collect(),
+            rotation: if parameters.choice(ROTATION.name) == "idle" {
+                Rotation::WhenIdle
+            } else {
+                Rotation::AfterEach
+            },
+            is_accurate: parameters.choice(VIEWS.name) == "accurate",
+            rules,
+        }
+    }
+}
+
+fn count(parameters: &Parameters, definition: &Definition) -> usize {
+    usize::try_from(parameters.count(definition.name)).unwrap_or(usize::MAX)
+}

@@ -1,0 +1,219 @@
+//! Simulates domain managers in virtual time.
+
+use longhaul_consensus::manager::{Input, Manager, Output, Settings, election_rng};
+use longhaul_consensus::raft::{Record, StartError};
+use longhaul_core::topology::NodeIndex;
+use longhaul_core::units::{Moment, Rtt};
+use longhaul_matrix::DelayMatrix;
+use longhaul_sim::{Network, Passage, Queue};
+
+use super::Managing;
+use super::group::{Entry, Group, Logged, leader, play, seed, settings};
+use super::policy::SAGA;
+use super::tally::{central, outcome};
+use crate::world::World;
+use longhaul_experiment::kind::Simulated;
+use longhaul_experiment::link::Link;
+use longhaul_experiment::plan::Trial;
+
+#[derive(Debug)]
+enum Next {
+    /// A timer fires for this incarnation of a manager.
+    Wake(NodeIndex, u32),
+    Packet(NodeIndex, NodeIndex, Vec<u8>),
+    /// A record has been persisted.
+    Kept(NodeIndex, u32, u64, Record),
+}
+
+/// A simulated manager and the records on its disk.
+#[derive(Debug)]
+struct Peer {
+    manager: Option<Manager>,
+    /// Incarnation counter. Events of earlier incarnations are ignored.
+    life: u32,
+    /// Time at which the manager's timer fires next. Previously scheduled timers with a later time
+    /// are obsolete.
+    wake: Option<Moment>,
+    disk: Vec<Record>,
+}
+
+pub(super) fn simulate(plan: &Managing, trial: &Trial) -> Result<Simulated, StartError> {
+    if trial.strategy.policy.name == SAGA {
+        return Ok(Simulated {
+            outcome: central(plan, trial),
+            events: 0,
+        });
+    }
+    let settings = settings(plan, trial);
+    let mut group = Virtual {
+        plan,
+        trial,
+        network: Network::new(&trial.topology.matrix, Rtt::ZERO),
+        peers: settings
+            .iter()
+            .map(|_| Peer {
+                manager: None,
+                life: 0,
+                wake: None,
+                disk: Vec::new(),
+            })
+            .collect(),
+        settings,
+        queue: Queue::new(),
+        now: Moment::START,
+        log: Vec::new(),
+    };
+    play(plan, &trial.topology.matrix, &mut group)?;
+    let alive: Vec<bool> = group
+        .peers
+        .iter()
+        .map(|peer| peer.manager.is_some())
+        .collect();
+    Ok(Simulated {
+        outcome: outcome(plan, trial, &group.log, &alive),
+        events: group.queue.taken(),
+    })
+}
+
+struct Virtual<'a> {
+    plan: &'a Managing,
+    trial: &'a Trial<'a>,
+    settings: Vec<Settings>,
+    network: Network,
+    peers: Vec<Peer>,
+    queue: Queue<Next>,
+    now: Moment,
+    log: Vec<Logged>,
+}
+
+impl Virtual<'_> {
+    fn record(&mut self, by: NodeIndex, what: Entry) {
+        self.log.push(Logged {
+            at: self.now,
+            by,
+            what,
+        });
+    }
+
+    fn take(&mut self, node: NodeIndex, input: Input) {
+        let now = self.now;
+        let mut outputs = Vec::new();
+        let Some(manager) = &mut self.peers[node].manager else {
+            return;
+        };
+        manager.take(now, input, &mut outputs);
+        for output in outputs {
+            match output {
+                Output::Send(to, bytes) => {
+                    if let Passage::Takes(delay) = self.network.pass(node, to) {
+                        self.queue.at(now + delay, Next::Packet(node, to, bytes));
+                    }
+                }
+                Output::Keep(number, record) => {
+                    let life = self.peers[node].life;
+                    self.queue
+                        .at(now + self.plan.disk, Next::Kept(node, life, number, record));
+                }
+                Output::Event(event) => self.record(node, Entry::Reported(event)),
+                // Plan validation already covers the managers' warnings.
+                Output::Warning(_) => {}
+            }
+        }
+        self.schedule_wake(node);
+    }
+
+    fn schedule_wake(&mut self, node: NodeIndex) {
+        let peer = &mut self.peers[node];
+        let Some(at) = peer.manager.as_ref().map(Manager::wake_at) else {
+            return;
+        };
+        if peer.wake.is_none_or(|planned| at < planned) {
+            peer.wake = Some(at);
+            self.queue.at(at, Next::Wake(node, peer.life));
+        }
+    }
+
+    fn step(&mut self, next: Next) {
+        match next {
+            Next::Wake(node, life)
+                if self.peers[node].life == life && self.peers[node].wake == Some(self.now) =>
+            {
+                self.peers[node].wake = None;
+                self.take(node, Input::Time);
+            }
+            Next::Packet(from, to, bytes) if self.network.connects(from, to) => {
+                self.take(to, Input::Packet(from, bytes));
+            }
+            Next::Kept(node, life, number, record) if self.peers[node].life == life => {
+                record.join(&mut self.peers[node].disk);
+                self.take(node, Input::Kept(number));
+            }
+            _ => {}
+        }
+    }
+}
+
+impl World for Virtual<'_> {
+    type Error = StartError;
+
+    fn start_load(&mut self) -> Result<(), StartError> {
+        (0..self.peers.len()).try_for_each(|node| self.start(node))
+    }
+
+    fn advance(&mut self, until: Moment) -> Result<(), StartError> {
+        while let Some((now, next)) = self.queue.next_until(until) {
+            self.now = now;
+            self.step(next);
+        }
+        self.now = until;
+        Ok(())
+    }
+
+    fn set_delays(&mut self, matrix: &DelayMatrix) -> Result<(), StartError> {
+        self.network.change(matrix);
+        Ok(())
+    }
+
+    fn set_link(&mut self, link: &Link) -> Result<(), StartError> {
+        for (path, intent) in link.paths(self.trial.id.topology) {
+            self.network
+                .set_path(*path, &intent.all, self.trial.streams);
+        }
+        Ok(())
+    }
+
+    fn cut(&mut self, node: NodeIndex, apart: bool) -> Result<(), StartError> {
+        self.network.cut(node, apart);
+        self.record(node, if apart { Entry::Cut } else { Entry::Rejoined });
+        Ok(())
+    }
+}
+
+impl Group for Virtual<'_> {
+    fn start(&mut self, node: NodeIndex) -> Result<(), StartError> {
+        let peer = &mut self.peers[node];
+        if peer.manager.is_none() {
+            let rng = election_rng(seed(self.trial, node), node, peer.disk.len() as u64);
+            let settings = Settings {
+                life: u64::from(peer.life) + 1,
+                ..self.settings[node].clone()
+            };
+            peer.manager = Some(Manager::start(settings, &peer.disk, rng, self.now)?);
+            peer.wake = None;
+            self.record(node, Entry::Started);
+            self.schedule_wake(node);
+        }
+        Ok(())
+    }
+
+    fn kill(&mut self, node: NodeIndex) {
+        let peer = &mut self.peers[node];
+        peer.manager = None;
+        peer.life += 1;
+        self.record(node, Entry::Failed);
+    }
+
+    fn leader(&self) -> Option<NodeIndex> {
+        leader(&self.log)
+    }
+}

@@ -1,0 +1,216 @@
+//! Compares simulated managers with the published DREAMS example.
+#![allow(clippy::unwrap_used)]
+
+use std::path::Path;
+
+use super::tally::{CutRow, LogRow};
+use longhaul_experiment::kind::Reading;
+use longhaul_experiment::outcome::Outcome;
+use longhaul_experiment::plan::{Plan, PlanError};
+use longhaul_formats::ReadError;
+
+const TEN: &str = include_str!("../../../../graphs/dreams-10.yaml");
+const CLOUDS: &str = include_str!("../../../../matrices/gcp-dreams.csv");
+
+fn load(strategies: &str, domains: &str, timeline: &str) -> Result<Plan, PlanError> {
+    load_on(CLOUDS, strategies, domains, timeline)
+}
+
+fn load_on(
+    clouds: &str,
+    strategies: &str,
+    domains: &str,
+    timeline: &str,
+) -> Result<Plan, PlanError> {
+    let text = format!(
+        "apiVersion: longhaul/v1\nname: it\nquestion: what\ntestbed: simulation\ntopologies: [{{matrix: clouds.csv}}]\n\
+         strategies: [{strategies}]\ndomains:\n  application: {{{domains}}}\n  duration: 60s\n  seeds: 1\n\
+         \x20 propose: {{every: 2s, timeout: 1s}}\ntimeline: [{timeline}]\n"
+    );
+    Plan::load(
+        Path::new("plan.yaml"),
+        |path: &Path| -> Result<Vec<u8>, ReadError> {
+            Ok(match path.to_str().unwrap() {
+                "plan.yaml" => text.as_bytes(),
+                "ten.yaml" => TEN.as_bytes(),
+                _ => clouds.as_bytes(),
+            }
+            .to_vec())
+        },
+    )
+}
+
+fn run(plan: &Plan) -> Vec<Outcome> {
+    plan.trials()
+        .map(|trial| {
+            let scenario = &trial.point.scenario;
+            let simulated = scenario.simulate(&trial, &Reading::default);
+            simulated.unwrap().outcome
+        })
+        .collect()
+}
+
+#[test]
+fn total_packet_loss_prevents_migrations() {
+    assert!(migrations("") > 0.0);
+    assert!(migrations("{at: 0s, do: {link: {loss: 100%}}}") < 0.5);
+}
+
+fn migrations(timeline: &str) -> f64 {
+    let plan = load("{policy: dreams}", "file: ten.yaml", timeline).unwrap();
+    run(&plan).remove(0).metrics["migrations"]
+}
+
+/// GOLDEN: cross-domain affinity falls in the same steps as in the published example, with
+/// elections, votes and packets all simulated.
+#[test]
+fn cross_domain_affinity_matches_published_example() {
+    let strategies = [
+        accurate(2, ""),
+        accurate(3, ""),
+        accurate(1, ""),
+        accurate(3, ", rotation: idle"),
+    ]
+    .join(", ");
+    let known = [
+        &[630, 570, 395][..],
+        &[630, 450, 395],
+        &[630, 575, 515, 370, 180],
+        &[630, 450, 340, 220],
+    ];
+    let outcomes = run(&load(&strategies, "file: ten.yaml", "").unwrap());
+    for (outcome, known) in outcomes.iter().zip(known) {
+        let cuts = outcome.rows().into_iter().map(|row: CutRow| row.cut);
+        assert_eq!(cuts.collect::<Vec<_>>(), known);
+    }
+}
+
+fn accurate(first: u32, more: &str) -> String {
+    format!(
+        "{{name: s{first}{}, policy: dreams, parameters: {{views: accurate, first: {first}{more}}}}}",
+        more.len()
+    )
+}
+
+#[test]
+fn vote_takes_two_round_trips() {
+    let outcome = &run(&load("{policy: dreams}", "file: ten.yaml", "").unwrap())[0];
+    assert!(
+        (1.95..2.1).contains(&outcome.metrics["roundTrips"]),
+        "{:?}",
+        outcome.metrics
+    );
+}
+
+#[test]
+fn leader_failure_loses_no_migrations() {
+    let timeline = "{at: 5s, do: {fail: leader}}, {at: 20s, do: {restart: leader}}, {at: 30s, do: {cut: leader}}, \
+                    {at: 40s, do: {rejoin: leader}}";
+    let plan = load("{policy: dreams}", "file: ten.yaml", timeline).unwrap();
+    let outcome = &run(&plan)[0];
+    assert_eq!(
+        (outcome.metrics["cut"], outcome.metrics["lost"]),
+        (395.0, 0.0)
+    );
+    assert!(
+        (500.0..3_000.0).contains(&outcome.metrics["leaderless"]),
+        "{:?}",
+        outcome.metrics
+    );
+    assert_eq!(run(&plan)[0], *outcome, "the simulation is deterministic");
+}
+
+/// Returns a matrix of three domains that are `ms` milliseconds apart.
+fn apart(ms: u32) -> String {
+    format!(
+        ",us-east4,europe-west3,asia-southeast1\nus-east4,0,{ms},{ms}\neurope-west3,{ms},0,{ms}\nasia-southeast1,{ms},{ms},0\n"
+    )
+}
+
+#[test]
+fn timeouts_adapt_to_round_trips() {
+    for ms in [100, 200, 250, 300, 400, 450] {
+        let timeline = "{at: 20s, do: {fail: leader}}, {at: 35s, do: {restart: leader}}";
+        let plan = load_on(&apart(ms), "{policy: dreams}", "file: ten.yaml", timeline).unwrap();
+        let outcome = &run(&plan)[0];
+        assert!(
+            outcome.metrics["cut"] < 630.0 && outcome.metrics["lost"] == 0.0,
+            "{ms} ms: {:?}",
+            outcome.metrics
+        );
+        assert!(
+            outcome.metrics["leaderless"] < 12_000.0,
+            "{ms} ms: {:?}",
+            outcome.metrics
+        );
+    }
+    for (ms, expected) in [
+        (
+            500,
+            "timeout is 1s, and votes in topology-1 take at least 1s",
+        ),
+        (
+            1_500,
+            "round trips of 3s, with which managers miss each other; they tolerate 1.2s",
+        ),
+    ] {
+        let refused = load_on(&apart(ms), "{policy: dreams}", "file: ten.yaml", "");
+        let message = refused.map(drop).unwrap_err().to_string();
+        assert!(message.contains(expected), "{message}");
+    }
+}
+
+#[test]
+fn gossip_discovers_unlisted_managers() {
+    let timeline = "{at: 10s, do: {fail: us-east4}}, {at: 25s, do: {restart: us-east4}}, \
+                    {at: 30s, do: {cut: us-east4}}, {at: 50s, do: {rejoin: us-east4}}";
+    let outcome = &run(&load("{policy: dreams}", "file: ten.yaml", timeline).unwrap())[0];
+    // The other managers discover the unlisted one through the seed manager.
+    let first = outcome.metrics["noticed"];
+    let last = outcome.metrics["registration"];
+    assert!(
+        0.0 < first && first < last && last < 500.0,
+        "{:?}",
+        outcome.metrics
+    );
+    let log: Vec<LogRow> = outcome.rows();
+    // Both other managers see it after its start, its restart and its reconnection. They report it
+    // missing before each of the last two.
+    assert_eq!(
+        (
+            count_events(&log, "sees us-east4"),
+            count_events(&log, "misses us-east4")
+        ),
+        (6, 4)
+    );
+}
+
+fn count_events(log: &[LogRow], event: &str) -> usize {
+    log.iter().filter(|row| row.event == event).count()
+}
+
+#[test]
+fn invalid_plans_are_rejected() {
+    for (domains, timeline, expected) in [
+        ("file: clouds.csv", "", "clouds.csv:"),
+        (
+            "generated: {each: 0, links: 1}",
+            "",
+            "each is 0; it has to be from 1 to 100",
+        ),
+        (
+            "file: ten.yaml",
+            "{at: 1s, do: {fail: berlin}}",
+            "there is no node `berlin` in topology-1; or write leader",
+        ),
+        (
+            "file: ten.yaml",
+            "{at: 61s, do: {fail: leader}}",
+            "after the end at 60s",
+        ),
+    ] {
+        let refused = load("{policy: dreams}", domains, timeline);
+        let message = refused.map(drop).unwrap_err().to_string();
+        assert!(message.contains(expected), "{message}");
+    }
+}

@@ -1,0 +1,254 @@
+//! Plan fields shared by several experiment kinds.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use serde::Deserialize;
+
+use longhaul_core::sheet::text::decode;
+use longhaul_core::units::Span;
+use longhaul_core::yaml::{At, Spot, Text};
+use longhaul_dataplane::workload::load::{Trace, TraceError};
+use longhaul_dataplane::workload::{Arrivals, Pace, Profile, ServiceTime, Stage};
+use longhaul_experiment::plan::{Failure, LocatedProblem, Part, PlanProblem, out_of_range};
+use longhaul_formats::{ReadOptions, parse};
+use longhaul_matrix::DelayMatrix;
+
+/// Maximum duration of an experiment.
+pub(crate) const MAX_DURATION: Span = Span::from_secs(1_000_000);
+
+/// A service time distribution as written in a plan.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub(crate) enum TimeDocument {
+    Fixed(Text<Span>),
+    LogNormal(LogNormalDocument),
+    Exponential(Text<Span>),
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct LogNormalDocument {
+    mean: Text<Span>,
+    cv: f64,
+}
+
+pub(crate) fn service_time(at: &At<TimeDocument>) -> Result<ServiceTime, LocatedProblem> {
+    match &at.value {
+        TimeDocument::Fixed(time) => Ok(ServiceTime::Fixed(time.0)),
+        TimeDocument::Exponential(mean) => Ok(ServiceTime::Exponential(mean.0)),
+        TimeDocument::LogNormal(LogNormalDocument { mean, cv }) => {
+            if !(0.0..=10.0).contains(cv) {
+                return Err(out_of_range(at.spot, "cv", cv, "from 0 to 10"));
+            }
+            Ok(ServiceTime::LogNormal {
+                mean: mean.0,
+                cv: *cv,
+            })
+        }
+    }
+}
+
+/// Describes a service time in a phrase.
+pub(crate) fn time_in_words(time: ServiceTime) -> String {
+    match time {
+        ServiceTime::Fixed(time) => format!("{time}, always"),
+        ServiceTime::LogNormal { mean, cv } => {
+            format!("log-normal, mean {mean}, coefficient of variation {cv}")
+        }
+        ServiceTime::Exponential(mean) => format!("exponential, mean {mean}"),
+    }
+}
+
+/// A load stage as written in a plan.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct StageDocument {
+    #[serde(rename = "for")]
+    span: Text<Span>,
+    to: Text<Pace>,
+}
+
+/// Maximum number of stages of a load.
+const MAX_STAGES: usize = 1_000;
+
+/// Builds a load profile from an initial `rate` and `stages`, which must start by `end`.
+pub(crate) fn profile(
+    rate: Pace,
+    kind: Option<&At<String>>,
+    stages: &[At<StageDocument>],
+    end: Span,
+) -> Result<Profile, LocatedProblem> {
+    let mut begin = Span::ZERO;
+    for (index, stage) in stages.iter().enumerate() {
+        if index == MAX_STAGES {
+            let wanted = "at most 1000";
+            return Err(out_of_range(
+                stage.spot,
+                "number of stages",
+                &stages.len(),
+                wanted,
+            ));
+        }
+        if begin > end {
+            return Err((stage.spot, PlanProblem::AfterEnd { at: begin, end }));
+        }
+        begin = begin + stage.value.span.0;
+    }
+    let stages = stages.iter().map(|stage| Stage {
+        span: stage.value.span.0,
+        to: stage.value.to.0,
+    });
+    Ok(Profile {
+        pace: rate,
+        arrivals: arrivals(kind)?,
+        stages: stages.collect(),
+    })
+}
+
+/// Describes a load profile in a phrase such as `10/s, Poisson, to 100/s within 60s`.
+pub(crate) fn profile_in_words(profile: &Profile) -> String {
+    let arrivals = match profile.arrivals {
+        Arrivals::Fixed => "evenly",
+        Arrivals::Poisson => "Poisson",
+    };
+    let mut text = format!("{}, {arrivals}", profile.pace);
+    for Stage { span, to } in &profile.stages {
+        let stage = if *span == Span::ZERO {
+            format!(", at once {to}")
+        } else {
+            format!(", to {to} within {span}")
+        };
+        text.push_str(&stage);
+    }
+    text
+}
+
+/// Reads a trace file and returns its name and requests. Request kinds must be among `kinds`.
+pub(crate) fn trace(
+    at: &At<PathBuf>,
+    kinds: &[Arc<str>],
+    part: &Part,
+) -> Result<(String, Trace), Failure> {
+    let file = at.value.display().to_string();
+    let bytes = part.read(&at.value)?;
+    let text = decode(&bytes).map_err(|problem| {
+        let message = format!("{file}: {problem}");
+        (at.spot, PlanProblem::Form(message))
+    })?;
+    let trace = Trace::parse(&text, kinds).map_err(|problem| {
+        let field = "the column `request` of a trace";
+        let to = "rescheduling";
+        let file = file.clone();
+        let problem = match problem {
+            TraceError::NoApplication => PlanProblem::Belongs { field, to },
+            problem => PlanProblem::Trace { file, problem },
+        };
+        (at.spot, problem)
+    })?;
+    if trace.slots().is_empty() {
+        return Err((at.spot, PlanProblem::NoneOf("request in a trace")).into());
+    }
+    Ok((file, trace))
+}
+
+/// Validates the number of cores of a service, which defaults to 1.
+pub(crate) fn cores(at: Option<&At<u32>>) -> Result<usize, LocatedProblem> {
+    match at {
+        None => Ok(1),
+        Some(at) if (1..=1_024).contains(&at.value) => Ok(at.value as usize),
+        Some(at) => Err(out_of_range(at.spot, "cores", &at.value, "from 1 to 1024")),
+    }
+}
+
+fn arrivals(at: Option<&At<String>>) -> Result<Arrivals, LocatedProblem> {
+    let keywords = [("poisson", Arrivals::Poisson), ("fixed", Arrivals::Fixed)];
+    word(at, "kind of arrivals", &keywords)
+}
+
+/// Looks up a keyword in a table of choices. If no keyword is given, the first choice is used.
+pub(crate) fn word<T: Copy>(
+    given: Option<&At<String>>,
+    what: &'static str,
+    keywords: &[(&str, T)],
+) -> Result<T, LocatedProblem> {
+    let Some(at) = given else {
+        return Ok(keywords[0].1);
+    };
+    if let Some((_, meaning)) = keywords.iter().find(|(word, _)| *word == at.value) {
+        return Ok(*meaning);
+    }
+    let known: Vec<&str> = keywords.iter().map(|(word, _)| *word).collect();
+    let known = format!("; there are {}", known.join(" and "));
+    Err(unknown(at.spot, what, &at.value, known))
+}
+
+/// Returns an error for an unknown name. `known` is appended to the message, and lists the valid
+/// names or says where to find them.
+pub(crate) fn unknown(spot: Spot, what: &'static str, name: &str, known: String) -> LocatedProblem {
+    let name = name.to_owned();
+    (spot, PlanProblem::Unknown { what, name, known })
+}
+
+/// Checks that a duration is within bounds. `wanted` describes the bounds in the error message.
+pub(crate) fn bounded(
+    at: &At<Text<Span>>,
+    what: &'static str,
+    (min, max): (Span, Span),
+    wanted: &'static str,
+) -> Result<Span, LocatedProblem> {
+    let span = at.value.0;
+    if (min..=max).contains(&span) {
+        Ok(span)
+    } else {
+        Err(out_of_range(at.spot, what, &span, wanted))
+    }
+}
+
+/// Reads the delay matrix of an event and checks that its nodes match every topology.
+pub(crate) fn event_matrix(part: &Part, path: &Path, spot: Spot) -> Result<NewDelays, Failure> {
+    let name = path.display().to_string();
+    let matrix = parse(&name, &part.read(path)?, ReadOptions::default())?;
+    for topology in part.topologies {
+        if topology.matrix.names() != matrix.names() {
+            let known = format!(" with the nodes of {}", topology.name);
+            return Err(unknown(spot, "matrix", &name, known).into());
+        }
+    }
+    let file = path
+        .file_name()
+        .unwrap_or(path.as_os_str())
+        .to_string_lossy()
+        .into_owned();
+    Ok(NewDelays { file, matrix })
+}
+
+/// Delays that replace those of the topology.
+#[derive(Debug, Clone, PartialEq)]
+pub struct NewDelays {
+    /// Name of the file that the delays were read from.
+    pub file: String,
+    pub matrix: DelayMatrix,
+}
+
+impl NewDelays {
+    pub(crate) fn words(&self) -> String {
+        format!("the delays of {}", self.file)
+    }
+}
+
+/// Fails if any topology has jitter or loss.
+pub(crate) fn delays_only(part: &Part) -> Result<(), Failure> {
+    if part
+        .topologies
+        .iter()
+        .all(|topology| !topology.has_impairments())
+    {
+        return Ok(());
+    }
+    let problem = PlanProblem::Belongs {
+        field: "jitter or loss",
+        to: "balancing",
+    };
+    Err((part.spot("topologies"), problem).into())
+}

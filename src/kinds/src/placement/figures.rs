@@ -1,0 +1,310 @@
+//! Placement figures for the plan as written. For identical pods, they reproduce figures 3 to 6 of
+//! the network-aware scheduler study.
+
+use super::PlacementFacts;
+use super::anytime::anytime;
+use super::region_figures::regions;
+use super::tally::{Pairs, TIME, UsedNode};
+use longhaul_experiment::report::{
+    Given, TrialTables, capital, figure, heights, mean_point, picture, tops, wide_axis,
+};
+use longhaul_report::page::Block;
+use longhaul_report::plot::{Axis, Boxes, LinePoint, Lines, Spread};
+
+/// Maximum number of dots per box in a box plot. Larger samples are reduced to quantiles.
+const MAX_DOTS: usize = 200;
+
+pub(crate) fn figures(facts: &PlacementFacts, given: &Given) -> Vec<Block> {
+    let topologies = &given.point.topologies;
+    if !facts.alike {
+        let mut blocks = vec![quality(given)];
+        blocks.extend(anytime(given));
+        blocks.extend(blocks_by_topology(
+            facts,
+            given,
+            &["ratio", "missed", "time"],
+        ));
+        blocks.push(spread(given, 0, "node-load", "Load", &CPU));
+        return blocks;
+    }
+    let mut blocks = Vec::new();
+    if topologies.len() > 1 {
+        blocks.push(Block::Heading("All topologies".to_owned()));
+        blocks.extend(blocks_by_topology(facts, given, &["time", "latency"]));
+    }
+    for (number, topology) in topologies.iter().enumerate() {
+        let pictures = group(facts, given, number);
+        let title = topology.name.clone();
+        if number + 1 == topologies.len() {
+            // Only the last, largest topology is shown expanded.
+            blocks.push(Block::Heading(title));
+            blocks.extend(pictures);
+        } else {
+            blocks.push(Block::Fold(title, pictures));
+        }
+    }
+    blocks
+}
+
+/// Returns a plot of each metric by topology, or nothing if there is only one topology.
+fn blocks_by_topology(facts: &PlacementFacts, given: &Given, metrics: &[&str]) -> Vec<Block> {
+    metrics
+        .iter()
+        .filter(|_| given.point.topologies.len() > 1)
+        .map(|metric| by_topology(facts, given, metric))
+        .collect()
+}
+
+/// Plots placement quality against computing time, with one marker per strategy.
+fn quality(given: &Given) -> Block {
+    let mut strategies = given.lines(|strategy| {
+        let time = given.cells(strategy, &TIME.name).estimate();
+        let ratio = given.cells(strategy, "ratio").estimate();
+        time.zip(ratio)
+            .map(|(time, ratio)| {
+                let (low, high) = ratio.bounds();
+                LinePoint::upright(time.mean.max(1e-4), ratio.mean, (low.max(1.0), high))
+            })
+            .into_iter()
+            .collect()
+    });
+    strategies.retain(|line| !line.points.is_empty());
+    let points = strategies.iter().flat_map(|line| &line.points);
+    // Pad the axis so that no marker lies on the frame.
+    let times = points.flat_map(|point| [point.at.0 * 0.7, point.at.0 * 1.4]);
+    let x = Axis::log("time to place all services (ms)", times);
+    let y = ratio_axis("cost as a multiple of the best known", tops(&strategies));
+    let subtitle = vec![
+        format!("sign: mean over {}", given.over),
+        "1: the best known of each problem".to_owned(),
+    ];
+    let picture = Lines {
+        signs: true,
+        ..picture("Quality against time", subtitle, (x, y), strategies)
+    };
+    let caption = "What each strategy's placements cost, as a multiple of the best that any strategy of this plan found, against \
+                   how long it took.";
+    figure("quality-against-time", caption.to_owned(), picture)
+}
+
+/// Returns an axis for cost ratios, which starts near 1 since no ratio is lower.
+fn ratio_axis(title: &str, reached: Vec<f64>) -> Axis {
+    let max = reached
+        .into_iter()
+        .filter(|ratio| ratio.is_finite())
+        .fold(1.01, f64::max);
+    if max > 10.0 {
+        return Axis::log(title, [0.9, max * 1.1]);
+    }
+    let margin = (max - 1.0) * 0.06;
+    Axis {
+        ends: (1.0 - margin, max + margin),
+        ..Axis::over(title, [1.0, max])
+    }
+}
+
+/// Plots a metric over the topologies, in plan order.
+fn by_topology(facts: &PlacementFacts, given: &Given, metric: &str) -> Block {
+    let (what, limits) = match metric {
+        "time" => ("time to place all services (ms)", (0.0, f64::INFINITY)),
+        "latency" => (
+            "mean delay between services of the group (ms)",
+            (0.0, f64::INFINITY),
+        ),
+        "ratio" => ("cost as a multiple of the best known", (1.0, f64::INFINITY)),
+        _ => ("possible improvement that was missed", (0.0, f64::INFINITY)),
+    };
+    let topologies = &given.point.topologies;
+    let strategies = given.lines(|strategy| {
+        let all = given.cells(strategy, metric);
+        (0..topologies.len())
+            .map(|topology| mean_point(topology as f64, &all.on(topology), limits))
+            .collect()
+    });
+    let names = topologies.iter().enumerate().map(|(number, topology)| {
+        let name = topology.name.clone();
+        match facts.services.get(number) {
+            Some(count) if facts.alike => format!("{name}, {count} pods"),
+            _ => name,
+        }
+    });
+    let x = Axis::steps("topology", names.collect());
+    let reached = heights(&strategies);
+    let y = if metric == "missed" {
+        Axis::from_zero(what, reached, true)
+    } else {
+        wide_axis(what, reached)
+    };
+    let title = format!("{}, by topology", capital(what.trim_end_matches(" (ms)")));
+    let subtitle = ["line: mean of the repetitions", "bar: 95 % interval"]
+        .map(str::to_owned)
+        .to_vec();
+    let picture = Lines {
+        signs: true,
+        ..picture(&title, subtitle, (x, y), strategies)
+    };
+    let caption = format!(
+        "{} on each topology, with the 95 % interval over its repetitions.",
+        capital(what)
+    );
+    figure(&format!("{metric}-by-topology"), caption, picture)
+}
+
+/// Returns the plots for identical pods: pods per region, and the equivalents of figures 4 to 6 of
+/// the network-aware scheduler study.
+fn group(facts: &PlacementFacts, given: &Given, topology: usize) -> Vec<Block> {
+    let pods = facts.services.get(topology).copied().unwrap_or(0);
+    let cpu = figure_name(topology, "cpu-allocation");
+    let memory = figure_name(topology, "memory-allocation");
+    vec![
+        latencies(given, topology, &figure_name(topology, "pod-latency"), pods),
+        spread(given, topology, &cpu, "Processor allocation", &CPU),
+        spread(given, topology, &memory, "Memory allocation", &MEMORY),
+        regions(given, topology, &figure_name(topology, "pods-by-region")),
+    ]
+}
+
+fn figure_name(topology: usize, what: &str) -> String {
+    format!("{what}-{}", topology + 1)
+}
+
+/// Plots the delays between all ordered pairs of pods, over all repetitions.
+fn latencies(given: &Given, topology: usize, name: &str, pods: usize) -> Block {
+    let all: Vec<Spread> = given
+        .strategies()
+        .map(|(category, name)| {
+            let mut pairs: Vec<(f64, f64)> = given
+                .on(topology, category)
+                .flat_map(TrialTables::rows::<Pairs>)
+                .map(|row| (row.latency_ms, row.pairs as f64))
+                .collect();
+            pairs.sort_by(|a, b| a.0.total_cmp(&b.0));
+            let values = quantiles(&pairs);
+            let mean = pairs.iter().map(|(ms, count)| ms * count).sum::<f64>()
+                / pairs.iter().map(|(_, count)| count).sum::<f64>();
+            Spread {
+                name: name.to_owned(),
+                note: format!("mean {mean:.2} ms"),
+                category,
+                values,
+            }
+        })
+        .collect();
+    let mut subtitle = given.subtitle_for(topology);
+    subtitle.push(format!("all ordered pairs of {pods} pods"));
+    subtitle.push("box: the middle half and the median; whiskers: all".to_owned());
+    let picture = Boxes {
+        title: "Delay between pods of the group".to_owned(),
+        subtitle,
+        y: Axis::from_zero(
+            "one-way delay (ms)",
+            all.iter().flat_map(|spread| spread.values.iter().copied()),
+            false,
+        ),
+        boxes: all,
+        bounds: Vec::new(),
+    };
+    let caption = format!(
+        "One-way delays between all ordered pairs of pods, all repetitions together (figure 4 of the network-aware scheduler study); dots are {MAX_DOTS} \
+         quantiles where there are more pairs."
+    );
+    figure(name, caption, picture)
+}
+
+/// Reduces sorted `(value, weight)` pairs to at most [`MAX_DOTS`] quantiles.
+fn quantiles(weighted: &[(f64, f64)]) -> Vec<f64> {
+    let total: f64 = weighted.iter().map(|(_, weight)| weight).sum();
+    if total <= 0.0 {
+        return Vec::new();
+    }
+    #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // bounded
+    let count = (total as usize).min(MAX_DOTS);
+    let mut passed = 0.0;
+    let mut current = 0;
+    (0..count)
+        .map(|index| {
+            let wanted = (index as f64 + 0.5) / count as f64 * total;
+            while current + 1 < weighted.len() && passed + weighted[current].1 < wanted {
+                passed += weighted[current].1;
+                current += 1;
+            }
+            weighted[current].0
+        })
+        .collect()
+}
+
+struct Resource {
+    share: fn(&UsedNode) -> f64,
+    axis: &'static str,
+}
+
+const CPU: Resource = Resource {
+    share: |node| node.cpu_share,
+    axis: "processors asked for (%)",
+};
+
+const MEMORY: Resource = Resource {
+    share: |node| node.memory_share,
+    axis: "memory asked for (%)",
+};
+
+/// Plots the utilization of each used node, over all repetitions.
+fn spread(given: &Given, topology: usize, file: &str, what: &str, resource: &Resource) -> Block {
+    let title = format!("{what} of the nodes that are used");
+    let all: Vec<Spread> = given
+        .strategies()
+        .map(|(category, name)| {
+            let trials = given.on(topology, category).count();
+            let mut shares: Vec<f64> = given
+                .on(topology, category)
+                .flat_map(TrialTables::rows)
+                .map(|node| (resource.share)(&node))
+                .collect();
+            shares.sort_by(f64::total_cmp);
+            let nodes = shares.len() as f64 / trials.max(1) as f64;
+            let weighted: Vec<(f64, f64)> = shares.into_iter().map(|share| (share, 1.0)).collect();
+            Spread {
+                name: name.to_owned(),
+                note: format!("{nodes:.1} nodes"),
+                category,
+                values: quantiles(&weighted),
+            }
+        })
+        .collect();
+    let mut subtitle = given.subtitle_for(topology);
+    subtitle.push("dot: a node in a repetition; box: the middle half and the median".to_owned());
+    subtitle.push("below the names: how many nodes are used".to_owned());
+    let picture = Boxes {
+        title: title.clone(),
+        subtitle,
+        y: Axis::from_zero(
+            resource.axis,
+            all.iter().flat_map(|spread| spread.values.iter().copied()),
+            true,
+        ),
+        boxes: all,
+        bounds: Vec::new(),
+    };
+    let caption =
+        format!("{title}: what pods or services on them ask for, as a share of what they have.");
+    figure(file, caption, picture)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn weighted_values_become_quantiles() {
+        assert_eq!(quantiles(&[(0.7, 2.0), (3.0, 1.0)]), [0.7, 0.7, 3.0]);
+        assert!(quantiles(&[]).is_empty());
+        let many = quantiles(&[(1.0, 300.0), (2.0, 100.0)]);
+        assert_eq!(
+            (
+                many.len(),
+                many.iter().filter(|value| **value < 1.5).count()
+            ),
+            (200, 150)
+        );
+    }
+}

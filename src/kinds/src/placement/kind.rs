@@ -1,0 +1,189 @@
+//! The [`Kind`] and [`Scenario`] implementations for placement.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::build::placing;
+use super::document::PlacementDocument;
+use super::solve::solve_with;
+use super::words::words;
+use super::{ALIKE_METRICS, METRICS, Placing, Services, compare, figures, solve};
+use longhaul_core::yaml::At;
+use longhaul_experiment::kind::{Clock, Facts, Kind, Policy, Scenario, Shown, Simulated, Unplayed};
+use longhaul_experiment::outcome::Metric;
+use longhaul_experiment::plan::{Failure, Part, Strategy, Trial};
+use longhaul_experiment::report::Given;
+use longhaul_experiment::run::TrialRecord;
+use longhaul_external::Partner;
+use longhaul_external::message::parameters;
+use longhaul_external::placement::ProgramPlacer;
+use longhaul_policies::placement;
+use longhaul_report::page::Block;
+
+/// Name of this kind's section in a plan.
+const NAME: &str = "placement";
+
+/// The experiment kind that assigns services to nodes.
+pub(crate) static KIND: PlacementKind = PlacementKind;
+
+pub(crate) struct PlacementKind;
+
+#[derive(Deserialize)]
+struct Sections {
+    placement: At<PlacementDocument>,
+}
+
+impl Kind for PlacementKind {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn title(&self) -> &'static str {
+        "Placing services"
+    }
+
+    fn template(&self) -> &'static str {
+        include_str!("template.yaml")
+    }
+
+    fn policies(&self) -> Vec<Policy> {
+        placement::policies()
+            .map(|policy| Policy {
+                kind: NAME,
+                name: policy.name,
+                what: policy.what,
+                parameters: policy.parameters,
+            })
+            .collect()
+    }
+
+    fn program(&self) -> Option<Policy> {
+        Some(Policy::program(NAME))
+    }
+
+    fn scenario(&self, part: &Part) -> Result<Arc<dyn Scenario>, Failure> {
+        let own: Sections = part.parse()?;
+        part.undisturbed()?;
+        Ok(Arc::new(placing(&own.placement.value, part)?))
+    }
+
+    fn facts(&self, written: Value) -> serde_json::Result<Facts> {
+        let facts: PlacementFacts = serde_json::from_value(written)?;
+        Ok(Facts::from_report(NAME, facts))
+    }
+}
+
+/// Scenario parameters that the placement figures need.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PlacementFacts {
+    /// True if all services are identical members of one group, like the pods of the network-aware
+    /// scheduler study.
+    pub alike: bool,
+    /// Number of services on each topology.
+    pub services: Vec<usize>,
+    pub timed: bool,
+}
+
+impl Scenario for Placing {
+    fn metrics(&self) -> &'static [Metric] {
+        if self.is_alike() {
+            &ALIKE_METRICS
+        } else {
+            &METRICS
+        }
+    }
+
+    fn words(&self) -> Vec<(String, String)> {
+        words(self)
+    }
+
+    fn facts(&self) -> Facts {
+        let services = match &self.services {
+            Services::Graph { graph, .. } => vec![graph.services.len()],
+            Services::Generated(generated) => vec![generated.services],
+            Services::Alike { counts, .. } => counts.clone(),
+        };
+        let facts = PlacementFacts {
+            alike: self.is_alike(),
+            services,
+            timed: self.time.is_some(),
+        };
+        Facts::from_report(NAME, facts)
+    }
+
+    fn simulate(&self, trial: &Trial, clock: Clock) -> Result<Simulated, String> {
+        let policy = trial.strategy.policy.name;
+        let policy =
+            placement::find(policy).ok_or_else(|| format!("`{policy}` does not place services"))?;
+        let outcome = solve(self, policy, trial, clock).map_err(|error| error.to_string())?;
+        Ok(Simulated { outcome, events: 0 })
+    }
+
+    fn simulate_program(
+        &self,
+        trial: &Trial,
+        clock: Clock,
+        partner: &mut dyn Partner,
+    ) -> Option<Result<Simulated, Unplayed>> {
+        Some(self.solve_by_program(trial, clock, partner))
+    }
+
+    fn is_timed(&self, _: &Strategy) -> bool {
+        true
+    }
+}
+
+impl Placing {
+    /// Runs a trial in which an external program places the services. Overloaded nodes are counted
+    /// in the same way as for built-in policies.
+    fn solve_by_program(
+        &self,
+        trial: &Trial,
+        clock: Clock,
+        partner: &mut dyn Partner,
+    ) -> Result<Simulated, Unplayed> {
+        let parameters = parameters(&trial.strategy.free);
+        let mut placer = ProgramPlacer::start(partner, &parameters, program_seed(trial), false)?;
+        let outcome = solve_with(self, trial, clock, &mut placer)?;
+        placer.check()?;
+        Ok(Simulated { outcome, events: 0 })
+    }
+}
+
+/// Returns the seed of an external placer. It has 53 bits because some JSON parsers read numbers as
+/// floats.
+pub(crate) fn program_seed(trial: &Trial) -> u64 {
+    trial.streams.below("program", 0).seed() >> 11
+}
+
+impl Shown for PlacementFacts {
+    fn headlines(&self) -> Vec<&str> {
+        if self.alike {
+            vec!["time", "latency", "cpuAllocated", "memoryAllocated"]
+        } else {
+            vec!["ratio", "missed", "time"]
+        }
+    }
+
+    fn figures(&self, given: &Given) -> Vec<Block> {
+        figures::figures(self, given)
+    }
+
+    fn shared(&self) -> &'static str {
+        "solve the same problem"
+    }
+
+    fn caveat(&self) -> Option<&'static str> {
+        Some(
+            "Placements are computed, not run: cost is traffic times delay, not what users would feel. Times are those of \
+             this machine, whatever else it did, and differ from run to run; trials are timed one at a time.",
+        )
+    }
+
+    fn compare(&self, records: &mut [TrialRecord]) {
+        compare(records);
+    }
+}

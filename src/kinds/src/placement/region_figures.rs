@@ -1,0 +1,127 @@
+//! Plots of pods per region: a bar chart for a few regions, or a line chart sorted by pod count for
+//! many.
+
+use super::tally::UsedRegion;
+use longhaul_experiment::report::{Given, TrialTables, extent, figure, picture, tops};
+use longhaul_report::page::Block;
+use longhaul_report::plot::{Axis, Bar, BarGroup, Bars, LinePoint, Lines};
+use longhaul_report::statistics::Cells;
+
+/// Maximum number of regions that are drawn as bars.
+const MAX_BARS: usize = 10;
+
+/// Plots the services per region, averaged over repetitions.
+pub(super) fn regions(given: &Given, topology: usize, name: &str) -> Block {
+    let mut names: Vec<String> = Vec::new();
+    for (strategy, _) in given.strategies() {
+        for row in given
+            .on(topology, strategy)
+            .flat_map(TrialTables::rows::<UsedRegion>)
+        {
+            if !names.contains(&row.region) {
+                names.push(row.region);
+            }
+        }
+    }
+    names.sort_by_key(|name| (name.len(), name.clone()));
+    if names.len() > MAX_BARS {
+        return ranked(given, topology, name);
+    }
+    let groups: Vec<BarGroup> = names
+        .iter()
+        .map(|region| BarGroup {
+            name: region.clone(),
+            bars: given
+                .strategies()
+                .map(|(strategy, _)| bar(given, topology, strategy, region))
+                .collect(),
+        })
+        .collect();
+    let reached = groups
+        .iter()
+        .flat_map(|group| &group.bars)
+        .filter_map(|bar| bar.interval.map(|(_, high)| high).or(bar.value));
+    let mut subtitle = given.subtitle_for(topology);
+    subtitle.push("bar: mean of the repetitions; line: minimum to maximum".to_owned());
+    let picture = Bars {
+        title: "Pods by region".to_owned(),
+        subtitle,
+        y: Axis::from_zero("pods", reached.collect::<Vec<_>>(), false),
+        x: "region".to_owned(),
+        categories: given
+            .strategies()
+            .map(|(_, name)| name.to_owned())
+            .collect(),
+        groups,
+        bounds: Vec::new(),
+    };
+    let caption = "How many pods each region got.";
+    figure(name, caption.to_owned(), picture)
+}
+
+fn bar(given: &Given, topology: usize, category: usize, region: &str) -> Bar {
+    let cells = Cells::new(given.on(topology, category).map(|trial| {
+        let count = trial
+            .rows::<UsedRegion>()
+            .iter()
+            .find(|row| row.region == region)
+            .map_or(0.0, |row| row.services as f64);
+        (trial.record.place(), count)
+    }));
+    Bar {
+        category,
+        value: cells.estimate().map(|estimate| estimate.mean),
+        interval: (cells.trials() > 1).then(|| extent(cells.values())),
+        dots: Vec::new(),
+        text: String::new(),
+    }
+}
+
+/// Plots pod counts from the fullest region to the emptiest. Regions are not named, since the
+/// fullest one differs between repetitions.
+fn ranked(given: &Given, topology: usize, name: &str) -> Block {
+    let all: Vec<Vec<Vec<f64>>> = given
+        .strategies()
+        .map(|(strategy, _)| {
+            given
+                .on(topology, strategy)
+                .map(descending_counts)
+                .collect()
+        })
+        .collect();
+    let regions = all.iter().flatten().map(Vec::len).max().unwrap_or(1);
+    let mut drawn = given.lines(|strategy| {
+        let trials = &all[strategy];
+        (0..regions)
+            .map(|rank| {
+                let here = trials
+                    .iter()
+                    .map(|counts| counts.get(rank).copied().unwrap_or(0.0));
+                let mean = here.clone().sum::<f64>() / trials.len() as f64;
+                LinePoint::upright((rank + 1) as f64, mean, extent(here))
+            })
+            .collect()
+    });
+    drawn.retain(|line| !all[line.category].is_empty());
+    let title = "regions, the one with the most pods first";
+    let x = Axis::log(title, [1.0, regions as f64]);
+    let y = Axis::from_zero("pods", tops(&drawn), false);
+    let mut subtitle = given.subtitle_for(topology);
+    subtitle.push("line: mean of the repetitions; band: minimum to maximum".to_owned());
+    let picture = Lines {
+        signs: regions <= 2 * MAX_BARS,
+        ..picture("Pods by region", subtitle, (x, y), drawn)
+    };
+    let caption = "How many pods the fullest region got, the next one, and so on.";
+    figure(name, caption.to_owned(), picture)
+}
+
+fn descending_counts(trial: &TrialTables) -> Vec<f64> {
+    let mut counts: Vec<f64> = trial
+        .rows::<UsedRegion>()
+        .iter()
+        .map(|row| row.services as f64)
+        .collect();
+    counts.sort_by(|a, b| b.total_cmp(a));
+    counts
+}

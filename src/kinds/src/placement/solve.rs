@@ -1,0 +1,69 @@
+//! Runs a placement trial: builds the problem, times the policy and evaluates the result.
+
+use std::sync::Mutex;
+
+use longhaul_experiment::kind::{Clock, Reading};
+use longhaul_experiment::outcome::Outcome;
+use longhaul_experiment::plan::Trial;
+use longhaul_policies::placement::{Evaluator, Placer, Policy, ProblemError, Rank, Setting, build};
+
+use super::Placing;
+use super::course::Course;
+use super::problem::problem;
+use super::tally;
+
+/// Runs a trial with its strategy's `policy`. Building the problem and evaluating are not timed.
+pub fn solve(
+    placing: &Placing,
+    policy: &Policy,
+    trial: &Trial,
+    clock: Clock,
+) -> Result<Outcome, ProblemError> {
+    let setting = Setting {
+        parameters: trial.strategy.parameters.clone(),
+        stream: trial.streams.stream("policy", 0),
+    };
+    solve_with(placing, trial, clock, &mut *build(policy, setting))
+}
+
+/// Runs a placement trial with the given placement algorithm.
+pub(super) fn solve_with(
+    placing: &Placing,
+    trial: &Trial,
+    clock: Clock,
+    placer: &mut dyn Placer,
+) -> Result<Outcome, ProblemError> {
+    let problem = problem(placing, trial)?;
+    let begun = clock();
+    let elapsed = || clock().elapsed.saturating_sub(begun.elapsed);
+    let time_up = || placing.time.is_some_and(|time| elapsed() >= time);
+    let course = Mutex::new(Course::default());
+    let on_progress = |rank: Rank| {
+        let now = elapsed();
+        if let Ok(mut course) = course.lock() {
+            course.record(now, rank);
+        }
+    };
+    // Progress contains times, which would make runs without a time limit irreproducible. With an
+    // overload price, the traffic part of a cost is unknown.
+    let tracks_progress =
+        placing.time.is_some() && placing.overload_price.is_none() && !placing.is_alike();
+    let found = if tracks_progress {
+        placer.place_telling(&problem, &time_up, &on_progress)
+    } else {
+        placer.place(&problem, &time_up)
+    };
+    let ended = clock();
+    let took = Reading {
+        elapsed: ended.elapsed.saturating_sub(begun.elapsed),
+        processor: ended.processor.saturating_sub(begun.processor),
+    };
+    let mut outcome = tally::outcome(placing, &problem, &found, took);
+    if tracks_progress {
+        let mut course = course.into_inner().unwrap_or_default();
+        let rank = Evaluator::new(&problem, found.placement).rank();
+        course.record(took.elapsed, rank);
+        outcome.tables.push(course.table());
+    }
+    Ok(outcome)
+}

@@ -1,0 +1,144 @@
+//! Builds a plan's commands: their arguments, nodes, limits and files.
+
+use std::path::{Component, Path, PathBuf};
+
+use super::super::command::{Command, Line};
+use super::super::document::{CommandDocument, Nodes};
+use super::super::template::{split, whole};
+use super::{invalid, number};
+use crate::fields::unknown;
+use longhaul_core::topology::NodeName;
+use longhaul_core::wording::shown_path;
+use longhaul_core::yaml::{At, Spot};
+use longhaul_experiment::plan::{LocatedProblem, PlanProblem, Topology};
+use longhaul_policies::placement::files::parse_amount;
+use longhaul_testbed::lab::program::Limits;
+
+/// Builds a command from its plan entry. `name` is used for its log files.
+pub(super) fn command(
+    document: &CommandDocument,
+    entry: Spot,
+    name: &str,
+    topologies: &[Topology],
+) -> Result<Command, LocatedProblem> {
+    let Some(run) = &document.run else {
+        return Err(invalid(entry, "the command is missing; write run:"));
+    };
+    let line = if document.shell {
+        Line::Shell(run.value.clone())
+    } else {
+        Line::Words(split(&run.value).map_err(|error| invalid(run.spot, error.to_string()))?)
+    };
+    if run.value.trim().is_empty() {
+        return Err((run.spot, PlanProblem::NoneOf("word")));
+    }
+    let mut environment = Vec::new();
+    for (variable, value) in &document.env.0 {
+        let value = whole(&value.value).map_err(|error| invalid(value.spot, error.to_string()))?;
+        environment.push((variable.value.clone(), value));
+    }
+    let memory = document
+        .memory
+        .as_ref()
+        .map(|at| parse_amount("memory", &at.value).map_err(|message| invalid(at.spot, message)));
+    Ok(Command {
+        name: name.to_owned(),
+        text: run.value.split_whitespace().collect::<Vec<_>>().join(" "),
+        line,
+        on: resolve_nodes(document.on.as_ref(), topologies)?,
+        environment,
+        user: document.user.as_ref().map(|at| at.value.clone()),
+        limits: Limits {
+            cores: document
+                .cores
+                .as_ref()
+                .map(|at| number(at, "cores", "from 0.01 to 1024"))
+                .transpose()?,
+            memory: memory.transpose()?,
+        },
+    })
+}
+
+/// Fails if a command has one of the given fields, which are only valid in another section.
+pub(super) fn refused_fields(
+    document: &CommandDocument,
+    fields: &[&'static str],
+    to: &'static str,
+) -> Result<(), LocatedProblem> {
+    let spots = [
+        ("name", document.name.as_ref().map(|at| at.spot)),
+        ("ready", document.ready.as_ref().map(|at| at.spot)),
+        ("after", document.after.as_ref().map(|at| at.spot)),
+    ];
+    for (field, spot) in spots {
+        if let Some(spot) = spot.filter(|_| fields.contains(&field)) {
+            return Err((spot, PlanProblem::Belongs { field, to }));
+        }
+    }
+    Ok(())
+}
+
+/// Resolves node names, which every topology must have. `None` means all nodes.
+pub(super) fn resolve_nodes(
+    on: Option<&At<Nodes>>,
+    topologies: &[Topology],
+) -> Result<Option<Vec<NodeName>>, LocatedProblem> {
+    let Some(At { value, spot }) = on else {
+        return Ok(None);
+    };
+    if value.0.is_empty() {
+        return Err((*spot, PlanProblem::NoneOf("node")));
+    }
+    let mut nodes = Vec::new();
+    for name in &value.0 {
+        for topology in topologies {
+            if topology
+                .matrix
+                .names()
+                .iter()
+                .all(|other| other.as_str() != name)
+            {
+                let known = format!(" in {}", topology.name);
+                return Err(unknown(*spot, "node", name, known));
+            }
+        }
+        let node: NodeName = name
+            .parse()
+            .map_err(|_| unknown(*spot, "node", name, String::new()))?;
+        if nodes.contains(&node) {
+            let name = name.clone();
+            let what = "nodes";
+            return Err((*spot, PlanProblem::Twice { what, name }));
+        }
+        nodes.push(node);
+    }
+    Ok(Some(nodes))
+}
+
+/// Collects the paths of all `files:` fields, which must be inside the plan's folder.
+pub(super) fn files(
+    sections: &[&Vec<At<CommandDocument>>],
+) -> Result<Vec<PathBuf>, LocatedProblem> {
+    let mut files: Vec<PathBuf> = Vec::new();
+    for file in sections
+        .iter()
+        .copied()
+        .flatten()
+        .flat_map(|at| &at.value.files)
+    {
+        if !is_below(&file.value) {
+            let message = format!(
+                "{} is not below the folder of the plan; copy it there",
+                shown_path(&file.value)
+            );
+            return Err(invalid(file.spot, message));
+        }
+        files.push(file.value.clone());
+    }
+    Ok(files)
+}
+
+fn is_below(path: &Path) -> bool {
+    path.components()
+        .all(|part| matches!(part, Component::Normal(_) | Component::CurDir))
+}

@@ -1,0 +1,250 @@
+//! Builds a plan's metrics: their sources, units and names.
+
+use std::borrow::Cow;
+use std::path::Component;
+
+use super::super::document::MetricDocument;
+use super::super::measure::{Column, Measure, Source, Statistic};
+use super::invalid;
+use crate::fields::{unknown, word};
+use longhaul_core::wording::excerpt;
+use longhaul_core::yaml::At;
+use longhaul_experiment::outcome::{Better, Metric, MetricUnit};
+use longhaul_experiment::plan::{Failure, LocatedProblem, PlanProblem, all, folder_name};
+
+/// The units that a plan may name.
+const UNITS: [MetricUnit; 13] = [
+    MetricUnit::Count,
+    MetricUnit::Milliseconds,
+    MetricUnit::Seconds,
+    MetricUnit::Share,
+    MetricUnit::PerSecond,
+    MetricUnit::Factor,
+    MetricUnit::Bytes,
+    MetricUnit::Kilobytes,
+    MetricUnit::Megabytes,
+    MetricUnit::BitsPerSecond,
+    MetricUnit::KilobitsPerSecond,
+    MetricUnit::MegabitsPerSecond,
+    MetricUnit::GigabitsPerSecond,
+];
+
+pub(super) fn measures(at: &At<Vec<At<MetricDocument>>>) -> Result<Vec<Measure>, Failure> {
+    if at.value.is_empty() {
+        return Err((at.spot, PlanProblem::NoneOf("metric")).into());
+    }
+    all(at.value.iter().map(|metric| measure(&metric.value)))
+}
+
+/// Returns all metrics and checks that their names are unique.
+pub(super) fn metrics(
+    measures: &[Measure],
+    at: &At<Vec<At<MetricDocument>>>,
+) -> Result<Vec<Metric>, LocatedProblem> {
+    let mut all: Vec<Metric> = Vec::new();
+    for (measure, document) in measures.iter().zip(&at.value) {
+        for (metric, _) in &measure.metrics {
+            if all.iter().any(|other| other.name == metric.name) {
+                let name = metric.name.to_string();
+                let what = "metrics";
+                return Err((document.spot, PlanProblem::Twice { what, name }));
+            }
+            all.push(metric.clone());
+        }
+    }
+    Ok(all)
+}
+
+fn measure(document: &MetricDocument) -> Result<Measure, LocatedProblem> {
+    let name = &document.name;
+    folder_name(name)?;
+    let takes = takes(document)?;
+    let given = document.unit.as_ref().map(unit_of).transpose()?;
+    let several = takes.len() > 1;
+    let mut metrics = Vec::new();
+    for (word, take) in takes {
+        let unit = given
+            .filter(|_| !(several && take.is_of_rows()))
+            .unwrap_or_else(|| take.unit());
+        let (name, what) = if several {
+            (
+                format!("{}.{word}", name.value),
+                format!("{}, {word}", document.what),
+            )
+        } else {
+            (name.value.clone(), document.what.clone())
+        };
+        let metric = Metric {
+            name: Cow::Owned(name),
+            what: Cow::Owned(what),
+            unit,
+            better: better(document, unit)?,
+        };
+        metrics.push((metric, take));
+    }
+    let unit = given.map_or_else(String::new, |_| {
+        let written = document.unit.as_ref().map_or("", |unit| &unit.value);
+        format!(" ({written})")
+    });
+    Ok(Measure {
+        name: name.value.clone(),
+        axis: format!("{}{unit}", document.what),
+        source: source(document)?,
+        factor: factor(document, given, &metrics)?,
+        metrics,
+    })
+}
+
+/// Returns the factor from `sourceUnit` to `unit`.
+fn factor(
+    document: &MetricDocument,
+    unit: Option<MetricUnit>,
+    metrics: &[(Metric, Statistic)],
+) -> Result<f64, LocatedProblem> {
+    let Some(source) = &document.source_unit else {
+        return Ok(1.0);
+    };
+    if metrics
+        .iter()
+        .any(|(_, take)| *take == Statistic::LongestGap)
+    {
+        return Err(invalid(
+            source.spot,
+            "longestGap reads times in the metric's `unit`; leave sourceUnit out",
+        ));
+    }
+    unit.and_then(|unit| unit.factor_from(&source.value)).ok_or_else(|| {
+        let message = "sourceUnit needs a `unit` of the same kind: ns, us, ms or s; bytes, kB or MB; \
+                     bit/s, kbit/s, Mbit/s, Gbit/s or bytes/s; % for share";
+        invalid(source.spot, message)
+    })
+}
+
+fn unit_of(at: &At<String>) -> Result<MetricUnit, LocatedProblem> {
+    UNITS
+        .into_iter()
+        .find(|unit| unit.name() == at.value)
+        .ok_or_else(|| {
+            let known = UNITS.map(MetricUnit::name);
+            let known = format!("; there are {}", known.join(", "));
+            unknown(at.spot, "unit", &at.value, known)
+        })
+}
+
+/// Parses a metric's statistics, and returns each with its keyword.
+fn takes(document: &MetricDocument) -> Result<Vec<(String, Statistic)>, LocatedProblem> {
+    let of = document.of.as_ref();
+    let Some(At { value, spot }) = &document.take else {
+        if let Some(of) = of {
+            return Err(misplaced(of));
+        }
+        return Ok(vec![("mean".to_owned(), Statistic::Mean)]);
+    };
+    if value.0.is_empty() {
+        return Err((*spot, PlanProblem::NoneOf("statistic")));
+    }
+    let mut takes = Vec::new();
+    for word in &value.0 {
+        let take = Statistic::parse(word, of.map(|of| of.value.as_str())).ok_or_else(|| {
+            let word = excerpt(word);
+            let message = format!(
+                "there is no statistic `{word}`; there are mean, median, p0 to p100, min, max, sum, count, share and longestGap"
+            );
+            invalid(*spot, message)
+        })?;
+        takes.push((word.clone(), take));
+    }
+    let has_share = takes
+        .iter()
+        .any(|(_, take)| matches!(take, Statistic::Share(_)));
+    match (of, &document.from) {
+        (Some(of), _) if !has_share => Err(misplaced(of)),
+        (_, None)
+            if takes.iter().any(|(_, take)| {
+                matches!(
+                    take,
+                    Statistic::Share(_) | Statistic::Count | Statistic::LongestGap
+                )
+            }) =>
+        {
+            let message = "share, count and longestGap are taken from a column of a file; write from: and column:";
+            Err(invalid(*spot, message))
+        }
+        _ => Ok(takes),
+    }
+}
+
+fn misplaced(of: &At<String>) -> LocatedProblem {
+    let field = "of";
+    let to = "take: share";
+    (of.spot, PlanProblem::Belongs { field, to })
+}
+
+fn better(document: &MetricDocument, unit: MetricUnit) -> Result<Better, LocatedProblem> {
+    let usual = match unit {
+        MetricUnit::Share | MetricUnit::PerSecond | MetricUnit::Count => Better::More,
+        _ if unit.is_bit_rate() => Better::More,
+        _ => Better::Less,
+    };
+    let keywords = [("more", Better::More), ("less", Better::Less)];
+    match document.better.as_ref() {
+        None => Ok(usual),
+        better => word(better, "word for better", &keywords),
+    }
+}
+
+fn source(document: &MetricDocument) -> Result<Source, LocatedProblem> {
+    if let (Some(_), Some(path)) = (&document.column, &document.path) {
+        return Err(invalid(
+            path.spot,
+            "write column: for a CSV file, or path: for a JSON file",
+        ));
+    }
+    match (
+        &document.from,
+        document.column.as_ref().or(document.path.as_ref()),
+    ) {
+        (None, None) => {
+            let only = document
+                .only
+                .0
+                .first()
+                .map(|(name, _)| ("where", name.spot));
+            let over = document.over.as_ref().map(|over| ("over", over.spot));
+            if let Some((field, spot)) = only.or(over) {
+                let to = "metrics with from:";
+                return Err((spot, PlanProblem::Belongs { field, to }));
+            }
+            Ok(Source::Output(document.name.value.clone()))
+        }
+        (Some(file), Some(column)) => {
+            if !file
+                .value
+                .components()
+                .all(|part| matches!(part, Component::Normal(_)))
+            {
+                let message =
+                    "from names a file that a program writes into {results}, without that folder";
+                return Err(invalid(file.spot, message));
+            }
+            let only = document.only.0.iter();
+            Ok(Source::Column(Column {
+                file: file.value.display().to_string(),
+                name: column.value.clone(),
+                is_json: document.path.is_some(),
+                over: document.over.as_ref().map(|over| over.value.clone()),
+                only: only
+                    .map(|(name, value)| (name.value.clone(), value.value.clone()))
+                    .collect(),
+            }))
+        }
+        (Some(file), None) => Err(invalid(
+            file.spot,
+            "a metric with from: needs a column:, or a path: for a JSON file",
+        )),
+        (None, Some(column)) => Err(invalid(
+            column.spot,
+            "a metric with column: needs from:, a CSV file; one with path: a JSON file",
+        )),
+    }
+}

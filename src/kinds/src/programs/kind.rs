@@ -1,0 +1,139 @@
+//! The [`Kind`] and [`Scenario`] implementations for real programs.
+
+use std::sync::Arc;
+
+use serde_json::Value;
+
+use super::build::programs;
+use super::figures::ProgramsFacts;
+use super::mentioned::mentioned;
+use super::{Programs, figures};
+use longhaul_experiment::kind::{
+    Clock, Facts, Kind, Mentioned, Policy, Scenario, Shown, Simulated,
+};
+use longhaul_experiment::lab::Live;
+use longhaul_experiment::outcome::Metric;
+use longhaul_experiment::plan::{Failure, Part, Strategy, Testbed, TestbedLabels, Trial};
+use longhaul_experiment::report::Given;
+use longhaul_report::page::Block;
+use longhaul_testbed::lab::program::Limits;
+
+/// Name of this kind's section in a plan.
+const NAME: &str = "programs";
+
+/// Error message for an attempt to simulate this kind.
+const NOT_SIMULATED: &str =
+    "real programs cannot be simulated; write testbed: lab, virtual, hosts or kubernetes";
+
+/// Maximum number of metrics that get their own figure.
+const MAX_HEADLINES: usize = 6;
+
+/// The experiment kind that runs real programs on the nodes of a lab.
+pub(crate) static KIND: ProgramsKind = ProgramsKind;
+
+pub(crate) struct ProgramsKind;
+
+impl Kind for ProgramsKind {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn title(&self) -> &'static str {
+        "Real programs"
+    }
+
+    fn template(&self) -> &'static str {
+        include_str!("template.yaml")
+    }
+
+    fn policies(&self) -> Vec<Policy> {
+        Vec::new()
+    }
+
+    fn unnamed(&self) -> Option<Policy> {
+        Some(Policy {
+            kind: NAME,
+            name: NAME,
+            what: "the plan's own programs, with parameters",
+            parameters: &[],
+        })
+    }
+
+    fn scenario(&self, part: &Part) -> Result<Arc<dyn Scenario>, Failure> {
+        Ok(Arc::new(programs(part)?))
+    }
+
+    fn facts(&self, written: Value) -> serde_json::Result<Facts> {
+        Facts::read::<ProgramsFacts>(NAME, written)
+    }
+}
+
+impl Scenario for Programs {
+    fn metrics(&self) -> &[Metric] {
+        &self.metrics
+    }
+
+    fn words(&self) -> Vec<(String, String)> {
+        self.in_words().0
+    }
+
+    fn facts(&self) -> Facts {
+        let events = self.events.iter();
+        let headlines = self.metrics.iter().take(MAX_HEADLINES);
+        let drawn = self
+            .measures
+            .iter()
+            .filter(|measure| measure.is_drawn())
+            .map(|measure| (measure.name.clone(), measure.axis.clone()));
+        let facts = ProgramsFacts {
+            duration: self.duration,
+            events: events
+                .map(|(at, change)| (*at, change.words(&self.start)))
+                .collect(),
+            headlines: headlines.map(|metric| metric.name.to_string()).collect(),
+            drawn: drawn.collect(),
+        };
+        Facts::from_report(NAME, facts)
+    }
+
+    fn refusal(&self, testbed: TestbedLabels) -> Option<&'static str> {
+        let testbed = Testbed::from(testbed);
+        if testbed == Testbed::Virtual
+            && self
+                .commands()
+                .iter()
+                .any(|command| command.limits != Limits::default())
+        {
+            return Some(
+                "in virtual time computing is free, and --memory limits all programs together; leave `cores` and `memory` out",
+            );
+        }
+        testbed.is_simulated().then_some(NOT_SIMULATED)
+    }
+
+    fn mentioned(&self, strategy: &Strategy) -> Mentioned {
+        mentioned(self, &strategy.free)
+    }
+
+    fn simulate(&self, _: &Trial, _: Clock) -> Result<Simulated, String> {
+        Err(NOT_SIMULATED.to_owned())
+    }
+
+    fn live(&self) -> Option<&dyn Live> {
+        Some(self)
+    }
+}
+
+impl Shown for ProgramsFacts {
+    fn headlines(&self) -> Vec<&str> {
+        self.headlines.iter().map(String::as_str).collect()
+    }
+
+    fn figures(&self, given: &Given) -> Vec<Block> {
+        figures::figures(self, given)
+    }
+
+    fn shared(&self) -> &'static str {
+        "run one after the other on the same nodes"
+    }
+}

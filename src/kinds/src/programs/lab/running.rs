@@ -1,0 +1,179 @@
+//! [`Running`]: a program on a node. Dropping it kills all its processes.
+
+use std::cell::RefCell;
+use std::time::{Duration, Instant};
+
+use anyhow::Context;
+
+use super::super::command::Command;
+use super::site::Site;
+use longhaul_core::topology::NodeIndex;
+use longhaul_core::wording::short;
+use longhaul_experiment::lab::process::{MAX_QUOTED_CHARS, Program};
+use longhaul_experiment::lab::trial::LabTrial;
+use longhaul_experiment::run::ProgramFailure;
+use longhaul_testbed::hosts::HostPrograms;
+use longhaul_testbed::lab::program::{HOLD_COMMAND, NOT_FOUND, PAUSE, ProgramConfig, RESUME};
+
+/// Timeout for all processes of a killed program to exit.
+const KILL_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Polling interval for a program's exit.
+pub(super) const TICK: Duration = Duration::from_millis(10);
+
+/// Exit codes which mean that a program is missing or not executable, or that its limits or user
+/// could not be applied.
+const NOT_RUN: std::ops::RangeInclusive<i32> = 125..=NOT_FOUND;
+
+/// A program on a node.
+pub(super) struct Running<'a> {
+    /// Display name, such as `etcd on a`.
+    name: String,
+    holder: Holder<'a>,
+    /// The exit code, once the program has exited.
+    code: Option<i32>,
+    /// The last output line of a remote program.
+    last_line: String,
+}
+
+/// The process that supervises a program.
+enum Holder<'a> {
+    /// A supervisor process on this machine.
+    Local(Program),
+    /// A remote supervisor, and the program's ID there.
+    Remote(&'a RefCell<HostPrograms>, u64),
+}
+
+/// Hint for a program that is not installed on a host.
+const MISSING_ON_HOST: &str =
+    "install it on that host, or put it beside the plan and name it as in ./tool";
+
+/// Hint for a program that is missing from the pod image in a cluster.
+const MISSING_IN_IMAGE: &str = "the image of the testbed's pods lacks it: add it as `Own programs` in docs/kubernetes.md says, or put it beside \
+                                the plan and name it as in ./tool";
+
+impl<'a> Running<'a> {
+    /// Starts a command on a node. `configure` sets any further options.
+    pub(super) fn start(
+        lab: &LabTrial,
+        site: &'a Site,
+        command: &Command,
+        node: NodeIndex,
+        configure: impl FnOnce(&mut ProgramConfig),
+    ) -> anyhow::Result<Self> {
+        lab.check_stop()?;
+        let mut order = site.order(command, node);
+        configure(&mut order);
+        let name = format!("{} on {}", command.name, site.names[node]);
+        let holder = if let Some(programs) = &site.remote {
+            Holder::Remote(programs, programs.borrow_mut().start(node, order)?)
+        } else {
+            let order = serde_json::to_string(&order).context("write an order")?;
+            let args = [HOLD_COMMAND.to_owned(), order];
+            Holder::Local(lab.program(&name, &args, node)?)
+        };
+        Ok(Self {
+            name,
+            holder,
+            code: None,
+            last_line: String::new(),
+        })
+    }
+
+    /// Returns the exit code once all of the program's processes have exited.
+    pub(super) fn ended(&mut self) -> anyhow::Result<Option<i32>> {
+        if self.code.is_none() {
+            self.code = match &mut self.holder {
+                Holder::Local(program) => program.ended()?,
+                Holder::Remote(programs, id) => {
+                    let end = programs.borrow_mut().end(*id)?;
+                    end.map(|end| {
+                        self.last_line = end.said;
+                        end.code
+                    })
+                }
+            };
+        }
+        Ok(self.code)
+    }
+
+    /// Returns `true` if the program's port accepts connections.
+    pub(super) fn accepts(&mut self) -> anyhow::Result<bool> {
+        match &mut self.holder {
+            Holder::Local(program) => program.is_ready(),
+            Holder::Remote(programs, id) => Ok(programs.borrow_mut().is_ready(*id)?),
+        }
+    }
+
+    /// Returns the error for an exit with `code`. The error fails only this trial rather than the
+    /// whole run, unless the node cannot start the program at all.
+    pub(super) fn exit_error(&self, code: i32) -> anyhow::Error {
+        let error = self.describe_exit(code);
+        if NOT_RUN.contains(&code) {
+            return error;
+        }
+        ProgramFailure::new(error.to_string()).into()
+    }
+
+    /// Returns an error that describes the program's exit and quotes its last line of output.
+    fn describe_exit(&self, code: i32) -> anyhow::Error {
+        let what = format!("has ended with exit code {code}");
+        let (programs, id) = match &self.holder {
+            Holder::Local(program) => return program.error_with_stderr(&what),
+            Holder::Remote(programs, id) => (programs, *id),
+        };
+        let last_line = match self.last_line.as_str() {
+            "" => String::new(),
+            last_line => format!(": {}", short(last_line, MAX_QUOTED_CHARS)),
+        };
+        let advice = match (code, programs.borrow().place(id).plain) {
+            (NOT_FOUND, true) => format!("; {MISSING_IN_IMAGE}"),
+            (NOT_FOUND, false) => format!("; {MISSING_ON_HOST}"),
+            _ => String::new(),
+        };
+        anyhow::anyhow!("{} {what}{last_line}{advice}", self.name)
+    }
+
+    pub(super) fn stop(&self) -> anyhow::Result<()> {
+        match &self.holder {
+            Holder::Local(program) => program.signal(PAUSE),
+            Holder::Remote(programs, id) => programs.borrow_mut().stop(*id)?,
+        }
+        Ok(())
+    }
+
+    pub(super) fn resume(&self) -> anyhow::Result<()> {
+        match &self.holder {
+            Holder::Local(program) => program.signal(RESUME),
+            Holder::Remote(programs, id) => programs.borrow_mut().resume(*id)?,
+        }
+        Ok(())
+    }
+
+    /// Asks all of the program's processes to exit, without waiting.
+    pub(super) fn terminate(&mut self) {
+        match &mut self.holder {
+            Holder::Local(program) => program.finish(),
+            // Ignore errors, since the programs on a lost node exit by themselves.
+            Holder::Remote(programs, id) => drop(programs.borrow_mut().kill(*id)),
+        }
+    }
+
+    /// Kills all of the program's processes and waits until they have exited.
+    pub(super) fn kill(&mut self) {
+        if self.code.is_some() {
+            return;
+        }
+        self.terminate();
+        let deadline = Instant::now() + KILL_TIMEOUT;
+        while matches!(self.ended(), Ok(None)) && Instant::now() < deadline {
+            std::thread::sleep(TICK);
+        }
+    }
+}
+
+impl Drop for Running<'_> {
+    fn drop(&mut self) {
+        self.kill();
+    }
+}

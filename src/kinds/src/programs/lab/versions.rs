@@ -1,0 +1,136 @@
+//! Records the versions of installed programs. Each is queried once per run. The query runs on a
+//! node, so that it cannot leave processes behind.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, ensure};
+
+use super::running::{Running, TICK};
+use super::site::Site;
+use crate::programs::Programs;
+use crate::programs::command::{Command, Line};
+use longhaul_core::topology::NodeIndex;
+use longhaul_experiment::lab::trial::LabTrial;
+use longhaul_experiment::run::Inputs;
+use longhaul_testbed::lab::program::Limits;
+
+/// Timeout for `--version`. A program that ignores the flag may start its normal work.
+const TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Maximum length of a recorded version.
+const MAX_VERSION_CHARS: usize = 100;
+
+/// Records the `--version` output of programs in the run directory, unless it is already there.
+///
+/// Remote programs are located first and must be the same as when the run began.
+pub(super) fn note(plan: &Programs, lab: &LabTrial, site: &Site) -> anyhow::Result<()> {
+    let run = lab.folder().parent().context("find the run directory")?;
+    let recorded = Inputs::read_in(run)?;
+    if recorded.is_none() && site.remote.is_none() {
+        return Ok(());
+    }
+    let mut inputs = recorded.unwrap_or_default();
+    let nodes = find_remote(plan, site, &mut inputs)?;
+    let unknown = inputs
+        .programs
+        .iter_mut()
+        .enumerate()
+        .filter(|(_, (_, tool))| tool.version.is_none());
+    let mut asked = Vec::new();
+    for (number, (name, tool)) in unknown {
+        let node = nodes.get(name).copied().unwrap_or_default();
+        let log = format!("version-{number}.log");
+        let running = ask(lab, site, node, tool.path.display().to_string(), &log)?;
+        asked.push((tool, node, log, running));
+    }
+    if asked.is_empty() {
+        return Ok(());
+    }
+    let deadline = Instant::now() + TIMEOUT;
+    for (tool, node, log, mut running) in asked {
+        while running.ended()?.is_none() && Instant::now() < deadline {
+            std::thread::sleep(TICK);
+        }
+        let output = match running.ended()? {
+            Some(0) => site.text(lab, node, &log),
+            _ => String::new(),
+        };
+        tool.version = Some(version(&output));
+    }
+    Ok(inputs.write_in(run)?)
+}
+
+/// Records the programs installed on remote nodes under keys such as `etcd on a`, and returns their
+/// nodes.
+fn find_remote(
+    plan: &Programs,
+    site: &Site,
+    inputs: &mut Inputs,
+) -> anyhow::Result<BTreeMap<String, NodeIndex>> {
+    let mut nodes = BTreeMap::new();
+    let Some(remote) = &site.remote else {
+        return Ok(nodes);
+    };
+    let mut used: BTreeSet<(NodeIndex, String)> = BTreeSet::new();
+    for command in plan.commands() {
+        for node in site.nodes_of(command) {
+            let first = site.order(command, node).words.into_iter().next();
+            used.extend(first.map(|name| (node, name)));
+        }
+    }
+    let names: BTreeSet<String> = used.iter().map(|(_, name)| name.clone()).collect();
+    let names: Vec<String> = names.into_iter().collect();
+    let found = remote.borrow_mut().find(&names)?;
+    for (node, tools) in found.into_iter().enumerate() {
+        for (name, tool) in tools {
+            if !used.contains(&(node, name.clone())) {
+                continue;
+            }
+            let key = format!("{name} on {}", site.names[node]);
+            let recorded = inputs.programs.entry(key.clone()).or_insert(tool.clone());
+            ensure!(
+                recorded.digest == tool.digest,
+                "{key} has changed since the run began; start a new run in another folder"
+            );
+            nodes.insert(key, node);
+        }
+    }
+    Ok(nodes)
+}
+
+fn ask<'a>(
+    lab: &LabTrial,
+    site: &'a Site,
+    node: NodeIndex,
+    path: String,
+    log: &str,
+) -> anyhow::Result<Running<'a>> {
+    let command = Command {
+        name: "version".to_owned(),
+        text: String::new(),
+        line: Line::Words(Vec::new()),
+        on: None,
+        environment: Vec::new(),
+        user: None,
+        limits: Limits::default(),
+    };
+    Running::start(lab, site, &command, node, |order| {
+        order.words = vec![path, "--version".to_owned()];
+        order.log = site.file(node, log);
+    })
+}
+
+/// Returns the first line that contains a digit.
+fn version(output: &str) -> String {
+    let line = output
+        .lines()
+        .map(str::trim)
+        .find(|line| line.contains(|c: char| c.is_ascii_digit()));
+    let start: String = line
+        .unwrap_or_default()
+        .chars()
+        .take(MAX_VERSION_CHARS)
+        .collect();
+    start.trim_end().to_owned()
+}

@@ -1,0 +1,113 @@
+//! [`LabPrograms`]: programs that a lab file starts.
+//!
+//! They are written as in a plan and last as long as the lab.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+use serde::{Deserialize, Serialize};
+
+use super::Programs;
+use super::build;
+use super::document::LabProgramsDocument;
+use super::mentioned::mentioned;
+use longhaul_core::topology::NodeName;
+use longhaul_core::units::Delay;
+use longhaul_core::yaml::At;
+use longhaul_experiment::lab::on_running_lab;
+use longhaul_experiment::plan::{PlanError, Topology, parse_all};
+use longhaul_experiment::run::{DirectoryError, Inputs};
+use longhaul_matrix::DelayMatrix;
+use longhaul_network::intended::Regions;
+use longhaul_testbed::lab::{Lab, NodeNamespaces};
+
+/// Name of the program list in a lab's folder.
+pub const LIST: &str = "programs.json";
+
+/// Working folder of the programs, inside the log folder.
+const WORK: &str = "work";
+
+/// The section `programs:` of a lab file.
+#[derive(Debug)]
+pub struct LabPrograms {
+    programs: Programs,
+    nodes: Topology,
+    /// Folder of the lab file, against which commands resolve files.
+    folder: PathBuf,
+}
+
+#[derive(Deserialize)]
+struct LabFile {
+    programs: Option<At<LabProgramsDocument>>,
+}
+
+/// A program on a node of a lab.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LabProgram {
+    pub program: String,
+    pub node: String,
+    /// Path of the program's log file.
+    pub log: PathBuf,
+    /// The exit code, once the program has exited.
+    #[serde(rename = "exitCode")]
+    pub exit_code: Option<i32>,
+}
+
+/// The programs of a lab.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct LabProgramList {
+    pub programs: Vec<LabProgram>,
+}
+
+impl LabPrograms {
+    /// Parses the programs of a lab file for these nodes. Returns `None` if it has none.
+    pub fn parse(file: &Path, text: &str, nodes: &[NodeName]) -> Result<Option<Self>, PlanError> {
+        let in_file = |error: PlanError| error.in_file(file);
+        let document: LabFile = parse_all(text.as_bytes()).map_err(in_file)?;
+        let Some(section) = document.programs else {
+            return Ok(None);
+        };
+        let delays = vec![Delay::ZERO; nodes.len() * nodes.len()];
+        let nodes = Topology {
+            name: "the lab".to_owned(),
+            matrix: DelayMatrix::new(nodes.to_vec(), delays)
+                .map_err(|error| in_file((section.spot, error.into()).into()))?,
+            impaired: None,
+            regions: Regions::default(),
+        };
+        let programs = build::in_lab(&section, &nodes).map_err(in_file)?;
+        let folder = file.parent().unwrap_or(Path::new("")).to_path_buf();
+        Ok(Some(Self {
+            programs,
+            nodes,
+            folder,
+        }))
+    }
+
+    /// Copies the files that the commands name into the log folder `run`.
+    pub fn copy_files(&self, run: &Path) -> Result<(), DirectoryError> {
+        let inputs = Inputs::find(&self.folder, mentioned(&self.programs, &[]))?;
+        inputs.copy(&self.folder, run)
+    }
+
+    /// Starts the programs in the caller's lab and blocks until the last has exited.
+    ///
+    /// Logs go to `run`, and the program list to `lab_folder`. `on_ready` is called once all are
+    /// ready.
+    pub fn run(
+        &self,
+        lab: Lab,
+        nodes: Vec<NodeNamespaces>,
+        run: &Path,
+        lab_folder: &Path,
+        on_ready: &mut dyn FnMut(),
+    ) -> anyhow::Result<()> {
+        let work = run.join(WORK);
+        std::fs::create_dir_all(&work).with_context(|| format!("make {}", work.display()))?;
+        on_running_lab(lab, nodes, &self.nodes, (work, run), |trial| {
+            let names = self.nodes.matrix.names();
+            self.programs
+                .run_with_lab(trial, names, lab_folder, on_ready)
+        })
+    }
+}

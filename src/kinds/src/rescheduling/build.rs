@@ -1,0 +1,278 @@
+//! Builds [`Rescheduling`] from its plan section and validates it against every topology.
+
+use std::ffi::OsStr;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use longhaul_application::ServiceGraph;
+use longhaul_core::units::{Rtt, Span};
+use longhaul_core::yaml::{At, Ordered, Text};
+use longhaul_policies::placement::trade::trigger::Rule;
+
+use super::document::{
+    ApplicationDocument, EventDocument, LoadDocument, ReschedulingDocument, Sections,
+    TriggerDocument,
+};
+use super::layout::{Layout, service};
+use super::{Change, Load, Rescheduling, Source, Start, Traffic, Watch};
+use crate::fields::{
+    MAX_DURATION, bounded, cores, delays_only, event_matrix, profile, service_time, trace, unknown,
+    word,
+};
+use crate::nodes::capacities;
+use crate::timeline::timeline;
+use longhaul_experiment::link::Link;
+use longhaul_experiment::plan::{
+    Failure, LocatedProblem, Part, PlanProblem, all, both, check_all, failure_of, out_of_range,
+};
+
+/// Builds the scenario from a plan. Fails if any topology does not support it.
+pub(super) fn rescheduling(part: &Part) -> Result<Rescheduling, Failure> {
+    let own: Sections = part.parse()?;
+    let document = &own.rescheduling.value;
+    let independent = check_all([
+        failure_of(delays_only(part)),
+        failure_of(times(&document.duration, document.warm_up.as_ref())),
+        failure_of(start(document.start.as_ref())),
+        failure_of(service_time(&document.service.time)),
+        failure_of(cores(document.service.cores.as_ref())),
+        failure_of(watch(&document.trigger, document.traffic.as_ref())),
+    ]);
+    let ((), (application, text)) = both(independent, application(&document.application, part))?;
+    let mut built = without_events(document, application, part)?;
+    built.text = text;
+    built.changes = timeline(part, &own.timeline, built.duration, |event, spot| {
+        Ok(match event {
+            EventDocument::Matrix(path) => Change::Delays(event_matrix(part, path, spot)?),
+            EventDocument::Link(rule) => Change::Link(Link::new(rule)),
+            EventDocument::FailMove(name) => {
+                Change::FailMove(service(name, spot, &built.application)?)
+            }
+        })
+    })?;
+    built.layout = Layout::read(document, &built.application, part)?;
+    Ok(built)
+}
+
+/// Parses the application definition and returns it with its source text.
+fn application(
+    At { value, spot }: &At<ApplicationDocument>,
+    part: &Part,
+) -> Result<(ServiceGraph, String), Failure> {
+    let (application, text) = match value {
+        ApplicationDocument::File(path) => {
+            let bytes = part.read(path)?;
+            let application = ServiceGraph::parse(&path.display().to_string(), &bytes)?;
+            (application, String::from_utf8_lossy(&bytes).into_owned())
+        }
+        ApplicationDocument::Inline(fields) => {
+            let mut fields = fields.clone();
+            fields.insert("apiVersion", "longhaul/v1".into());
+            let text = fields.to_string();
+            let application = ServiceGraph::parse("application", text.as_bytes());
+            // Locations in the generated text would mean nothing to the plan's author.
+            let application = application
+                .map_err(|error| (*spot, PlanProblem::Form(error.message().to_owned())))?;
+            (application, text)
+        }
+    };
+    if application.requests.is_empty() {
+        let what = "kind of request in the application (`requests:`)";
+        return Err((*spot, PlanProblem::NoneOf(what)).into());
+    }
+    Ok((application, text))
+}
+
+/// Returns the duration and the warm-up.
+pub(super) fn times(
+    duration: &At<Text<Span>>,
+    warm_up: Option<&At<Text<Span>>>,
+) -> Result<(Span, Span), LocatedProblem> {
+    let second = Span::from_secs(1);
+    let duration = bounded(
+        duration,
+        "duration",
+        (second, MAX_DURATION),
+        "from 1s to 1000000s",
+    )?;
+    let warm_up = match warm_up {
+        None => Span::ZERO,
+        Some(at) => {
+            let bounds = (Span::ZERO, duration.saturating_sub(second));
+            let wanted = "at least 1s less than the duration";
+            bounded(at, "warmUp", bounds, wanted)?
+        }
+    };
+    Ok((duration, warm_up))
+}
+
+pub(super) fn start(given: Option<&At<String>>) -> Result<Start, LocatedProblem> {
+    let starts = [
+        ("kubernetes", Start::Kubernetes),
+        ("spread", Start::Spread),
+        ("random", Start::Random),
+    ];
+    word(given, "start", &starts)
+}
+
+/// Builds the scenario without its events.
+fn without_events(
+    document: &ReschedulingDocument,
+    application: ServiceGraph,
+    part: &Part,
+) -> Result<Rescheduling, Failure> {
+    let (duration, warm_up) = times(&document.duration, document.warm_up.as_ref())?;
+    let pinned = document
+        .pinned
+        .0
+        .iter()
+        .map(|(at, _)| service(&at.value, at.spot, &application));
+    let load = load(&document.load, duration, &application, part);
+    let (capacities, (pinned, load)) =
+        both(capacities(&document.nodes, part), both(all(pinned), load))?;
+    let file = match &document.application.value {
+        ApplicationDocument::File(path) => path.file_name().unwrap_or_default(),
+        ApplicationDocument::Inline(_) => OsStr::new("the plan's own"),
+    };
+    Ok(Rescheduling {
+        layout: Layout::default(),
+        duration,
+        warm_up,
+        file: file.to_string_lossy().into_owned(),
+        capacities,
+        pinned,
+        start: start(document.start.as_ref())?,
+        load,
+        time: service_time(&document.service.time)?,
+        cores: cores(document.service.cores.as_ref())?,
+        timeout: document.timeout.map_or(Span::from_secs(3), |text| text.0),
+        local_rtt: document
+            .local_rtt
+            .map_or(Rtt::from_micros(500), |text| text.0),
+        start_time: document
+            .start_time
+            .map_or(Span::from_secs(2), |text| text.0),
+        watch: watch(&document.trigger, document.traffic.as_ref())?,
+        application,
+        text: String::new(),
+        changes: Vec::new(),
+    })
+}
+
+pub(super) fn load(
+    at: &At<LoadDocument>,
+    duration: Span,
+    graph: &ServiceGraph,
+    part: &Part,
+) -> Result<Load, Failure> {
+    let document = &at.value;
+    let even = 1.0 / graph.requests.len() as f64;
+    let is_timed = document.arrivals.is_some() || !document.stages.is_empty();
+    let source = match (document.rate, &document.trace) {
+        (Some(rate), None) => {
+            let kind = document.arrivals.as_ref();
+            Source::Drawn(profile(rate.0, kind, &document.stages, duration)?)
+        }
+        (None, Some(file)) if !is_timed => traced(file, document.mix.as_ref(), graph, part)?,
+        _ => return Err((at.spot, PlanProblem::Load).into()),
+    };
+    Ok(Load {
+        source,
+        mix: match &document.mix {
+            None => vec![even; graph.requests.len()],
+            Some(at) => mix(at, graph)?,
+        },
+    })
+}
+
+fn traced(
+    file: &At<PathBuf>,
+    mix: Option<&At<Ordered<f64>>>,
+    graph: &ServiceGraph,
+    part: &Part,
+) -> Result<Source, Failure> {
+    let kinds: Vec<Arc<str>> = graph
+        .requests
+        .iter()
+        .map(|kind| kind.name.as_str().into())
+        .collect();
+    let (name, trace) = trace(file, &kinds, part)?;
+    let to = "services of balancing; here `service: {time: …}` says what all of them take";
+    if trace.slots().iter().any(|slot| slot.work.is_some()) {
+        let field = "the work of a trace";
+        return Err((file.spot, PlanProblem::Belongs { field, to }).into());
+    }
+    if let Some(mix) = mix.filter(|_| trace.has_kinds()) {
+        let to = "traces without the column `request`";
+        return Err((mix.spot, PlanProblem::Belongs { field: "mix", to }).into());
+    }
+    Ok(Source::Traced { file: name, trace })
+}
+
+/// Normalizes the weights of the request kinds into fractions that sum to 1.
+fn mix(at: &At<Ordered<f64>>, graph: &ServiceGraph) -> Result<Vec<f64>, LocatedProblem> {
+    let kinds: Vec<&str> = graph
+        .requests
+        .iter()
+        .map(|kind| kind.name.as_str())
+        .collect();
+    let mut mix = vec![0.0; kinds.len()];
+    for (name, weight) in &at.value.0 {
+        let Some(kind) = kinds.iter().position(|kind| *kind == name.value) else {
+            let known = format!("; there are {}", kinds.join(", "));
+            return Err(unknown(name.spot, "kind of request", &name.value, known));
+        };
+        if !(0.0..=1e6).contains(weight) {
+            return Err(out_of_range(
+                name.spot,
+                "a weight",
+                weight,
+                "from 0 to 1000000",
+            ));
+        }
+        mix[kind] = *weight;
+    }
+    let sum: f64 = mix.iter().sum();
+    if sum <= 0.0 {
+        let what = "the sum of all weights";
+        return Err(out_of_range(at.spot, what, &sum, "more than 0"));
+    }
+    Ok(mix.into_iter().map(|weight| weight / sum).collect())
+}
+
+pub(super) fn watch(
+    document: &TriggerDocument,
+    traffic: Option<&At<String>>,
+) -> Result<Watch, LocatedProblem> {
+    let every = bounded(
+        &document.every,
+        "every",
+        (Span::from_millis(100), MAX_DURATION),
+        "at least 100ms",
+    )?;
+    let window = bounded(
+        &document.window,
+        "window",
+        (every, MAX_DURATION),
+        "at least as long as every",
+    )?;
+    // A shorter cool-down would use traffic from before the last moves.
+    let cool_down = bounded(
+        &document.cool_down,
+        "coolDown",
+        (window, MAX_DURATION),
+        "at least as long as the window",
+    )?;
+    let units = [("bytes", Traffic::Bytes), ("calls", Traffic::Calls)];
+    Ok(Watch {
+        every,
+        window,
+        rule: Rule {
+            target: document.target.0,
+            errors: document.errors.map_or(1.0, |text| text.0.as_f64()),
+            cool_down,
+            least_gain: document.least_gain.map_or(0.0, |text| text.0.as_f64()),
+        },
+        traffic: word(traffic, "traffic", &units)?,
+    })
+}

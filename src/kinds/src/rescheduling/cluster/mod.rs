@@ -1,0 +1,434 @@
+//! Rescheduling experiments in which the real controller moves a user's application in a Kubernetes
+//! cluster.
+
+mod load_test;
+mod running;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+use serde_json::{Value, json};
+
+use longhaul_application::{Call, GraphService, RequestKind, ServiceGraph};
+use longhaul_core::topology::{NodeIndex, NodeName};
+use longhaul_core::units::{Rtt, Span};
+use longhaul_core::yaml::{At, Ordered, Text};
+use longhaul_dataplane::workload::ServiceTime;
+use longhaul_matrix::DelayMatrix;
+use longhaul_rescheduler::time::Period;
+
+use self::load_test::{LoadTestDocument, Step};
+use super::build::{load, start, times, watch};
+use super::document::{EventDocument, LoadDocument, Names, Pinned, TriggerDocument};
+use super::layout::{Layout, node};
+use super::tally::METRICS;
+use super::{Capacities, Change, Rescheduling, Start, Traffic};
+use crate::fields::{delays_only, event_matrix};
+use crate::timeline::timeline;
+use longhaul_experiment::kind::{Clock, Facts, Scenario, Simulated, Words};
+use longhaul_experiment::lab::Live;
+use longhaul_experiment::link::Link;
+use longhaul_experiment::outcome::{Metric, MetricUnit};
+use longhaul_experiment::plan::{
+    EntryDocument, Failure, LocatedProblem, Part, PlanProblem, Strategy, Testbed, TestbedLabels,
+    Trial,
+};
+
+const ONLY_IN_CLUSTERS: &str = "manifests run only in a cluster; write testbed: kubernetes";
+
+/// Number of metrics, from the start of the simulation's list, that trials in a cluster also
+/// report.
+const SHARED_METRICS: usize = 10;
+
+const OWN_METRICS: [Metric; 3] = [
+    MetricUnit::Seconds.less("moveTime", "mean duration of a move"),
+    MetricUnit::Count.less("rollbacks", "rounds that were rolled back"),
+    MetricUnit::Share.less(
+        "predictionError",
+        "error of the last round's predicted gain",
+    ),
+];
+
+#[derive(Deserialize)]
+struct Sections {
+    rescheduling: At<Document>,
+    #[serde(default)]
+    timeline: Vec<At<EntryDocument<EventDocument>>>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+struct Document {
+    application: ApplicationDocument,
+    #[serde(default)]
+    pinned: Pinned,
+    start: Option<At<String>>,
+    clients: Option<At<String>>,
+    duration: At<Text<Span>>,
+    warm_up: Option<At<Text<Span>>>,
+    load: At<LoadDocument>,
+    load_test: Option<At<LoadTestDocument>>,
+    timeout: Option<Text<Span>>,
+    trigger: TriggerDocument,
+    traffic: Option<At<String>>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ApplicationDocument {
+    manifests: At<Names>,
+    entry: String,
+    port: Option<u16>,
+    #[serde(default)]
+    requests: Ordered<At<String>>,
+}
+
+/// Returns `true` if the plan's application is given as Kubernetes manifests.
+pub(super) fn has_manifests(part: &Part) -> bool {
+    #[derive(Deserialize)]
+    struct Plan {
+        rescheduling: Section,
+    }
+    #[derive(Deserialize)]
+    struct Section {
+        application: Application,
+    }
+    #[derive(Deserialize)]
+    struct Application {
+        manifests: Option<IgnoredAny>,
+    }
+    part.parse::<Plan>()
+        .is_ok_and(|plan| plan.rescheduling.application.manifests.is_some())
+}
+
+#[derive(Debug)]
+pub(super) struct InCluster {
+    /// The scenario's load, rescheduling trigger and timeline. Its service graph contains only the
+    /// entry service.
+    plan: Rescheduling,
+    /// The steps of the load test, if there is one.
+    steps: Vec<Step>,
+    /// The name and content of each manifest file.
+    manifests: Vec<(PathBuf, String)>,
+    entry: String,
+    port: Option<u16>,
+    /// The URL path of each request kind.
+    paths: Vec<String>,
+    pinned: BTreeMap<String, Option<NodeName>>,
+    clients: Option<NodeName>,
+    metrics: Vec<Metric>,
+}
+
+fn invalid<T>(at: &At<T>, message: &str) -> LocatedProblem {
+    (at.spot, PlanProblem::Form(message.to_owned()))
+}
+
+impl ApplicationDocument {
+    /// Returns the service graph, which has one request kind per URL path, together with the paths.
+    fn requests(&self) -> Result<(ServiceGraph, Vec<String>), LocatedProblem> {
+        let mut requests = Vec::new();
+        for (name, path) in &self.requests.0 {
+            if !path.value.starts_with('/')
+                || !path.value.bytes().all(|byte| byte.is_ascii_graphic())
+            {
+                return Err(invalid(
+                    path,
+                    "a request is a path without blanks, such as /cart",
+                ));
+            }
+            requests.push((name.value.clone(), path.value.clone()));
+        }
+        if requests.is_empty() {
+            requests.push(("get".to_owned(), "/".to_owned()));
+        }
+        let (names, paths): (Vec<String>, _) = requests.into_iter().unzip();
+        let call = Call {
+            to: 0,
+            request_bytes: 0,
+            response_bytes: 0,
+            steps: Vec::new(),
+        };
+        let graph = ServiceGraph {
+            services: vec![workload(self.entry.clone())],
+            edges: Vec::new(),
+            requests: (names.into_iter())
+                .map(|name| RequestKind {
+                    name,
+                    calls: vec![call.clone()],
+                })
+                .collect(),
+        };
+        Ok((graph, paths))
+    }
+}
+
+/// Reads the named files and, from named folders, the files that `kubectl apply --filename` would
+/// read.
+fn read_manifests(part: &Part, names: &[At<String>]) -> Result<Vec<(PathBuf, String)>, Failure> {
+    let mut manifests = Vec::new();
+    for name in names {
+        let path = PathBuf::from(&name.value);
+        let files = match part.list(&path) {
+            Some(files) => files.into_iter().filter(|file| is_manifest(file)).collect(),
+            None => vec![path],
+        };
+        if files.is_empty() {
+            return Err(invalid(name, "this folder has no .yaml, .yml or .json file").into());
+        }
+        for file in files {
+            let text = String::from_utf8(part.read(&file)?)
+                .map_err(|_| invalid(name, &format!("{} is not UTF-8", file.display())))?;
+            manifests.push((file, text));
+        }
+    }
+    Ok(manifests)
+}
+
+fn is_manifest(file: &Path) -> bool {
+    file.extension().is_some_and(|extension| {
+        ["yaml", "yml", "json"]
+            .iter()
+            .any(|known| extension == *known)
+    })
+}
+
+fn workload(name: String) -> GraphService {
+    GraphService {
+        name,
+        cpu: 0,
+        memory: 0,
+    }
+}
+
+impl InCluster {
+    pub(super) fn read(part: &Part) -> Result<Self, Failure> {
+        let own: Sections = part.parse()?;
+        let document = &own.rescheduling.value;
+        let application = &document.application;
+        delays_only(part)?;
+        let (duration, warm_up) = times(&document.duration, document.warm_up.as_ref())?;
+        let (graph, paths) = application.requests()?;
+        let watch = watch(&document.trigger, document.traffic.as_ref())?;
+        if !(Span::from_secs(5)..=Span::from_secs(3_600)).contains(&watch.window) {
+            return Err(invalid(
+                &document.trigger.window,
+                "in a cluster the window is from 5s to 1h",
+            )
+            .into());
+        }
+        let names: Vec<At<String>> = application
+            .manifests
+            .value
+            .names(application.manifests.spot)
+            .collect();
+        let manifests = read_manifests(part, &names)?;
+        let names: Vec<String> = names.into_iter().map(|name| name.value).collect();
+        let changes = timeline(part, &own.timeline, duration, |event, spot| match event {
+            EventDocument::Matrix(path) => Ok(Change::Delays(event_matrix(part, path, spot)?)),
+            EventDocument::Link(rule) => Ok(Change::Link(Link::new(rule))),
+            EventDocument::FailMove(_) => Err((
+                spot,
+                PlanProblem::Form("failMove is for synthetic services".to_owned()),
+            )
+                .into()),
+        })?;
+        let mut pinned = BTreeMap::new();
+        for (name, start) in &document.pinned.0 {
+            pinned.insert(
+                name.value.clone(),
+                start.as_ref().map(|name| node(name, part)).transpose()?,
+            );
+        }
+        let plan = Rescheduling {
+            layout: Layout::default(),
+            duration,
+            warm_up,
+            file: names.join(", "),
+            text: String::new(),
+            capacities: Capacities::default(),
+            pinned: Vec::new(),
+            start: start(document.start.as_ref())?,
+            load: load(&document.load, duration, &graph, part)?,
+            application: graph,
+            time: ServiceTime::Fixed(Span::ZERO),
+            cores: 1,
+            timeout: document.timeout.map_or(Span::from_secs(3), |text| text.0),
+            local_rtt: Rtt::from_nanos(0),
+            start_time: Span::ZERO,
+            watch,
+            changes,
+        };
+        let mut metrics = [&METRICS[..SHARED_METRICS], &OWN_METRICS].concat();
+        let mut steps = Vec::new();
+        if let Some(test) = &document.load_test {
+            steps = load_test::steps(test, document.load.value.arrivals.as_ref(), &plan)?;
+            metrics.extend(load_test::METRICS);
+        }
+        Ok(Self {
+            plan,
+            steps,
+            manifests,
+            entry: application.entry.clone(),
+            port: application.port,
+            paths,
+            pinned,
+            clients: document
+                .clients
+                .as_ref()
+                .map(|name| node(name, part))
+                .transpose()?,
+            metrics,
+        })
+    }
+
+    /// Returns the initial nodes of each Deployment whose placement is not left to the Kubernetes
+    /// scheduler.
+    fn start_nodes(
+        &self,
+        deployments: &[(String, usize)],
+        trial: &Trial,
+    ) -> BTreeMap<String, Vec<NodeIndex>> {
+        let names = trial.topology.matrix.names();
+        let mut random = trial.streams.stream("start", 0);
+        let mut start = BTreeMap::new();
+        for (index, (name, replicas)) in deployments.iter().enumerate() {
+            #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // Below the length.
+            let first = match self.plan.start {
+                Start::Kubernetes => None,
+                Start::Spread => Some(index),
+                Start::Random => {
+                    Some((longhaul_sim::unit_interval(&mut random) * names.len() as f64) as usize)
+                }
+            };
+            let pinned = self.pinned.get(name).and_then(Option::as_ref);
+            let nodes = match (names.iter().position(|node| Some(node) == pinned), first) {
+                (Some(node), _) => vec![node],
+                (None, Some(first)) => (first..first + replicas)
+                    .map(|node| node % names.len())
+                    .collect(),
+                (None, None) => continue,
+            };
+            start.insert(name.clone(), nodes);
+        }
+        start
+    }
+
+    /// Returns the spec of the `Rescheduler` resource for a strategy. Its budget of moves is so
+    /// large that in practice only the trigger conditions limit them.
+    fn spec(&self, strategy: &Strategy) -> Value {
+        let watch = self.plan.watch;
+        let [every, window, target, cool_down] = [
+            watch.every,
+            watch.window,
+            watch.rule.target,
+            watch.rule.cool_down,
+        ]
+        .map(|span| Period(span.as_duration()));
+        let parameters: BTreeMap<&str, String> = strategy
+            .parameters
+            .iter()
+            .map(|(name, value)| (name, value.to_string()))
+            .collect();
+        let mut entry = json!({"service": self.entry, "probe": self.paths[0]});
+        if let Some(port) = self.port {
+            entry["port"] = json!(port);
+        }
+        let mut spec = json!({
+            "mode": "Move",
+            "entry": entry,
+            "policy": strategy.policy.name,
+            "parameters": parameters,
+            "by": if watch.traffic == Traffic::Calls { "calls" } else { "bytes" },
+            "pinned": self.pinned.keys().collect::<Vec<_>>(),
+            "trigger": {
+                "every": every,
+                "window": window,
+                "target": target,
+                "coolDown": cool_down,
+                "leastGain": format!("{:.3}%", 100.0 * watch.rule.least_gain),
+            },
+            "budget": {"perRound": 100, "perHour": 1_000, "samePodAfter": "0s"},
+        });
+        if watch.rule.errors < 1.0 {
+            spec["rollback"]["errors"] = json!(format!("{:.3}%", 100.0 * watch.rule.errors));
+        }
+        spec
+    }
+}
+
+impl Scenario for InCluster {
+    fn metrics(&self) -> &[Metric] {
+        &self.metrics
+    }
+
+    fn words(&self) -> Vec<(String, String)> {
+        let plan = &self.plan;
+        let mut words = Words::default();
+        words.add("duration", plan.duration);
+        words.add(
+            "application",
+            format!("{}, entered at {}", plan.file, self.entry),
+        );
+        words.add("requests", plan.requests_in_words());
+        words.add("services are placed anew when", plan.trigger_in_words());
+        // These entries use the same wording as for synthetic services.
+        let shared = [
+            "clients wait",
+            "services run at",
+            "policies go by",
+            "least part",
+            "warm-up",
+            "at ",
+        ];
+        let rest = plan.in_words().0.into_iter();
+        words
+            .0
+            .extend(rest.filter(|(name, _)| shared.iter().any(|start| name.starts_with(start))));
+        for (step, number) in self.steps.iter().zip(1..) {
+            let load = format!(
+                "for {}: {}",
+                step.plan.duration,
+                step.plan.requests_in_words()
+            );
+            words.0.push((format!("load test, step {number}"), load));
+        }
+        if !self.pinned.is_empty() {
+            let names: Vec<&str> = self.pinned.keys().map(String::as_str).collect();
+            words.add("services that do not move", names.join(", "));
+        }
+        words.0
+    }
+
+    fn facts(&self) -> Facts {
+        self.plan.facts()
+    }
+
+    fn refusal(&self, testbed: TestbedLabels) -> Option<&'static str> {
+        (Testbed::from(testbed) != Testbed::Kubernetes).then_some(ONLY_IN_CLUSTERS)
+    }
+
+    fn check(&self, strategy: &Strategy) -> Result<(), PlanProblem> {
+        match strategy.program {
+            Some(_) => Err(PlanProblem::Unplayable(
+                "the controller in a cluster runs built-in policies only",
+            )),
+            None => Ok(()),
+        }
+    }
+
+    fn later_delays(&self) -> Vec<(String, &DelayMatrix)> {
+        self.plan.later_delays()
+    }
+
+    fn simulate(&self, _: &Trial, _: Clock) -> Result<Simulated, String> {
+        Err(ONLY_IN_CLUSTERS.to_owned())
+    }
+
+    fn live(&self) -> Option<&dyn Live> {
+        Some(self)
+    }
+}

@@ -1,0 +1,287 @@
+//! Runs a trial in a cluster: deploys the application, puts it under load, changes the delays, and
+//! finally removes the application.
+
+use std::collections::BTreeMap;
+use std::fmt::Write;
+use std::net::SocketAddr;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant, SystemTime};
+
+use anyhow::{Context, ensure};
+
+use longhaul_core::topology::NodeIndex;
+use longhaul_core::units::{Moment, Span};
+use longhaul_kubernetes::workloads::{Objects, Summary, TrialError, TrialNamespace};
+use longhaul_rescheduler::moves::{Phase, PodMove};
+use longhaul_rescheduler::time::Timestamp;
+
+use super::load_test;
+use super::{InCluster, workload};
+use crate::rescheduling::Change;
+use crate::rescheduling::conduct::{HistoryEntry, HistoryEvent};
+use crate::rescheduling::lab::records::{ended, outcome_of_requests};
+use crate::rescheduling::rescheduler::Move;
+use crate::rescheduling::sends::Sends;
+use longhaul_experiment::lab::programs::{Programs, load_args_to};
+use longhaul_experiment::lab::trial::LabTrial;
+use longhaul_experiment::lab::{Interrupted, Live};
+use longhaul_experiment::outcome::Outcome;
+use longhaul_experiment::plan::{PlanProblem, Trial};
+use longhaul_experiment::time_scale::TimeScale;
+
+const TICK: Duration = Duration::from_millis(100);
+
+impl Live for InCluster {
+    fn check(&self, scale: TimeScale) -> Result<(), PlanProblem> {
+        if !scale.is_one() {
+            return Err(PlanProblem::Unplayable(
+                "real programs have their own clocks, which no timeScale changes; leave it out",
+            ));
+        }
+        Live::check(&self.plan, scale)
+    }
+
+    fn duration(&self) -> Span {
+        self.steps
+            .last()
+            .map_or(self.plan.duration, |step| step.end().since(Moment::START))
+    }
+
+    fn play(&self, trial: &Trial, lab: LabTrial) -> anyhow::Result<Outcome> {
+        self.run(trial, lab)
+            .map_err(|error| match error.downcast_ref() {
+                Some(TrialError::Interrupted) => Interrupted.into(),
+                _ => error,
+            })
+    }
+}
+
+impl InCluster {
+    fn run(&self, trial: &Trial, mut lab: LabTrial) -> anyhow::Result<Outcome> {
+        let kubectl = lab.kubectl.clone().context("manifests need a cluster")?;
+        let stop = lab.stop_flag();
+        let is_stopped = || stop.load(Ordering::Relaxed);
+        let nodes: Vec<String> = lab
+            .nodes()
+            .iter()
+            .map(|node| node.name.to_string())
+            .collect();
+        let objects = Objects::parse(&kubectl, &self.manifests)?;
+        let deployments = objects.deployments();
+        for name in self.pinned.keys() {
+            ensure!(
+                deployments.iter().any(|(known, _)| known == name),
+                "pinned: there is no Deployment `{name}`"
+            );
+        }
+        let start = self.start_nodes(&deployments, trial);
+        let start_names: BTreeMap<String, Vec<String>> = start
+            .iter()
+            .map(|(name, indices)| {
+                (
+                    name.clone(),
+                    indices.iter().map(|node| nodes[*node].clone()).collect(),
+                )
+            })
+            .collect();
+
+        let namespace =
+            TrialNamespace::create(&kubectl, self.plan.watch.window.as_duration(), &is_stopped)?;
+        namespace.deploy(objects, &nodes, &start_names)?;
+        let address = namespace.address(&self.entry, self.port)?;
+        let named = trial
+            .topology
+            .matrix
+            .names()
+            .iter()
+            .position(|name| Some(name) == self.clients.as_ref());
+        let clients = named
+            .or_else(|| start.get(&self.entry)?.first().copied())
+            .unwrap_or(0);
+        let mut programs = self.start_loads(trial, &lab, clients, address)?;
+        namespace.start_rescheduler(&self.spec(trial.strategy))?;
+        lab.reset_counters()?;
+        programs.start_load(&mut lab)?;
+        let begun =
+            Timestamp(SystemTime::now() + lab.start.saturating_duration_since(Instant::now()));
+        let mut history = self.play_timeline(&mut lab, &mut programs)?;
+        let summary = namespace.summary()?;
+        if let Some(last) = self.steps.last() {
+            // The controller would blame the overload on its last round, and roll that back.
+            namespace.stop_rescheduler()?;
+            wait_until(last.end(), &mut lab, &mut programs)?;
+        }
+        programs.wait_for_loads(&lab, self.plan.timeout, |_| {})?;
+        let requests = programs.records(&lab)?;
+        let conduct = lab.conduct()?;
+        namespace.delete()?;
+
+        let mut plan = self.plan.clone();
+        plan.application.services = deployments
+            .into_iter()
+            .map(|(name, _)| workload(name))
+            .collect();
+        let workloads: Vec<&String> = plan
+            .application
+            .services
+            .iter()
+            .map(|service| &service.name)
+            .collect();
+        history.extend(
+            summary
+                .moves
+                .iter()
+                .filter_map(|pod_move| history_entry(pod_move, &workloads, &nodes, begun)),
+        );
+        history.sort_by_key(|event| event.at);
+        let (regular, tested): (Vec<_>, Vec<_>) = requests
+            .iter()
+            .cloned()
+            .partition(|(_, record)| record.intended < Moment::START + plan.duration);
+        let tested: Vec<_> = tested
+            .iter()
+            .map(|(kind, record)| ended(&plan, *kind, record))
+            .collect();
+        let mut outcome = outcome_of_requests(&plan, trial, &regular, &history);
+        load_test::add_results(&mut outcome, &self.steps, &tested);
+        add_summary(&mut outcome, &summary);
+        let departures: Vec<_> = requests
+            .iter()
+            .map(|(_, record)| record.departure())
+            .collect();
+        conduct.note(
+            &mut outcome,
+            &departures,
+            plan.watch.rule.target,
+            TimeScale::ONE,
+        );
+        Ok(outcome)
+    }
+
+    /// Starts one load generator per request kind. They wait for a shared start time.
+    fn start_loads(
+        &self,
+        trial: &Trial,
+        lab: &LabTrial,
+        node: NodeIndex,
+        address: SocketAddr,
+    ) -> anyhow::Result<Programs> {
+        let mut traces = BTreeMap::<usize, String>::new();
+        let steps = self.steps.iter().flat_map(|step| step.sends(trial.streams));
+        for (at, kind) in Sends::new(&self.plan, trial.streams).chain(steps) {
+            let trace = traces
+                .entry(kind)
+                .or_insert_with(|| "at_ms,client\n".to_owned());
+            writeln!(trace, "{:.6},0", at.since(Moment::START).as_millis_f64())?;
+        }
+        let mut programs = Programs::default();
+        let timeout = self.plan.timeout;
+        for (kind, trace) in traces {
+            let args = load_args_to(
+                &format!("http://{address}{}", self.paths[kind]),
+                kind,
+                timeout,
+                timeout,
+            );
+            programs.add_numbered_load(lab, node, kind, &trace, &args)?;
+        }
+        programs.wait_until_ready(lab)?;
+        Ok(programs)
+    }
+
+    fn play_timeline(
+        &self,
+        lab: &mut LabTrial,
+        programs: &mut Programs,
+    ) -> anyhow::Result<Vec<HistoryEntry>> {
+        let mut history = Vec::new();
+        for (at, change) in &self.plan.changes {
+            wait_until(*at, lab, programs)?;
+            let begun = lab.now();
+            let (description, what) = match change {
+                Change::Delays(new) => {
+                    lab.set_delays(&new.matrix)?;
+                    (new.words(), HistoryEvent::Delays)
+                }
+                Change::Link(link) => {
+                    lab.set_link(link)?;
+                    (link.words(), HistoryEvent::Links(link.words()))
+                }
+                Change::FailMove(_) => continue,
+            };
+            lab.note(description, *at, begun);
+            history.push(HistoryEntry { at: *at, what });
+        }
+        wait_until(Moment::START + self.plan.duration, lab, programs)?;
+        Ok(history)
+    }
+}
+
+fn wait_until(moment: Moment, lab: &mut LabTrial, programs: &mut Programs) -> anyhow::Result<()> {
+    while let Some(left) = lab.instant(moment).checked_duration_since(Instant::now()) {
+        lab.check_stop()?;
+        programs.check()?;
+        std::thread::sleep(left.min(TICK));
+    }
+    lab.check_nodes()
+}
+
+/// Converts the result of a pod move to an entry in the trial's history, using the controller's
+/// timestamp.
+fn history_entry(
+    pod_move: &PodMove,
+    workloads: &[&String],
+    nodes: &[String],
+    begun: Timestamp,
+) -> Option<HistoryEntry> {
+    let [from, to] = [&pod_move.spec.from, &pod_move.spec.to]
+        .map(|name| nodes.iter().position(|node| node == name));
+    let moved = Move {
+        service: workloads
+            .iter()
+            .position(|name| **name == pod_move.spec.workload)?,
+        from: from?,
+        to: to?,
+    };
+    let elapsed = u64::try_from(pod_move.status.since?.since(begun).as_nanos()).ok()?;
+    Some(HistoryEntry {
+        at: Moment::START + Span::from_nanos(elapsed),
+        what: match pod_move.status.phase {
+            Phase::Done => HistoryEvent::Moved(moved),
+            phase if phase.is_final() => {
+                HistoryEvent::Stayed(moved, pod_move.status.message.clone())
+            }
+            _ => HistoryEvent::Stayed(moved, "the trial ended first".to_owned()),
+        },
+    })
+}
+
+fn add_summary(outcome: &mut Outcome, summary: &Summary) {
+    let durations: Vec<f64> = (summary.moves.iter())
+        .filter(|pod_move| pod_move.status.phase == Phase::Done)
+        .filter_map(|pod_move| {
+            Some(
+                pod_move
+                    .status
+                    .since?
+                    .since(pod_move.metadata.creation_timestamp?)
+                    .as_secs_f64(),
+            )
+        })
+        .collect();
+    let move_time =
+        (!durations.is_empty()).then(|| durations.iter().sum::<f64>() / durations.len() as f64);
+    for (name, value) in [
+        ("moveTime", move_time),
+        ("rollbacks", Some(summary.rollbacks as f64)),
+        ("predictionError", summary.prediction_error),
+    ] {
+        outcome
+            .metrics
+            .extend(value.map(|value| (name.to_owned(), value)));
+    }
+    let problem = summary.problem.as_ref();
+    outcome.caveats.extend(problem.map(|problem| {
+        format!("At the end the rescheduler could not observe the application: {problem}.")
+    }));
+}

@@ -1,0 +1,262 @@
+//! Figures for rescheduling: response times over time and by request kind.
+
+use super::kind::ReschedulingFacts;
+use super::tally::{HistoryRow, KindRow, RECOVERY, SecondRow};
+use crate::curves::{Curves, seconds};
+use longhaul_experiment::kind::{ByRequest, Shown};
+use longhaul_experiment::report::{self, Given, TrialTables, figure, table, tops};
+use longhaul_experiment::table::{Table, TableRow};
+use longhaul_report::page::{Block, Cell};
+use longhaul_report::plot::{Axis, Bar, BarGroup, Bars, Bound, Line, LinePoint, Lines};
+use longhaul_report::statistics::Cells;
+
+const CAVEAT: &str = "In simulation each service has its own cores, so only capacity prevents putting all of them on one \
+     node, and calls cost no more than the delays between nodes and the time of services.";
+
+impl Shown for ReschedulingFacts {
+    fn headlines(&self) -> Vec<&str> {
+        vec!["meanTime", "onTarget", "good", "moves"]
+    }
+
+    fn figures(&self, given: &Given) -> Vec<Block> {
+        let mut blocks = vec![over_time(self, given), kinds(self, given)];
+        for (strategy, name) in given.strategies() {
+            if let Some(trial) = given.on_first(strategy).next() {
+                let title = format!("{name}: one trial");
+                let inner = vec![
+                    single(self, (name, changes(self, given)), trial),
+                    events(name, trial),
+                ];
+                blocks.push(Block::Fold(title, inner));
+            }
+        }
+        blocks
+    }
+
+    fn shared(&self) -> &'static str {
+        "meet the same requests"
+    }
+
+    fn caveat(&self) -> Option<&'static str> {
+        Some(CAVEAT)
+    }
+
+    fn absence(&self, metric: &str) -> Option<&'static str> {
+        (metric == RECOVERY && !self.changes.is_empty()).then_some("not reached")
+    }
+
+    fn by_request(&self) -> Option<ByRequest<'_>> {
+        Some(ByRequest {
+            kinds: &self.requests,
+            metrics: &["meanTime", "p50", "p95", "p99", "answered", "good", "lost"],
+            table: KindRow::TABLE,
+        })
+    }
+
+    fn of_request(&self, table: &Table, metric: &str, request: &str) -> Option<f64> {
+        let rows = table.read::<KindRow>().ok()?;
+        let row = rows.iter().find(|row| row.request == request)?;
+        let counted = self.duration.saturating_sub(self.warm_up);
+        row.metric(metric, counted)
+    }
+}
+
+/// Returns, for each second, the mean response time over the preceding window, for one request kind
+/// or all. The mean is NaN if the window has no responses.
+fn rolling(facts: &ReschedulingFacts, trial: &TrialTables, kind: Option<&str>) -> Vec<f64> {
+    // For each second, the number of good requests and the sum of their response times.
+    let mut seconds = vec![(0.0, 0.0); seconds(facts.duration).len()];
+    for row in trial.rows::<SecondRow>() {
+        if kind.is_none_or(|kind| kind == row.request)
+            && let Some((good, ms)) = seconds.get_mut(row.second)
+        {
+            *good += f64::from(row.good);
+            *ms += row.sum_ms;
+        }
+    }
+    let length = usize::try_from(facts.window.as_nanos() / 1_000_000_000).unwrap_or(1);
+    (0..seconds.len())
+        .map(|second| {
+            let window = &seconds[(second + 1).saturating_sub(length.max(1))..=second];
+            let (good, ms) = window.iter().fold((0.0, 0.0), |(good, ms), second_sum| {
+                (good + second_sum.0, ms + second_sum.1)
+            });
+            ms / good
+        })
+        .collect()
+}
+
+/// Returns the time and label of each change of the network.
+fn changes(facts: &ReschedulingFacts, given: &Given) -> Vec<(f64, String)> {
+    facts
+        .changes
+        .iter()
+        .map(|at| {
+            let name = format!("at {at}");
+            let entry = given.point.setting.iter().find(|(what, _)| *what == name);
+            let label = entry.map_or_else(|| "other delays".to_owned(), |(_, label)| label.clone());
+            (at.as_secs_f64(), label)
+        })
+        .collect()
+}
+
+fn over_time(facts: &ReschedulingFacts, given: &Given) -> Block {
+    let curves = Curves::read(given, |trial| rolling(facts, trial, None));
+    let strategies = curves.lines(&seconds(facts.duration), f64::INFINITY, |means, second| {
+        means[second]
+    });
+    let mut subtitle = vec![format!("rolling window of {}", facts.window)];
+    subtitle.extend(curves.subtitle());
+    let title = "Mean response time, over time";
+    let picture = picture(facts, title, subtitle, strategies, changes(facts, given));
+    let caption = format!(
+        "The mean response time of the requests sent in the last {}, by strategy.",
+        facts.window
+    );
+    figure("response-times", caption, picture)
+}
+
+fn picture(
+    facts: &ReschedulingFacts,
+    title: &str,
+    subtitle: Vec<String>,
+    lines: Vec<Line>,
+    events: Vec<(f64, String)>,
+) -> Lines {
+    let target = facts.target.as_millis_f64();
+    let reached = tops(&lines).into_iter().chain([target]);
+    let y = Axis::from_zero("mean response time (ms)", reached, false);
+    let end = facts.duration.as_secs_f64();
+    let x = Axis::over("time since the start of the run (s)", [0.0, end]);
+    Lines {
+        events,
+        bounds: vec![Bound::Level(target, format!("target: {}", facts.target))],
+        ..report::picture(title, subtitle, (x, y), lines)
+    }
+}
+
+/// Returns the bar for a strategy's mean response time of one request kind.
+fn kind_bar(given: &Given, strategy: usize, kind: &str) -> Bar {
+    let cells = given.trials_for(strategy).filter_map(|trial| {
+        let rows = trial.rows::<KindRow>();
+        let row = rows.iter().find(|row| row.request == kind)?;
+        Some((trial.record.place(), row.mean_ms))
+    });
+    let estimate = Cells::new(cells).estimate();
+    Bar {
+        category: strategy,
+        value: estimate.map(|estimate| estimate.mean),
+        interval: estimate
+            .filter(|estimate| estimate.half.is_some())
+            .map(|estimate| {
+                let (low, high) = estimate.bounds();
+                (low.max(0.0), high)
+            }),
+        dots: Vec::new(),
+        text: estimate.map_or_else(String::new, |estimate| format!("{:.0}", estimate.mean)),
+    }
+}
+
+/// Plots the mean response time of each request kind.
+fn kinds(facts: &ReschedulingFacts, given: &Given) -> Block {
+    let groups: Vec<BarGroup> = facts
+        .requests
+        .iter()
+        .map(|kind| BarGroup {
+            name: kind.clone(),
+            bars: given
+                .strategies()
+                .map(|(strategy, _)| kind_bar(given, strategy, kind))
+                .collect(),
+        })
+        .collect();
+    let ends = groups
+        .iter()
+        .flat_map(|group| &group.bars)
+        .filter_map(|bar| bar.interval.map(|(_, high)| high).or(bar.value));
+    let strategies = given.strategies();
+    let picture = Bars {
+        title: "Each kind of request".to_owned(),
+        subtitle: vec![
+            format!("bar: mean over {}", given.over),
+            "line: 95 % interval".to_owned(),
+        ],
+        y: Axis::from_zero("mean response time (ms)", ends, false),
+        x: "kind of request".to_owned(),
+        groups,
+        categories: strategies.map(|(_, name)| name.to_owned()).collect(),
+        bounds: Vec::new(),
+    };
+    let caption = "The mean response time of each kind of request over the whole run. A placement that is good for the kind with \
+                   the most traffic can be worse for others.";
+    figure("kinds", caption.to_owned(), picture)
+}
+
+/// Plots one trial's response times by request kind, and marks all network changes and service
+/// moves.
+fn single(
+    facts: &ReschedulingFacts,
+    (name, mut marked): (&str, Vec<(f64, String)>),
+    trial: &TrialTables,
+) -> Block {
+    // Moves within one window share a marker.
+    let mut moves: Vec<(f64, usize)> = Vec::new();
+    for row in trial.rows::<HistoryRow>() {
+        if row.event != "moved" {
+            continue;
+        }
+        match moves.last_mut() {
+            Some((last, count)) if row.at_s - *last < facts.window.as_secs_f64() => *count += 1,
+            _ => moves.push((row.at_s, 1)),
+        }
+    }
+    marked.extend(moves.into_iter().map(|(at, count)| match count {
+        1 => (at, "1 service moved".to_owned()),
+        _ => (at, format!("{count} services moved")),
+    }));
+    marked.sort_by(|a, b| a.0.total_cmp(&b.0));
+    let subtitle = vec![
+        format!("rolling window of {}", facts.window),
+        "the first repetition".to_owned(),
+    ];
+    let kinds = facts
+        .requests
+        .iter()
+        .enumerate()
+        .map(|(category, kind): (usize, &String)| {
+            let means = rolling(facts, trial, Some(kind));
+            let points = seconds(facts.duration).into_iter().zip(means);
+            Line {
+                name: kind.clone(),
+                category,
+                points: points
+                    .map(|(second, mean)| LinePoint::upright(second, mean, (mean, mean)))
+                    .collect(),
+            }
+        })
+        .collect();
+    let title = format!("{name}: each kind of request, over time");
+    let picture = picture(facts, &title, subtitle, kinds, marked);
+    let caption = format!(
+        "Response times of a trial with {name}, with every change of delays and all moves."
+    );
+    let file = format!("course-{}", trial.record.strategy + 1);
+    figure(&file, caption, picture)
+}
+
+fn events(name: &str, trial: &TrialTables) -> Block {
+    let history = trial.rows::<HistoryRow>();
+    let rows = history.iter().map(|row| {
+        let route = if row.from.is_empty() {
+            String::new()
+        } else {
+            format!("{} → {}", row.from, row.to)
+        };
+        let at = format!("{:.3}", row.at_s);
+        let cells = [&at, &row.event, &row.service, &route, &row.why];
+        cells.map(Cell::plain).to_vec()
+    });
+    let caption = format!("What happened in that trial of {name}");
+    let head = ["at (s)", "event", "service", "moved", "why"];
+    Block::Table(table(caption, &head, rows.collect()))
+}

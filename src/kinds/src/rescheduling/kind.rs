@@ -1,0 +1,141 @@
+//! The [`Kind`] and [`Scenario`] implementations for rescheduling.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::build::rescheduling;
+use super::conduct::Decider;
+use super::tally::METRICS;
+use super::{Rescheduling, cluster, later_delays, simulate};
+use longhaul_core::units::{Moment, Span};
+use longhaul_experiment::kind::{Clock, Facts, Kind, Policy, Scenario, Simulated, Unplayed};
+use longhaul_experiment::lab::Live;
+use longhaul_experiment::outcome::Metric;
+use longhaul_experiment::plan::{Failure, Part, Trial};
+use longhaul_external::Partner;
+use longhaul_matrix::DelayMatrix;
+use longhaul_policies::placement;
+
+/// Name of this kind's section in a plan.
+const NAME: &str = "rescheduling";
+
+/// The experiment kind that moves an application's services while it runs.
+pub(crate) static KIND: ReschedulingKind = ReschedulingKind;
+
+pub(crate) struct ReschedulingKind;
+
+impl Kind for ReschedulingKind {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn title(&self) -> &'static str {
+        "Rescheduling services"
+    }
+
+    fn template(&self) -> &'static str {
+        include_str!("template.yaml")
+    }
+
+    fn policies(&self) -> Vec<Policy> {
+        placement::policies()
+            .map(|policy| Policy {
+                kind: NAME,
+                name: policy.name,
+                what: policy.what,
+                parameters: policy.parameters,
+            })
+            .collect()
+    }
+
+    fn metrics(&self) -> Option<&'static [Metric]> {
+        Some(&METRICS)
+    }
+
+    fn program(&self) -> Option<Policy> {
+        Some(Policy::program(NAME))
+    }
+
+    fn scenario(&self, part: &Part) -> Result<Arc<dyn Scenario>, Failure> {
+        if cluster::has_manifests(part) {
+            return Ok(Arc::new(cluster::InCluster::read(part)?));
+        }
+        Ok(Arc::new(rescheduling(part)?))
+    }
+
+    fn facts(&self, written: Value) -> serde_json::Result<Facts> {
+        Facts::read::<ReschedulingFacts>(NAME, written)
+    }
+}
+
+impl Scenario for Rescheduling {
+    fn metrics(&self) -> &'static [Metric] {
+        &METRICS
+    }
+
+    fn words(&self) -> Vec<(String, String)> {
+        let mut words = self.in_words();
+        self.layout.describe(&self.application, &mut words);
+        words.0
+    }
+
+    fn facts(&self) -> Facts {
+        let facts = ReschedulingFacts {
+            duration: self.duration,
+            warm_up: self.warm_up,
+            target: self.watch.rule.target,
+            window: self.watch.window,
+            requests: self
+                .application
+                .requests
+                .iter()
+                .map(|kind| kind.name.clone())
+                .collect(),
+            changes: self.path_changes().collect(),
+        };
+        Facts::from_report(NAME, facts)
+    }
+
+    fn later_delays(&self) -> Vec<(String, &DelayMatrix)> {
+        later_delays(&self.changes)
+    }
+
+    fn simulate(&self, trial: &Trial, clock: Clock) -> Result<Simulated, String> {
+        let policy = trial.strategy.policy.name;
+        let policy =
+            placement::find(policy).ok_or_else(|| format!("`{policy}` does not place services"))?;
+        let decider = Decider::policy(policy, trial);
+        simulate::simulate(self, decider, trial, clock).map_err(|error| error.to_string())
+    }
+
+    fn simulate_program(
+        &self,
+        trial: &Trial,
+        clock: Clock,
+        partner: &mut dyn Partner,
+    ) -> Option<Result<Simulated, Unplayed>> {
+        let decider = Decider::program(partner, trial).map_err(Unplayed::Program);
+        Some(decider.and_then(|decider| simulate::simulate(self, decider, trial, clock)))
+    }
+
+    fn live(&self) -> Option<&dyn Live> {
+        Some(self)
+    }
+}
+
+/// Scenario parameters that the figures need. Times are in nanoseconds.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct ReschedulingFacts {
+    pub(super) duration: Span,
+    pub(super) warm_up: Span,
+    /// Target for the mean response time.
+    pub(super) target: Span,
+    /// Length of the sliding window over which response times are averaged.
+    pub(super) window: Span,
+    pub(super) requests: Vec<String>,
+    /// Times at which delays change.
+    pub(super) changes: Vec<Moment>,
+}

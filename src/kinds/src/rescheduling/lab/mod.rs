@@ -1,0 +1,181 @@
+//! Rescheduling with real processes: services, a proxy per node and load generators. Services move
+//! under load.
+
+mod files;
+pub(super) mod records;
+mod running;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Instant;
+
+use anyhow::Context;
+use serde_json::Value;
+
+use self::files::{APPLICATION, instance_name, instances, loads, proxy, service};
+use self::records::{outcome, requests};
+use super::conduct::{Conductor, Decider, HistoryEntry};
+use super::migration::{Instance, InstanceEvent};
+use super::start::{begin, overload_caveat};
+use super::{Change, Rescheduling};
+use longhaul_core::topology::NodeIndex;
+use longhaul_core::units::Span;
+use longhaul_experiment::lab::Live;
+use longhaul_experiment::lab::process::Program;
+use longhaul_experiment::lab::programs::{Programs, load_args};
+use longhaul_experiment::lab::proxies::Pending;
+use longhaul_experiment::lab::trial::LabTrial;
+use longhaul_experiment::outcome::Outcome;
+use longhaul_experiment::plan::{PlanProblem, Trial};
+use longhaul_experiment::run::{reading, with_program};
+use longhaul_experiment::time_scale::TimeScale;
+use longhaul_policies::placement::{self, Placement};
+
+impl Live for Rescheduling {
+    fn check(&self, scale: TimeScale) -> Result<(), PlanProblem> {
+        self.changes
+            .iter()
+            .try_for_each(|(_, change)| match change {
+                Change::Delays(new) => scale.check(&new.matrix),
+                Change::Link(link) => link.check(scale),
+                Change::FailMove(_) => Ok(()),
+            })
+    }
+
+    fn duration(&self) -> Span {
+        self.duration
+    }
+
+    fn play(&self, trial: &Trial, lab: LabTrial) -> anyhow::Result<Outcome> {
+        let scale = lab.scale;
+        let nodes = lab.nodes().len();
+        let mut lab = LabApplication {
+            plan: self,
+            lab,
+            programs: Programs::default(),
+            placed: Vec::new(),
+            starting: BTreeMap::new(),
+            to_fail: BTreeSet::new(),
+            open: BTreeSet::new(),
+            pending: Vec::new(),
+            traffic: vec![Value::Array(Vec::new()); nodes],
+        };
+        lab.assemble(trial)?;
+        let placement = begin(self, trial)?;
+        let history = conduct(self, trial, placement, &mut lab)?;
+        lab.programs
+            .wait_for_loads(&lab.lab, self.timeout, |_| {})?;
+        let calls = lab.count()?;
+        let requests = requests(self, lab.programs.records(&lab.lab)?)?;
+        let conduct = lab.lab.conduct()?;
+        let mut outcome = outcome(self, trial, &requests, &history, &calls);
+        outcome.caveats.extend(overload_caveat(self, trial)?);
+        let departures: Vec<_> = requests
+            .iter()
+            .map(|(_, record)| record.departure())
+            .collect();
+        conduct.note(&mut outcome, &departures, self.watch.rule.target, scale);
+        Ok(outcome)
+    }
+}
+
+/// Runs the trial with its built-in policy or its external program. A single process of that
+/// program decides for all nodes.
+fn conduct(
+    plan: &Rescheduling,
+    trial: &Trial,
+    placement: Placement,
+    lab: &mut LabApplication,
+) -> anyhow::Result<Vec<HistoryEntry>> {
+    let begun = Instant::now();
+    let clock = || reading(begun);
+    let Some(command) = &trial.strategy.program else {
+        let policy = placement::find(trial.strategy.policy.name)
+            .context("this strategy does not place services")?;
+        let decider = Decider::policy(policy, trial);
+        return Conductor::new(plan, decider, trial, placement, &clock).play(lab);
+    };
+    with_program(command, &lab.lab.plan_folder.clone(), |program| {
+        let decider = Decider::program(program, trial)?;
+        Conductor::new(plan, decider, trial, placement, &clock).play(lab)
+    })
+}
+
+/// An instance of a service.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Placed {
+    service: usize,
+    node: NodeIndex,
+}
+
+/// An application that runs in a lab.
+struct LabApplication<'a> {
+    plan: &'a Rescheduling,
+    lab: LabTrial<'a>,
+    programs: Programs,
+    /// All instances, including those that have ended.
+    placed: Vec<Placed>,
+    /// Instances that are starting, with their readiness deadlines.
+    starting: BTreeMap<Instance, Instant>,
+    /// Services whose next new instance is made to fail.
+    to_fail: BTreeSet<usize>,
+    /// Instances that requests are routed to.
+    open: BTreeSet<Instance>,
+    pending: Vec<Pending<InstanceEvent>>,
+    /// Each proxy's latest traffic report.
+    traffic: Vec<Value>,
+}
+
+impl LabApplication<'_> {
+    /// Starts all processes, then starts the load generators simultaneously.
+    fn assemble(&mut self, trial: &Trial) -> anyhow::Result<()> {
+        let services = self.plan.application.services.len();
+        let replicas = self
+            .plan
+            .layout
+            .replicas(services, trial.topology.matrix.names());
+        for (replica, node) in begin(self.plan, trial)?.iter() {
+            let service = replicas[replica].service;
+            self.open.insert(self.placed.len());
+            self.placed.push(Placed { service, node });
+        }
+        self.write_instances()?;
+        let scale = self.lab.scale;
+        let timeout = scale.on_testbed(self.plan.timeout);
+        for node in 0..self.lab.nodes().len() {
+            self.lab.files.write(node, APPLICATION, &self.plan.text)?;
+            self.programs
+                .add_proxy(&self.lab, &proxy(self.plan, timeout, node))?;
+        }
+        for number in 0..self.placed.len() {
+            self.lab.check_stop()?;
+            let service = self.service(number)?;
+            self.programs.services.insert(number, service);
+        }
+        for (node, trace) in loads(self.plan, trial, scale)? {
+            let mut args = load_args(node, timeout, timeout);
+            args.extend(["--application", APPLICATION].map(str::to_owned));
+            self.programs.add_load(&self.lab, node, &trace, &args)?;
+        }
+        self.programs.wait_until_ready(&self.lab)?;
+        self.lab.reset_counters()?;
+        self.programs.start_load(&mut self.lab)
+    }
+
+    fn service(&self, number: Instance) -> anyhow::Result<Program> {
+        let instance = self.placed[number];
+        let args = service(
+            self.plan,
+            self.lab.scale,
+            self.lab.nodes(),
+            number,
+            instance,
+        );
+        self.lab
+            .program(&format!("service-{}", number + 1), &args, instance.node)
+    }
+
+    fn write_instances(&mut self) -> anyhow::Result<()> {
+        let instances = instances(self.plan, &self.placed, &self.open, self.lab.nodes());
+        self.programs.write_instances(&self.lab, &instances)
+    }
+}

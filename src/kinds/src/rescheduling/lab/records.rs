@@ -1,0 +1,189 @@
+//! Converts proxy reports and load generator records into a trial's outcome, in plan time.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::Context;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::rescheduling::Rescheduling;
+use crate::rescheduling::conduct::HistoryEntry;
+use crate::rescheduling::rescheduler::Counted;
+use crate::rescheduling::tally::{Ended, Tally};
+use longhaul_application::GraphService;
+use longhaul_core::topology::NodeIndex;
+use longhaul_core::units::{Moment, Span};
+use longhaul_experiment::lab::programs::Record;
+use longhaul_experiment::outcome::Outcome;
+use longhaul_experiment::plan::Trial;
+use longhaul_experiment::table::{Decimals, Table, TableRow};
+use longhaul_experiment::time_scale::TimeScale;
+
+/// A row in the response from a proxy's `/traffic` endpoint.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Row {
+    caller: String,
+    service: String,
+    request_bytes: u64,
+    response_bytes: u64,
+    good: u64,
+    failed: u64,
+    time_ns: u64,
+}
+
+/// Sums the traffic reports of all proxies.
+pub(super) fn counted(
+    plan: &Rescheduling,
+    scale: TimeScale,
+    answers: &[Value],
+) -> serde_json::Result<Counted> {
+    let services = &plan.application.services;
+    let mut counted = Counted::default();
+    for answer in answers {
+        for row in Vec::<Row>::deserialize(answer)? {
+            if row.caller.is_empty() {
+                let seen = &mut counted.seen;
+                seen.good += row.good;
+                seen.failed += row.failed;
+                seen.time = seen.time + scale.in_plan(Span::from_nanos(row.time_ns));
+            } else if let (Some(from), Some(to)) = (
+                service_index(services, &row.caller),
+                service_index(services, &row.service),
+            ) {
+                let flow = counted.flows.entry((from, to)).or_default();
+                flow.calls += row.good + row.failed;
+                flow.request += row.request_bytes;
+                flow.response += row.response_bytes;
+            }
+        }
+    }
+    Ok(counted)
+}
+
+fn service_index(services: &[GraphService], name: &str) -> Option<usize> {
+    services.iter().position(|service| service.name == name)
+}
+
+/// Pairs each record with the index of its request kind.
+pub(super) fn requests(
+    plan: &Rescheduling,
+    records: Vec<(NodeIndex, Record)>,
+) -> anyhow::Result<Vec<(usize, Record)>> {
+    let kinds = &plan.application.requests;
+    let mut requests = Vec::new();
+    for (node, record) in records {
+        let name = record.request.as_deref().unwrap_or_default();
+        let kind = kinds
+            .iter()
+            .position(|kind| kind.name == name)
+            .with_context(|| format!("node {} has an unknown request `{name}`", node + 1))?;
+        requests.push((kind, record));
+    }
+    Ok(requests)
+}
+
+/// Computes a trial's outcome. `calls` holds the call counts from the proxies.
+pub(super) fn outcome(
+    plan: &Rescheduling,
+    trial: &Trial,
+    requests: &[(usize, Record)],
+    history: &[HistoryEntry],
+    calls: &Counted,
+) -> Outcome {
+    let mut outcome = outcome_of_requests(plan, trial, requests, history);
+    outcome.evidence.push(call_table(plan, requests, calls));
+    outcome
+}
+
+/// Computes a trial's outcome from its request records alone.
+pub(in crate::rescheduling) fn outcome_of_requests(
+    plan: &Rescheduling,
+    trial: &Trial,
+    requests: &[(usize, Record)],
+    history: &[HistoryEntry],
+) -> Outcome {
+    let mut tally = Tally::default();
+    for (kind, record) in requests {
+        tally.end(ended(plan, *kind, record));
+    }
+    let mut outcome = tally.outcome(plan, trial.topology.matrix.names(), history);
+    let every = requests.iter().map(|(kind, record)| RequestRow {
+        request: plan.application.requests[*kind].name.clone(),
+        intended_ms: record.intended.since(Moment::START).as_millis_f64(),
+        lateness_ms: record.departure().map_or(f64::NAN, Span::as_millis_f64),
+        latency_ms: record.latency.as_millis_f64(),
+        outcome: record.outcome.clone(),
+    });
+    outcome.evidence = vec![Table::from_rows(every)];
+    outcome
+}
+
+pub(in crate::rescheduling) fn ended(plan: &Rescheduling, kind: usize, record: &Record) -> Ended {
+    let is_good = record.outcome == "ok" && record.latency <= plan.timeout;
+    Ended {
+        kind,
+        sent: record.intended,
+        took: is_good.then_some(record.latency),
+    }
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct RequestRow {
+    request: String,
+    #[serde(with = "Decimals::<3>")]
+    intended_ms: f64,
+    #[serde(with = "Decimals::<3>")]
+    lateness_ms: f64,
+    #[serde(with = "Decimals::<3>")]
+    latency_ms: f64,
+    outcome: String,
+}
+
+impl TableRow for RequestRow {
+    const TABLE: &'static str = "every-request";
+}
+
+/// A table row with the observed and expected number of calls between two services. Too many calls
+/// indicate duplicates, and too few indicate lost calls.
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct CallRow {
+    caller: String,
+    service: String,
+    expected: u64,
+    calls: u64,
+    request_bytes: u64,
+    response_bytes: u64,
+}
+
+impl TableRow for CallRow {
+    const TABLE: &'static str = "calls";
+}
+
+fn call_table(plan: &Rescheduling, requests: &[(usize, Record)], counted: &Counted) -> Table {
+    let mut expected: BTreeMap<(usize, usize), u64> = BTreeMap::new();
+    for (kind, record) in requests {
+        if record.departure().is_none() {
+            continue;
+        }
+        let calls = &plan.application.requests[*kind].calls;
+        for call in calls {
+            for inner in call.steps.iter().flatten() {
+                *expected.entry((call.to, calls[*inner].to)).or_default() += 1;
+            }
+        }
+    }
+    let pairs: BTreeSet<_> = expected.keys().chain(counted.flows.keys()).collect();
+    let services = &plan.application.services;
+    Table::from_rows(pairs.into_iter().map(|pair| {
+        let flow = counted.flows.get(pair).copied().unwrap_or_default();
+        CallRow {
+            caller: services[pair.0].name.clone(),
+            service: services[pair.1].name.clone(),
+            expected: expected.get(pair).copied().unwrap_or(0),
+            calls: flow.calls,
+            request_bytes: flow.request,
+            response_bytes: flow.response,
+        }
+    }))
+}

@@ -1,0 +1,168 @@
+//! Experiments that reschedule a running application, as in the TraDE paper.
+//!
+//! An application's services call each other while delays change. When responses get too slow, a
+//! policy computes a new placement, and services move under load.
+
+mod build;
+mod cluster;
+mod conduct;
+mod document;
+mod figures;
+mod kind;
+mod lab;
+mod layout;
+mod migration;
+mod rescheduler;
+mod sends;
+mod simulate;
+mod spans;
+mod start;
+mod tally;
+mod words;
+
+pub(crate) use kind::KIND;
+pub(crate) use layout::Layout;
+
+use crate::fields::NewDelays;
+pub use crate::nodes::Capacities;
+use longhaul_application::ServiceGraph;
+use longhaul_core::units::{Delay, Moment, Rtt, Span};
+use longhaul_dataplane::workload::load::Trace;
+use longhaul_dataplane::workload::{Profile, ServiceTime};
+use longhaul_experiment::link::{Event, Link, OnPaths};
+use longhaul_matrix::{DelayMatrix, MAX_DELAY};
+use longhaul_policies::placement::problem::ServiceIndex;
+use longhaul_policies::placement::trade::trigger::Rule;
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct Rescheduling {
+    /// Length of the period in which requests are sent.
+    pub duration: Span,
+    /// Initial period that is excluded from the results.
+    pub warm_up: Span,
+    pub file: String,
+    pub application: ServiceGraph,
+    /// Text of the application file, which is passed to the service processes on a testbed.
+    pub text: String,
+    pub capacities: Capacities,
+    /// Services that do not move.
+    pub pinned: Vec<ServiceIndex>,
+    pub start: Start,
+    pub load: Load,
+    /// Processing time of a request at a service, excluding the calls that the service makes.
+    pub time: ServiceTime,
+    pub cores: usize,
+    pub timeout: Span,
+    /// The round trip between services on the same node.
+    pub local_rtt: Rtt,
+    /// Simulated startup time of a new instance. On a testbed, instances take however long they
+    /// really need.
+    pub start_time: Span,
+    /// The conditions that trigger a new placement.
+    pub watch: Watch,
+    pub changes: Vec<(Moment, Change)>,
+    pub(crate) layout: Layout,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum Change {
+    Delays(NewDelays),
+    /// Makes the next new instance of a service fail before it receives any requests.
+    FailMove(ServiceIndex),
+    Link(Link),
+}
+
+impl Event for Change {
+    fn from_link(link: Link) -> Self {
+        Self::Link(link)
+    }
+
+    fn on_paths(&mut self) -> OnPaths<'_> {
+        match self {
+            Self::Delays(new) => OnPaths::Delays(&new.matrix),
+            Self::Link(link) => OnPaths::Link(link),
+            Self::FailMove(_) => OnPaths::Nothing,
+        }
+    }
+}
+
+impl Rescheduling {
+    fn path_changes(&self) -> impl Iterator<Item = Moment> {
+        path_changes(&self.changes)
+    }
+
+    /// Returns the delay assumed for an unreachable path: half the clients' timeout.
+    fn unreachable(&self) -> Delay {
+        Delay::from_nanos(self.timeout.as_nanos() / 2).min(MAX_DELAY)
+    }
+}
+
+/// Returns the delay matrices among `changes`, with their labels.
+pub(crate) fn later_delays(changes: &[(Moment, Change)]) -> Vec<(String, &DelayMatrix)> {
+    changes
+        .iter()
+        .filter_map(|(at, change)| match change {
+            Change::Delays(new) => Some((format!("{}, from {at} on", new.file), &new.matrix)),
+            _ => None,
+        })
+        .collect()
+}
+
+/// Returns the times at which delays or links change, in order.
+pub(crate) fn path_changes(changes: &[(Moment, Change)]) -> impl Iterator<Item = Moment> {
+    changes.iter().filter_map(|(at, change)| match change {
+        Change::Delays(_) | Change::Link(_) => Some(*at),
+        Change::FailMove(_) => None,
+    })
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Start {
+    /// Services are placed one at a time, as the Kubernetes scheduler places pods.
+    Kubernetes,
+    /// Services start on the nodes in round-robin order.
+    Spread,
+    /// Each service starts on a random node.
+    Random,
+}
+
+/// The clients' requests. By default, clients run on the initial node of a request's entry service.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Load {
+    pub source: Source,
+    /// Fraction of requests of each kind, in the order in which the application defines the kinds.
+    pub mix: Vec<f64>,
+}
+
+/// How the send times of requests are determined.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Source {
+    Drawn(Profile),
+    /// Replayed from a trace file, which may also give each request's kind.
+    Traced {
+        file: String,
+        trace: Trace,
+    },
+}
+
+/// Settings for monitoring the application and triggering a new placement.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct Watch {
+    pub every: Span,
+    /// Sliding window over which requests and traffic are counted.
+    pub window: Span,
+    pub rule: Rule,
+    /// The unit in which traffic is passed to policies.
+    pub traffic: Traffic,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Traffic {
+    /// Traffic is measured in bytes, as in the TraDE paper.
+    Bytes,
+    /// Traffic is measured in calls. Each call costs one round trip, regardless of its size.
+    Calls,
+}
+
+#[cfg(test)]
+mod tests;

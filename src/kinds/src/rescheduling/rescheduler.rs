@@ -1,0 +1,470 @@
+//! [`Rescheduler`]: TraDE's adaptive scheduler, which decides when services move, and where.
+//! Performs no I/O.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use longhaul_application::{GraphService, KILOBYTE};
+use longhaul_core::topology::{NodeIndex, NodeName};
+use longhaul_core::units::{Delay, Moment};
+use longhaul_external::placement::{ReplacementTrigger, Situation};
+use longhaul_policies::placement::problem::{Draft, Edge, Service, ServiceIndex};
+use longhaul_policies::placement::trade::decision;
+use longhaul_policies::placement::trade::stress::{Counters, StressGraph};
+use longhaul_policies::placement::trade::trigger::{Reason, Seen, Trigger};
+use longhaul_policies::placement::{Cost, NO_DEADLINE, Placement, Placer, Problem, ProblemError};
+
+use super::layout::Replica;
+use super::{Capacities, Rescheduling, Traffic, Watch};
+use crate::nodes::resources;
+use longhaul_experiment::plan::Trial;
+
+/// Traffic between services, by caller and service.
+pub(super) type Flows = BTreeMap<(ServiceIndex, ServiceIndex), Flow>;
+
+/// Traffic from one service to another.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(super) struct Flow {
+    pub calls: u64,
+    pub request: u64,
+    pub response: u64,
+}
+
+/// A function that selects one counter of a [`Flow`].
+type Part = fn(&Flow) -> u64;
+
+/// Request and traffic counters, accumulated since the start of the load.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(super) struct Counted {
+    pub seen: Seen,
+    pub flows: Flows,
+}
+
+/// The services and nodes, which are constant during a trial.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Site<'a> {
+    pub services: &'a [GraphService],
+    pub pinned: &'a [ServiceIndex],
+    pub nodes: &'a [NodeName],
+    pub capacities: &'a Capacities,
+    pub replicas: Vec<Replica>,
+}
+
+impl<'a> Site<'a> {
+    pub(super) fn new(plan: &'a Rescheduling, trial: &Trial<'a>) -> Self {
+        let services = &plan.application.services;
+        let nodes = trial.topology.matrix.names();
+        Self {
+            services,
+            pinned: &plan.pinned,
+            nodes,
+            capacities: &plan.capacities,
+            replicas: plan.layout.replicas(services.len(), nodes),
+        }
+    }
+
+    /// Converts a replica to a service in a placement problem.
+    pub(super) fn service(&self, replica: &Replica, current: Option<NodeIndex>) -> Service {
+        let service = &self.services[replica.service];
+        let pinned = current.filter(|_| self.pinned.contains(&replica.service));
+        Service {
+            name: match replica.number {
+                0 => service.name.clone(),
+                number => format!("{}#{}", service.name, number + 1),
+            },
+            demand: vec![service.cpu, service.memory],
+            allowed: pinned
+                .map(|node| vec![node])
+                .or_else(|| replica.allowed.clone()),
+            current,
+            group: 0,
+        }
+    }
+
+    /// Returns all pairs of a replica of `from` and a replica of `to`. Traffic between the two
+    /// services is split evenly over these pairs.
+    fn pairs(&self, from: ServiceIndex, to: ServiceIndex) -> Vec<(usize, usize)> {
+        let [sources, targets] = [from, to].map(|service| {
+            let further = self.services.len()..self.replicas.len();
+            let further = further.filter(|index| self.replicas[*index].service == service);
+            std::iter::once(service).chain(further).collect::<Vec<_>>()
+        });
+        sources
+            .iter()
+            .flat_map(|source| targets.iter().map(|target| (*source, *target)))
+            .collect()
+    }
+
+    pub(super) fn split_calls(
+        &self,
+        calls: &BTreeMap<(usize, usize), u64>,
+    ) -> BTreeMap<(usize, usize), u64> {
+        let mut split = BTreeMap::new();
+        for ((from, to), calls) in calls {
+            let pairs = self.pairs(*from, *to);
+            split.extend(
+                pairs
+                    .iter()
+                    .map(|pair| (*pair, calls.div_ceil(pairs.len() as u64))),
+            );
+        }
+        split
+    }
+
+    fn split_edges(&self, edges: &[Edge]) -> Vec<Edge> {
+        let mut split = Vec::new();
+        for edge in edges {
+            let pairs = self.pairs(edge.from, edge.to);
+            split.extend(pairs.iter().map(|(from, to)| Edge {
+                from: *from,
+                to: *to,
+                request: edge.request.div_ceil(pairs.len() as u64),
+                response: edge.response.div_ceil(pairs.len() as u64),
+            }));
+        }
+        split
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Move {
+    pub service: ServiceIndex,
+    pub from: NodeIndex,
+    pub to: NodeIndex,
+}
+
+/// The result of running the placement policy once.
+#[derive(Debug, Clone, PartialEq)]
+pub(super) struct Decision {
+    /// Services to move. Empty if the policy keeps the placement or the gain is too small.
+    pub moves: Vec<Move>,
+    /// Traffic cost of the current placement.
+    pub before: Cost,
+    /// Traffic cost after the moves that the policy proposes.
+    pub after: Cost,
+}
+
+#[derive(Debug)]
+pub(super) struct Rescheduler {
+    watch: Watch,
+    trigger: Trigger,
+    /// Counter snapshots within the sliding window, oldest first.
+    counted: VecDeque<Counted>,
+}
+
+impl Rescheduler {
+    pub(super) fn new(watch: Watch) -> Self {
+        Self {
+            watch,
+            trigger: Trigger::new(watch.rule),
+            counted: VecDeque::from([Counted::default()]),
+        }
+    }
+
+    /// Records a periodic counter snapshot, and returns the reason if a new placement is due. No
+    /// placement is triggered while services are moving.
+    pub(super) fn observe(
+        &mut self,
+        now: Moment,
+        counted: Counted,
+        is_moving: bool,
+    ) -> Option<Reason> {
+        let intervals = self
+            .watch
+            .window
+            .as_nanos()
+            .div_ceil(self.watch.every.as_nanos().max(1));
+        while self.counted.len() as u64 > intervals {
+            self.counted.pop_front();
+        }
+        self.counted.push_back(counted);
+        if is_moving {
+            None
+        } else {
+            self.trigger.look(now, self.seen())
+        }
+    }
+
+    /// Returns the request statistics over the sliding window.
+    fn seen(&self) -> Seen {
+        let first = self
+            .counted
+            .front()
+            .map_or(Seen::default(), |counted| counted.seen);
+        let last = self
+            .counted
+            .back()
+            .map_or(Seen::default(), |counted| counted.seen);
+        Seen {
+            good: last.good.saturating_sub(first.good),
+            failed: last.failed.saturating_sub(first.failed),
+            time: last.time.saturating_sub(first.time),
+        }
+    }
+
+    /// Returns the context that is sent to an external program along with the placement problem.
+    pub(super) fn situation(&self, now: Moment, reason: Reason) -> Situation {
+        let seen = self.seen();
+        let mean = seen.time.as_millis_f64() / seen.good as f64;
+        let why = ReplacementTrigger {
+            mean_ms: (seen.good > 0).then(|| mean.into()),
+            target_ms: self.watch.rule.target.into(),
+            failed: match reason {
+                Reason::Slow(_) => None,
+                Reason::Failing(share) => Some(share),
+            },
+        };
+        // Like bytes, calls are averaged per interval.
+        let intervals = (self.counted.len() as u64).saturating_sub(1).max(1);
+        let first = self.counted.front();
+        let last = self.counted.back();
+        let calls = last
+            .into_iter()
+            .flat_map(|last| &last.flows)
+            .map(|(pair, flow)| {
+                let before = first.and_then(|first| first.flows.get(pair));
+                let calls = flow.calls - before.map_or(0, |flow| flow.calls);
+                (*pair, (calls + intervals / 2) / intervals)
+            });
+        Situation {
+            at: now,
+            why: Some(why),
+            calls: calls.collect(),
+        }
+    }
+
+    /// Returns the mean traffic between services per monitoring interval, over the sliding window.
+    pub(super) fn traffic(&self) -> StressGraph {
+        // Count each call as one kilobyte in each direction.
+        let each_call: Part = |flow| flow.calls * KILOBYTE;
+        let (received, sent): (Part, Part) = match self.watch.traffic {
+            Traffic::Bytes => (|flow| flow.request, |flow| flow.response),
+            Traffic::Calls => (each_call, each_call),
+        };
+        let mut counters = Vec::new();
+        for pair in self
+            .counted
+            .back()
+            .iter()
+            .flat_map(|last| last.flows.keys())
+        {
+            let samples = |part: Part| {
+                self.counted
+                    .iter()
+                    .map(|counted| counted.flows.get(pair))
+                    .map(|flow| flow.map_or(0, part))
+                    .collect()
+            };
+            counters.push(Counters {
+                from: pair.0,
+                to: pair.1,
+                received: samples(received),
+                sent: samples(sent),
+            });
+        }
+        let mut graph = StressGraph::default();
+        graph.update(Some(&counters));
+        graph
+    }
+
+    /// Computes a placement from the traffic in the sliding window and the row-major matrix
+    /// `delays`.
+    pub(super) fn decide(
+        &self,
+        site: &Site,
+        running: &Placement,
+        delays: Vec<Delay>,
+        placer: &mut dyn Placer,
+    ) -> Result<Decision, ProblemError> {
+        let problem = problem(site, running, &self.traffic(), delays)?;
+        let decision::Decision {
+            placement: found,
+            before,
+            after,
+        } = decision::decide(&problem, placer, NO_DEADLINE);
+        let mut moves = Vec::new();
+        if self.watch.rule.least_gain <= 0.0 || self.trigger.is_worth(before, after) {
+            for (service, from) in running.iter() {
+                let to = found.node(service);
+                if from != to {
+                    moves.push(Move { service, from, to });
+                }
+            }
+        }
+        Ok(Decision {
+            moves,
+            before,
+            after,
+        })
+    }
+}
+
+/// Builds the placement problem of the running services.
+fn problem(
+    site: &Site,
+    running: &Placement,
+    traffic: &StressGraph,
+    delays: Vec<Delay>,
+) -> Result<Problem, ProblemError> {
+    let replicas = site.replicas.iter().zip(running.nodes());
+    Problem::new(Draft {
+        services: replicas
+            .map(|(replica, node)| site.service(replica, Some(*node)))
+            .collect(),
+        edges: site.split_edges(traffic.edges()),
+        delays,
+        ..empty(site)
+    })
+}
+
+/// Returns an incomplete placement problem that has the nodes but no services yet.
+pub(super) fn empty(site: &Site) -> Draft {
+    let hosts = site.nodes.iter().map(|name| site.capacities.host(name));
+    Draft {
+        resources: resources(),
+        hosts: hosts.collect(),
+        delays: vec![Delay::ZERO; site.nodes.len() * site.nodes.len()],
+        ..Draft::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use crate::nodes::Capacity;
+    use longhaul_core::units::Span;
+    use longhaul_policies::parameters::{Given, Parameters};
+    use longhaul_policies::placement::trade::trigger::Rule;
+    use longhaul_policies::placement::{Setting, build, find};
+    use longhaul_sim::Streams;
+
+    fn watch(least_gain: f64) -> Watch {
+        Watch {
+            every: Span::from_secs(5),
+            window: Span::from_secs(10),
+            rule: Rule {
+                target: Span::from_millis(100),
+                errors: 0.05,
+                cool_down: Span::from_secs(10),
+                least_gain,
+            },
+            traffic: Traffic::Bytes,
+        }
+    }
+
+    fn counted(requests: u64, mean_ms: u64) -> Counted {
+        let flow = Flow {
+            calls: requests,
+            request: requests * 5_000,
+            response: requests * 3_000,
+        };
+        Counted {
+            seen: Seen {
+                good: requests,
+                failed: 0,
+                time: Span::from_millis(mean_ms * requests),
+            },
+            flows: Flows::from([((0, 1), flow)]),
+        }
+    }
+
+    fn placer(name: &str) -> Box<dyn Placer> {
+        let policy = find(name).unwrap();
+        let parameters = Parameters::new(policy.name, policy.parameters, &Given::new());
+        let setting = Setting {
+            parameters: parameters.unwrap(),
+            stream: Streams::new(1).stream("policy", 0),
+        };
+        build(policy, setting)
+    }
+
+    #[test]
+    fn trigger_uses_sliding_window() {
+        let mut rescheduler = Rescheduler::new(watch(0.0));
+        assert_eq!(rescheduler.observe(at(5), counted(100, 50), false), None);
+        // 100 more requests, with a total response time of 30 s.
+        assert_eq!(
+            rescheduler.observe(at(10), counted(200, 175), true),
+            None,
+            "services move"
+        );
+        assert_eq!(
+            rescheduler.observe(at(15), counted(200, 175), false),
+            Some(Reason::Slow(Span::from_millis(300)))
+        );
+        assert_eq!(
+            rescheduler.traffic().edges()[0].request,
+            250_000,
+            "bytes of a look, over two of them"
+        );
+        rescheduler.watch.traffic = Traffic::Calls;
+        assert_eq!(rescheduler.traffic().edges()[0].request, 50_000, "50 calls");
+        assert_eq!(
+            rescheduler.observe(at(20), counted(300, 400), false),
+            None,
+            "it has triggered just now"
+        );
+    }
+
+    fn at(seconds: u64) -> Moment {
+        Moment::START + Span::from_secs(seconds)
+    }
+
+    #[test]
+    fn decision_colocates_services_but_keeps_pinned_ones() {
+        let services = [service("a"), service("b")];
+        let nodes = ["n1".parse().unwrap(), "n2".parse().unwrap()];
+        let running = Placement::new(vec![0, 1]);
+        let capacities = Capacities {
+            each: Some(Capacity {
+                cpu: 1_000,
+                memory: 1_000,
+                used: (0, 0),
+            }),
+            own: Vec::new(),
+        };
+        let decide = |pinned: &[usize], least_gain, policy| {
+            let mut rescheduler = Rescheduler::new(watch(least_gain));
+            let now = Moment::from_millis(5_000);
+            rescheduler.observe(now, counted(100, 500), false).unwrap();
+            let site = Site {
+                services: &services,
+                pinned,
+                nodes: &nodes,
+                capacities: &capacities,
+                replicas: crate::rescheduling::Layout::default().replicas(2, &nodes),
+            };
+            let delays = [0, 8, 8, 0].map(Delay::from_millis).to_vec();
+            let found = rescheduler.decide(&site, &running, delays, &mut *placer(policy));
+            found.unwrap()
+        };
+        let found = decide(&[0], 0.1, "search");
+        assert_eq!(
+            found.moves,
+            [Move {
+                service: 1,
+                from: 1,
+                to: 0
+            }]
+        );
+        assert!(
+            found.before.as_kb_ms() > 0.0 && found.after.as_kb_ms() <= 0.0,
+            "{found:?}"
+        );
+        assert_eq!(decide(&[0, 1], 0.0, "search").moves, []);
+        assert_eq!(decide(&[], 0.0, "stay").moves, []);
+        assert_eq!(
+            decide(&[], 1.1, "search").moves,
+            [],
+            "nothing saves more than all"
+        );
+    }
+
+    fn service(name: &str) -> GraphService {
+        GraphService {
+            name: name.to_owned(),
+            cpu: 100,
+            memory: 64,
+        }
+    }
+}

@@ -1,0 +1,468 @@
+//! Simulates the application in virtual time.
+
+use std::collections::BTreeSet;
+
+use rand_chacha::ChaCha8Rng;
+
+use longhaul_core::topology::NodeIndex;
+use longhaul_core::units::{Delay, Moment, Rtt, Span};
+use longhaul_matrix::DelayMatrix;
+use longhaul_policies::placement::Placement;
+use longhaul_sim::{Fifo, Network, Passage, Queue, Streams};
+
+use super::Rescheduling;
+use super::conduct::{Conductor, Decider, Running};
+use super::migration::{Command, Instance, InstanceEvent};
+use super::rescheduler::Counted;
+use super::sends::Sends;
+use super::spans::Spans;
+use super::start::{begin, overload_caveat};
+use super::tally::{Ended, Tally};
+use longhaul_experiment::kind::{Clock, Simulated, Unplayed};
+use longhaul_experiment::link::Link;
+use longhaul_experiment::plan::Trial;
+
+/// A simulation event. Calls are identified by their slot (index) in the call table.
+#[derive(Debug, Clone, Copy)]
+enum Next {
+    /// A client sends a request of this kind.
+    Send(usize),
+    /// Retransmits a packet that has been lost the given number of times.
+    Again(usize, Direction, u32),
+    /// A call reaches its instance.
+    Arrive(usize),
+    /// A service finishes its own processing of a call, not counting the calls that it makes.
+    Worked(usize),
+    /// A call's response reaches its caller.
+    Answered(usize),
+    /// An instance becomes ready.
+    Ready(Instance),
+    /// Every balancer knows the instance.
+    Known(Instance),
+    /// An instance has drained.
+    Idle(Instance),
+    Failed(Instance),
+}
+
+/// Whether a packet carries a call or its response.
+#[derive(Debug, Clone, Copy)]
+enum Direction {
+    Request,
+    Response,
+}
+
+/// An instance of a service.
+#[derive(Debug)]
+struct Server {
+    service: usize,
+    node: NodeIndex,
+    cores: Fifo,
+    is_open: bool,
+    /// Number of calls in flight.
+    in_flight: usize,
+}
+
+/// A call in flight.
+#[derive(Debug, Clone, Copy, Default)]
+struct Call {
+    request: usize,
+    /// Index of this call in the call list of its request kind.
+    index: usize,
+    /// The parent call; `None` for a client's call.
+    parent: Option<usize>,
+    from: NodeIndex,
+    instance: Instance,
+    /// Arrival time at the instance.
+    arrived: Moment,
+    /// Number of sequential steps of child calls that have been started. `waiting` counts the
+    /// current step's outstanding calls.
+    step: usize,
+    waiting: usize,
+}
+
+#[derive(Debug, Default)]
+struct Request {
+    kind: usize,
+    sent: Moment,
+    /// Service time of each call. It is drawn in advance, so that a request costs the same wherever
+    /// the services run.
+    works: Vec<Span>,
+}
+
+/// A slab: a vector whose slots are reused after they are freed.
+#[derive(Debug, Default)]
+struct Slots<T> {
+    all: Vec<T>,
+    free: Vec<usize>,
+}
+
+impl<T> Slots<T> {
+    fn add(&mut self, value: T) -> usize {
+        if let Some(index) = self.free.pop() {
+            self.all[index] = value;
+            return index;
+        }
+        self.all.push(value);
+        self.all.len() - 1
+    }
+}
+
+/// Simulates a trial in which the given policy or program places the services.
+pub(super) fn simulate(
+    plan: &Rescheduling,
+    decider: Decider,
+    trial: &Trial,
+    clock: Clock,
+) -> Result<Simulated, Unplayed> {
+    let placement = begin(plan, trial)?;
+    let mut world = Virtual::new(plan, trial, &placement);
+    let history = Conductor::new(plan, decider, trial, placement, clock).play(&mut world)?;
+    // Drain the requests in flight, so that slow ones are counted correctly.
+    while world.advance(Moment::from_nanos(u64::MAX))?.is_some() {}
+    let spans = world.spans.metrics();
+    let mut outcome = world
+        .tally
+        .outcome(plan, trial.topology.matrix.names(), &history);
+    outcome.metrics.extend(spans);
+    outcome.caveats.extend(overload_caveat(plan, trial)?);
+    Ok(Simulated {
+        outcome,
+        events: world.queue.taken(),
+    })
+}
+
+struct Virtual<'a> {
+    plan: &'a Rescheduling,
+    /// Number of calls per service, for round-robin over its replicas.
+    turns: Vec<usize>,
+    /// Index of the trial's topology in the plan.
+    topology: usize,
+    streams: Streams,
+    /// True if an external program decides the placement.
+    has_program: bool,
+    now: Moment,
+    queue: Queue<Next>,
+    network: Network,
+    servers: Vec<Server>,
+    /// The node that the clients run on, for each request kind.
+    clients: Vec<NodeIndex>,
+    requests: Slots<Request>,
+    calls: Slots<Call>,
+    sends: Sends<'a>,
+    works: ChaCha8Rng,
+    counted: Counted,
+    /// Services whose next new instance is made to fail.
+    to_fail: BTreeSet<usize>,
+    tally: Tally,
+    spans: Spans,
+}
+
+impl<'a> Virtual<'a> {
+    fn new(plan: &'a Rescheduling, trial: &Trial<'a>, placement: &Placement) -> Self {
+        let layout = &plan.layout;
+        let nodes = trial.topology.matrix.names();
+        let services = plan.application.services.len();
+        let clients = plan
+            .application
+            .requests
+            .iter()
+            .map(|kind| layout.clients(kind.calls[0].to, placement, nodes));
+        let mut world = Self {
+            plan,
+            turns: vec![0; services],
+            topology: trial.id.topology,
+            streams: trial.streams,
+            has_program: trial.strategy.program.is_some(),
+            now: Moment::START,
+            queue: Queue::new(),
+            network: Network::new(&trial.topology.matrix, plan.local_rtt),
+            servers: Vec::new(),
+            clients: clients.collect(),
+            requests: Slots::default(),
+            calls: Slots::default(),
+            sends: Sends::new(plan, trial.streams),
+            works: trial.streams.stream("work", 0),
+            counted: Counted::default(),
+            to_fail: BTreeSet::new(),
+            tally: Tally::default(),
+            spans: Spans::default(),
+        };
+        for (replica, node) in layout
+            .replicas(services, nodes)
+            .iter()
+            .zip(placement.nodes())
+        {
+            let instance = world.instance(replica.service, *node);
+            world.servers[instance].is_open = true;
+        }
+        world.schedule_send();
+        world
+    }
+
+    fn one_way(&self, from: NodeIndex, to: NodeIndex, trip: Rtt) -> Delay {
+        let mut twice = trip.as_nanos();
+        if self.has_program {
+            twice += self.network.delay(from, to).as_nanos();
+            twice = twice.saturating_sub(self.network.delay(to, from).as_nanos());
+        }
+        Delay::from_nanos(twice / 2)
+    }
+
+    fn step(&mut self, now: Moment, next: Next) -> Option<InstanceEvent> {
+        match next {
+            Next::Send(kind) => self.send(now, kind),
+            Next::Arrive(call) => {
+                self.calls.all[call].arrived = now;
+                let arrived = self.calls.all[call];
+                let work = self.requests.all[arrived.request].works[arrived.index];
+                let done = self.servers[arrived.instance].cores.take(now, work);
+                self.queue.at(done, Next::Worked(call));
+            }
+            Next::Again(call, direction, losses) => self.transmit(now, call, direction, losses),
+            Next::Worked(call) => self.proceed(now, call),
+            Next::Answered(call) => return self.answered(now, call),
+            Next::Ready(instance) => return Some(InstanceEvent::Ready(instance)),
+            Next::Known(instance) => return Some(InstanceEvent::Known(instance)),
+            Next::Idle(instance) => return Some(InstanceEvent::Idle(instance)),
+            Next::Failed(instance) => {
+                return Some(InstanceEvent::Failed(instance, "it was to fail".to_owned()));
+            }
+        }
+        None
+    }
+
+    fn schedule_send(&mut self) {
+        if let Some((at, kind)) = self.sends.next() {
+            self.queue.at(at, Next::Send(kind));
+        }
+    }
+
+    fn send(&mut self, now: Moment, kind: usize) {
+        self.schedule_send();
+        let works = self.plan.application.requests[kind]
+            .calls
+            .iter()
+            .map(|call| self.plan.service_time(call.to).draw(&mut self.works))
+            .collect();
+        let sent = now;
+        let request = self.requests.add(Request { kind, sent, works });
+        self.call(now, request, 0, None, self.clients[kind]);
+    }
+
+    /// Sends a call to one instance of its service. Instances are chosen round-robin, starting with
+    /// the newest.
+    fn call(
+        &mut self,
+        now: Moment,
+        request: usize,
+        index: usize,
+        parent: Option<usize>,
+        from: NodeIndex,
+    ) {
+        let kind = self.requests.all[request].kind;
+        let service = self.plan.application.requests[kind].calls[index].to;
+        let turn = self.turns[service] % self.plan.layout.replica_count(service);
+        self.turns[service] += 1;
+        let open = (0..self.servers.len())
+            .rev()
+            .filter(|index| self.servers[*index].service == service && self.servers[*index].is_open)
+            .nth(turn);
+        // A migration closes an instance only after another is open.
+        let instance = open.unwrap_or(service);
+        self.servers[instance].in_flight += 1;
+        let call = self.calls.add(Call {
+            request,
+            index,
+            parent,
+            from,
+            instance,
+            arrived: now,
+            step: 0,
+            waiting: 0,
+        });
+        self.transmit(now, call, Direction::Request, 0);
+    }
+
+    /// Sends a call or its response, retransmitting lost packets as TCP does. A call that has not
+    /// got through by the client's timeout fails, and its parent call continues.
+    fn transmit(&mut self, now: Moment, number: usize, direction: Direction, losses: u32) {
+        let call = self.calls.all[number];
+        let node = self.servers[call.instance].node;
+        let (from, to, next) = match direction {
+            Direction::Request => (call.from, node, Next::Arrive(number)),
+            Direction::Response => (node, call.from, Next::Answered(number)),
+        };
+        if let Passage::Takes(time) = self.network.pass(from, to) {
+            self.queue.at(now + time, next);
+            return;
+        }
+        let again = now + self.network.retransmit_after(from, to, losses + 1);
+        let deadline = self.requests.all[call.request].sent + self.plan.timeout;
+        if again <= deadline {
+            self.queue
+                .at(again, Next::Again(number, direction, losses + 1));
+        } else {
+            let late = deadline.max(now) + Span::from_nanos(1);
+            self.queue.at(late, Next::Answered(number));
+        }
+    }
+
+    /// Issues a call's next group of child calls, or sends its response if none are left.
+    fn proceed(&mut self, now: Moment, number: usize) {
+        let call = self.calls.all[number];
+        let node = self.servers[call.instance].node;
+        let kind = self.requests.all[call.request].kind;
+        let calls = &self.plan.application.requests[kind].calls;
+        let Some(step) = calls[call.index].steps.get(call.step) else {
+            if self.requests.all[call.request].sent >= Moment::START + self.plan.warm_up {
+                self.spans.add(now.since(call.arrived));
+            }
+            self.transmit(now, number, Direction::Response, 0);
+            return;
+        };
+        self.calls.all[number].step += 1;
+        self.calls.all[number].waiting = step.len();
+        for index in step {
+            self.call(now, call.request, *index, Some(number), node);
+        }
+    }
+
+    fn answered(&mut self, now: Moment, number: usize) -> Option<InstanceEvent> {
+        let call = self.calls.all[number];
+        self.calls.free.push(number);
+        match call.parent {
+            Some(parent) => {
+                self.count(&call, parent);
+                let waiting = &mut self.calls.all[parent].waiting;
+                *waiting -= 1;
+                if *waiting == 0 {
+                    self.proceed(now, parent);
+                }
+            }
+            None => self.end(now, call.request),
+        }
+        let server = &mut self.servers[call.instance];
+        server.in_flight -= 1;
+        (!server.is_open && server.in_flight == 0).then_some(InstanceEvent::Idle(call.instance))
+    }
+
+    /// Counts the bytes of a call as the proxies do.
+    fn count(&mut self, call: &Call, parent: usize) {
+        let from = self.servers[self.calls.all[parent].instance].service;
+        let kind = &self.plan.application.requests[self.requests.all[call.request].kind];
+        let sent = &kind.calls[call.index];
+        let flow = self.counted.flows.entry((from, sent.to)).or_default();
+        flow.calls += 1;
+        flow.request += u64::from(sent.request_bytes);
+        flow.response += u64::from(sent.response_bytes);
+    }
+
+    fn end(&mut self, now: Moment, request: usize) {
+        let Request { kind, sent, .. } = self.requests.all[request];
+        self.requests.free.push(request);
+        let took = now.since(sent);
+        let seen = &mut self.counted.seen;
+        if took <= self.plan.timeout {
+            seen.good += 1;
+            seen.time = seen.time + took;
+        } else {
+            seen.failed += 1;
+        }
+        self.tally.end(Ended {
+            kind,
+            sent,
+            took: (took <= self.plan.timeout).then_some(took),
+        });
+    }
+}
+
+impl Running for Virtual<'_> {
+    type Error = Unplayed;
+
+    fn advance(&mut self, until: Moment) -> Result<Option<(Moment, InstanceEvent)>, Unplayed> {
+        while let Some((now, next)) = self.queue.next_until(until) {
+            self.now = now;
+            if let Some(event) = self.step(now, next) {
+                return Ok(Some((now, event)));
+            }
+        }
+        self.now = until;
+        Ok(None)
+    }
+
+    fn instance(&mut self, service: usize, node: NodeIndex) -> Instance {
+        self.servers.push(Server {
+            service,
+            node,
+            cores: Fifo::new(self.plan.service_cores(service)),
+            is_open: false,
+            in_flight: 0,
+        });
+        self.servers.len() - 1
+    }
+
+    fn execute(&mut self, command: Command) -> Result<(), Unplayed> {
+        let now = self.now;
+        match command {
+            Command::Start(instance) => {
+                let at = now + self.plan.start_time;
+                if self.to_fail.remove(&self.servers[instance].service) {
+                    self.queue.at(at, Next::Failed(instance));
+                } else {
+                    self.queue.at(at, Next::Ready(instance));
+                }
+            }
+            Command::Announce(instance) => {
+                self.servers[instance].is_open = true;
+                self.queue.at(now, Next::Known(instance));
+            }
+            Command::Withdraw(instance) => {
+                self.servers[instance].is_open = false;
+                if self.servers[instance].in_flight == 0 {
+                    self.queue.at(now, Next::Idle(instance));
+                }
+            }
+            Command::End(_) => {}
+        }
+        Ok(())
+    }
+
+    fn fail_next(&mut self, service: usize) {
+        self.to_fail.insert(service);
+    }
+
+    fn set_delays(&mut self, matrix: &DelayMatrix) -> Result<(), Unplayed> {
+        self.network.change(matrix);
+        Ok(())
+    }
+
+    fn set_link(&mut self, link: &Link) -> Result<(), Unplayed> {
+        for (path, intent) in link.paths(self.topology) {
+            self.network.set_path(*path, &intent.all, self.streams);
+        }
+        Ok(())
+    }
+
+    fn counted(&mut self) -> Result<Counted, Unplayed> {
+        Ok(self.counted.clone())
+    }
+
+    /// Measures the delays between nodes. Built-in policies get half of each round-trip time, as
+    /// with TraDE's pings. External programs get one-way delays, as in a lab.
+    fn measure(&mut self) -> Result<Vec<Delay>, Unplayed> {
+        let nodes = self.network.nodes();
+        let mut delays = vec![Delay::ZERO; nodes * nodes];
+        for from in 0..nodes {
+            for to in (0..nodes).filter(|to| *to != from) {
+                let trip = self.network.measure(from, to);
+                let measured = trip.map(|trip| self.one_way(from, to, trip));
+                delays[from * nodes + to] = measured.unwrap_or(self.plan.unreachable());
+            }
+        }
+        Ok(delays)
+    }
+
+    fn is_virtual(&self) -> bool {
+        true
+    }
+}

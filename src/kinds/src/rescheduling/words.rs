@@ -1,0 +1,92 @@
+//! Human-readable description of the scenario for reports.
+
+use super::{Change, Rescheduling, Source, Start, Traffic};
+use crate::fields::{profile_in_words, time_in_words};
+use longhaul_core::units::Span;
+use longhaul_experiment::kind::Words;
+
+impl Rescheduling {
+    pub(super) fn in_words(&self) -> Words {
+        let graph = &self.application;
+        let mut words = Words::default();
+        words.add("duration", self.duration);
+        let services = graph.services.len();
+        words.add("application", format!("{}: {services} services", self.file));
+        words.add("requests", self.requests_in_words());
+        words.add("time that a service takes", time_in_words(self.time));
+        words.add("cores of a service", self.cores);
+        words.add("clients wait", self.timeout);
+        for (subject, capacity) in self.capacities.in_words() {
+            words.add(&subject, capacity);
+        }
+        let start = match self.start {
+            Start::Kubernetes => "where Kubernetes puts them",
+            Start::Spread => "one after the other over all nodes",
+            Start::Random => "each on a random node",
+        };
+        words.add("services run at the start", start);
+        let pinned: Vec<&str> = self
+            .pinned
+            .iter()
+            .map(|service| graph.services[*service].name.as_str())
+            .collect();
+        let pinned = match pinned.as_slice() {
+            [] => "none".to_owned(),
+            names => names.join(", "),
+        };
+        words.add("services that do not move", pinned);
+        words.add("services are placed anew when", self.trigger_in_words());
+        let traffic = match self.watch.traffic {
+            Traffic::Calls => "calls",
+            Traffic::Bytes => "bytes",
+        };
+        words.add("policies go by", traffic);
+        words.add("a new instance answers after", self.start_time);
+        words.add("round trip on a node", self.local_rtt);
+        if self.watch.rule.least_gain > 0.0 {
+            let percent = format!("{} %", self.watch.rule.least_gain * 100.0);
+            words.add("least part of the cost to save", percent);
+        }
+        if self.warm_up > Span::ZERO {
+            words.add("warm-up, not counted", self.warm_up);
+        }
+        for (at, change) in &self.changes {
+            let change = match change {
+                Change::Delays(new) => new.words(),
+                Change::Link(link) => link.words(),
+                Change::FailMove(service) => {
+                    let name = &graph.services[*service].name;
+                    format!("the next new instance of {name} fails")
+                }
+            };
+            words.add(&format!("at {at}"), change);
+        }
+        words
+    }
+
+    pub(super) fn trigger_in_words(&self) -> String {
+        let rule = &self.watch.rule;
+        format!(
+            "the mean of the last {} is above {}, or more than {} % fail; at most every {}",
+            self.watch.window,
+            rule.target,
+            rule.errors * 100.0,
+            rule.cool_down
+        )
+    }
+
+    pub(super) fn requests_in_words(&self) -> String {
+        let mut mix = Vec::new();
+        for (kind, share) in self.application.requests.iter().zip(&self.load.mix) {
+            if *share > 0.0 {
+                mix.push(format!("{:.0} % {}", share * 100.0, kind.name));
+            }
+        }
+        let mix = mix.join(", ");
+        match &self.load.source {
+            Source::Drawn(profile) => format!("{}: {mix}", profile_in_words(profile)),
+            Source::Traced { file, trace } if trace.has_kinds() => format!("those of {file}"),
+            Source::Traced { file, .. } => format!("at the times of {file}: {mix}"),
+        }
+    }
+}

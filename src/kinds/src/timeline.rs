@@ -1,0 +1,136 @@
+//! Expands a plan's timeline into events, including repetitions and the ends of temporary changes.
+
+use crate::fields::MAX_DURATION;
+use longhaul_core::units::{Moment, Span};
+use longhaul_core::yaml::{At, Spot, Text};
+use longhaul_experiment::link::{Event, OnPaths, Paths};
+use longhaul_experiment::plan::{
+    EntryDocument, Failure, LocatedProblem, Part, PlanProblem, both, check_all, failure_of,
+    out_of_range,
+};
+
+/// Maximum number of times that one timeline entry may repeat.
+const MAX_OCCURRENCES: u64 = longhaul_experiment::plan::MAX_REPETITIONS as u64;
+
+/// Returns a plan's events up to `end`, sorted by time and with their effects on paths resolved.
+pub(crate) fn timeline<E, C: Event>(
+    part: &Part,
+    entries: &[At<EntryDocument<E>>],
+    end: Span,
+    mut change: impl FnMut(&E, Spot) -> Result<C, Failure>,
+) -> Result<Vec<(Moment, C)>, Failure> {
+    let mut events = Vec::new();
+    let mut errors = Vec::new();
+    for entry in entries {
+        match expand(entry, end, events.len(), &mut change) {
+            Ok(own) => events.extend(own),
+            Err(error) => errors.push(Some(error)),
+        }
+    }
+    check_all(errors)?;
+    events.sort_by_key(|(at, ..)| *at);
+    let mut paths = Paths::new(part);
+    let followed = events
+        .iter_mut()
+        .map(|(_, spot, change)| failure_of(paths.follow(change.on_paths(), *spot)));
+    check_all(followed)?;
+    let events = events
+        .into_iter()
+        .map(|(at, _, change)| (Moment::START + at, change));
+    Ok(events.collect())
+}
+
+/// Expands a timeline entry into one event per occurrence, plus the events that end temporary
+/// changes. `number` is the count of earlier events.
+fn expand<E, C: Event>(
+    entry: &At<EntryDocument<E>>,
+    end: Span,
+    number: usize,
+    change: &mut impl FnMut(&E, Spot) -> Result<C, Failure>,
+) -> Result<Vec<(Span, Spot, C)>, Failure> {
+    let At { value, spot } = &entry.value.event;
+    let (times, first) = both(moments(entry, end), change(value, *spot))?;
+    let mut first = Some(first);
+    let mut events = Vec::new();
+    for at in times {
+        let mut current = match first.take() {
+            Some(first) => first,
+            None => change(value, *spot)?,
+        };
+        let last = match &entry.value.lasts {
+            Some(lasts) => Some(ending(&mut current, number + events.len(), lasts)?),
+            None => None,
+        };
+        events.push((at, *spot, current));
+        let last = last.map(|(lasts, change)| (at + lasts, *spot, change));
+        events.extend(last.filter(|(at, ..)| *at <= end));
+    }
+    Ok(events)
+}
+
+/// Makes a link change temporary. Returns its duration and the event that ends it.
+fn ending<C: Event>(
+    change: &mut C,
+    number: usize,
+    lasts: &At<Text<Span>>,
+) -> Result<(Span, C), LocatedProblem> {
+    let OnPaths::Link(link) = change.on_paths() else {
+        let field = "for";
+        let to = "link";
+        return Err((lasts.spot, PlanProblem::Belongs { field, to }));
+    };
+    let end = C::from_link(link.until(number));
+    Ok((lasts.value.0, end))
+}
+
+/// Returns the times at which an entry occurs.
+fn moments<E>(entry: &At<EntryDocument<E>>, end: Span) -> Result<Vec<Span>, LocatedProblem> {
+    let EntryDocument {
+        at,
+        every,
+        from,
+        until,
+        event,
+        ..
+    } = &entry.value;
+    let (first, every) = match (at, every) {
+        (Some(at), None) => (at.0, None),
+        (None, Some(every)) => {
+            let first = from.as_ref().map_or(every.value.0, |from| from.value.0);
+            (first, Some(every))
+        }
+        _ => return Err((entry.spot, PlanProblem::When)),
+    };
+    if first > end {
+        return Err((event.spot, PlanProblem::AfterEnd { at: first, end }));
+    }
+    let Some(every) = every else {
+        for (field, at) in [("from", from), ("until", until)] {
+            if let Some(at) = at {
+                return Err((at.spot, PlanProblem::Belongs { field, to: "every" }));
+            }
+        }
+        return Ok(vec![first]);
+    };
+    let last = until.as_ref().map_or(end, |until| until.value.0.min(end));
+    if last < first {
+        let spot = until.as_ref().map_or(every.spot, |until| until.spot);
+        return Err(out_of_range(
+            spot,
+            "until",
+            &last,
+            "not before the first time",
+        ));
+    }
+    let time = last.saturating_sub(first).as_nanos();
+    let period = every.value.0;
+    if period == Span::ZERO || period > MAX_DURATION || time / period.as_nanos() >= MAX_OCCURRENCES
+    {
+        let wanted = "long enough for at most 10000 repetitions";
+        return Err(out_of_range(every.spot, "every", &period, wanted));
+    }
+    let times = 0..=time / period.as_nanos();
+    Ok(times
+        .map(|time| first + Span::from_nanos(time * period.as_nanos()))
+        .collect())
+}
