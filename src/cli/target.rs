@@ -3,23 +3,21 @@
 use std::io::Write;
 use std::path::PathBuf;
 
-use anyhow::{bail, ensure};
+use anyhow::ensure;
 use clap::Args;
 
 use super::complete;
 use super::input::read_text;
 use super::kube::{KubeArgs, KubeMatrixArgs};
-use longhaul_core::topology::NodeName;
-use longhaul_experiment::lab::RemoteNodes;
 use longhaul_experiment::plan::Testbed as PlanTestbed;
 use longhaul_experiment::report::quoted;
 use longhaul_kubernetes::kubectl::Kubectl;
 use longhaul_matrix::DelayMatrix;
 use longhaul_testbed::containers::{ComposeFiles, Project, compose};
-use longhaul_testbed::hosts::{HostList, Hosts, MARK, starts};
-use longhaul_testbed::inventory::{self, Host, Reach as HostReach};
+use longhaul_testbed::hosts::HostList;
+use longhaul_testbed::inventory;
 use longhaul_testbed::lab::{RunningLab, living};
-use longhaul_testbed::port::{Purpose, Selection, Target};
+use longhaul_testbed::port::{Purpose, Selection, Target, TrialNodes};
 
 /// Environment variable through which `ci` passes its project name to the test command.
 pub(super) const CI_PROJECT_VARIABLE: &str = "LONGHAUL_PROJECT";
@@ -215,49 +213,17 @@ impl HostsArgs {
             .transpose()
     }
 
-    /// Connects to the hosts or cluster nodes that a plan runs on. In an inventory, uses the hosts
-    /// named like the nodes of `matrix`, or else the first ones. In a cluster, always uses the
-    /// first nodes.
-    pub(super) fn remote_nodes(&self, matrix: &DelayMatrix) -> anyhow::Result<RemoteNodes> {
-        let Some(list) = self.host_list()? else {
-            return self.kube.remote_nodes(matrix.len());
+    /// Connects to the nodes that a plan runs on. The default is the current cluster.
+    pub(super) fn remote_nodes(&self, matrix: &DelayMatrix) -> anyhow::Result<TrialNodes> {
+        ensure!(
+            !self.kube.has_pods(),
+            "plans run on nodes; leave --pods out"
+        );
+        let defaults = KubeMatrixArgs::default();
+        let selection = match self.select(&defaults)? {
+            Some(selection) => selection,
+            None => Box::new(self.kube.nodes(&defaults)?),
         };
-        let caller = list.caller();
-        let mut inventory = list.inventory;
-        inventory.hosts = choose_hosts(&inventory.hosts, matrix.names())?;
-        if let Some(host) = inventory
-            .hosts
-            .iter()
-            .find(|host| host.reach != HostReach::Program)
-        {
-            bail!(
-                "plans run on hosts by ssh, and `{}` is not an ssh host",
-                host.name
-            );
-        }
-        let version = env!("LONGHAUL_VERSION");
-        Ok(RemoteNodes {
-            hosts: Hosts::connect(&inventory, &caller, version, self.push)?,
-            reach: starts(&inventory, &caller, version, self.push),
-            mark: Some(MARK),
-        })
+        Ok(selection.connect_for_trials(matrix.names())?)
     }
-}
-
-/// Returns the hosts that have the same names as `nodes` if all of them exist, and otherwise the
-/// first hosts in the list.
-fn choose_hosts(hosts: &[Host], nodes: &[NodeName]) -> anyhow::Result<Vec<Host>> {
-    let named = nodes
-        .iter()
-        .map(|node| hosts.iter().find(|host| host.name == *node).cloned());
-    if let Some(named) = named.collect::<Option<Vec<_>>>() {
-        return Ok(named);
-    }
-    ensure!(
-        hosts.len() >= nodes.len(),
-        "the plan has {} nodes, and the inventory {} hosts",
-        nodes.len(),
-        hosts.len()
-    );
-    Ok(hosts[..nodes.len()].to_vec())
 }

@@ -36,8 +36,9 @@ pub mod experiment {
     }
 
     pub mod lab {
+        pub use longhaul_experiment::compat::remote::{BringUp, Reach, RemoteNodes};
         pub use longhaul_experiment::compat::run::{LabExecutor, estimate};
-        pub use longhaul_experiment::lab::{BringUp, Live, Reach, RemoteNodes, Steps, about};
+        pub use longhaul_experiment::lab::{Live, Steps, about};
     }
 
     pub mod placement {

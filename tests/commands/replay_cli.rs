@@ -75,3 +75,14 @@ fn splits_the_base_of_round_trips_only_if_it_declares_them() {
         assert_eq!(delays, [30.0, 8.0, 30.0], "{base}");
     }
 }
+
+#[test]
+fn refuses_more_switches_than_a_replay_takes() {
+    let lines: Vec<String> = (0..=250_000)
+        .map(|time| format!("{time},a,b,{}", 1 + time % 2))
+        .collect();
+    let trace = format!("time,from,to,delay\n{}\n", lines.join("\n"));
+    let ((code, stderr), _) = run("replay t.csv --dry-run", &[("t.csv", trace)]);
+    assert_eq!(code, Some(2), "{stderr}");
+    assert!(stderr.contains("250001 switches are more than"), "{stderr}");
+}

@@ -35,6 +35,10 @@ impl Subject for Fixture {
         output()
     }
 
+    fn plan_testbed(&self) -> Option<&'static str> {
+        Some("hosts")
+    }
+
     fn add_member(&mut self) -> bool {
         fs::copy(self.path("all.yaml"), self.path("edge.yaml")).unwrap();
         true

@@ -85,7 +85,13 @@ fn trials_run_on_hosts() {
         assert!((5.0..60.0).contains(&median), "{metrics}");
         assert!(metrics["requestsOk"].as_f64().unwrap() > 0.5, "{metrics}");
 
-        fixture.run_expecting(&[&run("domains.yaml")[..], &["two"]].concat(), 0);
+        // Detached delays are replaced, and are not part of the baseline.
+        fixture.run_expecting(
+            &["apply", "net.csv", "--hosts", "edge.yaml", "--for", "10m"],
+            0,
+        );
+        let (_, stderr) = fixture.run_expecting(&[&run("domains.yaml")[..], &["two"]].concat(), 0);
+        assert!(stderr.contains("the plan replaces the delays"), "{stderr}");
         let cut = outcome(&fixture, "two")["metrics"]["cut"].as_f64().unwrap();
         assert!(cut < 630.0, "nothing was moved: {cut}");
 

@@ -42,6 +42,10 @@ impl Subject for Lab {
         String::from_utf8(output.stdout).unwrap()
     }
 
+    fn plan_testbed(&self) -> Option<&'static str> {
+        Some("lab")
+    }
+
     fn add_member(&mut self) -> bool {
         false
     }

@@ -229,11 +229,25 @@ fn reports_missing_proc() {
 
 /// Runs the program under a seccomp filter that answers one system call with `action`.
 fn filtered(user: &User, arguments: &[&str], call: libc::c_long, action: u32) -> Output {
+    filtered_if(user, arguments, call, None, action)
+}
+
+/// Like [`filtered`], but only for calls with this `second` argument, if it is given.
+fn filtered_if(
+    user: &User,
+    arguments: &[&str],
+    call: libc::c_long,
+    second: Option<u32>,
+    action: u32,
+) -> Output {
     let call = u32::try_from(call).unwrap();
+    // The system call number is at offset 0, and its second argument at 24.
+    let (offset, value) = second.map_or((0, call), |second| (24, second));
     let mut filter = [
-        // The system call number is at offset 0.
         (libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, 0, 0),
-        (libc::BPF_JMP | libc::BPF_JEQ | libc::BPF_K, 1, call),
+        (libc::BPF_JMP | libc::BPF_JEQ | libc::BPF_K, 3, call),
+        (libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, 0, offset),
+        (libc::BPF_JMP | libc::BPF_JEQ | libc::BPF_K, 1, value),
         (libc::BPF_RET | libc::BPF_K, 0, action),
         (libc::BPF_RET | libc::BPF_K, 0, libc::SECCOMP_RET_ALLOW),
     ]
@@ -248,7 +262,7 @@ fn filtered(user: &User, arguments: &[&str], call: libc::c_long, action: u32) ->
     unsafe {
         command.pre_exec(move || {
             let program = libc::sock_fprog {
-                len: 4,
+                len: 6,
                 filter: filter.as_mut_ptr(),
             };
             nix::sys::prctl::set_no_new_privs()?;
@@ -274,5 +288,30 @@ fn reports_seccomp_filters() {
         let message = refusal(&filtered(&user, &["verify", "--example"], call, action));
         assert!(message.contains("a seccomp filter"), "{message}");
         assert_doctor_says(&filtered(&user, &["doctor"], call, action), &message);
+    }
+}
+
+/// The filter makes `kill` succeed without sending the signal, as AppArmor does for a group.
+#[test]
+fn event_fails_if_its_signal_is_dropped() {
+    let user = ordinary_user();
+    let events = "  start: [{name: idle, on: b, run: sleep 600}]
+timeline: [{at: 100ms, do: {stop: idle}}, {at: 200ms, do: {continue: idle}}]\n";
+    user.write("plan.yaml", &format!("{PLAN}{events}"));
+    for (verb, name, signal) in [
+        ("stop", "SIGSTOP", libc::SIGSTOP),
+        ("continue", "SIGCONT", libc::SIGCONT),
+    ] {
+        let run = ["run", "plan.yaml", "--output", verb];
+        let signal = Some(signal.unsigned_abs());
+        let message = refusal(&filtered_if(
+            &user,
+            &run,
+            libc::SYS_kill,
+            signal,
+            libc::SECCOMP_RET_ERRNO,
+        ));
+        let expected = format!("{verb} idle on b: {name} had no effect on `sleep`");
+        assert!(message.contains(&expected), "{message}");
     }
 }

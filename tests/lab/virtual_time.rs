@@ -5,6 +5,7 @@
 mod campaign;
 #[allow(dead_code)] // The other suites use the rest.
 mod user;
+mod virtual_trials;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

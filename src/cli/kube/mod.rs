@@ -5,21 +5,16 @@ mod manifests;
 
 use std::io::Write;
 use std::path::PathBuf;
-use std::process::{Command, ExitCode};
+use std::process::ExitCode;
 
 use clap::Args;
 
 pub(super) use self::manifests::{ManifestsArgs, run as run_manifests};
 
 use longhaul_core::units::Delay;
-use longhaul_experiment::lab::{Reach, RemoteNodes};
 use longhaul_kubernetes::kubectl::Kubectl;
 use longhaul_kubernetes::testbeds::{NodeMap, NodeSelection, PodSelection};
-use longhaul_testbed::hosts::{Caller, Hosts};
 use longhaul_testbed::port::Selection;
-
-/// Directory inside a pod that holds a trial's files.
-const TRIAL_FOLDER: &str = "/tmp/longhaul-trial";
 
 /// Chooses a cluster, as `kubectl` does.
 #[derive(Debug, Clone, Default, Args)]
@@ -112,7 +107,7 @@ impl KubeArgs {
         Ok(self.nodes(&KubeMatrixArgs::default())?.has_agents()?)
     }
 
-    fn nodes(&self, matrix: &KubeMatrixArgs) -> anyhow::Result<NodeSelection> {
+    pub(super) fn nodes(&self, matrix: &KubeMatrixArgs) -> anyhow::Result<NodeSelection> {
         Ok(NodeSelection {
             kubectl: self.kubectl()?,
             selector: self.selector.clone(),
@@ -152,33 +147,6 @@ impl KubeArgs {
             object_name: matrix.object_name.clone(),
         })))
     }
-
-    /// Connects to the first `count` nodes of the cluster, in name order, for the trials of a plan.
-    pub(super) fn remote_nodes(&self, count: usize) -> anyhow::Result<RemoteNodes> {
-        anyhow::ensure!(!self.has_pods(), "plans run on nodes; leave --pods out");
-        let (mut inventory, exec) = self.nodes(&KubeMatrixArgs::default())?.for_plan()?;
-        let available = inventory.hosts.len();
-        anyhow::ensure!(
-            available >= count,
-            "the plan has {count} nodes, and the cluster's testbed has {available}"
-        );
-        inventory.hosts.truncate(count);
-        let reach = inventory
-            .hosts
-            .iter()
-            .map(|host| in_pod(exec.clone(), host.ssh.host.clone()))
-            .collect();
-        Ok(RemoteNodes {
-            reach,
-            hosts: Hosts::connect(
-                &inventory,
-                &Caller::Exec(exec),
-                env!("LONGHAUL_VERSION"),
-                false,
-            )?,
-            mark: None,
-        })
-    }
 }
 
 /// Strips the long request URL from the error message of an unreachable node.
@@ -187,22 +155,6 @@ pub(super) fn without_address(message: &str) -> &str {
         .split_once("\"https://")
         .and_then(|(_, rest)| rest.split_once("\": "))
         .map_or(message, |(_, cause)| cause)
-}
-
-/// Returns a function that builds commands to run `longhaul-cluster` in `pod`.
-fn in_pod(exec: Vec<String>, pod: String) -> Reach {
-    Box::new(move |args| {
-        let mut command = Command::new(exec.first().map_or("kubectl", String::as_str));
-        command
-            .args(exec.iter().skip(1))
-            .args([&pod, "--", "longhaul-cluster"]);
-        let (subcommand, rest) = args.split_at(1);
-        command
-            .args(subcommand)
-            .args(["--folder", TRIAL_FOLDER])
-            .args(rest);
-        command
-    })
 }
 
 #[cfg(test)]

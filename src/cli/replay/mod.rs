@@ -118,6 +118,7 @@ pub(super) fn run(args: &ReplayArgs, out: &mut dyn Write) -> anyhow::Result<Exit
         .timeline
         .needing_rates(args.needs_rates())
         .load(members.as_deref())?;
+    loaded.check_length()?;
     let out = &mut *args.json.text(out);
     if args.dry_run {
         return match selection {
@@ -125,7 +126,6 @@ pub(super) fn run(args: &ReplayArgs, out: &mut dyn Write) -> anyhow::Result<Exit
             None => preview::from_files(args, loaded, out),
         };
     }
-    loaded.check_length()?;
     let mut target = match selection.filter(|_| !args.lab) {
         Some(selection) => selection.connect(Purpose::Apply)?,
         None => args.temporary_lab(&loaded)?,

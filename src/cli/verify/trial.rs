@@ -178,6 +178,7 @@ pub(super) fn run(
         is_interval_fixed: args.probes.interval_is_given(),
         tolerance: args.tolerance.0,
         subtract_base: args.subtract_base,
+        only_probes: false,
         backends: args.backend.choices(target.nodes())?,
         listener: Listener {
             steps: &|what, duration| progress.run(what, duration),

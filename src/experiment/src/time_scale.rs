@@ -115,10 +115,14 @@ impl TimeScale {
             })
             .with_rate(impairment.rate.map(|rate| self.rate_on_testbed(rate)))
             .with_queue(impairment.queue.map(|queue| self.queue_on_testbed(queue)))
-            .with_uplink(impairment.uplink.map(|link| Link {
-                rate: self.rate_on_testbed(link.rate),
-                queue: self.queue_on_testbed(link.queue),
-            }))
+            .with_uplink(impairment.uplink.map(|link| self.link_on_testbed(link)))
+    }
+
+    pub(crate) fn link_on_testbed(self, link: Link) -> Link {
+        Link {
+            rate: self.rate_on_testbed(link.rate),
+            queue: self.queue_on_testbed(link.queue),
+        }
     }
 
     /// Converts a policy's duration parameters to testbed time. Fails if a converted value is

@@ -31,12 +31,24 @@ impl dyn Testbed + '_ {
         rows: Vec<Row>,
         backends: &[BackendChoice],
     ) -> Result<Vec<Applied>, OperationError> {
+        self.replace(rows, backends).map(|(_, applied)| applied)
+    }
+
+    /// Like [`apply`](Self::apply), but also returns the previous status of each node.
+    pub(crate) fn replace(
+        &mut self,
+        rows: Vec<Row>,
+        backends: &[BackendChoice],
+    ) -> Result<(Vec<NodeStatus>, Vec<Applied>), OperationError> {
         self.check_size(rows.len())?;
         // Hold the lock until everything is applied or rolled back.
         self.reserve()?;
-        let applied = self.apply_reserved(rows, backends);
+        let replaced = self.status().and_then(|previous| {
+            let applied = self.apply_reserved(rows, backends, &previous)?;
+            Ok((previous, applied))
+        });
         self.release();
-        applied
+        replaced
     }
 
     /// Modifies the current impairments: `change` computes the new ones from the nodes' statuses
@@ -58,7 +70,7 @@ impl dyn Testbed + '_ {
         let statuses = self.status()?;
         let (rows, extra) = change(self.nodes(), &statuses)?;
         let backends: Vec<BackendChoice> = statuses.iter().map(same_backend).collect();
-        Ok((self.apply_reserved(rows, &backends)?, extra))
+        Ok((self.apply_reserved(rows, &backends, &statuses)?, extra))
     }
 
     /// Fails unless the matrix size `matrix` matches the number of nodes.
@@ -75,9 +87,8 @@ impl dyn Testbed + '_ {
         &mut self,
         rows: Vec<Row>,
         backends: &[BackendChoice],
+        previous: &[NodeStatus],
     ) -> Result<Vec<Applied>, OperationError> {
-        // Fetch each node's current state from its agent first, as a rollback needs it.
-        let previous = self.status()?;
         let requests = rows
             .into_iter()
             .enumerate()
@@ -93,7 +104,7 @@ impl dyn Testbed + '_ {
         match applied {
             Err(OperationError::Nodes(failures)) => Err(OperationError::NotApplied {
                 failures,
-                left: self.restore(&previous)?,
+                left: self.restore(previous)?,
             }),
             outcome => outcome,
         }

@@ -77,6 +77,12 @@ pub trait Testbed: Send {
         false
     }
 
+    /// Fails if the connection to a node has ended. Sends no request to the agents.
+    #[doc(hidden)]
+    fn check_connection(&mut self) -> Result<(), TestbedError> {
+        Ok(())
+    }
+
     /// Returns `true` if a node has an agent. A node without one is only a destination, and neither
     /// delays nor measures packets.
     fn has_agent(&self, _node: NodeIndex) -> bool {

@@ -57,6 +57,12 @@ pub trait Subject {
         None
     }
 
+    /// Returns the `testbed` of the plans that run on this kind of testbed, or `None` if it refuses
+    /// plans.
+    fn plan_testbed(&self) -> Option<&'static str> {
+        None
+    }
+
     /// Returns `true` if the testbed is a lab, whose delays persist without a running command.
     fn is_lab(&self) -> bool {
         false
@@ -179,6 +185,7 @@ pub fn check(subject: &mut dyn Subject) {
     suite.success_covers_the_whole_time();
     suite.removal_is_final();
     suite.cut_path_is_measured();
+    suite.plans();
     suite.membership_is_looked_up();
 }
 
@@ -209,6 +216,27 @@ fn write_files(folder: &Path, entries: &[&str]) {
     ] {
         fs::write(folder.join(name), text).expect("write a matrix");
     }
+}
+
+/// Returns a plan with short trials on the `network` of a file.
+fn plan(testbed: &str, network: &str, repetitions: u32, node: &str) -> String {
+    format!(
+        "apiVersion: longhaul/v1
+name: contract
+question: Does a run keep the contract?
+testbed: {testbed}
+repetitions: {repetitions}
+topologies: [{{name: net, {network}}}]
+strategies: [{{policy: round-robin}}]
+balancing:
+  duration: 1s
+  timeout: 500ms
+  service: {{time: {{fixed: 1ms}}}}
+  instances: {{on: [{node}]}}
+  clients: {{each: 1, rate: 5/s, arrivals: fixed}}
+  qos: {{within: 400ms, atLeast: 90%, window: 1s}}
+"
+    )
 }
 
 impl Suite<'_> {
@@ -321,6 +349,79 @@ impl Suite<'_> {
         assert!(fastest_ms(&self.subject.ping(PING)).is_infinite());
         self.run(&format!("measure --probes 5 {TOLERANCE}"), 0);
         self.run("clear", 0);
+    }
+
+    /// Checks rules 2 to 5 for `run`. Its nodes are fixed by the plan.
+    fn plans(&mut self) {
+        let testbed = self.subject.plan_testbed();
+        for (name, network, repetitions) in [
+            ("long", "matrix: far.csv", 1_000),
+            ("short", "impairments: cut.yaml", 1),
+        ] {
+            let text = plan(
+                testbed.unwrap_or("kubernetes"),
+                network,
+                repetitions,
+                self.subject.entries()[0],
+            );
+            fs::write(self.folder.join(format!("{name}.yaml")), text).expect("write a plan");
+        }
+        if testbed.is_none() {
+            let output = self.run("run @short.yaml --output @refused", 2);
+            assert!(output.contains("plans run "), "{output}");
+        } else if self.subject.is_lab() {
+            // `run` starts a separate lab.
+            self.run_holds_its_delays("");
+            self.run_accepts_cut_path("");
+        } else {
+            self.run_yields_to_holder();
+            self.run_holds_its_delays(self.subject.options());
+            self.run_accepts_cut_path(self.subject.options());
+        }
+    }
+
+    fn run_yields_to_holder(&mut self) {
+        let holder = self.hold();
+        let output = self.run("run @short.yaml --output @second", 2);
+        assert!(output.contains("is held by `longhaul apply`"), "{output}");
+        let ping = self.subject.ping(PING);
+        assert!(is_delayed(&ping), "{ping}");
+        let (code, output) = holder.interrupt();
+        assert_eq!(code, 0, "{output}");
+    }
+
+    fn run_holds_its_delays(&mut self, options: &str) {
+        let mut run = self.start("run @long.yaml --output @long", options);
+        wait_until("the run has verified its delays", || {
+            assert!(run.exit_code().is_none(), "{}", run.output());
+            self.folder
+                .join("long/matrices/measured-p0-t0.csv")
+                .exists()
+        });
+        let same_nodes = if self.subject.is_lab() {
+            let labs = self.run_with("lab list", "", 0);
+            let name = labs
+                .split_whitespace()
+                .find(|word| word.starts_with("run-"));
+            format!("--name {}", name.expect("the lab of the run"))
+        } else {
+            wait_until("ping is delayed", || is_delayed(&self.subject.ping(PING)));
+            self.subject.other_options().to_owned()
+        };
+        let output = self.run_with("apply @near.csv", &same_nodes, 2);
+        assert!(output.contains("is held by `longhaul run`"), "{output}");
+        self.run_with("clear", &same_nodes, 0);
+        let (code, output) = run.finish();
+        assert!(
+            code == 2 && output.contains("another command"),
+            "{code}: {output}"
+        );
+        wait_until("no delay is left", || is_bare(&self.subject.ping(PING)));
+    }
+
+    fn run_accepts_cut_path(&mut self, options: &str) {
+        self.run_with("run @short.yaml --output @short", options, 0);
+        wait_until("no delay is left", || is_bare(&self.subject.ping(PING)));
     }
 
     fn membership_is_looked_up(&mut self) {

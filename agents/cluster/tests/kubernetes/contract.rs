@@ -52,6 +52,10 @@ impl Subject for Nodes<'_> {
             .stdout
     }
 
+    fn plan_testbed(&self) -> Option<&'static str> {
+        Some("kubernetes")
+    }
+
     fn add_member(&mut self) -> bool {
         self.0.kubectl("label node n3 pool=edge");
         true

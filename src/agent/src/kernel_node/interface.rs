@@ -271,8 +271,8 @@ impl Interface {
                     .extend(unknown_hardware(&self.name, link)?);
             }
             status.row = last.row.clone();
-            let drops_unknown = self.drops_unknown;
             let traffic = self.tc()?.traffic()?;
+            let drops_unknown = self.drops_unknown && traffic.may_include_loss;
             status.traffic = Some(Traffic {
                 packets: traffic.packets,
                 dropped: if drops_unknown { 0 } else { traffic.dropped },

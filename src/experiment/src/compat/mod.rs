@@ -34,6 +34,7 @@ macro_rules! subset {
 pub mod error;
 pub mod kind;
 pub mod plan;
+pub mod remote;
 pub mod report;
 pub mod run;
 

@@ -11,7 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use super::error::{DirectoryError, RunError};
 use super::plan::{Claim, Plan, claims_over};
-use crate::lab::{self, BringUp, Steps};
+use super::remote::{self, BringUp};
+use crate::lab::{self, Steps};
 use crate::outcome::Outcome;
 use crate::plan::{Bound, Trial, TrialId};
 use crate::run::{
@@ -246,7 +247,7 @@ impl LabExecutor {
 
     #[must_use]
     pub fn on_hosts(self, remote: Option<BringUp>) -> Self {
-        Self(self.0.on_hosts(remote))
+        Self(self.0.on_hosts(remote.map(remote::to_engine)))
     }
 }
 

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use super::Live;
-use super::setup::MEASURING;
+use super::setup::{PROBE_INTERVAL, PROBES};
 use crate::plan::{Plan, Trial};
 use longhaul_core::units::Span;
 use longhaul_testbed::MeasureOptions;
+use longhaul_testbed::verification::BASE_PROBES;
 
 /// Startup time per program, when many start at once.
 const START: Duration = Duration::from_millis(60);
@@ -41,14 +42,14 @@ fn trial_duration(plan: &Plan, trial: &Trial) -> Duration {
 }
 
 fn measuring(nodes: usize) -> Duration {
-    probing_time(nodes, MEASURING.0.0) + probing_time(nodes, MEASURING.0.1)
+    probing_time(nodes, BASE_PROBES) + probing_time(nodes, PROBES)
 }
 
 fn probing_time(nodes: usize, probes: u32) -> Duration {
     let options = MeasureOptions {
         probes,
         warm_up: 1,
-        interval: MEASURING.1,
+        interval: PROBE_INTERVAL,
         grace: Span::ZERO,
         ipv6: false,
         run: 0,

@@ -12,7 +12,6 @@ pub mod questions;
 mod recorder;
 mod setup;
 pub mod situation;
-mod stage;
 pub mod trial;
 #[doc(hidden)]
 pub mod virtual_time;
@@ -20,7 +19,7 @@ pub mod virtual_time;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use anyhow::Context;
@@ -36,11 +35,12 @@ use crate::time_scale::TimeScale;
 use longhaul_core::storage::remove_all;
 use longhaul_core::units::Span;
 use longhaul_kubernetes::kubectl::Kubectl;
+use longhaul_matrix::DelayMatrix;
 use longhaul_testbed::lab::{Lab, NodeNamespaces};
+use longhaul_testbed::port::{Launcher, TrialNodes};
 
 pub(crate) use conduct::{ConductRow, EventRow, Quantity};
 pub use estimate::{about, estimate};
-pub use stage::{BringUp, Reach, RemoteNodes};
 
 /// Working folder of running programs, inside the run directory.
 const WORK: &str = "work";
@@ -64,6 +64,9 @@ pub trait Live {
 #[derive(Debug, thiserror::Error)]
 #[error("interrupted")]
 pub struct Interrupted;
+
+/// A function that connects to remote nodes for a topology.
+pub type BringUp = Box<dyn Fn(&DelayMatrix) -> anyhow::Result<TrialNodes> + Send + Sync>;
 
 /// A callback that receives a description of each step of a trial.
 pub type Steps = Box<dyn Fn(&str) + Send + Sync>;
@@ -144,7 +147,7 @@ impl LabExecutor {
             .context("find the plan's folder")?;
         let recorder = self
             .records
-            .then(|| Recorder::start(&setup.stage, &folder.join(KEPT)))
+            .then(|| Recorder::start(&setup.launcher, &folder.join(KEPT)))
             .transpose()?;
         let folders = (folder, plan_folder);
         let mut lab = LabTrial::new(setup, trial.topology, folders, self.scale, &self.stop)?;
@@ -214,9 +217,8 @@ impl LabExecutor {
                 self.remote.as_ref(),
                 self.scale,
                 &self.directory,
-                &|step| {
-                    (self.steps)(step);
-                },
+                &self.steps,
+                &|| self.stop.load(Ordering::Relaxed),
             )?
         };
         Ok(stage.insert(built))
@@ -244,7 +246,11 @@ pub fn on_running_lab(
     (work, kept): (PathBuf, &Path),
     run: impl FnOnce(LabTrial) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
-    let mut setup = LabSetup::from_running_lab(lab, namespaces);
+    let nodes = TrialNodes {
+        target: lab.into(),
+        launcher: Launcher::Local(namespaces),
+    };
+    let mut setup = LabSetup::new((0, 0), nodes);
     let folders = (work, kept.to_path_buf());
     let stop = AtomicBool::new(false);
     let trial = LabTrial::new(&mut setup, topology, folders, TimeScale::ONE, &stop)?;

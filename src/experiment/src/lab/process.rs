@@ -15,8 +15,8 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use super::stage::Call;
 use longhaul_core::wording::short;
+use longhaul_testbed::port::Call;
 
 /// Maximum length of the line with which a program reports that it is ready.
 const MAX_LINE_LENGTH: usize = 4_096;
@@ -26,6 +26,12 @@ pub const MAX_QUOTED_CHARS: usize = 400;
 
 /// Timeout for reading the rest of a partially received line.
 const LINE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Timeout for a program to start, stop, continue or exit when an event asks it to.
+pub const EVENT_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Polling interval for the effect of an event.
+pub const EVENT_TICK: Duration = Duration::from_millis(1);
 
 /// A child process of a trial.
 pub struct Program {
@@ -119,6 +125,17 @@ impl Program {
         Ok(self.is_ready)
     }
 
+    /// Appends the program's pending output to `output`, without waiting for more.
+    pub fn read_pending(&mut self, output: &mut Vec<u8>) -> anyhow::Result<()> {
+        let mut fds = [PollFd::new(self.output.as_fd(), PollFlags::POLLIN)];
+        if poll(&mut fds, PollTimeout::ZERO)? > 0 {
+            let mut bytes = [0; MAX_LINE_LENGTH];
+            let length = self.output.read(&mut bytes)?;
+            output.extend(&bytes[..length]);
+        }
+        Ok(())
+    }
+
     /// Writes a line to the program. A local program's standard input is then closed.
     pub(super) fn tell(&mut self, line: &str) -> anyhow::Result<()> {
         let written = self.input.as_mut().map(|input| writeln!(input, "{line}"));
@@ -180,6 +197,31 @@ impl Program {
     /// Returns the process ID, unless the program is remote.
     pub(super) fn local_pid(&self) -> Option<u32> {
         (!self.is_remote).then(|| self.child.id())
+    }
+
+    /// Kills the program and waits for its exit. Fails if it was not running.
+    pub fn kill_running(mut self) -> anyhow::Result<()> {
+        if self.ended()?.is_some() {
+            return Err(self.error_with_stderr("had ended before it was to be killed"));
+        }
+        if !self.is_remote {
+            self.child.kill()?;
+            self.child.wait()?;
+            return Ok(());
+        }
+        // The node kills the program at the end of its input, and the relay exits after it.
+        self.input = None;
+        let deadline = Instant::now() + EVENT_TIMEOUT;
+        while self.child.try_wait()?.is_none() {
+            if Instant::now() > deadline {
+                bail!(
+                    "{} still runs {EVENT_TIMEOUT:?} after it was killed",
+                    self.name
+                );
+            }
+            std::thread::sleep(EVENT_TICK);
+        }
+        Ok(())
     }
 
     /// Kills the program.

@@ -20,10 +20,10 @@ use nix::sys::socket::{
 };
 use nix::sys::time::TimeSpec;
 
-use super::stage::Stage;
 use longhaul_agent::process::ready;
 use longhaul_testbed::lab::program::LOGS;
 use longhaul_testbed::lab::{NODE_INTERFACE, enter_network};
+use longhaul_testbed::port::Launcher;
 
 /// Names of the packet capture and the merged log in a trial's folder.
 pub(super) const FILES: [&str; 2] = ["packets.pcap", "all.log"];
@@ -55,8 +55,8 @@ pub(super) struct Recorder {
 
 impl Recorder {
     /// Starts recording into `folder`, and tails the logs in its log subfolder.
-    pub(super) fn start(stage: &Stage, folder: &Path) -> anyhow::Result<Self> {
-        let Stage::Lab(_, nodes) = stage else {
+    pub(super) fn start(launcher: &Launcher, folder: &Path) -> anyhow::Result<Self> {
+        let Launcher::Local(nodes) = launcher else {
             bail!("only labs are recorded");
         };
         // Use a separate thread, since it switches network namespaces.

@@ -1,33 +1,37 @@
-//! Sets up the testbed for one topology: starts it, measures its paths without emulation, then
-//! applies and verifies the delays.
+//! The testbed of one topology: claims its nodes, verifies the delays, and changes them for trials.
 
+use std::collections::BTreeSet;
+use std::io::Write;
 use std::time::SystemTime;
 
 use anyhow::Context;
 
 use super::conduct::Emulation;
 use super::situation::Situation;
-use super::stage::{BringUp, RemoteNodes, Stage};
+use super::{BringUp, Interrupted};
 use crate::run::RunDirectory;
 use crate::time_scale::TimeScale;
 use longhaul_agent::awake::Awake;
 use longhaul_agent::command::lab_environment;
 use longhaul_agent::protocol::NodeStatus;
-use longhaul_core::topology::Node;
+use longhaul_core::terminal;
 use longhaul_core::units::{Delay, Span};
 use longhaul_formats::csv::{CsvOptions, to_csv};
 use longhaul_matrix::DelayMatrix;
-use longhaul_measure::{Beyond, Comparison, DelaySummary, Tolerance, Verdict, compare_by};
+use longhaul_measure::{Cause, DelaySummary, Tolerance, Verdict, compare_by};
 use longhaul_network::intended::{Intended, TcpSettings};
 use longhaul_report::files::measured_matrix;
 use longhaul_report::verdict::summary_line;
 use longhaul_shaping::{BackendChoice, Impairment};
-use longhaul_testbed::lab::{Lab, LabOptions, NodeNamespaces, TcpState, keep_awake};
-use longhaul_testbed::{MeasureOptions, Testbed};
+use longhaul_testbed::MeasureOptions;
+use longhaul_testbed::lab::{Lab, LabOptions, TcpState};
+use longhaul_testbed::port::{Launcher, Target, TrialNodes, this_command};
+use longhaul_testbed::verification::{Listener, Outcome, Settings, Verified, verify};
 
-/// Number of probes per path before and after the delays are applied, and the interval between
-/// probes.
-pub(super) const MEASURING: ((u32, u32), Span) = ((3, 10), Span::from_millis(8));
+/// Number of probes per path that verify the delays.
+pub(super) const PROBES: u32 = 10;
+
+pub(super) const PROBE_INTERVAL: Span = Span::from_millis(8);
 
 /// Deviation from the intended delay above which trials get a caveat. It equals the default of
 /// `longhaul verify`.
@@ -39,29 +43,50 @@ const TOLERANCE: Tolerance = Tolerance {
 const SEGMENT_LOSS: &str = "Loss takes whole segments of up to 64 KiB, so long messages lose fewer and larger pieces than on a wire. \
     Set `perPacket: true` to lose single packets.";
 
+const CHANGED_BY_SET: &str =
+    "`longhaul set` changed paths during the trial, which its events do not list.";
+
+const DIFFERS: &str = "The network of a node differed from the plan's during the trial, as when a program changes its interface.";
+
 /// Indices of a sweep point and a topology.
 pub(super) type LabKey = (usize, usize);
 
 /// A testbed with the delays of a topology.
 pub(super) struct LabSetup {
     pub(super) key: LabKey,
-    pub(super) stage: Stage,
-    pub(super) nodes: Vec<Node>,
-    /// A caveat if the measured delays are not as intended.
-    pub(super) caveat: Option<String>,
-    /// The TCP settings in force, if the nodes are a lab that was started for the trials.
+    pub(super) target: Target,
+    pub(super) launcher: Launcher,
+    /// The TCP settings in force, if the nodes are a lab.
     pub(super) tcp: Option<TcpState>,
-    /// True if delays or other impairments have been changed since the topology was last applied.
+    /// The choice of back-end for each node.
+    backends: Vec<BackendChoice>,
+    /// A caveat for all trials, if the measured delays are not as intended.
+    caveat: Option<String>,
+    /// Caveats about the network since the topology was last restored.
+    trial_caveats: BTreeSet<&'static str>,
+    /// True if the network has been changed since the topology was last restored.
     changed: bool,
-    /// True if a path has had random loss that applies to segments rather than packets since the
-    /// topology was last restored.
-    loses_segments: bool,
-    _awake: Option<Awake>,
+    awake: Option<Awake>,
 }
 
 impl LabSetup {
-    /// Starts the remote hosts or, if there are none, a local lab, and applies the network state
-    /// `situation`. Measured delays are written to the run directory in plan time.
+    /// Wraps nodes and leaves their delays as they are.
+    pub(super) fn new(key: LabKey, TrialNodes { target, launcher }: TrialNodes) -> Self {
+        Self {
+            key,
+            tcp: target.tcp(),
+            backends: vec![BackendChoice::Auto; target.nodes().len()],
+            target,
+            launcher,
+            caveat: None,
+            trial_caveats: BTreeSet::new(),
+            changed: false,
+            awake: None,
+        }
+    }
+
+    /// Connects to the remote nodes or, if there are none, starts a lab, and applies the network
+    /// state `situation`. Measured delays are written to the run directory in plan time.
     pub(super) fn build(
         key: LabKey,
         situation: &Situation,
@@ -69,123 +94,148 @@ impl LabSetup {
         scale: TimeScale,
         directory: &RunDirectory,
         progress: &dyn Fn(&str),
+        is_interrupted: &dyn Fn() -> bool,
     ) -> anyhow::Result<Self> {
-        let matrix = &situation.matrix;
+        let intended = situation.intended();
+        let matrix = intended.matrix();
         progress(&format!("bring up {} nodes", matrix.len()));
-        let mut tcp = None;
-        let mut awake = None;
-        let mut stage = if let Some(bring_up) = remote {
-            Stage::Remote(reserved(bring_up(matrix)?)?)
-        } else {
-            let mut lab = Lab::start_with_options(
-                &own_name(),
-                matrix.names(),
-                "longhaul run",
-                lab_environment(matrix.len()),
-                lab_options(situation),
-            )?;
-            awake = keep_awake()?;
-            let namespaces: Vec<NodeNamespaces> = (0..lab.nodes().len())
-                .map(|node| lab.namespaces(node))
-                .collect::<Result<_, _>>()?;
-            tcp = TcpState::from_lab(&lab.info().name);
-            Stage::Lab(lab, namespaces)
+        let nodes = match remote {
+            Some(bring_up) => bring_up(matrix)?,
+            None => start_lab(&intended)?,
         };
-        let nodes = stage.testbed().nodes().to_vec();
-        let mut setup = Self {
-            key,
-            stage,
-            nodes,
-            caveat: None,
-            tcp,
-            changed: false,
-            loses_segments: false,
-            _awake: awake,
-        };
-        let bare = DelayMatrix::new(
-            matrix.names().to_vec(),
-            vec![Delay::ZERO; matrix.delays().len()],
-        )?;
-        progress("measure the bare paths");
-        setup.measure(&bare, MEASURING.0.0, "base", scale, directory)?;
-        progress("apply the delays");
-        setup.set(situation)?;
-        setup.changed = false;
-        progress("measure the delays");
-        let caveat = setup.measure(matrix, MEASURING.0.1, "measured", scale, directory)?;
-        // With jitter or loss, the median of a few probes is expected to deviate, so omit the
-        // caveat.
-        setup.caveat = caveat.filter(|_| {
-            situation
-                .beyond
-                .as_ref()
-                .and_then(Intended::beyond_delay)
-                .is_none()
-        });
-
+        let mut setup = Self::new(key, nodes);
+        setup.claim()?;
+        let verified = setup.verify(&intended, progress, is_interrupted)?;
+        let (point, topology) = key;
+        for (kind, comparison) in [
+            ("base", &verified.base),
+            ("measured", &verified.outcome.comparison),
+        ] {
+            // A path without a delay, such as a cut one, cannot be written.
+            if let Ok(measured) = measured_matrix(matrix.names(), comparison) {
+                let mut measured = scale.matrix_in_plan(&measured)?;
+                measured.metadata.source = Some("longhaul run, medians in plan time".to_owned());
+                let text = to_csv(&measured, CsvOptions::default());
+                directory.write(&format!("matrices/{kind}-p{point}-t{topology}.csv"), &text)?;
+            }
+        }
         Ok(setup)
     }
 
-    /// Wraps a running lab and leaves its delays as they are.
-    pub(super) fn from_running_lab(lab: Lab, namespaces: Vec<NodeNamespaces>) -> Self {
-        Self {
-            key: (0, 0),
-            nodes: lab.nodes().to_vec(),
-            stage: Stage::Lab(lab, namespaces),
-            caveat: None,
-            tcp: None,
-            changed: false,
-            loses_segments: false,
-            _awake: None,
+    /// Makes this run the holder of the nodes, and removes detached delays.
+    fn claim(&mut self) -> anyhow::Result<()> {
+        let target = &mut self.target;
+        target.testbed().check_connection()?;
+        if let Some(node) = target.nodes().iter().find(|node| node.ipv4.is_none()) {
+            let name = &node.name;
+            anyhow::bail!("node `{name}` has no IPv4 address, which trials need");
         }
+        target.claim(&this_command("run"))?;
+        if target.has_delays()? {
+            target.clear()?;
+            // Standard error may be closed.
+            let _ = writeln!(
+                terminal::errors(),
+                "note: the plan replaces the delays that {target} had"
+            );
+        }
+        self.awake = target.keep_awake()?;
+        Ok(())
     }
 
-    /// Applies `situation` to the network.
+    /// Applies and verifies the delays of the topology.
+    fn verify(
+        &mut self,
+        intended: &Intended,
+        progress: &dyn Fn(&str),
+        is_interrupted: &dyn Fn() -> bool,
+    ) -> anyhow::Result<Verified> {
+        let settings = Settings {
+            probes: probe_options(intended.matrix(), PROBES),
+            is_interval_fixed: false,
+            tolerance: TOLERANCE,
+            subtract_base: false,
+            // Filling the links would take longer than many trials.
+            only_probes: true,
+            backends: self.backends.clone(),
+            listener: Listener {
+                steps: &|step, _| progress(step),
+                begins: &|_| (),
+                is_interrupted,
+            },
+            progress,
+        };
+        let verified = verify(&mut self.target, intended, &settings, || anyhow::Ok(()))
+            .context("apply the delays")?
+            .filter(|_| !is_interrupted())
+            .ok_or(Interrupted)?;
+        // A verification continues without lost nodes, which trials cannot.
+        self.target.testbed().check_connection()?;
+        self.caveat = caveat(&verified.outcome);
+        Ok(verified)
+    }
+
+    /// Applies `situation` to the network. Fails if a node has lost the previous delays.
     pub(super) fn set(&mut self, situation: &Situation) -> anyhow::Result<()> {
         self.changed = true;
-        let nodes = &self.nodes;
-        let rows: Vec<_> = (0..nodes.len())
-            .map(|from| situation.row(nodes, from))
-            .collect();
-        self.loses_segments |= rows
-            .iter()
-            .flat_map(|row| &row.paths)
-            .any(|path| loses_segments(&path.impairment));
-        let choices = vec![BackendChoice::Auto; self.nodes.len()];
-        let applied = self.stage.testbed().apply(rows, &choices);
-        applied.map(drop).context("apply the delays")
+        let rows = situation.intended().to_rows(self.target.nodes());
+        let previous = self
+            .target
+            .replace(rows, &self.backends)
+            .context("apply the delays")?;
+        self.note(&previous);
+        Ok(())
     }
 
-    /// Restores the topology's network if a trial has changed it.
+    /// Restores the topology's network if it has been changed.
     pub(super) fn restore(&mut self, situation: &Situation) -> anyhow::Result<()> {
+        // A failed trial has ended without an audit.
+        self.audit()?;
         if self.changed {
-            self.loses_segments = false;
             self.set(situation)?;
             self.changed = false;
         }
+        self.trial_caveats.clear();
         Ok(())
+    }
+
+    fn audit(&mut self) -> anyhow::Result<Vec<NodeStatus>> {
+        let statuses = self.target.audit().context("check the delays")?;
+        self.note(&statuses);
+        Ok(statuses)
+    }
+
+    /// Adds the caveats for a network that the nodes have reported.
+    fn note(&mut self, statuses: &[NodeStatus]) {
+        for status in statuses {
+            if status
+                .row
+                .paths
+                .iter()
+                .any(|path| loses_segments(&path.impairment))
+            {
+                self.trial_caveats.insert(SEGMENT_LOSS);
+            }
+            if status.row.applied.is_some() {
+                self.trial_caveats.insert(CHANGED_BY_SET);
+                self.changed = true;
+            }
+            if !status.differences.is_empty() {
+                self.trial_caveats.insert(DIFFERS);
+                self.changed = true;
+            }
+        }
     }
 
     /// Returns the caveats about the network for the trial that has just ended.
     pub(super) fn caveats(&self) -> Vec<String> {
-        let segments = self.loses_segments.then(|| SEGMENT_LOSS.to_owned());
-        self.caveat.iter().cloned().chain(segments).collect()
+        let own = self.trial_caveats.iter().map(ToString::to_string);
+        self.caveat.iter().cloned().chain(own).collect()
     }
 
-    /// Returns each node's emulation counters. Fails if a node has no emulation, for example
-    /// because its agent died.
+    /// Returns each node's emulation counters. Fails if a node has lost its delays.
     pub(super) fn emulations(&mut self) -> anyhow::Result<Vec<Emulation>> {
-        let statuses = self
-            .stage
-            .testbed()
-            .status()
-            .context("the testbed ended early")?;
-        for (status, node) in statuses.iter().zip(&self.nodes) {
-            if status.backend.is_none() {
-                anyhow::bail!("node `{}` has lost its delays", node.name);
-            }
-        }
-        Ok(statuses.iter().map(emulation).collect())
+        Ok(self.audit()?.iter().map(emulation).collect())
     }
 
     /// Measures every path and returns the delays in testbed time. A path whose probes are all lost
@@ -196,7 +246,13 @@ impl LabSetup {
         probes: u32,
         unreachable: Option<Delay>,
     ) -> anyhow::Result<DelayMatrix> {
-        let mut comparison = self.compare(intended, probes)?;
+        let measured = self
+            .target
+            .testbed()
+            .measure(probe_options(intended, probes), &|_| {})
+            .context("measure the delays")?;
+        let samples = &measured.collected.samples;
+        let mut comparison = compare_by(&measured.clocks, intended, samples, TOLERANCE);
         if let Some(delay) = unreachable {
             for path in &mut comparison.paths {
                 path.one_way.get_or_insert(DelaySummary {
@@ -210,50 +266,35 @@ impl LabSetup {
         }
         Ok(measured_matrix(intended.names(), &comparison)?)
     }
+}
 
-    fn compare(&mut self, intended: &DelayMatrix, probes: u32) -> anyhow::Result<Comparison> {
-        let options = MeasureOptions {
-            probes,
-            warm_up: 1,
-            interval: MEASURING.1,
-            grace: MeasureOptions::grace_for(intended),
-            ipv6: false,
-            run: u64::from(probes),
-        };
-        let measured = self
-            .stage
-            .testbed()
-            .measure(options, &|_| {})
-            .context("measure the delays")?;
-        let samples = &measured.collected.samples;
-        Ok(compare_by(&measured.clocks, intended, samples, TOLERANCE))
+fn probe_options(matrix: &DelayMatrix, probes: u32) -> MeasureOptions {
+    MeasureOptions {
+        probes,
+        warm_up: 1,
+        interval: PROBE_INTERVAL,
+        grace: MeasureOptions::grace_for(matrix),
+        ipv6: false,
+        run: u64::from(probes),
     }
+}
 
-    /// Measures every path and writes the medians. Returns a caveat if they are out of tolerance.
-    fn measure(
-        &mut self,
-        intended: &DelayMatrix,
-        probes: u32,
-        kind: &str,
-        scale: TimeScale,
-        directory: &RunDirectory,
-    ) -> anyhow::Result<Option<String>> {
-        let comparison = self.compare(intended, probes)?;
-        let (point, topology) = self.key;
-        match measured_matrix(intended.names(), &comparison) {
-            Ok(matrix) => {
-                let mut matrix = scale.matrix_in_plan(&matrix)?;
-                matrix.metadata.source = Some("longhaul run, medians in plan time".to_owned());
-                let text = to_csv(&matrix, CsvOptions::default());
-                directory.write(&format!("matrices/{kind}-p{point}-t{topology}.csv"), &text)?;
-            }
-            Err(error) => return Ok(Some(format!("The delays could not be measured: {error}."))),
-        }
-        Ok((comparison.verdict != Verdict::Pass).then(|| {
-            let summary = summary_line(&comparison, &Beyond::default());
-            format!("Before the trials the delays were not as intended: {summary}.")
-        }))
-    }
+/// Returns a caveat if a path is wrong or could not be measured. A path whose own jitter or loss
+/// needs more probes gives none.
+fn caveat(outcome: &Outcome) -> Option<String> {
+    let comparison = &outcome.comparison;
+    let is_unmeasured = comparison.paths.iter().any(|path| {
+        path.verdict == Verdict::NotMeasured && path.cause != Some(Cause::TooFewProbes)
+    });
+    let problem = match comparison.verdict {
+        Verdict::Fail => "were not as intended",
+        _ if is_unmeasured => "could not be measured",
+        _ => return None,
+    };
+    let summary = summary_line(comparison, &outcome.beyond);
+    Some(format!(
+        "Before the trials the delays {problem}: {summary}."
+    ))
 }
 
 fn loses_segments(impairment: &Impairment) -> bool {
@@ -261,27 +302,15 @@ fn loses_segments(impairment: &Impairment) -> bool {
     share > 0.0 && share < 1.0 && !impairment.is_per_packet()
 }
 
-/// Locks the hosts so that their delays cannot be changed by others until the last trial ends.
-fn reserved(mut remote: RemoteNodes) -> anyhow::Result<RemoteNodes> {
-    let mut nodes = remote.hosts.nodes().iter();
-    if let Some(node) = nodes.find(|node| node.ipv4.is_none()) {
-        let name = &node.name;
-        anyhow::bail!("node `{name}` has no IPv4 address, which trials need");
-    }
-    remote.hosts.reserve()?;
-    Ok(remote)
-}
-
-/// Returns the options of a trial's lab. The congestion control defaults to Reno: BBR, the default
-/// on some machines, paces multi-packet messages and so adds unplanned delay.
-fn lab_options(situation: &Situation) -> LabOptions {
-    let mut options = situation
-        .beyond
-        .as_ref()
-        .map(LabOptions::from_intended)
-        .unwrap_or_default();
+/// Starts a lab for trials. The congestion control defaults to Reno: BBR, the default on some
+/// machines, paces multi-packet messages and so adds unplanned delay.
+fn start_lab(intended: &Intended) -> anyhow::Result<TrialNodes> {
+    let mut options = LabOptions::from_intended(intended);
     options.tcp = options.tcp.or(&TcpSettings::reno());
-    options
+    let names = intended.matrix().names();
+    let environment = lab_environment(names.len());
+    let lab = Lab::start_with_options(&own_name(), names, "longhaul run", environment, options)?;
+    Ok(TrialNodes::in_lab(lab)?)
 }
 
 fn emulation(status: &NodeStatus) -> Emulation {

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use crate::link::ChangedPath;
 use crate::plan::Topology;
 use crate::time_scale::TimeScale;
-use longhaul_core::topology::{Node, NodeIndex};
+use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Probability;
 use longhaul_matrix::{DelayMatrix, MatrixError};
 use longhaul_network::intended::Intended;
-use longhaul_shaping::{Downlink, Impairment, Loss, PathIntent, Row, Share};
+use longhaul_shaping::{Impairment, Loss, PathIntent, Share};
 
 /// The desired state of the network.
 #[derive(Debug, Clone, PartialEq)]
@@ -66,37 +66,31 @@ impl Situation {
         self.cut.extend(apart.then_some(node));
     }
 
-    /// Returns the shaping configuration of node `from`.
-    pub(crate) fn row(&self, nodes: &[Node], from: NodeIndex) -> Row {
-        let downlink = self
-            .beyond
-            .as_ref()
-            .and_then(|beyond| beyond.node_downlink(from));
-        let scaled = self
-            .scale
-            .path_on_testbed(Impairment::default().with_uplink(downlink));
-        let row = Row::from_intents(nodes, from, |to| self.path(from, to));
-        Row {
-            downlink: scaled.uplink.map(|link| Downlink::new(link, nodes, from)),
-            ..row
-        }
+    /// Returns the whole network, in testbed time.
+    pub(crate) fn intended(&self) -> Intended {
+        self.beyond
+            .clone()
+            .unwrap_or_else(|| Intended::plain(self.matrix.clone()))
+            .with_paths(
+                self.matrix.clone(),
+                |from, to| self.path(from, to),
+                |link| self.scale.link_on_testbed(link),
+            )
     }
 
     /// Returns the impairment between two nodes, in testbed time.
     pub fn path(&self, from: NodeIndex, to: NodeIndex) -> PathIntent {
-        if self.cut.contains(&from) || self.cut.contains(&to) {
-            let all = Share {
-                probability: Probability::ONE,
-                ..Share::default()
-            };
-            return PathIntent::all(Impairment::default().with_loss(Loss::Random(all)));
-        }
         let mut path = match (self.changed.get(&(from, to)), &self.beyond) {
             (Some(changed), _) => changed.clone(),
             (None, Some(intended)) => intended.path_intent(from, to),
             (None, None) => PathIntent::all(Impairment::default()),
         };
         path.all = self.scale.path_on_testbed(path.all);
+        if self.cut.contains(&from) || self.cut.contains(&to) {
+            let cut = Impairment::default().with_loss(Loss::Random(Share::new(Probability::ONE)));
+            // All paths of a node must name the same uplink.
+            return PathIntent::all(cut.with_uplink(path.all.uplink));
+        }
         for (_, impairment) in &mut path.services {
             *impairment = self.scale.path_on_testbed(impairment.clone());
         }

@@ -5,6 +5,8 @@ use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
+use anyhow::Context;
+
 use super::conduct::{Conduct, Emulation, EventRow};
 use super::files::Files;
 use super::process::Program;
@@ -20,7 +22,6 @@ use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_core::units::{Delay, Moment, Span};
 use longhaul_kubernetes::kubectl::Kubectl;
 use longhaul_matrix::{DelayMatrix, MAX_DELAY};
-use longhaul_testbed::lab::program::STEWARD_COMMAND;
 
 /// A trial that runs in a local lab or on the nodes of a cluster.
 pub struct LabTrial<'a> {
@@ -57,7 +58,7 @@ impl<'a> LabTrial<'a> {
         Ok(Self {
             noise: NoiseMeter::start(),
             situation: Situation::new(topology, scale)?,
-            files: Files::new(folder.clone(), setup.stage.file_servers())?,
+            files: Files::new(folder.clone(), setup.launcher.file_servers())?,
             setup,
             kubectl: None,
             kept: folder.join(KEPT),
@@ -72,7 +73,7 @@ impl<'a> LabTrial<'a> {
     }
 
     pub fn nodes(&self) -> &[Node] {
-        &self.setup.nodes
+        self.setup.target.nodes()
     }
 
     /// Returns the TCP settings in force on the nodes.
@@ -119,18 +120,27 @@ impl<'a> LabTrial<'a> {
 
     /// Fails if a node has been lost.
     pub fn check_nodes(&mut self) -> anyhow::Result<()> {
-        self.setup.stage.check()
+        Ok(self.setup.target.testbed().check_connection()?)
     }
 
     /// Starts longhaul with `args` on a node.
-    pub fn program(&self, name: &str, args: &[String], node: NodeIndex) -> anyhow::Result<Program> {
-        let call = self.setup.stage.call(name, args, node)?;
+    pub fn program(
+        &self,
+        name: &str,
+        args: &[String],
+        node: NodeIndex,
+    ) -> anyhow::Result<Program> {
+        let call = self
+            .setup
+            .launcher
+            .command(node, args)
+            .with_context(|| format!("prepare {name}"))?;
         Program::start(name, call, &self.folder)
     }
 
     /// Returns the commands that start a program supervisor on each node, or `None` in a local lab.
     pub fn stewards(&self) -> Option<Vec<Command>> {
-        self.setup.stage.calls(STEWARD_COMMAND)
+        self.setup.launcher.stewards()
     }
 
     /// Returns the time since the start of the load, in plan time.

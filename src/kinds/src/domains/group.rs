@@ -20,7 +20,13 @@ pub(super) trait Group: World {
     /// Starts a manager with its persisted state, unless it is running.
     fn start(&mut self, node: NodeIndex) -> Result<(), Self::Error>;
 
-    fn kill(&mut self, node: NodeIndex);
+    fn kill(&mut self, node: NodeIndex) -> Result<(), Self::Error>;
+
+    /// Handles an event that can have no effect. It fails a trial on a testbed, where it may be due
+    /// to the machine's timing.
+    fn reject_event(&self, _at: Moment, _why: &str) -> Result<(), Self::Error> {
+        Ok(())
+    }
 
     /// Returns the leader according to the managers' logs.
     fn leader(&self) -> Option<NodeIndex>;
@@ -158,25 +164,41 @@ pub(super) fn play<G: Group>(
         group.advance(*at)?;
         match change {
             Change::Fail(who) => {
-                if let Some(node) = resolve(matrix, who, group.leader()) {
-                    group.kill(node);
+                let node = resolve(matrix, who, group.leader());
+                if node.is_none_or(|node| failed.contains(&node)) {
+                    group.reject_event(*at, "there was no such running manager")?;
+                }
+                if let Some(node) = node {
+                    group.kill(node)?;
                     failed.push(node);
                 }
             }
             Change::Restart(who) => {
-                if let Some(node) = resolve(matrix, who, failed.last().copied()) {
+                let node = resolve(matrix, who, failed.last().copied());
+                if node.is_none_or(|node| !failed.contains(&node)) {
+                    group.reject_event(*at, "no such manager had failed")?;
+                }
+                if let Some(node) = node {
                     group.start(node)?;
                     failed.retain(|other| *other != node);
                 }
             }
             Change::Cut(who) => {
-                if let Some(node) = resolve(matrix, who, group.leader()) {
+                let node = resolve(matrix, who, group.leader());
+                if node.is_none_or(|node| cut.contains(&node)) {
+                    group.reject_event(*at, "there was no such connected manager")?;
+                }
+                if let Some(node) = node {
                     group.cut(node, true)?;
                     cut.push(node);
                 }
             }
             Change::Rejoin(who) => {
-                if let Some(node) = resolve(matrix, who, cut.last().copied()) {
+                let node = resolve(matrix, who, cut.last().copied());
+                if node.is_none_or(|node| !cut.contains(&node)) {
+                    group.reject_event(*at, "no such manager was cut off")?;
+                }
+                if let Some(node) = node {
                     group.cut(node, false)?;
                     cut.retain(|other| *other != node);
                 }

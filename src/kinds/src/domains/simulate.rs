@@ -206,11 +206,12 @@ impl Group for Virtual<'_> {
         Ok(())
     }
 
-    fn kill(&mut self, node: NodeIndex) {
+    fn kill(&mut self, node: NodeIndex) -> Result<(), StartError> {
         let peer = &mut self.peers[node];
         peer.manager = None;
         peer.life += 1;
         self.record(node, Entry::Failed);
+        Ok(())
     }
 
     fn leader(&self) -> Option<NodeIndex> {

@@ -10,6 +10,7 @@ mod pod_overrides;
 mod pod_sweep;
 mod pod_testbed;
 mod pods;
+mod trials;
 mod vital;
 
 use std::collections::BTreeSet;

@@ -24,7 +24,7 @@ use longhaul_testbed::hosts::{Caller, connect_target, sweep_hosts};
 use longhaul_testbed::inventory::{Host, Inventory};
 use longhaul_testbed::port::{
     Adapter, Changed, Delays, Event, Holder, Identity, Lifetime, Purpose, Report, Selection,
-    Survey, Sweep, Target, change_rows, mismatch, wait_for_hold,
+    Survey, Sweep, Target, TrialNodes, change_rows, mismatch, wait_for_hold,
 };
 use longhaul_testbed::{ErrorKind, Testbed, TestbedError};
 
@@ -50,14 +50,6 @@ impl NodeSelection {
             Err(KubectlError::NoTestbed | KubectlError::Stuck(_)) => Ok(false),
             Err(error) => Err(error.into()),
         }
-    }
-
-    /// Returns the inventory for the trials of a plan, and the command prefix that runs a program
-    /// in a node's pod.
-    pub fn for_plan(&self) -> Result<(Inventory, Vec<String>), TestbedError> {
-        let nodes = self.nodes(Purpose::Inspect)?;
-        self.objects_of(&nodes).ensure_none()?;
-        Ok((hosts(&nodes)?, self.kubectl.exec_in_set(TESTBED)?))
     }
 
     fn is_whole(&self) -> bool {
@@ -189,6 +181,13 @@ fn without_testbed(deleted: usize) -> String {
 impl Selection for NodeSelection {
     fn connect(&self, purpose: Purpose) -> Result<Target, TestbedError> {
         self.connect_nodes(self.nodes(purpose)?)
+    }
+
+    /// Takes the first nodes in name order.
+    fn connect_for_trials(&self, names: &[NodeName]) -> Result<TrialNodes, TestbedError> {
+        let nodes = self.nodes(Purpose::Inspect)?;
+        self.objects_of(&nodes).ensure_none()?;
+        super::trials::connect(&self.kubectl, hosts(&nodes)?, names.len())
     }
 
     fn objects(&self, delays: &Delays, lifetime: Lifetime) -> Result<Value, TestbedError> {

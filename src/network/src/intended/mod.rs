@@ -169,6 +169,26 @@ impl Intended {
         Ok(self)
     }
 
+    /// Replaces the delays, paths and downlinks with others for the same nodes. The caller ensures
+    /// that they are valid and agree.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_paths(
+        mut self,
+        matrix: DelayMatrix,
+        path: impl Fn(NodeIndex, NodeIndex) -> PathIntent,
+        downlink: impl Fn(Link) -> Link,
+    ) -> Self {
+        self.paths = matrix
+            .paths()
+            .map(|(from, to)| ((from, to), path(from, to)))
+            .collect();
+        for link in self.downlinks.values_mut() {
+            *link = downlink(*link);
+        }
+        Self { matrix, ..self }
+    }
+
     /// Reads a matrix, a topology, or an impairment file when the name ends in .yaml or .yml.
     ///
     /// `read` returns the bytes of a file; `-` is standard input. Paths in an impairment file are

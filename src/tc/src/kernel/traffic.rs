@@ -1,7 +1,7 @@
 //! Counters of passed and dropped packets.
 
 use netlink_packet_route::RouteNetlinkMessage;
-use netlink_packet_route::tc::{TcAttribute, TcMessage, TcStats2};
+use netlink_packet_route::tc::{TcAttribute, TcMessage, TcStats2, TcXstats};
 
 use super::{KernelTc, device};
 use crate::TcError;
@@ -12,6 +12,8 @@ pub struct Traffic {
     pub packets: u64,
     /// Packets dropped because the emulation ran out of capacity, as opposed to configured loss.
     pub dropped: u64,
+    /// True if `dropped` may include configured loss, which netem could not tell apart.
+    pub may_include_loss: bool,
     /// Packets that left more than a millisecond late. Always 0 for netem, which does not report
     /// this.
     pub late: u64,
@@ -54,6 +56,7 @@ impl KernelTc {
             traffic = Traffic {
                 packets: counters.emitted,
                 dropped: counters.dropped() + device_drops,
+                may_include_loss: false,
                 late: counters.late,
                 queue_drops: counters.dropped_queue,
                 early_drops: counters.dropped_early,
@@ -98,12 +101,60 @@ fn add(mut sum: Traffic, leaf: &TcMessage) -> Traffic {
             TcAttribute::Stats2(statistics) => Some(statistics),
             _ => None,
         });
+    let mut drops = 0;
+    let mut losses = None;
     for statistic in statistics.flatten() {
         match statistic {
             TcStats2::Basic(basic) => sum.packets += u64::from(basic.packets),
-            TcStats2::Queue(queue) => sum.dropped += u64::from(queue.drops),
+            TcStats2::Queue(queue) => drops = u64::from(queue.drops),
+            TcStats2::App(TcXstats::Other(bytes)) => losses = configured_losses(bytes),
             _ => {}
         }
     }
+    // The kernel reads the two counters one after the other while packets pass, so a difference
+    // does not prove that there were other drops.
+    if losses != Some(drops) {
+        sum.dropped += drops;
+        sum.may_include_loss |= losses != Some(0);
+    }
     sum
+}
+
+/// Returns the number of packets that netem dropped as configured, from the `tc_netem_xstats` of
+/// recent kernels. A loss that cancels a duplicate drops nothing, so both together give `None`.
+fn configured_losses(xstats: &[u8]) -> Option<u64> {
+    let ([_delayed, lost, _corrupted, duplicated, ..], _) = xstats.as_chunks() else {
+        return None;
+    };
+    let lost = u64::from_ne_bytes(*lost);
+    (lost == 0 || u64::from_ne_bytes(*duplicated) == 0).then_some(lost)
+}
+
+#[cfg(test)]
+mod tests {
+    use netlink_packet_route::tc::TcStatsQueue;
+
+    use super::*;
+
+    fn count(drops: u32, xstats: &[u64]) -> (u64, bool) {
+        let mut queue = TcStatsQueue::default();
+        queue.drops = drops;
+        let bytes = xstats.iter().flat_map(|count| count.to_ne_bytes());
+        let mut leaf = TcMessage::default();
+        leaf.attributes.push(TcAttribute::Stats2(vec![
+            TcStats2::App(TcXstats::Other(bytes.collect())),
+            TcStats2::Queue(queue),
+        ]));
+        let traffic = add(Traffic::default(), &leaf);
+        (traffic.dropped, traffic.may_include_loss)
+    }
+
+    #[test]
+    fn separates_configured_loss_only_where_the_counters_prove_it() {
+        assert_eq!(count(5, &[90, 5, 0, 0, 0, 0, 0]), (0, false));
+        assert_eq!(count(5, &[90, 0, 0, 3, 0, 0, 0]), (5, false));
+        assert_eq!(count(6, &[90, 5, 0, 0, 0, 0, 0]), (6, true));
+        assert_eq!(count(5, &[90, 5, 0, 3, 0, 0, 0]), (5, true));
+        assert_eq!(count(5, &[]), (5, true));
+    }
 }

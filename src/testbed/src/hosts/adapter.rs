@@ -9,10 +9,11 @@ use crate::containers::record::Record;
 use crate::inventory::Inventory;
 use crate::port::{
     Adapter, Delays, Holder, Identity, Purpose, Report, Selection, Survey, Sweep, Target,
-    fit_members, keep_for, regions_of, wait_for_hold,
+    TrialNodes, fit_members, keep_for, regions_of, wait_for_hold,
 };
 use crate::{Testbed, TestbedError};
 use longhaul_core::program::version;
+use longhaul_core::topology::NodeName;
 use longhaul_network::intended::{Intended, Member, Regions};
 
 /// Environment variable that overrides the `ssh` program.
@@ -78,6 +79,10 @@ impl Selection for HostList {
         connect_target(identity, &self.inventory, self.caller(), self.push, |_| {
             Box::new(self.clone())
         })
+    }
+
+    fn connect_for_trials(&self, names: &[NodeName]) -> Result<TrialNodes, TestbedError> {
+        super::trials::connect(self.clone(), names)
     }
 
     fn clear(&self) -> Result<Report, TestbedError> {

@@ -24,9 +24,9 @@ mod renewal;
 mod session;
 mod ssh;
 mod timeline;
+mod trials;
 
 use std::collections::BTreeMap;
-use std::process::Command;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
@@ -38,12 +38,12 @@ pub use self::command::MARK;
 pub use self::panic::{Cleanup, clean_all};
 pub use self::programs::HostPrograms;
 pub use self::ssh::Caller;
+pub use self::trials::{Start, starts};
 
 pub(crate) use self::follow::is_replaying;
 pub(crate) use self::lock::own_name;
 
 use self::address::NO_AGENT;
-use self::command::AgentChoice;
 use self::follow::Outage;
 use self::local::Locals;
 use self::renewal::Starter;
@@ -298,33 +298,6 @@ impl Hosts {
     }
 }
 
-/// Builds the command that runs a host's agent with the given arguments. The agent's output begins
-/// after the line [`MARK`].
-pub type Start = Box<dyn Fn(&[&str]) -> Command + Send>;
-
-/// Returns a command builder ([`Start`]) for each host, to run its agent outside of a session. See
-/// [`Hosts::connect`] for `version` and `push`.
-pub fn starts(inventory: &Inventory, caller: &Caller, version: &str, push: bool) -> Vec<Start> {
-    let ssh = Ssh::new(caller);
-    inventory
-        .hosts
-        .iter()
-        .map(|host| -> Start {
-            let ssh = ssh.clone();
-            let host = host.clone();
-            let version = version.to_owned();
-            Box::new(move |args| {
-                let choice = AgentChoice {
-                    version: &version,
-                    use_pushed: push,
-                };
-                let args: Vec<String> = args.iter().map(|arg| (*arg).to_owned()).collect();
-                ssh.agent(&host, choice, &args)
-            })
-        })
-        .collect()
-}
-
 impl Testbed for Hosts {
     fn nodes(&self) -> &[Node] {
         &self.nodes
@@ -426,6 +399,16 @@ impl Testbed for Hosts {
                 .outage
                 .as_ref()
                 .is_some_and(|outage| outage.is_missing(node))
+    }
+
+    fn check_connection(&mut self) -> Result<(), TestbedError> {
+        self.newly_lost();
+        match self.lost().next() {
+            None => Ok(()),
+            Some((node, why)) => {
+                Err(format!("node `{}` is lost: {why}", self.nodes[node].name).into())
+            }
+        }
     }
 
     fn newly_lost(&mut self) -> Vec<(NodeIndex, String)> {

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use super::session::{Session, SessionEvent};
 use super::timeline::Timeline;
 use crate::TestbedError;
-use crate::lab::program::{Asked, End, Place, ProgramConfig, Said, Tool};
+use crate::lab::program::{Asked, End, Notice, Place, ProgramConfig, Report, Said, Tool};
 use longhaul_core::topology::NodeIndex;
 
 /// Timeout from the start of ssh to the first answer, also used for slow requests.
@@ -29,6 +29,10 @@ pub struct HostPrograms {
     /// The node of each program, by program ID.
     nodes: BTreeMap<u64, NodeIndex>,
     ready: Vec<u64>,
+    /// The nodes that report the states of their programs.
+    reporting: Vec<NodeIndex>,
+    /// The last reported state of each program.
+    states: BTreeMap<u64, Report>,
     ends: BTreeMap<u64, End>,
 }
 
@@ -50,6 +54,8 @@ impl HostPrograms {
             places: Vec::new(),
             nodes: BTreeMap::new(),
             ready: Vec::new(),
+            reporting: Vec::new(),
+            states: BTreeMap::new(),
             ends: BTreeMap::new(),
         };
         programs.places = programs.answers(|response| match response {
@@ -130,6 +136,19 @@ impl HostPrograms {
         Ok(self.ready.contains(&id))
     }
 
+    /// Returns `true` if the node of a program is recent enough to report its state.
+    #[doc(hidden)]
+    pub fn reports_state(&self, id: u64) -> bool {
+        self.reporting.contains(&self.nodes[&id])
+    }
+
+    /// Returns the last reported state of a program.
+    #[doc(hidden)]
+    pub fn state(&mut self, id: u64) -> Result<Option<Report>, TestbedError> {
+        self.drain_events()?;
+        Ok(self.states.get(&id).cloned())
+    }
+
     fn send(&mut self, node: NodeIndex, request: &Asked) -> Result<(), TestbedError> {
         let line = serde_json::to_string(request)?;
         if let Some(session) = &self.sessions[node] {
@@ -167,7 +186,13 @@ impl HostPrograms {
             }
             Ok(Said::Failed(why)) => return Err(format!("{}: {why}", self.names[node]).into()),
             Ok(answer) => return Ok(Some(answer)),
-            Err(_) => {}
+            Err(_) => match serde_json::from_slice(&line) {
+                Ok(Notice::Reports(true)) => self.reporting.push(node),
+                Ok(Notice::Report(id, report)) => {
+                    self.states.insert(id, report);
+                }
+                _ => {}
+            },
         }
         Ok(None)
     }

@@ -12,6 +12,7 @@ use nix::sys::socket::MsgFlags;
 
 use super::addressing::{self, MAX_LAB_NODES};
 use super::holder::{HOLDER_COMMAND, own_program};
+use super::lookup::running_labs;
 use super::namespaces::NodeNamespaces;
 use super::preflight::{killed_by_seccomp, require_proc};
 pub use super::protocol::Outside;
@@ -363,6 +364,10 @@ impl Testbed for Lab {
         Ok(answers.into_iter().flatten().collect())
     }
 
+    fn check_connection(&mut self) -> Result<(), TestbedError> {
+        self.check()
+    }
+
     fn reserve(&mut self) -> Result<(), TestbedError> {
         match self.exchange(HolderRequest::Reserve)? {
             HolderResponse::Done => Ok(()),
@@ -398,42 +403,6 @@ impl Drop for Lab {
             let _ = self.reader.get_ref().shutdown(std::net::Shutdown::Both);
             let _ = holder.wait();
         }
-    }
-}
-
-/// Environment variable that selects the lab for commands without `--name`.
-pub const LAB_VARIABLE: &str = "LONGHAUL_LAB";
-
-/// Connects to the lab `name`. Defaults to the lab named by `LONGHAUL_LAB`, and then to the only
-/// running lab.
-pub fn find_running(name: Option<&str>) -> Result<Lab, TestbedError> {
-    let default = std::env::var(LAB_VARIABLE)
-        .ok()
-        .filter(|name| !name.is_empty());
-    if let Some(name) = name.or(default.as_deref()) {
-        return Lab::connect(name);
-    }
-    let mut labs = registry::living();
-    labs.retain(|name| !is_temporary(name));
-    match labs.as_slice() {
-        [only] => Lab::connect(only),
-        [] => Err(TestbedError::new(ErrorKind::NoSuchLab, running_labs())),
-        _ => Err(format!("which lab? {}; choose one with --name", running_labs()).into()),
-    }
-}
-
-/// Returns `true` if a command created this lab for its own use. Such labs are never selected by
-/// default.
-fn is_temporary(name: &str) -> bool {
-    ["verify-", "bench-", "replay-", "run-"]
-        .iter()
-        .any(|prefix| name.starts_with(prefix))
-}
-
-fn running_labs() -> String {
-    match registry::living().as_slice() {
-        [] => "no lab is running (start one with `longhaul lab up MATRIX --detach`)".to_owned(),
-        names => format!("running: {}", names.join(", ")),
     }
 }
 

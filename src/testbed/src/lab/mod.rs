@@ -16,6 +16,7 @@ mod client;
 mod gateway;
 mod holder;
 mod interfaces;
+mod lookup;
 mod masquerade;
 mod namespaces;
 mod network;
@@ -39,13 +40,14 @@ use longhaul_agent::awake::{self, Awake, When};
 
 #[doc(hidden)]
 pub use adapter::RunningLab;
-#[doc(hidden)]
-pub use client::LAB_VARIABLE;
-pub use client::{Lab, Outside, find_running};
+pub use client::{Lab, Outside};
 #[doc(hidden)]
 pub use holder::set_own_name;
 pub use holder::{AGENT_COMMAND, HOLDER_COMMAND, main as holder_main, own_program};
 pub use longhaul_agent::command::NODE_INTERFACE;
+#[doc(hidden)]
+pub use lookup::LAB_VARIABLE;
+pub use lookup::find_running;
 pub use namespaces::{
     NodeNamespaces, enter, enter_network, enter_user, name_host, place_in, settle_in,
 };

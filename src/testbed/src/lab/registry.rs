@@ -16,6 +16,7 @@ use nix::unistd::{AccessFlags, Uid, access};
 use super::program::MountPoint;
 use super::system;
 use crate::TestbedError;
+use crate::port::lock_file_name;
 use longhaul_agent::version::Program;
 
 /// Format version of a lab's directory. It also applies to directories without `lab.json`, which
@@ -279,6 +280,9 @@ fn remove(folder: &Path) {
     if let Ok(at) = fs::read_link(folder.join(MOUNT_POINT)) {
         MountPoint::remove(&at);
     }
+    // A command that is killed while it holds the delays leaves its lock file.
+    let name = folder.file_name().unwrap_or_default().to_string_lossy();
+    let _ = fs::remove_file(folder.with_file_name(lock_file_name("lab", &name)));
     let _ = fs::remove_dir_all(folder);
     // This succeeds only if no other lab is left. Do not use `root()` here, as inside a user
     // namespace the user appears to be root.

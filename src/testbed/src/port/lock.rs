@@ -78,9 +78,13 @@ pub struct Lock {
     path: PathBuf,
 }
 
-/// Returns the path of a lock file. The `@` keeps it distinct from any lab name.
+/// Returns the name of a lock file. The `@` keeps it distinct from any lab name.
+pub(crate) fn lock_file_name(kind: &str, name: &str) -> String {
+    format!("held-{kind}@{}", name.replace('/', "_"))
+}
+
 fn path_of(kind: &str, name: &str) -> PathBuf {
-    root().join(format!("held-{kind}@{}", name.replace('/', "_")))
+    root().join(lock_file_name(kind, name))
 }
 
 /// Reads a lock file. Returns `None` unless its holder is still running.

@@ -11,7 +11,9 @@
 //! 5. A path that is meant to lose everything, and does, passes.
 //! 6. Only the network namespace that has the node's addresses is changed.
 
+mod audit;
 mod fit;
+mod launcher;
 mod lock;
 mod monitor;
 mod target;
@@ -26,6 +28,8 @@ pub(crate) use self::fit::missing_entry;
 pub use self::fit::{
     fit_members, in_order, is_positional, mismatch, refuse_node_settings, regions_of,
 };
+pub use self::launcher::{Call, FixedNodes, Launcher, TrialNodes};
+pub(crate) use self::lock::lock_file_name;
 pub use self::lock::{HOLDER_VARIABLE, Lock, held_error, this_command, wait_for_hold};
 pub(crate) use self::monitor::follow_restarts;
 pub use self::monitor::{Event, Gap};
@@ -46,6 +50,14 @@ pub type Connector = Arc<dyn Fn() -> Result<Box<dyn Testbed>, TestbedError> + Se
 pub trait Selection {
     /// Looks up the nodes that match now, and connects to them.
     fn connect(&self, purpose: Purpose) -> Result<Target, TestbedError>;
+
+    /// Connects to one node for each of the `names` of a plan's topology, in that order.
+    fn connect_for_trials(&self, _names: &[NodeName]) -> Result<TrialNodes, TestbedError> {
+        Err(TestbedError::new(
+            ErrorKind::Unsupported,
+            "plans run in their own labs, on hosts by ssh and on the nodes of a cluster",
+        ))
+    }
 
     /// Returns `true` if delays persist after the command that applied them exits.
     fn keeps_delays(&self) -> bool {

@@ -12,6 +12,8 @@ use longhaul_agent::protocol::NodeStatus;
 use longhaul_core::topology::NodeName;
 use longhaul_core::wording::OneLine;
 
+pub(super) const CLEARED: &str = "has lost its delays: another command has cleared them";
+
 /// A period in which a node lacked its delays.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Gap {
@@ -72,9 +74,7 @@ impl Monitor {
         let last_restart = status.ok().and_then(|status| status.restarts.last());
         let problem = match status {
             Err(why) => Some(format!("is lost: {why}; the others continue")),
-            Ok(status) if !has_delays(status) => {
-                Some("has lost its delays: another command has cleared them".to_owned())
-            }
+            Ok(status) if !has_delays(status) => Some(CLEARED.to_owned()),
             Ok(status) => status
                 .differences
                 .first()

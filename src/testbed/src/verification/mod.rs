@@ -17,7 +17,9 @@ pub use measurement::{Measurement, Outcome, Verification, pace};
 pub use pace::expected_duration;
 pub use rates::{check_rates, rates_take};
 #[doc(hidden)]
-pub use sequence::{Settings, Verified, apply_intended, require_untouched, verify, verify_applied};
+pub use sequence::{
+    BASE_PROBES, Settings, Verified, apply_intended, require_untouched, verify, verify_applied,
+};
 pub use turns::{Listener, in_turns};
 
 /// A callback that receives the name and expected duration of each step.

@@ -16,7 +16,7 @@ use longhaul_shaping::{Abilities, BackendChoice, Row};
 
 /// Number of probes per path in the unimpaired baseline measurement. Few are needed, as it only
 /// shows the latency that the machine itself adds.
-const BASE_PROBES: u32 = 3;
+pub const BASE_PROBES: u32 = 3;
 
 /// Above this number of nodes, measuring all paths is heavy work for one machine.
 const MANY_NODES: usize = 50;
@@ -29,6 +29,8 @@ pub struct Settings<'a> {
     pub tolerance: Tolerance,
     /// True if the medians of the unimpaired paths are subtracted from each sample.
     pub subtract_base: bool,
+    /// True if only probes are sent: large packets and the rates of links are not checked.
+    pub only_probes: bool,
     pub backends: Vec<BackendChoice>,
     pub listener: Listener<'a>,
     /// Progress callback for steps whose duration is unknown.
@@ -172,6 +174,9 @@ fn measure_delays(
         fastest: settings.probes.interval,
         listener: settings.listener,
     };
+    if settings.only_probes {
+        return Ok(verification.measure(testbed, options)?);
+    }
     verify_applied(testbed, &verification, options, settings.progress)
 }
 

@@ -218,6 +218,12 @@ impl LabWorld<'_> {
         self.programs.check()
     }
 
+    /// Returns the error for an event on an instance that is gone.
+    fn no_effect(&self, event: &str, instance: usize) -> anyhow::Error {
+        let name = &self.script.instances[instance].name;
+        anyhow::anyhow!("`{event}: {name}` had no effect: the instance was gone already")
+    }
+
     fn write_instances(&mut self) -> anyhow::Result<()> {
         let nodes = self.lab.nodes();
         let instances = instances(self.script, &self.present, nodes, self.is_open);
@@ -294,6 +300,9 @@ impl Instances for LabWorld<'_> {
     }
 
     fn withdraw(&mut self, instance: usize) -> anyhow::Result<()> {
+        if !self.present.contains(&instance) {
+            return Err(self.no_effect("remove", instance));
+        }
         self.present.retain(|other| *other != instance);
         self.write_instances()?;
         self.leaving.push(Pending {
@@ -306,8 +315,10 @@ impl Instances for LabWorld<'_> {
     }
 
     fn fail(&mut self, instance: usize) -> anyhow::Result<()> {
-        // Dropping the process kills it.
-        self.programs.services.remove(&instance);
+        let service = self.programs.services.remove(&instance);
+        service
+            .ok_or_else(|| self.no_effect("fail", instance))?
+            .kill_running()?;
         self.present.retain(|other| *other != instance);
         self.write_instances()
     }

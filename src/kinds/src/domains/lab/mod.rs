@@ -23,6 +23,7 @@ use longhaul_experiment::lab::trial::LabTrial;
 use longhaul_experiment::link::Link;
 use longhaul_experiment::outcome::Outcome;
 use longhaul_experiment::plan::{PlanProblem, Trial};
+use longhaul_experiment::run::ProgramFailure;
 use longhaul_experiment::time_scale::TimeScale;
 use longhaul_matrix::DelayMatrix;
 
@@ -192,10 +193,17 @@ impl Group for LabGroup<'_> {
         Ok(())
     }
 
-    fn kill(&mut self, node: NodeIndex) {
-        // Dropping the process kills it.
-        self.managers.remove(&node);
+    fn kill(&mut self, node: NodeIndex) -> anyhow::Result<()> {
+        if let Some(manager) = self.managers.remove(&node) {
+            manager.kill_running()?;
+        }
         self.record(node, Entry::Failed);
+        Ok(())
+    }
+
+    fn reject_event(&self, at: Moment, why: &str) -> anyhow::Result<()> {
+        let at = at.since(Moment::START);
+        Err(ProgramFailure::new(format!("the event at {at} had no effect: {why}")).into())
     }
 
     fn leader(&self) -> Option<NodeIndex> {

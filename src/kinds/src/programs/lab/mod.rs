@@ -1,5 +1,6 @@
 //! Runs a trial with real programs: preparation, startup, load, events and measurement.
 
+mod actions;
 mod persistent;
 mod results;
 mod running;
@@ -19,7 +20,7 @@ use self::running::{Running, TICK};
 use self::site::Site;
 use super::Programs;
 use super::command::{TRIAL_NAMES, Test};
-use super::events::{Action, Change, Verb};
+use super::events::Change;
 use super::measure::LOAD_GRACE;
 use longhaul_core::host::monotonic_ns;
 use longhaul_core::random::below;
@@ -43,6 +44,9 @@ const ENDED: &str = "A program ended though no event asked it to; the trial went
 /// Caveat for a trial in which an event's command failed.
 const EVENT_FAILED: &str =
     "A command of the timeline failed or did not end; its log is in the folder of the trial.";
+
+/// Caveat for a trial with events on a node that cannot confirm them.
+const UNCONFIRMED: &str = "A node has an earlier longhaul, which does not confirm that programs start, stop and continue; upgrade it.";
 
 impl Live for Programs {
     fn check(&self, scale: TimeScale) -> Result<(), PlanProblem> {
@@ -132,6 +136,9 @@ impl Programs {
         if !stage.finish_commands()? {
             caveats.push(EVENT_FAILED.to_owned());
         }
+        if stage.has_unconfirmed_events {
+            caveats.push(UNCONFIRMED.to_owned());
+        }
         if !stage.ends.is_empty() {
             caveats.push(ENDED.to_owned());
         }
@@ -167,6 +174,7 @@ struct Stage<'a> {
     /// Commands started by events.
     commands: Vec<Running<'a>>,
     ends: Vec<EndRow>,
+    has_unconfirmed_events: bool,
 }
 
 impl Drop for Stage<'_> {
@@ -188,6 +196,7 @@ impl<'a> Stage<'a> {
             loads: Vec::new(),
             commands: Vec::new(),
             ends: Vec::new(),
+            has_unconfirmed_events: false,
         }
     }
 
@@ -260,44 +269,6 @@ impl<'a> Stage<'a> {
             }
         }
         Ok(have_ended)
-    }
-
-    fn apply(&mut self, lab: &LabTrial, change: &Change) -> anyhow::Result<()> {
-        match change {
-            Change::Link(_) => Ok(()),
-            Change::Do(action) => self.apply_action(lab, action),
-            Change::Run(command, _) => {
-                for node in self.site.nodes_of(command) {
-                    let running = Running::start(lab, self.site, command, node, |_| {})?;
-                    self.commands.push(running);
-                }
-                Ok(())
-            }
-        }
-    }
-
-    fn apply_action(&mut self, lab: &LabTrial, action: &Action) -> anyhow::Result<()> {
-        let nodes = action.nodes(&self.plan.start, self.site.node_names());
-        for node in nodes {
-            let key = (action.program, node);
-            if action.verb == Verb::Start {
-                let running = self.start_service(lab, action.program, node)?;
-                self.services.insert(key, running);
-                continue;
-            }
-            // A program that has already exited is listed in the `ends` table.
-            let Some(service) = self.services.get(&key) else {
-                continue;
-            };
-            match action.verb {
-                Verb::Stop => service.stop()?,
-                Verb::Continue => service.resume()?,
-                _ => {
-                    self.services.remove(&key);
-                }
-            }
-        }
-        Ok(())
     }
 
     fn start_service(

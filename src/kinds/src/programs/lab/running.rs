@@ -3,20 +3,20 @@
 use std::cell::RefCell;
 use std::time::{Duration, Instant};
 
-use anyhow::Context;
+use anyhow::{Context, bail, ensure};
 
 use super::super::command::Command;
+use super::super::events::Verb;
 use super::site::Site;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::wording::short;
-use longhaul_experiment::lab::process::{MAX_QUOTED_CHARS, Program};
+use longhaul_experiment::lab::process::{EVENT_TICK, EVENT_TIMEOUT, MAX_QUOTED_CHARS, Program};
 use longhaul_experiment::lab::trial::LabTrial;
 use longhaul_experiment::run::ProgramFailure;
 use longhaul_testbed::hosts::HostPrograms;
-use longhaul_testbed::lab::program::{HOLD_COMMAND, NOT_FOUND, PAUSE, ProgramConfig, RESUME};
-
-/// Timeout for all processes of a killed program to exit.
-const KILL_TIMEOUT: Duration = Duration::from_secs(30);
+use longhaul_testbed::lab::program::{
+    HOLD_COMMAND, NOT_FOUND, PAUSE, ProgramConfig, RESUME, Report,
+};
 
 /// Polling interval for a program's exit.
 pub(super) const TICK: Duration = Duration::from_millis(10);
@@ -24,6 +24,9 @@ pub(super) const TICK: Duration = Duration::from_millis(10);
 /// Exit codes which mean that a program is missing or not executable, or that its limits or user
 /// could not be applied.
 const NOT_RUN: std::ops::RangeInclusive<i32> = 125..=NOT_FOUND;
+
+/// Exit codes of a killed program: by SIGKILL, or by SIGTERM if it has no PID namespace.
+const KILLED: [i32; 2] = [128 + 9, 128 + 15];
 
 /// A program on a node.
 pub(super) struct Running<'a> {
@@ -34,6 +37,29 @@ pub(super) struct Running<'a> {
     code: Option<i32>,
     /// The last output line of a remote program.
     last_line: String,
+    reports: Reports,
+}
+
+/// The reports of a local supervisor.
+#[derive(Default)]
+struct Reports {
+    /// The incomplete last line.
+    partial: Vec<u8>,
+    is_ready: bool,
+    state: Option<Report>,
+}
+
+impl Reports {
+    fn update(&mut self, holder: &mut Program) -> anyhow::Result<&Self> {
+        holder.read_pending(&mut self.partial)?;
+        for report in Report::take_from(&mut self.partial) {
+            match report {
+                Report::Ready => self.is_ready = true,
+                state => self.state = Some(state),
+            }
+        }
+        Ok(self)
+    }
 }
 
 /// The process that supervises a program.
@@ -77,6 +103,7 @@ impl<'a> Running<'a> {
             holder,
             code: None,
             last_line: String::new(),
+            reports: Reports::default(),
         })
     }
 
@@ -100,8 +127,46 @@ impl<'a> Running<'a> {
     /// Returns `true` if the program's port accepts connections.
     pub(super) fn accepts(&mut self) -> anyhow::Result<bool> {
         match &mut self.holder {
-            Holder::Local(program) => program.is_ready(),
+            Holder::Local(program) => Ok(self.reports.update(program)?.is_ready),
             Holder::Remote(programs, id) => Ok(programs.borrow_mut().is_ready(*id)?),
+        }
+    }
+
+    /// Returns `false` if the program's node has an earlier longhaul, which reports only exits.
+    pub(super) fn reports_state(&self) -> bool {
+        match &self.holder {
+            Holder::Local(_) => true,
+            Holder::Remote(programs, id) => programs.borrow().reports_state(*id),
+        }
+    }
+
+    fn state(&mut self) -> anyhow::Result<Option<Report>> {
+        match &mut self.holder {
+            Holder::Local(program) => Ok(self.reports.update(program)?.state.clone()),
+            Holder::Remote(programs, id) => Ok(programs.borrow_mut().state(*id)?),
+        }
+    }
+
+    /// Waits until the program is in the state that `verb` leads to.
+    pub(super) fn confirm(&mut self, lab: &LabTrial, verb: Verb) -> anyhow::Result<()> {
+        let deadline = Instant::now() + EVENT_TIMEOUT;
+        loop {
+            // The exit is read first, so that no report before it is missed.
+            match (verb, self.ended()?, self.state()?) {
+                (_, _, Some(Report::Failed(why))) => bail!("{verb} {}: {why}", self.name),
+                (Verb::Kill, Some(code), _) if KILLED.contains(&code) => return Ok(()),
+                (Verb::Stop, None, Some(Report::Stopped))
+                | (Verb::Start | Verb::Continue, _, Some(Report::Running)) => return Ok(()),
+                (_, Some(code), _) => return Err(self.exit_error(code)),
+                _ => {}
+            }
+            ensure!(
+                Instant::now() < deadline,
+                "{verb} {} had no effect within {EVENT_TIMEOUT:?}",
+                self.name
+            );
+            lab.check_stop()?;
+            std::thread::sleep(EVENT_TICK);
         }
     }
 
@@ -165,7 +230,7 @@ impl<'a> Running<'a> {
             return;
         }
         self.terminate();
-        let deadline = Instant::now() + KILL_TIMEOUT;
+        let deadline = Instant::now() + EVENT_TIMEOUT;
         while matches!(self.ended(), Ok(None)) && Instant::now() < deadline {
             std::thread::sleep(TICK);
         }

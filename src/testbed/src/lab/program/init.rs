@@ -11,14 +11,14 @@ use std::time::Duration;
 use nix::errno::Errno;
 use nix::mount::{MsFlags, mount};
 use nix::sys::prctl;
-use nix::sys::signal::{SigSet, Signal, kill};
+use nix::sys::signal::{SigSet, Signal};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{Pid, setsid};
 
 use super::account::Account;
 use super::limits::Group;
-use super::tree;
 use super::{NOT_FOUND, NOT_HELD, NOT_STARTED, PAUSE, ProgramConfig, RESUME};
+use super::{Report, suspend, tree};
 use crate::lab::namespaces::{mount_system, remount_sysfs};
 use longhaul_core::host::monotonic_ns;
 
@@ -50,6 +50,7 @@ pub(super) fn run(config: &ProgramConfig, output: OwnedFd, group: Option<&Group>
     let Ok(main) = i32::try_from(child.id()) else {
         return report_failure("find the program", &child.id());
     };
+    Report::Running.print();
     let code = reap(Pid::from_raw(main), config.lasts, config.plain);
     if config.plain {
         // With a PID namespace, the kernel kills the remaining processes itself.
@@ -62,23 +63,6 @@ pub(super) fn run(config: &ProgramConfig, output: OwnedFd, group: Option<&Group>
 fn wait_until(start_ns: u64) {
     let now = monotonic_ns().unwrap_or(u64::MAX);
     std::thread::sleep(Duration::from_nanos(start_ns.saturating_sub(now)));
-}
-
-/// Suspends or resumes all processes of the program.
-fn pause(plain: bool, stop: bool) {
-    match (plain, stop) {
-        (true, true) => drop(tree::stop()),
-        (true, false) => tree::resume(),
-        (false, _) => {
-            let signal = if stop {
-                Signal::SIGSTOP
-            } else {
-                Signal::SIGCONT
-            };
-            // Signal every process in this PID namespace. Some may have exited already.
-            let _ = kill(Pid::from_raw(-1), signal);
-        }
-    }
 }
 
 pub(super) fn report_failure(what: &str, error: &dyn Display) -> i32 {
@@ -156,8 +140,8 @@ fn reap(main: Pid, lasts: bool, plain: bool) -> i32 {
                     return code;
                 }
                 match wanted.wait() {
-                    Ok(PAUSE) => pause(plain, true),
-                    Ok(RESUME) => pause(plain, false),
+                    Ok(PAUSE) => suspend::stop(plain).print(),
+                    Ok(RESUME) => suspend::resume(plain).print(),
                     Ok(Signal::SIGTERM) => return 128 + Signal::SIGTERM as i32,
                     _ => {}
                 }

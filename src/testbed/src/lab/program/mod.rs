@@ -25,8 +25,10 @@ mod mount_point;
 mod output;
 mod pod;
 mod remote;
+mod report;
 mod steward;
 mod supervisor;
+mod suspend;
 mod tools;
 mod tree;
 
@@ -40,7 +42,10 @@ use serde::{Deserialize, Serialize};
 pub use account::Account;
 pub use folders::{Folders, INPUTS, LOGS, RESULTS};
 pub use mount_point::MountPoint;
+pub(crate) use remote::Notice;
 pub use remote::{Asked, End, Place, STEWARD_COMMAND, Said};
+#[doc(hidden)]
+pub use report::Report;
 pub use steward::serve;
 pub use supervisor::main as hold_main;
 pub use tools::{Tool, digests, find};

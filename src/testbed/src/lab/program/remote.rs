@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-use super::{ProgramConfig, Tool};
+use super::{ProgramConfig, Report, Tool};
 
 /// The hidden subcommand that runs the steward (the program launcher on a remote node).
 pub const STEWARD_COMMAND: &str = "programs";
@@ -47,6 +47,16 @@ pub enum Said {
     Ended(End),
     /// A request has failed.
     Failed(String),
+}
+
+/// A message from the node that releases up to 0.3.0 neither send nor read.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Notice {
+    /// The node forwards the reports of its holders. Precedes [`Said::Here`].
+    Reports(bool),
+    /// A report on the program with this ID.
+    Report(u64, Report),
 }
 
 /// The location of a trial's files on a node.

@@ -23,9 +23,9 @@ use nix::unistd::Pid;
 
 use super::folders::Folders;
 use super::pod::Pod;
-use super::remote::{Asked, End, Place, Said};
+use super::remote::{Asked, End, Notice, Place, Said};
 use super::tools::tools;
-use super::{HOLD_COMMAND, MountPoint, NOT_HELD, PAUSE, ProgramConfig, RESUME};
+use super::{HOLD_COMMAND, MountPoint, NOT_HELD, PAUSE, ProgramConfig, RESUME, Report};
 use crate::TestbedError;
 use crate::lab::holder::own_program;
 use crate::lab::namespaces::{allow_namespaces, place_here};
@@ -57,7 +57,7 @@ pub fn serve(folder: &Path, pod: bool) -> i32 {
     }
 }
 
-fn send(message: &Said) -> io::Result<()> {
+fn send(message: &impl serde::Serialize) -> io::Result<()> {
     let line = serde_json::to_string(message)?;
     let mut output = io::stdout().lock();
     writeln!(output, "{line}")?;
@@ -81,8 +81,10 @@ struct Steward {
 struct Held {
     child: Child,
     process: Process,
-    /// The supervisor's standard output, on which it reports that the program is ready.
+    /// The supervisor's standard output, on which it prints reports.
     output: Option<ChildStdout>,
+    /// The incomplete last line of that output.
+    partial: Vec<u8>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -127,6 +129,7 @@ impl Steward {
     }
 
     fn run(&mut self) -> Result<(), TestbedError> {
+        send(&Notice::Reports(true)).map_err(system("answer"))?;
         send(&Said::Here(self.place.clone())).map_err(system("answer"))?;
         let mut last_input = Instant::now();
         loop {
@@ -144,7 +147,7 @@ impl Steward {
                             return Ok(());
                         }
                     }
-                    Source::Output(id) => self.report_ready(id).map_err(system("answer"))?,
+                    Source::Output(id) => self.forward_reports(id).map_err(system("answer"))?,
                     Source::End(id) => self.report_exit(id).map_err(system("answer"))?,
                 }
             }
@@ -244,15 +247,24 @@ impl Steward {
         }
     }
 
-    fn report_ready(&mut self, id: u64) -> io::Result<()> {
-        let output = self
-            .programs
-            .get_mut(&id)
-            .and_then(|held| held.output.take());
-        let mut bytes = [0; 16];
-        let length = output.map_or(Ok(0), |mut output| output.read(&mut bytes))?;
-        if length > 0 {
-            send(&Said::Ready(id))?;
+    fn forward_reports(&mut self, id: u64) -> io::Result<()> {
+        let Some(held) = self.programs.get_mut(&id) else {
+            return Ok(());
+        };
+        let mut bytes = [0; 4_096];
+        let length = held
+            .output
+            .as_mut()
+            .map_or(Ok(0), |output| output.read(&mut bytes))?;
+        if length == 0 {
+            held.output = None;
+        }
+        held.partial.extend(&bytes[..length]);
+        for report in Report::take_from(&mut held.partial) {
+            match report {
+                Report::Ready => send(&Said::Ready(id))?,
+                report => send(&Notice::Report(id, report))?,
+            }
         }
         Ok(())
     }
@@ -317,6 +329,7 @@ fn hold(config: &ProgramConfig) -> io::Result<Held> {
     Ok(Held {
         process: Process::open(Pid::from_raw(pid))?,
         output: child.stdout.take(),
+        partial: Vec::new(),
         child,
     })
 }

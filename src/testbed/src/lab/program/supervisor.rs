@@ -20,7 +20,7 @@ use super::init;
 use super::limits::Group;
 use super::output::Output;
 use super::tree;
-use super::{Bind, NOT_HELD, PAUSE, ProgramConfig, RESUME};
+use super::{Bind, NOT_HELD, PAUSE, ProgramConfig, RESUME, Report};
 use crate::TestbedError;
 use crate::lab::holder::die_with;
 use crate::lab::namespaces::{fork_child, keep_mounts_inside, name_host};
@@ -195,7 +195,7 @@ impl Held {
                 self.output.finish(code);
                 return Ok(code);
             }
-            self.try_port()?;
+            self.try_port();
         }
     }
 
@@ -229,16 +229,15 @@ impl Held {
         Ok(None)
     }
 
-    fn try_port(&mut self) -> io::Result<()> {
+    fn try_port(&mut self) {
         let Some((address, port)) = self.port else {
-            return Ok(());
+            return;
         };
         if [Ipv4Addr::LOCALHOST, address].into_iter().any(|ip| {
             TcpStream::connect_timeout(&SocketAddr::from((ip, port)), PROBE_TIMEOUT).is_ok()
         }) {
             self.port = None;
-            writeln!(io::stdout(), "ready")?;
+            Report::Ready.print();
         }
-        Ok(())
     }
 }

@@ -1,0 +1,59 @@
+//! The nodes of a cluster as the nodes of a plan's trials.
+
+use std::process::Command;
+
+use super::identity;
+use crate::kubectl::{Kubectl, TESTBED};
+use longhaul_testbed::TestbedError;
+use longhaul_testbed::hosts::{Caller, Start, connect_target};
+use longhaul_testbed::inventory::Inventory;
+use longhaul_testbed::port::{FixedNodes, Launcher, TrialNodes, mismatch};
+
+/// Directory inside a pod that holds a trial's files.
+const TRIAL_FOLDER: &str = "/tmp/longhaul-trial";
+
+/// Connects to the first `count` nodes. No port is exempt from their delays, because a plan's
+/// programs use the nodes' own addresses, and may listen on the ports of etcd or DNS.
+pub(super) fn connect(
+    kubectl: &Kubectl,
+    mut inventory: Inventory,
+    count: usize,
+) -> Result<TrialNodes, TestbedError> {
+    let available = inventory.hosts.len();
+    if available < count {
+        return Err(mismatch(format!(
+            "the plan has {count} nodes, and the cluster's testbed has {available}"
+        )));
+    }
+    inventory.hosts.truncate(count);
+    let exec = kubectl.exec_in_set(TESTBED)?;
+    let starts = inventory
+        .hosts
+        .iter()
+        .map(|host| in_pod(exec.clone(), host.ssh.host.clone()))
+        .collect();
+    let identity = identity("--kube", "node");
+    let caller = Caller::Exec(exec);
+    Ok(TrialNodes {
+        target: connect_target(identity, &inventory, caller, false, |_| {
+            Box::new(FixedNodes)
+        })?,
+        launcher: Launcher::Remote { starts, mark: None },
+    })
+}
+
+/// Returns a function that builds commands to run `longhaul-cluster` in `pod`.
+fn in_pod(exec: Vec<String>, pod: String) -> Start {
+    Box::new(move |args| {
+        let mut command = Command::new(exec.first().map_or("kubectl", String::as_str));
+        command
+            .args(exec.iter().skip(1))
+            .args([&pod, "--", "longhaul-cluster"]);
+        let (subcommand, rest) = args.split_at(1);
+        command
+            .args(subcommand)
+            .args(["--folder", TRIAL_FOLDER])
+            .args(rest);
+        command
+    })
+}

@@ -1,0 +1,59 @@
+//! Finds the lab that a command is meant for.
+
+use super::{Lab, registry};
+use crate::{ErrorKind, TestbedError};
+
+/// Environment variable that selects the lab for commands without `--name`.
+pub const LAB_VARIABLE: &str = "LONGHAUL_LAB";
+
+/// Connects to the lab `name`. Defaults to the lab named by `LONGHAUL_LAB`, and then to the only
+/// running lab.
+pub fn find_running(name: Option<&str>) -> Result<Lab, TestbedError> {
+    let default = std::env::var(LAB_VARIABLE)
+        .ok()
+        .filter(|name| !name.is_empty());
+    if let Some(name) = name.or(default.as_deref()) {
+        return Lab::connect(name);
+    }
+    let (temporary, labs): (Vec<_>, Vec<_>) = registry::living()
+        .into_iter()
+        .partition(|name| is_temporary(name));
+    match labs.as_slice() {
+        [only] => Lab::connect(only),
+        [] => Err(TestbedError::new(
+            ErrorKind::NoSuchLab,
+            no_default(&temporary),
+        )),
+        _ => Err(format!("which lab? {}; choose one with --name", running_labs()).into()),
+    }
+}
+
+/// Returns `true` if a command created this lab for its own use. Such labs are never selected by
+/// default.
+fn is_temporary(name: &str) -> bool {
+    ["verify-", "bench-", "replay-", "run-"]
+        .iter()
+        .any(|prefix| name.starts_with(prefix))
+}
+
+/// Explains why no lab is selected if at most `temporary` ones are running.
+fn no_default(temporary: &[String]) -> String {
+    if temporary.is_empty() {
+        return running_labs();
+    }
+    let mut message = format!(
+        "only temporary labs of other commands are running ({}); choose one with --name",
+        temporary.join(", ")
+    );
+    if temporary.iter().any(|name| name.starts_with("run-")) {
+        message += ", or change the network of a trial with a `link` event in its plan";
+    }
+    message
+}
+
+pub(super) fn running_labs() -> String {
+    match registry::living().as_slice() {
+        [] => "no lab is running (start one with `longhaul lab up MATRIX --detach`)".to_owned(),
+        names => format!("running: {}", names.join(", ")),
+    }
+}

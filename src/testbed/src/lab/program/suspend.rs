@@ -1,0 +1,160 @@
+//! Suspends and resumes the descendants of the calling process, and checks the effect.
+//!
+//! The result of `kill` proves nothing: it succeeds for a group even if a security module denies
+//! the signal to some of its processes.
+
+use std::fs;
+use std::time::{Duration, Instant};
+
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+
+use super::{Report, tree};
+use longhaul_core::processes::descendants;
+
+/// Timeout for all processes to act on a signal.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
+
+/// The target of `kill` that stands for all other processes of the PID namespace.
+const ALL: Pid = Pid::from_raw(-1);
+
+/// Suspends the program. `plain` means that it has no PID namespace.
+pub(super) fn stop(plain: bool) -> Report {
+    if plain {
+        tree::stop();
+    } else {
+        let _ = kill(ALL, Signal::SIGSTOP);
+    }
+    confirm(Signal::SIGSTOP, is_stopped, Report::Stopped)
+}
+
+/// Resumes the program. `plain` means that it has no PID namespace.
+pub(super) fn resume(plain: bool) -> Report {
+    if plain {
+        tree::resume();
+    } else {
+        let _ = kill(ALL, Signal::SIGCONT);
+    }
+    confirm(Signal::SIGCONT, is_resumed, Report::Running)
+}
+
+/// Waits until `has_effect` holds for the threads of each descendant.
+fn confirm(signal: Signal, has_effect: fn(&[Thread]) -> bool, success: Report) -> Report {
+    let Some(own) = own_pid() else {
+        return Report::Failed(format!("the effect of {signal} is unknown; mount /proc"));
+    };
+    let deadline = Instant::now() + TIMEOUT;
+    while let Some(pid) = descendants(own)
+        .into_iter()
+        .find(|pid| !has_effect(&threads(*pid)))
+    {
+        if Instant::now() > deadline {
+            let name = fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default();
+            return Report::Failed(format!(
+                "{signal} had no effect on `{}`; if AppArmor confines it, add \
+                 `signal (receive) peer=*longhaul,` to its profile",
+                name.trim_end()
+            ));
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
+    success
+}
+
+/// Returns this process's ID in `/proc`, which in some containers shows an outer PID namespace.
+fn own_pid() -> Option<Pid> {
+    let link = fs::read_link("/proc/self").ok()?;
+    link.to_str()?.parse().ok().map(Pid::from_raw)
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Thread {
+    /// The thread runs, or sleeps until an event or a signal arrives.
+    Active,
+    /// The thread waits in the kernel, as for a disk or in `vfork`, and handles signals afterwards.
+    Blocked {
+        has_pending_stop: bool,
+    },
+    Stopped,
+    /// The thread waits for its tracer.
+    Traced,
+}
+
+impl Thread {
+    /// Interprets a `status` file. Returns `None` for a thread that has exited.
+    fn from_status(status: &str) -> Option<Self> {
+        match field(status, "State:")?.chars().next()? {
+            'Z' | 'X' => None,
+            'T' => Some(Self::Stopped),
+            't' => Some(Self::Traced),
+            'D' => Some(Self::Blocked {
+                has_pending_stop: field(status, "ShdPnd:")
+                    .and_then(|mask| u128::from_str_radix(mask, 16).ok())
+                    .is_some_and(|mask| mask & (1 << (libc::SIGSTOP - 1)) != 0),
+            }),
+            _ => Some(Self::Active),
+        }
+    }
+}
+
+fn field<'a>(status: &'a str, name: &str) -> Option<&'a str> {
+    status
+        .lines()
+        .find_map(|line| line.strip_prefix(name))
+        .map(str::trim)
+}
+
+fn threads(pid: Pid) -> Vec<Thread> {
+    fs::read_dir(format!("/proc/{pid}/task"))
+        .into_iter()
+        .flatten()
+        .filter_map(|entry| fs::read(entry.ok()?.path().join("status")).ok())
+        .filter_map(|status| Thread::from_status(&String::from_utf8_lossy(&status)))
+        .collect()
+}
+
+/// Returns `true` if no thread of a process can execute its code any more.
+fn is_stopped(threads: &[Thread]) -> bool {
+    threads.iter().all(|thread| match thread {
+        Thread::Active => false,
+        // The signal is no longer pending once another thread has begun to stop the process.
+        Thread::Blocked { has_pending_stop } => {
+            *has_pending_stop || threads.contains(&Thread::Stopped)
+        }
+        Thread::Stopped | Thread::Traced => true,
+    })
+}
+
+fn is_resumed(threads: &[Thread]) -> bool {
+    !threads.contains(&Thread::Stopped)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn process_is_stopped_if_no_thread_can_continue() {
+        let stop = 1u64 << (libc::SIGSTOP - 1);
+        for (states, pending, expected) in [
+            ("TT", 0, true),
+            ("ZT", 0, true),
+            ("Z", 0, true),
+            ("DT", 0, true),
+            ("D", stop, true),
+            ("D", stop << 1, false),
+            ("DS", stop, false),
+            ("ZS", 0, false),
+            ("TR", 0, false),
+        ] {
+            let threads: Vec<Thread> = states
+                .chars()
+                .map(|state| format!("Name:\tState: T\nState:\t{state}\nShdPnd:\t{pending:016x}\n"))
+                .filter_map(|status| Thread::from_status(&status))
+                .collect();
+            assert_eq!(is_stopped(&threads), expected, "{states} {pending}");
+        }
+    }
+}
