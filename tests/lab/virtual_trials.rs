@@ -134,8 +134,7 @@ fn with_managers(timeline: &str) -> User {
     let user = with_plan("nodes: {a: {up: 100mbit}}", "", "");
     user.write("net.csv", "a,b,c\n0,5,5\n5,0,5\n5,5,0\n");
     user.write("ten.yaml", include_str!("../../graphs/dreams-10.yaml"));
-    let domains =
-        "strategies: [{policy: dreams}]\ndomains: {application: {file: ten.yaml}, duration: 2s, propose: {every: 1s, timeout: 1s}}";
+    let domains = "strategies: [{policy: dreams}]\ndomains: {application: {file: ten.yaml}, duration: 2s, propose: {every: 1s, timeout: 1s}}";
     user.write(
         "plan.yaml",
         &format!("{HEAD}{domains}\ntimeline: [{timeline}]\n"),

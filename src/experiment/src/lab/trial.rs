@@ -124,12 +124,7 @@ impl<'a> LabTrial<'a> {
     }
 
     /// Starts longhaul with `args` on a node.
-    pub fn program(
-        &self,
-        name: &str,
-        args: &[String],
-        node: NodeIndex,
-    ) -> anyhow::Result<Program> {
+    pub fn program(&self, name: &str, args: &[String], node: NodeIndex) -> anyhow::Result<Program> {
         let call = self
             .setup
             .launcher

@@ -139,17 +139,18 @@ impl Verification<'_> {
         let mut interval = Span::ZERO;
         let mut slowest = Span::ZERO;
         for (from, to) in matrix.paths() {
-            let path = ProbedPath::new(
-                &self.intended.path_intent(from, to),
-                self.intended.node_downlink(to),
-            );
+            let path = self.probed_path(from, to);
             let time = path.transmission(options.ipv6).unwrap_or_default();
             slowest = slowest.max(time);
             let delay = matrix.delay(from, to);
             if !self.tolerance.allows(delay, time)
                 || path.is_saturated(options.interval, 1, options.ipv6)
             {
-                let nanos = matrix.delay(to, from).as_nanos() + 3 * time.as_nanos();
+                // The peer sends half an interval later. Its probe must arrive, and the reply must
+                // leave, within the other half.
+                let back = self.probed_path(to, from).transmission(options.ipv6);
+                let arrival = Span::from(matrix.delay(to, from)) + back.unwrap_or_default();
+                let nanos = 2 * arrival.as_nanos() + 3 * time.as_nanos();
                 interval = interval.max(Span::from_millis(nanos.div_ceil(1_000_000)));
             }
         }
@@ -159,6 +160,13 @@ impl Verification<'_> {
         }
         options.grace = options.grace + slowest + slowest;
         options
+    }
+
+    fn probed_path(&self, from: NodeIndex, to: NodeIndex) -> ProbedPath {
+        ProbedPath::new(
+            &self.intended.path_intent(from, to),
+            self.intended.node_downlink(to),
+        )
     }
 
     /// Measures the paths `among` these nodes once. `before` is the last known status of all nodes.

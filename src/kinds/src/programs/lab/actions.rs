@@ -6,10 +6,10 @@ use anyhow::bail;
 
 use super::Stage;
 use super::running::Running;
-use longhaul_experiment::lab::trial::LabTrial;
 use crate::programs::events::{Action, Change, Verb};
-use longhaul_experiment::run::ProgramFailure;
 use longhaul_core::topology::NodeIndex;
+use longhaul_experiment::lab::trial::LabTrial;
+use longhaul_experiment::run::ProgramFailure;
 
 impl<'a> Stage<'a> {
     pub(super) fn apply(&mut self, lab: &LabTrial, change: &Change) -> anyhow::Result<()> {
