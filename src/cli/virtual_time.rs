@@ -169,7 +169,7 @@ Examples:
 
 It takes 10 to 20 minutes of one processor, and needs gcc, make, flex, bison, bc, perl and xz, but no root.")]
     Build {
-        /// Archive of Linux 7.3 [default: Debian's linux-source-7.3, which apt downloads]
+        /// Archive of Linux 7.3 [default: downloaded from kernel.org, or else from Debian]
         #[arg(long, value_name = "FILE")]
         source: Option<PathBuf>,
     },

@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use crate::error::{UmlError, at, system};
-use longhaul_core::random::fnv1a;
 use longhaul_core::wording::excerpt;
 
 /// The environment variable that overrides the kernel's path.
@@ -14,6 +13,10 @@ const VARIABLE: &str = "LONGHAUL_KERNEL";
 
 /// Suffix of the release string of a compatible kernel.
 const RELEASE_SUFFIX: &str = "-longhaul1";
+
+/// File name of the kernel in the user's cache. It changes only if users must build the kernel again,
+/// since a run cannot be resumed with another kernel.
+const CACHED_NAME: &str = "linux-260dafb27ce7db2a";
 
 macro_rules! recipe {
     ($($name:literal),*) => { [$(($name, include_str!(concat!("../kernel/", $name)))),*] };
@@ -134,12 +137,11 @@ fn absolute_path_from_env(name: &str) -> Option<PathBuf> {
         .filter(|path| path.is_absolute())
 }
 
-/// Returns the kernel's path in the user's cache. The path includes a hash of the build recipe.
+/// Returns the kernel's path in the user's cache.
 fn cached_path() -> Option<PathBuf> {
     let cache = absolute_path_from_env("XDG_CACHE_HOME")
         .or_else(|| Some(absolute_path_from_env("HOME")?.join(".cache")))?;
-    let hash = fnv1a(RECIPE.iter().flat_map(|(_, text)| text.bytes()));
-    Some(cache.join(format!("longhaul/kernel/linux-{hash:016x}")))
+    Some(cache.join("longhaul/kernel").join(CACHED_NAME))
 }
 
 /// Returns `true` if this CPU supports `cpuid` faulting. Without it, programs can detect the
@@ -147,4 +149,20 @@ fn cached_path() -> Option<PathBuf> {
 pub fn can_hide_rdrand() -> bool {
     fs::read_to_string("/proc/cpuinfo")
         .is_ok_and(|text| text.split_whitespace().any(|flag| flag == "cpuid_fault"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use longhaul_core::random::fnv1a;
+
+    #[test]
+    fn cached_kernels_fit_the_recipe() {
+        let hash = fnv1a(RECIPE.iter().flat_map(|(_, text)| text.bytes()));
+        assert_eq!(
+            format!("{hash:016x}"),
+            "a55542f9669787ba",
+            "the recipe has changed; update this hash, and CACHED_NAME if old kernels no longer fit"
+        );
+    }
 }
