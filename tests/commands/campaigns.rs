@@ -1,7 +1,7 @@
 //! Tests of splitting, merging, extending and comparing runs.
 
 #[path = "../support/campaign.rs"]
-mod campaign;
+pub(crate) mod campaign;
 
 use std::fs;
 use std::path::Path;

@@ -14,6 +14,8 @@ mod cli_help;
 mod example_files;
 mod experiment_docs;
 mod impairment_docs;
+mod kernel_source;
+mod kubernetes_jobs;
 mod limits;
 mod log;
 mod matrix_cli;

@@ -85,6 +85,7 @@ targets! {
     edges: traffic::edges, traffic::EDGES, 500;
     queries: traffic::queries, traffic::QUERIES, 500;
     prometheus: traffic::prometheus, traffic::PROMETHEUS, 500;
+    engine: longhaul_experiment::campaign::engine::outside::parse, &["<task>", "|", ";", "="], 500;
     domains: managers::domains, managers::DOMAINS, 500;
     manager_packet: managers::packet, &[], 300;
 }

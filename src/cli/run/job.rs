@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 use serde_json::json;
@@ -16,7 +16,9 @@ use super::RunArgs;
 use crate::cli::merge::{report, resume_command};
 use crate::cli::progress::Trials;
 use crate::cli::terminal;
-use longhaul_experiment::campaign::engine::{ENGINES, Engine, Job, Request, first_error};
+use longhaul_experiment::campaign::engine::{
+    ENGINES, Engine, EngineError, Job, Request, Status, first_error,
+};
 use longhaul_experiment::campaign::{Merged, Shard, history};
 use longhaul_experiment::plan::{Plan, Trial};
 use longhaul_experiment::report::quoted;
@@ -34,6 +36,9 @@ const MAX_POLL: Duration = Duration::from_secs(20);
 /// restarts.
 const MAX_OUTAGE: Duration = Duration::from_secs(60);
 
+/// Time after the end of a job in which unreadable results are tried again.
+const MAX_UNREAD: Duration = Duration::from_secs(5);
+
 #[derive(Debug, Args)]
 pub(super) struct JobArgs {
     /// Submit the trials as a job, follow it, and merge its results; Ctrl-C cancels it
@@ -45,7 +50,8 @@ pub(super) struct JobArgs {
     /// Exit once the job is submitted; --resume attaches to it
     #[arg(long, requires = "on", help_heading = "Several machines")]
     detach: bool,
-    /// Option for sbatch, such as --partition=short; may be given several times
+    /// Option for sbatch, such as --partition=short, or for pods, such as limits.memory=2Gi; may be
+    /// given several times
     #[arg(
         long,
         value_name = "OPTION",
@@ -106,7 +112,8 @@ impl Outcome {
             .engine_option
             .iter()
             .map(|option| format!(" --engine-option {}", quoted(option)));
-        let options: String = image.chain(options).collect();
+        let shards = args.job.shards.map(|count| format!(" --shards {count}"));
+        let options: String = image.chain(options).chain(shards).collect();
         let record = if args.record { " --record" } else { "" };
         writeln!(
             out,
@@ -144,6 +151,7 @@ fn request(args: &RunArgs, plan: &Plan) -> anyhow::Result<Request> {
             .min(Shard::max_count(plan)),
         workers,
         is_real_time,
+        is_new_run: !args.resume,
         arguments,
         engine_options: args.job.engine_option.clone(),
         image: args.job.image.clone(),
@@ -177,6 +185,24 @@ pub(super) fn check(args: &RunArgs, plan: &Plan) -> anyhow::Result<()> {
         plan.testbed.labels().name
     );
     Ok(engine.check(&request(args, plan)?)?)
+}
+
+/// Fetches the results that an earlier job of the same engine has left in its cluster.
+pub(super) fn recover(args: &RunArgs, directory: &RunDirectory) -> anyhow::Result<()> {
+    let Some(engine) = args.job.engine() else {
+        return Ok(());
+    };
+    let job = Job::unread(directory.path(), &args.hosts.kube().job_kubectl()?)?;
+    let Some(job) = job.filter(|job| job.engine.name() == engine.name()) else {
+        return Ok(());
+    };
+    job.recover().with_context(|| {
+        format!(
+            "cannot fetch the remaining results of job {} (to go on without them, delete {})",
+            job.handle.id,
+            directory.path().join("job").display()
+        )
+    })
 }
 
 /// Submits the pending trials, or attaches to the run's existing job, and waits for it while
@@ -213,9 +239,18 @@ pub(super) fn run(
     if args.job.detach {
         return Ok(Some(Outcome::Detached));
     }
-    follow(&job, pending.len(), stop)
-        .with_context(|| format!("job {} may still run; attach again", job.handle.id))?;
-    let merged = job.collect()?;
+    let status = match follow(&job, pending.len(), stop) {
+        Ok(status) => status,
+        Err(error) => {
+            let left = job.merge()?.missing.len();
+            bail!(
+                "{error}\njob {} may still run, and {left} trials are not merged; attach again, or delete {} if the job has ended",
+                job.handle.id,
+                directory.path().join("job").display()
+            );
+        }
+    };
+    let merged = job.collect(status)?;
     // Record this command, because the report shows how to repeat the run and a shard's command
     // would not do that.
     if directory.path().join("run.json").exists() {
@@ -229,38 +264,49 @@ pub(super) fn run(
     }))
 }
 
-/// Shows the job's progress until it has ended. Cancels it once `stop` is set.
-fn follow(job: &Job, trials: usize, stop: &AtomicBool) -> anyhow::Result<()> {
+/// Shows the job's progress until it has ended, and returns its last status. Cancels the job once
+/// `stop` is set.
+fn follow(job: &Job, trials: usize, stop: &AtomicBool) -> Result<Status, EngineError> {
     let progress = Trials::new(trials);
     let start = Instant::now();
     let mut answered = start;
+    let mut ended = None;
     let mut reasons = Vec::new();
     let mut finished = 0;
     let mut is_cancelled = false;
     loop {
-        match job.engine.poll(job) {
-            Ok(status) if !status.is_active => break,
-            Ok(status) => {
+        // Ctrl-C also ends the programs of a poll in progress, so only the next poll counts.
+        let is_stopping = stop.load(Ordering::Relaxed);
+        let mut polled = job.engine.poll(job);
+        if is_stopping && !is_cancelled && polled.as_ref().is_ok_and(|status| status.is_active) {
+            polled = job.engine.cancel(job);
+            is_cancelled = true;
+        }
+        let reason = match polled {
+            Ok(status) if status.is_active => {
                 answered = Instant::now();
+                ended = None;
                 let count = finished.max(job.local_trials() + status.remote_trials);
                 (finished..count).for_each(|_| progress.ended(""));
                 finished = count;
                 progress.step(&format!("{} shards running", status.running));
-                if let Some(reason) = status
-                    .reason
-                    .filter(|reason| status.running == 0 && !reasons.contains(reason))
-                {
-                    writeln!(terminal::errors(), "waiting: {reason}")?;
-                    reasons.push(reason);
-                }
+                status.reason.filter(|_| status.running == 0)
             }
-            Err(_) if answered.elapsed() < MAX_OUTAGE && !stop.load(Ordering::Relaxed) => {}
-            Err(error) => return Err(error.into()),
-        }
-        // Cancel only after polling, so that finished shards have already been fetched.
-        if stop.load(Ordering::Relaxed) && !is_cancelled {
-            job.engine.remove(job)?;
-            is_cancelled = true;
+            Ok(status) => {
+                let waited = ended.get_or_insert_with(Instant::now).elapsed();
+                if status.unread.is_empty() || is_stopping || waited >= MAX_UNREAD {
+                    progress.finish();
+                    return Ok(status);
+                }
+                None
+            }
+            Err(error @ EngineError::OtherOrigin { .. }) => return Err(error),
+            Err(error) if is_stopping || answered.elapsed() >= MAX_OUTAGE => return Err(error),
+            Err(error) => Some(error.to_string()),
+        };
+        if let Some(reason) = reason.filter(|reason| !reasons.contains(reason)) {
+            let _ = writeln!(terminal::errors(), "waiting: {reason}");
+            reasons.push(reason);
         }
         let next = Instant::now() + (start.elapsed() / 20).clamp(MIN_POLL, MAX_POLL);
         thread::sleep(MIN_POLL);
@@ -268,6 +314,4 @@ fn follow(job: &Job, trials: usize, stop: &AtomicBool) -> anyhow::Result<()> {
             thread::sleep(MIN_POLL);
         }
     }
-    progress.finish();
-    Ok(())
 }

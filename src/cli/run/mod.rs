@@ -278,6 +278,7 @@ impl Round<'_> {
         if self.args.until_decided.is_some() {
             campaign::start_looking(&mut directory)?;
         }
+        job::recover(self.args, &directory)?;
         let pending = campaign::pending(&directory, &self.args.trials(plan)?)?;
         if let Some(outcome) = job::run(self.args, plan, &directory, &pending, &self.stop, out)? {
             return Ok(Outcome::Job(outcome));
@@ -461,7 +462,7 @@ fn check_names(plan: &Plan, only: &[String]) -> anyhow::Result<()> {
 /// Returns a flag that the first Ctrl-C or `SIGTERM` sets. A second signal exits at once.
 fn stop_on_signal(args: &RunArgs) -> anyhow::Result<Arc<AtomicBool>> {
     let what = if args.job.engine().is_some() {
-        "the job is cancelled"
+        "cancelling the job"
     } else {
         "running simulations finish first"
     };

@@ -327,7 +327,7 @@ impl Kubectl {
     }
 
     /// Runs `kubectl get` and returns the listed objects.
-    pub(crate) fn list<T: DeserializeOwned>(&self, args: &[&str]) -> Result<Vec<T>, KubectlError> {
+    pub fn list<T: DeserializeOwned>(&self, args: &[&str]) -> Result<Vec<T>, KubectlError> {
         let args = [&["get"], args, &["--output=json"]].concat();
         Ok(self.read::<List<T>>(&args)?.items)
     }

@@ -3,6 +3,7 @@
 mod cache;
 mod drain;
 mod eligibility;
+mod job;
 mod layout;
 mod local_data;
 mod network;
@@ -20,6 +21,7 @@ pub use cache::Cache;
 pub(crate) use drain::Drain;
 pub use drain::Undrainable;
 pub use eligibility::Immovable;
+pub use job::Job;
 pub(crate) use layout::Layout;
 pub use local_data::LocalData;
 pub use network::{BlockAffinity, Endpoints};

@@ -184,6 +184,7 @@ struct PodAddress {
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
 struct ContainerStatus {
+    name: Box<str>,
     state: ContainerState,
 }
 
@@ -191,6 +192,16 @@ struct ContainerStatus {
 #[serde(default)]
 struct ContainerState {
     waiting: Waiting,
+    terminated: Option<Box<Termination>>,
+}
+
+/// The state of a container that has exited.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Termination {
+    pub exit_code: i32,
+    pub reason: String,
+    pub message: Option<String>,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -303,7 +314,7 @@ impl Pod {
     }
 
     /// Returns the scheduler's explanation if it found no node.
-    pub(crate) fn unschedulable(&self) -> Option<&str> {
+    pub fn unschedulable(&self) -> Option<&str> {
         self.status
             .conditions
             .iter()
@@ -323,6 +334,21 @@ impl Pod {
             .container_statuses
             .iter()
             .filter_map(|status| status.state.waiting.reason.as_deref())
+    }
+
+    /// Returns the state of a container if it has exited. The pod may still be running.
+    pub fn termination(&self, container: &str) -> Option<&Termination> {
+        let statuses = &self.status.container_statuses;
+        let status = statuses.iter().find(|status| &*status.name == container)?;
+        status.state.terminated.as_deref()
+    }
+
+    pub fn have_containers_exited(&self) -> bool {
+        let statuses = &self.status.container_statuses;
+        !statuses.is_empty()
+            && statuses
+                .iter()
+                .all(|status| status.state.terminated.is_some())
     }
 
     /// Returns the kind and the name of the workload that the pod belongs to.

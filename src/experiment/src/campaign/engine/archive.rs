@@ -11,27 +11,37 @@ use base64::prelude::BASE64_STANDARD;
 use zip::write::SimpleFileOptions;
 use zip::{ZipArchive, ZipWriter};
 
-/// Packs the regular files below `folder`.
-pub(super) fn pack(folder: &Path) -> io::Result<String> {
+use crate::run::TRIALS;
+
+/// Packs the regular files of a run directory, without unfinished trials. The run may be in progress.
+pub(super) fn pack(run: &Path) -> io::Result<String> {
     let mut writer = ZipWriter::new(Cursor::new(Vec::new()));
-    let mut folders = vec![folder.to_path_buf()];
-    while let Some(next) = folders.pop() {
-        for entry in fs::read_dir(next)? {
-            let entry = entry?;
-            let metadata = entry.metadata()?;
-            let path = entry.path();
-            if metadata.is_dir() {
-                folders.push(path);
-            } else if metadata.is_file() {
-                let options = SimpleFileOptions::default()
-                    .unix_permissions(metadata.permissions().mode())
-                    .large_file(metadata.len() > u64::from(u32::MAX));
-                writer.start_file_from_path(path.strip_prefix(folder).unwrap_or(&path), options)?;
-                io::copy(&mut File::open(&path)?, &mut writer)?;
+    add(&mut writer, run, run)?;
+    Ok(BASE64_STANDARD.encode(writer.finish()?.into_inner()))
+}
+
+fn add(writer: &mut ZipWriter<Cursor<Vec<u8>>>, run: &Path, path: &Path) -> io::Result<()> {
+    let name = path.strip_prefix(run).unwrap_or(path);
+    let metadata = fs::symlink_metadata(path)?;
+    let is_unfinished =
+        name.parent() == Some(Path::new(TRIALS)) && !path.join("trial.json").exists();
+    if metadata.is_file() {
+        let mut file = File::open(path)?;
+        let options = SimpleFileOptions::default()
+            .unix_permissions(metadata.permissions().mode())
+            .large_file(metadata.len() > u64::from(u32::MAX));
+        writer.start_file_from_path(name, options)?;
+        io::copy(&mut file, writer)?;
+    } else if metadata.is_dir() && !is_unfinished {
+        for entry in fs::read_dir(path)? {
+            match add(writer, run, &entry?.path()) {
+                // A temporary file was renamed.
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                added => added?,
             }
         }
     }
-    Ok(BASE64_STANDARD.encode(writer.finish()?.into_inner()))
+    Ok(())
 }
 
 /// Unpacks an archive into `folder`. Entries whose paths escape the folder are rejected.
@@ -45,6 +55,20 @@ pub(super) fn unpack(text: &str, folder: &Path) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn leaves_out_unfinished_trials() {
+        let [from, to] = [(); 2].map(|()| tempfile::tempdir().expect("a folder"));
+        let files = ["trials/a/trial.json", "trials/a/t.csv", "trials/b/t.csv"];
+        for file in files {
+            crate::run::write_atomic(&from.path().join(file), b"").expect("written");
+        }
+        unpack(&pack(from.path()).expect("packed"), to.path()).expect("unpacked");
+        assert_eq!(
+            files.map(|file| to.path().join(file).exists()),
+            [true, true, false]
+        );
+    }
 
     #[test]
     fn round_trip_keeps_content_and_mode() {

@@ -1,21 +1,26 @@
 //! Runs the shards (parts) of a plan as a Kubernetes Indexed Job. The plan is passed in a
 //! `ConfigMap`, so no shared volume is needed.
 
+use std::collections::BTreeSet;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::pod::{self, END, PLAN_KEY, PLAN_VOLUME, PROGRESS, RESULTS, WAITING, WORK_VOLUME};
-use super::{
-    Engine, EngineError, Handle, Job, LOGS, MAX_RETRIES, PLAN, Request, SHARDS, Status, archive,
-};
+use super::manifest::{self, CONTAINER, PodOptions};
+use super::pod::{self, END, PLAN_KEY, PROGRESS, RESULTS, WAITING};
+use super::{Engine, EngineError, Handle, Job, LOGS, PLAN, Request, SHARDS, Status, archive};
 use crate::run::{file_error, remove, write_atomic};
 use longhaul_kubernetes::kubectl::{Kubectl, KubectlError};
+use longhaul_rescheduler::api::ApiError;
+use longhaul_rescheduler::cluster::{self, Metadata, PartialObject, Pod};
 
 const MAX_PLAN_BYTES: usize = 1_000_000;
-const FETCH_TIMEOUT: Duration = Duration::from_secs(1_800);
+/// Timeout for a pod's whole log, which has at most 10 MiB.
+const LOG_TIMEOUT: Duration = Duration::from_secs(300);
+/// Timeout for results of any size.
+const EXEC_TIMEOUT: Duration = Duration::from_secs(1_800);
 
 pub(super) struct Kubernetes;
 
@@ -30,11 +35,7 @@ impl Engine for Kubernetes {
                 "pods cannot start labs; use simulation or `testbed: virtual`, or write `testbed: kubernetes` and leave --on out",
             ));
         }
-        if !request.engine_options.is_empty() {
-            return Err(EngineError::Unsupported(
-                "--engine-option is for --on slurm",
-            ));
-        }
+        PodOptions::parse(&request.engine_options)?;
         if request.image.is_none() {
             return Err(EngineError::Unsupported(
                 "--on kubernetes needs --image: one with `longhaul` and the plan's programs in its PATH, as docs/campaigns.md shows",
@@ -44,6 +45,7 @@ impl Engine for Kubernetes {
     }
 
     fn submit(&self, run: &Path, request: &Request) -> Result<Handle, EngineError> {
+        let options = PodOptions::parse(&request.engine_options)?;
         let path = run.join(PLAN);
         let plan = archive::pack(&path).map_err(|error| EngineError::Archive { path, error })?;
         if plan.len() > MAX_PLAN_BYTES {
@@ -55,231 +57,318 @@ impl Engine for Kubernetes {
             "metadata": {"generateName": "longhaul-run-", "annotations": {"longhaul.dev/plan": request.name}},
             "data": {PLAN_KEY: plan},
         });
-        let map = read(kubectl, &["create", "--filename=-"], Some(&map))?;
-        let name = text(&map["metadata"]["name"]);
-        let job = read(
-            kubectl,
-            &["create", "--filename=-"],
-            Some(&manifest(name, request)),
-        )
-        .inspect_err(|_| drop(kubectl.run(&["delete", "configmap", name], None)))?;
+        let name = create(kubectl, &map)?.name;
+        let created = create(kubectl, &manifest::job(&name, request, &options))
+            .inspect_err(|_| drop(kubectl.run(&["delete", "configmap", &name], None)))?;
         // Make the job own the `ConfigMap`, so that deleting the job manually deletes the plan too.
-        // `remove` does not rely on this.
         let owner = json!({"metadata": {"ownerReferences": [
-            {"apiVersion": "batch/v1", "kind": "Job", "name": name, "uid": job["metadata"]["uid"]},
+            {"apiVersion": "batch/v1", "kind": "Job", "name": name, "uid": created.uid},
         ]}});
         let _ = kubectl.run(
-            &["patch", "configmap", name, "--patch", &owner.to_string()],
+            &["patch", "configmap", &name, "--patch", &owner.to_string()],
             None,
         );
 
-        let mut scope = kubectl.arguments.clone();
-        if !scope
-            .iter()
-            .any(|argument| argument.starts_with("--context"))
-            && let Ok(context) = kubectl.run(&["config", "current-context"], None)
+        let mut scoped = kubectl.clone();
+        if option(kubectl, "--context=").is_none()
+            && let Ok(context) = output(kubectl, &["config", "current-context"])
         {
-            scope.push(format!(
-                "--context={}",
-                String::from_utf8_lossy(&context).trim()
-            ));
+            scoped
+                .arguments
+                .push(format!("--context={}", context.trim()));
         }
-        scope.push(format!(
-            "--namespace={}",
-            text(&job["metadata"]["namespace"])
-        ));
+        scoped
+            .arguments
+            .push(format!("--namespace={}", created.namespace));
         Ok(Handle {
-            id: name.to_owned(),
-            scope,
+            id: name,
+            origin: origin(&scoped).ok(),
+            scope: scoped.arguments,
+            uid: Some(created.uid),
+            shards: Some(request.shards),
         })
     }
 
     fn poll(&self, job: &Job) -> Result<Status, EngineError> {
-        let kubectl = scoped(job);
-        let id = &job.handle.id;
         // Read the job first. If it has ended, the pod list that is read afterwards is final.
-        let jobs = read(
-            &kubectl,
-            &[
-                "get",
-                "jobs",
-                &format!("--field-selector=metadata.name={id}"),
-            ],
-            None,
-        )?;
-        let has_ended = items(&jobs["items"][0]["status"]["conditions"]).any(|condition| {
-            matches!(text(&condition["type"]), "Complete" | "Failed")
-                && condition["status"] == "True"
-        });
-        let mut status = Status {
-            is_active: !has_ended && items(&jobs["items"]).next().is_some(),
-            ..Status::default()
-        };
-        let pods = read(
-            &kubectl,
-            &["get", "pods", &format!("--selector=job-name={id}")],
-            None,
-        )?;
-        if status.is_active && items(&pods["items"]).next().is_none() {
-            status.reason = Some(format!(
-                "no pod was created; see `kubectl describe job {id}`"
-            ));
+        let object = find(job)?;
+        let pods = pods(job)?;
+        let mut status = Status::default();
+        let mut ended = BTreeSet::new();
+        for pod in &pods {
+            if pod.follow(&mut status) {
+                ended.insert(pod.number);
+            }
         }
-        for pod in items(&pods["items"]) {
-            follow(job, &kubectl, pod, &mut status)?;
+        // A sidecar keeps the Job active after its last shard has exited.
+        status.is_active = object.is_some_and(|object| {
+            let shards = job.handle.shards.or(object.completions());
+            !object.has_finished() && shards.is_none_or(|count| ended.len() < count)
+        });
+        if status.is_active && pods.iter().all(ShardPod::has_exited) {
+            let id = &job.handle.id;
+            status.reason = Some(format!(
+                "a shard has no pod; see `kubectl describe job {id}`"
+            ));
         }
         Ok(status)
     }
 
+    fn cancel(&self, job: &Job) -> Result<Status, EngineError> {
+        let mut notes = Vec::new();
+        for pod in pods(job)?.iter().filter(|pod| pod.is_running()) {
+            let partial = pod.folder().with_extension("partial");
+            if let Err(error) = pod.fetch_by_exec(&partial) {
+                notes.push(format!(
+                    "cannot fetch the trials of running shard {}: {error}",
+                    pod.number
+                ));
+            }
+        }
+        // More shards may have exited in the meantime.
+        let mut status = self.poll(job)?;
+        if status.unread.is_empty() {
+            self.remove(job)?;
+        } else if status.is_active {
+            // Suspending stops the running pods, and keeps the logs of the finished ones.
+            let patch = r#"--patch={"spec":{"suspend":true}}"#;
+            scoped(job).run(&["patch", "job", &job.handle.id, patch], None)?;
+        }
+        status.is_active = false;
+        status.notes.extend(notes);
+        Ok(status)
+    }
+
     fn remove(&self, job: &Job) -> Result<(), EngineError> {
-        scoped(job).run(
-            &[
+        if find(job)?.is_some() {
+            let id = &job.handle.id;
+            let delete = [
                 "delete",
                 "job,configmap",
-                &job.handle.id,
+                id,
                 "--ignore-not-found",
                 "--wait=false",
-            ],
-            None,
-        )?;
+            ];
+            scoped(job).run(&delete, None)?;
+        }
         Ok(())
     }
 }
 
-fn manifest(name: &str, request: &Request) -> Value {
-    let mut command = vec![
-        "longhaul".to_owned(),
-        pod::COMMAND.to_owned(),
-        "work".to_owned(),
-        request.shards.to_string(),
-    ];
-    // Kubernetes expands `$(NAME)` in commands.
-    command.extend(
-        request
-            .arguments
-            .iter()
-            .map(|argument| argument.replace('$', "$$")),
-    );
-    json!({
-        "apiVersion": "batch/v1", "kind": "Job",
-        "metadata": {"name": name, "labels": {"app.kubernetes.io/name": "longhaul-run"}},
-        "spec": {
-            "completionMode": "Indexed",
-            "completions": request.shards,
-            "parallelism": request.shards,
-            "backoffLimit": MAX_RETRIES * request.shards,
-            "podFailurePolicy": {"rules": [
-                {"action": "Ignore", "onPodConditions": [{"type": "DisruptionTarget", "status": "True"}]},
-                // The input or the image is wrong, so a retry would not help.
-                {"action": "FailJob", "onExitCodes": {"operator": "In", "values": [2]}},
-            ]},
-            "template": {"spec": {
-                "restartPolicy": "Never",
-                "automountServiceAccountToken": false,
-                "terminationGracePeriodSeconds": 1,
-                "securityContext": {"runAsNonRoot": true, "runAsUser": 65532, "runAsGroup": 65532, "seccompProfile": {"type": "RuntimeDefault"}},
-                "containers": [{
-                    "name": "shard",
-                    "image": request.image,
-                    "command": command,
-                    "resources": {"requests": {"cpu": request.workers.to_string()}},
-                    "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}},
-                    "volumeMounts": [{"name": "plan", "mountPath": PLAN_VOLUME}, {"name": "work", "mountPath": WORK_VOLUME}],
-                }],
-                "volumes": [{"name": "plan", "configMap": {"name": name}}, {"name": "work", "emptyDir": {}}],
-            }},
-        },
-    })
+/// Returns the Job, or `None` if it was deleted. Fails if `kubectl` looks in another place.
+fn find(job: &Job) -> Result<Option<cluster::Job>, EngineError> {
+    let kubectl = scoped(job);
+    let selector = format!("--field-selector=metadata.name={}", job.handle.id);
+    let found = kubectl
+        .list::<cluster::Job>(&["jobs", &selector])?
+        .into_iter()
+        .find(|object| !is_other_uid(job, &object.metadata.uid));
+    if found.is_none() {
+        job.check_origin(|| Ok(origin(&kubectl)?))?;
+    }
+    Ok(found)
 }
 
-/// Adds a pod to `status`, and fetches its log or results once they are available.
-fn follow(
-    job: &Job,
-    kubectl: &Kubectl,
-    pod: &Value,
-    status: &mut Status,
-) -> Result<(), EngineError> {
-    let name = text(&pod["metadata"]["name"]);
-    let index = text(&pod["metadata"]["annotations"]["batch.kubernetes.io/job-completion-index"]);
-    let number = index.parse::<usize>().unwrap_or(0) + 1;
-    let shard = job.run.join(SHARDS).join(number.to_string());
-    let log = job
-        .run
-        .join(LOGS)
-        .join(format!("shard-{number}-{name}.log"));
-    let container = &pod["status"]["containerStatuses"][0]["state"];
-    match text(&pod["status"]["phase"]) {
-        "Running" => {
-            status.running += 1;
-            // The pod may be deleted at any time. The next poll will report its state.
-            let last = output(kubectl, &["logs", name, "--tail=1"]).unwrap_or_default();
-            if last.trim() == WAITING {
-                if !shard.exists() {
-                    unpack(
-                        &output(
-                            kubectl,
-                            &["exec", name, "--", "longhaul", pod::COMMAND, "results"],
-                        )?,
-                        &shard,
-                    )?;
-                }
-                // The pod may exit before `exec` returns.
-                let _ = kubectl.run(
-                    &["exec", name, "--", "longhaul", pod::COMMAND, "release"],
-                    None,
-                );
-            } else if let Some(trials) = last.trim().strip_prefix(PROGRESS) {
-                status.remote_trials += trials.parse().unwrap_or(0);
-            }
+/// Returns `true` if `uid` belongs to another Job with the same name.
+fn is_other_uid(job: &Job, uid: &str) -> bool {
+    !uid.is_empty() && job.handle.uid.as_ref().is_some_and(|own| own != uid)
+}
+
+fn pods(job: &Job) -> Result<Vec<ShardPod<'_>>, KubectlError> {
+    let selector = format!("--selector=job-name={}", job.handle.id);
+    let pods = scoped(job).list::<Pod>(&["pods", &selector])?;
+    Ok(pods
+        .into_iter()
+        .filter_map(|pod| ShardPod::new(job, pod))
+        .collect())
+}
+
+/// One attempt to run a shard.
+struct ShardPod<'a> {
+    job: &'a Job,
+    pod: Pod,
+    /// The shard's number, from 1.
+    number: usize,
+}
+
+impl<'a> ShardPod<'a> {
+    fn new(job: &'a Job, pod: Pod) -> Option<Self> {
+        let metadata = &pod.metadata;
+        if is_other_uid(job, metadata.label("controller-uid").unwrap_or_default()) {
+            return None;
         }
-        phase @ ("Succeeded" | "Failed") if !log.exists() => {
-            let printed = match output(kubectl, &["logs", name]) {
-                Err(error) if phase == "Failed" => format!("{error}\n"),
-                printed => printed?,
-            };
-            if printed.lines().any(|line| line == END) && !shard.exists() {
-                unpack(&printed, &shard)?;
-            }
-            let mut lines: Vec<String> = printed
-                .lines()
-                .filter(|line| !line.starts_with("longhaul-"))
-                .map(str::to_owned)
-                .collect();
-            lines.extend(
-                container["terminated"]["message"]
-                    .as_str()
-                    .map(|message| format!("error: {message}")),
-            );
-            write_atomic(&log, (lines.join("\n") + "\n").as_bytes())?;
+        let index = metadata.annotation("batch.kubernetes.io/job-completion-index")?;
+        let number = usize::from(index.parse::<u16>().ok()?) + 1;
+        Some(Self { job, pod, number })
+    }
+
+    fn folder(&self) -> PathBuf {
+        self.job.run.join(SHARDS).join(self.number.to_string())
+    }
+
+    fn has_exited(&self) -> bool {
+        self.pod.has_finished() || self.pod.termination(CONTAINER).is_some()
+    }
+
+    fn has_succeeded(&self) -> bool {
+        match self.pod.termination(CONTAINER) {
+            Some(termination) => termination.exit_code == 0,
+            None => self.pod.phase() == "Succeeded",
         }
-        "Pending" => {
-            let unschedulable = items(&pod["status"]["conditions"])
-                .find(|condition| condition["reason"] == "Unschedulable");
-            let reason = container["waiting"]["reason"]
-                .as_str()
-                .filter(|reason| *reason != "ContainerCreating");
-            if let Some(reason) = reason.or(unschedulable.map(|_| "Unschedulable")) {
+    }
+
+    fn is_running(&self) -> bool {
+        self.pod.phase() == "Running" && !self.has_exited()
+    }
+
+    /// Returns `true` if the pod outlives its shard, so that Kubernetes does not replace it.
+    fn is_held_by_sidecar(&self) -> bool {
+        self.has_exited() && self.pod.is_active() && !self.pod.have_containers_exited()
+    }
+
+    /// Adds the pod to `status`, and fetches its results once they are available. Returns `true` if
+    /// its shard will run no further trials.
+    fn follow(&self, status: &mut Status) -> bool {
+        let fetched = if self.has_exited() {
+            self.follow_exited(status)
+        } else if self.is_running() {
+            self.follow_running(status).map(|()| false)
+        } else {
+            let reason = self
+                .pod
+                .waiting_reasons()
+                .find(|reason| !["ContainerCreating", "PodInitializing"].contains(reason))
+                .or(self.pod.unschedulable());
+            if let Some(reason) = reason {
                 status.reason = Some(reason.to_owned());
             }
-        }
-        _ => {}
+            Ok(false)
+        };
+        fetched.unwrap_or_else(|error| {
+            let name = &self.pod.metadata.name;
+            status.unread.push(format!(
+                "cannot fetch the results of shard {} from pod {name}: {error}",
+                self.number
+            ));
+            // A pod that is being deleted is replaced.
+            !self.pod.is_terminating()
+        })
     }
-    Ok(())
+
+    fn follow_running(&self, status: &mut Status) -> Result<(), EngineError> {
+        let last = match self
+            .run("logs", &["--tail=1"], None)
+            .map_err(ApiError::from)
+        {
+            Ok(last) => last,
+            Err(ApiError::NotFound(_)) => return Ok(()),
+            Err(error) => {
+                status.reason = Some(format!("the progress of a shard is unknown: {error}"));
+                return Ok(());
+            }
+        };
+        status.running += 1;
+        if last.trim() == WAITING {
+            self.fetch_by_exec(&self.folder())?;
+            // The pod may exit before `exec` returns.
+            let _ = self.run("exec", &["--", "longhaul", pod::COMMAND, "release"], None);
+        } else if let Some(trials) = last.trim().strip_prefix(PROGRESS) {
+            status.remote_trials += trials.parse().unwrap_or(0);
+        }
+        Ok(())
+    }
+
+    fn follow_exited(&self, status: &mut Status) -> Result<bool, EngineError> {
+        let name = format!("shard-{}-{}.log", self.number, self.pod.metadata.name);
+        let log = self.job.run.join(LOGS).join(name);
+        if !log.exists() {
+            write_atomic(&log, self.fetch_by_log()?.as_bytes())?;
+        }
+        if let Some(failure) = self
+            .pod
+            .termination(CONTAINER)
+            .filter(|end| end.exit_code != 0)
+        {
+            status.notes.push(format!(
+                "shard {} ended with exit code {} ({})",
+                self.number, failure.exit_code, failure.reason
+            ));
+        }
+        Ok(self.has_succeeded() || self.is_held_by_sidecar())
+    }
+
+    /// Stores the results in the pod's log, and returns its other lines.
+    fn fetch_by_log(&self) -> Result<String, EngineError> {
+        let folder = self.folder();
+        let expects_results = self.has_succeeded() && !folder.exists();
+        let printed = match self.run("logs", &[], Some(LOG_TIMEOUT)) {
+            Err(error) if !expects_results => error.to_string(),
+            printed => printed?,
+        };
+        if expects_results || is_complete(&printed) && !folder.exists() {
+            self.unpack(&printed, &folder)?;
+        }
+        let message = self
+            .pod
+            .termination(CONTAINER)
+            .and_then(|termination| termination.message.as_ref())
+            .map(|message| format!("error: {message}"));
+        let lines: Vec<&str> = printed
+            .lines()
+            .filter(|line| !line.starts_with("longhaul-"))
+            .chain(message.as_deref())
+            .collect();
+        Ok(lines.join("\n") + "\n")
+    }
+
+    /// Stores the trials that the running pod has finished, unless its shard is complete.
+    fn fetch_by_exec(&self, folder: &Path) -> Result<(), EngineError> {
+        if self.folder().exists() {
+            return Ok(());
+        }
+        let command = ["--", "longhaul", pod::COMMAND, "results"];
+        self.unpack(&self.run("exec", &command, Some(EXEC_TIMEOUT))?, folder)
+    }
+
+    /// Atomically unpacks the archive that the pod printed.
+    fn unpack(&self, printed: &str, folder: &Path) -> Result<(), EngineError> {
+        if !is_complete(printed) {
+            return Err(EngineError::Truncated);
+        }
+        let results: String = printed
+            .lines()
+            .filter_map(|line| line.strip_prefix(RESULTS))
+            .collect();
+        let partial = self.job.run.join("job/partial");
+        remove(&partial)?;
+        fs::create_dir(&partial).map_err(file_error("create", &partial))?;
+        archive::unpack(&results, &partial).map_err(|error| EngineError::Archive {
+            path: folder.to_path_buf(),
+            error,
+        })?;
+        remove(folder)?;
+        Ok(fs::rename(&partial, folder).map_err(file_error("move", &partial))?)
+    }
+
+    /// Runs `kubectl logs` or `kubectl exec` on the shard's container.
+    fn run(
+        &self,
+        verb: &str,
+        args: &[&str],
+        timeout: Option<Duration>,
+    ) -> Result<String, KubectlError> {
+        let mut kubectl = scoped(self.job);
+        kubectl.timeout = kubectl.timeout.max(timeout);
+        let container = format!("--container={CONTAINER}");
+        output(
+            &kubectl,
+            &[&[verb, &self.pod.metadata.name, &container], args].concat(),
+        )
+    }
 }
 
-/// Atomically unpacks the result archive that a pod printed, into the directory `shard`.
-fn unpack(printed: &str, shard: &Path) -> Result<(), EngineError> {
-    let results: String = printed
-        .lines()
-        .filter_map(|line| line.strip_prefix(RESULTS))
-        .collect();
-    let partial = shard.with_file_name("..").join("partial");
-    remove(&partial)?;
-    archive::unpack(&results, &partial).map_err(|error| EngineError::Archive {
-        path: shard.to_path_buf(),
-        error,
-    })?;
-    Ok(fs::rename(&partial, shard).map_err(file_error("move", &partial))?)
+fn is_complete(printed: &str) -> bool {
+    printed.lines().any(|line| line == END)
 }
 
 fn scoped(job: &Job) -> Kubectl {
@@ -290,26 +379,35 @@ fn scoped(job: &Job) -> Kubectl {
     }
 }
 
+fn option<'a>(kubectl: &'a Kubectl, prefix: &str) -> Option<&'a str> {
+    kubectl
+        .arguments
+        .iter()
+        .rev()
+        .find_map(|argument| argument.strip_prefix(prefix))
+}
+
+/// Describes the namespace and the cluster. Names of contexts, such as `default`, are not unique.
+fn origin(kubectl: &Kubectl) -> Result<String, KubectlError> {
+    let view = [
+        "config",
+        "view",
+        "--minify",
+        "--output=jsonpath={.clusters[0].cluster.server}",
+    ];
+    let server = output(kubectl, &view)?;
+    let namespace = option(kubectl, "--namespace=").unwrap_or_default();
+    Ok(format!("namespace {namespace} at {}", server.trim()))
+}
+
 fn output(kubectl: &Kubectl, args: &[&str]) -> Result<String, KubectlError> {
-    let with_timeout = Kubectl {
-        timeout: Some(FETCH_TIMEOUT),
-        ..kubectl.clone()
-    };
-    Ok(String::from_utf8_lossy(&with_timeout.run(args, None)?).into_owned())
+    Ok(String::from_utf8_lossy(&kubectl.run(args, None)?).into_owned())
 }
 
-fn read(kubectl: &Kubectl, args: &[&str], input: Option<&Value>) -> Result<Value, KubectlError> {
-    let printed = kubectl.run(
-        &[args, &["--output=json"]].concat(),
-        input.map(Value::to_string),
-    )?;
-    serde_json::from_slice(&printed).map_err(KubectlError::Malformed)
-}
-
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
-}
-
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
+fn create(kubectl: &Kubectl, object: &Value) -> Result<Metadata, KubectlError> {
+    let args = ["create", "--filename=-", "--output=json"];
+    let printed = kubectl.run(&args, Some(object.to_string()))?;
+    let created: PartialObject =
+        serde_json::from_slice(&printed).map_err(KubectlError::Malformed)?;
+    Ok(created.metadata)
 }

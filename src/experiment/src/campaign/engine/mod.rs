@@ -2,16 +2,22 @@
 //!
 //! ```text
 //! job/job.json     the scheduler and its ID for the job; kept until the results are merged
+//! job/unread.json  the same record, of a merged job with results that could not be fetched
 //! job/plan/        a copy of the plan's files, and the list of trials that are already finished
-//! job/shards/N/    the run directory of shard N
+//! job/shards/N/    the run directory of shard N; on Slurm, N.ended has its exit code
 //! shard-logs/      the output of each shard
 //! ```
 
 mod archive;
 mod kubernetes;
+mod manifest;
+#[doc(hidden)]
+pub mod outside;
 pub mod pod;
 mod slurm;
+mod slurm_output;
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -21,13 +27,14 @@ use serde::{Deserialize, Serialize};
 use super::{MergeError, Merged, merge, missing};
 use crate::run::{DirectoryError, RunDirectory, TRIALS, file_error, read_json, remove};
 use longhaul_core::formats::{self, Named};
-use longhaul_core::wording::shown_path;
+use longhaul_core::wording::{excerpt, shown_path};
 use longhaul_kubernetes::kubectl::{Kubectl, KubectlError};
 
 /// All supported cluster schedulers.
 pub static ENGINES: [&dyn Engine; 2] = [&slurm::Slurm, &kubernetes::Kubernetes];
 
 const RECORD: &str = "job/job.json";
+const UNREAD: &str = "job/unread.json";
 const PLAN: &str = "job/plan";
 const SHARDS: &str = "job/shards";
 const LOGS: &str = "shard-logs";
@@ -38,6 +45,9 @@ const DONE: &str = "done.txt";
 
 /// Maximum number of restarts of a killed shard.
 const MAX_RETRIES: usize = 3;
+
+/// Maximum number of notes of one kind about single shards.
+const MAX_NOTES: usize = 5;
 
 #[derive(Debug, thiserror::Error)]
 pub enum EngineError {
@@ -57,6 +67,19 @@ pub enum EngineError {
         "the plan's files have {0} kB compressed, and a ConfigMap holds 1000; put the large ones into the image"
     )]
     TooLarge(usize),
+    #[error("this cluster's MaxArraySize is too small for the job; use --shards {0}")]
+    TooManyShards(usize),
+    #[error(
+        "invalid --engine-option `{}`; --on kubernetes takes requests.RESOURCE=AMOUNT, limits.RESOURCE=AMOUNT, \
+         toleration=KEY[=VALUE][:EFFECT], node-selector=KEY=VALUE and pull-secret=NAME", excerpt(.0)
+    )]
+    PodOption(String),
+    #[error("the job was submitted to {submitted}, but this command reaches {current}")]
+    OtherOrigin { submitted: String, current: String },
+    #[error("`squeue` does not list the job, and not all of its shards have marked their end")]
+    Unlisted,
+    #[error("its output is incomplete")]
+    Truncated,
     #[error("cannot transfer {}: {error}", shown_path(.path))]
     Archive { path: PathBuf, error: io::Error },
     #[error(transparent)]
@@ -77,10 +100,14 @@ pub trait Engine: Sync {
     /// Submits a job that runs all shards. `run` is the run directory.
     fn submit(&self, run: &Path, request: &Request) -> Result<Handle, EngineError>;
 
-    /// Polls the job's status and fetches the shards that have finished.
+    /// Polls the job's status and fetches the shards that have finished. Fails if it is unknown
+    /// whether the job has ended.
     fn poll(&self, job: &Job) -> Result<Status, EngineError>;
 
-    /// Stops the job if it is running, and removes its resources from the cluster.
+    /// Stops the job and keeps its finished trials. The job may stay active for a while.
+    fn cancel(&self, job: &Job) -> Result<Status, EngineError>;
+
+    /// Removes the resources of an ended job from the cluster.
     fn remove(&self, job: &Job) -> Result<(), EngineError>;
 }
 
@@ -93,9 +120,11 @@ pub struct Request {
     pub workers: u16,
     /// True if trials run in a lab, in real time.
     pub is_real_time: bool,
+    /// True if this command has created the run directory.
+    pub is_new_run: bool,
     /// Extra arguments for each shard's `longhaul run`.
     pub arguments: Vec<String>,
-    /// Extra arguments for the scheduler's submit command.
+    /// Options whose syntax the engine defines.
     pub engine_options: Vec<String>,
     pub image: Option<String>,
     pub kubectl: Kubectl,
@@ -109,6 +138,12 @@ pub struct Handle {
     /// change later.
     #[serde(default)]
     pub scope: Vec<String>,
+    /// The place in which the ID is valid. Version 0.3.0 did not store this and the later fields.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    origin: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    uid: Option<String>,
+    shards: Option<usize>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -119,6 +154,10 @@ pub struct Status {
     pub remote_trials: usize,
     /// The reason why a shard is pending.
     pub reason: Option<String>,
+    /// An error for each finished shard whose results could not be fetched.
+    pub unread: Vec<String>,
+    /// Possible reasons for missing trials.
+    notes: Vec<String>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -162,11 +201,17 @@ impl Job {
         for folder in [SHARDS, LOGS].map(|name| run.join(name)) {
             fs::create_dir_all(&folder).map_err(file_error("create", &folder))?;
         }
+        let handle = engine.submit(&run, request).inspect_err(|_| {
+            let _ = remove(&run.join("job"));
+            let _ = fs::remove_dir(&logs);
+            // Let the user repeat the corrected command without `--resume`.
+            if request.is_new_run && done.is_empty() {
+                directory.clear();
+            }
+        })?;
         let job = Self {
             engine,
-            handle: engine
-                .submit(&run, request)
-                .inspect_err(|_| drop(remove(&run.join("job"))))?,
+            handle,
             run,
             kubectl: request.kubectl.clone(),
         };
@@ -180,7 +225,7 @@ impl Job {
         // Without its record, no later command could attach to the job.
         directory
             .write(RECORD, &record.to_json())
-            .inspect_err(|_| drop(engine.remove(&job)))?;
+            .inspect_err(|_| drop(engine.cancel(&job)))?;
         Ok(job)
     }
 
@@ -192,7 +237,16 @@ impl Job {
 
     /// Loads the submitted job that is recorded in the run directory, if there is one.
     pub fn attach(run: &Path, kubectl: &Kubectl) -> Result<Option<Self>, DirectoryError> {
-        let file = run.join(RECORD);
+        Self::load(run, RECORD, kubectl)
+    }
+
+    /// Loads the merged job that still has results in its cluster, if there is one.
+    pub fn unread(run: &Path, kubectl: &Kubectl) -> Result<Option<Self>, DirectoryError> {
+        Self::load(run, UNREAD, kubectl)
+    }
+
+    fn load(run: &Path, record: &str, kubectl: &Kubectl) -> Result<Option<Self>, DirectoryError> {
+        let file = run.join(record);
         if !file.exists() {
             return Ok(None);
         }
@@ -204,7 +258,7 @@ impl Job {
         Ok(Some(Self {
             engine: engine.ok_or(DirectoryError::Content { path: file, what })?,
             handle: record.handle,
-            run: run.to_path_buf(),
+            run: run.canonicalize().map_err(file_error("find", run))?,
             kubectl: kubectl.clone(),
         }))
     }
@@ -214,21 +268,89 @@ impl Job {
         self.shards().iter().map(|shard| count_trials(shard)).sum()
     }
 
-    /// Merges the shards into the run and removes the job. The shard logs are kept.
-    pub fn collect(self) -> Result<Merged, EngineError> {
+    /// Merges the trials that are available locally into the run. The job may still be active.
+    pub fn merge(&self) -> Result<Merged, EngineError> {
         let shards = self.shards();
-        let merged = if shards.is_empty() {
-            let (directory, description) = RunDirectory::existing(&self.run)?;
-            Merged {
-                missing: missing(&directory, &description),
-                notes: Vec::new(),
-            }
-        } else {
-            merge(&shards, &self.run)?
-        };
-        self.engine.remove(&self)?;
-        remove(&self.run.join("job"))?;
+        if !shards.is_empty() {
+            return Ok(merge(&shards, &self.run)?);
+        }
+        let (directory, description) = RunDirectory::existing(&self.run)?;
+        Ok(Merged {
+            missing: missing(&directory, &description),
+            notes: Vec::new(),
+        })
+    }
+
+    /// Merges the shards of a job that has ended with `status`. Removes the job, unless it has the
+    /// only copy of some results. The shard logs are kept.
+    pub fn collect(self, status: Status) -> Result<Merged, EngineError> {
+        let mut merged = self.merge()?;
+        if !merged.missing.is_empty() {
+            merged
+                .notes
+                .extend(status.notes.into_iter().take(MAX_NOTES));
+        }
+        if merged.missing.is_empty() || status.unread.is_empty() {
+            self.remove()?;
+            return Ok(merged);
+        }
+        merged
+            .notes
+            .extend(status.unread.into_iter().take(MAX_NOTES));
+        merged.notes.push(format!(
+            "job {} stays in the cluster; `--resume --on {}` tries once more to fetch its results, and deletes it",
+            self.handle.id,
+            self.engine.name()
+        ));
+        let record = self.run.join(RECORD);
+        fs::rename(&record, self.run.join(UNREAD)).map_err(file_error("move", &record))?;
+        for shard in self.shards() {
+            remove(&shard)?;
+        }
         Ok(merged)
+    }
+
+    /// Merges the results of an [unread](Self::unread) job that can be fetched now, and removes it.
+    pub fn recover(&self) -> Result<(), EngineError> {
+        if self.engine.poll(self)?.is_active {
+            self.engine.cancel(self)?;
+        }
+        self.merge()?;
+        self.remove()
+    }
+
+    fn remove(&self) -> Result<(), EngineError> {
+        self.engine.remove(self)?;
+        Ok(remove(&self.run.join("job"))?)
+    }
+
+    /// Fails if the job is known to have been submitted to another place than the current one.
+    fn check_origin(
+        &self,
+        current: impl FnOnce() -> Result<String, EngineError>,
+    ) -> Result<(), EngineError> {
+        let Some(submitted) = self.handle.origin.clone() else {
+            return Ok(());
+        };
+        let current = current()?;
+        if current == submitted {
+            return Ok(());
+        }
+        Err(EngineError::OtherOrigin { submitted, current })
+    }
+
+    /// Returns `true` if each trial of the job has a result or a failure in its shard.
+    fn has_tried_all_trials(&self) -> Result<bool, DirectoryError> {
+        let (plan, description) = RunDirectory::existing(&self.run.join(PLAN))?;
+        let done = plan.text(DONE)?;
+        let done: BTreeSet<&str> = done.lines().collect();
+        let mut left = description.trial_ids();
+        left.retain(|id| plan.outline().original(*id) == *id && !done.contains(&*id.to_string()));
+        for shard in self.shards() {
+            let (shard, _) = RunDirectory::existing(&shard)?;
+            left.retain(|id| !shard.has(*id) && !shard.failure_folder(*id).exists());
+        }
+        Ok(left.is_empty())
     }
 
     fn shards(&self) -> Vec<PathBuf> {

@@ -1,12 +1,19 @@
 //! Runs the shards (parts) of a plan as a Slurm job array. The run directory and the longhaul
 //! executable must be accessible on all nodes.
+//!
+//! Job IDs repeat, so a task belongs to the job only if it also works in the run directory. A job
+//! has ended if each shard has marked its end, or if the cluster that accepted it says so.
 
-use std::env;
+use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
+use std::{env, io};
 
+use nix::unistd::getuid;
+
+use super::slurm_output::{self, TASK_FORMAT, Task, setting};
 use super::{
     DONE, Engine, EngineError, Handle, Job, LOGS, MAX_RETRIES, PLAN, Request, SHARDS, Status,
 };
@@ -14,6 +21,9 @@ use crate::report::quoted;
 use longhaul_testbed::process::{self, Input};
 
 const TIMEOUT: Duration = Duration::from_secs(120);
+
+/// The ID of a job for which `sbatch` printed none. Such a job is found by its working directory.
+const UNKNOWN_ID: &str = "(no ID)";
 
 pub(super) struct Slurm;
 
@@ -36,6 +46,7 @@ impl Engine for Slurm {
             program: "longhaul",
             error,
         })?;
+        let log = log_pattern(folder);
         let mut arguments = vec![
             "--parsable".to_owned(),
             "--requeue".to_owned(),
@@ -43,61 +54,148 @@ impl Engine for Slurm {
             format!("--job-name=longhaul-{}", request.name),
             format!("--cpus-per-task={}", request.workers),
             format!("--chdir={}", folder.display()),
-            format!("--output={LOGS}/shard-%a.log"),
+            format!("--output={}", log.as_deref().unwrap_or("/dev/null")),
             "--open-mode=append".to_owned(),
         ];
         arguments.extend_from_slice(&request.engine_options);
-        let printed = run("sbatch", &arguments, Input::Text(script(&program, request)))?;
-        // In a federation, Slurm appends the cluster name to the job ID.
-        let (id, cluster) = printed
-            .trim()
-            .split_once(';')
-            .unwrap_or((printed.trim(), ""));
+        let script = script(&program, request, log.is_none());
+        let printed = match run("sbatch", &arguments, Input::Text(script)) {
+            Ok(printed) => printed,
+            // Slurm may have accepted the job all the same.
+            Err(error) if is_timeout(&error) => String::new(),
+            Err(error) => return Err(array_limit(&error, request.shards).unwrap_or(error)),
+        };
+        let submitted = slurm_output::submitted(&printed);
+        let cluster = submitted.and_then(|(_, cluster)| cluster);
+        let scope = Vec::from_iter(cluster.map(|cluster| format!("--clusters={cluster}")));
         Ok(Handle {
-            id: id.to_owned(),
-            scope: Vec::from_iter((!cluster.is_empty()).then(|| format!("--clusters={cluster}"))),
+            id: submitted.map_or(UNKNOWN_ID.to_owned(), |(id, _)| id.to_string()),
+            origin: origin(&scope).ok(),
+            scope,
+            uid: None,
+            shards: Some(request.shards),
         })
     }
 
     fn poll(&self, job: &Job) -> Result<Status, EngineError> {
-        let mut arguments = job.handle.scope.clone();
-        arguments.extend(
-            [
-                "--noheader",
-                "--array",
-                "--format=%T %r",
-                "--jobs",
-                &job.handle.id,
-            ]
-            .map(str::to_owned),
-        );
-        match run("squeue", &arguments, Input::Null) {
+        // A preempted shard may mark its end and then be requeued, so an active task comes first.
+        let listed = match own_tasks(job) {
+            Ok(Some(tasks)) if tasks.iter().any(Task::is_active) => return Ok(status(&tasks)),
+            listed => listed,
+        };
+        if have_shards_ended(job)? {
+            return Ok(status(&listed.ok().flatten().unwrap_or_default()));
+        }
+        job.check_origin(|| origin(&job.handle.scope))?;
+        match listed? {
+            Some(tasks) if !tasks.is_empty() => Ok(status(&tasks)),
             // Slurm forgets a job some minutes after its end.
-            Err(EngineError::Refused { message, .. }) if message.contains("Invalid job id") => {
-                Ok(Status::default())
-            }
-            printed => Ok(status(&printed?)),
+            None if job.handle.origin.is_some() => Ok(Status::default()),
+            _ => Err(EngineError::Unlisted),
         }
     }
 
-    fn remove(&self, job: &Job) -> Result<(), EngineError> {
-        if self.poll(job)?.is_active {
-            run(
-                "scancel",
-                &[&job.handle.scope[..], std::slice::from_ref(&job.handle.id)].concat(),
-                Input::Null,
-            )?;
+    fn cancel(&self, job: &Job) -> Result<Status, EngineError> {
+        job.check_origin(|| origin(&job.handle.scope))?;
+        let tasks = own_tasks(job)?.unwrap_or_default();
+        let active = tasks.iter().filter(|task| task.is_active());
+        for id in active.map(|task| task.job).collect::<BTreeSet<_>>() {
+            run_in(&job.handle.scope, "scancel", &[&id.to_string()])?;
         }
+        self.poll(job)
+    }
+
+    fn remove(&self, _: &Job) -> Result<(), EngineError> {
         Ok(())
     }
+}
+
+/// Lists the job's tasks, or returns `None` if Slurm states that it has no job with this ID.
+fn own_tasks(job: &Job) -> Result<Option<Vec<Task>>, EngineError> {
+    // Version 0.3.0 stored the whole output of `sbatch` as the ID.
+    let filter = match slurm_output::submitted(&job.handle.id) {
+        Some((id, _)) => format!("--jobs={id}"),
+        None => format!("--user={}", getuid()),
+    };
+    let arguments = [
+        "--noheader",
+        "--all",
+        "--array",
+        "--states=all",
+        TASK_FORMAT,
+        &filter,
+    ];
+    let mut tasks = match run_in(&job.handle.scope, "squeue", &arguments) {
+        Err(error) if says(&error, "Invalid job id") => return Ok(None),
+        printed => slurm_output::tasks(&printed?),
+    };
+    tasks.retain(|task| {
+        Path::new(&task.folder)
+            .canonicalize()
+            .is_ok_and(|folder| folder == job.run)
+    });
+    Ok(Some(tasks))
+}
+
+fn have_shards_ended(job: &Job) -> Result<bool, EngineError> {
+    let Some(shards) = job.handle.shards else {
+        // The shards of version 0.3.0 leave no mark.
+        return Ok(job.has_tried_all_trials()?);
+    };
+    Ok((1..=shards).all(|shard| job.run.join(format!("{SHARDS}/{shard}.ended")).exists()))
+}
+
+/// Describes the cluster and the user, since Slurm may hide the jobs of other users.
+fn origin(scope: &[String]) -> Result<String, EngineError> {
+    let config = run_in(scope, "scontrol", &["show", "config"])?;
+    let name = setting(&config, "ClusterName").ok_or_else(|| EngineError::Refused {
+        program: "scontrol",
+        message: "its configuration has no ClusterName".to_owned(),
+    })?;
+    let host = setting(&config, "SlurmctldHost[0]").unwrap_or_default();
+    Ok(format!("cluster {name} at {host} as user {}", getuid()))
+}
+
+/// Explains a refusal that is due to `MaxArraySize`, which is one more than the highest index.
+fn array_limit(error: &EngineError, shards: usize) -> Option<EngineError> {
+    if !says(error, "Invalid job array specification") {
+        return None;
+    }
+    let config = run_in(&[], "scontrol", &["show", "config"]).ok()?;
+    match setting(&config, "MaxArraySize")?.parse::<usize>().ok()? {
+        0 | 1 => Some(EngineError::Unsupported(
+            "this cluster's MaxArraySize allows no job arrays; submit `longhaul run --shard N/COUNT` yourself",
+        )),
+        size => (shards >= size).then_some(EngineError::TooManyShards(size - 1)),
+    }
+}
+
+fn says(error: &EngineError, text: &str) -> bool {
+    matches!(error, EngineError::Refused { message, .. } if message.contains(text))
+}
+
+fn is_timeout(error: &EngineError) -> bool {
+    match error {
+        EngineError::Missing { error, .. } => error.kind() == io::ErrorKind::TimedOut,
+        error => says(error, "Socket timed out"),
+    }
+}
+
+/// Returns Slurm's file name pattern for the logs. A backslash cannot be written in a pattern.
+fn log_pattern(folder: &Path) -> Option<String> {
+    let folder = folder.to_str().filter(|folder| !folder.contains('\\'))?;
+    Some(format!("{}/{LOGS}/shard-%a.log", folder.replace('%', "%%")))
 }
 
 /// Returns the batch script, which runs in the run directory.
 ///
 /// Slurm itself requeues a shard whose node fails or is preempted. If the shard's process is
 /// killed, the script requests the requeue. The shard then resumes.
-fn script(program: &Path, request: &Request) -> String {
+fn script(program: &Path, request: &Request, opens_log: bool) -> String {
     let mut text = "#!/bin/sh\n".to_owned();
+    if opens_log {
+        let _ = writeln!(text, "exec >> {LOGS}/shard-$SLURM_ARRAY_TASK_ID.log 2>&1");
+    }
     if let Some(kernel) =
         env::var_os("LONGHAUL_KERNEL").and_then(|kernel| std::path::absolute(kernel).ok())
     {
@@ -115,11 +213,14 @@ fn script(program: &Path, request: &Request) -> String {
     let _ = write!(
         text,
         "shard={SHARDS}/$SLURM_ARRAY_TASK_ID\n\
+         rm -f \"$shard.ended\"\n\
          [ -e \"$shard/plan.json\" ] || rm -rf \"$shard\"\n\
          {} run {PLAN}/plan.yaml --shard \"$SLURM_ARRAY_TASK_ID/{}\" --skip {PLAN}/{DONE} --output \"$shard\" --resume {}\n\
          code=$?\n\
          if [ $code -gt 128 ] && [ \"${{SLURM_RESTART_COUNT:-0}}\" -lt {MAX_RETRIES} ]; then\n\
          \x20 scontrol requeue \"${{SLURM_ARRAY_JOB_ID}}_$SLURM_ARRAY_TASK_ID\"\n\
+         else\n\
+         \x20 echo $code > \"$shard.ended\"\n\
          fi\n\
          exit $code\n",
         quoted(&program.to_string_lossy()),
@@ -129,25 +230,31 @@ fn script(program: &Path, request: &Request) -> String {
     text
 }
 
-/// Parses Slurm's listing of unfinished array tasks, each with its state and the reason for it.
-fn status(printed: &str) -> Status {
-    let tasks: Vec<_> = printed
-        .lines()
-        .filter(|line| !line.starts_with("CLUSTER:"))
-        .filter_map(|line| line.split_once(' '))
-        .collect();
+fn status(tasks: &[Task]) -> Status {
     Status {
-        is_active: !tasks.is_empty(),
-        running: tasks
-            .iter()
-            .filter(|(state, _)| *state == "RUNNING")
-            .count(),
-        remote_trials: 0,
+        is_active: tasks.iter().any(Task::is_active),
+        running: tasks.iter().filter(|task| task.state == "RUNNING").count(),
         reason: tasks
             .iter()
-            .find(|(state, reason)| *state == "PENDING" && *reason != "None")
-            .map(|(_, reason)| (*reason).to_owned()),
+            .find(|task| task.state == "PENDING" && task.reason != "None")
+            .map(|task| task.reason.clone()),
+        notes: tasks
+            .iter()
+            .filter(|task| !task.is_active() && task.state != "COMPLETED")
+            .map(|task| format!("shard {} ended as {}", task.shard, task.state))
+            .collect(),
+        ..Status::default()
     }
+}
+
+/// Runs a command on the cluster that `scope` selects.
+fn run_in(
+    scope: &[String],
+    program: &'static str,
+    arguments: &[&str],
+) -> Result<String, EngineError> {
+    let scope: Vec<&str> = scope.iter().map(String::as_str).collect();
+    run(program, &[&scope, arguments].concat(), Input::Null)
 }
 
 fn run(
@@ -156,12 +263,14 @@ fn run(
     input: Input,
 ) -> Result<String, EngineError> {
     let mut command = Command::new(program);
-    // These environment variables would change which tasks `squeue` lists.
-    command
-        .args(arguments)
-        .env_remove("SQUEUE_STATES")
-        .env_remove("SQUEUE_PARTITION")
-        .env_remove("SQUEUE_USERS");
+    command.args(arguments);
+    // These variables are filters, which could hide the job.
+    for (name, _) in env::vars_os() {
+        let text = name.to_string_lossy();
+        if text.starts_with("SQUEUE_") || text.starts_with("SCANCEL_") {
+            command.env_remove(&name);
+        }
+    }
     let output = process::output(&mut command, input, TIMEOUT)
         .map_err(|error| EngineError::Missing { program, error })?;
     if !output.status.success() {
