@@ -84,7 +84,8 @@ fn printed(output: Output, code: i32) -> String {
 #[test]
 fn job_ends_although_sidecars_run() {
     let cluster = Cluster::new("sidecar sidecar,killed");
-    let printed = cluster.run(JOB, 1);
+    let printed = cluster.run(&format!("{JOB} --namespace study"), 1);
+    assert!(printed.contains("--namespace=study"), "{printed}");
     assert!(
         printed.contains("shard 2 ended with exit code 137 (OOMKilled)"),
         "{printed}"

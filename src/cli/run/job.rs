@@ -113,7 +113,9 @@ impl Outcome {
             .iter()
             .map(|option| format!(" --engine-option {}", quoted(option)));
         let shards = args.job.shards.map(|count| format!(" --shards {count}"));
-        let options: String = image.chain(options).chain(shards).collect();
+        let cluster = args.hosts.kube().job_kubectl()?.arguments;
+        let cluster = cluster.iter().map(|option| format!(" {}", quoted(option)));
+        let options: String = image.chain(options).chain(shards).chain(cluster).collect();
         let record = if args.record { " --record" } else { "" };
         writeln!(
             out,
