@@ -19,7 +19,8 @@ Examples:
   longhaul run plan.yaml --shard 2/2 --output parts/2
   longhaul merge parts/1 parts/2 --output runs/whole
 
-The runs are left as they are. Runs of another plan, seed, --set value or file are refused.
+The runs are left as they are. Runs of another plan, seed, --set value or file are refused,
+as are those with another environment, kernel, back-end, TCP setting or program.
 Exit code: 0 the run is complete, 1 trials are missing, 2 the runs do not belong together.")]
 pub(super) struct MergeArgs {
     /// Directories of the runs

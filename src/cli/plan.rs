@@ -14,7 +14,7 @@ use super::complete;
 use longhaul_core::storage;
 use longhaul_core::terminal;
 use longhaul_core::wording::{OneLine, shown_path};
-use longhaul_experiment::plan::{Plan, Setting, Trial};
+use longhaul_experiment::plan::{Plan, Setting, TestbedOptions, Trial};
 use longhaul_experiment::run::{Inputs, RunDirectory, Sources};
 use longhaul_kinds::KINDS;
 use longhaul_network::intended::Intended;
@@ -206,6 +206,9 @@ pub(super) fn overview(plan: &Plan, trials: &[Trial]) -> String {
         if let Some(tcp) = topology.tcp() {
             line(&format!("tcp of {}", topology.name), &tcp.to_string());
         }
+    }
+    for (path, value) in plan.options.iter().take(1).flat_map(TestbedOptions::fields) {
+        line(&path, &value);
     }
     for strategy in &point.strategies {
         let mut parts = Vec::new();

@@ -1,5 +1,6 @@
 //! Virtual time on the command line: its options, and `longhaul kernel`.
 
+use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -13,12 +14,9 @@ use super::signals::Signals;
 use super::terminal;
 use longhaul_core::program::time;
 use longhaul_core::units::Span;
+use longhaul_experiment::plan::KernelOptions;
 use longhaul_experiment::report::quoted;
-use longhaul_uml::{
-    Finished, Job, Kernel, Machine, Settings, UmlError, base_environment, can_hide_rdrand,
-};
-
-const DEFAULT_MEMORY_MIB: u32 = 2_048;
+use longhaul_uml::{Finished, Job, Kernel, Machine, Settings, UmlError, can_hide_rdrand};
 
 /// The virtual time after which a command is killed, unless an option sets another limit.
 pub(super) const DEFAULT_LIMIT: Span = Span::from_secs(86_400);
@@ -27,13 +25,13 @@ pub(super) const DEFAULT_LIMIT: Span = Span::from_secs(86_400);
 #[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
 pub(super) struct KernelArgs {
     /// Memory of the kernel, for all programs and the files that they write [default: 2048]
-    #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u32).range(128..=1 << 20), help_heading = "Virtual time")]
+    #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u32).range(i64::from(Settings::MIN_MEMORY_MIB)..=i64::from(Settings::MAX_MEMORY_MIB)), help_heading = "Virtual time")]
     memory: Option<u32>,
     /// Time that each system call takes, such as 5us [default: none]
-    #[arg(long, value_name = "DURATION", value_parser = time(Span::ZERO, Span::from_millis(1)), help_heading = "Virtual time")]
+    #[arg(long, value_name = "DURATION", value_parser = time(Span::ZERO, Settings::MAX_SYSCALL_COST), help_heading = "Virtual time")]
     syscall_cost: Option<Span>,
     /// Time that each fsync takes, such as 2ms [default: none]
-    #[arg(long, value_name = "DURATION", value_parser = time(Span::ZERO, Span::from_secs(10)), help_heading = "Virtual time")]
+    #[arg(long, value_name = "DURATION", value_parser = time(Span::ZERO, Settings::MAX_FSYNC_COST), help_heading = "Virtual time")]
     fsync_cost: Option<Span>,
     /// Variable for the programs, besides PATH, HOME and the locale; may be given several times
     #[arg(long, value_name = "NAME[=VALUE]", help_heading = "Virtual time")]
@@ -51,12 +49,8 @@ impl KernelArgs {
         Ok(())
     }
 
-    pub(super) fn machine(&self) -> anyhow::Result<Machine> {
-        ensure!(
-            !longhaul_uml::is_inside(),
-            "this runs in virtual time already; use a lab"
-        );
-        let mut environment = base_environment();
+    pub(super) fn options(&self) -> anyhow::Result<KernelOptions> {
+        let mut environment = BTreeMap::new();
         for variable in &self.env {
             let (name, value) = match variable.split_once('=') {
                 Some((name, value)) => (name, value.to_owned()),
@@ -67,13 +61,12 @@ impl KernelArgs {
             };
             environment.insert(name.to_owned(), value);
         }
-        let settings = Settings {
-            memory_mib: self.memory.unwrap_or(DEFAULT_MEMORY_MIB),
-            syscall_cost: self.syscall_cost.unwrap_or_default(),
-            fsync_cost: self.fsync_cost.unwrap_or_default(),
+        Ok(KernelOptions {
+            memory_mib: self.memory,
+            syscall_cost: self.syscall_cost,
+            fsync_cost: self.fsync_cost,
             environment,
-        };
-        Ok(Machine::new(Kernel::find()?, settings)?)
+        })
     }
 
     /// Returns the options quoted for a shell, each preceded by a space.
@@ -112,7 +105,7 @@ impl KernelArgs {
         returns_changes: bool,
         out: &mut dyn Write,
     ) -> anyhow::Result<Result<Finished, ExitCode>> {
-        let machine = self.machine()?;
+        let machine = Machine::new(find_kernel()?, self.options()?.over(&Settings::inherited()))?;
         let job = Job {
             arguments: std::env::args_os().skip(1).collect(),
             directory: std::env::current_dir()
@@ -139,6 +132,14 @@ impl KernelArgs {
         }
         Ok(Ok(finished))
     }
+}
+
+pub(super) fn find_kernel() -> anyhow::Result<Kernel> {
+    ensure!(
+        !longhaul_uml::is_inside(),
+        "this runs in virtual time already; use a lab"
+    );
+    Ok(Kernel::find()?)
 }
 
 /// Formats a line that reports how long a command took.

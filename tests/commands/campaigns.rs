@@ -12,7 +12,7 @@ use tempfile::TempDir;
 
 use campaign::{PLAN, read};
 
-fn with_plan(plan: &str) -> TempDir {
+pub(crate) fn with_plan(plan: &str) -> TempDir {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("plan.yaml"), plan).unwrap();
     folder
@@ -20,7 +20,7 @@ fn with_plan(plan: &str) -> TempDir {
 
 /// Runs a command, checks its exit code, and returns what it printed.
 #[track_caller]
-fn longhaul(folder: &Path, line: &str, code: i32) -> String {
+pub(crate) fn longhaul(folder: &Path, line: &str, code: i32) -> String {
     let output = Command::new(env!("CARGO_BIN_EXE_longhaul"))
         .args(line.split(' '))
         .current_dir(folder)
@@ -33,12 +33,12 @@ fn longhaul(folder: &Path, line: &str, code: i32) -> String {
 
 /// Runs all trials but skips the report, as rendering its figures takes most of the time.
 #[track_caller]
-fn trials(folder: &Path, line: &str) -> String {
+pub(crate) fn trials(folder: &Path, line: &str) -> String {
     longhaul(folder, &format!("run --shard 1/1 {line}"), 0)
 }
 
 #[track_caller]
-fn assert_has(printed: &str, text: &str) {
+pub(crate) fn assert_has(printed: &str, text: &str) {
     assert!(printed.contains(text), "no `{text}` in:\n{printed}");
 }
 

@@ -26,6 +26,7 @@ mod own_policy_docs;
 mod own_policy_signals;
 mod place_cli;
 mod prometheus_access;
+mod provenance;
 mod replay_cli;
 mod report_cli;
 mod rule_fields;

@@ -81,7 +81,7 @@ fn report_rejects_directory_without_run() {
 /// repository.
 const WITH_FILES: &str = "apiVersion: longhaul/v1\nname: files\nquestion: Is it so?\ntestbed: simulation\n\
                     topologies: [{name: net, matrix: ../shared/net.csv}]\n\
-                    strategies: [{policy: round-robin}, {name: mine, program: [python3, mine.py]}]\nbalancing:\n  duration: 20s\n\
+                    strategies: [{policy: round-robin}, {name: mine, program: [python3, mine.py, plan.yaml]}]\nbalancing:\n  duration: 20s\n\
                     \x20 qos: {within: 80ms, atLeast: 90%, window: 5s}\n\
                     \x20 service: {time: {fixed: 5ms}}\n  instances: {on: [a, b]}\n\
                     \x20 clients: {each: 1, rate: 10/s, arrivals: fixed}\n\

@@ -134,6 +134,35 @@ programs:
         );
     }
     assert_eq!(json(&user, "out/run.json")["tcp"][0]["congestion"], "reno");
+    // A trial from a machine with another network is not mixed with new ones.
+    let backend = json(&user, "out/trials/p0-t0-r0-s0/backend.json")["nodes"]["a"].clone();
+    let backend = backend.as_str().unwrap();
+    let other = if backend == "netem" {
+        "userspace"
+    } else {
+        "netem"
+    };
+    let more = [&run[..], &["--resume", "--repetitions", "2"]].concat();
+    for (name, old, new, message) in [
+        (
+            "tcp",
+            "reno",
+            "cubic",
+            "began with other TCP settings (cubic",
+        ),
+        ("backend", backend, other, "began with another back-end"),
+    ] {
+        let file = format!("out/trials/p0-t0-r0-s0/{name}.json");
+        let text = read(&user, &file);
+        user.write(
+            &file,
+            &text.replacen(&format!("\"{old}"), &format!("\"{new}"), 1),
+        );
+        let error = refusal(&user, &more);
+        assert!(error.contains(message), "{error}");
+        user.write(&file, &text);
+    }
+    user.succeed(&more);
     let error = refusal(
         &user,
         &["plan", "check", "plan.yaml", "--set", "testbed=hosts"],
@@ -143,6 +172,6 @@ programs:
         "{error}"
     );
     user.write("plan.yaml", &read(&user, "plan.yaml").replace("3MB", "4MB"));
-    let error = refusal(&user, &[&run[..], &["--resume"]].concat());
+    let error = refusal(&user, &more);
     assert!(error.contains("another plan"), "{error}");
 }

@@ -417,13 +417,16 @@ fn rare_failure_is_found_and_replayed() {
     for file in ["plan.yaml", "pings.sh", "net.yaml"] {
         fs::remove_file(user.folder().join(file)).unwrap();
     }
-    run(
-        &user,
-        &replay
-            .split(' ')
-            .chain(["--output", "replay"])
-            .collect::<Vec<_>>(),
-        1,
+    let output = command(&user, &replay.split(' ').collect::<Vec<_>>())
+        .args(["--output", "replay"])
+        .env("PATH", "/opt/venv/bin:/usr/bin:/bin")
+        .output()
+        .unwrap();
+    let printed = describe(&output);
+    assert_eq!(output.status.code(), Some(1), "{printed}");
+    assert!(
+        printed.contains("matches the original search in 1 of 1 trials"),
+        "{printed}"
     );
     let [capture, log] = ["packets.pcap", "all.log"].map(|file| {
         let [found, replayed] =
@@ -444,6 +447,60 @@ fn rare_failure_is_found_and_replayed() {
         records = &records[16 + length..];
     }
     assert_eq!(echoes, 2 * answers);
+}
+
+const COMMIT_PLAN: &str = r#"apiVersion: longhaul/v1
+name: commit
+question: Which settings does a trial get?
+testbed: virtual
+backend: netem
+virtual: {fsyncCost: 100ms}
+topologies: [{uniform: {nodes: 2, delay: 1ms}}]
+strategies: [{name: one}]
+programs:
+  duration: 1s
+  load:
+    - on: n1
+      shell: true
+      run: >
+        : > file; a=$(date +%s%3N); sync file; b=$(date +%s%3N);
+        echo "{\"metric\": \"cost\", \"value\": $(((b - a) / 100 * SIZE))}"
+  metrics: [{name: cost, what: cost}]
+sweep: [{vary: virtual.fsyncCost, over: [300ms]}, {vary: backend, over: [userspace]}]
+"#;
+
+#[test]
+fn settings_are_swept_and_repeated() {
+    let user = users().pop().unwrap();
+    user.write("plan.yaml", COMMIT_PLAN);
+    for (options, size, expected) in [
+        ("plan.yaml --env SIZE=7", 7.0, "2 trials run"),
+        (
+            "0/plan.yaml",
+            7.0,
+            "matches the original 0 in 2 of 2 trials",
+        ),
+        (
+            "0/plan.yaml --env SIZE=2",
+            2.0,
+            "p1-t0-r0-s0\n  the original had another --env SIZE (`7`, not `2`)",
+        ),
+    ] {
+        let output = (0..3)
+            .find(|run| !user.folder().join(run.to_string()).exists())
+            .unwrap();
+        let line = format!("run {options} --shard 1/1 --output {output}");
+        let [printed, _] = run(&user, &line.split(' ').collect::<Vec<_>>(), 0);
+        assert!(printed.contains(expected), "{printed}");
+        for (point, cost, backend) in [(0, 1.0, "netem"), (1, 3.0, "userspace")] {
+            let [trial, network]: [Value; 2] = ["trial", "backend"].map(|name| {
+                let file = format!("{output}/trials/p{point}-t0-r0-s0/{name}.json");
+                serde_json::from_slice(&read(&user, &file)).unwrap()
+            });
+            assert_eq!(trial["metrics"]["cost"], cost * size);
+            assert_eq!(network["nodes"]["n1"], backend);
+        }
+    }
 }
 
 #[test]

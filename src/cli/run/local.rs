@@ -7,20 +7,20 @@ use std::time::{Instant, SystemTime};
 use serde_json::json;
 
 use super::RunArgs;
+use super::setup::Setup;
 use crate::cli::progress::Trials;
 use longhaul_core::formats;
 use longhaul_core::host;
 use longhaul_experiment::campaign::{self, history};
-use longhaul_experiment::lab::virtual_time::{Record, VirtualExecutor};
+use longhaul_experiment::lab::virtual_time::VirtualExecutor;
 use longhaul_experiment::lab::{self, BringUp, LabExecutor};
 use longhaul_experiment::plan::{Plan, Trial};
 use longhaul_experiment::run::{self, Ended, Executor, Inputs, RunDirectory, Simulation};
-use longhaul_uml::Machine;
 
 pub(super) fn run_all(
     args: &RunArgs,
     plan: &Plan,
-    machine: Option<&Machine>,
+    setup: &Setup,
     directory: &RunDirectory,
     trials: &[Trial],
     stop: &Arc<AtomicBool>,
@@ -29,15 +29,10 @@ pub(super) fn run_all(
     let noise = host::NoiseMeter::start();
     let start = Instant::now();
     let simulation = Simulation::from_plan(plan);
-    let guest = machine
-        .map(|machine| Record::new(machine, args.recording()))
-        .transpose()?;
-    guest
-        .as_ref()
-        .map_or(Ok(()), |guest| guest.keep(directory))?;
+    let machine = setup.machine.as_ref();
     let in_kernels = machine.map(|machine| {
         let mut executor = VirtualExecutor::new(machine, plan, directory, stop);
-        executor.recording = args.recording();
+        executor.recording = setup.recording;
         executor.stops_at_failure = args.until_failure;
         executor
     });
@@ -96,7 +91,7 @@ pub(super) fn run_all(
         "machine": host::machine(),
         "hostNoise": noise.stop(),
     });
-    if let Some(guest) = guest {
+    if let Some(guest) = &setup.platform.guest {
         record["virtual"] = json!(guest);
     }
     if let Some(inputs) = Inputs::read(directory)? {

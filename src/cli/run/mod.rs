@@ -2,6 +2,8 @@
 
 mod job;
 mod local;
+mod selection;
+mod setup;
 
 use std::collections::BTreeSet;
 use std::io::Write;
@@ -11,11 +13,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::SystemTime;
 
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use clap::Args;
 use nix::sys::signal::Signal;
 
 use self::job::JobArgs;
+use self::setup::Setup;
 use super::complete;
 use super::plan::SettingArgs;
 use super::signals::Signals;
@@ -25,11 +28,10 @@ use longhaul_core::storage::folder;
 use longhaul_experiment::campaign::{self, Shard};
 use longhaul_experiment::lab;
 use longhaul_experiment::lab::virtual_time::Recording;
-use longhaul_experiment::plan::{Plan, Testbed, Trial};
-use longhaul_experiment::report::quoted;
+use longhaul_experiment::plan::{Plan, Testbed};
+use longhaul_experiment::report::{self, quoted};
 use longhaul_experiment::run::{Description, Ended, FailedTrial, RunDirectory, RunLock};
 use longhaul_report::plot::Paper;
-use longhaul_uml::Machine;
 
 /// Run the trials of a plan and write their report.
 #[derive(Debug, Args)]
@@ -114,47 +116,14 @@ impl RunArgs {
         }
     }
 
-    /// Returns the virtual machine for a plan in virtual time. Rejects virtual-time options for
-    /// other plans.
-    fn machine(&self, plan: &Plan) -> anyhow::Result<Option<Machine>> {
-        let is_virtual = plan.testbed == Testbed::Virtual;
-        let remedy = "write `testbed: virtual`, or add --set testbed=virtual";
-        self.kernel.require(is_virtual, remedy)?;
-        anyhow::ensure!(
-            is_virtual || self.seeds.is_none() && self.recording() == Recording::None,
-            "--seeds, --until-failure and --record are for virtual time; {remedy}"
-        );
-        (is_virtual && !self.dry_run && self.job.engine().is_none())
-            .then(|| self.kernel.machine())
-            .transpose()
-    }
-
-    /// Returns the trials that the options select.
-    fn trials<'a>(&self, plan: &'a Plan) -> anyhow::Result<Vec<Trial<'a>>> {
-        check_names(plan, &self.only)?;
-        let mut trials = self
-            .shard
-            .map_or_else(|| plan.trials().collect(), |shard| shard.trials(plan));
-        trials.retain(|trial| self.only.is_empty() || self.only.contains(&trial.strategy.name));
-        select(&mut trials, &self.trial)?;
-        if let Some(file) = &self.skip {
-            let text = std::fs::read_to_string(file)
-                .with_context(|| format!("read {}", file.display()))?;
-            let names: BTreeSet<&str> = text.lines().collect();
-            trials.retain(|trial| !names.contains(trial.id.to_string().as_str()));
-        }
-        Ok(trials)
-    }
-
     /// Returns the command-line options that reproduce the same trials, each preceded by a space.
+    /// Those of the kernel are left out, as the run has recorded their values.
     fn as_flags(&self, plan: &Plan) -> String {
         let settings = plan
             .settings
             .iter()
             .map(|(path, value)| format!(" --set {}", quoted(&format!("{path}={value}"))));
-        settings
-            .chain([self.hosts.as_flags(), self.kernel.as_flags()])
-            .collect()
+        settings.chain([self.hosts.as_flags()]).collect()
     }
 }
 
@@ -162,7 +131,8 @@ impl RunArgs {
 pub(super) fn run(args: &RunArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let mut plan = super::plan::load(&args.plan, &args.settings.with_repetitions(args.seeds))?;
     let is_real_time = plan.testbed.is_real_time();
-    let trials = args.trials(&plan)?;
+    let skipped = args.skipped()?;
+    let trials = args.trials(&plan, &skipped)?;
     ensure!(
         !is_real_time || args.workers.is_none() || args.job.engine().is_some(),
         "--workers is for simulation and virtual time: trials in a lab run one at a time, or they would disturb each other"
@@ -176,7 +146,7 @@ pub(super) fn run(args: &RunArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
         "--until-decided needs a claim to decide; add one under `claims:`"
     );
     job::check(args, &plan)?;
-    let machine = args.machine(&plan)?;
+    let setup = Setup::new(args, &plan)?;
     if args.dry_run {
         out.write_all(super::plan::overview(&plan, &trials).as_bytes())?;
         if is_real_time {
@@ -200,7 +170,8 @@ pub(super) fn run(args: &RunArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
     let mut round = Round {
         args,
         folder: &folder,
-        machine,
+        setup,
+        skipped,
         stop,
         resume: args.resume,
         run: 0,
@@ -249,7 +220,8 @@ pub(super) fn run(args: &RunArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
 struct Round<'a> {
     args: &'a RunArgs,
     folder: &'a Path,
-    machine: Option<Machine>,
+    setup: Setup,
+    skipped: BTreeSet<String>,
     stop: Arc<AtomicBool>,
     resume: bool,
     /// The number of trials that this process has run, over all rounds.
@@ -273,20 +245,29 @@ impl Outcome {
 impl Round<'_> {
     fn run(&mut self, plan: &Plan, out: &mut dyn Write) -> anyhow::Result<Outcome> {
         let description = Description::new(plan, env!("LONGHAUL_VERSION"));
-        let mut directory = RunDirectory::open(self.folder, plan, &description, self.resume)?;
+        let mut directory = RunDirectory::open_on(
+            &self.setup.platform,
+            self.folder,
+            plan,
+            &description,
+            self.resume,
+        )?;
+        if !self.resume {
+            setup::print_copies(plan, out)?;
+        }
         self.resume = true;
         if self.args.until_decided.is_some() {
             campaign::start_looking(&mut directory)?;
         }
         job::recover(self.args, &directory)?;
-        let pending = campaign::pending(&directory, &self.args.trials(plan)?)?;
+        let pending = campaign::pending(&directory, &self.args.trials(plan, &self.skipped)?)?;
         if let Some(outcome) = job::run(self.args, plan, &directory, &pending, &self.stop, out)? {
             return Ok(Outcome::Job(outcome));
         }
         let ended = local::run_all(
             self.args,
             plan,
-            self.machine.as_ref(),
+            &self.setup,
             &directory,
             &pending,
             &self.stop,
@@ -305,7 +286,13 @@ impl Round<'_> {
         out: &mut dyn Write,
     ) -> anyhow::Result<ExitCode> {
         let ended = match outcome {
-            Outcome::Job(outcome) => return outcome.conclude(self.args, self.folder, out),
+            Outcome::Job(outcome) => {
+                let code = outcome.conclude(self.args, self.folder, out)?;
+                if outcome.is_complete() {
+                    self.setup.print_match(self.folder, out)?;
+                }
+                return Ok(code);
+            }
             Outcome::Local(ended) => ended,
         };
         // Use the description stored when the run began, so that `longhaul report` gives the same
@@ -316,6 +303,12 @@ impl Round<'_> {
                 out,
                 "shard {shard}; `longhaul merge` joins the shards and writes their report"
             )?,
+            None if !self.args.trial.is_empty() && !self.args.resume => {
+                let mut records = directory.records()?;
+                records.retain(|record| self.args.trial.contains(&record.id));
+                write!(out, "{}", report::trial_summary(&description, &records))?;
+                report::make(&directory, &description)?.write(self.folder, Paper::default())?;
+            }
             None => super::report::conclude(
                 &directory,
                 &description,
@@ -325,28 +318,8 @@ impl Round<'_> {
             )?,
         }
         print_failures(&ended.failed, &directory);
+        self.setup.print_match(self.folder, out)?;
         finish(&ended, self.folder, self.args, plan, out)
-    }
-}
-
-/// Keeps only the trials with these names, if any are given.
-fn select(trials: &mut Vec<Trial>, names: &[String]) -> anyhow::Result<()> {
-    if names.is_empty() {
-        return Ok(());
-    }
-    let last = trials
-        .last()
-        .map(|trial| trial.id.to_string())
-        .unwrap_or_default();
-    trials.retain(|trial| names.contains(&trial.id.to_string()));
-    match names
-        .iter()
-        .find(|name| trials.iter().all(|trial| trial.id.to_string() != **name))
-    {
-        Some(name) => anyhow::bail!(
-            "the plan has no trial `{name}`; they are named from p0-t0-r0-s0 to {last}"
-        ),
-        None => Ok(()),
     }
 }
 
@@ -394,6 +367,12 @@ fn finish(
         .filter(|(is_given, _)| *is_given)
         .map(|(_, flag)| flag.to_owned());
     let more: String = flags
+        .chain(
+            args.only
+                .iter()
+                .map(|name| format!(" --only {}", quoted(name))),
+        )
+        .chain(args.workers.map(|count| format!(" --workers {count}")))
         .chain(args.trial.iter().map(|id| format!(" --trial {id}")))
         .chain(args.shard.map(|shard| format!(" --shard {shard}")))
         .chain(
@@ -405,8 +384,8 @@ fn finish(
         out,
         "{} trials left; continue with longhaul run {}{common}{more} --output {} --resume",
         ended.left,
-        args.plan.display(),
-        folder.display()
+        quoted(&args.plan.to_string_lossy()),
+        quoted(&folder.to_string_lossy())
     )?;
     Ok(ExitCode::from(1))
 }
@@ -436,26 +415,6 @@ fn print_failures(failed: &[FailedTrial], directory: &RunDirectory) {
             first.why,
             folder.display()
         );
-    }
-}
-
-fn check_names(plan: &Plan, only: &[String]) -> anyhow::Result<()> {
-    let names: Vec<&str> = plan
-        .points
-        .iter()
-        .flat_map(|point| &point.strategies)
-        .map(|strategy| strategy.name.as_str())
-        .collect();
-    match only.iter().find(|name| !names.contains(&name.as_str())) {
-        Some(name) => {
-            let mut known = names;
-            known.dedup();
-            anyhow::bail!(
-                "the plan has no strategy `{name}`; it has {}",
-                known.join(", ")
-            )
-        }
-        None => Ok(()),
     }
 }
 

@@ -195,17 +195,13 @@ fn run_command(config: &JobConfig) -> anyhow::Result<Option<u8>> {
         program,
         settings,
     } = config;
-    let path = settings
-        .environment
-        .get("PATH")
-        .map_or("/usr/bin:/bin", String::as_str);
     let mut child = Command::new(program)
         .arg0("longhaul")
         .args(&job.arguments)
         .current_dir(&job.directory)
         .env_clear()
         .envs(&settings.environment)
-        .env("PATH", format!("{BIN}:{path}:/usr/sbin:/sbin"))
+        .env("PATH", format!("{BIN}:{}", settings.search_path()))
         .env("TMPDIR", TEMPORARY)
         .env("LONGHAUL_RUNTIME_DIR", "/run/longhaul/labs")
         .env(INSIDE_VARIABLE, "1")

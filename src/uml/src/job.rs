@@ -46,10 +46,37 @@ pub struct Settings {
     pub environment: BTreeMap<String, String>,
 }
 
+impl Settings {
+    pub const INHERITED: [&str; 4] = ["PATH", "HOME", "LANG", "LC_ALL"];
+    pub const MIN_MEMORY_MIB: u32 = 128;
+    pub const MAX_MEMORY_MIB: u32 = 1 << 20;
+    pub const MAX_SYSCALL_COST: Span = Span::from_millis(1);
+    pub const MAX_FSYNC_COST: Span = Span::from_secs(10);
+
+    /// Returns the default settings, with the variables that a guest inherits from this process.
+    pub fn inherited() -> Self {
+        Self {
+            memory_mib: 2_048,
+            syscall_cost: Span::ZERO,
+            fsync_cost: Span::ZERO,
+            environment: base_environment(),
+        }
+    }
+
+    /// Returns the folders of the host in which a guest finds programs.
+    pub fn search_path(&self) -> String {
+        let path = self
+            .environment
+            .get("PATH")
+            .map_or("/usr/bin:/bin", String::as_str);
+        format!("{path}:/usr/sbin:/sbin")
+    }
+}
+
 /// Returns the environment variables that a guest inherits. Others are dropped, as they could
 /// differ between runs.
-pub fn base_environment() -> BTreeMap<String, String> {
-    ["PATH", "HOME", "LANG", "LC_ALL"]
+fn base_environment() -> BTreeMap<String, String> {
+    Settings::INHERITED
         .into_iter()
         .filter_map(|name| Some((name.to_owned(), std::env::var(name).ok()?)))
         .collect()

@@ -19,6 +19,6 @@ mod watchdog;
 
 pub use error::UmlError;
 pub use files::copy_tree;
-pub use job::{Job, OUT, Settings, WORK, base_environment, is_inside};
+pub use job::{Job, OUT, Settings, WORK, is_inside};
 pub use kernel::{Kernel, can_hide_rdrand};
 pub use machine::{Finished, Machine, Streams};

@@ -5,6 +5,7 @@ use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
@@ -105,9 +106,22 @@ impl Machine {
         streams: Streams<'_>,
         stop: &AtomicBool,
     ) -> Result<Finished, UmlError> {
+        self.run_with(&self.settings, job, streams, stop)
+    }
+
+    /// Like [`Self::run`], with other settings than the machine's.
+    pub fn run_with(
+        &self,
+        settings: &Settings,
+        job: &Job,
+        streams: Streams<'_>,
+        stop: &AtomicBool,
+    ) -> Result<Finished, UmlError> {
         let program = std::env::current_exe().map_err(system("find this program"))?;
         let folder = tempfile::Builder::new()
             .prefix("longhaul-virtual.")
+            // The copies of the inputs do not keep their modes.
+            .permissions(fs::Permissions::from_mode(0o700))
             .tempdir()
             .map_err(system("create a temporary folder"))?;
         let shared = folder.path();
@@ -117,12 +131,12 @@ impl Machine {
         let config = JobConfig {
             job: job.clone(),
             program: program.clone().into(),
-            settings: self.settings.clone(),
+            settings: settings.clone(),
         };
         let config = serde_json::to_vec(&config).map_err(system("encode the job"))?;
         fs::write(shared.join(shared::JOB), config).map_err(at("write into", shared))?;
 
-        let command = self.command(job.seed, &program, shared)?;
+        let command = self.command(settings, job.seed, &program, shared)?;
         let slot = self.take_cpu();
         let status = supervise(command, slot.cpu, shared, streams, stop)?;
         let exit = fs::read(shared.join(shared::EXIT))
@@ -139,7 +153,7 @@ impl Machine {
                     .map(|name| format!("`{name}` computed for seconds without a system call and had to be interrupted, so this is not repeatable."))
                     .collect();
                 if was_out_of_memory {
-                    caveats.push(format!("The kernel killed a program for lack of memory; raise --memory above {} MiB.", self.settings.memory_mib));
+                    caveats.push(format!("The kernel killed a program for lack of memory; raise --memory above {} MiB.", settings.memory_mib));
                 }
                 Ok(Finished {
                     code,
@@ -161,13 +175,19 @@ impl Machine {
         }
     }
 
-    fn command(&self, seed: u64, program: &Path, shared: &Path) -> Result<Command, UmlError> {
+    fn command(
+        &self,
+        settings: &Settings,
+        seed: u64,
+        program: &Path,
+        shared: &Path,
+    ) -> Result<Command, UmlError> {
         let Settings {
             memory_mib,
             syscall_cost,
             fsync_cost,
             ..
-        } = &self.settings;
+        } = settings;
         let log = File::create(shared.join(KERNEL_LOG)).map_err(at("write into", shared))?;
         let mut command = Command::new(self.kernel.path());
         command

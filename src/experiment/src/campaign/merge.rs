@@ -1,17 +1,16 @@
 //! Merges several runs of the same plan into a single run.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::path::{Path, PathBuf};
 
 use super::{history, missing};
-use crate::lab::virtual_time::Record;
-use crate::plan::{Outline, TrialId};
+use crate::plan::{Outline, Plan, TrialId};
 use crate::run::{
-    Description, DirectoryError, Inputs, RunDirectory, TrialRecord, with_other_program,
+    Description, Difference, DirectoryError, Guest, Inputs, Provenance, RunDirectory, Sources,
+    TrialRecord,
 };
-use longhaul_core::storage::folder;
-use longhaul_core::wording::{excerpt, shown_path};
+use longhaul_core::random::fnv1a;
+use longhaul_core::wording::shown_path;
 
 #[derive(Debug, thiserror::Error)]
 pub enum MergeError {
@@ -19,10 +18,8 @@ pub enum MergeError {
     Empty,
     #[error("{} is a run of another plan than {}, or has another seed, --set value or file; leave one of them out", shown_path(.0), shown_path(.1))]
     OtherPlan(PathBuf, PathBuf),
-    #[error("{} ran with another {} than {}; leave one of them out", shown_path(.0), .2, shown_path(.1))]
-    OtherMachine(PathBuf, PathBuf, &'static str),
-    #[error("{} has trials with another version of a strategy's program; leave it out", shown_path(.0))]
-    OtherProgram(PathBuf),
+    #[error("{} ran with {} than {}; leave one of them out", shown_path(.0), .2, shown_path(.1))]
+    OtherProvenance(PathBuf, PathBuf, Box<Difference>),
     #[error(transparent)]
     Directory(#[from] DirectoryError),
     #[error(transparent)]
@@ -35,13 +32,13 @@ pub struct Merged {
     pub notes: Vec<String>,
 }
 
-struct Run {
-    directory: RunDirectory,
-    description: Description,
+pub(super) struct Run {
+    pub(super) directory: RunDirectory,
+    pub(super) description: Description,
 }
 
 impl Run {
-    fn open(path: &Path) -> Result<Self, DirectoryError> {
+    pub(super) fn open(path: &Path) -> Result<Self, DirectoryError> {
         RunDirectory::existing(path).map(|(directory, description)| Self {
             directory,
             description,
@@ -55,23 +52,46 @@ impl Run {
     /// Maps each of this run's parameter combinations (points) to its indices in `whole`. Returns
     /// `None` if `whole` lacks any of this run's trials.
     fn points_in(&self, whole: &Self) -> Option<Vec<Vec<usize>>> {
-        let [own, other] = [self, whole].map(|run| run.directory.outline());
-        if own.digests.is_empty() || other.digests.is_empty() {
-            // Runs of earlier versions have no digests.
-            let is_same = self.directory.text("plan.yaml").ok()?
-                == whole.directory.text("plan.yaml").ok()?
-                && self.description.settings == whole.description.settings
-                && self.description.goes_on(&whole.description, true);
-            return is_same.then(|| {
-                (0..self.description.points.len())
-                    .map(|point| vec![point])
-                    .collect()
-            });
-        }
-        own.points_in(other).filter(|points| {
+        let [own, other] = self.outlines(whole)?;
+        own.points_in(&other).filter(|points| {
             points.len() == self.description.points.len()
                 && self.description.repetitions <= whole.description.repetitions
         })
+    }
+
+    /// Returns outlines of both runs whose digests are comparable, or `None` if there are none.
+    pub(super) fn outlines(&self, other: &Self) -> Option<[Outline; 2]> {
+        let stored = [self, other].map(|run| run.directory.outline().clone());
+        if stored.iter().all(|outline| !outline.digests.is_empty()) {
+            return Some(stored);
+        }
+        // Runs of earlier versions have no digests. With the same plan they may differ in files,
+        // since those versions also copied unrelated ones.
+        let is_same = self.directory.text("plan.yaml").ok()?
+            == other.directory.text("plan.yaml").ok()?
+            && self.description.settings == other.description.settings
+            && self.description.goes_on(&other.description, true);
+        if !is_same && !Sources::agree(&self.path(), &other.path()).ok()? {
+            return None;
+        }
+        Some([self.derived_outline()?, other.derived_outline()?])
+    }
+
+    /// Derives digests from the plan's text and the delays, which every version has stored.
+    fn derived_outline(&self) -> Option<Outline> {
+        let plan = Plan {
+            text: self.directory.text("plan.yaml").ok()?,
+            settings: self.description.settings.clone(),
+            ..Plan::default()
+        };
+        let mut outline = Outline::new(&plan, &BTreeMap::new());
+        for (digest, point) in outline.digests.iter_mut().zip(&self.description.points) {
+            for topology in &point.topologies {
+                let matrix = self.directory.text(&topology.file).ok()?;
+                *digest = fnv1a(digest.bytes().chain(matrix.bytes())).to_string();
+            }
+        }
+        Some(outline)
     }
 }
 
@@ -80,11 +100,6 @@ impl Run {
 /// Nothing is written unless all sources are compatible. For duplicate trials, the first one wins.
 pub fn merge(sources: &[PathBuf], output: &Path) -> Result<Merged, MergeError> {
     let is_run = output.join("plan.json").exists();
-    if !is_run
-        && !folder::is_empty(output).unwrap_or_else(|error| error.kind() == io::ErrorKind::NotFound)
-    {
-        return Err(DirectoryError::Taken(output.to_path_buf()).into());
-    }
     let runs = is_run
         .then_some(output)
         .into_iter()
@@ -104,18 +119,14 @@ pub fn merge(sources: &[PathBuf], output: &Path) -> Result<Merged, MergeError> {
                 .ok_or_else(|| MergeError::OtherPlan(run.path(), whole.path()))
         })
         .collect::<Result<Vec<_>, _>>()?;
-    let mut notes = check_trials(&runs, &points)?;
-    let machine = common_machine(&runs)?;
-    notes.extend(differing_programs(&runs)?);
+    check_provenance(&runs)?;
+    let notes = check_trials(&runs, &points)?;
 
     let mut target = if is_run {
         whole.directory.clone()
     } else {
         whole.directory.copy_plan(output)?
     };
-    if let Some(machine) = machine {
-        machine.keep(&target)?;
-    }
     let look = runs
         .iter()
         .map(|run| run.directory.outline().look)
@@ -128,6 +139,10 @@ pub fn merge(sources: &[PathBuf], output: &Path) -> Result<Merged, MergeError> {
         })?;
     }
     for (run, points) in runs.iter().zip(&points) {
+        if run.directory.has_attempts() {
+            let inputs = Inputs::read(&run.directory)?.unwrap_or_default();
+            target.record_machine(inputs, Guest::read(&run.path())?.as_ref())?;
+        }
         target.copy_trials(&run.directory, points)?;
         target.copy_measurements(&run.directory, points)?;
     }
@@ -137,8 +152,7 @@ pub fn merge(sources: &[PathBuf], output: &Path) -> Result<Merged, MergeError> {
     Ok(Merged { missing, notes })
 }
 
-/// Checks the digests and programs recorded for all trials. Returns a note for the user if copies
-/// of the same trial differ.
+/// Checks the digests of all trials. Returns a note if copies of the same trial differ.
 fn check_trials(runs: &[Run], points: &[Vec<Vec<usize>>]) -> Result<Vec<String>, MergeError> {
     let mut all: BTreeMap<TrialId, TrialRecord> = BTreeMap::new();
     let mut differing = 0;
@@ -148,9 +162,6 @@ fn check_trials(runs: &[Run], points: &[Vec<Vec<usize>>]) -> Result<Vec<String>,
             record.point = points
                 .get(record.point)
                 .map_or(record.point, |points| points[0]);
-        }
-        if with_other_program(all.values().chain(&records)).is_some() {
-            return Err(MergeError::OtherProgram(run.path()));
         }
         for record in records {
             let first = all
@@ -165,41 +176,23 @@ fn check_trials(runs: &[Run], points: &[Vec<Vec<usize>>]) -> Result<Vec<String>,
     Ok(Vec::from_iter((differing > 0).then_some(note)))
 }
 
-/// Returns the virtual-time settings, which all runs must share.
-fn common_machine(runs: &[Run]) -> Result<Option<Record>, MergeError> {
-    let mut first: Option<(&Run, Record)> = None;
+fn check_provenance(runs: &[Run]) -> Result<(), MergeError> {
+    let mut whole = Provenance::default();
+    let mut earlier: Vec<(&Run, Provenance)> = Vec::new();
     for run in runs {
-        if let Some(record) = Record::read(&run.directory)? {
-            let (other, kept) = first.get_or_insert_with(|| (run, record.clone()));
-            if let Some(what) = record.difference(kept) {
-                return Err(MergeError::OtherMachine(run.path(), other.path(), what));
-            }
+        let own = Provenance::read(&run.directory)?;
+        if let Err(difference) = whole.join(own.clone()) {
+            let source = earlier
+                .iter()
+                .find(|(_, other)| other.differences(&own).contains(&difference))
+                .map_or(run, |(source, _)| source);
+            return Err(MergeError::OtherProvenance(
+                source.path(),
+                run.path(),
+                difference,
+            ));
         }
+        earlier.push((run, own));
     }
-    Ok(first.map(|(_, record)| record))
-}
-
-/// Returns a note for each installed program whose binary differs between machines.
-fn differing_programs(runs: &[Run]) -> Result<Vec<String>, DirectoryError> {
-    let mut digests = BTreeMap::new();
-    let mut notes = BTreeMap::new();
-    for run in runs
-        .iter()
-        .filter(|run| history::read(&run.directory).is_some())
-    {
-        for (name, tool) in Inputs::read(&run.directory)?.unwrap_or_default().programs {
-            if *digests
-                .entry(name.clone())
-                .or_insert_with(|| tool.digest.clone())
-                != tool.digest
-            {
-                let note = format!(
-                    "`{}` is not the same program on all machines; run.json has each under `parts`",
-                    excerpt(&name)
-                );
-                notes.insert(name, note);
-            }
-        }
-    }
-    Ok(notes.into_values().collect())
+    Ok(())
 }

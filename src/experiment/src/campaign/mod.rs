@@ -4,9 +4,11 @@
 pub mod engine;
 pub mod history;
 mod merge;
+mod repeat;
 mod shard;
 
 pub use merge::{MergeError, Merged, merge};
+pub use repeat::Repeat;
 pub use shard::Shard;
 
 use std::collections::BTreeSet;

@@ -69,6 +69,11 @@ impl FromEngine for DirectoryError {
             Engine::Taken(path) => Self::Taken(path),
             Engine::OtherProgram { path, strategy } => Self::OtherProgram { path, strategy },
             Engine::Unasked(path) => Self::Unasked(path),
+            Engine::OtherProvenance { path, difference } => Self::File {
+                operation: "cannot use",
+                path,
+                error: io::Error::other(format!("it began with {difference}")),
+            },
             Engine::Refused { path, reason } => Self::File {
                 operation: "cannot use",
                 path,

@@ -9,7 +9,7 @@ pub mod process;
 pub mod programs;
 pub mod proxies;
 pub mod questions;
-mod recorder;
+pub(crate) mod recorder;
 mod setup;
 pub mod situation;
 pub mod trial;
@@ -30,12 +30,16 @@ use self::situation::Situation;
 use self::trial::LabTrial;
 use crate::outcome::Outcome;
 use crate::plan::{Plan, PlanProblem, Topology, Trial};
-use crate::run::{ExecuteError, Executor, ProgramFailure, RunDirectory, failed, simulated};
+use crate::run::{
+    Admission, ExecuteError, Executor, Network, ProgramFailure, RunDirectory, Sources, failed,
+    simulated,
+};
 use crate::time_scale::TimeScale;
 use longhaul_core::storage::remove_all;
 use longhaul_core::units::Span;
 use longhaul_kubernetes::kubectl::Kubectl;
 use longhaul_matrix::DelayMatrix;
+use longhaul_shaping::BackendChoice;
 use longhaul_testbed::lab::{Lab, NodeNamespaces};
 use longhaul_testbed::port::{Launcher, TrialNodes};
 
@@ -90,6 +94,11 @@ pub struct LabExecutor {
     /// True if the packets and output of all nodes are recorded. Requires root.
     records: bool,
     stage: Mutex<Option<LabSetup>>,
+    /// The plan's back-end at each sweep point.
+    backends: Vec<BackendChoice>,
+    /// The run from which the plan was loaded.
+    original: Option<PathBuf>,
+    admission: Mutex<Option<Admission>>,
 }
 
 impl LabExecutor {
@@ -111,6 +120,9 @@ impl LabExecutor {
             kubectl: None,
             records: false,
             stage: Mutex::new(None),
+            backends: plan.options.iter().map(|point| point.backend).collect(),
+            original: Sources::origin(plan).map(Path::to_path_buf),
+            admission: Mutex::new(None),
         }
     }
 
@@ -133,7 +145,18 @@ impl LabExecutor {
             .live()
             .context("this kind of experiment cannot run in a lab")?;
         let mut stage = self.stage.lock().unwrap_or_else(PoisonError::into_inner);
-        let setup = self.prepare(&mut stage, trial)?;
+        let mut admission = self
+            .admission
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        let admission = match &mut *admission {
+            Some(admission) => admission,
+            empty => empty.insert(Admission::new(&self.directory, self.original.as_deref())?),
+        };
+        let planned = self.backends.get(trial.id.point).copied();
+        let backend = admission.backend(trial.id, planned.unwrap_or_default());
+        let setup = self.prepare(&mut stage, trial, backend)?;
+        let backends = Some(setup.initial_backends.clone());
         (self.steps)(&format!(
             "{} on {}",
             trial.strategy.name, trial.topology.name
@@ -152,7 +175,11 @@ impl LabExecutor {
         let folders = (folder, plan_folder);
         let mut lab = LabTrial::new(setup, trial.topology, folders, self.scale, &self.stop)?;
         lab.kubectl.clone_from(&self.kubectl);
-        let tcp = lab.tcp();
+        let network = Network {
+            backends,
+            tcp: lab.tcp(),
+        };
+        admission.admit(trial.id, &network)?;
         let played = live.play(trial, lab);
         recorder.map(Recorder::finish).transpose()?;
         let mut outcome = match played {
@@ -160,9 +187,7 @@ impl LabExecutor {
             Err(error) => return Err(self.keep_logs(trial, &work, error)),
         };
         self.directory.adopt(trial.id, &work.join(KEPT))?;
-        if let Some(tcp) = &tcp {
-            self.directory.keep_tcp(trial.id, tcp)?;
-        }
+        self.directory.keep_network(trial.id, &network)?;
         // Files of a failed trial are kept for inspection.
         let _ = remove_all(&work);
         if self.simulates {
@@ -199,20 +224,27 @@ impl LabExecutor {
         &self,
         stage: &'a mut Option<LabSetup>,
         trial: &Trial,
+        backend: BackendChoice,
     ) -> anyhow::Result<&'a mut LabSetup> {
         let key = (trial.id.point, trial.id.topology);
         let situation = Situation::new(trial.topology, self.scale)?;
         // The lab of any other topology is dropped here. So is one whose routes select the
         // congestion control, because a trial that takes an interface down removes them.
-        let built = if let Some(mut kept) = stage
+        let mut kept = stage
             .take()
-            .filter(|stage| stage.key == key && stage.tcp.as_ref().is_none_or(|tcp| !tcp.by_route))
-        {
-            kept.restore(&situation)?;
+            .filter(|stage| stage.key == key && stage.tcp.as_ref().is_none_or(|tcp| !tcp.by_route));
+        if let Some(setup) = &mut kept {
+            setup.restore(&situation)?;
+            // An event of the previous trial may have moved a node from netem to the line.
+            if setup.current_backends()? != setup.initial_backends {
+                kept = None;
+            }
+        }
+        let built = if let Some(kept) = kept {
             kept
         } else {
             LabSetup::build(
-                key,
+                (key, backend),
                 &situation,
                 self.remote.as_ref(),
                 self.scale,

@@ -26,7 +26,7 @@ use longhaul_testbed::lab::{NODE_INTERFACE, enter_network};
 use longhaul_testbed::port::Launcher;
 
 /// Names of the packet capture and the merged log in a trial's folder.
-pub(super) const FILES: [&str; 2] = ["packets.pcap", "all.log"];
+pub(crate) const FILES: [&str; 2] = ["packets.pcap", "all.log"];
 
 /// Capture limits in bytes, per packet and in total. The oldest packets are dropped first.
 const SNAP_LENGTH: u32 = 2_048;

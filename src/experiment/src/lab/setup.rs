@@ -9,7 +9,7 @@ use anyhow::Context;
 use super::conduct::Emulation;
 use super::situation::Situation;
 use super::{BringUp, Interrupted};
-use crate::run::RunDirectory;
+use crate::run::{Backends, RunDirectory};
 use crate::time_scale::TimeScale;
 use longhaul_agent::awake::Awake;
 use longhaul_agent::command::lab_environment;
@@ -58,6 +58,8 @@ pub(super) struct LabSetup {
     pub(super) launcher: Launcher,
     /// The TCP settings in force, if the nodes are a lab.
     pub(super) tcp: Option<TcpState>,
+    /// The back-ends with which the topology was first applied.
+    pub(super) initial_backends: Backends,
     /// The choice of back-end for each node.
     backends: Vec<BackendChoice>,
     /// A caveat for all trials, if the measured delays are not as intended.
@@ -75,6 +77,7 @@ impl LabSetup {
         Self {
             key,
             tcp: target.tcp(),
+            initial_backends: Backends::default(),
             backends: vec![BackendChoice::Auto; target.nodes().len()],
             target,
             launcher,
@@ -88,7 +91,7 @@ impl LabSetup {
     /// Connects to the remote nodes or, if there are none, starts a lab, and applies the network
     /// state `situation`. Measured delays are written to the run directory in plan time.
     pub(super) fn build(
-        key: LabKey,
+        (key, backend): (LabKey, BackendChoice),
         situation: &Situation,
         remote: Option<&BringUp>,
         scale: TimeScale,
@@ -104,6 +107,7 @@ impl LabSetup {
             None => start_lab(&intended)?,
         };
         let mut setup = Self::new(key, nodes);
+        setup.backends.fill(backend);
         setup.claim()?;
         let verified = setup.verify(&intended, progress, is_interrupted)?;
         let (point, topology) = key;
@@ -119,7 +123,20 @@ impl LabSetup {
                 directory.write(&format!("matrices/{kind}-p{point}-t{topology}.csv"), &text)?;
             }
         }
+        setup.initial_backends = setup.current_backends()?;
         Ok(setup)
+    }
+
+    pub(super) fn current_backends(&mut self) -> anyhow::Result<Backends> {
+        let testbed = self.target.testbed();
+        let statuses = testbed.status().context("read the back-ends")?;
+        let nodes = testbed
+            .nodes()
+            .iter()
+            .zip(statuses)
+            .filter_map(|(node, status)| Some((node.name.to_string(), status.backend?)))
+            .collect();
+        Ok(Backends { nodes })
     }
 
     /// Makes this run the holder of the nodes, and removes detached delays.

@@ -17,6 +17,7 @@ use super::document::{Document, FigureDocument, Overrides};
 use super::error::{Failure, LocatedProblem, PlanProblem, out_of_range};
 use super::mistakes::ErrorCollector;
 use super::name::folder_name;
+use super::options::TestbedOptions;
 use super::part::{Fields, Part, listed, mistakes, parse};
 use super::strategy::strategy;
 use super::topology::{Reader, topology};
@@ -65,8 +66,7 @@ pub(super) fn plan(bytes: &[u8], overrides: Overrides, read: Reader) -> Result<P
     let (Some(written), Some(name), Some(testbed)) = (written.into_point(), name, testbed) else {
         return Err((Spot::File, PlanProblem::Incomplete).into());
     };
-    let mut points = vec![written];
-    points.extend(varied);
+    let (points, options) = std::iter::once(written).chain(varied).unzip();
     let plan = Plan {
         name,
         question: document.question.iter().map(|text| text.trim()).collect(),
@@ -75,6 +75,7 @@ pub(super) fn plan(bytes: &[u8], overrides: Overrides, read: Reader) -> Result<P
         repetitions: repetitions.unwrap_or(1),
         time_scale: time_scale.unwrap_or(TimeScale::ONE),
         points,
+        options,
         claims,
         figures: document
             .figures
@@ -107,17 +108,19 @@ struct Parts {
     topologies: Vec<Option<Topology>>,
     strategies: Vec<Option<Strategy>>,
     scenario: Option<Arc<dyn Scenario>>,
+    options: Option<TestbedOptions>,
 }
 
 impl Parts {
     /// Returns the point if all parts are valid.
-    fn into_point(self) -> Option<Point> {
-        Some(Point {
+    fn into_point(self) -> Option<(Point, TestbedOptions)> {
+        let point = Point {
             varied: Vec::new(),
             topologies: self.topologies.into_iter().collect::<Option<_>>()?,
             strategies: self.strategies.into_iter().collect::<Option<_>>()?,
             scenario: self.scenario?,
-        })
+        };
+        Some((point, self.options?))
     }
 }
 
@@ -159,7 +162,7 @@ impl<'a> Written<'a> {
     }
 
     /// Builds the sweep's points, unless the base plan already has errors.
-    fn varied(&self, read: Reader, errors: &mut ErrorCollector) -> Vec<Point> {
+    fn varied(&self, read: Reader, errors: &mut ErrorCollector) -> Vec<(Point, TestbedOptions)> {
         let Some(axis) = self.document.sweep.first() else {
             return Vec::new();
         };
@@ -173,10 +176,13 @@ impl<'a> Written<'a> {
         let mut failures = 0;
         for varied in varied {
             match point(varied.text.as_bytes(), read) {
-                Ok(point) => points.push(Point {
-                    varied: varied.values,
-                    ..point
-                }),
+                Ok((point, options)) => points.push((
+                    Point {
+                        varied: varied.values,
+                        ..point
+                    },
+                    options,
+                )),
                 Err(error) => {
                     errors.at_point(axis.over.spot, &varied.values, error);
                     failures += 1;
@@ -195,11 +201,15 @@ impl<'a> Written<'a> {
         let kind = errors.take(self.fields.kind(name));
         let strategies = kind.map(|kind| self.strategies(kind, errors));
         let scenario = kind.and_then(|kind| self.scenario(kind, &topologies, read, errors));
+        let testbed = self.document.testbed().ok().flatten();
+        let options =
+            testbed.and_then(|testbed| errors.take(TestbedOptions::new(&self.document, testbed)));
         Parts {
             kind,
             topologies,
             strategies: strategies.unwrap_or_default(),
             scenario,
+            options,
         }
     }
 
@@ -349,7 +359,7 @@ impl<'a> Written<'a> {
 }
 
 /// Builds a sweep point from `bytes`, a copy of the plan in which the swept values are filled in.
-fn point(bytes: &[u8], read: Reader) -> Result<Point, Failure> {
+fn point(bytes: &[u8], read: Reader) -> Result<(Point, TestbedOptions), Failure> {
     let mut errors = ErrorCollector::default();
     let parts = Written::parse(bytes, &mut errors)?.point(read, &mut errors);
     errors.finish()?;

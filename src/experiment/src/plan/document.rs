@@ -7,16 +7,17 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 
+use super::options::VirtualDocument;
 use super::value::plain_text;
 use longhaul_core::units::{Delay, Probability, Rtt, Span};
 use longhaul_core::wording::excerpt;
 use longhaul_core::yaml::{At, Ordered, Spot, Text};
 use longhaul_network::intended::TcpSettings;
-use longhaul_shaping::Distribution;
+use longhaul_shaping::{BackendChoice, Distribution};
 
 /// A plan's top-level fields, in the order in which error messages list them. The sections of the
 /// experiment kinds are listed before [`TIMELINE`].
-pub(super) const FIELDS: [&str; 15] = [
+pub(super) const FIELDS: [&str; 17] = [
     "apiVersion",
     "name",
     "question",
@@ -25,6 +26,8 @@ pub(super) const FIELDS: [&str; 15] = [
     "repetitions",
     "timeScale",
     "tcp",
+    "backend",
+    "virtual",
     "topologies",
     "strategies",
     TIMELINE,
@@ -67,6 +70,9 @@ pub(super) struct Document {
     pub(super) time_scale: Option<At<f64>>,
     /// TCP settings of all topologies, which override those of their impairment files.
     pub(super) tcp: Option<At<TcpSettings>>,
+    pub(super) backend: Option<At<Text<BackendChoice>>>,
+    #[serde(rename = "virtual")]
+    pub(super) kernel: Option<At<VirtualDocument>>,
     #[serde(default, deserialize_with = "present")]
     pub(super) topologies: Option<At<Vec<TopologyDocument>>>,
     #[serde(default, deserialize_with = "present")]

@@ -19,6 +19,7 @@ mod mistakes;
 mod name;
 mod notes;
 mod open_ends;
+mod options;
 mod outline;
 mod part;
 mod setting;
@@ -39,6 +40,7 @@ pub use error::{
 };
 pub(crate) use figure::{Figure, STRATEGY, TOPOLOGY};
 pub use name::folder_name;
+pub use options::{KernelOptions, TestbedOptions};
 pub(crate) use outline::Outline;
 pub use part::{Part, parse_all};
 pub use setting::Setting;
@@ -85,6 +87,8 @@ pub struct Plan {
     pub time_scale: TimeScale,
     /// Points of the sweep; the first is the plan as written.
     pub points: Vec<Point>,
+    /// The testbed's options at each point.
+    pub options: Vec<TestbedOptions>,
     pub claims: Vec<Claim>,
     pub(crate) figures: Vec<Figure>,
     /// Maximum deviations of lab results from simulation. If there are any, trials are also

@@ -17,8 +17,10 @@ use longhaul_core::wording::excerpt;
 use longhaul_core::yaml::{self, Spot};
 
 /// Top-level fields that can be set even if the plan omits them.
-const OPTIONAL: [&str; 9] = [
+const OPTIONAL: [&str; 11] = [
     "tcp",
+    "backend",
+    "virtual",
     "seed",
     "repetitions",
     "timeScale",
@@ -79,8 +81,10 @@ impl Setting {
             tree.insert(&self.path, self.value.clone());
             return Ok(());
         }
-        if self.path.starts_with("tcp.") && tree.part_mut("tcp").is_none() {
-            tree.insert("tcp", Value::Object(serde_json::Map::new()));
+        if matches!(self.path.split_once('.'), Some(("tcp" | "virtual", _)))
+            && tree.put(&self.path, self.value.clone()).is_some()
+        {
+            return Ok(());
         }
         // Omitted fields are added and validated with the plan. Parameter names are not validated,
         // so a typo there would go unnoticed.

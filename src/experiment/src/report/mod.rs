@@ -31,6 +31,7 @@ mod overview;
 mod results;
 mod sweep;
 pub mod text;
+mod trials;
 mod verdict;
 
 pub use blocks::{capital, extent, figure, heights, mean_point, picture, table, tops, wide_axis};
@@ -41,6 +42,7 @@ pub use fewer::MOST_PICTURED;
 pub use given::Given;
 pub use results::Conditions;
 pub use results::{Results, TrialTables};
+pub use trials::trial_summary;
 pub use verdict::{Judged, Verdict, verdicts};
 
 use std::collections::BTreeMap;

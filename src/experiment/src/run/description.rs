@@ -5,7 +5,7 @@ use serde_json::{Map, Value};
 
 use crate::kind::Facts;
 use crate::outcome::{Better, MetricUnit};
-use crate::plan::{Bound, Claim, Plan, Point, TrialId};
+use crate::plan::{Bound, Claim, Plan, Point, TestbedOptions, TrialId};
 use longhaul_core::formats::{self, Named};
 use longhaul_network::intended::Intended;
 
@@ -103,7 +103,9 @@ impl Description {
                 .points
                 .iter()
                 .enumerate()
-                .map(|(number, point)| PointDescription::new(number, point))
+                .map(|(number, point)| {
+                    PointDescription::new(number, point, plan.options.get(number))
+                })
                 .collect(),
             metrics: metrics.collect(),
             claims: plan.claims.clone(),
@@ -213,7 +215,7 @@ impl PointDescription {
                 })
     }
 
-    fn new(number: usize, point: &Point) -> Self {
+    fn new(number: usize, point: &Point, options: Option<&TestbedOptions>) -> Self {
         let topologies = point
             .topologies
             .iter()
@@ -265,7 +267,10 @@ impl PointDescription {
             topologies: topologies.collect(),
             later: later.collect(),
             strategies: strategies.collect(),
-            setting: tcp.chain(point.scenario.words()).collect(),
+            setting: tcp
+                .chain(options.into_iter().flat_map(TestbedOptions::fields))
+                .chain(point.scenario.words())
+                .collect(),
             facts: point.scenario.facts(),
         }
     }

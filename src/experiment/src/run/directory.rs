@@ -11,6 +11,7 @@
 //! inputs/         the files that the plan names, by the list in inputs.json
 //! campaign.json   digests of the inputs of each point, and the plan's figures
 //! programs.json   digests of the files of programs, and of the programs that ran
+//! virtual.json    the kernel of virtual time, and its settings
 //! ```
 
 use std::fs;
@@ -21,8 +22,9 @@ use super::delays::{later, matrices};
 use super::description::Description;
 use super::error::{DirectoryError, Refusal};
 use super::failure::ProgramFailure;
-use super::files::{file_error, read, read_json, write_atomic};
+use super::files::{file_error, read, read_json, remove, write_atomic};
 use super::inputs::{INPUTS, Inputs, RECORD};
+use super::platform::{Platform, VIRTUAL};
 use super::record::{self, CLOCK, TrialRecord, program_hash, versions};
 use super::sources::{LIST, Sources};
 use crate::outcome::Outcome;
@@ -41,6 +43,9 @@ pub(super) const SIMULATED: &str = "simulated";
 
 /// Subfolder for the logs of trials whose program failed.
 pub(super) const FAILED: &str = "failed";
+
+/// Marks a folder into which a plan is being written, and which may therefore be cleared.
+pub(crate) const STARTING: &str = ".longhaul-starting";
 
 /// Name of the file with the messages exchanged with a failed program.
 pub const CONVERSATION: &str = "conversation.txt";
@@ -65,21 +70,48 @@ impl RunDirectory {
         description: &Description,
         resume: bool,
     ) -> Result<Self, DirectoryError> {
+        Self::open_on(&Platform::default(), path, plan, description, resume)
+    }
+
+    /// Like [`Self::open`], for trials that run on `platform`.
+    pub fn open_on(
+        platform: &Platform,
+        path: &Path,
+        plan: &Plan,
+        description: &Description,
+        resume: bool,
+    ) -> Result<Self, DirectoryError> {
         let mut directory = Self::at(path, &description.version, &plan.folder);
         if directory.path.join("plan.json").exists() {
             if !resume {
                 return Err(DirectoryError::Unasked(directory.path));
             }
-            directory.resume(plan, description)?;
+            directory.resume(plan, description, platform)?;
             directory.sweep();
             return Ok(directory);
+        }
+        Self::create(path, || directory.begin(plan, description, platform))?;
+        Ok(directory)
+    }
+
+    /// Calls `write` to put a plan into an empty folder. It can be retried after an error or a
+    /// crash.
+    pub(super) fn create(
+        path: &Path,
+        write: impl FnOnce() -> Result<(), DirectoryError>,
+    ) -> Result<(), DirectoryError> {
+        let directory = Self::at(path, "", path);
+        let marker = path.join(STARTING);
+        if marker.exists() && !path.join("plan.json").exists() {
+            directory.clear();
         }
         if !folder::is_empty(path).unwrap_or_else(|error| error.kind() == io::ErrorKind::NotFound) {
             return Err(DirectoryError::Taken(directory.path));
         }
-        let begun = directory.begin(plan, description);
-        begun.inspect_err(|_| directory.clear())?;
-        Ok(directory)
+        fs::create_dir_all(path).map_err(file_error("create", path))?;
+        fs::write(&marker, "").map_err(file_error("write into", path))?;
+        write().inspect_err(|_| directory.clear())?;
+        remove(&marker)
     }
 
     pub(super) fn at(path: &Path, version: &str, plan_folder: &Path) -> Self {
@@ -97,7 +129,16 @@ impl RunDirectory {
         for folder in ["matrices", "impairments", INPUTS] {
             let _ = fs::remove_dir_all(self.path.join(folder));
         }
-        for file in [RECORD, LIST, OUTLINE, "plan.yaml", "plan.json"] {
+        storage::sweep(&self.path);
+        for file in [
+            RECORD,
+            LIST,
+            OUTLINE,
+            VIRTUAL,
+            "plan.yaml",
+            "plan.json",
+            STARTING,
+        ] {
             let _ = fs::remove_file(self.path.join(file));
         }
     }
@@ -127,11 +168,15 @@ impl RunDirectory {
         &mut self,
         plan: &Plan,
         description: &Description,
+        platform: &Platform,
     ) -> Result<(), DirectoryError> {
         for (file, matrix) in matrices(plan).into_iter().chain(later(plan)) {
             self.write(&file, &matrix)?;
         }
-        Inputs::begin(plan, self)?;
+        if let Some(guest) = &platform.guest {
+            guest.write(&self.path)?;
+        }
+        Inputs::begin(plan, platform, self)?;
         Sources::keep(plan, self)?;
         let scripts = Inputs::read(self)?.unwrap_or_default().files;
         self.write_outline(Outline::new(plan, &scripts))?;
@@ -218,6 +263,19 @@ impl RunDirectory {
     pub fn has(&self, id: TrialId) -> bool {
         let folder = self.path.join(TRIALS).join(id.to_string());
         folder.join("trial.json").exists()
+    }
+
+    /// Returns `true` if any trial has finished or failed.
+    pub(crate) fn has_attempts(&self) -> bool {
+        [(TRIALS, "trial.json"), (FAILED, "failure.txt")]
+            .into_iter()
+            .any(|(kind, file)| {
+                fs::read_dir(self.path.join(kind))
+                    .into_iter()
+                    .flatten()
+                    .flatten()
+                    .any(|trial| trial.path().join(file).exists())
+            })
     }
 
     pub fn keep(&self, trial: &Trial, outcome: &Outcome) -> Result<(), DirectoryError> {

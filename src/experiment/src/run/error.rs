@@ -3,6 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use super::provenance::Difference;
 use longhaul_core::wording::{excerpt, shown_path};
 
 /// An error that prevents a run directory from being used.
@@ -38,6 +39,11 @@ pub enum DirectoryError {
     OtherProgram { path: PathBuf, strategy: String },
     #[error("{} holds a run already; add --resume to continue it", shown_path(.0))]
     Unasked(PathBuf),
+    #[error("{} began with {difference}; use the same, or name a new directory with --output", shown_path(.path))]
+    OtherProvenance {
+        path: PathBuf,
+        difference: Box<Difference>,
+    },
     #[error("cannot use {}: {reason}", shown_path(.path))]
     Refused { path: PathBuf, reason: Refusal },
 }

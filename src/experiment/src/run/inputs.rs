@@ -11,7 +11,9 @@ use serde::{Deserialize, Serialize};
 
 use super::directory::RunDirectory;
 use super::error::DirectoryError;
-use super::files::{file_error, read_json, write_atomic};
+use super::files::{copy_file, file_error, read_json, write_atomic};
+use super::platform::Platform;
+use super::provenance::Provenance;
 use crate::kind::Mentioned;
 use crate::plan::Plan;
 use longhaul_core::formats::{self, Named};
@@ -36,13 +38,43 @@ pub struct Inputs {
 
 impl Inputs {
     /// Collects the current inputs of all strategies of a plan.
-    fn from_plan(plan: &Plan) -> Result<Self, DirectoryError> {
-        Self::find(&plan.folder, Self::mentioned(plan))
+    pub(super) fn from_plan(plan: &Plan, platform: &Platform) -> Result<Self, DirectoryError> {
+        let mut all = Self::mentioned(plan);
+        // Other machines have their own programs, which are looked up there.
+        if plan.testbed.is_remote() || platform.is_job {
+            all.programs.clear();
+        }
+        let Some(guest) = &platform.guest else {
+            return Self::find(&plan.folder, all);
+        };
+        let names: BTreeSet<&String> = all.programs.iter().collect();
+        let mut searched = BTreeSet::new();
+        let mut tools = BTreeMap::new();
+        for options in &plan.options {
+            let search_path = options.kernel.over(guest.defaults()).search_path();
+            if !searched.insert(search_path.clone()) {
+                continue;
+            }
+            for name in &names {
+                // A sweep over PATH may find several programs of one name.
+                if let Some(path) = find_in(&search_path, name)
+                    && *tools.entry((*name).clone()).or_insert(path.clone()) != path
+                {
+                    tools.insert(path.display().to_string(), path);
+                }
+            }
+        }
+        Self::hash(&plan.folder, &files(&plan.folder, &all)?, tools)
+    }
+
+    /// Returns the files that a plan's commands name.
+    pub(super) fn named_files(plan: &Plan) -> Result<Vec<PathBuf>, DirectoryError> {
+        files(&plan.folder, &Self::mentioned(plan))
     }
 
     /// Checks that the files that a plan's commands name exist below its folder.
     pub fn check_files(plan: &Plan) -> Result<(), DirectoryError> {
-        files(&plan.folder, &Self::mentioned(plan)).map(drop)
+        Self::named_files(plan).map(drop)
     }
 
     fn mentioned(plan: &Plan) -> Mentioned {
@@ -55,22 +87,26 @@ impl Inputs {
                 all.programs.extend(own.programs);
             }
         }
-        // Remote nodes have their own programs, which trials look up.
-        if plan.testbed.is_remote() {
-            all.programs.clear();
-        }
         all
     }
 
     /// Resolves and hashes the mentioned programs, and the mentioned files in `folder`.
     pub fn find(folder: &Path, all: Mentioned) -> Result<Self, DirectoryError> {
         let files = files(folder, &all)?;
-        let sources: Vec<PathBuf> = files.iter().map(|file| folder.join(file)).collect();
         let tools: BTreeMap<String, PathBuf> = all
             .programs
             .into_iter()
             .filter_map(|name| Some((name.clone(), program::find(&name)?)))
             .collect();
+        Self::hash(folder, &files, tools)
+    }
+
+    fn hash(
+        folder: &Path,
+        files: &[PathBuf],
+        tools: BTreeMap<String, PathBuf>,
+    ) -> Result<Self, DirectoryError> {
+        let sources: Vec<PathBuf> = files.iter().map(|file| folder.join(file)).collect();
         let paths: Vec<PathBuf> = tools.values().cloned().collect();
         let names = files.iter().map(|file| file.display().to_string());
         let tools = tools.into_iter().zip(digests(&paths)?);
@@ -91,8 +127,12 @@ impl Inputs {
     }
 
     /// Copies and records the inputs of a new run, if it has any.
-    pub(super) fn begin(plan: &Plan, directory: &RunDirectory) -> Result<(), DirectoryError> {
-        let inputs = Self::from_plan(plan)?;
+    pub(super) fn begin(
+        plan: &Plan,
+        platform: &Platform,
+        directory: &RunDirectory,
+    ) -> Result<(), DirectoryError> {
+        let inputs = Self::from_plan(plan, platform)?;
         if inputs == Self::default() {
             return Ok(());
         }
@@ -106,33 +146,25 @@ impl Inputs {
             let copy = folder.join(file);
             let parent = copy.parent().unwrap_or(&folder);
             make_folder(parent, &folder).map_err(file_error("create", parent))?;
-            let source = from.join(file);
-            fs::copy(&source, &copy).map_err(file_error("copy", &source))?;
+            copy_file(&from.join(file), &copy)?;
         }
         self.write_in(run)
     }
 
-    /// Fails if a file or program has changed since the run began.
-    pub(super) fn check(plan: &Plan, directory: &RunDirectory) -> Result<(), DirectoryError> {
-        let now = Self::from_plan(plan)?;
-        let begun = Self::read(directory)?.unwrap_or_default();
-        let changed = now.files.keys().chain(now.programs.keys()).find(|name| {
-            match (begun.files.get(*name), begun.programs.get(*name)) {
-                (None, None) => true,
-                (file, tool) => {
-                    let digest = tool.map(|tool| &tool.digest);
-                    file != now.files.get(*name)
-                        || digest != now.programs.get(*name).map(|tool| &tool.digest)
-                }
-            }
-        });
-        match changed {
-            None => Ok(()),
-            Some(name) => Err(DirectoryError::OtherInput {
-                run: directory.path().to_path_buf(),
-                name: name.clone(),
-            }),
-        }
+    /// Adds a program that a trial of `run` has found on a node, unless it has changed.
+    pub fn add_program(
+        &mut self,
+        run: &Path,
+        name: String,
+        tool: Tool,
+    ) -> Result<(), DirectoryError> {
+        let mut found = Self::default();
+        found.programs.insert(name.clone(), tool.clone());
+        Provenance::from_machine(self, None)
+            .join(Provenance::from_machine(&found, None))
+            .map_err(|difference| difference.in_run(run))?;
+        self.programs.entry(name).or_insert(tool);
+        Ok(())
     }
 
     /// Reads a run's inputs, or returns `None` if its plan has no programs.
@@ -156,6 +188,16 @@ impl Inputs {
         };
         write_atomic(&run.join(RECORD), record.to_json().as_bytes())
     }
+}
+
+/// Looks up a program in `search_path` instead of the `PATH` of this process.
+fn find_in(search_path: &str, name: &str) -> Option<PathBuf> {
+    if name.contains('/') {
+        return program::find(name);
+    }
+    std::env::split_paths(search_path)
+        .map(|folder| folder.join(name))
+        .find(|path| path.is_file())
 }
 
 /// Returns the files below `folder` that commands mention.

@@ -1,5 +1,6 @@
 //! Runs trials, sequentially or in parallel, and stores their results in a run directory.
 
+mod admission;
 mod delays;
 mod description;
 mod directory;
@@ -8,7 +9,10 @@ mod failure;
 mod files;
 mod inputs;
 mod lock;
+mod network;
+mod platform;
 mod program;
+mod provenance;
 mod record;
 mod resume;
 mod runner;
@@ -17,11 +21,12 @@ mod sources;
 mod tcp;
 mod transfer;
 
+pub(crate) use admission::Admission;
 pub use description::{
     Description, MetricDescription, PointDescription, StrategyDescription, TopologyDescription,
 };
-pub(crate) use directory::TRIALS;
 pub use directory::{CONVERSATION, RunDirectory};
+pub(crate) use directory::{STARTING, TRIALS};
 pub(crate) use error::describe_settings;
 pub use error::{DirectoryError, Refusal};
 pub use failure::ProgramFailure;
@@ -30,7 +35,11 @@ pub(crate) use files::{file_error, read_json, remove};
 pub use inputs::{Inputs, Tool};
 #[doc(hidden)]
 pub use lock::RunLock;
+pub(crate) use network::{Backends, Network};
+pub use platform::{Guest, Platform};
 pub use program::with_program;
+pub use provenance::Difference;
+pub(crate) use provenance::Provenance;
 pub use record::{TrialRecord, versions};
 pub(crate) use record::{occurrences, with_other_program};
 pub(crate) use runner::failed;

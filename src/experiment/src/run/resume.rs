@@ -4,7 +4,7 @@
 //! the run in a subfolder whose name records the current phase. After a crash, the next resume
 //! completes the extension.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
@@ -14,7 +14,8 @@ use super::directory::{FAILED, RunDirectory};
 use super::error::DirectoryError;
 use super::files::{file_error, remove};
 use super::inputs::{Inputs, RECORD};
-use super::record::program_hash;
+use super::platform::{Platform, VIRTUAL};
+use super::provenance::Provenance;
 use super::sources::Sources;
 use crate::plan::{Outline, Plan};
 
@@ -35,6 +36,7 @@ impl RunDirectory {
         &mut self,
         plan: &Plan,
         description: &Description,
+        platform: &Platform,
     ) -> Result<(), DirectoryError> {
         self.finish_extension()?;
         let kept = self.description()?;
@@ -56,10 +58,9 @@ impl RunDirectory {
             && let Some(points) = kept_outline.points_in(&outline)
             && self.is_contained(plan, description, &kept, &points)?
         {
-            Inputs::check(plan, self)?;
-            self.check_programs(plan, |point| points.get(point)?.first().copied())?;
+            self.admit(plan, platform)?;
             self.write_outline(kept_outline)?;
-            return self.extend(plan, description, &kept);
+            return self.extend(plan, description, &kept, platform);
         }
 
         if same_text && description.settings != kept.settings {
@@ -68,11 +69,12 @@ impl RunDirectory {
                 settings: kept.settings,
             });
         }
-        if !(is_same_plan && same_files && self.has_matrices_of(plan)?) {
+        // A description omits some fields, such as the variables of a command.
+        let same_values = same_text || outline.digests == kept_outline.digests;
+        if !(is_same_plan && same_values && same_files && self.has_matrices_of(plan)?) {
             return Err(DirectoryError::OtherPlan(self.path().to_path_buf()));
         }
-        Inputs::check(plan, self)?;
-        self.check_programs(plan, Some)?;
+        self.admit(plan, platform)?;
         if *self.outline() != kept_outline {
             self.write_outline(kept_outline)?;
         }
@@ -141,30 +143,24 @@ impl RunDirectory {
         Ok(true)
     }
 
-    /// Checks that the programs have not changed since the existing trials ran, so that results
-    /// from different program versions are not mixed.
-    fn check_programs(
-        &self,
-        plan: &Plan,
-        point_in_plan: impl Fn(usize) -> Option<usize>,
-    ) -> Result<(), DirectoryError> {
-        let mut finished = BTreeSet::new();
-        for record in self.records()? {
-            let point = point_in_plan(record.point).and_then(|point| plan.points.get(point));
-            let strategy = point.and_then(|point| point.strategies.get(record.strategy));
-            let command = strategy.and_then(|strategy| strategy.program.as_ref());
-            let (Some(strategy), Some(command)) = (strategy, command) else {
-                continue;
-            };
-            if record.program != Some(program_hash(&plan.folder, command)) {
-                return Err(DirectoryError::OtherProgram {
-                    path: self.path().to_path_buf(),
-                    strategy: strategy.name.clone(),
-                });
-            }
-            finished.insert(command.as_slice());
+    /// Checks that new trials would have the provenance of the existing ones, and records the
+    /// factors that are new.
+    fn admit(&self, plan: &Plan, platform: &Platform) -> Result<(), DirectoryError> {
+        let inputs = Inputs::from_plan(plan, platform)?;
+        // The digests of the sweep points cover the set of files, so it cannot grow.
+        let copied = Inputs::read(self)?.unwrap_or_default().files;
+        if let Some(name) = inputs.files.keys().find(|name| !copied.contains_key(*name)) {
+            return Err(DirectoryError::OtherInput {
+                run: self.path().to_path_buf(),
+                name: name.clone(),
+            });
         }
-        Sources::renew_modules(plan, self.path(), &finished)
+        let guest = platform.guest.as_ref();
+        Provenance::read(self)?
+            .join(Provenance::expected(plan, &inputs, guest))
+            .map_err(|found| found.in_run(self.path()))?;
+        self.record_machine(inputs, guest)?;
+        Sources::renew_programs(plan, self.path())
     }
 
     fn extend(
@@ -172,6 +168,7 @@ impl RunDirectory {
         plan: &Plan,
         description: &Description,
         kept: &Description,
+        platform: &Platform,
     ) -> Result<(), DirectoryError> {
         let mut next = Self::at(&self.path().join(PREPARING), &kept.version, &plan.folder);
         // Keep the version that began the run, since trials without a version are attributed to it.
@@ -181,9 +178,11 @@ impl RunDirectory {
                 version: kept.version.clone(),
                 ..description.clone()
             },
+            platform,
         )?;
         // Keep the run's existing record, which also has the programs' versions.
         remove(&next.path().join(RECORD))?;
+        remove(&next.path().join(VIRTUAL))?;
         let look = self.outline().look;
         let look = look + u32::from(look > 0 && description.repetitions > kept.repetitions);
         next.write_outline(Outline {

@@ -9,9 +9,9 @@ use serde_json::Value;
 
 use super::directory::RunDirectory;
 use super::error::DirectoryError;
-use super::files::{file_error, read_json, write_atomic};
-use super::inputs::INPUTS;
-use crate::lab::own_program::{modules, needed};
+use super::files::{copy_file, file_error, read_json, write_atomic, write_like};
+use super::inputs::{INPUTS, Inputs};
+use crate::lab::own_program::needed;
 use crate::plan::Plan;
 use longhaul_core::formats::{self, Named};
 
@@ -32,24 +32,70 @@ impl Sources {
         let mut sources = Self::default();
         // Program files come first, since they must keep their names. Other files can be renamed.
         for file in programs(plan) {
-            let copy = folder.join(&file);
-            let parent = copy.parent().unwrap_or(&folder);
-            let source = plan.folder.join(&file);
-            fs::create_dir_all(parent)
-                .and_then(|()| fs::copy(&source, &copy))
-                .map_err(file_error("copy", &source))?;
+            copy_file(&plan.folder.join(&file), &folder.join(&file))?;
+        }
+        for file in Self::program_files(plan)? {
             sources.files.insert(file.clone(), file);
         }
+        // The plan of a repeat was read from the copies of its original.
+        let earlier = match Self::origin(plan) {
+            Some(run) => Self::beside(run)?.unwrap_or_default(),
+            None => Self::default(),
+        };
         for (name, bytes) in &plan.files {
             let copy = free_path(&folder, name, bytes);
-            write_atomic(&folder.join(&copy), bytes)?;
+            let path = folder.join(&copy);
+            match fs::metadata(plan.folder.join(earlier.files.get(name).unwrap_or(name))) {
+                Ok(original) if original.is_file() => {
+                    write_like(&original, &path, bytes.as_slice())
+                        .map_err(file_error("write", &path))?;
+                }
+                _ => write_atomic(&path, bytes)?,
+            }
             sources.files.insert(name.clone(), copy);
         }
+        sources.write(directory.path())
+    }
+
+    fn write(&self, run: &Path) -> Result<(), DirectoryError> {
         let list = Named {
             format: formats::EXPERIMENT_INPUTS,
-            document: sources,
+            document: self,
         };
-        directory.write(LIST, &list.to_json())
+        write_atomic(&run.join(LIST), list.to_json().as_bytes())
+    }
+
+    /// Returns the files that a run copies for the plan's commands and policies.
+    pub fn program_files(plan: &Plan) -> Result<BTreeSet<PathBuf>, DirectoryError> {
+        let mut files = programs(plan);
+        files.extend(Inputs::named_files(plan)?);
+        Ok(files)
+    }
+
+    /// Returns the run from which `plan` was loaded, if any.
+    pub fn origin(plan: &Plan) -> Option<&Path> {
+        let run = plan
+            .folder
+            .parent()
+            .filter(|_| plan.folder.ends_with(INPUTS))?;
+        let run = if run.as_os_str().is_empty() {
+            Path::new(".")
+        } else {
+            run
+        };
+        (run.join(LIST).exists() && run.join("plan.json").exists()).then_some(run)
+    }
+
+    /// Returns `true` if each file that both runs have copied has the same content in both.
+    pub(crate) fn agree(first: &Path, second: &Path) -> Result<bool, DirectoryError> {
+        let own = Self::beside(first)?.unwrap_or_default();
+        let other = Self::beside(second)?.unwrap_or_default();
+        Ok(own.files.iter().all(|(name, copy)| {
+            other.files.get(name).is_none_or(|twin| {
+                fs::read(Self::folder(first).join(copy)).ok()
+                    == fs::read(Self::folder(second).join(twin)).ok()
+            })
+        }))
     }
 
     /// Reads the list of copies in `folder`. Returns `None` if the folder is not a run directory
@@ -82,41 +128,20 @@ impl Sources {
         }))
     }
 
-    /// Updates the copies of modules that policy scripts may import, if the originals have changed.
-    /// Fails if a `finished` trial may have used a changed module.
-    pub(super) fn renew_modules(
-        plan: &Plan,
-        run: &Path,
-        finished: &BTreeSet<&[String]>,
-    ) -> Result<(), DirectoryError> {
-        let commands = commands(plan);
-        let used = all_modules(plan, finished);
-        let mut changed = Vec::new();
-        for file in all_modules(plan, &commands) {
+    /// Updates the copies of policies' files, whose provenance the caller has checked.
+    pub(super) fn renew_programs(plan: &Plan, run: &Path) -> Result<(), DirectoryError> {
+        let Some(mut sources) = Self::beside(run)? else {
+            return Ok(());
+        };
+        for file in programs(plan) {
+            let source = plan.folder.join(&file);
             let copy = Self::folder(run).join(&file);
-            let (Ok(old), Ok(new)) = (fs::read(&copy), fs::read(plan.folder.join(&file))) else {
-                continue;
-            };
-            if old == new {
-                continue;
+            let is_taken = !sources.files.contains_key(&file) && copy.exists();
+            if !is_taken && fs::read(&copy).ok() != fs::read(&source).ok() {
+                copy_file(&source, &copy)?;
+                sources.files.insert(file.clone(), file);
+                sources.write(run)?;
             }
-            // Scripts themselves are checked against their strategy's trials.
-            if used.contains(&file)
-                && !commands
-                    .iter()
-                    .copied()
-                    .flatten()
-                    .any(|word| Path::new(word).ends_with(&file))
-            {
-                return Err(DirectoryError::OtherInput {
-                    run: run.to_path_buf(),
-                    name: file.display().to_string(),
-                });
-            }
-            changed.push((copy, new));
-        }
-        for (copy, new) in changed {
-            fs::write(&copy, new).map_err(file_error("write", &copy))?;
         }
         Ok(())
     }
@@ -136,13 +161,6 @@ impl Sources {
     pub fn folder(run: &Path) -> PathBuf {
         run.join(INPUTS)
     }
-}
-
-fn all_modules(plan: &Plan, commands: &BTreeSet<&[String]>) -> BTreeSet<PathBuf> {
-    commands
-        .iter()
-        .flat_map(|command| modules(&plan.folder, command))
-        .collect()
 }
 
 /// Returns the files of external policy programs. Files outside the plan's folder are not copied.

@@ -13,7 +13,7 @@ use crate::plan::TrialId;
 use longhaul_core::formats::Named;
 use longhaul_testbed::lab::TcpState;
 
-const FILE: &str = "tcp.json";
+pub(super) const FILE: &str = "tcp.json";
 const FORMAT: &str = "longhaul/tcp/v1";
 
 /// The TCP settings of a trial's nodes.
@@ -35,6 +35,22 @@ impl TcpRecord {
                 Self::Uniform(state.clone())
             }
             _ => Self::ByNode { nodes },
+        }
+    }
+
+    /// Returns the settings regardless of how they were selected, or `None` if some are unknown.
+    pub(super) fn effective(&self) -> Option<Self> {
+        match self.clone() {
+            Self::Uniform(mut state) => {
+                state.by_route = false;
+                Some(Self::Uniform(state))
+            }
+            Self::ByNode { mut nodes } => {
+                for state in nodes.values_mut() {
+                    state.as_mut()?.by_route = false;
+                }
+                Some(Self::from_nodes(nodes))
+            }
         }
     }
 }
@@ -61,7 +77,7 @@ impl fmt::Display for TcpRecord {
 }
 
 impl RunDirectory {
-    pub(crate) fn keep_tcp(&self, id: TrialId, state: &TcpRecord) -> Result<(), DirectoryError> {
+    pub(super) fn keep_tcp(&self, id: TrialId, state: &TcpRecord) -> Result<(), DirectoryError> {
         let named = Named {
             format: FORMAT,
             document: state,

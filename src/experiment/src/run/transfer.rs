@@ -3,32 +3,60 @@
 //! In this module, `points` maps each source point to the target points that have the same inputs.
 
 use std::fs;
-use std::io;
 use std::path::Path;
 
 use super::directory::{FAILED, OUTLINE, RunDirectory, SIMULATED, TRIALS};
 use super::error::DirectoryError;
-use super::files::{file_error, remove, write_atomic};
-use super::inputs::{INPUTS, RECORD};
+use super::files::{copy, file_error, remove, write_atomic};
+use super::inputs::{INPUTS, Inputs, RECORD};
+use super::platform::{Guest, VIRTUAL};
 use super::sources::LIST;
 use crate::plan::TrialId;
 
 impl RunDirectory {
     /// Copies the plan and its inputs, without any trials, into a new run directory.
     pub(crate) fn copy_plan(&self, to: &Path) -> Result<Self, DirectoryError> {
-        for name in [
+        let names = [
             "matrices",
             "impairments",
             INPUTS,
             LIST,
             RECORD,
             OUTLINE,
+            VIRTUAL,
             "plan.yaml",
             "plan.json",
-        ] {
-            copy(&self.path().join(name), &to.join(name))?;
-        }
+        ];
+        Self::create(to, || {
+            names
+                .iter()
+                .try_for_each(|name| copy(&self.path().join(name), &to.join(name)))
+        })?;
         Ok(Self::existing(to)?.0)
+    }
+
+    /// Records the installed programs and the kernel of trials that are about to be added, and
+    /// whose provenance has been checked. Entries that no trial has used are replaced.
+    pub(crate) fn record_machine(
+        &self,
+        mut inputs: Inputs,
+        guest: Option<&Guest>,
+    ) -> Result<(), DirectoryError> {
+        let is_used = self.has_attempts();
+        if let Some(guest) = guest
+            && !(is_used && self.path().join(VIRTUAL).exists())
+        {
+            guest.write(self.path())?;
+        }
+        let kept = Inputs::read(self)?.unwrap_or_default();
+        inputs.files.clone_from(&kept.files);
+        if is_used {
+            inputs.programs.extend(kept.programs.clone());
+        }
+        if inputs == kept {
+            return Ok(());
+        }
+        inputs.write_in(self.path())
     }
 
     /// Copies trials between the plan as written and the sweep point that duplicates it.
@@ -167,10 +195,4 @@ fn renumber(text: &str, old: TrialId, new: TrialId) -> String {
             &format!("\"point\": {},", new.point),
             1,
         )
-}
-
-/// Copies a file or folder, if it exists.
-fn copy(from: &Path, to: &Path) -> Result<(), DirectoryError> {
-    longhaul_uml::copy_tree(from, to)
-        .map_err(|error| file_error("copy", from)(io::Error::other(error)))
 }

@@ -77,7 +77,7 @@ mod tests {
         fs::write(from.path().join("a b/run"), [0, 255]).expect("written");
         fs::set_permissions(
             from.path().join("a b/run"),
-            fs::Permissions::from_mode(0o755),
+            fs::Permissions::from_mode(0o700),
         )
         .expect("changed");
         let text = pack(from.path()).expect("packed");
@@ -87,7 +87,7 @@ mod tests {
         assert_eq!(fs::read(&copy).expect("a file"), [0, 255]);
         assert_eq!(
             copy.metadata().expect("a file").permissions().mode() & 0o777,
-            0o755
+            0o700
         );
     }
 }

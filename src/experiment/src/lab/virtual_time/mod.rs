@@ -6,7 +6,6 @@
 
 mod guest;
 mod message;
-mod record;
 
 use std::fs;
 use std::path::Path;
@@ -17,7 +16,6 @@ use anyhow::{Context, bail};
 
 pub use self::guest::{COMMAND, main};
 use self::message::{ANSWER, Answer, Request};
-pub use self::record::Record;
 use super::{Live, recorder};
 use crate::outcome::Outcome;
 use crate::plan::{Plan, Trial, TrialId};
@@ -117,7 +115,9 @@ impl<'a> VirtualExecutor<'a> {
 
     fn trial(&self, trial: &Trial) -> anyhow::Result<Outcome> {
         let mut errors = Vec::new();
-        let finished = match self.machine.run(
+        let options = &self.plan.options[trial.id.point].kernel;
+        let finished = match self.machine.run_with(
+            &options.over(self.machine.settings()),
             &self.job(trial)?,
             [&mut std::io::sink(), &mut errors],
             self.stop,

@@ -2,9 +2,10 @@
 //! node, so that it cannot leave processes behind.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, ensure};
+use anyhow::Context;
 
 use super::running::{Running, TICK};
 use super::site::Site;
@@ -31,7 +32,7 @@ pub(super) fn note(plan: &Programs, lab: &LabTrial, site: &Site) -> anyhow::Resu
         return Ok(());
     }
     let mut inputs = recorded.unwrap_or_default();
-    let nodes = find_remote(plan, site, &mut inputs)?;
+    let nodes = find_remote(plan, site, run, &mut inputs)?;
     let unknown = inputs
         .programs
         .iter_mut()
@@ -66,6 +67,7 @@ pub(super) fn note(plan: &Programs, lab: &LabTrial, site: &Site) -> anyhow::Resu
 fn find_remote(
     plan: &Programs,
     site: &Site,
+    run: &Path,
     inputs: &mut Inputs,
 ) -> anyhow::Result<BTreeMap<String, NodeIndex>> {
     let mut nodes = BTreeMap::new();
@@ -88,11 +90,7 @@ fn find_remote(
                 continue;
             }
             let key = format!("{name} on {}", site.names[node]);
-            let recorded = inputs.programs.entry(key.clone()).or_insert(tool.clone());
-            ensure!(
-                recorded.digest == tool.digest,
-                "{key} has changed since the run began; start a new run in another folder"
-            );
+            inputs.add_program(run, key.clone(), tool)?;
             nodes.insert(key, node);
         }
     }

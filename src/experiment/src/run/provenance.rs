@@ -1,0 +1,304 @@
+//! [`Provenance`]: everything besides the plan that decides the results of a run.
+//!
+//! Resuming, merging and repeating a run all compare this one structure. It is read from the files
+//! of the run, so it also exists for runs of earlier versions.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use super::description::Description;
+use super::directory::RunDirectory;
+use super::error::DirectoryError;
+use super::inputs::Inputs;
+use super::network::Network;
+use super::platform::Guest;
+use super::record::program_hash;
+use super::sources::Sources;
+use super::tcp::TcpRecord;
+use crate::lab::own_program::modules;
+use crate::plan::{Plan, Testbed, TrialId};
+use longhaul_core::random::fnv1a;
+use longhaul_core::wording::{OneLine, excerpt};
+use longhaul_uml::Settings;
+
+/// The known value of each factor. A factor that no trial has depended on yet is absent.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Provenance(BTreeMap<Factor, String>);
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Factor {
+    Kernel,
+    KernelOption(&'static str),
+    Variable(String),
+    /// A file that a command of the plan names, or that a policy may import.
+    File(String),
+    /// An installed program.
+    Program(String),
+    /// The external program of a strategy.
+    Policy {
+        strategy: String,
+        command: Vec<String>,
+    },
+    Backend(Scope),
+    Tcp(Scope),
+}
+
+/// Trials whose networks must have the same value of a factor.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Scope {
+    /// All labs for which the plan requests this setting.
+    Requested(Option<String>),
+    /// One topology at the sweep point with this digest.
+    Topology(String, usize),
+}
+
+/// The scopes of one trial.
+pub(crate) struct Scopes {
+    backend: Scope,
+    tcp: Scope,
+}
+
+/// A factor with two values.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Difference {
+    factor: Factor,
+    recorded: String,
+    other: String,
+}
+
+impl Provenance {
+    /// Reads the provenance of the trials that a run has.
+    pub(crate) fn read(run: &RunDirectory) -> Result<Self, DirectoryError> {
+        let mut inputs = Inputs::read(run)?.unwrap_or_default();
+        let mut guest = Guest::read(run.path())?;
+        if !run.has_attempts() {
+            inputs.programs.clear();
+            guest = None;
+        }
+        let mut whole = Self::from_machine(&inputs, guest.as_ref());
+        let description = run.description()?;
+        let mut used = BTreeSet::new();
+        for record in run.records()? {
+            let id = record.trial_id();
+            let mut own = Self::from_network(Scopes::new(run, &description, id), &run.network(id)?);
+            let point = description.points.get(id.point);
+            if let Some(strategy) = point.and_then(|point| point.strategies.get(id.strategy))
+                && let (Some(command), Some(hash)) = (&strategy.program, record.program)
+            {
+                own.add_policy(&strategy.name, command, hash);
+                used.insert(command);
+            }
+            whole.join(own).map_err(|found| found.in_run(run.path()))?;
+        }
+        let folder = Sources::folder(run.path());
+        let mut files: BTreeSet<PathBuf> = used
+            .iter()
+            .flat_map(|command| modules(&folder, command))
+            .collect();
+        // Each script counts for its own strategy, so that one which has only failed can be fixed.
+        for strategy in description
+            .points
+            .iter()
+            .flat_map(|point| &point.strategies)
+        {
+            for word in strategy.program.iter().flatten() {
+                files.remove(Path::new(word.trim_start_matches("./")));
+            }
+        }
+        whole.add_modules(&folder, files);
+        Ok(whole)
+    }
+
+    /// Returns the provenance of new trials, as far as it is known before their network is up.
+    pub(super) fn expected(plan: &Plan, inputs: &Inputs, guest: Option<&Guest>) -> Self {
+        let mut whole = Self::from_machine(inputs, guest);
+        let policies: BTreeSet<_> = plan
+            .points
+            .iter()
+            .flat_map(|point| &point.strategies)
+            .filter_map(|strategy| Some((&strategy.name, strategy.program.as_ref()?)))
+            .collect();
+        for (name, command) in policies {
+            whole.add_policy(name, command, program_hash(&plan.folder, command));
+            whole.add_modules(&plan.folder, modules(&plan.folder, command));
+        }
+        whole
+    }
+
+    pub(super) fn from_machine(inputs: &Inputs, guest: Option<&Guest>) -> Self {
+        let mut factors = BTreeMap::new();
+        for (name, digest) in &inputs.files {
+            factors.insert(Factor::File(name.clone()), digest.clone());
+        }
+        for (name, tool) in &inputs.programs {
+            factors.insert(Factor::Program(name.clone()), tool.digest.clone());
+        }
+        if let Some(guest) = guest {
+            // The pattern is exhaustive, so that a new setting cannot be left out.
+            let Settings {
+                memory_mib,
+                syscall_cost,
+                fsync_cost,
+                environment,
+            } = guest.defaults();
+            factors.insert(Factor::Kernel, guest.kernel_digest.clone());
+            for (option, value) in [
+                ("--memory", memory_mib.to_string()),
+                ("--syscall-cost", syscall_cost.to_string()),
+                ("--fsync-cost", fsync_cost.to_string()),
+                ("--record", guest.is_recorded.to_string()),
+            ] {
+                factors.insert(Factor::KernelOption(option), value);
+            }
+            for (name, value) in environment {
+                factors.insert(Factor::Variable(name.clone()), format!("`{value}`"));
+            }
+        }
+        Self(factors)
+    }
+
+    pub(crate) fn from_network(scopes: Scopes, network: &Network) -> Self {
+        let mut factors = BTreeMap::new();
+        if let Some(backends) = &network.backends {
+            factors.insert(Factor::Backend(scopes.backend), backends.to_string());
+        }
+        if let Some(tcp) = network.tcp.as_ref().and_then(TcpRecord::effective) {
+            factors.insert(Factor::Tcp(scopes.tcp), tcp.to_string());
+        }
+        Self(factors)
+    }
+
+    fn add_policy(&mut self, strategy: &str, command: &[String], hash: String) {
+        let factor = Factor::Policy {
+            strategy: strategy.to_owned(),
+            command: command.to_vec(),
+        };
+        self.0.insert(factor, hash);
+    }
+
+    fn add_modules(&mut self, folder: &Path, files: BTreeSet<PathBuf>) {
+        for file in files {
+            if let Ok(bytes) = fs::read(folder.join(&file)) {
+                let factor = Factor::File(file.display().to_string());
+                self.0
+                    .insert(factor, format!("{:016x}", fnv1a(bytes.into_iter())));
+            }
+        }
+    }
+
+    fn get(&self, factor: &Factor) -> Option<&str> {
+        match (self.0.get(factor), factor) {
+            // The environment of a guest is recorded completely.
+            (None, Factor::Variable(_)) if self.0.contains_key(&Factor::Kernel) => Some("unset"),
+            (value, _) => value.map(String::as_str),
+        }
+    }
+
+    /// Returns the name of the back-end that trials in these scopes had.
+    pub(crate) fn backend(&self, scopes: &Scopes) -> Option<&str> {
+        self.get(&Factor::Backend(scopes.backend.clone()))
+    }
+
+    /// Returns the factors that both know with different values.
+    pub(crate) fn differences(&self, other: &Self) -> Vec<Difference> {
+        let variables = self
+            .0
+            .keys()
+            .filter(|factor| matches!(factor, Factor::Variable(_)));
+        let factors: BTreeSet<&Factor> = other.0.keys().chain(variables).collect();
+        factors
+            .into_iter()
+            .filter_map(|factor| {
+                Some(Difference {
+                    recorded: self.get(factor)?.to_owned(),
+                    other: other.get(factor)?.to_owned(),
+                    factor: factor.clone(),
+                })
+            })
+            .filter(|found| found.recorded != found.other)
+            .collect()
+    }
+
+    /// Adds the factors of further trials, unless one differs.
+    pub(crate) fn join(&mut self, other: Self) -> Result<(), Box<Difference>> {
+        if let Some(found) = self.differences(&other).into_iter().next() {
+            return Err(Box::new(found));
+        }
+        self.0.extend(other.0);
+        Ok(())
+    }
+}
+
+impl Scopes {
+    pub(crate) fn new(run: &RunDirectory, description: &Description, id: TrialId) -> Self {
+        let digest = run.outline().digests.get(id.point).cloned();
+        let own = Scope::Topology(digest.unwrap_or_else(|| id.point.to_string()), id.topology);
+        let mut scopes = Self {
+            backend: own.clone(),
+            tcp: own,
+        };
+        // Each topology may use other hosts, whereas all labs share a machine.
+        if Testbed::named(&description.testbed).is_some_and(Testbed::is_lab)
+            && let Some(point) = description.points.get(id.point)
+            && let Some(topology) = point.topologies.get(id.topology)
+        {
+            scopes.tcp = Scope::requested(&point.setting, &format!("tcp of {}", topology.name));
+            // With impairments beyond delay, the automatic choice depends on the topology.
+            if topology.beyond.is_none() {
+                scopes.backend = Scope::requested(&point.setting, "backend");
+            }
+        }
+        scopes
+    }
+}
+
+impl Scope {
+    fn requested(settings: &[(String, String)], name: &str) -> Self {
+        let found = settings.iter().find(|(other, _)| other == name);
+        Self::Requested(found.map(|(_, value)| value.clone()))
+    }
+}
+
+impl Difference {
+    /// Returns the error for trials that cannot be added to `run` because of this difference.
+    pub(crate) fn in_run(self: Box<Self>, run: &Path) -> DirectoryError {
+        let path = run.to_path_buf();
+        match self.factor {
+            Factor::File(name) | Factor::Program(name) => {
+                DirectoryError::OtherInput { run: path, name }
+            }
+            Factor::Policy { strategy, .. } => DirectoryError::OtherProgram { path, strategy },
+            _ => DirectoryError::OtherProvenance {
+                path,
+                difference: self,
+            },
+        }
+    }
+}
+
+/// Describes the recorded side, as in `another --memory (512, not 256)`.
+impl fmt::Display for Difference {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.factor {
+            Factor::Kernel => return f.write_str("another kernel"),
+            Factor::File(name) | Factor::Program(name) => {
+                return write!(f, "another version of `{}`", excerpt(name));
+            }
+            Factor::Policy { strategy, .. } => {
+                return write!(f, "another version of the program of {}", OneLine(strategy));
+            }
+            Factor::KernelOption(option) => write!(f, "another {option}")?,
+            Factor::Variable(name) => write!(f, "another --env {}", excerpt(name))?,
+            Factor::Backend(_) => f.write_str("another back-end")?,
+            Factor::Tcp(_) => f.write_str("other TCP settings")?,
+        }
+        write!(
+            f,
+            " ({}, not {})",
+            OneLine(&self.recorded),
+            OneLine(&self.other)
+        )
+    }
+}
