@@ -4,7 +4,7 @@ use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 use serde_json::json;
 
 use super::json::JsonText;
@@ -13,7 +13,7 @@ use super::print::{self, json_instead};
 use longhaul_core::formats;
 use longhaul_core::wording::OneLine;
 use longhaul_experiment::report::comparison::{Change, Comparison, Tolerance, compare};
-use longhaul_report::plot::{Paper, stacked};
+use longhaul_report::statistics::Assumption;
 
 /// Compare two runs trial by trial, and find regressions.
 #[derive(Debug, Args)]
@@ -25,24 +25,33 @@ Examples:
   longhaul compare runs/before runs/after --metric p99 --tolerance 5%
 
 Trials with the same strategy, topology, swept values and repetition form a pair. Each difference has its 95 % interval.
-A regression is a change whose whole interval is worse than --tolerance.
+A regression is a change whose whole interval is worse than --tolerance, and that chance does not explain among all rows.
 Exit code: 0 no regression, 1 with --tolerance a regression or missing values, 2 the runs cannot be compared.")]
 pub(super) struct CompareArgs {
     /// Directory of the earlier run
     before: PathBuf,
     /// Directory of the later run
     after: PathBuf,
-    /// Metric to compare; may be given several times [default: the main ones]
+    /// Metric to compare; may be given several times [default: all]
     #[arg(long, value_name = "NAME")]
     metric: Vec<String>,
     /// Largest change for the worse that passes: 5% of the earlier mean, or a size such as 2ms
     #[arg(long, value_name = "SIZE")]
     tolerance: Option<Tolerance>,
+    /// Narrow the intervals by an assumption about the differences
+    #[arg(long, value_name = "WHAT")]
+    assume: Option<Assume>,
     /// Draw the changes into this SVG, PNG or PDF file
     #[arg(long, value_name = "FILE")]
     plot: Option<PathBuf>,
     #[command(flatten)]
     json: JsonText,
+}
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum Assume {
+    Normal,
+    Deterministic,
 }
 
 pub(super) fn run(args: &CompareArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
@@ -51,6 +60,10 @@ pub(super) fn run(args: &CompareArgs, out: &mut dyn Write) -> anyhow::Result<Exi
         &args.after,
         &args.metric,
         args.tolerance.as_ref(),
+        args.assume.map(|assume| match assume {
+            Assume::Normal => Assumption::Normal,
+            Assume::Deterministic => Assumption::Deterministic,
+        }),
     )?;
     let [regressions, missing, worse, unclear] = [
         Change::Regression,
@@ -68,7 +81,7 @@ pub(super) fn run(args: &CompareArgs, out: &mut dyn Write) -> anyhow::Result<Exi
     if !json_instead(&args.json, out, formats::COMPARISON, || json!(comparison))? {
         writeln!(
             out,
-            "{}\n\nafter − before: mean ± half of the 95 % interval",
+            "{}\n\nafter − before: mean ± half of the 95 % interval, or mean (interval)",
             table(&comparison)
         )?;
         for note in &comparison.notes {
@@ -84,7 +97,7 @@ pub(super) fn run(args: &CompareArgs, out: &mut dyn Write) -> anyhow::Result<Exi
         }
     }
     if let Some(file) = &args.plot {
-        write_picture(file, &stacked(&comparison.charts(), Paper::default()), 2.0)?;
+        write_picture(file, &comparison.svg(), 2.0)?;
     }
     Ok(ExitCode::from(u8::from(
         args.tolerance.is_some() && regressions + missing > 0,
@@ -100,6 +113,7 @@ fn table(comparison: &Comparison) -> String {
         "DIFFERENCE",
         "PAIRS",
         "CHANGE",
+        "REMARKS",
     ]);
     for row in &comparison.rows {
         let [before, after, difference] = row.texts.clone();
@@ -112,6 +126,7 @@ fn table(comparison: &Comparison) -> String {
             difference,
             row.pairs.to_string(),
             row.change.word().to_owned(),
+            row.remarks(),
         ]);
     }
     table.trim_fmt()

@@ -360,8 +360,8 @@ fn resume_accepts_new_figures_and_claims() {
   - {name: main, x: delay, y: p99, series: [strategy, work], xLabel: distance, at: {work: 5ms}}
   - {x: delay, y: p50, panels: work}
 claims:
-  - {says: within a tenth, metric: requestsOk, of: near, about: 95%}
-  - {says: further off, metric: requestsOk, of: near, about: 85%}
+  - {says: within a tenth, metric: requestsOk, of: near, about: 95%, assume: normal}
+  - {says: further off, metric: requestsOk, of: near, about: 85%, assume: normal}
   - {says: by a second, metric: p50, of: turns, above: near, atLeast: 1s}
 ";
     fs::write(folder.join("plan.yaml"), plan.clone() + more).unwrap();
@@ -384,7 +384,7 @@ claims:
         .map(|line| line.matches('L').count())
         .collect();
     assert_eq!(lines, [2, 2]);
-    assert_has(&read(folder, "run/figures/p50.svg"), "delay (ms); work 9ms");
+    assert_has(&read(folder, "run/figures/p50.svg"), ">work 9ms<");
     assert!(folder.join("run/figures/lines-p90-1.pdf").exists());
 
     fs::write(

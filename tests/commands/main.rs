@@ -33,5 +33,6 @@ mod rule_fields;
 mod security_docs;
 mod shipped_matrices;
 mod table_options;
+mod verdicts;
 #[path = "../../src/formats/src/workbook/xlsx/tests/builder.rs"]
 mod workbooks;

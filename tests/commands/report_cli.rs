@@ -9,8 +9,8 @@ const PLAN: &str = "apiVersion: longhaul/v1\nname: small\nquestion: Is it so?\nt
                     \x20 qos: {within: 80ms, atLeast: 90%, window: 5s}\n\
                     \x20 service: {time: {fixed: 5ms}}\n  instances: {on: [n1, n2]}\n\
                     \x20 clients: {each: 1, rate: 10/s, arrivals: poisson}\n\
-                    claims: [{says: none is lost, metric: failures, of: round-robin, between: [0, 0.001]},\n\
-                    \x20 {says: all are, metric: failures, of: round-robin, between: [0.9, 1]}]\n";
+                    claims: [{says: none is lost, metric: failures, of: round-robin, between: [0, 0.001], assume: deterministic},\n\
+                    \x20 {says: all are, metric: failures, of: round-robin, between: [0.9, 1], assume: deterministic}]\n";
 
 fn longhaul(folder: &Path, args: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_longhaul"))

@@ -113,7 +113,7 @@ fn run_from_first_release_can_be_resumed() {
     assert_eq!(output.status.code(), Some(0), "{}", printed(&output));
     for expected in [
         "trials run by longhaul 0.1.0 (607e6beabea3) (3 trials) and longhaul ",
-        "✓ held: none is lost",
+        "? unclear: none is lost",
     ] {
         assert!(
             printed(&output).contains(expected),

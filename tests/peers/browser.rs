@@ -12,8 +12,8 @@ const PLAN: &str = "apiVersion: longhaul/v1\nname: small\nquestion: Is it so?\nt
                     \x20 service: {time: {fixed: 5ms}}\n  instances: {on: [n1, n2]}\n\
                     \x20 clients: {each: 1, rate: 10/s, arrivals: poisson}\n\
                     sweep: [{vary: balancing.clients.each, over: [2]}]\n\
-                    claims: [{says: none is lost, metric: failures, of: round-robin, between: [0, 0.01]},\n\
-                    \x20 {says: all are, metric: failures, of: round-robin, between: [0.9, 1]}]\n";
+                    claims: [{says: none is lost, metric: failures, of: round-robin, between: [0, 0.01], assume: deterministic},\n\
+                    \x20 {says: all are, metric: failures, of: round-robin, between: [0.9, 1], assume: deterministic}]\n";
 
 /// A script injected into a copy of the report. It expands all sections and reports the resulting
 /// layout.

@@ -194,9 +194,12 @@ pub(super) fn run(args: &RunArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
             return round.conclude(&plan, outcome, out);
         }
         let (directory, description) = RunDirectory::existing(&folder)?;
-        let undecided = campaign::undecided(&directory, &description)?;
+        let campaign::Undecided {
+            count: undecided,
+            needs_trials,
+        } = campaign::undecided(&directory, &description)?;
         let Some(next) =
-            campaign::next_repetitions(plan.repetitions, limit).filter(|_| undecided > 0)
+            campaign::next_repetitions(plan.repetitions, limit).filter(|_| needs_trials)
         else {
             round.conclude(&plan, outcome, out)?;
             writeln!(

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
 use crate::plan::Claim;
-use crate::report::{Judged, Verdict};
+use crate::report::{Judged, Verdict, explain_assumptions};
 
 /// First line of every generated page.
 pub const MARK: &str = "<!-- made by `longhaul claims` -->";
@@ -40,8 +40,9 @@ type Papers<'a> = BTreeMap<Option<&'a str>, Claims<'a>>;
 
 /// The possible overall verdicts on a claim, which may have one table row for each of its parts. A
 /// claim holds partly if one part holds and another does not or is unclear.
-const OUTCOMES: [&str; 6] = [
+const OUTCOMES: [&str; 7] = [
     "held",
+    "exceeded",
     "partly",
     "depends",
     "not held",
@@ -52,7 +53,8 @@ const OUTCOMES: [&str; 6] = [
 const RULES: &str = "\
 Figures are means with half of their 95 % interval; [reports](../docs/reports.md#verdicts) explains the verdicts. A claim may have a row for
 each of its parts. The table counts claims, by their rows that could be tested: a claim *depends* if a row does, and holds *partly* if some
-rows hold and others do not or are unclear. \"About\" means within 10 %.
+rows hold and others do not or are unclear. \"About\" means within 10 %. A result that is better than the published figure has
+*exceeded* it. \"Up to\" is judged at the best point of the sweep, which must reach 90 % of the gain.
 ";
 
 /// Renders the page.
@@ -71,6 +73,9 @@ pub fn page_with_intro(runs: &[JudgedRun], intro: &str) -> String {
     }
     text.push_str(RULES);
     overview(&mut text, &papers);
+    for sentence in explain_assumptions(runs.iter().flat_map(|run| &run.judged)) {
+        let _ = writeln!(text, "\n{sentence}");
+    }
     for (paper, claims) in &papers {
         let _ = write!(text, "\n## {}\n", cell(paper.unwrap_or_default()));
         table(&mut text, "claim", claims);
@@ -82,7 +87,28 @@ pub fn page_with_intro(runs: &[JudgedRun], intro: &str) -> String {
     text
 }
 
+/// Appends the experimenter's formulas and constants, each with the claims that rest on it.
+fn ours(text: &mut String, claims: &Claims) {
+    let mut choices: Vec<(&str, Vec<&str>)> = Vec::new();
+    for ((.., id), rows) in claims {
+        for choice in rows.iter().flat_map(|row| &row.judged.ours) {
+            match choices.iter_mut().find(|(known, _)| known == choice) {
+                Some((_, ids)) => ids.push(id),
+                None => choices.push((choice, vec![id])),
+            }
+        }
+    }
+    if !choices.is_empty() {
+        text.push_str("\nThese formulas and constants are ours:\n\n");
+    }
+    for (choice, mut ids) in choices {
+        ids.dedup();
+        let _ = writeln!(text, "- {} ({})", cell(choice), cell(&ids.join(", ")));
+    }
+}
+
 fn table(text: &mut String, heading: &str, claims: &Claims) {
+    ours(text, claims);
     let _ = write!(
         text,
         "\n| id | {heading} | verdict | seen | experiment |\n|---|---|---|---|---|\n"
@@ -144,15 +170,17 @@ fn sort_key(id: &str) -> Id<'_> {
 
 /// Returns the overall verdict on a claim, one of [`OUTCOMES`], given the table rows for its parts.
 fn outcome(rows: &[Row]) -> &'static str {
-    let [held, depends, not_held, unclear] = [
+    let [exceeded, held, depends, not_held, unclear] = [
+        Verdict::Exceeded,
         Verdict::Held,
         Verdict::Depends,
         Verdict::NotHeld,
         Verdict::Unclear,
     ]
     .map(|verdict| rows.iter().any(|row| row.judged.verdict == verdict));
-    match (held, not_held, unclear) {
+    match (held || exceeded, not_held, unclear) {
         _ if depends => Verdict::Depends.word(),
+        (true, false, false) if exceeded => Verdict::Exceeded.word(),
         (true, false, false) => Verdict::Held.word(),
         (true, ..) => "partly",
         (false, true, _) => Verdict::NotHeld.word(),
@@ -196,7 +224,6 @@ impl Row<'_> {
         let Judged {
             says,
             deviation,
-            seen,
             verdict,
             ..
         } = self.judged;
@@ -219,7 +246,7 @@ impl Row<'_> {
             cell(says),
             verdict.sign(),
             verdict.word(),
-            cell(seen)
+            cell(&self.judged.evidence())
         )
     }
 }
@@ -258,7 +285,7 @@ fn link(path: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::{Expectation, Source};
+    use crate::plan::Source;
 
     fn run(name: &str, file: Option<&str>, claims: &[(&str, &str, Verdict)]) -> JudgedRun {
         JudgedRun {
@@ -273,12 +300,7 @@ mod tests {
                         place: Some("figure 9".to_owned()),
                     }),
                     says: (*says).to_owned(),
-                    deviation: None,
-                    expectation: Expectation::NotTestable(String::new()),
-                    margin: None,
-                    request: None,
-                    topology: None,
-                    at: None,
+                    ..Claim::default()
                 })
                 .collect(),
             judged: claims
@@ -291,6 +313,7 @@ mod tests {
                     expected: String::new(),
                     seen: "3 ms | 4 ms".to_owned(),
                     verdict: *verdict,
+                    ..Judged::default()
                 })
                 .collect(),
         }
@@ -323,7 +346,7 @@ mod tests {
         assert_eq!(rows, expected);
         assert!(page.starts_with(MARK));
         assert!(
-            page.contains("\n| TraDE | 3 | 1 | 0 | 0 | 1 | 0 | 1 |\n"),
+            page.contains("\n| TraDE | 3 | 1 | 0 | 0 | 0 | 1 | 0 | 1 |\n"),
             "{page}"
         );
     }
@@ -341,7 +364,7 @@ mod tests {
         let page = page_with_intro(&[run], "- In short.\n");
         assert!(page.contains("papers\n\n- In short.\n"), "{page}");
         assert!(
-            page.contains("\n| TraDE | 1 | 0 | 1 | 0 | 0 | 0 | 0 |\n"),
+            page.contains("\n| TraDE | 1 | 0 | 0 | 1 | 0 | 0 | 0 | 0 |\n"),
             "{page}"
         );
         let (papers, own) = page.split_once("## Our own").expect("a table of our own");

@@ -219,6 +219,12 @@ pub trait Shown: Debug + Send + Sync {
         None
     }
 
+    /// Returns the share of a trial's requests that a latency metric leaves out, as they got no
+    /// answer.
+    fn unanswered(&self, _metric: &str, _record: &TrialRecord) -> Option<f64> {
+        None
+    }
+
     /// Returns the metrics per request kind, if trials have them.
     fn by_request(&self) -> Option<ByRequest<'_>> {
         None

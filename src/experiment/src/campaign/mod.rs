@@ -14,7 +14,7 @@ pub use shard::Shard;
 use std::collections::BTreeSet;
 
 use crate::plan::{MAX_REPETITIONS, Outline, Trial, TrialId};
-use crate::report::{ReportError, Verdict, judged};
+use crate::report::{Judged, ReportError, Verdict, judged};
 use crate::run::{Description, DirectoryError, RunDirectory};
 
 /// Returns the trials that still have to run, keeping only the first of those with identical
@@ -69,15 +69,31 @@ pub fn start_looking(directory: &mut RunDirectory) -> Result<(), DirectoryError>
     })
 }
 
-/// Returns the number of the plan's claims that the results neither confirm nor refute yet.
+/// The claims that the results neither confirm nor refute yet.
+#[derive(Debug, Clone, Copy)]
+pub struct Undecided {
+    pub count: usize,
+    /// `false` if each of them has failed or empty trials, which more trials do not make up for.
+    pub needs_trials: bool,
+}
+
+impl Undecided {
+    pub(crate) fn among(judged: &[Judged]) -> Self {
+        let mut unclear = judged
+            .iter()
+            .filter(|claim| claim.verdict == Verdict::Unclear);
+        Self {
+            count: unclear.clone().count(),
+            needs_trials: unclear.any(|claim| !claim.trials.has_losses()),
+        }
+    }
+}
+
 pub fn undecided(
     directory: &RunDirectory,
     description: &Description,
-) -> Result<usize, ReportError> {
-    Ok(judged(directory, description)?
-        .iter()
-        .filter(|claim| claim.verdict == Verdict::Unclear)
-        .count())
+) -> Result<Undecided, ReportError> {
+    Ok(Undecided::among(&judged(directory, description)?))
 }
 
 /// Returns the repetition count at which the results are next evaluated. Doubling it keeps the

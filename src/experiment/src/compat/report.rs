@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use longhaul_network::compat::{ToEngine, forward, mirror, released};
+use longhaul_network::compat::{FromEngine, ToEngine, forward, mirror, released};
 use longhaul_report::plot::Paper;
 use longhaul_report::statistics::Cells;
 
@@ -13,9 +13,39 @@ use crate::claims;
 use crate::report::{self as engine, Conditions};
 use crate::run::{self, MetricDescription, PointDescription};
 
-mirror! {
-    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-    pub enum Verdict: engine::Verdict { Held, NotHeld, Depends, Unclear, NotTestable, }
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Verdict {
+    Held,
+    NotHeld,
+    Depends,
+    Unclear,
+    NotTestable,
+}
+
+impl FromEngine for Verdict {
+    type Engine = engine::Verdict;
+
+    fn from_engine(engine: Self::Engine) -> Self {
+        match engine {
+            engine::Verdict::Exceeded | engine::Verdict::Held => Self::Held,
+            engine::Verdict::NotHeld => Self::NotHeld,
+            engine::Verdict::Depends => Self::Depends,
+            engine::Verdict::Unclear => Self::Unclear,
+            engine::Verdict::NotTestable => Self::NotTestable,
+        }
+    }
+}
+
+impl ToEngine for Verdict {
+    fn to_engine(&self) -> Self::Engine {
+        match self {
+            Self::Held => engine::Verdict::Held,
+            Self::NotHeld => engine::Verdict::NotHeld,
+            Self::Depends => engine::Verdict::Depends,
+            Self::Unclear => engine::Verdict::Unclear,
+            Self::NotTestable => engine::Verdict::NotTestable,
+        }
+    }
 }
 
 impl Verdict {

@@ -116,8 +116,14 @@ impl<'a> Bounds<'a> {
                 PlanProblem::Form("`about` sets both bounds; leave the others out".to_owned()),
             ));
         }
+        if let Some(up_to) = &claim.up_to
+            && (claim.between.is_some() || claim.about.is_some() || single.is_some())
+        {
+            let text = "`upTo` sets both bounds; leave the others out";
+            return Err((up_to.spot, PlanProblem::Form(text.to_owned())));
+        }
         match (&claim.between, single) {
-            (None, None) if claim.about.is_none() => Ok(None),
+            (None, None) if claim.about.is_none() && claim.up_to.is_none() => Ok(None),
             (Some(_), Some(single)) => Err((single.spot, PlanProblem::BetweenAndOne)),
             _ => Ok(Some(Self { claim })),
         }
@@ -135,19 +141,21 @@ impl<'a> Bounds<'a> {
             Some(MetricUnit::Seconds) => SECONDS,
             _ => NUMBER,
         };
-        self.read(&unit, |spot, text, value| {
+        self.read(&unit, 0.0, |spot, text, value| {
             metric.map_or(Ok(()), |metric| possible(metric, spot, text, value))
         })
     }
 
     /// Parses the bounds of a ratio; `0.5` and `50%` are equivalent.
     pub(super) fn for_ratio(&self) -> Result<(f64, f64), LocatedProblem> {
-        self.read(&RATIO, |_, _, _| Ok(()))
+        self.read(&RATIO, 1.0, |_, _, _| Ok(()))
     }
 
+    /// Parses the bounds. `neutral` is the value that means no gain.
     fn read(
         &self,
         unit: &Unit,
+        neutral: f64,
         check: impl Fn(Spot, &str, f64) -> Result<(), LocatedProblem>,
     ) -> Result<(f64, f64), LocatedProblem> {
         if let Some(written) = &self.claim.between {
@@ -166,10 +174,10 @@ impl<'a> Bounds<'a> {
             Ok(Some(value))
         };
         if let Some(value) = single("about", &self.claim.about)? {
-            return Ok((
-                value - ABOUT_TOLERANCE * value.abs(),
-                value + ABOUT_TOLERANCE * value.abs(),
-            ));
+            return Ok(around(value, value));
+        }
+        if let Some(value) = single("upTo", &self.claim.up_to)? {
+            return Ok(around(value, value - neutral));
         }
         let low = single("atLeast", &self.claim.at_least)?.unwrap_or(f64::NEG_INFINITY);
         let high = single("atMost", &self.claim.at_most)?.unwrap_or(f64::INFINITY);
@@ -181,6 +189,17 @@ impl<'a> Bounds<'a> {
             _ => Ok((low, high)),
         }
     }
+}
+
+/// Returns the bounds within a tenth of `size` around `value`.
+fn around(value: f64, size: f64) -> (f64, f64) {
+    let tolerance = ABOUT_TOLERANCE * size.abs();
+    (decimal(value - tolerance), decimal(value + tolerance))
+}
+
+/// Rounds to twelve digits, which removes the errors of binary arithmetic.
+pub(crate) fn decimal(value: f64) -> f64 {
+    format!("{value:.11e}").parse().unwrap_or(value)
 }
 
 /// Checks that the value does not exceed the metric's maximum. This catches `90` written for `90%`.

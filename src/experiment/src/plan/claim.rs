@@ -1,19 +1,23 @@
 //! Claims: statements to test, and the results expected if they hold.
 
+mod exceeded;
+mod expectation;
 mod points;
 
 use std::borrow::Cow;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::exceeded::Exceeded;
+pub use self::expectation::Expectation;
 use self::points::{point, points};
 use super::bounds::{self, Bounds, Varied};
 use super::document::{ClaimDocument, CrossingDocument, RelativeDocument, SourceDocument};
 use super::error::{Failure, LocatedProblem, PlanProblem, both};
-use super::open_ends;
 use crate::kind::Facts;
 use crate::outcome::Metric;
 use longhaul_core::yaml::{At, Ordered, Spot};
+use longhaul_report::statistics::Assumption;
 
 /// A statement to test, for example from a paper.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -41,6 +45,16 @@ pub struct Claim {
     /// The sweep points at which the claim is judged; `None` for the plan as written.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at: Option<Points>,
+    /// Whether the bounds apply to the best sweep point.
+    #[serde(default, rename = "upTo", skip_serializing_if = "std::ops::Not::not")]
+    pub up_to: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exceeded: Option<Exceeded>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub assume: Option<Assumption>,
+    /// Formulas and constants that the experimenter chose, because the publication has none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ours: Vec<String>,
 }
 
 impl Claim {
@@ -70,101 +84,6 @@ pub enum Points {
     Everywhere,
     /// The sweep points that match these `(axis label, value)` pairs.
     With(Vec<(String, String)>),
-}
-
-/// The expected result of a claim. An open bound is infinite, and is stored as `null` in files.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum Expectation {
-    /// A strategy's mean lies within inclusive bounds.
-    Between {
-        metric: String,
-        of: String,
-        #[serde(with = "open_ends")]
-        bounds: (f64, f64),
-    },
-    /// A strategy's mean is greater than another's.
-    Above {
-        metric: String,
-        of: String,
-        than: String,
-    },
-    /// A strategy's mean is less than another's.
-    Below {
-        metric: String,
-        of: String,
-        than: String,
-    },
-    /// The ratio of a strategy's mean to its mean on another topology lies within bounds.
-    Growth {
-        metric: String,
-        of: String,
-        from: String,
-        #[serde(with = "open_ends")]
-        bounds: (f64, f64),
-    },
-    /// The ratio of a strategy's mean to its mean at another sweep point lies within bounds.
-    Rise {
-        metric: String,
-        of: String,
-        /// The `(label, value)` pairs of the reference point. Other axes keep their values.
-        from: Vec<(String, String)>,
-        #[serde(with = "open_ends")]
-        bounds: (f64, f64),
-    },
-    /// The ratio of one strategy's mean to another's lies within bounds.
-    Ratio {
-        metric: String,
-        of: String,
-        over: String,
-        #[serde(with = "open_ends")]
-        bounds: (f64, f64),
-    },
-    /// The means of two strategies cross within these bounds of a sweep axis.
-    Crossing {
-        metric: String,
-        of: String,
-        with: String,
-        over: String,
-        bounds: (f64, f64),
-    },
-    /// The claim cannot be tested here, for the given reason.
-    NotTestable(String),
-}
-
-impl Default for Expectation {
-    fn default() -> Self {
-        Self::NotTestable(String::new())
-    }
-}
-
-impl Expectation {
-    /// Returns the metric's name, or `None` for an untestable claim.
-    pub fn metric(&self) -> Option<&str> {
-        match self {
-            Self::Between { metric, .. }
-            | Self::Above { metric, .. }
-            | Self::Below { metric, .. }
-            | Self::Growth { metric, .. }
-            | Self::Rise { metric, .. }
-            | Self::Ratio { metric, .. }
-            | Self::Crossing { metric, .. } => Some(metric),
-            Self::NotTestable(_) => None,
-        }
-    }
-
-    /// Returns the reason why the claim is untestable.
-    pub fn reason(&self) -> Option<&str> {
-        match self {
-            Self::NotTestable(why) => Some(why),
-            _ => None,
-        }
-    }
-
-    /// Returns `true` if the claim is that two strategies' curves cross in a sweep.
-    pub fn is_crossing(&self) -> bool {
-        matches!(self, Self::Crossing { .. })
-    }
 }
 
 /// The names that claims may refer to. A list that is unknown because of another error is `None`
@@ -229,7 +148,7 @@ pub(super) fn claim(At { value, spot }: &At<ClaimDocument>, all: &Names) -> Resu
     let at = points(document, all);
     let ((topology, (expectation, margin)), ((id, source), at)) =
         both(both(topology, expectation), both(both(names, source), at))?;
-    Ok(Claim {
+    let claim = Claim {
         id,
         source,
         says: document.says.clone(),
@@ -239,7 +158,15 @@ pub(super) fn claim(At { value, spot }: &At<ClaimDocument>, all: &Names) -> Resu
         margin,
         topology,
         at,
-    })
+        up_to: document.up_to.is_some(),
+        exceeded: document.exceeded.as_ref().map(|at| at.value),
+        assume: document.assume,
+        ours: document.ours.clone(),
+    };
+    if let Some(metrics) = all.metrics {
+        exceeded::check(&claim, document, metrics)?;
+    }
+    Ok(claim)
 }
 
 fn expectation(claim: &ClaimDocument, spot: Spot, all: &Names) -> Result<Expectation, Failure> {

@@ -280,6 +280,12 @@ pub(super) struct ClaimDocument {
     pub(super) between: Option<At<Ends>>,
     /// Expected mean, with a tolerance of 10 %.
     pub(super) about: Option<At<String>>,
+    /// Expected gain at the best sweep point.
+    pub(super) up_to: Option<At<String>>,
+    pub(super) exceeded: Option<At<super::Exceeded>>,
+    pub(super) assume: Option<longhaul_report::statistics::Assumption>,
+    #[serde(default)]
+    pub(super) ours: Vec<String>,
     pub(super) at_least: Option<At<String>>,
     pub(super) at_most: Option<At<String>>,
     /// Claims that the mean is greater than the mean of the strategy named here.

@@ -31,7 +31,8 @@ mod tree;
 mod trials;
 mod value;
 
-pub use claim::{Claim, Expectation, Points, Source};
+pub(crate) use bounds::decimal;
+pub use claim::{Claim, Exceeded, Expectation, Points, Source};
 pub use cross_check::Bound;
 pub use document::EntryDocument;
 pub(crate) use document::Scale;

@@ -50,7 +50,7 @@ pub(super) fn caveats(results: &Results) -> Vec<String> {
         }
     }
     points.push(format!(
-        "Intervals are Student's t, 95 %, over {}, taken as independent draws. They say nothing of what all trials share, \
+        "Intervals of metrics are Student's t, 95 %, over {}, taken as independent draws. They say nothing of what all trials share, \
          such as the kind of topology or the distribution of service times.",
         results.interval_words()
     ));

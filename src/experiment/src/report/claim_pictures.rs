@@ -9,6 +9,7 @@ use longhaul_report::plot::{Axis, Bar, BarGroup, Bars, Bound, Lines, Picture};
 use super::blocks::{bar, capital, figure, heights, marks};
 use super::results::Results;
 use super::sweep;
+use super::verdict::method;
 
 /// Returns a figure for each testable claim: a bar chart of the means, or curves over the sweep if
 /// the claim compares sweep points.
@@ -155,9 +156,12 @@ fn side(
     let topology = topology.and_then(|name| point.topology(name));
     let cells = topology.map_or_else(|| cells.clone(), |topology| cells.on(topology));
     let mut bar = bar(metric, number, &cells);
-    if let Some(absent) = results.absent(index, number, &key, topology) {
-        bar.text = absent.to_string();
-    }
+    let interval = method(claim, metric, results).mean(&cells);
+    bar.interval = interval.map(|interval| interval.ends);
+    bar.text = results
+        .omitted(index, number, &key, topology)
+        .or_else(|| Some(metric.with_interval(bar.value?, interval, false)))
+        .unwrap_or_default();
     Some(bar)
 }
 

@@ -1,11 +1,13 @@
 //! The report section on claims: a table of their verdicts, and an explanation of how to read it.
 
+use std::collections::BTreeSet;
+
 use longhaul_report::page::{Block, Cell, PageTable, Section, Tone};
 
 use super::blocks::{section as titled, table};
 use super::claim_pictures;
 use super::results::Results;
-use super::verdict::{Judged, Verdict};
+use super::verdict::{Judged, Verdict, explain_assumptions};
 
 pub(super) fn section(results: &Results, judged: &[Judged]) -> Section {
     let has_ids = judged.iter().any(|claim| claim.id.is_some());
@@ -29,6 +31,18 @@ pub(super) fn section(results: &Results, judged: &[Judged]) -> Section {
     let caption = "Claims and their verdicts in this run";
     let table = Block::Table(table(caption, &head, rows.collect()));
     let mut blocks = vec![table, Block::Text(explanation(results))];
+    blocks.extend(explain_assumptions(judged).into_iter().map(Block::Text));
+    let ours: BTreeSet<&str> = judged
+        .iter()
+        .flat_map(|claim| &claim.ours)
+        .map(String::as_str)
+        .collect();
+    if !ours.is_empty() {
+        let ours = Vec::from_iter(ours).join("; ");
+        blocks.push(Block::Text(format!(
+            "Our own formulas and constants: {ours}."
+        )));
+    }
     let pictures = claim_pictures::pictures(results);
     if !pictures.is_empty() {
         blocks.push(Block::Fold("A picture of each claim".to_owned(), pictures));
@@ -38,7 +52,7 @@ pub(super) fn section(results: &Results, judged: &[Judged]) -> Section {
 
 fn row(claim: &Judged) -> [Cell; 4] {
     let tone = match claim.verdict {
-        Verdict::Held => Tone::Yes,
+        Verdict::Held | Verdict::Exceeded => Tone::Yes,
         Verdict::NotHeld => Tone::No,
         Verdict::Depends | Verdict::Unclear | Verdict::NotTestable => Tone::Open,
     };
@@ -56,7 +70,7 @@ fn row(claim: &Judged) -> [Cell; 4] {
         says,
         verdict,
         Cell::plain(&claim.expected),
-        Cell::plain(&claim.seen),
+        Cell::plain(claim.evidence()),
     ]
 }
 
@@ -67,7 +81,7 @@ pub(super) fn short_table(judged: &[Judged]) -> PageTable {
             Cell::new(claim.id.as_deref().unwrap_or("–"), Tone::Short),
             Cell::plain(&claim.says),
             Cell::new(claim.verdict.word(), Tone::Short),
-            Cell::plain(&claim.seen),
+            Cell::plain(claim.evidence()),
         ]
     });
     let head = ["id", "claim", "verdict", "seen"];
@@ -85,6 +99,6 @@ fn explanation(results: &Results) -> String {
     };
     format!(
         "A claim held if the whole 95 % interval is where the claim says, and did not if none of it is; otherwise it is \
-         unclear.{swept} Strategies are compared trial by trial: those of one topology and repetition {shared}."
+         unclear. Unless the plan assumes otherwise, these intervals are wider than those of the results below.{swept} Strategies are compared trial by trial: those of one topology and repetition {shared}."
     )
 }

@@ -3,22 +3,21 @@
 //! Trials are paired by their swept values, topology, strategy and repetition. With equal seeds,
 //! both trials of a pair use the same random numbers.
 
-use std::collections::BTreeMap;
+mod judge;
+mod plot;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 use serde::Serialize;
 
-use super::blocks::picture;
-use super::figures::padded;
 use super::results::Results;
-use super::{ReportError, results};
-use crate::outcome::{Better, MetricUnit};
+use super::{ReportError, TrialCounts, results};
 use crate::plan::number_and_unit;
 use crate::run::{MetricDescription, RunDirectory};
 use longhaul_core::wording::{excerpt, shown_path};
-use longhaul_report::plot::{Axis, Line, LinePoint, Lines};
-use longhaul_report::statistics::Cells;
+use longhaul_report::statistics::{Assumption, Cells};
 
 #[derive(Debug, thiserror::Error)]
 pub enum ComparisonError {
@@ -83,8 +82,7 @@ impl Tolerance {
 #[serde(rename_all = "camelCase")]
 pub enum Change {
     Better,
-    /// The whole confidence interval of the change is within the tolerance, or all paired trials
-    /// are equal.
+    /// The whole confidence interval of the change is within the tolerance.
     Same,
     /// The metric got worse, but possibly by no more than the tolerance.
     Worse,
@@ -134,12 +132,39 @@ pub struct Row {
     /// The 95 % confidence interval of the difference, after minus before.
     pub interval: Option<(f64, f64)>,
     pub change: Change,
+    /// The difference beyond which a change is a regression.
+    pub tolerance: Option<f64>,
+    pub assumes: Option<Assumption>,
+    /// The trials of the earlier and of the later run.
+    pub trials: [TrialCounts; 2],
+    #[serde(skip)]
+    p_value: f64,
     /// The formatted values before and after, and their difference.
     #[serde(skip)]
     pub texts: [String; 3],
 }
 
 impl Row {
+    /// Returns the assumption and the trials without a value, as text.
+    pub fn remarks(&self) -> String {
+        let assumes = self
+            .assumes
+            .map(|assumption| format!("assumes {}", assumption.name()));
+        let gaps = ["before", "after"]
+            .into_iter()
+            .zip(self.trials)
+            .filter(|(_, counts)| !counts.is_complete())
+            .map(|(run, counts)| format!("{run}: {counts}"));
+        let equal = (self.pairs > 1 && self.interval.is_none())
+            .then(|| "all differences are equal".to_owned());
+        assumes
+            .into_iter()
+            .chain(equal)
+            .chain(gaps)
+            .collect::<Vec<_>>()
+            .join("; ")
+    }
+
     pub fn case(&self) -> String {
         if self.varied.is_empty() {
             self.strategy.clone()
@@ -155,12 +180,13 @@ pub struct Comparison {
     pub notes: Vec<String>,
 }
 
-/// Compares two runs on `metrics`, which default to the main metrics of the earlier run.
+/// Compares two runs on `metrics`, which default to all metrics of the earlier run.
 pub fn compare(
     before: &Path,
     after: &Path,
     metrics: &[String],
     tolerance: Option<&Tolerance>,
+    assume: Option<Assumption>,
 ) -> Result<Comparison, ComparisonError> {
     let earlier = RunDirectory::existing(before).map_err(ReportError::from)?;
     let later = RunDirectory::existing(after).map_err(ReportError::from)?;
@@ -168,33 +194,100 @@ pub fn compare(
         results(&earlier.0, &earlier.1, None)?,
         results(&later.0, &later.1, None)?,
     ];
-    let [old, new] = &runs;
-    let new_cases: BTreeMap<_, _> = cases(new, false).into_iter().collect();
-    let metrics = choose_metrics(&runs, metrics)?;
-    let mut rows = Vec::new();
-    let mut is_disjoint = true;
-    for (key, old_case) in cases(old, true) {
-        let new_case = new_cases.get(&key).copied();
-        for metric in &metrics {
-            let (cells, shared) = paired_cells(&runs, old_case, new_case, &metric.name);
-            is_disjoint &= shared == 0;
-            if cells[0].trials() > 0 {
-                rows.push(row(metric, &key, &cells, tolerance)?);
-            }
-        }
-    }
-    if is_disjoint {
+    let comparison = compare_results(&runs, metrics, tolerance, assume)?;
+    if comparison.rows.is_empty() {
         return Err(ComparisonError::Disjoint(
             before.to_path_buf(),
             after.to_path_buf(),
         ));
     }
-    rows.sort_by_key(|row| metrics.iter().position(|metric| metric.name == row.metric));
+    Ok(comparison)
+}
+
+/// Returns no rows if the runs have no trials in common.
+pub(super) fn compare_results(
+    runs: &[Results; 2],
+    names: &[String],
+    tolerance: Option<&Tolerance>,
+    assume: Option<Assumption>,
+) -> Result<Comparison, ComparisonError> {
+    let [old, new] = runs;
+    let new_cases: BTreeMap<_, _> = cases(new, false).into_iter().collect();
+    let metrics = choose_metrics(runs, names)?;
+    let fits = |metric: &MetricDescription| {
+        tolerance.is_none_or(|tolerance| tolerance.size(metric, 0.0).is_ok())
+    };
+    let may_misfit = names.is_empty() && metrics.iter().any(|metric| fits(metric));
+    let mut rows = Vec::new();
+    let mut misfits = Vec::new();
+    let mut is_disjoint = true;
+    for metric in metrics {
+        let tolerance = if may_misfit && !fits(metric) {
+            misfits.push(metric.name.as_str());
+            Some(&Tolerance::Relative(0.0))
+        } else {
+            tolerance
+        };
+        for (key, old_case) in cases(old, true) {
+            let new_case = new_cases
+                .get(&key)
+                .copied()
+                .filter(|_| has_metric(new, metric));
+            let (cells, shared) = paired_cells(runs, old_case, new_case, &metric.name);
+            is_disjoint &= shared == 0;
+            let counts =
+                |run: &Results, (point, strategy)| run.counts(point, strategy, &metric.name, None);
+            let trials = [
+                counts(old, old_case),
+                new_case.map(|case| counts(new, case)).unwrap_or_default(),
+            ];
+            let is_unmeasured =
+                |counts: &TrialCounts| counts.empty + counts.not_run == counts.planned;
+            if trials.iter().all(is_unmeasured) {
+                continue;
+            }
+            let row = judge::row(metric, &key, &cells, trials, tolerance, assume)?;
+            if tolerance.is_some()
+                && row.pairs == 1
+                && row.change != Change::Missing
+                && trials
+                    .iter()
+                    .any(|counts| counts.planned - counts.not_run == 1)
+            {
+                return Err(ComparisonError::TooFew(excerpt(&row.strategy)));
+            }
+            rows.push(row);
+        }
+    }
+    if is_disjoint {
+        rows.clear();
+    }
     let mut notes = Vec::new();
-    if earlier.1.seed != later.1.seed {
+    if old.description.seed != new.description.seed {
         notes.push("the seeds differ, so the intervals are wider than they need be".to_owned());
     }
+    if !misfits.is_empty() {
+        notes.push(format!(
+            "the tolerance is 0 for metrics in other units: {}",
+            misfits.join(", ")
+        ));
+    }
+    let discounted = judge::discount_chance(&mut rows);
+    if discounted > 0 {
+        notes.push(format!("{discounted} of {} rows are beyond the tolerance, but may be so by chance; add repetitions, or choose metrics with --metric", rows.len()));
+    }
+    let assumptions: BTreeSet<_> = rows.iter().filter_map(|row| row.assumes).collect();
+    notes.extend(
+        assumptions
+            .iter()
+            .map(|assumption| format!("assumes {}: {}", assumption.name(), assumption.meaning())),
+    );
     Ok(Comparison { rows, notes })
+}
+
+fn has_metric(run: &Results, metric: &MetricDescription) -> bool {
+    run.metric(&metric.name)
+        .is_some_and(|own| own.unit == metric.unit)
 }
 
 fn choose_metrics<'a>(
@@ -205,18 +298,22 @@ fn choose_metrics<'a>(
         .description
         .metrics
         .iter()
-        .filter(|metric| {
-            new.metric(&metric.name)
-                .is_some_and(|other| other.unit == metric.unit)
-        })
+        .filter(|metric| has_metric(new, metric))
         .collect();
-    let names = if names.is_empty() {
-        old.written().facts.report().headlines()
-    } else {
-        names.iter().map(String::as_str).collect()
-    };
+    if names.is_empty() {
+        let headlines = old.written().facts.report().headlines();
+        let mut all: Vec<_> = old.description.metrics.iter().collect();
+        all.sort_by_key(|metric| {
+            headlines
+                .iter()
+                .position(|name| *name == metric.name)
+                .unwrap_or(usize::MAX)
+        });
+        return Ok(all);
+    }
     names
-        .into_iter()
+        .iter()
+        .map(String::as_str)
         .map(|name| {
             shared
                 .iter()
@@ -317,119 +414,6 @@ fn paired_cells(
     }
     ([before, after].map(Cells::new), shared)
 }
-
-fn row(
-    metric: &MetricDescription,
-    (varied, strategy): &Key,
-    [all, after]: &[Cells; 2],
-    tolerance: Option<&Tolerance>,
-) -> Result<Row, ComparisonError> {
-    let before = if after.trials() == 0 {
-        all.clone()
-    } else {
-        all.paired_with(after)
-    };
-    let difference = after.minus(&before).estimate();
-    let [old, new] = [&before, after].map(|cells| cells.estimate().map(|estimate| estimate.mean));
-    let interval = difference.and_then(|estimate| estimate.half.map(|_| estimate.bounds()));
-    let size = tolerance
-        .map(|tolerance| tolerance.size(metric, old.unwrap_or(0.0)))
-        .transpose()?;
-    let change = match (interval, metric.better) {
-        _ if after.trials() < all.trials() => Change::Missing,
-        (Some((low, high)), Better::Less) => Change::judge((low, high), size),
-        (Some((low, high)), Better::More) => Change::judge((-high, -low), size),
-        (None, _) if size.is_some() => return Err(ComparisonError::TooFew(excerpt(strategy))),
-        (None, _) => Change::Unclear,
-    };
-    let texts = [
-        old.map(|mean| metric.value(mean)),
-        new.map(|mean| metric.value(mean)),
-        difference.map(|estimate| metric.difference(estimate)),
-    ];
-    Ok(Row {
-        metric: metric.name.clone(),
-        unit: MetricUnit::name(metric.unit),
-        strategy: strategy.clone(),
-        varied: varied.clone(),
-        pairs: after.trials(),
-        before: old,
-        after: new,
-        interval,
-        change,
-        texts: texts.map(|text| text.unwrap_or_else(|| "–".to_owned())),
-    })
-}
-
-impl Comparison {
-    /// Returns charts for each metric, showing the change and its confidence interval for each
-    /// strategy and sweep point. A chart shows relative changes if all its earlier means are
-    /// positive, and absolute ones otherwise.
-    pub fn charts(&self) -> Vec<Lines> {
-        let mut charts = Vec::new();
-        for rows in self
-            .rows
-            .chunk_by(|a, b| a.metric == b.metric)
-            .flat_map(|rows| rows.chunks(MAX_CHART_ROWS))
-        {
-            let is_relative = rows
-                .iter()
-                .all(|row| row.before.is_some_and(|mean| mean > 0.0));
-            let mut points = Vec::new();
-            for (index, row) in rows.iter().rev().enumerate() {
-                let (Some(before), Some(after)) = (row.before, row.after) else {
-                    continue;
-                };
-                let factor = if is_relative { 100.0 / before } else { 1.0 };
-                let (low, high) = row.interval.unwrap_or((after - before, after - before));
-                points.push(LinePoint::level(
-                    (after - before) * factor,
-                    index as f64,
-                    (low * factor, high * factor),
-                ));
-                // Insert a gap, so that no line connects the points.
-                points.push(LinePoint::level(f64::NAN, f64::NAN, (0.0, 0.0)));
-            }
-            let title = format!(
-                "change of {} ({})",
-                rows[0].metric,
-                if is_relative {
-                    "% of before"
-                } else {
-                    rows[0].unit
-                }
-            );
-            let x = padded(Axis::over(
-                &title,
-                points
-                    .iter()
-                    .flat_map(|point| [point.edges.0.0, point.edges.1.0])
-                    .chain([0.0]),
-            ));
-            let y = Axis::steps(
-                "",
-                rows.iter().rev().map(|row| excerpt(&row.case())).collect(),
-            );
-            let line = Line {
-                name: String::new(),
-                category: 0,
-                points,
-            };
-            let subtitle = vec![
-                "dot: mean of the paired differences".to_owned(),
-                "bar: 95 % interval".to_owned(),
-            ];
-            let mut chart = picture("After minus before", subtitle, (x, y), vec![line]);
-            chart.events.push((0.0, "no change".to_owned()));
-            chart.signs = true;
-            charts.push(chart);
-        }
-        charts
-    }
-}
-
-/// Maximum number of rows per chart, so that their labels fit.
-const MAX_CHART_ROWS: usize = 14;
 
 #[cfg(test)]
 mod tests {

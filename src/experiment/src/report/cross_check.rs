@@ -6,6 +6,7 @@ use longhaul_report::page::{Block, Cell, Section, Tone};
 use longhaul_report::statistics::Estimate;
 
 use super::blocks::{section as titled, table};
+use super::gaps::TrialCounts;
 use super::results::{Results, cells};
 
 /// One metric of one strategy in the lab and in simulation.
@@ -19,12 +20,13 @@ struct Comparison<'a> {
     difference: Estimate,
     /// The largest difference of the means that the plan allows, in the metric's unit.
     max: f64,
+    counts: TrialCounts,
 }
 
 impl Comparison<'_> {
-    /// Returns `true` if the difference of the means is within the plan's bound.
+    /// Returns `true` if every trial gave a value, and the means agree within the plan's bound.
     fn is_within(&self) -> bool {
-        self.difference.mean.abs() <= self.max
+        !self.counts.has_losses() && self.difference.mean.abs() <= self.max
     }
 }
 
@@ -54,6 +56,7 @@ fn comparisons<'a>(results: &'a Results) -> Vec<Comparison<'a>> {
                     simulated,
                     difference,
                     max: bound.most,
+                    counts: results.counts(0, number, &metric.name, None),
                 });
             }
         }
@@ -84,9 +87,11 @@ pub(super) fn section(results: &Results) -> Option<Section> {
     }
     let rows = all.iter().map(|comparison| {
         let (text, tone) = if comparison.is_within() {
-            ("✓ within", Tone::Yes)
+            ("✓ within".to_owned(), Tone::Yes)
+        } else if comparison.counts.has_losses() {
+            (format!("? {}", comparison.counts), Tone::Open)
         } else {
-            ("✗ not within", Tone::No)
+            ("✗ not within".to_owned(), Tone::No)
         };
         vec![
             Cell::plain(&comparison.metric.what),

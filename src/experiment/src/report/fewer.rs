@@ -2,6 +2,7 @@
 
 use std::cmp::Ordering;
 
+use crate::plan::TrialId;
 use crate::run::{Description, MetricDescription, TrialRecord};
 
 use super::results::{Conditions, Results, TrialTables};
@@ -54,9 +55,18 @@ impl ReducedRun {
             || "first".to_owned(),
             |metric| format!("best by the mean of: {}", metric.what),
         );
+        let mut conditions = results.conditions.clone();
+        conditions.failed = conditions
+            .failed
+            .iter()
+            .filter_map(|id| {
+                let strategy = kept.binary_search(&id.strategy).ok()?;
+                Some(TrialId { strategy, ..*id })
+            })
+            .collect();
         Some(Self {
             description,
-            conditions: results.conditions.clone(),
+            conditions,
             records: results
                 .records
                 .iter()

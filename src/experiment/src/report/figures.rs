@@ -6,6 +6,8 @@
 use std::collections::BTreeMap;
 
 use super::blocks::{capital, figure, is_wide, mean_point, picture};
+use super::gaps::TrialCounts;
+use super::marks::{Omissions, separate, unanswered};
 use super::numbers::Numbers;
 use super::results::{Absent, Results};
 use crate::outcome::limits;
@@ -21,6 +23,9 @@ struct Sample<'a> {
     strategy: usize,
     cells: Cells,
     absent: Option<Absent>,
+    counts: TrialCounts,
+    /// The mean share of requests that the metric leaves out.
+    unanswered: f64,
 }
 
 impl<'a> Sample<'a> {
@@ -66,7 +71,10 @@ pub(super) fn blocks(results: &Results, wanted: &Figure) -> Vec<Block> {
             };
             figure(
                 &name,
-                format!("{}; bars are 95 % intervals of the mean.", chart.title),
+                format!(
+                    "{}; bars are 95 % intervals of the mean.",
+                    chart.title.replace('\n', ", ")
+                ),
                 chart,
             )
         })
@@ -85,7 +93,8 @@ pub(super) fn charts(results: &Results, figure: &Figure) -> Vec<Lines> {
     let title = figure
         .title
         .clone()
-        .unwrap_or_else(|| format!("{} against {}", capital(&metric.what), figure.x));
+        .unwrap_or_else(|| format!("{} against {}", capital(&metric.what), figure.x))
+        .replace('\n', " ");
     let mut subtitle: Vec<String> = figure
         .at
         .iter()
@@ -106,6 +115,7 @@ pub(super) fn charts(results: &Results, figure: &Figure) -> Vec<Lines> {
     for value in values(&samples, panel) {
         let mut lines: BTreeMap<Vec<usize>, Line> = BTreeMap::new();
         let mut gaps: BTreeMap<Vec<usize>, (f64, String)> = BTreeMap::new();
+        let mut omissions = Omissions::default();
         for sample in samples.iter().filter(|sample| sample.get(panel) == value) {
             let key: Vec<usize> = series
                 .iter()
@@ -120,6 +130,7 @@ pub(super) fn charts(results: &Results, figure: &Figure) -> Vec<Lines> {
                 .entry(key.clone())
                 .or_insert_with(|| line(sample, &series, &key));
             let x = positions[sample.get(&figure.x)];
+            omissions.add(x, &line.name, sample.counts, sample.unanswered);
             line.points.push(mean_point(
                 x,
                 &sample.cells,
@@ -135,6 +146,9 @@ pub(super) fn charts(results: &Results, figure: &Figure) -> Vec<Lines> {
         for line in &mut lines {
             line.points.sort_by(|a, b| a.at.0.total_cmp(&b.at.0));
         }
+        if matches!(x.spacing, Spacing::Steps(_)) {
+            separate(&mut lines);
+        }
         shorten_legend(&mut lines, &series);
         let mut chart = picture(
             &title,
@@ -142,11 +156,10 @@ pub(super) fn charts(results: &Results, figure: &Figure) -> Vec<Lines> {
             (x.clone(), Axis::percent("")),
             lines,
         );
-        // Figures for papers have no titles, so the axis title identifies the panel.
         if !panel.is_empty() {
-            chart.x.title = format!("{}; {}", x.title, label(panel, value));
+            chart.title = format!("{title}\n{}", label(panel, value));
         }
-        chart.events = gaps.into_values().collect();
+        chart.events = gaps.into_values().chain(omissions.events()).collect();
         chart.signs = true;
         charts.push(chart);
     }
@@ -203,6 +216,8 @@ fn samples<'a>(results: &'a Results, figure: &Figure) -> Vec<Sample<'a>> {
                     strategy,
                     cells: topology.map_or_else(|| cells.clone(), |topology| cells.on(topology)),
                     absent: results.absent(index, strategy, &figure.y, *topology),
+                    counts: results.counts(index, strategy, &figure.y, *topology),
+                    unanswered: unanswered(results, index, strategy, &figure.y, *topology),
                 });
             }
         }

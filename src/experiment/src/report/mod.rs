@@ -23,7 +23,9 @@ mod cross_check;
 mod document;
 mod fewer;
 mod figures;
+mod gaps;
 mod given;
+mod marks;
 mod matrices;
 mod metrics;
 mod numbers;
@@ -32,6 +34,7 @@ mod results;
 mod sweep;
 pub mod text;
 mod trials;
+mod units;
 mod verdict;
 
 pub use blocks::{capital, extent, figure, heights, mean_point, picture, table, tops, wide_axis};
@@ -39,10 +42,12 @@ pub use document::quoted;
 pub use fewer::MAX_PICTURED;
 #[allow(deprecated)]
 pub use fewer::MOST_PICTURED;
+pub use gaps::TrialCounts;
 pub use given::Given;
 pub use results::Conditions;
 pub use results::{Results, TrialTables};
 pub use trials::trial_summary;
+pub(crate) use verdict::explain_assumptions;
 pub use verdict::{Judged, Verdict, verdicts};
 
 use std::collections::BTreeMap;
@@ -57,10 +62,14 @@ use super::run::{
     write_atomic,
 };
 use super::table::Table;
+use longhaul_core::formats::Named;
 use longhaul_formats::{ReadError, ReadOptions};
 use longhaul_report::latex;
 use longhaul_report::page::{Page, PageTable, html};
 use longhaul_report::plot::{ENDINGS, Lines, Paper, PlotError, converted, panels};
+
+/// Format of `verdicts.json`.
+const VERDICTS: &str = "longhaul/verdicts/v1";
 
 /// Pixels per unit in PNGs, enough for print.
 const PNG_SCALE: f32 = 2.0;
@@ -133,10 +142,15 @@ fn results<'a>(
     add_metrics_by_request(directory, description, &mut records)?;
     let is_timed = records.iter().any(|record| directory.is_timed(record));
     let tcp = directory.tcp_states(&records)?;
+    let mut conditions = Conditions::new(record, is_timed, directory.outline().clone(), tcp);
+    conditions.failed = crate::campaign::missing(directory, description);
+    conditions
+        .failed
+        .retain(|id| directory.has_failed(directory.outline().original(*id)));
     Ok(Results {
         description,
         records,
-        conditions: Conditions::new(record, is_timed, directory.outline().clone(), tcp),
+        conditions,
         simulated: directory.simulated()?,
     })
 }
@@ -170,6 +184,11 @@ impl Report {
     pub fn write(&self, output: &Path, paper: Paper) -> Result<usize, ReportError> {
         let metrics = self.metrics.to_csv();
         write_atomic(&output.join("metrics.csv"), metrics.as_bytes())?;
+        let verdicts = Named {
+            format: VERDICTS,
+            document: BTreeMap::from([("claims", &self.judged)]),
+        };
+        write_atomic(&output.join("verdicts.json"), verdicts.to_json().as_bytes())?;
         let figures = self.page.figures();
         let pictures = figures
             .iter()
@@ -311,3 +330,6 @@ fn optional(directory: &RunDirectory, file: &str) -> Result<Option<String>, Dire
         }),
     }
 }
+
+#[cfg(test)]
+mod calibration;

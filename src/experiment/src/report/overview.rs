@@ -149,7 +149,12 @@ pub(super) fn best(
         let (low, high) = estimate.bounds();
         estimate.half.is_some() && (low > 0.0 || high < 0.0)
     });
-    Some((first, is_sure))
+    let is_complete = [first, means[1].0].iter().all(|strategy| {
+        !results
+            .counts(number, *strategy, &metric.name, None)
+            .has_losses()
+    });
+    Some((first, is_sure && is_complete))
 }
 
 /// Plots a metric by strategy as bars with one dot per trial, or as boxes on a logarithmic axis if
@@ -169,7 +174,7 @@ pub(super) fn figure(
     );
     let name = format!("metric-{}", metric.name);
     let is_whole = cells.iter().enumerate().all(|(number, cells)| {
-        cells.trials() > 0 && results.absent(0, number, &metric.name, None).is_none()
+        cells.trials() > 0 && results.omitted(0, number, &metric.name, None).is_none()
     });
     if let Some(value) = same(&values).filter(|_| is_whole) {
         let what = capital(&metric.what);
@@ -177,7 +182,7 @@ pub(super) fn figure(
     }
     // A logarithmic axis cannot show zero.
     if !metric.is_percent() && is_wide(&values) && !values.contains(&0.0) {
-        let picture = wide(point, metric, &cells, &values);
+        let picture = wide(results, point, metric, &cells, &values);
         return blocks::figure(&name, caption, picture);
     }
     let groups: Vec<BarGroup> = cells
@@ -185,8 +190,8 @@ pub(super) fn figure(
         .enumerate()
         .map(|(number, cells)| {
             let mut bar = bar(metric, number, cells);
-            if let Some(absent) = results.absent(0, number, &metric.name, None) {
-                bar.text = absent.to_string();
+            if let Some(omitted) = results.omitted(0, number, &metric.name, None) {
+                bar.text = omitted;
             }
             BarGroup {
                 name: point.strategies[number].name.clone(),
@@ -220,6 +225,7 @@ fn same(values: &[f64]) -> Option<f64> {
 }
 
 fn wide(
+    results: &Results,
     point: &PointDescription,
     metric: &MetricDescription,
     cells: &[Cells],
@@ -239,9 +245,10 @@ fn wide(
             .enumerate()
             .map(|(category, cells)| Spread {
                 name: point.strategies[category].name.clone(),
-                note: cells
-                    .estimate()
-                    .map_or_else(String::new, |estimate| metric.value(estimate.mean)),
+                note: results
+                    .omitted(0, category, &metric.name, None)
+                    .or_else(|| Some(metric.value(cells.estimate()?.mean)))
+                    .unwrap_or_default(),
                 category,
                 values: cells.values(),
             })

@@ -1,20 +1,20 @@
-//! A run's results by sweep point, strategy and metric, and the formatting of metric values.
+//! A run's results by sweep point, strategy and metric.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use serde_json::Value;
 
-use crate::outcome::{Better, MetricUnit, Table, limits};
-use crate::plan::{Outline, Testbed};
+use crate::outcome::{Better, Table};
+use crate::plan::{Outline, Testbed, TrialId};
 use crate::run::{
     Description, MetricDescription, PointDescription, TcpRecord, TrialRecord, occurrences,
 };
 use crate::table::TableRow;
 use longhaul_report::number;
-use longhaul_report::statistics::{Cells, Estimate, Printed, interval_words};
+use longhaul_report::statistics::{Cells, interval_words};
 
-use super::bimodal::{Mode, modes};
+use super::bimodal::modes;
 use super::blocks::counted;
 
 /// The results of a possibly unfinished run.
@@ -37,6 +37,8 @@ pub struct Conditions {
     /// A caveat if computing times were measured on a busy machine.
     pub(super) busy: Option<String>,
     pub(super) outline: Outline,
+    /// The trials whose last attempt failed.
+    pub(super) failed: Vec<TrialId>,
     /// The TCP settings in force, each with its number of trials.
     pub(super) tcp: Vec<(TcpRecord, usize)>,
 }
@@ -52,6 +54,7 @@ impl Conditions {
             left: record.and_then(|record| record["left"].as_u64()),
             busy: record.filter(|_| is_timed).and_then(busy),
             outline,
+            failed: Vec::new(),
             tcp,
         }
     }
@@ -220,10 +223,16 @@ impl Results<'_> {
             Some(groups) => Some(metric.format_modes(groups)),
             None => cells.estimate().map(|estimate| metric.bare(estimate)),
         };
-        match (mean, self.absent(point, strategy, &metric.name, topology)) {
-            (mean, None) => mean.unwrap_or_else(|| "–".to_owned()),
-            (None, Some(absent)) => absent.label.to_owned(),
-            (Some(mean), Some(absent)) => format!("{mean}; {absent}"),
+        let omitted = self.omitted(point, strategy, &metric.name, topology);
+        let failed = self.counts(point, strategy, &metric.name, topology).failed;
+        match (mean, omitted) {
+            (Some(mean), None) => mean,
+            (Some(mean), Some(omitted)) => format!("{mean}; {omitted}"),
+            (None, Some(omitted)) if failed > 0 => omitted,
+            (None, _) => self
+                .absent(point, strategy, &metric.name, topology)
+                .map_or("–", |absent| absent.label)
+                .to_owned(),
         }
     }
 
@@ -260,6 +269,7 @@ impl Results<'_> {
             .into_iter()
             .map(|(caveat, count)| format!("{caveat} ({})", counted(count, "trial")))
             .chain(self.conditions.outline.notes.iter().cloned())
+            .chain(self.loss_notes())
     }
 
     /// Describes the TCP settings with which the trials ran.
@@ -289,168 +299,6 @@ impl Results<'_> {
         match self.conditions.outline.look {
             0 => text,
             look => format!("{text}, widened for look {look} of --until-decided"),
-        }
-    }
-}
-
-impl MetricDescription {
-    /// Returns the metric's description with its unit, for axes and table headers.
-    pub(crate) fn heading(&self) -> String {
-        match self.unit {
-            MetricUnit::Share => format!("{} (%)", self.what),
-            MetricUnit::Index => format!("{} (0 to 1)", self.what),
-            MetricUnit::Factor | MetricUnit::Count => self.what.clone(),
-            MetricUnit::PerSecond => format!("{} (1/s)", self.what),
-            unit => format!("{} ({})", self.what, unit.name()),
-        }
-    }
-
-    pub(crate) fn prefers(&self, a: f64, b: f64) -> bool {
-        match self.better {
-            Better::More => a > b,
-            Better::Less => a < b,
-        }
-    }
-
-    /// Clamps an interval to the metric's possible range.
-    pub(crate) fn possible(&self, (low, high): (f64, f64)) -> (f64, f64) {
-        let (min, max) = limits(&self.name, self.unit);
-        (low.clamp(min, max), high.clamp(min, max))
-    }
-
-    pub(crate) fn is_percent(&self) -> bool {
-        self.unit == MetricUnit::Share
-    }
-
-    fn factor(&self) -> f64 {
-        if self.is_percent() { 100.0 } else { 1.0 }
-    }
-
-    fn unit_word(&self) -> &'static str {
-        match self.unit {
-            MetricUnit::Share => " %",
-            MetricUnit::Index | MetricUnit::Factor | MetricUnit::Count => "",
-            MetricUnit::Milliseconds => " ms",
-            MetricUnit::Seconds => " s",
-            MetricUnit::Bytes => " bytes",
-            MetricUnit::Kilobytes => " kB",
-            MetricUnit::Megabytes => " MB",
-            MetricUnit::PerSecond => "/s",
-            MetricUnit::BitsPerSecond => " bit/s",
-            MetricUnit::KilobitsPerSecond => " kbit/s",
-            MetricUnit::MegabitsPerSecond => " Mbit/s",
-            MetricUnit::GigabitsPerSecond => " Gbit/s",
-            MetricUnit::KilobyteMilliseconds => " KB·ms",
-        }
-    }
-
-    /// Returns the number of decimals that shows two significant digits of the confidence
-    /// interval's half-width. Without an interval, returns the unit's default.
-    fn decimals(&self, half: Option<f64>) -> usize {
-        let (usual, max) = match self.unit {
-            MetricUnit::Share => (1, 2),
-            MetricUnit::Index => (3, 3),
-            MetricUnit::Factor | MetricUnit::Seconds | MetricUnit::GigabitsPerSecond => (2, 3),
-            MetricUnit::Milliseconds
-            | MetricUnit::PerSecond
-            | MetricUnit::KilobitsPerSecond
-            | MetricUnit::MegabitsPerSecond
-            | MetricUnit::Kilobytes
-            | MetricUnit::Megabytes => (1, 3),
-            MetricUnit::KilobyteMilliseconds => (0, 0),
-            MetricUnit::Count | MetricUnit::Bytes | MetricUnit::BitsPerSecond => (0, 1),
-        };
-        #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // clamped
-        match half
-            .map(|half| half * self.factor())
-            .filter(|half| *half > 0.0)
-        {
-            Some(half) => (1.0 - half.log10().floor()).clamp(0.0, f64::from(max)) as usize,
-            None => usual,
-        }
-    }
-
-    pub(crate) fn value(&self, value: f64) -> String {
-        // Show two digits of a time that would round to zero.
-        let small = self.unit == MetricUnit::Milliseconds && value > 0.0 && value < 0.1;
-        let is_fraction =
-            self.unit == MetricUnit::Count && value.abs() < 10.0 && value.fract() != 0.0;
-        let decimals = if is_fraction {
-            2
-        } else if small {
-            self.decimals(Some(value)).max(1)
-        } else {
-            self.decimals(None)
-        };
-        format!(
-            "{}{}",
-            number(value * self.factor(), decimals, false),
-            self.unit_word()
-        )
-    }
-
-    fn is_bounded(&self) -> bool {
-        matches!(self.unit, MetricUnit::Share | MetricUnit::Index)
-    }
-
-    /// Returns `true` if the two modes of a bimodal result differ enough to be reported.
-    /// Metrics that are a fraction or an index must differ by at least 0.05.
-    fn tells_apart(&self, [(first, _), (second, _)]: &[Mode; 2]) -> bool {
-        !self.is_bounded() || (first - second).abs() >= 0.05
-    }
-
-    /// Formats the two modes of a bimodal result, as in "98.5 in 3 trials, 10.2 in 1".
-    fn format_modes(&self, [(usual, often), (other, times)]: [Mode; 2]) -> String {
-        let often = counted(often, "trial");
-        format!(
-            "{} in {often}, {} in {times}",
-            self.format_value(usual),
-            self.format_value(other)
-        )
-    }
-
-    fn format_value(&self, value: f64) -> String {
-        number(value * self.factor(), self.decimals(None), false)
-    }
-
-    pub(crate) fn bare(&self, estimate: Estimate) -> String {
-        let unit = "";
-        Printed {
-            unit,
-            ..self.printed(estimate)
-        }
-        .text(estimate)
-    }
-
-    pub(crate) fn estimate(&self, estimate: Estimate) -> String {
-        self.printed(estimate).text(estimate)
-    }
-
-    /// Formats a difference with its confidence interval, in percentage points if the metric is a
-    /// percentage.
-    pub(crate) fn difference(&self, estimate: Estimate) -> String {
-        let (min, max) = limits(&self.name, self.unit);
-        let unit = if self.is_percent() {
-            " points"
-        } else {
-            self.unit_word()
-        };
-        Printed {
-            unit,
-            limits: (min - max, max - min),
-            signed: true,
-            ..self.printed(estimate)
-        }
-        .text(estimate)
-    }
-
-    fn printed(&self, estimate: Estimate) -> Printed<'static> {
-        Printed {
-            decimals: self.decimals(estimate.half),
-            factor: self.factor(),
-            unit: self.unit_word(),
-            limits: limits(&self.name, self.unit),
-            signed: false,
         }
     }
 }

@@ -230,6 +230,16 @@ fn against_two(
     {
         subtitle.push("=: all strategies are equal".to_owned());
     }
+    let omitting = points
+        .iter()
+        .flat_map(|point| {
+            (0..strategies.len())
+                .filter_map(|number| results.omitted(*point, number, &metric.name, None))
+        })
+        .count();
+    if omitting > 0 {
+        subtitle.push(format!("trials without a value in {omitting} of the cells"));
+    }
     let seen = points
         .iter()
         .flat_map(|point| (0..strategies.len()).filter_map(move |number| mean(point, number)));

@@ -123,6 +123,20 @@ pub fn summary(results: &Results, judged: &[Judged]) -> Summary {
         }
         let _ = writeln!(text, "  to be seen: {}", OneLine(&claim.expected));
         let _ = writeln!(text, "  seen:       {}", OneLine(&claim.seen));
+        for assumption in &claim.assumes {
+            let _ = writeln!(
+                text,
+                "  assumes:    {}: {}",
+                assumption.name(),
+                assumption.meaning()
+            );
+        }
+        if let Some(needs) = &claim.needs {
+            let _ = writeln!(text, "  needs:      {needs}");
+        }
+        for ours in &claim.ours {
+            let _ = writeln!(text, "  ours:       {}", OneLine(ours));
+        }
         if let Some(deviation) = &claim.deviation {
             let _ = writeln!(text, "  otherwise:  {}", OneLine(deviation));
         }

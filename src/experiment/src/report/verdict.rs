@@ -2,31 +2,43 @@
 //! claimed bounds.
 
 mod compare;
+mod points;
 mod words;
 
-use crate::plan::{Claim, Points, Source};
+use std::collections::BTreeSet;
+
+use serde::Serialize;
+
+use crate::outcome::limits;
+use crate::plan::{Claim, MAX_REPETITIONS, Points, Source};
 use crate::run::MetricDescription;
+use longhaul_report::statistics::{Assumption, MIN_TOPOLOGIES, Method};
 
 use self::compare::compare;
+use self::points::{at_best_point, over_points};
 use self::words::{expected, values_in_words};
+use super::gaps::TrialCounts;
 use super::results::Results;
 
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub enum Verdict {
     /// The whole 95 % confidence interval is within the claimed bounds.
     Held,
+    /// The whole confidence interval is on the better side of the claimed figure.
+    Exceeded,
     /// The whole confidence interval is outside the claimed bounds.
     NotHeld,
     /// The claim held at one sweep point but not at another.
     Depends,
-    /// The confidence interval straddles a bound, or there are too few trials to compute one.
+    /// The confidence interval straddles a bound, there is none, or trials gave no value.
     #[default]
     Unclear,
     /// The plan marks the claim as not testable here.
     NotTestable,
 }
 
-#[derive(Debug, Clone, Default, PartialEq)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct Judged {
     /// Short name of the claim.
@@ -40,15 +52,50 @@ pub struct Judged {
     /// The observed value as text, with the sample size.
     pub seen: String,
     pub verdict: Verdict,
+    /// The conditions under which the verdict's risk is at most 5 %.
+    pub assumes: BTreeSet<Assumption>,
+    /// Advice on how to decide an unclear claim.
+    pub needs: Option<String>,
+    /// The trials of each side of the claim, summed over the judged sweep points.
+    pub trials: TrialCounts,
+    /// Formulas and constants that the experimenter chose.
+    pub ours: Vec<String>,
+}
+
+impl Judged {
+    /// Returns the observed value with the assumptions and advice, for a table cell.
+    pub(crate) fn evidence(&self) -> String {
+        let mut parts = vec![self.seen.clone()];
+        parts.extend(
+            self.assumes
+                .iter()
+                .map(|assumption| format!("assumes {}", assumption.name())),
+        );
+        parts.extend(self.needs.iter().map(|needs| format!("needs {needs}")));
+        parts.join("; ")
+    }
+}
+
+/// Returns a sentence for each assumption that the verdicts make.
+pub(crate) fn explain_assumptions<'a>(judged: impl IntoIterator<Item = &'a Judged>) -> Vec<String> {
+    let all: BTreeSet<_> = judged
+        .into_iter()
+        .flat_map(|claim| &claim.assumes)
+        .collect();
+    all.into_iter()
+        .map(|assumption| format!("“Assumes {}”: {}.", assumption.name(), assumption.meaning()))
+        .collect()
 }
 
 /// A verdict on a claim and what it is based on.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, Default, PartialEq)]
 struct Finding {
     verdict: Verdict,
     seen: String,
     /// `Some(true)` if the value is above its bounds, and `Some(false)` if it is below them.
     is_above: Option<bool>,
+    assumes: BTreeSet<Assumption>,
+    trials: TrialCounts,
 }
 
 impl Finding {
@@ -57,8 +104,13 @@ impl Finding {
         Self {
             verdict,
             seen,
-            is_above: None,
+            ..Self::default()
         }
+    }
+
+    fn assuming(mut self, assumptions: impl IntoIterator<Item = Assumption>) -> Self {
+        self.assumes.extend(assumptions);
+        self
     }
 
     /// Records whether a value that refutes the claim lies above or below the claimed bounds.
@@ -71,10 +123,15 @@ impl Finding {
 }
 
 impl Verdict {
+    fn confirms(self) -> bool {
+        matches!(self, Self::Held | Self::Exceeded)
+    }
+
     /// Returns the verdict as a short phrase.
     pub fn word(self) -> &'static str {
         match self {
             Self::Held => "held",
+            Self::Exceeded => "exceeded",
             Self::NotHeld => "not held",
             Self::Depends => "depends",
             Self::Unclear => "unclear",
@@ -85,6 +142,7 @@ impl Verdict {
     pub fn sign(self) -> &'static str {
         match self {
             Self::Held => "✓",
+            Self::Exceeded => "↑",
             Self::NotHeld => "✗",
             Self::Depends => "±",
             Self::Unclear => "?",
@@ -99,11 +157,17 @@ pub fn verdicts(results: &Results) -> Vec<Judged> {
         .description
         .claims
         .iter()
-        .map(|claim| judge(claim, results))
+        .map(|claim| {
+            let judged = judge(claim, results);
+            Judged {
+                needs: needs(claim, &judged, results),
+                ..judged
+            }
+        })
         .collect()
 }
 
-fn judge(claim: &Claim, results: &Results) -> Judged {
+pub(super) fn judge(claim: &Claim, results: &Results) -> Judged {
     let name = claim.expectation.metric();
     let metric = name.and_then(|name| results.metric(name));
     let (expected, finding) = match (name, metric) {
@@ -112,7 +176,10 @@ fn judge(claim: &Claim, results: &Results) -> Judged {
             let expected = "cannot be tested here".to_owned();
             (expected, Finding::new(Verdict::NotTestable, reason))
         }
-        (Some(_), Some(metric)) => (expected(claim, metric), find(claim, metric, results)),
+        (Some(_), Some(metric)) => (
+            expected(claim, metric),
+            find(claim, metric, results, method(claim, metric, results)),
+        ),
         (Some(name), None) => {
             let seen = format!("this run has no {name}");
             (String::new(), Finding::new(Verdict::Unclear, seen))
@@ -126,6 +193,10 @@ fn judge(claim: &Claim, results: &Results) -> Judged {
         expected,
         seen: finding.seen,
         verdict: finding.verdict,
+        assumes: finding.assumes,
+        needs: None,
+        trials: finding.trials,
+        ours: claim.ours.clone(),
     }
 }
 
@@ -137,169 +208,118 @@ fn source_in_words(source: &Source) -> String {
         .join(", ")
 }
 
+pub(super) fn method(claim: &Claim, metric: &MetricDescription, results: &Results) -> Method {
+    Method::new(
+        limits(&metric.name, metric.unit),
+        claim.assume,
+        results.conditions.outline.look,
+    )
+}
+
+/// Estimates the sample that would decide an unclear claim, if further trials were like these.
+fn needs(claim: &Claim, judged: &Judged, results: &Results) -> Option<String> {
+    if judged.verdict != Verdict::Unclear {
+        return None;
+    }
+    if !judged.trials.is_complete() {
+        return Some("a value from every trial".to_owned());
+    }
+    let metric = results.metric(claim.expectation.metric()?)?;
+    let method = method(claim, metric, results);
+    let decides = |method| find(claim, metric, results, method).verdict != Verdict::Unclear;
+    let topologies = if claim.topology.is_some() {
+        1
+    } else {
+        results.written().topologies.len()
+    };
+    let (present, unit) = match results.description.repetitions as usize {
+        _ if topologies >= MIN_TOPOLOGIES => (topologies, "topologies"),
+        1 if topologies == 1 => return Some("more than one repetition".to_owned()),
+        repetitions => (repetitions, "repetitions"),
+    };
+    let sizes: Vec<usize> = (present + 1..=MAX_REPETITIONS as usize).collect();
+    let first = sizes.partition_point(|size| {
+        !decides(Method {
+            weight: *size as f64 / present as f64,
+            ..method
+        })
+    });
+    let sample = match sizes.get(first) {
+        Some(size) => format!("about {size} {unit}"),
+        None => format!("other bounds, as {MAX_REPETITIONS} such {unit} would not decide"),
+    };
+    let stated = [
+        (Assumption::Deterministic, "deterministic"),
+        (Assumption::Normal, "normal"),
+    ]
+    .into_iter()
+    .find(|(assumption, _)| {
+        decides(Method {
+            assume: Some(*assumption),
+            ..method
+        })
+    });
+    Some(match stated {
+        Some((_, name)) => format!("{sample}, or `assume: {name}` if that is known"),
+        None => sample,
+    })
+}
+
 /// Judges a claim at the sweep points that it applies to.
-fn find(claim: &Claim, metric: &MetricDescription, results: &Results) -> Finding {
-    let judged: Vec<(String, Finding)> = results
-        .description
-        .points
-        .iter()
-        .enumerate()
-        .filter(|(_, point)| match &claim.at {
+fn find(claim: &Claim, metric: &MetricDescription, results: &Results, method: Method) -> Finding {
+    let points = &results.description.points;
+    let selected: Vec<usize> = (0..points.len())
+        .filter(|point| match &claim.at {
+            _ if claim.expectation.is_crossing() => *point == 0,
             None | Some(Points::Everywhere) => true,
-            Some(Points::With(values)) => values.iter().all(|value| point.varied.contains(value)),
-        })
-        .take(if claim.expectation.is_crossing() {
-            1
-        } else {
-            usize::MAX
-        })
-        .map(|(number, point)| {
-            let finding = compare(claim, metric, results, number);
-            (values_in_words(&point.varied), finding)
+            Some(Points::With(values)) => values
+                .iter()
+                .all(|value| points[*point].varied.contains(value)),
         })
         .collect();
-    over_points(judged, claim.at.is_some())
-}
-
-/// Combines the findings at several sweep points into one.
-///
-/// The first point's verdict is used, unless the claim held there and failed elsewhere. If `all` is
-/// set, the claim applies to every point. The verdict is then `Depends` if the claim held at any
-/// point and failed at another. One unclear point turns `Held` into `Unclear`, and one failure
-/// turns `Unclear` into `NotHeld`.
-fn over_points(mut judged: Vec<(String, Finding)>, all: bool) -> Finding {
-    if judged.is_empty() {
-        return Finding::new(Verdict::Unclear, "this run has no such point of the sweep");
-    }
-    let count = judged.len();
-    let (first_point, first) = judged.remove(0);
-    let with = |verdict| {
-        let mut others = judged.iter().filter(|(_, other)| other.verdict == verdict);
-        let (point, finding) = others.next()?;
-        Some((point, finding, others.count()))
-    };
-    let worst = match first.verdict {
-        Verdict::Held => with(Verdict::NotHeld)
-            .map(|found| (Verdict::Depends, found))
-            .or_else(|| {
-                let found = with(Verdict::Unclear).filter(|_| all)?;
-                Some((Verdict::Unclear, found))
-            }),
-        Verdict::NotHeld if all => {
-            // If one point is above the bounds and another below, the claim holds somewhere between
-            // them.
-            let opposite = judged.iter().find(|(_, other)| {
-                first
-                    .is_above
-                    .zip(other.is_above)
-                    .is_some_and(|(own, other)| own != other)
-            });
-            with(Verdict::Held)
-                .or(opposite.map(|(point, finding)| (point, finding, 0)))
-                .map(|found| (Verdict::Depends, found))
-        }
-        Verdict::Unclear if all => with(Verdict::NotHeld).map(|found| {
-            let turns = with(Verdict::Held).is_some();
-            let verdict = if turns {
-                Verdict::Depends
-            } else {
-                Verdict::NotHeld
-            };
-            (verdict, found)
-        }),
-        _ => None,
-    };
-    let Some((verdict, (point, finding, others))) = worst else {
-        let seen = match first.verdict {
-            Verdict::Held if all && count > 1 => {
-                format!("at all {count} points; at {first_point}: {}", first.seen)
+    let all = claim.at.is_some();
+    let combine = |first: Method, others: Method| {
+        let mut judged = Vec::new();
+        let mut assumes = BTreeSet::new();
+        let mut trials = TrialCounts::default();
+        for point in &selected {
+            let method = if judged.is_empty() { first } else { others };
+            let finding = compare(claim, metric, results, *point, method);
+            if finding.verdict != Verdict::Unclear {
+                assumes.extend(&finding.assumes);
             }
-            _ if all && count > 1 => format!("at {first_point}: {}", first.seen),
-            _ => first.seen,
-        };
-        return Finding::new(first.verdict, seen);
-    };
-    let word = match (first.is_above, finding.is_above) {
-        (Some(true), Some(false)) => "below the claim",
-        (Some(false), Some(true)) => "above the claim",
-        _ => finding.verdict.word(),
-    };
-    let more = match others {
-        0 => String::new(),
-        1 => ", and at another point".to_owned(),
-        _ => format!(", and at {others} other points"),
-    };
-    let prefix = if all {
-        format!("at {first_point}: ")
-    } else {
-        String::new()
-    };
-    let seen = format!(
-        "{prefix}{}; {word} at {point}: {}{more}",
-        first.seen, finding.seen
-    );
-    Finding::new(verdict, seen)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::Verdict::{Depends, Held, NotHeld, Unclear};
-    use super::*;
-
-    #[test]
-    fn verdict_is_depends_if_results_lie_on_both_sides_of_bounds() {
-        let finding = over_points(failed_points([99.4, 39.5]), true);
-        assert_eq!(
-            (finding.verdict, finding.seen.as_str()),
-            (
-                Verdict::Depends,
-                "at 99.4: seen; below the claim at 39.5: seen"
-            )
-        );
-        assert_eq!(
-            over_points(failed_points([99.4, 99.9]), true).verdict,
-            Verdict::NotHeld
-        );
-    }
-
-    fn failed_points(values: [f64; 2]) -> Vec<(String, Finding)> {
-        values
-            .map(|value| {
-                (
-                    format!("{value}"),
-                    Finding::new(Verdict::NotHeld, "seen").with_side(value, (81.0, 99.0)),
-                )
-            })
-            .to_vec()
-    }
-
-    #[test]
-    fn verdicts_at_sweep_points_are_combined() {
-        for (verdicts, claimed_for_all, expected) in [
-            (&[Held][..], false, Held),
-            (&[Held, Unclear], false, Held),
-            (&[Held, Unclear], true, Unclear),
-            (&[Held, Unclear, NotHeld], false, Depends),
-            (&[Held, Unclear, NotHeld], true, Depends),
-            (&[Held, Held], true, Held),
-            (&[NotHeld, Held], false, NotHeld),
-            (&[NotHeld, Held], true, Depends),
-            (&[NotHeld, Unclear], true, NotHeld),
-            (&[Unclear, Held, NotHeld], true, Depends),
-            (&[Unclear, NotHeld], false, Unclear),
-            (&[Unclear, NotHeld], true, NotHeld),
-            (&[], true, Unclear),
-        ] {
-            let judged = verdicts
-                .iter()
-                .enumerate()
-                .map(|(number, verdict)| (format!("rate {number}"), Finding::new(*verdict, "so")));
-            let found = over_points(judged.collect(), claimed_for_all);
-            assert_eq!(found.verdict, expected, "{verdicts:?} {claimed_for_all}");
+            trials = trials + finding.trials;
+            judged.push((values_in_words(&points[*point].varied), finding));
         }
-        let judged = [Held, NotHeld, Held, NotHeld]
-            .map(|verdict| ("here".to_owned(), Finding::new(verdict, "so")));
-        let seen = over_points(judged.to_vec(), false).seen;
-        assert_eq!(seen, "so; not held at here: so, and at another point");
+        let finding = if claim.up_to {
+            at_best_point(&judged)
+        } else {
+            over_points(judged, all)
+        };
+        if finding.verdict == Verdict::Unclear {
+            assumes.clear();
+        }
+        Finding {
+            assumes,
+            trials,
+            ..finding
+        }
+    };
+    // A verdict that any one point can cause divides the risk among them. One that needs all points
+    // to agree is wrong only if a particular point is.
+    let divided = method.among(selected.len());
+    if selected.len() == 1 || !all && !claim.up_to {
+        return combine(method, divided);
+    }
+    let finding = combine(method, method);
+    let is_unanimous = if claim.up_to {
+        finding.verdict == Verdict::NotHeld
+    } else {
+        finding.verdict.confirms()
+    };
+    if is_unanimous || finding.verdict == Verdict::Unclear {
+        finding
+    } else {
+        combine(divided, divided)
     }
 }

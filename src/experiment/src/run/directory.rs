@@ -305,6 +305,11 @@ impl RunDirectory {
         write_atomic(&folder.join(CONVERSATION), &failure.conversation)
     }
 
+    /// Returns `true` if the last attempt at a trial failed.
+    pub(crate) fn has_failed(&self, id: TrialId) -> bool {
+        self.failure_folder(id).join("failure.txt").exists()
+    }
+
     /// Returns the folder for the files of a failed trial.
     pub fn failure_folder(&self, id: TrialId) -> PathBuf {
         self.path.join(FAILED).join(id.to_string())

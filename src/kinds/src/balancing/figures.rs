@@ -10,6 +10,7 @@ use longhaul_core::topology::NodeName;
 use longhaul_core::units::Span;
 use longhaul_experiment::kind::Shown;
 use longhaul_experiment::report::{Given, TrialTables, figure, picture};
+use longhaul_experiment::run::TrialRecord;
 use longhaul_experiment::table::LatencyShare;
 use longhaul_report::number;
 use longhaul_report::page::Block;
@@ -21,6 +22,13 @@ use longhaul_report::statistics::{Cells, FiveNumberSummary};
 impl Shown for BalancingFacts {
     fn headlines(&self) -> Vec<&str> {
         vec!["clientsOk", "requestsOk", "jain", "p90"]
+    }
+
+    fn unanswered(&self, metric: &str, record: &TrialRecord) -> Option<f64> {
+        match metric {
+            "p50" | "p90" | "p99" => record.metric("failures"),
+            _ => None,
+        }
     }
 
     fn figures(&self, given: &Given) -> Vec<Block> {

@@ -20,4 +20,4 @@ placement:
   time: 500ms                      # time limit per placement; without it, each policy decides when to stop
 
 claims:                            # judged by the run, with 95 % intervals
-  - {says: the search is at most a tenth above the best, metric: ratio, of: search, atMost: 1.1}
+  - {says: TraDE costs at most twice the best, metric: ratio, of: TraDE, atMost: 2, assume: normal}

@@ -5,6 +5,7 @@ use super::tally::{HistoryRow, KindRow, RECOVERY, SecondRow};
 use crate::curves::{Curves, seconds};
 use longhaul_experiment::kind::{ByRequest, Shown};
 use longhaul_experiment::report::{self, Given, TrialTables, figure, table, tops};
+use longhaul_experiment::run::TrialRecord;
 use longhaul_experiment::table::{Table, TableRow};
 use longhaul_report::page::{Block, Cell};
 use longhaul_report::plot::{Axis, Bar, BarGroup, Bars, Bound, Line, LinePoint, Lines};
@@ -16,6 +17,13 @@ const CAVEAT: &str = "In simulation each service has its own cores, so only capa
 impl Shown for ReschedulingFacts {
     fn headlines(&self) -> Vec<&str> {
         vec!["meanTime", "onTarget", "good", "moves"]
+    }
+
+    fn unanswered(&self, metric: &str, record: &TrialRecord) -> Option<f64> {
+        match metric {
+            "meanTime" | "p50" | "p95" | "p99" => Some(1.0 - record.metric("good")?),
+            _ => None,
+        }
     }
 
     fn figures(&self, given: &Given) -> Vec<Block> {

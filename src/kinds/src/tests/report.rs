@@ -26,8 +26,8 @@ const HEAD: &str = "apiVersion: longhaul/v1\nname: it\nquestion: Is <b>this</b> 
                     \x20 service: {time: {logNormal: {mean: 5ms, cv: 0.5}}}\n  instances: {on: [n1, n2]}\n\
                     \x20 clients: {each: 2, rate: 10/s, arrivals: poisson}\n\
                     timeline:\n  - {at: 10s, do: {remove: i2}}\n\
-                    claims:\n  - {says: \"nearly all <u>\", metric: requestsOk, of: round-robin, between: [0.9, 1]}\n\
-                    \x20 - {says: better, metric: requestsOk, of: round-robin, above: \"<script>x\"}\n\
+                    claims:\n  - {says: \"nearly all <u>\", metric: requestsOk, of: round-robin, between: [0.9, 1], assume: normal}\n\
+                    \x20 - {says: better, metric: requestsOk, of: round-robin, above: \"<script>x\", assume: deterministic}\n\
                     \x20 - {says: elsewhere, notTestable: \"it has & no hardware\"}\n";
 
 const ONE_AXIS: &str = "sweep: [{vary: balancing.service.time.logNormal.mean, over: [4ms, 6ms], label: service time}]\n";
@@ -291,7 +291,7 @@ fn claims_about_request_kind_use_trial_tables() {
                 rescheduling: {application: social.yaml, nodes: {cpu: 1000, memory: 8192}, duration: 5s, load: {rate: 20/s},\
                 \x20 service: {time: {fixed: 2ms}}, trigger: {every: 2s, target: 150ms, window: 5s, coolDown: 10s}}\n\
                 sweep: [{vary: rescheduling.load.rate, over: [40/s], label: rate}]\nclaims:\n\
-                \x20 - {id: F1, says: so, metric: good, request: compose-post, of: still, atLeast: 99%, at: {rate: 40/s},\
+                \x20 - {id: F1, says: so, metric: good, request: compose-post, of: still, atLeast: 99%, assume: deterministic, at: {rate: 40/s},\
                 \x20 source: {paper: TraDE, place: figure 1}}\n";
     let folder = tempfile::tempdir().expect("a folder");
     let plan = Plan::load(
@@ -388,7 +388,7 @@ fn placement_report_matches_snapshot() {
                 strategies: [{policy: kubernetes}, {policy: random}]\nplacement:\n\
                 \x20 services: {alike: {count: [4, 8], cpu: 1000, memory: 1024}}\n\
                 \x20 nodes: {cpu: 4000, memory: 8192}\n  start: nowhere\n\
-                claims:\n  - {says: farther, metric: latency, of: kubernetes, topology: large, relativeTo: small, between: [1, 9]}\n";
+                claims:\n  - {says: farther, metric: latency, of: kubernetes, topology: large, relativeTo: small, between: [1, 9], assume: deterministic}\n";
     run_plan(text, usize::MAX, folder.path());
     write_report(folder.path(), folder.path());
     let judged = compose(folder.path()).0;

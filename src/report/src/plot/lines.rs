@@ -3,7 +3,7 @@
 use super::axes::{Axis, Frame};
 use super::chart::{Chart, sides};
 use super::legend::{Key, dash, draw_marker};
-use super::svg::{GREY, Point, Svg, TICK, TICK_SIZE, path};
+use super::svg::{AXIS, AXIS_SIZE, GREY, Point, Svg, TICK, TICK_SIZE, path};
 use super::text::{cut, width};
 use super::{Bound, Paper};
 use crate::palette::category;
@@ -18,6 +18,7 @@ const MAX_EVENTS: usize = 100;
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Lines {
+    /// The title. A second line names a panel, and stands above the plot even without a heading.
     pub title: String,
     /// Subtitle parts: the description, the sample size and what the bands mean.
     pub subtitle: Vec<String>,
@@ -75,6 +76,11 @@ pub fn lines(picture: &Lines) -> String {
 }
 
 impl Lines {
+    /// Returns the title, and the name of the panel, which may be empty.
+    pub(super) fn titles(&self) -> (&str, &str) {
+        self.title.split_once('\n').unwrap_or((&self.title, ""))
+    }
+
     pub(super) fn draw(&self, paper: Paper) -> String {
         let height = paper.height(PLOT_HEIGHT);
         let draws_events = self.events.len() <= MAX_EVENTS;
@@ -88,9 +94,11 @@ impl Lines {
             subtitle.push(format!("{shown} of {} events are named", events.len()));
         }
         let rows = names.iter().flatten().map(|(_, row, _)| row + 1).max();
+        let (title, panel) = self.titles();
+        let events_height = rows.unwrap_or(0) as f64 * EVENT_ROW;
         let (mut svg, frame) = Chart {
             paper,
-            title: &self.title,
+            title,
             subtitle: &subtitle,
             x: &self.x,
             y: &self.y,
@@ -101,11 +109,22 @@ impl Lines {
                 .map(|line| (Key::Line(line.category, self.signs), line.name.clone()))
                 .collect(),
             bounds: &self.bounds,
-            gap: 8.0 + rows.unwrap_or(0) as f64 * EVENT_ROW,
+            gap: 8.0 + events_height + if panel.is_empty() { 0.0 } else { EVENT_ROW },
             height,
             below: Frame::below(&self.x),
         }
         .draw();
+        if !panel.is_empty() {
+            let at = (
+                f64::midpoint(frame.left, frame.right),
+                frame.top - events_height - 6.0,
+            );
+            svg.text(
+                at,
+                AXIS.middle(),
+                &cut(panel, AXIS_SIZE, frame.right - frame.left),
+            );
+        }
         draw_events(&mut svg, &frame, events, &names);
         for line in &self.lines {
             if self.signs {
@@ -119,7 +138,7 @@ impl Lines {
         }
         frame.draw_ticks(&mut svg);
         frame.draw_x_labels(&mut svg);
-        svg.finish(&self.title)
+        svg.finish(&self.title.replace('\n', ", "))
     }
 }
 

@@ -14,6 +14,7 @@ mod chart;
 mod course;
 mod files;
 mod font;
+mod forest;
 mod grid;
 mod heading;
 mod heat_map;
@@ -37,13 +38,15 @@ pub use boxes::{Boxes, Spread, boxes};
 pub use cdf::{ErrorCdf, error_cdf};
 pub use course::{Course, CoursePath, CoursePoint, course};
 pub use files::{ENDINGS, PlotError, converted, png};
+#[doc(hidden)]
+pub use forest::{ForestPanel, ForestRow, forest};
 pub use grid::{Grid, GridCell, grid};
 pub use heat_map::heat_map;
 #[doc(hidden)]
 pub use legend::mixed_category;
 pub use lines::{Line, LinePoint, Lines, lines};
 #[doc(hidden)]
-pub use panels::{panels, stacked};
+pub use panels::panels;
 pub use paper::Paper;
 pub use picture::Picture;
 pub use stacks::{Part, StackPanel, Stacks, stacks};

@@ -10,18 +10,10 @@ const TWO_COLUMNS: f64 = 600.0;
 
 /// Draws `charts` under the first one's heading. In a single column, they also share its legend.
 pub fn panels(charts: &[Lines], paper: Paper) -> String {
-    arrange(charts, paper, if paper.width < TWO_COLUMNS { 1 } else { 2 })
-}
-
-/// Like [`panels`], but always in a single column.
-pub fn stacked(charts: &[Lines], paper: Paper) -> String {
-    arrange(charts, paper, 1)
-}
-
-fn arrange(charts: &[Lines], paper: Paper, columns: usize) -> String {
+    let columns = if paper.width < TWO_COLUMNS { 1 } else { 2 };
     let (title, subtitle) = charts
         .first()
-        .map_or(("", &[][..]), |first| (&first.title, &first.subtitle));
+        .map_or(("", &[][..]), |first| (first.titles().0, &first.subtitle));
     let heading = Heading::on(paper, title, subtitle);
     let cell = Paper {
         width: paper.width / columns as f64,

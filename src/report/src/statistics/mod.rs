@@ -1,12 +1,15 @@
 //! Summary statistics: means with confidence intervals, and quantiles for box plots.
 
+mod bounded;
+mod method;
 mod paired;
 mod printed;
 mod ratio;
 mod student;
 
 pub use longhaul_core::statistics::interpolated as quantile;
-pub use paired::{Cells, interval_words};
+pub use method::{Assumption, Interval, Method};
+pub use paired::{Cells, MIN_TOPOLOGIES, interval_words};
 pub use printed::Printed;
 pub use ratio::Ratio;
 pub use student::{cumulative, quantile_975};

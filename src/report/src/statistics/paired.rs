@@ -7,7 +7,7 @@ use super::{Estimate, Ratio};
 /// With at least this many topologies, each topology's mean is treated as one independent sample.
 /// The confidence interval then generalizes to similar topologies, and extra repetitions cannot
 /// narrow it unduly.
-const MIN_TOPOLOGIES: usize = 3;
+pub const MIN_TOPOLOGIES: usize = 3;
 
 /// The values of one metric, one per topology and repetition.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -97,7 +97,7 @@ impl Cells {
 
     /// Returns the independent samples: the per-topology means if there are at least three
     /// topologies, otherwise all values.
-    fn independent(&self) -> Vec<f64> {
+    pub(super) fn independent(&self) -> Vec<f64> {
         let mut topologies: BTreeMap<usize, Vec<f64>> = BTreeMap::new();
         for ((topology, _), value) in &self.values {
             topologies.entry(*topology).or_default().push(*value);

@@ -34,8 +34,23 @@ impl Printed<'_> {
         if low >= min - rounding && high <= max + rounding {
             return format!("{mean} ± {}{unit}", self.format(half, false));
         }
-        let low = self.format(low.max(min), self.signed);
-        let high = self.format(high.min(max), self.signed);
+        self.range(estimate.mean, (low.max(min), high.min(max)))
+    }
+
+    /// Formats a mean with an interval that need not be symmetric.
+    #[doc(hidden)]
+    pub fn with_ends(&self, mean: f64, (low, high): (f64, f64)) -> String {
+        let half = self.format(high - mean, false);
+        if half == self.format(mean - low, false) {
+            format!("{} ± {half}{}", self.format(mean, self.signed), self.unit)
+        } else {
+            self.range(mean, (low, high))
+        }
+    }
+
+    fn range(&self, mean: f64, (low, high): (f64, f64)) -> String {
+        let unit = self.unit;
+        let [mean, low, high] = [mean, low, high].map(|value| self.format(value, self.signed));
         let to = if self.signed { " to " } else { "–" };
         format!("{mean}{unit} ({low}{to}{high}{unit})")
     }

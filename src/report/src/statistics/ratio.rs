@@ -33,14 +33,19 @@ impl Ratio {
     }
 
     pub(super) fn at_look(pairs: &[(f64, f64)], look: u32) -> Option<Self> {
+        Self::with_factor(pairs, factor(pairs.len().saturating_sub(1), look))
+    }
+
+    /// Estimates the ratio with the critical value `factor`.
+    pub(super) fn with_factor(pairs: &[(f64, f64)], factor: f64) -> Option<Self> {
         let (dividends, divisors): (Vec<f64>, Vec<f64>) = pairs.iter().copied().unzip();
-        let dividend = Estimate::at_look(&dividends, look)?;
+        let dividend = Estimate::from_samples(&dividends)?;
         let divisor = Estimate::from_samples(&divisors)?;
         let value = dividend.mean / divisor.mean;
-        let interval = dividend.half.map(|half| {
+        let interval = dividend.half.map(|_| {
             if value.is_finite() {
-                fieller(pairs, value, divisor, look)
-            } else if dividend.mean > half {
+                fieller(pairs, value, divisor, factor)
+            } else if dividend.mean > factor * dividend.sd / (pairs.len() as f64).sqrt() {
                 (f64::INFINITY, f64::INFINITY)
             } else {
                 (0.0, f64::INFINITY)
@@ -85,9 +90,9 @@ fn format_ratio(value: f64) -> String {
 
 /// Returns Fieller's confidence interval around `value`: the ratios r for which a t-test does not
 /// reject a zero mean of dividend − r × divisor.
-fn fieller(pairs: &[(f64, f64)], value: f64, divisor: Estimate, look: u32) -> (f64, f64) {
+fn fieller(pairs: &[(f64, f64)], value: f64, divisor: Estimate, factor: f64) -> (f64, f64) {
     let n = pairs.len() as f64;
-    let scale = factor(pairs.len() - 1, look).powi(2) / (n * (n - 1.0));
+    let scale = factor.powi(2) / (n * (n - 1.0));
     // With r = value + d the test is a d² + 2 b d − c ≤ 0. Residuals keep the sums exact where the
     // pairs are proportional.
     let mut a = divisor.mean.powi(2);

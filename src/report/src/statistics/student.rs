@@ -61,8 +61,18 @@ pub(super) fn factor(degrees: usize, look: u32) -> f64 {
     if look == 0 {
         return quantile_975(degrees);
     }
-    let tail = 0.025 / (f64::from(look) * (f64::from(look) + 1.0));
-    bisect(1.0 - tail, degrees, 1.0 / tail)
+    critical(degrees, tail_at(look))
+}
+
+/// Returns the risk that interim analysis `look` may take on each side.
+pub(super) fn tail_at(look: u32) -> f64 {
+    0.025 / (f64::from(look) * (f64::from(look) + 1.0)).max(1.0)
+}
+
+/// Returns the value that t exceeds with the probability `tail`, which is at most 2.5 %.
+pub(super) fn critical(degrees: usize, tail: f64) -> f64 {
+    // More degrees take longer, and would narrow an interval by less than 1 %.
+    bisect(1.0 - tail, degrees.min(500), 1.0 / tail)
 }
 
 fn bisect(probability: f64, degrees: usize, mut high: f64) -> f64 {

@@ -4,11 +4,11 @@ mod crossing;
 
 use super::words::values_in_words;
 use super::{Finding, Verdict};
-use crate::outcome::limits;
-use crate::plan::{Claim, Expectation};
+use crate::plan::{Claim, Exceeded, Expectation};
+use crate::report::gaps::TrialCounts;
 use crate::report::results::{Absent, Results};
 use crate::run::MetricDescription;
-use longhaul_report::statistics::{Cells, Estimate};
+use longhaul_report::statistics::{Assumption, Cells, Interval, Method, Ratio};
 
 /// Judges a claim at one sweep point, where 0 is the plan as written. Claims that two curves cross
 /// use all points.
@@ -17,39 +17,52 @@ pub(super) fn compare(
     metric: &MetricDescription,
     results: &Results,
     point: usize,
+    method: Method,
 ) -> Finding {
+    let judge = Judge {
+        metric,
+        method,
+        better: claim.better_side(metric.better),
+        up_to: claim.up_to,
+    };
     let topology = claim.topology.as_deref();
     let name = claim.metric_key(&metric.name);
     let side_on = |strategy: &str, topology| Side::new(results, point, &name, strategy, topology);
     let side = |strategy: &str| side_on(strategy, topology);
+    let quotient = |bounds, sides: [Side; 2]| counted(judge.quotient(bounds, &sides), &sides);
+    let ordered =
+        |order, sides: [Side; 2]| counted(judge.ordered(order, claim.margin, &sides), &sides);
     match &claim.expectation {
         Expectation::NotTestable(why) => Finding::new(Verdict::NotTestable, why.clone()),
         Expectation::Between { of, bounds, .. } => {
-            let Side { cells, absent } = side(of);
-            match absent {
-                Some(absent) => unreached(absent, *bounds),
-                None => between(metric, *bounds, &cells),
-            }
+            let side = side(of);
+            let finding = match side.absent {
+                Some(absent) => judge.unreached(absent, *bounds),
+                None => judge.between(*bounds, &side.cells),
+            };
+            counted(finding, [&side])
         }
         Expectation::Growth {
             of, from, bounds, ..
         } => {
-            let sides = [side(of), side_on(of, Some(from))];
-            incomparable(&sides)
-                .unwrap_or_else(|| growth(metric, *bounds, (&sides[0].cells, &sides[1].cells)))
+            let mut sides = [side(of), side_on(of, Some(from))];
+            sides[1].name = format!("{of} on {from}");
+            let finding = incomparable(&sides)
+                .unwrap_or_else(|| judge.growth(*bounds, (&sides[0].cells, &sides[1].cells)));
+            counted(finding, &sides)
         }
         Expectation::Ratio {
             of, over, bounds, ..
-        } => quotient(metric, *bounds, (of, over), &[side(of), side(over)]),
+        } => quotient(*bounds, [side(of), side(over)]),
         Expectation::Rise {
             of, from, bounds, ..
         } => {
             let Some(earlier) = counterpart(results, point, from) else {
                 return Finding::new(Verdict::Unclear, "this run has no such point of the sweep");
             };
-            let baseline = Side::new(results, earlier, &name, of, topology);
-            let label = format!("{of} at {}", values_in_words(from));
-            quotient(metric, *bounds, (of, &label), &[side(of), baseline])
+            let mut baseline = Side::new(results, earlier, &name, of, topology);
+            baseline.name = format!("{of} at {}", values_in_words(from));
+            quotient(*bounds, [side(of), baseline])
         }
         Expectation::Crossing {
             of,
@@ -58,22 +71,34 @@ pub(super) fn compare(
             bounds,
             ..
         } => {
-            let points = crossing::sweep_points(results, topology, &metric.name, (of, with), over);
-            crossing::judge(*bounds, (of, with), points)
+            let sides = crossing::sides(results, topology, &metric.name, (of, with), over);
+            let finding = crossing::judge(*bounds, (of, with), &sides, method);
+            counted(finding, sides.iter().flat_map(|(_, sides)| sides))
         }
-        Expectation::Above { of, than, .. } => ordered(
-            metric,
-            (Order::Above, claim.margin),
-            (of, than),
-            &[side(of), side(than)],
-        ),
-        Expectation::Below { of, than, .. } => ordered(
-            metric,
-            (Order::Below, claim.margin),
-            (of, than),
-            &[side(of), side(than)],
-        ),
+        Expectation::Above { of, than, .. } => ordered(Order::Above, [side(of), side(than)]),
+        Expectation::Below { of, than, .. } => ordered(Order::Below, [side(of), side(than)]),
     }
+}
+
+/// Adds the counts of trials to a finding, and withdraws its verdict unless each has a result.
+fn counted<'a>(mut finding: Finding, sides: impl IntoIterator<Item = &'a Side>) -> Finding {
+    let mut trials = TrialCounts::default();
+    let mut gaps = Vec::new();
+    for side in sides {
+        trials = trials + side.counts;
+        if !side.counts.is_complete() {
+            gaps.push(format!("{}: {}", side.name, side.counts));
+        }
+    }
+    if !gaps.is_empty() {
+        let gaps = if gaps.len() > 2 {
+            trials.to_string()
+        } else {
+            gaps.join("; ")
+        };
+        finding = Finding::new(Verdict::Unclear, format!("{}; {gaps}", finding.seen));
+    }
+    Finding { trials, ..finding }
 }
 
 /// Claimed order of two means.
@@ -83,64 +108,12 @@ enum Order {
     Below,
 }
 
-impl Order {
-    /// Returns the verdict given whether the first mean is significantly greater.
-    fn verdict(self, first_is_greater: bool) -> Verdict {
-        if first_is_greater == (self == Self::Above) {
-            Verdict::Held
-        } else {
-            Verdict::NotHeld
-        }
-    }
-}
-
-fn ordered(
-    metric: &MetricDescription,
-    (order, margin): (Order, Option<(f64, f64)>),
-    (of, than): (&str, &str),
-    sides: &[Side; 2],
-) -> Finding {
-    let [first, second] = sides;
-    let mut finding = match (first.absent, second.absent) {
-        // A value that is absent, such as the time to a target that was never reached or the
-        // latency of a saturated system, counts as greater than any measured value.
-        (Some(never), None) if never.is_certain() && second.cells.trials() > 1 => {
-            Finding::new(order.verdict(true), format!("{of}: {never}"))
-        }
-        (None, Some(never)) if never.is_certain() && first.cells.trials() > 1 => {
-            Finding::new(order.verdict(false), format!("{than}: {never}"))
-        }
-        _ => incomparable(sides)
-            .unwrap_or_else(|| difference(metric, order, &first.cells, &second.cells)),
-    };
-    if let Some(bounds) = margin.filter(|_| finding.verdict != Verdict::NotHeld) {
-        let (greater, less) = if order == Order::Above {
-            (first, second)
-        } else {
-            (second, first)
-        };
-        let size = match greater.absent.or(less.absent) {
-            Some(absent) => unreached(absent, bounds).verdict,
-            None => against(
-                greater
-                    .cells
-                    .minus(&less.cells)
-                    .estimate()
-                    .and_then(|estimate| estimate.half.map(|_| estimate.bounds())),
-                bounds,
-            ),
-        };
-        if size != Verdict::Held {
-            finding.verdict = size;
-        }
-    }
-    finding
-}
-
 /// One side of a comparison: a metric's values for a strategy at a sweep point, on one topology or
 /// on all.
 #[derive(Default)]
 struct Side {
+    name: String,
+    counts: TrialCounts,
     cells: Cells,
     /// Trials whose value is absent for a reason such as saturation.
     absent: Option<Absent>,
@@ -161,6 +134,8 @@ impl Side {
         let topology = topology.and_then(|name| point.topology(name));
         let cells = results.cells(number, strategy, metric);
         Self {
+            name: point.strategies[strategy].name.clone(),
+            counts: results.counts(number, strategy, metric, topology),
             cells: topology.map_or_else(|| cells.clone(), |topology| cells.on(topology)),
             absent: results.absent(number, strategy, metric, topology),
         }
@@ -187,126 +162,161 @@ fn counterpart(results: &Results, point: usize, from: &[(String, String)]) -> Op
     })
 }
 
-/// Judges a claim about the ratio of two means. A value that is absent, for example because of
-/// saturation, counts as infinite.
-fn quotient(
-    metric: &MetricDescription,
-    bounds: (f64, f64),
-    (of, over): (&str, &str),
-    sides: &[Side; 2],
-) -> Finding {
-    let [first, second] = sides;
-    match (first.absent, second.absent) {
-        (Some(never), None) if never.is_certain() && second.cells.trials() > 1 => {
-            let Finding { verdict, seen, .. } = unreached(never, bounds);
-            Finding::new(verdict, format!("{of}: {seen}"))
-        }
-        (None, Some(never)) if never.is_certain() && first.cells.trials() > 1 => {
-            let verdict = if bounds.0 <= 0.0 {
-                Verdict::Held
-            } else {
-                Verdict::NotHeld
-            };
-            Finding::new(verdict, format!("{over}: {never}"))
-        }
-        _ => incomparable(sides)
-            .unwrap_or_else(|| times(metric, bounds, &first.cells, &second.cells)),
+/// Tells whether the first side is the one that is infinite, if exactly one is, and describes it.
+///
+/// A value that is absent in all trials, such as the time to a target that was never reached or the
+/// latency of a saturated system, counts as greater than any measured value.
+fn infinite_side([first, second]: &[Side; 2]) -> Option<(bool, String)> {
+    [(true, first, second), (false, second, first)]
+        .into_iter()
+        .find_map(|(is_first, side, other)| {
+            let absent = side.absent.filter(|absent| absent.is_certain())?;
+            (other.absent.is_none() && other.cells.trials() > 1)
+                .then(|| (is_first, format!("{}: {absent}", side.name)))
+        })
+}
+
+/// Returns the interval of a result that follows from a value that is absent in all trials.
+fn limit(value: f64) -> Interval {
+    Interval {
+        ends: (value, value),
+        assumption: Some(Assumption::Deterministic),
     }
 }
 
-/// Judges a claim about a value that is absent, because a target was never reached or the system
-/// was saturated. If it is absent in all of several trials, it counts as infinite.
-fn unreached(absent: Absent, (_, max): (f64, f64)) -> Finding {
-    let verdict = if absent.is_certain() && max.is_infinite() {
-        Verdict::Held
-    } else if absent.is_certain() {
-        Verdict::NotHeld
-    } else {
-        Verdict::Unclear
-    };
-    Finding::new(verdict, absent.to_string())
+/// The rules by which one claim is judged.
+struct Judge<'a> {
+    metric: &'a MetricDescription,
+    method: Method,
+    better: Exceeded,
+    /// Whether an interval may reach beyond the bounds on their better side.
+    up_to: bool,
 }
 
-fn between(metric: &MetricDescription, bounds: (f64, f64), cells: &Cells) -> Finding {
-    let Some(estimate) = cells.estimate() else {
-        return Finding::new(Verdict::Unclear, "no trial yet");
-    };
-    let verdict = within(estimate, limits(&metric.name, metric.unit), bounds);
-    let mean = metric.estimate(estimate);
-    Finding::new(verdict, format!("{mean} ({})", count(estimate.n, cells)))
-        .with_side(estimate.mean, bounds)
-}
+impl Judge<'_> {
+    fn against(
+        &self,
+        interval: Option<Interval>,
+        (low, high): (f64, f64),
+        seen: String,
+    ) -> Finding {
+        let Some(Interval {
+            ends: (from, to),
+            assumption,
+        }) = interval
+        else {
+            return Finding::new(Verdict::Unclear, seen);
+        };
+        let verdict = match self.better {
+            Exceeded::Above if high < from => Verdict::Exceeded,
+            Exceeded::Below if to < low => Verdict::Exceeded,
+            Exceeded::Above if self.up_to && low <= from => Verdict::Held,
+            Exceeded::Below if self.up_to && to <= high => Verdict::Held,
+            _ if low <= from && to <= high => Verdict::Held,
+            _ if to < low || high < from => Verdict::NotHeld,
+            _ => Verdict::Unclear,
+        };
+        Finding::new(verdict, seen)
+            .with_side(from, (low, high))
+            .assuming(assumption)
+    }
 
-fn difference(metric: &MetricDescription, order: Order, first: &Cells, second: &Cells) -> Finding {
-    let differences = first.minus(second);
-    let Some(estimate) = differences.estimate() else {
-        return Finding::new(Verdict::Unclear, "no pair of trials yet");
-    };
-    let (low, high) = estimate.bounds();
-    // If the means are equal, neither `above` nor `below` holds.
-    let verdict = match (estimate.half, order) {
-        (Some(_), _) if low > 0.0 => order.verdict(true),
-        (Some(_), _) if high < 0.0 => order.verdict(false),
-        (Some(_), Order::Above) if high <= 0.0 => Verdict::NotHeld,
-        (Some(_), Order::Below) if low >= 0.0 => Verdict::NotHeld,
-        _ => Verdict::Unclear,
-    };
-    let pairs = count(estimate.n, &differences);
-    let first = mean(metric, first);
-    let second = mean(metric, second);
-    let difference = metric.difference(estimate);
-    let seen = format!("difference {difference} ({first} and {second}; paired, {pairs})");
-    Finding::new(verdict, seen)
-}
+    fn between(&self, bounds: (f64, f64), cells: &Cells) -> Finding {
+        let Some(estimate) = cells.estimate() else {
+            return Finding::new(Verdict::Unclear, "no value");
+        };
+        let interval = self.method.mean(cells);
+        let mean = self.metric.with_interval(estimate.mean, interval, false);
+        self.against(
+            interval,
+            bounds,
+            format!("{mean} ({})", count(estimate.n, cells, interval)),
+        )
+    }
 
-/// Judges a claim about the ratio of a metric between two topologies, pairing their trials by
-/// repetition.
-fn growth(metric: &MetricDescription, bounds: (f64, f64), sides: (&Cells, &Cells)) -> Finding {
-    times(
-        metric,
-        bounds,
-        &sides.0.by_repetition(),
-        &sides.1.by_repetition(),
-    )
-}
+    /// Judges a value that is absent, which counts as infinite if it is so in all trials.
+    fn unreached(&self, absent: Absent, bounds: (f64, f64)) -> Finding {
+        let interval = absent.is_certain().then(|| limit(f64::INFINITY));
+        self.against(interval, bounds, absent.to_string())
+    }
 
-/// Judges the ratio of the means of `first` and `second`.
-fn times(metric: &MetricDescription, bounds: (f64, f64), first: &Cells, second: &Cells) -> Finding {
-    let Some(ratio) = first.over(second) else {
-        return Finding::new(Verdict::Unclear, "no pair of trials yet");
-    };
-    let dividends = first.paired_with(second);
-    let pairs = count(ratio.n, &dividends);
-    let dividend = mean(metric, &dividends);
-    let divisor = mean(metric, &second.paired_with(first));
-    let seen = format!("{} ({dividend} and {divisor}; {pairs})", ratio.text());
-    let interval = ratio.interval.filter(|_| !ratio.value.is_nan());
-    Finding::new(against(interval, bounds), seen).with_side(ratio.value, bounds)
-}
+    fn ordered(&self, order: Order, margin: Option<(f64, f64)>, sides: &[Side; 2]) -> Finding {
+        let (interval, seen) = match (infinite_side(sides), incomparable(sides)) {
+            (Some((true, seen)), _) => (Some(limit(f64::INFINITY)), seen),
+            (Some((false, seen)), _) => (Some(limit(f64::NEG_INFINITY)), seen),
+            (None, Some(finding)) => return finding,
+            (None, None) => self.difference(&sides[0].cells, &sides[1].cells),
+        };
+        let lead = interval.map(|interval| match order {
+            Order::Above => interval,
+            Order::Below => Interval {
+                ends: (-interval.ends.1, -interval.ends.0),
+                ..interval
+            },
+        });
+        // If the means are equal, neither `above` nor `below` holds.
+        let (low, high) = margin.unwrap_or((0.0, f64::INFINITY));
+        self.against(lead, (low.max(f64::MIN_POSITIVE), high), seen)
+    }
 
-fn mean(metric: &MetricDescription, cells: &Cells) -> String {
-    let estimate = cells.estimate();
-    estimate.map_or_else(|| "–".to_owned(), |estimate| metric.value(estimate.mean))
-}
+    fn difference(&self, first: &Cells, second: &Cells) -> (Option<Interval>, String) {
+        let differences = first.minus(second);
+        let Some(estimate) = differences.estimate() else {
+            return (None, "no pair of values".to_owned());
+        };
+        let interval = self.method.difference(first, second);
+        let pairs = count(estimate.n, &differences, interval);
+        let difference = self.metric.with_interval(estimate.mean, interval, true);
+        let means = self.means(first, second);
+        (
+            interval,
+            format!("difference {difference} ({means}; paired, {pairs})"),
+        )
+    }
 
-/// Compares an estimate's confidence interval with the claimed `bounds`, after clamping it to the
-/// metric's possible range.
-fn within(estimate: Estimate, (min, max): (f64, f64), bounds: (f64, f64)) -> Verdict {
-    let (from, to) = estimate.bounds();
-    let interval = estimate.half.map(|_| (from.max(min), to.min(max)));
-    against(interval, bounds)
-}
+    fn quotient(&self, bounds: (f64, f64), sides: &[Side; 2]) -> Finding {
+        match infinite_side(sides) {
+            Some((true, seen)) => self.against(Some(limit(f64::INFINITY)), bounds, seen),
+            Some((false, seen)) => self.against(Some(limit(0.0)), bounds, seen),
+            None => incomparable(sides)
+                .unwrap_or_else(|| self.times(bounds, &sides[0].cells, &sides[1].cells)),
+        }
+    }
 
-fn against(interval: Option<(f64, f64)>, (low, high): (f64, f64)) -> Verdict {
-    match interval {
-        Some((from, to)) if low <= from && to <= high => Verdict::Held,
-        Some((from, to)) if to < low || high < from => Verdict::NotHeld,
-        _ => Verdict::Unclear,
+    /// Judges the ratio of a metric between two topologies, pairing their trials by repetition.
+    fn growth(&self, bounds: (f64, f64), sides: (&Cells, &Cells)) -> Finding {
+        self.times(bounds, &sides.0.by_repetition(), &sides.1.by_repetition())
+    }
+
+    /// Judges the ratio of the means of `first` and `second`.
+    fn times(&self, bounds: (f64, f64), first: &Cells, second: &Cells) -> Finding {
+        let Some(ratio) = first.over(second) else {
+            return Finding::new(Verdict::Unclear, "no pair of values");
+        };
+        let interval = self.method.ratio(first, second);
+        let ratio = Ratio {
+            interval: interval.map(|interval| interval.ends),
+            ..ratio
+        };
+        let pairs = count(ratio.n, &first.paired_with(second), interval);
+        let seen = format!("{} ({}; {pairs})", ratio.text(), self.means(first, second));
+        self.against(interval, bounds, seen)
+    }
+
+    fn means(&self, first: &Cells, second: &Cells) -> String {
+        [first.paired_with(second), second.paired_with(first)]
+            .map(|cells| {
+                cells.estimate().map_or_else(
+                    || "–".to_owned(),
+                    |estimate| self.metric.value(estimate.mean),
+                )
+            })
+            .join(" and ")
     }
 }
 
 /// Formats the sample size, with the number of trials if that is larger.
-fn count(n: usize, cells: &Cells) -> String {
+fn count(n: usize, cells: &Cells, interval: Option<Interval>) -> String {
     let of = if cells.trials() > n {
         format!(" topologies, {} trials", cells.trials())
     } else {
@@ -314,6 +324,8 @@ fn count(n: usize, cells: &Cells) -> String {
     };
     let alone = if n == 1 {
         "; one value has no interval"
+    } else if interval.is_none() {
+        ", all equal"
     } else {
         ""
     };
@@ -333,6 +345,23 @@ mod tests {
             unit: MetricUnit::Share,
             better: Better::More,
         }
+    }
+
+    fn student(metric: &MetricDescription) -> Judge<'_> {
+        Judge {
+            metric,
+            method: Method::new((0.0, 1.0), Some(Assumption::Normal), 0),
+            better: Exceeded::Never,
+            up_to: false,
+        }
+    }
+
+    fn above(first: &Cells, second: &Cells) -> Finding {
+        let sides = [first, second].map(|cells| Side {
+            cells: cells.clone(),
+            ..Side::default()
+        });
+        student(&metric()).ordered(Order::Above, None, &sides)
     }
 
     fn on(topology: usize, values: &[f64]) -> Cells {
@@ -355,10 +384,10 @@ mod tests {
             // A share cannot exceed 1, so the interval is clamped before it is compared.
             ((0.9, 1.0), &[1.0, 0.98, 1.0], Held),
         ] {
-            let found = between(&metric(), bounds, &on(0, values)).verdict;
+            let found = student(&metric()).between(bounds, &on(0, values)).verdict;
             assert_eq!(found, verdict, "{bounds:?} {values:?}");
         }
-        let seen = between(&metric(), (0.9, 1.0), &on(0, values)).seen;
+        let seen = student(&metric()).between((0.9, 1.0), &on(0, values)).seen;
         assert_eq!(seen, "95.0 ± 2.5 % (n = 3)");
     }
 
@@ -375,7 +404,7 @@ mod tests {
                 count,
                 total: 2,
             };
-            let found = unreached(absent, bounds).verdict;
+            let found = student(&metric()).unreached(absent, bounds).verdict;
             assert_eq!(found, verdict, "{count} {bounds:?}");
         }
     }
@@ -384,7 +413,7 @@ mod tests {
     fn ratio_between_topologies_pairs_trials_by_repetition() {
         let small = on(0, &[0.1, 0.12, 0.1]);
         let large = on(1, &[0.2, 0.245, 0.2]);
-        let Finding { verdict, seen, .. } = growth(&metric(), (1.5, 2.5), (&large, &small));
+        let Finding { verdict, seen, .. } = student(&metric()).growth((1.5, 2.5), (&large, &small));
         assert_eq!(verdict, Held);
         assert_eq!(seen, "2.02 [1.93–2.07] times (21.5 % and 10.7 %; n = 3)");
         for (bounds, small, verdict) in [
@@ -392,7 +421,7 @@ mod tests {
             ((0.0, 2.02), &small, Unclear),
             ((0.0, 2.0), &Cells::default(), Unclear),
         ] {
-            let found = growth(&metric(), bounds, (&large, small)).verdict;
+            let found = student(&metric()).growth(bounds, (&large, small)).verdict;
             assert_eq!(found, verdict, "{bounds:?}");
         }
     }
@@ -419,7 +448,7 @@ mod tests {
             (&[0.5, 0.6, 0.5], &[0.0; 3], (0.0, 2.0), NotHeld),
             (&[0.0; 3], &[0.0; 3], (0.0, f64::INFINITY), Unclear),
         ] {
-            let found = times(&metric(), bounds, &on(0, first), &on(0, second));
+            let found = student(&metric()).times(bounds, &on(0, first), &on(0, second));
             assert_eq!(found.verdict, verdict, "{}", found.seen);
         }
     }
@@ -430,7 +459,7 @@ mod tests {
     fn difference_uses_paired_trials() {
         let first = on(0, &[0.50, 0.71, 0.92]);
         let second = on(0, &[0.48, 0.70, 0.90]);
-        let Finding { verdict, seen, .. } = difference(&metric(), Order::Above, &first, &second);
+        let Finding { verdict, seen, .. } = above(&first, &second);
         assert_eq!(verdict, Held);
         let expected = "difference +1.7 ± 1.4 points (71.0 % and 69.3 %; paired, n = 3)";
         assert_eq!(seen, expected);
@@ -440,7 +469,7 @@ mod tests {
             ("mixed", &first, &on(0, &[0.6, 0.6, 0.9]), Unclear),
             ("alone", &first, &Cells::default(), Unclear),
         ] {
-            let found = difference(&metric(), Order::Above, first, second);
+            let found = above(first, second);
             assert_eq!(found.verdict, verdict, "{case}");
         }
     }

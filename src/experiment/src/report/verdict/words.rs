@@ -1,6 +1,6 @@
 //! Describes the result that a claim expects.
 
-use crate::plan::{Claim, Expectation, Points};
+use crate::plan::{Claim, Expectation, Points, decimal};
 use crate::run::MetricDescription;
 
 /// Describes the expected result in a sentence.
@@ -56,6 +56,11 @@ pub(super) fn expected(claim: &Claim, metric: &MetricDescription) -> String {
         }
     };
     match &claim.at {
+        Some(Points::With(values)) if claim.up_to => format!(
+            "{sentence} or better, at the best point with {}",
+            values_in_words(values)
+        ),
+        _ if claim.up_to => format!("{sentence} or better, at the best point"),
         None => sentence,
         Some(Points::Everywhere) => format!("{sentence}, at every point of the sweep"),
         Some(Points::With(values)) => format!("{sentence}, at {}", values_in_words(values)),
@@ -63,7 +68,7 @@ pub(super) fn expected(claim: &Claim, metric: &MetricDescription) -> String {
 }
 
 fn ratio_range(bounds: (f64, f64)) -> String {
-    range(bounds, &|bound| bound.to_string())
+    range(bounds, &|bound| decimal(bound).to_string())
 }
 
 /// Formats bounds as `0.9 to 1`, or as `at least 0.9` if one end is open.

@@ -10,10 +10,11 @@ use crate::plan::number_and_unit;
 use crate::report::results::Results;
 use crate::report::verdict::{Finding, Verdict};
 use longhaul_report::number;
+use longhaul_report::statistics::{Assumption, Interval, Method};
 
 /// The comparison of two strategies' means at one swept value.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(super) struct SweepPoint {
+struct SweepPoint {
     value: f64,
     order: Order,
 }
@@ -25,6 +26,7 @@ enum Order {
         is_greater: bool,
         /// Mean difference between the strategies; `None` if one of their means is infinite.
         mean: Option<f64>,
+        assumption: Option<Assumption>,
     },
     Unsure(Option<f64>),
     /// The difference in a single trial, which has no confidence interval.
@@ -33,7 +35,7 @@ enum Order {
 }
 
 impl Order {
-    fn new(first: &Side, second: &Side) -> Self {
+    fn new(first: &Side, second: &Side, method: Method) -> Self {
         match (first.absent, second.absent) {
             (Some(absent), None) if absent.is_certain() => return infinite_order(true),
             (None, Some(absent)) if absent.is_certain() => return infinite_order(false),
@@ -44,14 +46,17 @@ impl Order {
             return Self::Unmeasured;
         };
         let mean = estimate.mean;
-        let (low, high) = estimate.bounds();
-        match estimate.half {
-            None => Self::Single(mean),
-            Some(_) if low > 0.0 || high < 0.0 => Self::Sure {
+        match method.difference(&first.cells, &second.cells) {
+            None if estimate.n == 1 => Self::Single(mean),
+            Some(Interval {
+                ends: (low, high),
+                assumption,
+            }) if low > 0.0 || high < 0.0 => Self::Sure {
                 is_greater: low > 0.0,
                 mean: Some(mean),
+                assumption,
             },
-            Some(_) => Self::Unsure(Some(mean)),
+            _ => Self::Unsure(Some(mean)),
         }
     }
 
@@ -68,19 +73,20 @@ fn infinite_order(is_greater: bool) -> Order {
     Order::Sure {
         is_greater,
         mean: None,
+        assumption: Some(Assumption::Deterministic),
     }
 }
 
-/// Compares both strategies at each value of the axis `over`, in ascending order. Other axes are
+/// Returns both strategies at each value of the axis `over`, in ascending order. Other axes are
 /// fixed at their first values. Returns nothing if the values have different units.
-pub(super) fn sweep_points(
+pub(super) fn sides(
     results: &Results,
     topology: Option<&str>,
     metric: &str,
     (of, with): (&str, &str),
     over: &str,
-) -> Vec<SweepPoint> {
-    let mut points: Vec<SweepPoint> = Vec::new();
+) -> Vec<(f64, [Side; 2])> {
+    let mut points = Vec::new();
     let mut first = None;
     for (number, point) in results.description.points.iter().enumerate() {
         let (own, others): (Vec<_>, Vec<_>) =
@@ -95,20 +101,38 @@ pub(super) fn sweep_points(
         if *first_unit != unit {
             return Vec::new();
         }
-        let side = |strategy| Side::new(results, number, metric, strategy, topology);
-        let order = Order::new(&side(of), &side(with));
-        points.push(SweepPoint { value, order });
+        let sides = [of, with].map(|strategy| Side {
+            name: format!("{strategy} at {value}{unit}"),
+            ..Side::new(results, number, metric, strategy, topology)
+        });
+        points.push((value, sides));
     }
-    points.sort_by(|a, b| a.value.total_cmp(&b.value));
+    points.sort_by(|a, b| a.0.total_cmp(&b.0));
     points
 }
 
 /// Judges whether the curves cross within `bounds`.
 pub(super) fn judge(
     bounds: (f64, f64),
-    (of, with): (&str, &str),
-    mut points: Vec<SweepPoint>,
+    names: (&str, &str),
+    sides: &[(f64, [Side; 2])],
+    method: Method,
 ) -> Finding {
+    let points: Vec<SweepPoint> = sides
+        .iter()
+        .map(|(value, [first, second])| SweepPoint {
+            value: *value,
+            order: Order::new(first, second, method.among(sides.len())),
+        })
+        .collect();
+    let assumptions = points.iter().filter_map(|point| match point.order {
+        Order::Sure { assumption, .. } => assumption,
+        _ => None,
+    });
+    locate(bounds, names, points.clone()).assuming(assumptions)
+}
+
+fn locate(bounds: (f64, f64), (of, with): (&str, &str), mut points: Vec<SweepPoint>) -> Finding {
     // Drop trailing points at which both are infinite and cannot be compared.
     while points.len() > 2
         && points
@@ -150,10 +174,7 @@ pub(super) fn judge(
                 format!("they do not cross: {greater} is greater than {less} at every value");
             Finding::new(Verdict::NotHeld, seen)
         }
-        _ => Finding::new(
-            Verdict::Unclear,
-            "their order is uncertain at some values; add repetitions",
-        ),
+        _ => Finding::new(Verdict::Unclear, "their order is uncertain at some values"),
     }
 }
 
@@ -223,18 +244,18 @@ mod tests {
         let values = values.iter().zip(0..);
         Side {
             cells: Cells::new(values.map(|(value, repetition)| ((0, repetition), *value))),
-            absent: None,
+            ..Side::default()
         }
     }
 
     fn endless() -> Side {
         Side {
-            cells: Cells::default(),
             absent: Some(Absent {
                 label: "saturated",
                 count: 3,
                 total: 3,
             }),
+            ..Side::default()
         }
     }
 
@@ -242,9 +263,13 @@ mod tests {
         let zero = cells(&[0.0; 3]);
         let points = sides.iter().map(|(value, side)| SweepPoint {
             value: *value,
-            order: Order::new(side, &zero),
+            order: Order::new(
+                side,
+                &zero,
+                Method::new((0.0, f64::INFINITY), Some(Assumption::Normal), 0),
+            ),
         });
-        let Finding { verdict, seen, .. } = judge(bounds, ("one", "other"), points.collect());
+        let Finding { verdict, seen, .. } = locate(bounds, ("one", "other"), points.collect());
         (verdict, seen)
     }
 

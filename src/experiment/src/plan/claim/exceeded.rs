@@ -1,0 +1,80 @@
+//! Finds the side of a claim's bounds on which a result is better than claimed.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Claim, Expectation};
+use crate::outcome::{Better, Metric};
+use crate::plan::document::ClaimDocument;
+use crate::plan::error::{LocatedProblem, PlanProblem};
+
+/// The side of its bounds on which a claim is exceeded instead of refuted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Exceeded {
+    Above,
+    Below,
+    Never,
+}
+
+impl Claim {
+    /// Returns the bounds of the mean, ratio or difference.
+    fn bounds(&self) -> Option<(f64, f64)> {
+        match &self.expectation {
+            Expectation::Between { bounds, .. }
+            | Expectation::Growth { bounds, .. }
+            | Expectation::Rise { bounds, .. }
+            | Expectation::Ratio { bounds, .. } => Some(*bounds),
+            Expectation::Above { .. } | Expectation::Below { .. } => self.margin,
+            Expectation::Crossing { .. } | Expectation::NotTestable(_) => None,
+        }
+    }
+
+    /// Returns the side that the plan names, or else the better side of a published figure.
+    pub(crate) fn better_side(&self, better: Better) -> Exceeded {
+        if let Some(side) = self.exceeded {
+            return side;
+        }
+        let Some((low, high)) = self.bounds() else {
+            return Exceeded::Never;
+        };
+        let is_figure = self.source.is_some() && low < high && (high - low).is_finite();
+        let is_effect = match self.expectation {
+            _ if !is_figure && !self.up_to => return Exceeded::Never,
+            Expectation::Above { .. } | Expectation::Below { .. } => return Exceeded::Above,
+            Expectation::Ratio { .. } => true,
+            Expectation::Between { .. } => false,
+            _ => self.up_to,
+        };
+        match better {
+            _ if is_effect && low >= 1.0 => Exceeded::Above,
+            _ if is_effect && high <= 1.0 => Exceeded::Below,
+            Better::More => Exceeded::Above,
+            Better::Less => Exceeded::Below,
+        }
+    }
+}
+
+/// Rejects `exceeded` and `upTo` where they have no meaning.
+pub(super) fn check(
+    claim: &Claim,
+    document: &ClaimDocument,
+    metrics: &[Metric],
+) -> Result<(), LocatedProblem> {
+    if let Some(at) = &document.exceeded
+        && (claim.bounds().is_none() || claim.up_to)
+    {
+        let field = "exceeded";
+        let to = "claims with `about`, `between`, `atLeast` or `atMost`";
+        return Err((at.spot, PlanProblem::Belongs { field, to }));
+    }
+    if let Some(at) = &document.up_to
+        && let Expectation::Between { metric: name, .. } = &claim.expectation
+        && metrics
+            .iter()
+            .any(|metric| metric.name == *name && metric.better == Better::Less)
+    {
+        let text = "`upTo` states the largest gain; for a limit, write `atMost`";
+        return Err((at.spot, PlanProblem::Form(text.to_owned())));
+    }
+    Ok(())
+}

@@ -1,0 +1,96 @@
+//! Draws a comparison, with one panel for each metric.
+
+use super::{Change, Comparison, Row};
+use crate::outcome::MetricUnit;
+use crate::report::figures::padded;
+use longhaul_report::plot::{Axis, ForestPanel, ForestRow, forest};
+
+/// Maximum number of rows, so that a PNG of them stays within its limit.
+const MAX_ROWS: usize = 120;
+
+impl Comparison {
+    /// Renders the changes as SVG. Of too many rows, it draws those with the gravest verdicts.
+    pub fn svg(&self) -> String {
+        let mut shown: Vec<usize> = (0..self.rows.len()).collect();
+        shown.sort_by_key(|index| match self.rows[*index].change {
+            Change::Regression => 0,
+            Change::Missing => 1,
+            Change::Worse => 2,
+            Change::Better => 3,
+            Change::Unclear => 4,
+            Change::Same => 5,
+        });
+        shown.truncate(MAX_ROWS);
+        shown.sort_unstable();
+        let rows: Vec<&Row> = shown.iter().map(|index| &self.rows[*index]).collect();
+        let mut subtitle = vec![
+            "dot: mean of the paired differences".to_owned(),
+            "bar: 95 % interval, cut at the frame".to_owned(),
+        ];
+        if rows.iter().any(|row| row.tolerance.is_some()) {
+            subtitle.push("dashes: tolerance".to_owned());
+        }
+        if rows.len() < self.rows.len() {
+            subtitle.push(format!(
+                "the gravest {MAX_ROWS} of {} rows",
+                self.rows.len()
+            ));
+        }
+        let panels: Vec<_> = rows
+            .chunk_by(|a, b| a.metric == b.metric)
+            .map(panel)
+            .collect();
+        forest("After minus before", &subtitle, &panels)
+    }
+}
+
+/// Shows shares in points, and other changes as percentages if all earlier means are positive.
+fn panel(rows: &[&Row]) -> ForestPanel {
+    let (unit, factor) = if rows[0].unit == MetricUnit::Share.name() {
+        ("points", Some(100.0))
+    } else if rows.iter().all(|row| row.before > Some(0.0)) {
+        ("% of before", None)
+    } else {
+        (rows[0].unit, Some(1.0))
+    };
+    let title = format!("change of {} ({unit})", rows[0].metric);
+    let rows: Vec<ForestRow> = rows
+        .iter()
+        .map(|row| {
+            let factor = factor
+                .or(row.before.map(|mean| 100.0 / mean))
+                .unwrap_or(1.0);
+            ForestRow {
+                name: row.case(),
+                value: row
+                    .before
+                    .zip(row.after)
+                    .map(|(before, after)| (after - before) * factor),
+                interval: row
+                    .interval
+                    .map(|(low, high)| (low * factor, high * factor)),
+                tolerance: row.tolerance.map(|size| size * factor),
+                verdict: row.change.word(),
+                is_alarm: matches!(row.change, Change::Regression | Change::Missing),
+            }
+        })
+        .collect();
+    // One wide interval must not squeeze all other rows together.
+    let reach = rows
+        .iter()
+        .flat_map(|row| [row.value, row.tolerance])
+        .flatten()
+        .map(|value| 2.0 * value.abs())
+        .filter(|reach| *reach > 0.0)
+        .reduce(f64::max)
+        .unwrap_or(f64::INFINITY);
+    let marks = rows.iter().flat_map(|row| {
+        let (low, high) = row.interval.unzip();
+        [row.value, low, high, row.tolerance, Some(0.0)]
+    });
+    let x = padded(Axis::over(
+        "",
+        marks.flatten().map(|mark| mark.clamp(-reach, reach)),
+    ));
+    ForestPanel { title, x, rows }
+}

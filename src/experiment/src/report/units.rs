@@ -1,0 +1,197 @@
+//! Formats the values of metrics.
+
+use super::bimodal::Mode;
+use super::blocks::counted;
+use crate::outcome::{Better, MetricUnit, limits};
+use crate::run::MetricDescription;
+use longhaul_report::number;
+use longhaul_report::statistics::{Estimate, Interval, Printed};
+
+impl MetricDescription {
+    /// Returns the metric's description with its unit, for axes and table headers.
+    pub(crate) fn heading(&self) -> String {
+        match self.unit {
+            MetricUnit::Share => format!("{} (%)", self.what),
+            MetricUnit::Index => format!("{} (0 to 1)", self.what),
+            MetricUnit::Factor | MetricUnit::Count => self.what.clone(),
+            MetricUnit::PerSecond => format!("{} (1/s)", self.what),
+            unit => format!("{} ({})", self.what, unit.name()),
+        }
+    }
+
+    pub(crate) fn prefers(&self, a: f64, b: f64) -> bool {
+        match self.better {
+            Better::More => a > b,
+            Better::Less => a < b,
+        }
+    }
+
+    /// Clamps an interval to the metric's possible range.
+    pub(crate) fn possible(&self, (low, high): (f64, f64)) -> (f64, f64) {
+        let (min, max) = limits(&self.name, self.unit);
+        (low.clamp(min, max), high.clamp(min, max))
+    }
+
+    pub(crate) fn is_percent(&self) -> bool {
+        self.unit == MetricUnit::Share
+    }
+
+    fn factor(&self) -> f64 {
+        if self.is_percent() { 100.0 } else { 1.0 }
+    }
+
+    fn unit_word(&self) -> &'static str {
+        match self.unit {
+            MetricUnit::Share => " %",
+            MetricUnit::Index | MetricUnit::Factor | MetricUnit::Count => "",
+            MetricUnit::Milliseconds => " ms",
+            MetricUnit::Seconds => " s",
+            MetricUnit::Bytes => " bytes",
+            MetricUnit::Kilobytes => " kB",
+            MetricUnit::Megabytes => " MB",
+            MetricUnit::PerSecond => "/s",
+            MetricUnit::BitsPerSecond => " bit/s",
+            MetricUnit::KilobitsPerSecond => " kbit/s",
+            MetricUnit::MegabitsPerSecond => " Mbit/s",
+            MetricUnit::GigabitsPerSecond => " Gbit/s",
+            MetricUnit::KilobyteMilliseconds => " KB·ms",
+        }
+    }
+
+    /// Returns the number of decimals that shows two significant digits of the confidence
+    /// interval's half-width. Without an interval, returns the unit's default.
+    fn decimals(&self, half: Option<f64>) -> usize {
+        let (usual, max) = match self.unit {
+            MetricUnit::Share => (1, 2),
+            MetricUnit::Index => (3, 3),
+            MetricUnit::Factor | MetricUnit::Seconds | MetricUnit::GigabitsPerSecond => (2, 3),
+            MetricUnit::Milliseconds
+            | MetricUnit::PerSecond
+            | MetricUnit::KilobitsPerSecond
+            | MetricUnit::MegabitsPerSecond
+            | MetricUnit::Kilobytes
+            | MetricUnit::Megabytes => (1, 3),
+            MetricUnit::KilobyteMilliseconds => (0, 0),
+            MetricUnit::Count | MetricUnit::Bytes | MetricUnit::BitsPerSecond => (0, 1),
+        };
+        #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // clamped
+        match half
+            .map(|half| half * self.factor())
+            .filter(|half| *half > 0.0)
+        {
+            Some(half) => (1.0 - half.log10().floor()).clamp(0.0, f64::from(max)) as usize,
+            None => usual,
+        }
+    }
+
+    pub(crate) fn value(&self, value: f64) -> String {
+        // Show two digits of a time that would round to zero.
+        let small = self.unit == MetricUnit::Milliseconds && value > 0.0 && value < 0.1;
+        let is_fraction =
+            self.unit == MetricUnit::Count && value.abs() < 10.0 && value.fract() != 0.0;
+        let decimals = if is_fraction {
+            2
+        } else if small {
+            self.decimals(Some(value)).max(1)
+        } else {
+            self.decimals(None)
+        };
+        format!(
+            "{}{}",
+            number(value * self.factor(), decimals, false),
+            self.unit_word()
+        )
+    }
+
+    pub(super) fn is_bounded(&self) -> bool {
+        matches!(self.unit, MetricUnit::Share | MetricUnit::Index)
+    }
+
+    /// Returns `true` if the two modes of a bimodal result differ enough to be reported.
+    /// Metrics that are a fraction or an index must differ by at least 0.05.
+    pub(super) fn tells_apart(&self, [(first, _), (second, _)]: &[Mode; 2]) -> bool {
+        !self.is_bounded() || (first - second).abs() >= 0.05
+    }
+
+    /// Formats the two modes of a bimodal result, as in "98.5 in 3 trials, 10.2 in 1".
+    pub(super) fn format_modes(&self, [(usual, often), (other, times)]: [Mode; 2]) -> String {
+        let often = counted(often, "trial");
+        format!(
+            "{} in {often}, {} in {times}",
+            self.format_value(usual),
+            self.format_value(other)
+        )
+    }
+
+    fn format_value(&self, value: f64) -> String {
+        number(value * self.factor(), self.decimals(None), false)
+    }
+
+    pub(crate) fn bare(&self, estimate: Estimate) -> String {
+        let unit = "";
+        Printed {
+            unit,
+            ..self.printed(estimate.half)
+        }
+        .text(estimate)
+    }
+
+    pub(crate) fn estimate(&self, estimate: Estimate) -> String {
+        self.printed(estimate.half).text(estimate)
+    }
+
+    /// Formats a difference with its confidence interval, in percentage points if the metric is a
+    /// percentage.
+    pub(crate) fn difference(&self, estimate: Estimate) -> String {
+        self.printed_difference(estimate.half).text(estimate)
+    }
+
+    /// Formats a mean, or a difference if `is_difference` is set, with the interval of a verdict.
+    pub(super) fn with_interval(
+        &self,
+        mean: f64,
+        interval: Option<Interval>,
+        is_difference: bool,
+    ) -> String {
+        let half = interval.map(|Interval { ends, .. }| (ends.1 - ends.0) / 2.0);
+        let printed = if is_difference {
+            self.printed_difference(half)
+        } else {
+            self.printed(half)
+        };
+        match interval {
+            Some(interval) => printed.with_ends(mean, interval.ends),
+            None => printed.text(Estimate {
+                n: 1,
+                mean,
+                sd: 0.0,
+                half,
+            }),
+        }
+    }
+
+    fn printed_difference(&self, half: Option<f64>) -> Printed<'static> {
+        let (min, max) = limits(&self.name, self.unit);
+        let unit = if self.is_percent() {
+            " points"
+        } else {
+            self.unit_word()
+        };
+        Printed {
+            unit,
+            limits: (min - max, max - min),
+            signed: true,
+            ..self.printed(half)
+        }
+    }
+
+    fn printed(&self, half: Option<f64>) -> Printed<'static> {
+        Printed {
+            decimals: self.decimals(half),
+            factor: self.factor(),
+            unit: self.unit_word(),
+            limits: limits(&self.name, self.unit),
+            signed: false,
+        }
+    }
+}

@@ -1,0 +1,110 @@
+//! Forest plots: one row for each change, with its interval, its tolerance and its verdict.
+
+use super::PAGE_WIDTH;
+use super::axes::{Axis, Frame};
+use super::heading::{Heading, MARGIN};
+use super::legend::BOUND;
+use super::svg::{AXIS, FAINT, GREY, INK, Num, Svg, TICK, TICK_SIZE};
+use super::text::{cut, width};
+use crate::palette::Rgb;
+
+const ROW: f64 = 18.0;
+/// Height of a panel's title.
+const TITLE: f64 = 28.0;
+const MAX_NAME_WIDTH: f64 = 320.0;
+const VERDICT_WIDTH: f64 = 90.0;
+const ALARM: Rgb = Rgb(190, 70, 0);
+
+/// Rows that share one axis.
+#[derive(Debug, Clone, PartialEq)]
+pub struct ForestPanel {
+    pub title: String,
+    pub x: Axis,
+    pub rows: Vec<ForestRow>,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct ForestRow {
+    pub name: String,
+    pub value: Option<f64>,
+    pub interval: Option<(f64, f64)>,
+    pub tolerance: Option<f64>,
+    pub verdict: &'static str,
+    pub is_alarm: bool,
+}
+
+/// Renders the panels below each other as SVG.
+pub fn forest(title: &str, subtitle: &[String], panels: &[ForestPanel]) -> String {
+    let heading = Heading::new(title, subtitle, PAGE_WIDTH);
+    let names = panels
+        .iter()
+        .flat_map(|panel| &panel.rows)
+        .map(|row| width(&row.name, TICK_SIZE))
+        .fold(0.0, f64::max);
+    let height = |panel: &ForestPanel| TITLE + ROW * (panel.rows.len() + 1) as f64;
+    let mut top = heading.bottom();
+    let mut svg = Svg::new(
+        PAGE_WIDTH,
+        top + panels.iter().map(height).sum::<f64>() + MARGIN,
+    );
+    heading.draw(&mut svg);
+    for panel in panels {
+        let frame = Frame {
+            left: MARGIN + names.min(MAX_NAME_WIDTH) + 8.0,
+            right: PAGE_WIDTH - MARGIN - VERDICT_WIDTH,
+            top: top + TITLE,
+            bottom: top + height(panel) - ROW,
+            x: &panel.x,
+            y: &panel.x,
+        };
+        svg.text((frame.left, frame.top - 6.0), AXIS, &panel.title);
+        svg.line(
+            (frame.x(0.0), frame.top),
+            (frame.x(0.0), frame.bottom),
+            GREY,
+            "",
+        );
+        for (index, row) in panel.rows.iter().enumerate() {
+            draw_row(
+                &mut svg,
+                &frame,
+                frame.top + ROW * (index as f64 + 0.5),
+                row,
+            );
+        }
+        frame.draw_ticks(&mut svg);
+        frame.draw_x_labels(&mut svg);
+        top += height(panel);
+    }
+    svg.finish(title)
+}
+
+fn draw_row(svg: &mut Svg, frame: &Frame, y: f64, row: &ForestRow) {
+    let colour = if row.is_alarm { ALARM } else { INK };
+    svg.line((frame.left, y), (frame.right, y), FAINT, "");
+    svg.label(
+        (frame.left - 8.0, y),
+        TICK.end(),
+        &cut(&row.name, TICK_SIZE, MAX_NAME_WIDTH),
+    );
+    svg.label((frame.right + 8.0, y), TICK.colour(colour), row.verdict);
+    if let Some(tolerance) = row.tolerance {
+        let x = frame.x(tolerance);
+        svg.line((x, y - ROW / 2.0), (x, y + ROW / 2.0), ALARM, BOUND);
+    }
+    if let Some((low, high)) = row.interval {
+        svg.line(
+            (frame.x(low), y),
+            (frame.x(high), y),
+            colour,
+            "stroke-width=\"2\"",
+        );
+    }
+    if let Some(value) = row.value {
+        svg.raw(format_args!(
+            "<circle cx=\"{}\" cy=\"{}\" r=\"3.5\" fill=\"{colour}\"/>",
+            Num(frame.x(value)),
+            Num(y)
+        ));
+    }
+}

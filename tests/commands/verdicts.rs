@@ -1,0 +1,231 @@
+//! Tests of verdicts and comparisons, on runs whose results are edited.
+
+use std::fs;
+use std::process::Command;
+
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+const PLAN: &str = "apiVersion: longhaul/v1
+name: edited
+question: Is it so?
+testbed: simulation
+repetitions: 4
+topologies: [{uniform: {nodes: 2, delay: 5ms}}]
+strategies: [{name: a, policy: round-robin}, {name: b, policy: round-robin}]
+balancing:
+  duration: 1s
+  service: {time: {exponential: 2ms}}
+  instances: {on: [n1]}
+  clients: {each: 1, rate: 10/s, arrivals: poisson}
+  qos: {within: 80ms, atLeast: 90%, window: 1s}
+";
+const SWEEP: &str = "sweep: [{label: rate, vary: balancing.clients.rate, over: [20/s]}]\n";
+
+struct Run(TempDir);
+
+impl Run {
+    fn planned(more: &str) -> Self {
+        let run = Self(tempfile::tempdir().unwrap());
+        fs::write(run.0.path().join("plan.yaml"), format!("{PLAN}{more}")).unwrap();
+        run
+    }
+
+    fn new(more: &str) -> Self {
+        let run = Self::planned(more);
+        run.longhaul("run plan.yaml --shard 1/1 --output run", 0);
+        run
+    }
+
+    #[track_caller]
+    fn longhaul(&self, line: &str, code: i32) -> String {
+        let output = Command::new(env!("CARGO_BIN_EXE_longhaul"))
+            .args(line.split(' '))
+            .current_dir(&self.0)
+            .output()
+            .unwrap();
+        let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert_eq!(output.status.code(), Some(code), "{line}: {printed}");
+        printed
+    }
+
+    fn read(&self, file: &str) -> String {
+        fs::read_to_string(self.0.path().join(file)).unwrap()
+    }
+
+    /// Replaces a metric in the first repetitions. NaN is no value.
+    fn set(&self, point: usize, strategy: usize, metric: &str, values: &[f64]) {
+        for (repetition, value) in values.iter().enumerate() {
+            let file = format!("run/trials/p{point}-t0-r{repetition}-s{strategy}/trial.json");
+            let mut trial: Value = serde_json::from_str(&self.read(&file)).unwrap();
+            trial["metrics"][metric] = json!(value);
+            fs::write(self.0.path().join(file), trial.to_string()).unwrap();
+        }
+    }
+
+    fn fail(&self, trial: &str) {
+        fs::remove_dir_all(self.0.path().join("run/trials").join(trial)).unwrap();
+        let folder = self.0.path().join("run/failed").join(trial);
+        fs::create_dir_all(&folder).unwrap();
+        fs::write(folder.join("failure.txt"), "crashed").unwrap();
+    }
+}
+
+#[track_caller]
+fn assert_has(printed: &str, texts: &[&str]) {
+    for text in texts {
+        assert!(printed.contains(text), "no `{text}` in:\n{printed}");
+    }
+}
+
+#[test]
+fn failed_and_empty_trials_are_shown_and_prevent_a_verdict() {
+    let run = Run::new(&format!(
+        "{SWEEP}figures: [{{x: strategy, y: p99}}]
+claims:
+  - {{id: A, says: here, metric: p99, of: a, atMost: 9s}}
+  - {{id: B, says: elsewhere, metric: p50, of: b, atMost: 9s}}
+  - {{id: C, says: whole, metric: p99, of: b, atMost: 9s}}
+  - {{says: digits, metric: p99, of: a, over: b, about: 1.2}}
+"
+    ));
+    run.set(0, 0, "p99", &[f64::NAN]);
+    run.fail("p0-t0-r3-s0");
+    run.set(1, 1, "p50", &[f64::NAN]);
+    run.set(1, 1, "failures", &[0.6; 4]);
+    let printed = run.longhaul("report run", 0);
+    assert_has(
+        &printed,
+        &[
+            "? unclear: A",
+            "? unclear: B",
+            "✓ held: C",
+            "note: a: 1 of 8 trials failed",
+            "1.08 to 1.32 times",
+        ],
+    );
+    for text in [
+        printed,
+        run.read("run/report.html"),
+        run.longhaul("claims run", 0),
+    ] {
+        assert_has(
+            &text,
+            &[
+                "1 of 4 trials failed, 1 of 4 trials had no value",
+                "moderate skew",
+            ],
+        );
+    }
+    let verdicts: Value = serde_json::from_str(&run.read("run/verdicts.json")).unwrap();
+    assert_eq!(
+        verdicts["claims"][0]["trials"],
+        json!({"planned": 8, "failed": 1, "empty": 1, "notRun": 0})
+    );
+    assert_eq!(verdicts["claims"][2]["assumes"], json!(["moderateSkew"]));
+    let figure = run.read("run/figures/p99.svg");
+    assert_has(&figure, &["60 % unanswered"]);
+    assert!(
+        !figure
+            .lines()
+            .any(|line| line.contains("class=\"line\"") && line.contains('L')),
+        "categories are joined"
+    );
+}
+
+#[test]
+fn advised_repetitions_decide_a_share() {
+    let run = Run::new("claims: [{id: A, says: so, metric: clientsOk, of: a, atLeast: 90%}]");
+    assert_has(
+        &run.longhaul("claims run", 0),
+        &["? unclear", "needs about 41 repetitions"],
+    );
+    for (repetitions, verdict) in [(40, "? unclear"), (41, "✓ held")] {
+        run.longhaul(
+            &format!("run plan.yaml --shard 1/1 --output run --resume --repetitions {repetitions}"),
+            0,
+        );
+        assert_has(&run.longhaul("claims run", 0), &[verdict]);
+    }
+}
+
+#[test]
+fn better_results_exceed_a_published_figure() {
+    // `a` takes 80 ms as written and 50 ms in the sweep; `b` takes 100 ms.
+    let cases = [
+        ("of: a, about: 200ms", "↑ exceeded"),
+        ("of: a, about: 200ms, exceeded: never", "✗ not held"),
+        ("of: a, about: 20ms", "✗ not held"),
+        ("of: a, about: 20ms, exceeded: above", "↑ exceeded"),
+        ("of: a, atLeast: 200ms", "✗ not held"),
+        ("of: b, over: a, about: 1.5, at: {rate: 20/s}", "↑ exceeded"),
+        ("of: b, over: a, about: 1.5, at: everywhere", "± depends"),
+        ("of: a, below: b, about: 5ms", "↑ exceeded"),
+        ("of: a, above: b, about: 5ms", "✗ not held"),
+        ("of: a, over: b, upTo: 0.877", "↑ exceeded"),
+        ("of: a, over: b, upTo: 0.5", "✓ held"),
+        ("of: a, over: b, upTo: 0.3", "✗ not held"),
+        (
+            "of: b, over: b, upTo: 0.95, assume: deterministic",
+            "✗ not held",
+        ),
+    ];
+    let claims = cases.map(|(claim, _)| format!("{{id: A, says: '{claim}', source: {{paper: P}}, ours: [the load], metric: p50, {claim}}}"));
+    let run = Run::new(&format!("{SWEEP}claims: [{}]", claims.join(", ")));
+    for (point, strategy, mean) in [(0, 0, 80.0), (1, 0, 50.0), (0, 1, 100.0), (1, 1, 100.0)] {
+        let noise = mean * mean / 1e5;
+        run.set(
+            point,
+            strategy,
+            "p50",
+            &[mean - noise, mean, mean, mean + noise],
+        );
+    }
+    let page = run.longhaul("claims run", 0);
+    for (claim, verdict) in cases {
+        assert_has(&page, &[&format!("| {claim} | {verdict} |")]);
+    }
+    assert_has(&page, &["are ours:\n\n- the load (A)\n\n"]);
+}
+
+#[test]
+fn meaningless_fields_of_claims_are_refused() {
+    for (fields, message) in [
+        ("upTo: 5ms", "write `atMost`"),
+        ("over: b, upTo: 2, atLeast: 1", "`upTo` sets both bounds"),
+        ("above: b, exceeded: above", "claims with `about`"),
+        ("atMost: 5ms, assume: moderateSkew", "deterministic"),
+    ] {
+        let run = Run::planned(&format!(
+            "claims: [{{says: so, metric: p50, of: a, {fields}}}]"
+        ));
+        assert_has(&run.longhaul("plan check plan.yaml", 2), &[message]);
+    }
+}
+
+#[test]
+fn compare_checks_every_metric_and_draws_many_rows() {
+    let run = Run::new(&SWEEP.replace("20/s", "20/s, 21/s, 22/s, 23/s"));
+    run.longhaul("run plan.yaml --shard 1/1 --output before", 0);
+    assert_has(
+        &run.longhaul("compare before run --tolerance 1ms", 0),
+        &["same", "the tolerance is 0 for"],
+    );
+    for (option, change) in [("", "unclear"), (" --assume deterministic", "same")] {
+        assert_has(
+            &run.longhaul(&format!("compare before run --metric failures{option}"), 0),
+            &[change],
+        );
+    }
+    run.set(4, 1, "failures", &[1.0; 4]);
+    run.longhaul("compare before run --tolerance 5% --plot c.svg", 1);
+    assert_has(
+        &run.read("c.svg"),
+        &[">REGRESSION<", "tolerance", "gravest"],
+    );
+    run.fail("p0-t0-r0-s0");
+    assert_has(
+        &run.longhaul("compare before run --metric p50 --tolerance 5%", 1),
+        &["MISSING", "after: 1 of 4 trials failed"],
+    );
+}
