@@ -5,7 +5,7 @@ question: >
   Which constants make managers careful, and do votes cost anything?
 testbed: simulation
 seed: 1
-repetitions: 10
+repetitions: 20
 
 topologies:
   - {name: clouds, matrix: ../../matrices/gcp-dreams.csv, each: 2}

@@ -4,7 +4,7 @@ name: mesh-crossing-cores
 question: When do requests wait for cores?
 testbed: simulation
 seed: 1
-repetitions: 5
+repetitions: 20
 
 topologies:
   - {name: host, uniform: {nodes: 2, delay: 0ms}}

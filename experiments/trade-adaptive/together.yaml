@@ -4,7 +4,7 @@ name: trade-adaptive-together
 question: How much slower are two dependent services on different nodes, and what does a little more delay do to them?
 testbed: simulation
 seed: 1
-repetitions: 5
+repetitions: 20
 
 topologies:
   - {name: near, random: {nodes: 2, base: 2ms, addition: 0ms}, seed: 1}
