@@ -82,6 +82,7 @@ claims:
     metric: leaderless
     of: Singapore first
     atMost: 1.5s
+    ours: ["the implementation of Raft and its timeouts"]
   - id: D5
     source: {paper: "DREAMS, arXiv 2509.07497", place: "section V-A"}
     says: "a failed manager rejoins without help"
@@ -89,6 +90,7 @@ claims:
     metric: lost
     of: Singapore first
     atMost: 0
+    ours: ["the implementation of Raft and its timeouts"]
   - id: D14
     source: {paper: "DREAMS, arXiv 2509.07497", place: "section IV-B"}
     says: "a manager votes against a migration whose latency penalty exceeds its threshold"

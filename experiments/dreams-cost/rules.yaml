@@ -39,6 +39,7 @@ claims:
     at: {γ of proposals: 1}
     relativeTo: {γ of proposals: 100}
     atMost: 1
+    ours: ["the random services, and the constants that are varied"]
   - id: D15
     source: {paper: "DREAMS, arXiv 2509.07497", place: "section IV-B"}
     says: "minor local penalties do not block global gains"
@@ -48,3 +49,5 @@ claims:
     over: without votes
     atMost: 1.05
     at: {γ of proposals: 20}
+    ours: ["the random services, and the constants that are varied"]
+    assume: deterministic        # at 1,000 ms no vote refuses, so both strategies do the same

@@ -39,6 +39,7 @@ claims:
     topology: five
     atMost: 5s
     at: {failures: two of five}
+    ours: ["the implementation of Raft and its timeouts"]
   - id: D12
     source: {paper: "DREAMS, arXiv 2509.07497", place: "section V-B2"}
     says: "a vote waits for a quorum, so its time depends on the median voter"
@@ -47,6 +48,7 @@ claims:
     of: DREAMS
     topology: one far away
     atMost: 2.2
+    ours: ["the implementation of Raft and its timeouts"]
   # longhaul's own questions.
   - id: D6
     says: "with three of five managers failed, no leader is elected"
@@ -55,3 +57,4 @@ claims:
     topology: five
     atLeast: 19s
     at: {failures: three of five}
+    assume: deterministic        # two of five are no majority with any seed

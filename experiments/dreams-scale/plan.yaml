@@ -49,17 +49,19 @@ claims:
   - id: D10
     source: {paper: "DREAMS, arXiv 2509.07497", place: "section V-B2, figure 4"}
     says: "the time of a vote grows sub-linearly with the number of managers"
-    deviation: "21 managers instead of 20, and no processing time at the leader"
-    metric: voteTime
-    of: DREAMS
-    topology: 21 managers
-    relativeTo: 3 managers
-    atMost: 6.9
+    notTestable: "a simulated leader takes no time to process votes, so their time cannot grow with their number"
   - id: D11
     source: {paper: "DREAMS, arXiv 2509.07497", place: "section V-B2, figure 4"}
     says: "the time of a vote has a low standard deviation"
     notTestable: "the simulation has no processing noise; its votes differ because leaders are in different regions"
   # longhaul's own questions.
+  - id: D10
+    says: "with network and disk delays alone, the time of a vote grows less than the number of managers, from 3 to 21"
+    metric: voteTime
+    of: DREAMS
+    topology: 21 managers
+    relativeTo: 3 managers
+    atMost: 6.9
   - id: D7
     says: "the first peer notices a returning manager at most 1.5 times later among 21 managers than among 3"
     metric: noticed
@@ -87,6 +89,7 @@ claims:
     of: DREAMS
     topology: 21 managers
     atMost: 10%
+    assume: normal
   - {says: "not in the paper: it is at most 1.1 times two round trips to the nearest majority", metric: roundTrips, of: DREAMS, atMost: 2.2}
   - {says: "not in the paper: a new leader comes within 1.5 s", metric: leaderless, of: DREAMS, atMost: 1.5s}
   - {says: "not in the paper: all know a new manager within 500 ms", metric: registration, of: DREAMS, atMost: 500ms}

@@ -41,3 +41,4 @@ claims:
     of: central
     below: sidecars
     at: everywhere
+    ours: ["50 ms of work in each service", "the times of decisions"]

@@ -36,6 +36,7 @@ claims:
     of: one host
     atMost: 52.5ms
     at: {requests at once: 24}
+    ours: ["50 ms of work in each service"]
   - id: M8
     source: {paper: "Mesh scheduling study, arXiv 2510.11189", place: "section V-B"}
     says: "requests queue if they arrive faster than the cores can serve them"
@@ -44,3 +45,5 @@ claims:
     of: one host
     atLeast: 1%
     at: {requests per second: 500/s}
+    ours: ["50 ms of work in each service"]
+    assume: normal

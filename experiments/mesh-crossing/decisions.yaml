@@ -40,6 +40,7 @@ claims:
     at: {services: 10, replicas: 50}
     relativeTo: {services: 2, replicas: 5}
     atLeast: 1
+    ours: ["the implementation of the integer program, and its solver"]
   - id: M2
     source: {paper: "Mesh scheduling study, arXiv 2510.11189", place: "section VII-A, figure 3"}
     says: "the decisions of sidecars take less time than a central decision"
@@ -48,6 +49,7 @@ claims:
     of: sidecars
     below: integer program
     at: everywhere
+    ours: ["the implementation of the integer program, and its solver"]
   # longhaul's own questions.
   - id: M2
     says: "the decisions of sidecars take less time than longhaul's central `labels` solver"

@@ -55,12 +55,13 @@ claims:
   - id: M4
     source: {paper: "Mesh scheduling study, arXiv 2510.11189", place: "section VII-B, figure 4"}
     says: "the central scheduler gets much slower as load grows"
-    deviation: "a central decision is assumed to take 2 ms; the bound of 1.2 times is ours"
+    deviation: "judged at the study's lowest and highest rates, with the measured time of longhaul's integer program; the bound of 1.2 times is ours"
     metric: makespan
-    of: central
-    at: {requests per second: 1000/s}
+    of: central by integer program
+    at: {requests per second: 15000/s}
     relativeTo: {requests per second: 1/s}
     atLeast: 1.2
+    ours: ["50 ms of work in each service", "a central scheduler that decides one request at a time, and so must saturate at some rate", "the implementation of the integer program, and its solver"]
   - id: M5
     source: {paper: "Mesh scheduling study, arXiv 2510.11189", place: "section VII-B, figure 4"}
     says: "sidecars perform more consistently than the central scheduler as load grows"
@@ -69,6 +70,8 @@ claims:
     of: sidecars
     below: central
     at: {requests per second: 15000/s}
+    ours: ["50 ms of work in each service", "a central scheduler that decides one request at a time, and so must saturate at some rate", "the times of decisions"]
+    assume: normal
   - id: M6
     source: {paper: "Mesh scheduling study, arXiv 2510.11189", place: "section I"}
     says: "sidecars are faster than the central scheduler under high load"
@@ -77,6 +80,7 @@ claims:
     of: sidecars
     below: central
     at: {requests per second: 5000/s}
+    ours: ["50 ms of work in each service", "a central scheduler that decides one request at a time, and so must saturate at some rate", "the times of decisions"]
   - id: M6
     source: {paper: "Mesh scheduling study, arXiv 2510.11189", place: "section I"}
     says: "sidecars add little overhead"
@@ -94,6 +98,13 @@ claims:
     says: "independent decisions of sidecars improve fault tolerance"
     notTestable: "hosts and schedulers do not fail in this simulation"
   # longhaul's own questions.
+  - id: M4
+    says: "a central scheduler that takes 2 ms is at least 1.2 times slower at 1,000 requests/s than at 1"
+    metric: makespan
+    of: central
+    at: {requests per second: 1000/s}
+    relativeTo: {requests per second: 1/s}
+    atLeast: 1.2
   - id: M3
     says: "a central scheduler that takes 2 ms is faster at 100 requests/s than sidecars that take 1 ms"
     metric: makespan
@@ -128,12 +139,14 @@ claims:
     of: central
     at: {requests per second: 1/s}
     between: [587.5ms, 588.5ms]
+    assume: deterministic        # a request that never waits takes a sum of constants
   - id: M7
     says: "the simulator adds up nine sidecar decisions and all hops: 9 + 10 × 7.814 + 10 × 50 = 587.14 ms"
     metric: makespan
     of: sidecars
     at: {requests per second: 1/s}
     between: [586.6ms, 587.7ms]
+    assume: deterministic        # a request that never waits takes a sum of constants
   - id: M11
     says: "the central scheduler, which minimises emissions, emits no more than sidecars"
     metric: emissions

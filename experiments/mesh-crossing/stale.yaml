@@ -41,6 +41,8 @@ claims:
     metric: jain
     of: "2 s old, without own requests"
     below: always up to date
+    ours: ["50 ms of work in each service"]
+    assume: normal
   # longhaul's own questions.
   - id: M5
     says: "with current data, a chain of sidecars takes at most 1.2 times as long at 15,000 requests/s as at 1,000"
@@ -69,3 +71,4 @@ claims:
     of: 2 s old
     over: always up to date
     atMost: 0.8
+    assume: normal

@@ -43,11 +43,13 @@ claims:
   - id: T18
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 3.3, equation 2"}
     says: "no server is loaded beyond its capacity"
-    deviation: "demands and capacities are ours, and services start within capacities"
+    deviation: "services start within capacities, which are hard limits as in equation 2; the penalty of section 7.1 allows overload if it is low"
     topology: TraDE
     metric: feasible
     of: PGA 8
     atLeast: 99.9%
+    ours: ["the capacities of nodes and the initial placements"]
+    assume: deterministic        # the mapper rejects every move that exceeds a capacity
   - id: T22
     source: {paper: "TraDE, arXiv 2411.05323", place: "sections 4 and 7.1"}
     says: "the mapper finds the placement with the lowest cost"
@@ -56,6 +58,7 @@ claims:
     metric: ratio
     of: PGA 8
     atMost: 1.001
+    ours: ["the capacities of nodes and the initial placements"]
   # longhaul's own questions.
   - id: T18
     says: "the busiest node under PGA has at most twice the load of the busiest node under Kubernetes' default"

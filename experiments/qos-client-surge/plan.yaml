@@ -45,6 +45,8 @@ claims:
     of: QEdgeProxy
     about: 90%
     at: everywhere
+    ours: ["QEdgeProxy's formulas (reconstructed) and defaults (tuned in this simulation)", "the service time and the cities"]
+    assume: normal
   - id: Q11
     source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-D1, figure 10"}
     says: "after a surge Dec-SARSA answers about 90 % of the requests in time"
@@ -53,6 +55,8 @@ claims:
     of: Dec-SARSA
     about: 90%
     at: everywhere
+    ours: ["Dec-SARSA's states and constants", "the service time and the cities"]
+    assume: normal
   - id: Q11
     source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-D1, figure 10"}
     says: "after a surge proxy-mity 1.0 falls below Dec-SARSA"
@@ -61,6 +65,8 @@ claims:
     of: proxy-mity 1.0
     below: Dec-SARSA
     at: everywhere
+    ours: ["Dec-SARSA's states and constants", "the service time and the cities"]
+    assume: normal
   - id: Q11
     source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-D1, figure 10"}
     says: "after a surge proxy-mity 0.9 drops further than 1.0"
@@ -69,3 +75,5 @@ claims:
     of: proxy-mity 0.9
     below: proxy-mity 1.0
     at: everywhere
+    ours: ["the service time and the cities"]
+    assume: normal

@@ -45,6 +45,8 @@ claims:
     of: QEdgeProxy
     about: 90%
     at: everywhere
+    ours: ["QEdgeProxy's formulas (reconstructed) and defaults (tuned in this simulation)", "the service time and the cities"]
+    assume: normal
   - id: Q12
     source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-D2, figure 11"}
     says: "after the loss of an instance Dec-SARSA answers about 80 % of the requests in time"
@@ -53,6 +55,8 @@ claims:
     of: Dec-SARSA
     about: 80%
     at: everywhere
+    ours: ["Dec-SARSA's states and constants", "the service time and the cities"]
+    assume: normal
   - id: Q12
     source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-D2, figure 11"}
     says: "QEdgeProxy recovers better than Dec-SARSA"
@@ -61,3 +65,5 @@ claims:
     of: QEdgeProxy
     above: Dec-SARSA
     at: everywhere
+    ours: ["QEdgeProxy's formulas (reconstructed) and defaults (tuned in this simulation)", "Dec-SARSA's states and constants", "the service time and the cities"]
+    assume: normal

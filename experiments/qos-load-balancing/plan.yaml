@@ -49,14 +49,18 @@ claims:
     of: QEdgeProxy
     atLeast: 95%
     at: everywhere
+    ours: ["QEdgeProxy's formulas (reconstructed) and defaults (tuned in this simulation)", "the service time and the cities"]
+    assume: normal
   - id: Q2
     source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-B1, figure 3"}
     says: "Dec-SARSA meets the target of 70 to 90 % of the clients"
-    deviation: "a service time of 5 to 6 ms is assumed; the states and constants of Dec-SARSA are ours"
+    deviation: "a service time of 5 to 6 ms is assumed"
     metric: clientsOk
     of: Dec-SARSA
     between: [70%, 90%]
     at: everywhere
+    ours: ["Dec-SARSA's states and constants", "the service time and the cities"]
+    assume: normal
   - id: Q3
     source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-B1, figure 3"}
     says: "proxy-mity 1.0 typically meets the target of fewer than half of the clients"
@@ -65,6 +69,8 @@ claims:
     of: proxy-mity 1.0
     atMost: 50%
     at: everywhere
+    ours: ["the service time and the cities"]
+    assume: normal
   - id: Q3
     source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-B1, figure 3"}
     says: "proxy-mity 0.9 satisfies slightly fewer clients than 1.0"
@@ -73,6 +79,8 @@ claims:
     of: proxy-mity 0.9
     below: proxy-mity 1.0
     at: everywhere
+    ours: ["the service time and the cities"]
+    assume: normal
   - id: Q4
     source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-B1, figure 3"}
     says: "QEdgeProxy satisfies more clients than Dec-SARSA"
@@ -81,6 +89,8 @@ claims:
     of: QEdgeProxy
     above: Dec-SARSA
     at: everywhere
+    ours: ["QEdgeProxy's formulas (reconstructed) and defaults (tuned in this simulation)", "Dec-SARSA's states and constants", "the service time and the cities"]
+    assume: normal
   - id: Q4
     source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-B1, figure 3"}
     says: "Dec-SARSA satisfies more clients than proxy-mity 1.0"
@@ -89,22 +99,16 @@ claims:
     of: Dec-SARSA
     above: proxy-mity 1.0
     at: everywhere
+    ours: ["Dec-SARSA's states and constants", "the service time and the cities"]
+    assume: normal
   - id: Q5
     source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-B2, figure 4"}
     says: "QEdgeProxy spreads requests with a Jain index of 0.85 to 0.9"
-    deviation: "a service time of 5 to 6 ms is assumed; the cities are ours, and no instance is out of reach"
-    metric: jain
-    of: QEdgeProxy
-    between: [0.85, 0.9]
-    at: everywhere
+    notTestable: "the index depends on the topology: the paper's first has an instance that only its own node reaches in time, and ours have none, so the load is almost even"
   - id: Q5
     source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-B2, figure 4"}
     says: "Dec-SARSA spreads requests with a Jain index of 0.85 to 0.9"
-    deviation: "a service time of 5 to 6 ms is assumed; the cities are ours, and no instance is out of reach"
-    metric: jain
-    of: Dec-SARSA
-    between: [0.85, 0.9]
-    at: everywhere
+    notTestable: "the index depends on the topology: the paper's first has an instance that only its own node reaches in time, and ours have none, so the load is almost even"
   - id: Q5
     source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-B2, figure 4"}
     says: "QEdgeProxy spreads requests slightly more evenly than Dec-SARSA"
@@ -113,6 +117,8 @@ claims:
     of: QEdgeProxy
     above: Dec-SARSA
     at: everywhere
+    ours: ["QEdgeProxy's formulas (reconstructed) and defaults (tuned in this simulation)", "Dec-SARSA's states and constants", "the service time and the cities"]
+    assume: normal
   - id: Q5
     source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-B2, figure 4"}
     says: "QEdgeProxy spreads requests more evenly than proxy-mity 1.0"
@@ -121,6 +127,8 @@ claims:
     of: QEdgeProxy
     above: proxy-mity 1.0
     at: everywhere
+    ours: ["QEdgeProxy's formulas (reconstructed) and defaults (tuned in this simulation)", "the service time and the cities"]
+    assume: normal
   - id: Q5
     source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-B2, figure 4"}
     says: "proxy-mity 0.9 spreads requests slightly more evenly than 1.0"
@@ -129,6 +137,8 @@ claims:
     of: proxy-mity 0.9
     above: proxy-mity 1.0
     at: everywhere
+    ours: ["the service time and the cities"]
+    assume: normal
   - id: Q6
     source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-C1, figure 5"}
     says: "with proxy-mity some clients get almost no answer in time"
@@ -137,6 +147,8 @@ claims:
     of: proxy-mity 1.0
     atMost: 5%
     at: everywhere
+    ours: ["the service time and the cities"]
+    assume: normal
   - id: Q6
     source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-C1, figure 5"}
     says: "with Dec-SARSA 105 of 120 clients meet their target"
@@ -145,6 +157,8 @@ claims:
     of: Dec-SARSA
     about: 87.5%
     at: everywhere
+    ours: ["Dec-SARSA's states and constants", "the service time and the cities"]
+    assume: normal
   - id: Q6
     source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-C1, figure 5"}
     says: "with QEdgeProxy no client misses its target by much"
@@ -153,6 +167,8 @@ claims:
     of: QEdgeProxy
     atLeast: 85%
     at: everywhere
+    ours: ["QEdgeProxy's formulas (reconstructed) and defaults (tuned in this simulation)", "the service time and the cities"]
+    assume: normal
   - id: Q7
     source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-C2, figure 6"}
     says: "QEdgeProxy converges more slowly than Dec-SARSA"
@@ -161,6 +177,7 @@ claims:
     of: QEdgeProxy
     above: Dec-SARSA
     at: everywhere
+    ours: ["QEdgeProxy's formulas (reconstructed) and defaults (tuned in this simulation)", "Dec-SARSA's states and constants", "the service time and the cities"]
   - id: Q7
     source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-C2, figure 6"}
     says: "after convergence QEdgeProxy answers more requests in time than Dec-SARSA"
@@ -169,6 +186,8 @@ claims:
     of: QEdgeProxy
     above: Dec-SARSA
     at: everywhere
+    ours: ["QEdgeProxy's formulas (reconstructed) and defaults (tuned in this simulation)", "Dec-SARSA's states and constants", "the service time and the cities"]
+    assume: normal
   - id: Q7
     source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-C2, figure 6"}
     says: "Dec-SARSA fluctuates more than QEdgeProxy"
@@ -177,6 +196,8 @@ claims:
     of: Dec-SARSA
     above: QEdgeProxy
     at: everywhere
+    ours: ["QEdgeProxy's formulas (reconstructed) and defaults (tuned in this simulation)", "Dec-SARSA's states and constants", "the service time and the cities"]
+    assume: normal
   - id: Q8
     source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-C3"}
     says: "the busiest instance gets more requests with proxy-mity 1.0 than with QEdgeProxy"
@@ -185,6 +206,7 @@ claims:
     of: proxy-mity 1.0
     above: QEdgeProxy
     at: everywhere
+    ours: ["QEdgeProxy's formulas (reconstructed) and defaults (tuned in this simulation)", "the service time and the cities"]
   - id: Q8
     source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-C3"}
     says: "an instance that only its own node can reach in time gets 40 requests/s"
@@ -197,6 +219,7 @@ claims:
     of: QEdgeProxy
     below: Dec-SARSA
     at: everywhere
+    ours: ["QEdgeProxy's formulas (reconstructed) and defaults (tuned in this simulation)", "Dec-SARSA's states and constants", "the service time and the cities"]
   - id: Q9
     source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-C4, figure 8"}
     says: "processing latency is lower with Dec-SARSA than with proxy-mity 1.0"
@@ -205,6 +228,7 @@ claims:
     of: Dec-SARSA
     below: proxy-mity 1.0
     at: everywhere
+    ours: ["Dec-SARSA's states and constants", "the service time and the cities"]
   - id: Q10
     source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-C5, figure 9"}
     says: "a node uses more instances with QEdgeProxy than with Dec-SARSA"
@@ -213,6 +237,7 @@ claims:
     of: QEdgeProxy
     above: Dec-SARSA
     at: everywhere
+    ours: ["QEdgeProxy's formulas (reconstructed) and defaults (tuned in this simulation)", "Dec-SARSA's states and constants", "the service time and the cities"]
   - id: Q13
     source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-E"}
     says: "a proxy takes 0.13 cores and 60 MB at 40 requests/s"

@@ -37,6 +37,8 @@ claims:
     at: {duration: 1200s}
     relativeTo: {duration: 60s}
     atMost: 1
+    ours: ["QEdgeProxy's formulas (reconstructed) and defaults (tuned in this simulation)", "the service time and the cities"]
+    assume: normal
   # longhaul's own questions.
   - id: Q14
     says: "with the fixed weights of proxy-mity 1.0, the regret per request stays within 5 % from one minute to 20"
@@ -45,3 +47,4 @@ claims:
     at: {duration: 1200s}
     relativeTo: {duration: 60s}
     between: [0.95, 1.05]
+    assume: normal

@@ -18,7 +18,50 @@ strategies:
   - {name: Kubernetes, policy: kubernetes, parameters: {ties: random}}
 
 placement:
-  services: {alike: {count: 80, cpu: 1000, memory: 1024}}
+  services: {alike: {count: [80], cpu: 1000, memory: 1024}}
   nodes: {cpu: 16000, memory: 16384}
   start: nowhere
   sameNode: 0.7ms
+
+claims:
+  - id: N9
+    source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 5"}
+    says: "ACO places pods closer together than Kubernetes' default"
+    deviation: "the study argues this without measuring the default"
+    metric: latency
+    of: ACO
+    below: Kubernetes
+    ours: ["the numbers of pods, the score's latency term, and placing a group at once", "ACO's 10 ants and 20 iterations"]
+  - id: N9
+    source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 5"}
+    says: "NSGA-II places pods closer together than Kubernetes' default"
+    deviation: "the study argues this without measuring the default"
+    metric: latency
+    of: NSGA-II
+    below: Kubernetes
+    ours: ["the numbers of pods, the score's latency term, and placing a group at once"]
+  - id: N9
+    source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 5"}
+    says: "SA places pods closer together than Kubernetes' default"
+    deviation: "the study argues this without measuring the default"
+    metric: latency
+    of: SA
+    below: Kubernetes
+    ours: ["the numbers of pods, the score's latency term, and placing a group at once"]
+  - id: N9
+    source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 5"}
+    says: "ILP places pods closer together than Kubernetes' default"
+    deviation: "the study argues this without measuring the default"
+    metric: latency
+    of: ILP
+    below: Kubernetes
+    ours: ["the numbers of pods, the score's latency term, and placing a group at once"]
+  - id: N10
+    source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 3.2"}
+    says: "ILP guarantees an optimal solution"
+    deviation: "judged only against choosing the best score pod by pod"
+    metric: latency
+    of: ILP
+    over: best score
+    atMost: 1
+    ours: ["the numbers of pods, the score's latency term, and placing a group at once"]

@@ -45,23 +45,25 @@ claims:
   - id: N1
     source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 3.2, figure 3"}
     says: "SA takes much longer on larger clusters"
-    deviation: "the pod counts and the bound of 2 times are ours; SA places the group at once"
+    deviation: "the pod counts and the bound of 2 times are ours; SA places the group at once; only the algorithm is timed"
     of: SA
     atLeast: 2
     at: {pods: more on larger clusters}
     metric: processorTime
     topology: 4 x 20
     relativeTo: 3 x 5
+    ours: ["the numbers of pods, the score's latency term, and placing a group at once"]
   - id: N2
     source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 3.2, figure 3"}
     says: "ILP takes much longer on larger clusters"
-    deviation: "the pod counts and the bound of 2 times are ours; ILP places the group at once"
+    deviation: "the pod counts and the bound of 2 times are ours; ILP places the group at once; only the algorithm is timed"
     of: ILP
     atLeast: 2
     at: {pods: more on larger clusters}
     metric: processorTime
     topology: 4 x 20
     relativeTo: 3 x 5
+    ours: ["the numbers of pods, the score's latency term, and placing a group at once"]
   - id: N2
     source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 5"}
     says: "the time of ILP and SA grows exponentially"
@@ -69,64 +71,52 @@ claims:
   - id: N3
     source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 3.2, figure 3"}
     says: "ACO takes nearly the same time on any cluster"
-    deviation: "the 40 pods and the bounds of 0.5 to 2 times are ours; only the algorithm is timed, without a scheduler around it"
-    of: ACO
-    between: [0.5, 2]
-    at: {pods: 40 on each}
-    metric: processorTime
-    topology: 4 x 20
-    relativeTo: 3 x 5
+    notTestable: "the study times a plugin inside kube-scheduler; longhaul's ACO alone takes a few milliseconds, and a scheduler's own time could hide their growth (see our question N3)"
   - id: N4
     source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 3.2, figure 3"}
     says: "NSGA-II takes nearly the same time on any cluster"
-    deviation: "the pod counts (10 to 80, or 40 on each cluster) and the bounds of 0.5 to 2 times are ours"
+    deviation: "the pod counts (10 to 80, or 40 on each cluster) and the bounds of 0.5 to 2 times are ours; only the algorithm is timed"
     of: NSGA-II
     between: [0.5, 2]
     at: everywhere
     metric: processorTime
     topology: 4 x 20
     relativeTo: 3 x 5
-  # The verdict depends on how much of the group a plugin places at once, so both readings are judged.
+    ours: ["the numbers of pods, the score's latency term, and placing a group at once"]
+  # The result depends on how much of the group a plugin places at once, so both readings are listed.
   - id: N5
     source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 3.2, figure 4"}
     says: "SA finds better placements than ACO"
-    deviation: "judged by the delay between pods; SA places the group at once, ACO pod by pod"
-    metric: latency
-    of: SA
-    below: ACO
-    topology: 4 x 20
+    notTestable: "both reach the least possible delay, 0.7 ms, so this scenario cannot rank them"
+    deviation: "ACO places pod by pod"
   - id: N5
     source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 3.2, figure 4"}
     says: "SA finds better placements than ACO"
-    deviation: "judged by the delay between pods; SA places the group at once, and so does ACO"
+    deviation: "judged by the delay between pods; SA places the group at once, and so does ACO; only SA starts from the best score pod by pod"
     metric: latency
     of: SA
     below: ACO group
     topology: 4 x 20
+    ours: ["the numbers of pods, the score's latency term, and placing a group at once", "ACO's 10 ants and 20 iterations"]
   - id: N5
     source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 3.2, figure 4"}
     says: "SA finds better placements than NSGA-II"
-    deviation: "judged by the delay between pods; SA places the group at once, NSGA-II pod by pod"
-    metric: latency
-    of: SA
-    below: NSGA-II
-    topology: 4 x 20
+    notTestable: "both reach the least possible delay, 0.7 ms, so this scenario cannot rank them"
+    deviation: "NSGA-II places pod by pod"
   - id: N5
     source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 3.2, figure 4"}
     says: "SA finds better placements than NSGA-II"
-    deviation: "judged by the delay between pods; SA places the group at once, and so does NSGA-II"
+    deviation: "judged by the delay between pods; SA places the group at once, and so does NSGA-II; only SA starts from the best score pod by pod"
     metric: latency
     of: SA
     below: NSGA group
     topology: 4 x 20
+    ours: ["the numbers of pods, the score's latency term, and placing a group at once"]
   - id: N5
     source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 3.2, figure 4"}
     says: "ILP finds better placements than ACO"
-    deviation: "judged by the delay between pods; ILP places the group at once, ACO pod by pod"
-    metric: latency
-    of: ILP
-    below: ACO
-    topology: 4 x 20
+    notTestable: "both reach the least possible delay, 0.7 ms, so this scenario cannot rank them"
+    deviation: "ACO places pod by pod"
   - id: N5
     source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 3.2, figure 4"}
     says: "ILP finds better placements than ACO"
@@ -135,14 +125,12 @@ claims:
     of: ILP
     below: ACO group
     topology: 4 x 20
+    ours: ["the numbers of pods, the score's latency term, and placing a group at once", "ACO's 10 ants and 20 iterations"]
   - id: N5
     source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 3.2, figure 4"}
     says: "ILP finds better placements than NSGA-II"
-    deviation: "judged by the delay between pods; ILP places the group at once, NSGA-II pod by pod"
-    metric: latency
-    of: ILP
-    below: NSGA-II
-    topology: 4 x 20
+    notTestable: "both reach the least possible delay, 0.7 ms, so this scenario cannot rank them"
+    deviation: "NSGA-II places pod by pod"
   - id: N5
     source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 3.2, figure 4"}
     says: "ILP finds better placements than NSGA-II"
@@ -151,6 +139,7 @@ claims:
     of: ILP
     below: NSGA group
     topology: 4 x 20
+    ours: ["the numbers of pods, the score's latency term, and placing a group at once"]
   - id: N7
     source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 3.2, figures 5 and 6"}
     says: "ACO and NSGA-II load some nodes much more than others, which risks over-provisioning"
@@ -159,48 +148,15 @@ claims:
     source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 5"}
     says: "the quality of the solutions of ACO and NSGA-II varies notably"
     notTestable: "claims compare means; the report has each repetition"
-  - id: N9
-    source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 5"}
-    says: "ACO places pods closer together than Kubernetes' default"
-    deviation: "the study argues this without measuring the default"
-    metric: latency
-    of: ACO
-    below: Kubernetes
-    topology: 4 x 20
-  - id: N9
-    source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 5"}
-    says: "NSGA-II places pods closer together than Kubernetes' default"
-    deviation: "the study argues this without measuring the default"
-    metric: latency
-    of: NSGA-II
-    below: Kubernetes
-    topology: 4 x 20
-  - id: N9
-    source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 5"}
-    says: "SA places pods closer together than Kubernetes' default"
-    deviation: "the study argues this without measuring the default"
-    metric: latency
-    of: SA
-    below: Kubernetes
-    topology: 4 x 20
-  - id: N9
-    source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 5"}
-    says: "ILP places pods closer together than Kubernetes' default"
-    deviation: "the study argues this without measuring the default"
-    metric: latency
-    of: ILP
-    below: Kubernetes
-    topology: 4 x 20
-  - id: N10
-    source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 3.2"}
-    says: "ILP guarantees an optimal solution"
-    deviation: "judged only against choosing the best score pod by pod"
-    metric: latency
-    of: ILP
-    over: best score
-    atMost: 1
-    topology: 4 x 20
   # longhaul's own questions.
+  - id: N3
+    says: "with 40 pods on each cluster, longhaul's ACO takes 0.5 to 2 times as long on 80 nodes as on 15"
+    of: ACO
+    between: [0.5, 2]
+    at: {pods: 40 on each}
+    metric: processorTime
+    topology: 4 x 20
+    relativeTo: 3 x 5
   - id: N1
     says: "with 40 pods on each cluster, SA takes at least twice as long on 80 nodes as on 15"
     of: SA
@@ -235,9 +191,11 @@ claims:
     of: ILP
     above: NSGA group
     topology: 4 x 20
+    assume: normal
   - id: N6
     says: "ILP fills the memory of its nodes more than NSGA-II that places the group at once"
     metric: memoryAllocated
     of: ILP
     above: NSGA group
     topology: 4 x 20
+    assume: normal

@@ -56,20 +56,24 @@ claims:
     request: compose-post
     of: TraDE
     below: NetMARKS
+    assume: deterministic        # where nothing moves, paired trials are the same
   - id: T10
     says: "with delays that change every minute, read-user-timeline is faster with TraDE than with NetMARKS"
     metric: meanTime
     request: read-user-timeline
     of: TraDE
     below: NetMARKS
+    assume: deterministic        # where nothing moves, paired trials are the same
   - id: T10
     says: "with delays that change every minute, read-home-timeline is faster with TraDE than with NetMARKS"
     metric: meanTime
     request: read-home-timeline
     of: TraDE
     below: NetMARKS
+    assume: deterministic        # where nothing moves, paired trials are the same
   - id: T15
     says: "with delays that change every minute, TraDE keeps a target of 170 ms for 95 % of the time"
     metric: onTarget
     of: TraDE
     atLeast: 95%
+    assume: normal

@@ -70,11 +70,11 @@ claims:
   - id: T4
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 6.3, table I"}
     says: "the measured delay of each path is close to the injected one"
-    notTestable: "needs a kernel; `longhaul verify matrices/trade.csv` checks the same delays with longhaul"
+    notTestable: "experiments/trade-delays has it"
   - id: T5
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 6.3, table I"}
     says: "paths to other destinations are not affected"
-    notTestable: "needs a kernel; the tests in `tests/lab` check this for longhaul"
+    notTestable: "experiments/trade-delays has it"
   - id: T6
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 6.2"}
     says: "all paths are measured within a few seconds, with about 0.2 MiB per agent"
@@ -96,6 +96,7 @@ claims:
     of: TraDE
     below: NetMARKS
     at: {target: 300ms, requests: compose-post}
+    ours: ["the simulated services, their load and the trigger's timing"]
   - id: T10
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 11"}
     says: "compose-post takes up to 12.3 % less time than with NetMARKS"
@@ -104,8 +105,9 @@ claims:
     request: compose-post
     of: TraDE
     over: NetMARKS
-    about: 0.877
+    upTo: 0.877
     at: {target: 300ms, requests: compose-post}
+    ours: ["the simulated services, their load and the trigger's timing"]
   - id: T10
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 11"}
     says: "read-user-timeline is faster with TraDE than with NetMARKS"
@@ -115,6 +117,7 @@ claims:
     of: TraDE
     below: NetMARKS
     at: {target: 170ms, requests: of all kinds}
+    ours: ["the simulated services, their load and the trigger's timing"]
   - id: T10
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 11"}
     says: "read-user-timeline takes up to 48.3 % less time than with NetMARKS"
@@ -123,8 +126,9 @@ claims:
     request: read-user-timeline
     of: TraDE
     over: NetMARKS
-    about: 0.517
+    upTo: 0.517
     at: {target: 170ms, requests: of all kinds}
+    ours: ["the simulated services, their load and the trigger's timing"]
   - id: T10
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 11"}
     says: "read-home-timeline is faster with TraDE than with NetMARKS"
@@ -134,6 +138,7 @@ claims:
     of: TraDE
     below: NetMARKS
     at: {target: 170ms, requests: of all kinds}
+    ours: ["the simulated services, their load and the trigger's timing"]
   - id: T10
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 11"}
     says: "read-home-timeline takes up to 25.8 % less time than with NetMARKS"
@@ -142,8 +147,9 @@ claims:
     request: read-home-timeline
     of: TraDE
     over: NetMARKS
-    about: 0.742
+    upTo: 0.742
     at: {target: 170ms, requests: of all kinds}
+    ours: ["the simulated services, their load and the trigger's timing"]
   - id: T11
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 11"}
     says: "responses are faster with TraDE than with NetMARKS"
@@ -152,6 +158,7 @@ claims:
     of: TraDE
     below: NetMARKS
     at: {target: 300ms, requests: compose-post}
+    ours: ["the simulated services, their load and the trigger's timing"]
   - id: T11
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 11"}
     says: "responses are faster with TraDE than with Kubernetes' default"
@@ -160,6 +167,7 @@ claims:
     of: TraDE
     below: Kubernetes
     at: {target: 300ms, requests: compose-post}
+    ours: ["the simulated services, their load and the trigger's timing"]
   - id: T12
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 11d"}
     says: "services take less time with TraDE than with NetMARKS, at the median"
@@ -168,6 +176,7 @@ claims:
     of: TraDE
     below: NetMARKS
     at: {target: 300ms, requests: compose-post}
+    ours: ["the simulated services, their load and the trigger's timing"]
   - id: T12
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 11d"}
     says: "services take less time with TraDE than with NetMARKS, at the 90th percentile"
@@ -176,6 +185,7 @@ claims:
     of: TraDE
     below: NetMARKS
     at: {target: 300ms, requests: compose-post}
+    ours: ["the simulated services, their load and the trigger's timing"]
   - id: T12
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 11d"}
     says: "services take less time with TraDE than with NetMARKS, at the 99th percentile"
@@ -184,6 +194,7 @@ claims:
     of: TraDE
     below: NetMARKS
     at: {target: 300ms, requests: compose-post}
+    ours: ["the simulated services, their load and the trigger's timing"]
   - id: T13
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 12"}
     says: "throughput is higher than with NetMARKS, by up to 1.5 times"
@@ -200,6 +211,8 @@ claims:
     of: TraDE
     atLeast: 95%
     at: {target: 300ms, requests: compose-post}
+    ours: ["the simulated services, their load and the trigger's timing"]
+    assume: normal
   - id: T15
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.5, figure 14c"}
     says: "NetMARKS does not keep the target of 300 ms"
@@ -208,6 +221,8 @@ claims:
     of: NetMARKS
     atMost: 95%
     at: {target: 300ms, requests: compose-post}
+    ours: ["the simulated services, their load and the trigger's timing"]
+    assume: normal
   - id: T15
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.5, figure 14c"}
     says: "Kubernetes' default does not keep the target of 300 ms"
@@ -216,6 +231,8 @@ claims:
     of: Kubernetes
     atMost: 95%
     at: {target: 300ms, requests: compose-post}
+    ours: ["the simulated services, their load and the trigger's timing"]
+    assume: normal
   - id: T16
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.5, figure 14"}
     says: "TraDE returns to its target after delays change"
@@ -224,6 +241,7 @@ claims:
     of: TraDE
     atMost: 30s
     at: {target: 300ms, requests: compose-post}
+    ours: ["the simulated services, their load and the trigger's timing"]
   - id: T17
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.3.2"}
     says: "three copies of the application in one cluster give a fair comparison"
@@ -239,18 +257,21 @@ claims:
     of: TraDE
     below: NetMARKS
     at: everywhere
+    assume: deterministic        # where nothing moves, paired trials are the same
   - id: T11
     says: "TraDE is faster than Kubernetes' default with targets of 170 and 300 ms, for a mixed load and for compose-post alone"
     metric: meanTime
     of: TraDE
     below: Kubernetes
     at: everywhere
+    assume: deterministic        # where nothing moves, paired trials are the same
   - id: T15
     says: "with a mixed load, TraDE keeps a target of 170 ms for 95 % of the time"
     metric: onTarget
     of: TraDE
     atLeast: 95%
     at: {target: 170ms, requests: of all kinds}
+    assume: normal
   - id: T20
     says: "NetMARKS that moves one service is at most 5 % slower than NetMARKS that may move all"
     metric: meanTime

@@ -33,6 +33,7 @@ claims:
     metric: p99
     of: together
     below: apart
+    ours: ["the simulated services, their load and the trigger's timing"]
   - id: T2
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 3.2, figure 3b"}
     says: "a little more delay degrades a pair of services"
@@ -42,6 +43,7 @@ claims:
     topology: a little farther
     relativeTo: near
     atLeast: 1
+    ours: ["the simulated services, their load and the trigger's timing"]
   - id: T2
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 3.2, figure 3b"}
     says: "the degradation could reach 40 times, as a pair receives 40 times what it sends"

@@ -43,6 +43,7 @@ claims:
     metric: lost
     of: TraDE
     atMost: 0
+    ours: ["the application in the cluster, its load and the controller"]
   - id: T11
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 11"}
     says: "Deployments in a cluster answer faster with TraDE than with NetMARKS"
@@ -50,6 +51,7 @@ claims:
     metric: meanTime
     of: TraDE
     below: NetMARKS
+    ours: ["the application in the cluster, its load and the controller"]
   - id: T11
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 11"}
     says: "Deployments in a cluster answer faster with TraDE than with Kubernetes' default"
@@ -57,6 +59,7 @@ claims:
     metric: meanTime
     of: TraDE
     below: Kubernetes
+    ours: ["the application in the cluster, its load and the controller"]
   - id: T13
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 12"}
     says: "throughput is higher with TraDE than with NetMARKS"
@@ -64,6 +67,7 @@ claims:
     metric: throughput
     of: TraDE
     above: NetMARKS
+    ours: ["the application in the cluster, its load and the controller"]
   - id: T13
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 12"}
     says: "TraDE's throughput for mixed requests is up to 1.2 times NetMARKS'"
@@ -71,7 +75,8 @@ claims:
     metric: throughput
     of: TraDE
     over: NetMARKS
-    about: 1.2
+    upTo: 1.2
+    ours: ["the application in the cluster, its load and the controller"]
   - id: T14
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 13"}
     says: "more requests succeed with TraDE than with NetMARKS"
@@ -79,6 +84,8 @@ claims:
     metric: goodput
     of: TraDE
     above: NetMARKS
+    assume: normal
+    ours: ["the application in the cluster, its load and the controller"]
   - id: T14
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 13"}
     says: "more requests succeed with NetMARKS than with Kubernetes' default"
@@ -86,6 +93,8 @@ claims:
     metric: goodput
     of: NetMARKS
     above: Kubernetes
+    assume: normal
+    ours: ["the application in the cluster, its load and the controller"]
   - id: T14
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 13"}
     says: "95.35 % of requests succeed with TraDE, 71.99 % with NetMARKS and 65.43 % with Kubernetes' default"
