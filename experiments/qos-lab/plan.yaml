@@ -35,6 +35,6 @@ balancing:
 crossCheck: {clientsOk: 0.1, requestsOk: 0.03, windowsOk: 0.1, jain: 0.03, p50: 3ms, p90: 5ms}
 
 claims:
-  - {says: QEdgeProxy keeps more clients than Dec-SARSA, metric: clientsOk, of: QEdgeProxy, above: Dec-SARSA}
-  - {says: Dec-SARSA keeps more clients than proxy-mity 1.0, metric: clientsOk, of: Dec-SARSA, above: proxy-mity 1.0}
-  - {says: QEdgeProxy keeps more clients than round robin, metric: clientsOk, of: QEdgeProxy, above: round robin}
+  - {says: QEdgeProxy keeps more clients than Dec-SARSA, metric: clientsOk, of: QEdgeProxy, above: Dec-SARSA, assume: normal}
+  - {says: Dec-SARSA keeps more clients than proxy-mity 1.0, metric: clientsOk, of: Dec-SARSA, above: proxy-mity 1.0, assume: normal}
+  - {says: QEdgeProxy keeps more clients than round robin, metric: clientsOk, of: QEdgeProxy, above: round robin, assume: normal}

@@ -36,6 +36,6 @@ timeline:
 crossCheck: {requestsOk: 0.03, finalOk: 0.05, windowsOk: 0.1, jain: 0.03, p50: 3ms}
 
 claims:
-  - {says: QEdgeProxy recovers to at least 87 % of the requests, metric: finalOk, of: QEdgeProxy, between: [0.87, 1]}
-  - {says: Dec-SARSA settles at 75 to 87 % of the requests, metric: finalOk, of: Dec-SARSA, between: [0.75, 0.87]}
-  - {says: QEdgeProxy recovers better than Dec-SARSA, metric: finalOk, of: QEdgeProxy, above: Dec-SARSA}
+  - {says: QEdgeProxy recovers to at least 87 % of the requests, metric: finalOk, of: QEdgeProxy, between: [0.87, 1], assume: normal}
+  - {says: Dec-SARSA settles at 75 to 87 % of the requests, metric: finalOk, of: Dec-SARSA, between: [0.75, 0.87], assume: normal}
+  - {says: QEdgeProxy recovers better than Dec-SARSA, metric: finalOk, of: QEdgeProxy, above: Dec-SARSA, assume: normal}

@@ -35,6 +35,6 @@ timeline:
 crossCheck: {requestsOk: 0.03, finalOk: 0.03, windowsOk: 0.1, jain: 0.03, p50: 3ms, p90: 5ms}
 
 claims:
-  - {says: QEdgeProxy keeps at least 85 % of the requests in time, metric: finalOk, of: QEdgeProxy, between: [0.85, 1]}
-  - {says: Dec-SARSA keeps at least 85 % of the requests in time, metric: finalOk, of: Dec-SARSA, between: [0.85, 1]}
-  - {says: the proximity proxies fall below the learners (proxy-mity 1.0), metric: finalOk, of: Dec-SARSA, above: proxy-mity 1.0}
+  - {says: QEdgeProxy keeps at least 85 % of the requests in time, metric: finalOk, of: QEdgeProxy, between: [0.85, 1], assume: normal}
+  - {says: Dec-SARSA keeps at least 85 % of the requests in time, metric: finalOk, of: Dec-SARSA, between: [0.85, 1], assume: normal}
+  - {says: the proximity proxies fall below the learners (proxy-mity 1.0), metric: finalOk, of: Dec-SARSA, above: proxy-mity 1.0, assume: normal}
