@@ -129,29 +129,34 @@ timeline:
     );
 }
 
-/// Writes a plan for three domain managers, one of which has an uplink.
-fn with_managers(timeline: &str) -> User {
-    let user = with_plan("nodes: {a: {up: 100mbit}}", "", "");
-    user.write("net.csv", "a,b,c\n0,5,5\n5,0,5\n5,5,0\n");
-    user.write("ten.yaml", include_str!("../../graphs/dreams-10.yaml"));
-    let domains = "strategies: [{policy: dreams}]\ndomains: {application: {file: ten.yaml}, duration: 2s, propose: {every: 1s, timeout: 1s}}";
-    user.write(
-        "plan.yaml",
-        &format!("{HEAD}{domains}\ntimeline: [{timeline}]\n"),
-    );
-    user
-}
-
 #[test]
 fn node_can_be_cut_off_from_an_uplink() {
-    output(&with_managers("{at: 1s, do: {cut: b}}"), &[], 0);
+    let user = with_plan("nodes: {a: {up: 100mbit}}", "", "");
+    user.write("net.csv", "a,b,c\n0,5,5\n5,0,5\n5,5,0\n");
+    let balancing = "strategies: [{policy: round-robin}]
+balancing:
+  duration: 1s
+  timeout: 200ms
+  service: {time: {fixed: 1ms}}
+  instances: {on: [a]}
+  clients: {each: 1, rate: 5/s, arrivals: fixed}
+  qos: {within: 80ms, atLeast: 90%, window: 1s}
+timeline: [{at: 500ms, do: {cut: b}}]\n";
+    user.write("plan.yaml", &format!("{HEAD}{balancing}"));
+    output(&user, &[], 0);
+    assert!(trial_file(&user, "events.csv").contains("b is cut off"));
 }
 
 #[test]
 fn failure_of_a_missing_leader_fails_the_trial() {
-    let output = output(&with_managers("{at: 1ms, do: {fail: leader}}"), &[], 1);
-    assert!(
-        output.contains("the event at 1ms had no effect"),
-        "{output}"
-    );
+    let user = users().pop().unwrap();
+    user.write("net.csv", include_str!("../../matrices/gcp-dreams.csv"));
+    user.write("ten.yaml", include_str!("../../graphs/dreams-10.yaml"));
+    let head = HEAD.replace("impairments: net.yaml", "matrix: net.csv");
+    let domains = "strategies: [{policy: dreams}]
+domains: {application: {file: ten.yaml}, duration: 2s, propose: {every: 1s, timeout: 1s}}
+timeline: [{at: 1ms, do: {fail: leader}}]\n";
+    user.write("plan.yaml", &format!("{head}{domains}"));
+    let output = output(&user, &[], 1);
+    assert!(output.contains("at 1ms had no effect"), "{output}");
 }
