@@ -14,8 +14,8 @@ const VARIABLE: &str = "LONGHAUL_KERNEL";
 /// Suffix of the release string of a compatible kernel.
 const RELEASE_SUFFIX: &str = "-longhaul1";
 
-/// File name of the kernel in the user's cache. It changes only if users must build the kernel again,
-/// since a run cannot be resumed with another kernel.
+/// File name of the kernel in the user's cache. It changes only if users must build the kernel
+/// again, since a run cannot be resumed with another kernel.
 const CACHED_NAME: &str = "linux-260dafb27ce7db2a";
 
 macro_rules! recipe {

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use super::{history, missing};
+use super::history;
 use crate::plan::{Outline, Plan, TrialId};
 use crate::run::{
     Description, Difference, DirectoryError, Guest, Inputs, Provenance, RunDirectory, Sources,
-    TrialRecord,
+    TrialRecord, missing_trials,
 };
 use longhaul_core::random::fnv1a;
 use longhaul_core::wording::shown_path;
@@ -146,7 +146,7 @@ pub fn merge(sources: &[PathBuf], output: &Path) -> Result<Merged, MergeError> {
         target.copy_trials(&run.directory, points)?;
         target.copy_measurements(&run.directory, points)?;
     }
-    let missing = missing(&target, &whole.description);
+    let missing = missing_trials(&target, &whole.description);
     let records = runs.iter().filter_map(|run| history::read(&run.directory));
     history::add(&target, records.collect(), missing.len())?;
     Ok(Merged { missing, notes })

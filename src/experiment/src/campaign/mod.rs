@@ -13,7 +13,7 @@ pub use shard::Shard;
 
 use std::collections::BTreeSet;
 
-use crate::plan::{MAX_REPETITIONS, Outline, Trial, TrialId};
+use crate::plan::{MAX_REPETITIONS, Outline, Trial};
 use crate::report::{Judged, ReportError, Verdict, judged};
 use crate::run::{Description, DirectoryError, RunDirectory};
 
@@ -38,25 +38,6 @@ pub fn pending<'a>(
 /// identical.
 pub fn complete(directory: &RunDirectory) -> Result<(), DirectoryError> {
     directory.copy_twins()
-}
-
-/// Returns the trials of the plan that a run lacks.
-pub fn missing(directory: &RunDirectory, description: &Description) -> Vec<TrialId> {
-    description
-        .trial_ids()
-        .into_iter()
-        .filter(|id| !directory.has(*id))
-        .collect()
-}
-
-/// Formats the first few trial IDs, followed by a count of the rest.
-pub fn list(trials: &[TrialId]) -> String {
-    const SHOWN: usize = 12;
-    let names: Vec<String> = trials.iter().take(SHOWN).map(ToString::to_string).collect();
-    match trials.len().saturating_sub(SHOWN) {
-        0 => names.join(", "),
-        more => format!("{}, and {more} more", names.join(", ")),
-    }
 }
 
 /// Marks a run as a sequential test, in which interim results decide whether more repetitions

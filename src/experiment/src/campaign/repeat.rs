@@ -4,11 +4,12 @@ use std::fmt;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::list;
 use super::merge::Run;
 use crate::lab::recorder;
 use crate::plan::{Testbed, TrialId};
-use crate::run::{Difference, DirectoryError, Provenance, TRIALS, TrialRecord, read_json};
+use crate::run::{
+    Difference, DirectoryError, Provenance, TRIALS, TrialRecord, list_trials, read_json,
+};
 use longhaul_core::wording::{OneLine, shown_path};
 use longhaul_testbed::lab::program::LOGS;
 
@@ -97,7 +98,7 @@ impl fmt::Display for Repeat {
                 f,
                 "differs from the original {original} in {} of {count} trials: {}",
                 self.differing.len(),
-                list(&self.differing)
+                list_trials(&self.differing)
             )?;
         }
         for difference in &self.differences {

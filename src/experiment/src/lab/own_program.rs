@@ -1,56 +1,19 @@
-//! Finds the files of a strategy's external program, and copies them to remote nodes.
+//! Copies a strategy's external program to remote nodes.
 
-use std::collections::BTreeSet;
 use std::fs;
-use std::io::{BufRead, BufReader, Read};
-use std::os::unix::fs::MetadataExt;
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
 
 use super::files::Files;
-use crate::run::STARTING;
+use crate::run::program_files::needed;
 use longhaul_core::topology::NodeIndex;
-use longhaul_core::wording::shown_path;
 
 /// Subfolder of the trial's folder in which the program starts on a node.
 const FOLDER: &str = "policy";
 
 /// Maximum number of bytes copied to each node.
 const MAX_BYTES: u64 = 256_000_000;
-
-/// Maximum folder depth searched for a script's modules.
-const MAX_DEPTH: u32 = 2;
-
-/// Files that mark a folder as not containing a script's modules. They identify run directories,
-/// virtual environments, caches and other projects.
-const FOREIGN: [&str; 6] = [
-    "plan.json",
-    STARTING,
-    "pyvenv.cfg",
-    "conda-meta",
-    "CACHEDIR.TAG",
-    ".git",
-];
-
-/// Interpreters, each with the extensions of the code that it loads.
-const LANGUAGES: [(&str, &[&str]); 15] = [
-    ("python", &["py", "so"]),
-    ("node", &["js", "mjs", "cjs", "ts", "wasm"]),
-    ("ruby", &["rb"]),
-    ("perl", &["pl", "pm"]),
-    ("lua", &["lua"]),
-    ("php", &["php"]),
-    ("Rscript", &["R", "r"]),
-    ("julia", &["jl"]),
-    ("java", &["java", "class", "jar"]),
-    ("go", &["go"]),
-    ("elixir", &["exs", "ex"]),
-    ("tclsh", &["tcl"]),
-    ("awk", &["awk"]),
-    ("sh", &["sh", "bash"]),
-    ("bash", &["sh", "bash"]),
-];
 
 /// Copies a program's files to a remote node, and returns the folder to start the program in.
 pub fn provide(
@@ -87,186 +50,10 @@ pub fn provide(
     Ok(FOLDER.into())
 }
 
-/// Returns the files that a command names and the program's code, relative to the plan's folder.
-///
-/// A program in a subfolder also gets that folder's data, except for hidden files and those that
-/// fewer users may read than the program itself.
-pub(crate) fn needed(folder: &Path, command: &[String]) -> anyhow::Result<BTreeSet<PathBuf>> {
-    for file in named(folder, command) {
-        ensure!(
-            is_below(&file),
-            "{} is not below the folder of the plan, and cannot go to other nodes; copy it beside the plan",
-            shown_path(&file)
-        );
-    }
-    let mut files = modules(folder, command);
-    for file in named(folder, command) {
-        let path = folder.join(&file);
-        let mode = fs::metadata(&path)
-            .with_context(|| format!("read {}", shown_path(&path)))?
-            .mode();
-        let is_program = Path::new(&command[0]).ends_with(&file) || language(&path).is_some();
-        if let Some(parent) = file
-            .parent()
-            .filter(|parent| is_program && !parent.as_os_str().is_empty())
-        {
-            let readers = mode & 0o044;
-            let is_shared = |path: &Path| {
-                fs::metadata(path).is_ok_and(|found| found.mode() & readers == readers)
-            };
-            collect(folder, parent, u32::MAX, &is_shared, &mut files);
-        }
-    }
-    Ok(files)
-}
-
-/// Returns the files that a command names, and the code that its scripts may import: files of the
-/// same language in a script's folder and up to [`MAX_DEPTH`] levels below.
-pub(crate) fn modules(folder: &Path, command: &[String]) -> BTreeSet<PathBuf> {
-    let mut found = BTreeSet::new();
-    for file in named(folder, command).filter(|file| is_below(file)) {
-        if let Some(extensions) = language(&folder.join(&file)) {
-            let parent = file.parent().unwrap_or(Path::new(""));
-            let is_code = |path: &Path| path.is_dir() || has_extension(path, extensions);
-            collect(folder, parent, MAX_DEPTH, &is_code, &mut found);
-        }
-        found.insert(file);
-    }
-    found
-}
-
-/// Returns the relative paths of existing files in a command, also in `--table=a.csv`.
-fn named(folder: &Path, command: &[String]) -> impl Iterator<Item = PathBuf> {
-    let values = command
-        .iter()
-        .filter_map(|word| Some(word.split_once('=')?.1));
-    command
-        .iter()
-        .map(String::as_str)
-        .chain(values)
-        .map(Path::new)
-        .filter(move |path| path.is_relative() && folder.join(path).is_file())
-        .map(|path| {
-            path.components()
-                .filter(|part| *part != Component::CurDir)
-                .collect()
-        })
-}
-
-fn is_below(file: &Path) -> bool {
-    file.components()
-        .all(|part| matches!(part, Component::Normal(_)))
-}
-
-fn has_extension(file: &Path, extensions: &[&str]) -> bool {
-    file.extension()
-        .is_some_and(|own| extensions.iter().any(|other| own == *other))
-}
-
-/// Returns the extensions of a script's language, by its own extension or its `#!` line.
-fn language(script: &Path) -> Option<&'static [&'static str]> {
-    if let Some((_, extensions)) = LANGUAGES.iter().find(|(_, all)| has_extension(script, all)) {
-        return Some(extensions);
-    }
-    let mut line = String::new();
-    BufReader::new(fs::File::open(script).ok()?.take(256))
-        .read_line(&mut line)
-        .ok()?;
-    line.strip_prefix("#!")?
-        .split(|c: char| !c.is_ascii_alphabetic())
-        .rev()
-        .find_map(|word| {
-            LANGUAGES
-                .iter()
-                .find(|(name, _)| *name == word)
-                .map(|(_, extensions)| *extensions)
-        })
-}
-
-/// Adds the visible files in `below` and `depth` levels of its folders. Both must pass `filter`.
-fn collect(
-    top: &Path,
-    below: &Path,
-    depth: u32,
-    filter: &dyn Fn(&Path) -> bool,
-    found: &mut BTreeSet<PathBuf>,
-) {
-    let entries = fs::read_dir(Path::new(".").join(top).join(below));
-    for entry in entries.into_iter().flatten().flatten() {
-        let name = entry.file_name();
-        let path = entry.path();
-        if name.as_encoded_bytes().starts_with(b".") || !filter(&path) {
-            continue;
-        }
-        if path.is_file() {
-            found.insert(below.join(name));
-        } else if depth > 0
-            && entry.file_type().is_ok_and(|kind| kind.is_dir())
-            && !FOREIGN.iter().any(|mark| path.join(mark).exists())
-        {
-            collect(top, &below.join(name), depth - 1, filter, found);
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use std::os::unix::fs::PermissionsExt;
-
     use super::*;
-
-    fn names(folder: &Path, command: &[&str]) -> Vec<String> {
-        let command: Vec<String> = command.iter().map(ToString::to_string).collect();
-        let files = needed(folder, &command).unwrap();
-        files
-            .iter()
-            .map(|file| file.display().to_string())
-            .collect()
-    }
-
-    #[test]
-    fn needed_files_are_named_or_belong_to_the_program() {
-        let folder = tempfile::tempdir().unwrap();
-        for file in [
-            "plan.yaml",
-            "mine.py",
-            ".secret",
-            "runs/old/trial.json",
-            "runs/old/plan.json",
-            "runs/old/inputs/mine.py",
-            "lib/weights.py",
-            "own/mine",
-            "own/deploy.pem",
-            "cloud/settings.json",
-            "cloud/account.json",
-            "own/tables/a.csv",
-        ] {
-            let path = folder.path().join(file);
-            fs::create_dir_all(path.parent().unwrap()).unwrap();
-            fs::write(&path, "x").unwrap();
-            let mode = if file == "own/deploy.pem" {
-                0o600
-            } else {
-                0o644
-            };
-            fs::set_permissions(path, fs::Permissions::from_mode(mode)).unwrap();
-        }
-        let beside = names(folder.path(), &["python3", "./mine.py", "--fast"]);
-        assert_eq!(beside, ["lib/weights.py", "mine.py"]);
-        let data = names(folder.path(), &["tool", "cloud/settings.json"]);
-        assert_eq!(data, ["cloud/settings.json"]);
-        fs::write(folder.path().join("script"), "#!/usr/bin/env python3\n").unwrap();
-        let script = names(folder.path(), &["./script", "--in=plan.yaml"]);
-        assert_eq!(script, ["lib/weights.py", "mine.py", "plan.yaml", "script"]);
-        let own = names(folder.path(), &["own/mine"]);
-        assert_eq!(own, ["own/mine", "own/tables/a.csv"]);
-        assert_eq!(names(folder.path(), &["/usr/bin/true", "x"]), [""; 0]);
-        let outside = needed(&folder.path().join("own"), &["../mine.py".to_owned()])
-            .unwrap_err()
-            .to_string();
-        assert!(outside.contains("copy it beside the plan"), "{outside}");
-    }
 
     #[test]
     fn local_nodes_use_plan_folder() {

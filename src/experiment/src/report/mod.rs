@@ -58,8 +58,8 @@ use std::path::Path;
 use self::document::Material;
 use self::matrices::Delays;
 use super::run::{
-    Description, DirectoryError, Refusal, RunDirectory, TrialRecord, with_other_program,
-    write_atomic,
+    Description, DirectoryError, Refusal, RunDirectory, TrialRecord, missing_trials,
+    with_other_program, write_atomic,
 };
 use super::table::Table;
 use longhaul_core::formats::Named;
@@ -143,7 +143,7 @@ fn results<'a>(
     let is_timed = records.iter().any(|record| directory.is_timed(record));
     let tcp = directory.tcp_states(&records)?;
     let mut conditions = Conditions::new(record, is_timed, directory.outline().clone(), tcp);
-    conditions.failed = crate::campaign::missing(directory, description);
+    conditions.failed = missing_trials(directory, description);
     conditions
         .failed
         .retain(|id| directory.has_failed(directory.outline().original(*id)));

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
-use crate::campaign;
+use crate::run::list_trials;
 use crate::run::{PointDescription, TrialRecord};
 use longhaul_core::wording::OneLine;
 
@@ -108,7 +108,7 @@ pub fn summary(results: &Results, judged: &[Judged]) -> Summary {
         let done_ids: BTreeSet<_> = results.records.iter().map(TrialRecord::trial_id).collect();
         let mut missing = results.description.trial_ids();
         missing.retain(|id| !done_ids.contains(id));
-        let _ = writeln!(text, "missing: {}", campaign::list(&missing));
+        let _ = writeln!(text, "missing: {}", list_trials(&missing));
     }
     for claim in judged {
         let sign = claim.verdict.sign();

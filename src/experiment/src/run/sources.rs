@@ -11,7 +11,7 @@ use super::directory::RunDirectory;
 use super::error::DirectoryError;
 use super::files::{copy_file, file_error, read_json, write_atomic, write_like};
 use super::inputs::{INPUTS, Inputs};
-use crate::lab::own_program::needed;
+use super::program_files::needed;
 use crate::plan::Plan;
 use longhaul_core::formats::{self, Named};
 

@@ -22,11 +22,9 @@ pub(super) trait Group: World {
 
     fn kill(&mut self, node: NodeIndex) -> Result<(), Self::Error>;
 
-    /// Handles an event that can have no effect. It fails a trial on a testbed, where it may be due
-    /// to the machine's timing.
-    fn reject_event(&self, _at: Moment, _why: &str) -> Result<(), Self::Error> {
-        Ok(())
-    }
+    /// Reports an event that had no effect. On a testbed, where that may be due to the machine's
+    /// timing, the trial fails. A simulated trial gets a caveat.
+    fn reject_event(&mut self, at: Moment, why: &str) -> Result<(), Self::Error>;
 
     /// Returns the leader according to the managers' logs.
     fn leader(&self) -> Option<NodeIndex>;

@@ -62,6 +62,7 @@ pub(super) fn simulate(plan: &Managing, trial: &Trial) -> Result<Simulated, Star
         queue: Queue::new(),
         now: Moment::START,
         log: Vec::new(),
+        caveats: Vec::new(),
     };
     play(plan, &trial.topology.matrix, &mut group)?;
     let alive: Vec<bool> = group
@@ -69,8 +70,10 @@ pub(super) fn simulate(plan: &Managing, trial: &Trial) -> Result<Simulated, Star
         .iter()
         .map(|peer| peer.manager.is_some())
         .collect();
+    let mut outcome = outcome(plan, trial, &group.log, &alive);
+    outcome.caveats.append(&mut group.caveats);
     Ok(Simulated {
-        outcome: outcome(plan, trial, &group.log, &alive),
+        outcome,
         events: group.queue.taken(),
     })
 }
@@ -84,6 +87,7 @@ struct Virtual<'a> {
     queue: Queue<Next>,
     now: Moment,
     log: Vec<Logged>,
+    caveats: Vec<String>,
 }
 
 impl Virtual<'_> {
@@ -211,6 +215,13 @@ impl Group for Virtual<'_> {
         peer.manager = None;
         peer.life += 1;
         self.record(node, Entry::Failed);
+        Ok(())
+    }
+
+    fn reject_event(&mut self, at: Moment, why: &str) -> Result<(), StartError> {
+        let at = at.since(Moment::START);
+        self.caveats
+            .push(format!("The event at {at} had no effect: {why}."));
         Ok(())
     }
 

@@ -56,6 +56,19 @@ fn total_packet_loss_prevents_migrations() {
     assert!(migrations("{at: 0s, do: {link: {loss: 100%}}}") < 0.5);
 }
 
+#[test]
+fn failure_of_a_missing_leader_is_a_caveat() {
+    for (at, expected) in [("0s", 1), ("30s", 0)] {
+        let timeline = format!("{{at: {at}, do: {{fail: leader}}}}");
+        let plan = load("{policy: dreams}", "file: ten.yaml", &timeline).unwrap();
+        let caveats = run(&plan).remove(0).caveats;
+        let found = caveats
+            .iter()
+            .filter(|caveat| caveat.contains("had no effect"));
+        assert_eq!(found.count(), expected, "{at}: {caveats:?}");
+    }
+}
+
 fn migrations(timeline: &str) -> f64 {
     let plan = load("{policy: dreams}", "file: ten.yaml", timeline).unwrap();
     run(&plan).remove(0).metrics["migrations"]

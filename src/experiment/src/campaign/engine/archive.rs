@@ -13,7 +13,8 @@ use zip::{ZipArchive, ZipWriter};
 
 use crate::run::TRIALS;
 
-/// Packs the regular files of a run directory, without unfinished trials. The run may be in progress.
+/// Packs the regular files of a run directory, without unfinished trials. The run may be in
+/// progress.
 pub(super) fn pack(run: &Path) -> io::Result<String> {
     let mut writer = ZipWriter::new(Cursor::new(Vec::new()));
     add(&mut writer, run, run)?;

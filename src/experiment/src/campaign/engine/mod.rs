@@ -24,8 +24,10 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::{MergeError, Merged, merge, missing};
-use crate::run::{DirectoryError, RunDirectory, TRIALS, file_error, read_json, remove};
+use super::{MergeError, Merged, merge};
+use crate::run::{
+    DirectoryError, RunDirectory, TRIALS, file_error, missing_trials, read_json, remove,
+};
 use longhaul_core::formats::{self, Named};
 use longhaul_core::wording::{excerpt, shown_path};
 use longhaul_kubernetes::kubectl::{Kubectl, KubectlError};
@@ -276,7 +278,7 @@ impl Job {
         }
         let (directory, description) = RunDirectory::existing(&self.run)?;
         Ok(Merged {
-            missing: missing(&directory, &description),
+            missing: missing_trials(&directory, &description),
             notes: Vec::new(),
         })
     }

@@ -201,7 +201,7 @@ impl Group for LabGroup<'_> {
         Ok(())
     }
 
-    fn reject_event(&self, at: Moment, why: &str) -> anyhow::Result<()> {
+    fn reject_event(&mut self, at: Moment, why: &str) -> anyhow::Result<()> {
         let at = at.since(Moment::START);
         Err(ProgramFailure::new(format!("the event at {at} had no effect: {why}")).into())
     }
