@@ -120,7 +120,7 @@ claims:
     let verdicts: Value = serde_json::from_str(&run.read("run/verdicts.json")).unwrap();
     assert_eq!(
         verdicts["claims"][0]["trials"],
-        json!({"planned": 8, "failed": 1, "empty": 1, "notRun": 0})
+        json!({"planned": 8, "failed": 1, "retried": 0, "empty": 1, "notRun": 0})
     );
     assert_eq!(verdicts["claims"][2]["assumes"], json!(["moderateSkew"]));
     let figure = run.read("run/figures/p99.svg");
@@ -130,6 +130,32 @@ claims:
             .lines()
             .any(|line| line.contains("class=\"line\"") && line.contains('L')),
         "categories are joined"
+    );
+}
+
+#[test]
+fn retries_do_not_hide_a_failure() {
+    let run = Run::new(&format!(
+        "{SWEEP}claims: [{{id: A, says: so, metric: p99, of: a, atMost: 9s}}]"
+    ));
+    run.longhaul("merge run --output clean", 0);
+    assert_has(&run.longhaul("claims clean", 0), &["✓ held"]);
+    run.fail("p1-t0-r3-s0");
+    run.longhaul("merge run clean --output first", 0);
+    run.longhaul("merge clean run --output second", 0);
+    // A new first value renumbers the point that has failed.
+    let grown = run.read("plan.yaml").replace("[20/s]", "[15/s, 20/s]");
+    fs::write(run.0.path().join("plan.yaml"), grown).unwrap();
+    run.longhaul("run plan.yaml --shard 1/1 --output run --resume", 0);
+    for name in ["first", "second", "run"] {
+        assert_has(
+            &run.longhaul(&format!("claims {name}"), 0),
+            &["? unclear", "1 of 4 trials failed in an earlier attempt"],
+        );
+    }
+    assert_eq!(
+        run.read("run/trials/p2-t0-r3-s0/earlier-failure.txt"),
+        "crashed"
     );
 }
 

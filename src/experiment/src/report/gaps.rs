@@ -14,6 +14,8 @@ use super::results::Results;
 pub struct TrialCounts {
     pub planned: usize,
     pub failed: usize,
+    /// Trials that succeeded only after they had failed.
+    pub retried: usize,
     /// Trials that finished without a value of the metric.
     pub empty: usize,
     pub not_run: usize,
@@ -22,7 +24,7 @@ pub struct TrialCounts {
 impl TrialCounts {
     /// Returns `true` if a trial ran but gave no value.
     pub(crate) fn has_losses(self) -> bool {
-        self.failed + self.empty > 0
+        self.failed + self.retried + self.empty > 0
     }
 
     pub(crate) fn is_complete(self) -> bool {
@@ -37,6 +39,7 @@ impl Add for TrialCounts {
         Self {
             planned: self.planned + other.planned,
             failed: self.failed + other.failed,
+            retried: self.retried + other.retried,
             empty: self.empty + other.empty,
             not_run: self.not_run + other.not_run,
         }
@@ -47,6 +50,7 @@ impl fmt::Display for TrialCounts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let parts: Vec<String> = [
             (self.failed, "failed"),
+            (self.retried, "failed in an earlier attempt"),
             (self.empty, "had no value"),
             (self.not_run, "did not run"),
         ]
@@ -80,16 +84,18 @@ impl Results<'_> {
             finished += 1;
             empty += usize::from(!record.metric(metric).is_some_and(f64::is_finite));
         }
-        let failed = self
-            .conditions
-            .failed
-            .iter()
-            .filter(|id| id.point == point && id.strategy == strategy && is_selected(id.topology))
-            .count();
+        let [failed, retried] = [&self.conditions.failed, &self.conditions.retried].map(|ids| {
+            ids.iter()
+                .filter(|id| {
+                    id.point == point && id.strategy == strategy && is_selected(id.topology)
+                })
+                .count()
+        });
         let absent = self.absent(point, strategy, metric, topology);
         TrialCounts {
             planned,
             failed,
+            retried,
             empty: empty - absent.map_or(0, |absent| absent.count),
             not_run: planned.saturating_sub(finished + failed),
         }

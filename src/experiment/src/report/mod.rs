@@ -143,6 +143,11 @@ fn results<'a>(
     let is_timed = records.iter().any(|record| directory.is_timed(record));
     let tcp = directory.tcp_states(&records)?;
     let mut conditions = Conditions::new(record, is_timed, directory.outline().clone(), tcp);
+    conditions.retried = records
+        .iter()
+        .map(TrialRecord::trial_id)
+        .filter(|id| directory.was_retried(*id))
+        .collect();
     conditions.failed = missing_trials(directory, description);
     conditions
         .failed

@@ -39,6 +39,8 @@ pub struct Conditions {
     pub(super) outline: Outline,
     /// The trials whose last attempt failed.
     pub(super) failed: Vec<TrialId>,
+    /// The trials that succeeded only after they had failed.
+    pub(super) retried: Vec<TrialId>,
     /// The TCP settings in force, each with its number of trials.
     pub(super) tcp: Vec<(TcpRecord, usize)>,
 }
@@ -55,6 +57,7 @@ impl Conditions {
             busy: record.filter(|_| is_timed).and_then(busy),
             outline,
             failed: Vec::new(),
+            retried: Vec::new(),
             tcp,
         }
     }

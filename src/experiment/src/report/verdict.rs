@@ -221,6 +221,9 @@ fn needs(claim: &Claim, judged: &Judged, results: &Results) -> Option<String> {
     if judged.verdict != Verdict::Unclear {
         return None;
     }
+    if judged.trials.failed + judged.trials.retried > 0 {
+        return Some("a run in which no trial fails".to_owned());
+    }
     if !judged.trials.is_complete() {
         return Some("a value from every trial".to_owned());
     }

@@ -284,7 +284,7 @@ impl RunDirectory {
             self.keep_in(SIMULATED, trial, simulated)?;
         }
         self.keep_in(TRIALS, trial, outcome)?;
-        // Remove the failure of any earlier attempt.
+        self.keep_earlier_failure(trial.id, &self.failure_folder(trial.id))?;
         let _ = fs::remove_dir_all(self.failure_folder(trial.id));
         Ok(())
     }
@@ -315,6 +315,14 @@ impl RunDirectory {
         self.path.join(FAILED).join(id.to_string())
     }
 
+    /// Returns the hash of a trial's external program, if its strategy has one.
+    pub(super) fn program_hash(&self, trial: &Trial) -> Option<String> {
+        Some(program_hash(
+            &self.plan_folder,
+            trial.strategy.program.as_ref()?,
+        ))
+    }
+
     fn keep_in(&self, kind: &str, trial: &Trial, outcome: &Outcome) -> Result<(), DirectoryError> {
         let id = trial.id;
         let folder = format!("{kind}/{id}");
@@ -339,11 +347,7 @@ impl RunDirectory {
                 .collect(),
             caveats: outcome.caveats.clone(),
             tables: tables.map(|table| table.name.clone()).collect(),
-            program: trial
-                .strategy
-                .program
-                .as_ref()
-                .map(|command| program_hash(&self.plan_folder, command)),
+            program: self.program_hash(trial),
             digest: self.outline.digest(id),
         };
         let record = Named {

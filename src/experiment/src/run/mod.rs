@@ -17,6 +17,7 @@ pub(crate) mod program_files;
 mod provenance;
 mod record;
 mod resume;
+mod retry;
 mod runner;
 mod simulation;
 mod sources;

@@ -212,6 +212,7 @@ impl RunDirectory {
                 .enumerate()
                 .any(|(old, new)| !new.contains(&old))
             {
+                next.copy_failures(self, &points)?;
                 remove(&self.path().join(FAILED))?;
                 next.take_trials(self, &points)?;
             }

@@ -145,6 +145,7 @@ fn run_trial(
 ) -> Result<Outcome, RunError> {
     let executed = executor.execute(trial);
     if let Err(ExecuteError::Program(failure)) = &executed {
+        directory.keep_failed_program(trial)?;
         directory.keep_failure(trial.id, failure)?;
     }
     let outcome = executed.map_err(|error| RunError::Trial {

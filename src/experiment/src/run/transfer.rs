@@ -82,6 +82,14 @@ impl RunDirectory {
         for record in source.records()? {
             self.copy_trial(source, record.trial_id(), points)?;
         }
+        self.copy_failures(source, points)
+    }
+
+    pub(super) fn copy_failures(
+        &self,
+        source: &Self,
+        points: &[Vec<usize>],
+    ) -> Result<(), DirectoryError> {
         if source.path() == self.path() || !source.path().join(FAILED).exists() {
             return Ok(());
         }
@@ -90,7 +98,9 @@ impl RunDirectory {
                 point: points[old.point][0],
                 ..old
             };
-            if !self.has(id) && source.failure_folder(old).exists() {
+            if self.has(id) {
+                self.keep_earlier_failure(id, &source.failure_folder(old))?;
+            } else if source.failure_folder(old).exists() {
                 remove(&self.failure_folder(id))?;
                 copy(&source.failure_folder(old), &self.failure_folder(id))?;
             }
@@ -149,6 +159,7 @@ impl RunDirectory {
                 let text = source.text(&format!("{kind}/{old}/trial.json"))?;
                 write_atomic(&to.join("trial.json"), renumber(&text, old, id).as_bytes())?;
             }
+            self.keep_earlier_failure(id, &self.failure_folder(id))?;
             remove(&self.failure_folder(id))?;
         }
         Ok(())

@@ -1,0 +1,57 @@
+//! Remembers the failures of trials that later succeeded. Otherwise a run that is resumed until it
+//! is complete would report only its survivors.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use super::directory::{RunDirectory, TRIALS};
+use super::error::DirectoryError;
+use super::files::{copy_file, read_json, write_atomic};
+use super::record::TrialRecord;
+use crate::plan::{Trial, TrialId};
+
+/// The file of a finished trial that has the reason of its last failure.
+const EARLIER_FAILURE: &str = "earlier-failure.txt";
+
+/// The file of a failed trial that has the hash of its strategy's external program.
+const PROGRAM_HASH: &str = "program-hash.txt";
+
+impl RunDirectory {
+    /// Records which version of an external program has failed.
+    pub(super) fn keep_failed_program(&self, trial: &Trial) -> Result<(), DirectoryError> {
+        let Some(hash) = self.program_hash(trial) else {
+            return Ok(());
+        };
+        write_atomic(
+            &self.failure_folder(trial.id).join(PROGRAM_HASH),
+            hash.as_bytes(),
+        )
+    }
+
+    /// Attaches the failure in `folder`, if any, to a finished trial. The failure of a program that
+    /// has changed since says nothing about the trial.
+    pub(super) fn keep_earlier_failure(
+        &self,
+        id: TrialId,
+        folder: &Path,
+    ) -> Result<(), DirectoryError> {
+        let reason = folder.join("failure.txt");
+        if !reason.exists() {
+            return Ok(());
+        }
+        let record: TrialRecord = read_json(&self.trial_file(id, "trial.json"))?;
+        if record.program != fs::read_to_string(folder.join(PROGRAM_HASH)).ok() {
+            return Ok(());
+        }
+        copy_file(&reason, &self.trial_file(id, EARLIER_FAILURE))
+    }
+
+    /// Returns `true` if a trial succeeded only after it had failed.
+    pub(crate) fn was_retried(&self, id: TrialId) -> bool {
+        self.trial_file(id, EARLIER_FAILURE).exists()
+    }
+
+    fn trial_file(&self, id: TrialId, name: &str) -> PathBuf {
+        self.path().join(TRIALS).join(id.to_string()).join(name)
+    }
+}
