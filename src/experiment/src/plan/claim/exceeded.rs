@@ -38,18 +38,28 @@ impl Claim {
             return Exceeded::Never;
         };
         let is_figure = self.source.is_some() && low < high && (high - low).is_finite();
-        let is_effect = match self.expectation {
-            _ if !is_figure && !self.up_to => return Exceeded::Never,
-            Expectation::Above { .. } | Expectation::Below { .. } => return Exceeded::Above,
+        if !is_figure && !self.up_to {
+            return Exceeded::Never;
+        }
+        let is_ratio = match self.expectation {
             Expectation::Ratio { .. } => true,
             Expectation::Between { .. } => false,
             _ => self.up_to,
         };
-        match better {
-            _ if is_effect && low >= 1.0 => Exceeded::Above,
-            _ if is_effect && high <= 1.0 => Exceeded::Below,
-            Better::More => Exceeded::Above,
-            Better::Less => Exceeded::Below,
+        // The side of a larger effect, and the direction in which that moves the metric.
+        let (side, direction) = match (&self.expectation, better) {
+            (Expectation::Above { .. }, _) => (Exceeded::Above, Better::More),
+            (Expectation::Below { .. }, _) => (Exceeded::Above, Better::Less),
+            _ if is_ratio && low >= 1.0 => (Exceeded::Above, Better::More),
+            _ if is_ratio && high <= 1.0 => (Exceeded::Below, Better::Less),
+            (_, Better::More) => (Exceeded::Above, better),
+            (_, Better::Less) => (Exceeded::Below, better),
+        };
+        // A claim that `of` is worse may state an overhead, or the gain of the other side.
+        if direction == better || self.up_to {
+            side
+        } else {
+            Exceeded::Never
         }
     }
 }

@@ -95,7 +95,12 @@ fn judge(
             .iter()
             .any(|((topology, _), value)| before.get((topology, 0)) != Some(value));
     let strict = assuming(assume.or(is_replay.then_some(Assumption::Deterministic)));
-    let student = assuming(Some(Assumption::Normal));
+    // A few equal differences have no interval unless the result is deterministic.
+    let student = assuming(Some(if strict.0.is_some() {
+        Assumption::Normal
+    } else {
+        Assumption::Deterministic
+    }));
     match (strict.1, student.1) {
         (Change::Unclear | Change::Worse, Change::Regression)
         | (Change::Unclear, Change::Worse) => student,
