@@ -3,8 +3,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use serde::Deserialize;
-
 use longhaul_core::units::Span;
 use longhaul_core::wording::excerpt;
 use longhaul_experiment::outcome::{Metric, MetricUnit, percentile};
@@ -107,7 +105,7 @@ impl Statistic {
     }
 
     /// Computes the statistic. The mean and percentiles of no values are NaN.
-    fn apply(&self, mut values: Vec<f64>) -> f64 {
+    pub(super) fn apply(&self, mut values: Vec<f64>) -> f64 {
         values.sort_by(f64::total_cmp);
         let sum: f64 = values.iter().sum();
         match self {
@@ -312,29 +310,6 @@ fn is_same(cell: &str, value: &str) -> bool {
         || matches!((cell.parse::<f64>(), value.parse::<f64>()), (Ok(a), Ok(b)) if a.total_cmp(&b).is_eq())
 }
 
-/// A line of program output that reports a metric.
-#[derive(Deserialize)]
-struct MetricLine {
-    metric: String,
-    value: f64,
-}
-
-/// Computes a statistic of a metric in the output of all programs, or `None` if none printed it.
-pub(super) fn from_output<'a>(
-    name: &str,
-    take: &Statistic,
-    logs: impl Iterator<Item = &'a str>,
-) -> Option<f64> {
-    let values: Vec<f64> = logs
-        .flat_map(str::lines)
-        .filter(|line| line.trim_start().starts_with('{'))
-        .filter_map(|line| serde_json::from_str::<MetricLine>(line).ok())
-        .filter(|line| line.metric == name)
-        .map(|line| line.value)
-        .collect();
-    (!values.is_empty()).then(|| take.apply(values))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -436,16 +411,5 @@ mod tests {
                 .to_string();
             assert!(error.starts_with(expected), "{error}");
         }
-    }
-
-    #[test]
-    fn output_lines_become_metrics() {
-        let logs = [
-            "hello\n{\"metric\": \"p99\", \"value\": 12}\n{\"metric\": \"other\", \"value\": 1}\n",
-            "{\"metric\": \"p99\", \"value\": 14, \"more\": true}\n{broken\n",
-        ];
-        let means =
-            ["p99", "p50"].map(|name| from_output(name, &Statistic::Mean, logs.into_iter()));
-        assert_eq!(means, [Some(13.0), None]);
     }
 }

@@ -12,6 +12,7 @@ mod lab;
 mod lab_file;
 mod measure;
 mod mentioned;
+mod output;
 mod template;
 mod words;
 

@@ -4,7 +4,8 @@ use anyhow::{Context, bail};
 use serde::{Deserialize, Serialize};
 
 use super::site::Site;
-use crate::programs::measure::{Column, Period, Source, from_output};
+use crate::programs::measure::{Column, Period, Source};
+use crate::programs::output;
 use crate::programs::{Programs, json};
 use longhaul_core::wording::excerpt;
 use longhaul_experiment::outcome::Outcome;
@@ -26,9 +27,9 @@ pub(super) fn outcome(plan: &Programs, site: &Site) -> anyhow::Result<Outcome> {
         };
         for (metric, take) in &measure.metrics {
             let value = match &measure.source {
-                Source::Output(name) => from_output(name, take, logs.iter().map(String::as_str)).with_context(|| {
-                    format!("no program has printed a line such as {{\"metric\": \"{name}\", \"value\": 1.5}}")
-                })?,
+                Source::Output(name) => {
+                    take.apply(output::values(name, logs.iter().map(String::as_str))?)
+                }
                 Source::Column(column) => column.metric(take, metric.unit, &tables, period)?,
             };
             let factor = if take.is_of_rows() {
