@@ -20,13 +20,13 @@ topologies: [{name: net, uniform: {nodes: 2, delay: 1ms}}]
 strategies: [{name: default}]
 programs:
   duration: 1s
-  load: [{on: n1, run: tool data.txt, env: {LEVEL: low}}]
+  load: [{on: n1, run: tool data.txt, env: {LEVEL: low}}, {on: n2, shell: true, run: true | filter}]
   metrics: [{name: size, what: size}]
 ";
 
 /// One of three values for each factor. The last two are known only once a lab is up.
 type Choice = [usize; FACTORS];
-const FACTORS: usize = 12;
+const FACTORS: usize = 13;
 
 fn write(folder: &Path, name: &str, text: &str, mode: u32) {
     let path = folder.join(name);
@@ -45,6 +45,7 @@ fn open(folder: &Path, run: &str, choice: Choice) -> Output {
         size,
         home,
         tool,
+        filter,
         data,
         level,
         planned,
@@ -54,6 +55,7 @@ fn open(folder: &Path, run: &str, choice: Choice) -> Output {
     let plan = format!("{plan}virtual: {{env: {{PLANNED: {planned}}}}}\n");
     write(folder, "plan.yaml", &plan, 0o644);
     write(folder, "bin/tool", &tool.to_string(), 0o755);
+    write(folder, "bin/filter", &filter.to_string(), 0o755);
     write(folder, "data.txt", &data.to_string(), 0o644);
     write(
         folder,

@@ -13,6 +13,7 @@ use super::directory::RunDirectory;
 use super::error::DirectoryError;
 use super::files::{copy_file, file_error, read_json, write_atomic};
 use super::platform::Platform;
+use super::program_files::is_program;
 use super::provenance::Provenance;
 use crate::kind::Mentioned;
 use crate::plan::Plan;
@@ -43,28 +44,29 @@ impl Inputs {
         // Other machines have their own programs, which are looked up there.
         if plan.testbed.is_remote() || platform.is_job {
             all.programs.clear();
-        }
-        let Some(guest) = &platform.guest else {
             return Self::find(&plan.folder, all);
+        }
+        let search_paths: Vec<String> = match &platform.guest {
+            Some(guest) => plan
+                .options
+                .iter()
+                .map(|options| options.kernel.over(guest.defaults()).search_path())
+                .collect(),
+            None => std::env::var("PATH").into_iter().collect(),
         };
-        let names: BTreeSet<&String> = all.programs.iter().collect();
-        let mut searched = BTreeSet::new();
-        let mut tools = BTreeMap::new();
-        for options in &plan.options {
-            let search_path = options.kernel.over(guest.defaults()).search_path();
-            if !searched.insert(search_path.clone()) {
-                continue;
-            }
-            for name in &names {
-                // A sweep over PATH may find several programs of one name.
-                if let Some(path) = find_in(&search_path, name)
-                    && *tools.entry((*name).clone()).or_insert(path.clone()) != path
-                {
-                    tools.insert(path.display().to_string(), path);
-                }
+        let started = find_all(&search_paths, &all.programs);
+        // Other words name programs in a shell line, or after a wrapper such as `timeout`.
+        let mut tools = find_all(&search_paths, &all.files);
+        tools.retain(|_, path| is_program(path));
+        tools.extend(started.clone());
+        let mut inputs = Self::hash(&plan.folder, &files(&plan.folder, &all)?, tools)?;
+        for (name, tool) in &mut inputs.programs {
+            // A word may name a program by chance, so it must not be run to ask for its version.
+            if !started.contains_key(name) {
+                tool.version = Some(String::new());
             }
         }
-        Self::hash(&plan.folder, &files(&plan.folder, &all)?, tools)
+        Ok(inputs)
     }
 
     /// Returns the files that a plan's commands name.
@@ -188,6 +190,24 @@ impl Inputs {
         };
         write_atomic(&run.join(RECORD), record.to_json().as_bytes())
     }
+}
+
+/// Looks up programs in each search path. A sweep over `PATH` may find several of one name; the
+/// later ones have their path as the key.
+fn find_all(search_paths: &[String], names: &[String]) -> BTreeMap<String, PathBuf> {
+    let names = BTreeSet::from_iter(names);
+    let mut searched = BTreeSet::new();
+    let mut tools = BTreeMap::new();
+    for search_path in search_paths.iter().filter(|path| searched.insert(*path)) {
+        for name in &names {
+            if let Some(path) = find_in(search_path, name)
+                && *tools.entry((*name).clone()).or_insert(path.clone()) != path
+            {
+                tools.insert(path.display().to_string(), path);
+            }
+        }
+    }
+    tools
 }
 
 /// Looks up a program in `search_path` instead of the `PATH` of this process.

@@ -78,18 +78,59 @@ pub(crate) fn needed(folder: &Path, command: &[String]) -> anyhow::Result<BTreeS
 }
 
 /// Returns the files that a command names, and the code that its scripts may import: files of the
-/// same language in a script's folder and up to [`MAX_DEPTH`] levels below.
+/// same language in a script's folder and up to [`MAX_DEPTH`] levels below, if the code
+/// refers to them.
 pub(crate) fn modules(folder: &Path, command: &[String]) -> BTreeSet<PathBuf> {
     let mut found = BTreeSet::new();
     for file in named(folder, command).filter(|file| is_below(file)) {
         if let Some(extensions) = language(&folder.join(&file)) {
             let parent = file.parent().unwrap_or(Path::new(""));
             let is_code = |path: &Path| path.is_dir() || has_extension(path, extensions);
-            collect(folder, parent, MAX_DEPTH, &is_code, &mut found);
+            let mut candidates = BTreeSet::new();
+            collect(folder, parent, MAX_DEPTH, &is_code, &mut candidates);
+            found.extend(referenced(folder, command, &file, candidates));
         }
         found.insert(file);
     }
     found
+}
+
+/// Returns `script` and the candidates that it refers to, also indirectly. In any language, an
+/// import names a file beside the script without its extension, or a folder there.
+fn referenced(
+    folder: &Path,
+    command: &[String],
+    script: &Path,
+    candidates: BTreeSet<PathBuf>,
+) -> Vec<PathBuf> {
+    let depth = script.components().count() - 1;
+    let mut known: BTreeSet<String> = words(&command.join(" ")).collect();
+    let mut unused = Vec::from_iter(candidates);
+    let mut unread = vec![script.to_path_buf()];
+    let mut found = Vec::new();
+    while !unread.is_empty() {
+        for bytes in unread.iter().flat_map(|file| fs::read(folder.join(file))) {
+            known.extend(words(&String::from_utf8_lossy(&bytes)));
+        }
+        found.append(&mut unread);
+        (unread, unused) = unused.into_iter().partition(|file| {
+            let name = file.iter().nth(depth).unwrap_or_default().to_string_lossy();
+            words(name.split('.').next().unwrap_or_default()).all(|word| known.contains(&word))
+        });
+    }
+    found
+}
+
+fn words(text: &str) -> impl Iterator<Item = String> {
+    text.split(|c: char| !c.is_alphanumeric() && c != '_')
+        .map(str::to_owned)
+}
+
+/// Returns `true` if a readable file is executable or a script.
+pub(super) fn is_program(file: &Path) -> bool {
+    fs::File::open(file)
+        .and_then(|file| file.metadata())
+        .is_ok_and(|found| found.mode() & 0o111 != 0 || language(file).is_some())
 }
 
 /// Returns the relative paths of existing files in a command, also in `--table=a.csv`.
@@ -193,6 +234,8 @@ mod tests {
             "runs/old/plan.json",
             "runs/old/inputs/mine.py",
             "lib/weights.py",
+            "plot.py",
+            "private/keys.py",
             "own/mine",
             "own/deploy.pem",
             "cloud/settings.json",
@@ -209,11 +252,16 @@ mod tests {
             };
             fs::set_permissions(path, fs::Permissions::from_mode(mode)).unwrap();
         }
+        fs::write(folder.path().join("mine.py"), "from lib import weights").unwrap();
         let beside = names(folder.path(), &["python3", "./mine.py", "--fast"]);
         assert_eq!(beside, ["lib/weights.py", "mine.py"]);
         let data = names(folder.path(), &["tool", "cloud/settings.json"]);
         assert_eq!(data, ["cloud/settings.json"]);
-        fs::write(folder.path().join("script"), "#!/usr/bin/env python3\n").unwrap();
+        fs::write(
+            folder.path().join("script"),
+            "#!/usr/bin/env python3\nimport mine",
+        )
+        .unwrap();
         let script = names(folder.path(), &["./script", "--in=plan.yaml"]);
         assert_eq!(script, ["lib/weights.py", "mine.py", "plan.yaml", "script"]);
         let own = names(folder.path(), &["own/mine"]);
