@@ -170,6 +170,12 @@ fn resume_rejects_changed_program_module() {
     let folder = folder.path();
     fs::create_dir(folder.join("lib")).expect("made");
     fs::write(folder.join("lib/power.py"), "POWER = 1").expect("written");
+    let script = fs::read_to_string(folder.join("mine.py")).expect("a script");
+    fs::write(
+        folder.join("mine.py"),
+        format!("import lib.power\n{script}"),
+    )
+    .expect("written");
     let (output, printed) = run(
         folder,
         "{name: mine, program: [python3, mine.py]}",

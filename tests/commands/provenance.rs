@@ -202,10 +202,15 @@ fn copies_are_listed_and_keep_their_modes() {
         ("lib/more.sh", 0o444),
         ("settings.json", 0o600),
     ];
-    let unrelated = [("deploy.pem", 0o644), ("cloud/account.json", 0o644)];
+    let unrelated = [
+        ("deploy.pem", 0o644),
+        ("cloud/account.json", 0o644),
+        ("deploy.sh", 0o755),
+    ];
     for (name, mode) in copied.into_iter().chain(unrelated) {
         write(&folder.join("study"), name, "exit 1", mode);
     }
+    write(folder, "study/mine.sh", ". lib/more.sh", 0o750);
     let printed = longhaul(
         folder,
         "run study/plan.yaml --shard 1/6 --only near --output run",
