@@ -27,6 +27,8 @@ pub const EXPERIMENT: &str = "longhaul/experiment/v1";
 pub const CAMPAIGN: &str = "longhaul/campaign/v1";
 /// Format of an experiment's `job/job.json`.
 pub const JOB: &str = "longhaul/job/v1";
+/// Format of an experiment's `verdicts.json`.
+pub const VERDICTS: &str = "longhaul/verdicts/v1";
 /// Format of `compare --json`.
 pub const COMPARISON: &str = "longhaul/comparison/v1";
 /// Format of an experiment's `programs.json`.

@@ -15,7 +15,7 @@ pub(super) fn section(results: &Results, judged: &[Judged]) -> Section {
         "claim",
         "verdict",
         "to be seen",
-        "seen: mean ± half of the 95 % interval",
+        "seen, with the 95 % interval",
     ];
     if has_ids {
         head.insert(0, "id");
@@ -85,7 +85,7 @@ pub(super) fn short_table(judged: &[Judged]) -> PageTable {
         ]
     });
     let head = ["id", "claim", "verdict", "seen"];
-    let caption = "Claims, and what was seen: mean ± half of the 95 % interval";
+    let caption = "Claims, and what was seen, with the 95 % interval";
     self::table(caption, &head, rows.collect())
 }
 

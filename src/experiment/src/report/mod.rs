@@ -62,14 +62,11 @@ use super::run::{
     with_other_program, write_atomic,
 };
 use super::table::Table;
-use longhaul_core::formats::Named;
+use longhaul_core::formats::{Named, VERDICTS};
 use longhaul_formats::{ReadError, ReadOptions};
 use longhaul_report::latex;
 use longhaul_report::page::{Page, PageTable, html};
 use longhaul_report::plot::{ENDINGS, Lines, Paper, PlotError, converted, panels};
-
-/// Format of `verdicts.json`.
-const VERDICTS: &str = "longhaul/verdicts/v1";
 
 /// Pixels per unit in PNGs, enough for print.
 const PNG_SCALE: f32 = 2.0;
