@@ -9,6 +9,8 @@ use std::process::Command;
 use longhaul_experiment::kind::Reading;
 use longhaul_experiment::plan::Plan;
 use longhaul_harness::programs;
+// Links the kinds, which then register themselves.
+use longhaul_kinds as _;
 
 const PLAN: &str = "\
 apiVersion: longhaul/v1
