@@ -44,7 +44,8 @@ const LANGUAGES: [(&str, &[&str]); 15] = [
     ("bash", &["sh", "bash"]),
 ];
 
-/// Returns the files that a command names and the program's code, relative to the plan's folder.
+/// Returns the program's code and the files that it or the command names, relative to the plan's
+/// folder.
 ///
 /// A program in a subfolder also gets that folder's data, except for hidden files and those that
 /// fewer users may read than the program itself.
@@ -57,6 +58,11 @@ pub(crate) fn needed(folder: &Path, command: &[String]) -> anyhow::Result<BTreeS
         );
     }
     let mut files = modules(folder, command);
+    let data: Vec<PathBuf> = files
+        .iter()
+        .flat_map(|file| named_data(folder, file))
+        .collect();
+    files.extend(data);
     for file in named(folder, command) {
         let path = folder.join(&file);
         let mode = fs::metadata(&path)
@@ -119,6 +125,19 @@ fn referenced(
         });
     }
     found
+}
+
+/// Returns the readable files beside a script whose whole names occur in it.
+fn named_data(folder: &Path, script: &Path) -> BTreeSet<PathBuf> {
+    let path = folder.join(script);
+    let text = language(&path)
+        .and_then(|_| fs::read_to_string(path).ok())
+        .unwrap_or_default();
+    text.split(|c: char| !c.is_alphanumeric() && !"_-.".contains(c))
+        .filter(|name| !name.is_empty() && !name.starts_with('.'))
+        .map(|name| script.with_file_name(name))
+        .filter(|file| folder.join(file).is_file() && fs::File::open(folder.join(file)).is_ok())
+        .collect()
 }
 
 fn words(text: &str) -> impl Iterator<Item = String> {
@@ -264,6 +283,15 @@ mod tests {
         .unwrap();
         let script = names(folder.path(), &["./script", "--in=plan.yaml"]);
         assert_eq!(script, ["lib/weights.py", "mine.py", "plan.yaml", "script"]);
+        fs::write(
+            folder.path().join("read.sh"),
+            "cat ./plan.yaml .secret plot",
+        )
+        .unwrap();
+        assert_eq!(
+            names(folder.path(), &["sh", "read.sh"]),
+            ["plan.yaml", "read.sh"]
+        );
         let own = names(folder.path(), &["own/mine"]);
         assert_eq!(own, ["own/mine", "own/tables/a.csv"]);
         assert_eq!(names(folder.path(), &["/usr/bin/true", "x"]), [""; 0]);
