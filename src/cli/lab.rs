@@ -1,27 +1,22 @@
 //! `longhaul lab`: starts, lists and stops labs on this machine, and runs programs in their nodes.
 
-use std::ffi::OsString;
 use std::io::Write;
-use std::os::unix::process::ExitStatusExt;
-use std::process::{Command, ExitCode};
+use std::process::ExitCode;
 
-use anyhow::Context;
 use clap::{Args, Subcommand};
-use nix::sys::signal::{SigHandler, Signal, signal};
 use serde_json::{Value, json};
 
-use super::complete;
 use super::forward::ForwardArgs;
 use super::json::JsonText;
+use super::lab_exec::{self, ExecArgs};
 use super::lab_name::NameArgs;
 use super::lab_programs::{self, ProgramsArgs};
-use super::lab_setup::{LabSetupArgs, bring_up, prepare};
+use super::lab_setup::{LabSetupArgs, bring_up};
 use super::print::{self, json_instead};
 use longhaul_core::formats;
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_testbed::Testbed;
-use longhaul_testbed::lab::addressing::{host_names, known_names};
-use longhaul_testbed::lab::program::Account;
+use longhaul_testbed::lab::addressing::host_names;
 use longhaul_testbed::lab::{self, Lab, LabInfo};
 
 /// Bring up nodes on this machine, and run programs in them.
@@ -77,8 +72,10 @@ The exit code is the program's; 127 when there is no such program.")]
 Examples:
   longhaul lab forward 8080:paris:80       # then open http://localhost:8080/
   longhaul lab forward 5432:oslo:5432 8080:paris:80
+  longhaul lab forward --from paris 0:tokyo:6379 --json   # on a free port
 
-Connections are made from inside the node, so they are not delayed. Forwarding ends with Ctrl-C or with the lab.")]
+Without --from, connections start inside the node, so no delay or partition applies to them.
+Forwarding ends with Ctrl-C or with the lab.")]
     Forward(ForwardArgs),
     /// List the programs started by the lab's file, and their log files
     #[command(after_help = "\
@@ -111,23 +108,6 @@ struct UpArgs {
 }
 
 #[derive(Debug, Args)]
-struct ExecArgs {
-    /// Name of the lab [default: the only one running]
-    #[arg(long, add = complete::labs())]
-    name: Option<String>,
-    /// Run it as this user, by name or number. In a lab without root it only appears so to the
-    /// program
-    #[arg(long, value_name = "USER")]
-    user: Option<String>,
-    /// Node to run it in: its name, or n1, n2 and so on
-    #[arg(add = complete::nodes())]
-    node: String,
-    /// Program and its arguments, after `--`
-    #[arg(last = true, required = true)]
-    command: Vec<OsString>,
-}
-
-#[derive(Debug, Args)]
 struct ListArgs {
     #[command(flatten)]
     lab: NameArgs,
@@ -148,7 +128,7 @@ pub(super) fn run(args: LabArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode
     match args.command {
         LabCommand::Up(args) => up(&args, out),
         LabCommand::Run(args) => super::lab_run::run(&args),
-        LabCommand::Exec(args) => exec(args),
+        LabCommand::Exec(args) => lab_exec::run(&args),
         LabCommand::Forward(args) => super::forward::run(&args, out),
         LabCommand::Programs(args) => lab_programs::list(&args, out),
         LabCommand::List(args) => list(&args, out),
@@ -203,61 +183,6 @@ fn host_name(nodes: &[Node], node: NodeIndex) -> String {
         return derived;
     }
     known.swap_remove(0)
-}
-
-fn exec(args: ExecArgs) -> anyhow::Result<ExitCode> {
-    let mut lab = lab::find_running(args.name.as_deref())?;
-    let node = lab.find_node(&args.node)?;
-    let namespaces = lab.namespaces(node)?;
-    let host_name = known_names(lab.nodes()).swap_remove(node);
-    drop(lab);
-    let mut command_line = args.command.into_iter();
-    let program = command_line
-        .next()
-        .context("a program to run is missing after `--`")?;
-    lab::enter(&namespaces)?;
-    drop(namespaces);
-    lab::name_host(&host_name);
-    let mut command = Command::new(&program);
-    command.args(command_line);
-    // The program decides what Ctrl-C means; this process only waits for it.
-    ignore_terminal_signals()?;
-    let account = args
-        .user
-        .as_deref()
-        .map(Account::find)
-        .transpose()
-        .context("--user")?;
-    command.envs(account.iter().flat_map(Account::environment));
-    prepare(&mut command, account);
-    let status = match command.status() {
-        Ok(status) => status,
-        Err(error) => {
-            writeln!(
-                super::terminal::errors(),
-                "error: run `{}` in node {}: {error}",
-                program.display(),
-                args.node
-            )?;
-            // Follow shells and ssh: 127 if not found, 126 if not executable.
-            let is_missing = error.kind() == std::io::ErrorKind::NotFound;
-            return Ok(ExitCode::from(if is_missing { 127 } else { 126 }));
-        }
-    };
-    let code = status
-        .code()
-        .or_else(|| status.signal().map(|signal| 128 + signal))
-        .unwrap_or(2);
-    Ok(ExitCode::from(u8::try_from(code).unwrap_or(2)))
-}
-
-#[allow(unsafe_code)] // `signal` is unsafe to call because a handler may be; these set none.
-fn ignore_terminal_signals() -> anyhow::Result<()> {
-    for terminal in [Signal::SIGINT, Signal::SIGQUIT] {
-        // SAFETY: ignoring a signal installs no handler.
-        unsafe { signal(terminal, SigHandler::SigIgn) }.context("ignore Ctrl-C")?;
-    }
-    Ok(())
 }
 
 fn list(args: &ListArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {

@@ -16,6 +16,7 @@ mod input;
 mod interrupt;
 mod kube;
 mod lab;
+mod lab_exec;
 mod lab_name;
 mod lab_programs;
 mod lab_run;

@@ -1,17 +1,19 @@
-//! Tests of `lab forward`, which connects a local port to a program on a node, and of node host
-//! names.
+//! Tests of `lab forward` and `lab exec`, through which test code reaches the nodes.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::process::{Child, ChildStdout, Stdio};
 
-use super::user::User;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+
+use super::user::{User, describe};
 
 /// A child process that is killed on drop.
 struct Running {
     child: Child,
     /// The child's standard output. It is kept open, as the child would exit on a broken pipe.
-    _output: BufReader<ChildStdout>,
+    output: BufReader<ChildStdout>,
 }
 
 impl Drop for Running {
@@ -27,10 +29,7 @@ fn start(user: &User, args: &[&str]) -> (Running, String) {
     let mut line = String::new();
     let mut output = BufReader::new(child.stdout.take().unwrap());
     output.read_line(&mut line).unwrap();
-    let running = Running {
-        child,
-        _output: output,
-    };
+    let running = Running { child, output };
     (running, line)
 }
 
@@ -69,5 +68,52 @@ fn forwards_port_to_node() {
         let taken = user.fail(&["lab", "forward", &format!("{port}:n1:80")], 2);
         assert!(taken.contains("name another port"), "{taken}");
         user.succeed(&["lab", "down"]);
+    }
+}
+
+const TWO_NODES: &str = ",a,b\na,0,20\nb,20,0\n";
+
+#[test]
+fn exec_passes_signals_on_unchanged() {
+    const SCRIPT: &str = "trap 'echo term; exit 5' TERM; trap 'echo hup; exit 6' HUP; echo ready; while :; do sleep 0.1; done";
+    for user in User::all() {
+        user.write("net.csv", TWO_NODES);
+        let (_lab, _) = start(&user, &["lab", "up", "net.csv"]);
+        for (signal, printed, code) in [
+            (Signal::SIGTERM, "term\n", Some(5)),
+            (Signal::SIGHUP, "hup\n", Some(6)),
+            (Signal::SIGKILL, "", None),
+        ] {
+            let (mut exec, ready) = start(
+                &user,
+                &[
+                    "lab",
+                    "exec",
+                    "a",
+                    "--",
+                    "env",
+                    "--default-signal",
+                    "sh",
+                    "-c",
+                    SCRIPT,
+                ],
+            );
+            assert_eq!(ready, "ready\n");
+            kill(Pid::from_raw(exec.child.id().cast_signed()), signal).unwrap();
+            assert_eq!(std::io::read_to_string(&mut exec.output).unwrap(), printed);
+            assert_eq!(exec.child.wait().unwrap().code(), code, "{signal}");
+        }
+    }
+}
+
+#[test]
+fn exec_works_inside_node() {
+    for user in User::all() {
+        user.write("net.csv", TWO_NODES);
+        let line = "lab run net.csv -- ./longhaul lab exec a -- ./longhaul lab exec b -- uname -n";
+        let mut command = user.command(&Vec::from_iter(line.split(' ')));
+        // The default runtime folder is the harder case, as it depends on the user ID.
+        let output = command.env_remove("LONGHAUL_RUNTIME_DIR").output().unwrap();
+        assert_eq!(output.stdout, b"b\n", "{}", describe(&output));
     }
 }

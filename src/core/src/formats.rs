@@ -43,6 +43,8 @@ pub const TRIAL: &str = "longhaul/trial/v1";
 pub const STATUS: &str = "longhaul/status/v1";
 /// Format of `set --json`.
 pub const SET: &str = "longhaul/set/v1";
+/// Format of `lab forward --json`.
+pub const LAB_FORWARD: &str = "longhaul/lab-forward/v1";
 /// Format of `lab list --json`.
 pub const LABS: &str = "longhaul/labs/v1";
 /// Format of `lab programs --json` and of the program list in a lab's directory.

@@ -13,6 +13,10 @@
 mod adapter;
 pub mod addressing;
 mod client;
+#[doc(hidden)]
+pub mod exec;
+#[doc(hidden)]
+pub mod forward;
 mod gateway;
 mod holder;
 mod interfaces;

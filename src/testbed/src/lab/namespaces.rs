@@ -14,6 +14,7 @@ use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, setns, unshare};
 use nix::sys::prctl;
 use nix::sys::signal::{SigSet, Signal};
+use nix::sys::stat::{fstat, stat};
 use nix::sys::wait::{WaitStatus, waitpid};
 use nix::unistd::{ForkResult, Pid, Uid, fork, sethostname};
 
@@ -191,7 +192,7 @@ fn join(fd: &OwnedFd, kind: CloneFlags, name: &str) -> Result<(), TestbedError> 
 fn join_all(namespaces: &NodeNamespaces) -> Result<(), TestbedError> {
     let folder = std::env::current_dir().ok();
     if let Some(user) = &namespaces.user {
-        join(user, CloneFlags::CLONE_NEWUSER, "user")?;
+        enter_user(user)?;
     }
     join(&namespaces.mount, CloneFlags::CLONE_NEWNS, "mount")?;
     join(&namespaces.pid, CloneFlags::CLONE_NEWPID, "process")?;
@@ -238,8 +239,18 @@ pub fn name_host(name: &str) {
 /// Moves the calling, single-threaded process into a lab's user namespace, which permits it to
 /// enter the lab's network namespaces.
 pub fn enter_user(user: &OwnedFd) -> Result<(), TestbedError> {
-    setns(user.as_fd(), CloneFlags::CLONE_NEWUSER)
-        .map_err(|errno| system("enter the user namespace")(errno.into()))
+    if is_current_user_namespace(user) {
+        return Ok(());
+    }
+    join(user, CloneFlags::CLONE_NEWUSER, "user")
+}
+
+/// Returns `true` if this process is in the namespace already, in which case `setns` would fail.
+fn is_current_user_namespace(user: &OwnedFd) -> bool {
+    match (fstat(user), stat("/proc/self/ns/user")) {
+        (Ok(wanted), Ok(own)) => (wanted.st_dev, wanted.st_ino) == (own.st_dev, own.st_ino),
+        _ => false,
+    }
 }
 
 /// Moves the calling thread into a node's network namespace. Open sockets stay in their original
@@ -257,6 +268,7 @@ pub fn place_in(command: &mut Command, namespaces: &NodeNamespaces) -> io::Resul
     let user = namespaces
         .user
         .as_ref()
+        .filter(|user| !is_current_user_namespace(user))
         .map(OwnedFd::try_clone)
         .transpose()?;
     let net = namespaces.net.try_clone()?;

@@ -27,7 +27,7 @@ const FORMAT: &str = "longhaul/lab/v1";
 /// lab.
 pub const MOUNT_POINT: &str = "at";
 
-const ROOT_VARIABLE: &str = "LONGHAUL_RUNTIME_DIR";
+pub(super) const ROOT_VARIABLE: &str = "LONGHAUL_RUNTIME_DIR";
 
 /// File mode of a registry directory that longhaul created. The sticky bit distinguishes it from
 /// one that the user created, which must not be removed.

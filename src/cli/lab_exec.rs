@@ -1,0 +1,69 @@
+//! `longhaul lab exec`: runs a program in a node.
+
+use std::ffi::OsString;
+use std::io::{ErrorKind, Write};
+use std::os::unix::process::ExitStatusExt;
+use std::process::{Command, ExitCode};
+
+use anyhow::Context;
+use clap::Args;
+
+use super::{complete, terminal};
+use longhaul_testbed::lab::program::Account;
+use longhaul_testbed::lab::{self, exec};
+
+#[derive(Debug, Args)]
+pub(super) struct ExecArgs {
+    /// Name of the lab [default: the only one running]
+    #[arg(long, add = complete::labs())]
+    name: Option<String>,
+    /// Run it as this user, by name or number. In a lab without root it only appears so to the
+    /// program
+    #[arg(long, value_name = "USER")]
+    user: Option<String>,
+    /// Node to run it in: its name, or n1, n2 and so on
+    #[arg(add = complete::nodes())]
+    node: String,
+    /// Program and its arguments, after `--`
+    #[arg(last = true, required = true)]
+    command: Vec<OsString>,
+}
+
+pub(super) fn run(args: &ExecArgs) -> anyhow::Result<ExitCode> {
+    let (program, arguments) = args
+        .command
+        .split_first()
+        .context("a program to run is missing after `--`")?;
+    let mut command = Command::new(program);
+    command.args(arguments);
+    exec::enter_node(
+        lab::find_running(args.name.as_deref())?,
+        &args.node,
+        &mut command,
+    )?;
+    let account = args
+        .user
+        .as_deref()
+        .map(Account::find)
+        .transpose()
+        .context("--user")?;
+    let status = match exec::run_attached(command, account) {
+        Ok(status) => status,
+        Err(error) => {
+            writeln!(
+                terminal::errors(),
+                "error: run `{}` in node {}: {error}",
+                program.display(),
+                args.node
+            )?;
+            // Follow shells and ssh: 127 if not found, 126 if not executable.
+            let is_missing = error.kind() == ErrorKind::NotFound;
+            return Ok(ExitCode::from(if is_missing { 127 } else { 126 }));
+        }
+    };
+    let code = status
+        .code()
+        .or_else(|| status.signal().map(|signal| 128 + signal))
+        .unwrap_or(2);
+    Ok(ExitCode::from(u8::try_from(code).unwrap_or(2)))
+}
