@@ -4,6 +4,7 @@
 mod application;
 mod awake;
 mod bench;
+mod clients;
 mod crash;
 mod examples;
 mod fail_open;

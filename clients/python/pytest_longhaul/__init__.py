@@ -1,0 +1,6 @@
+"""Delays, partitions and crashes for pytest, in a longhaul lab."""
+
+from .command import LonghaulError
+from .lab import Fault, Lab
+
+__all__ = ["Fault", "Lab", "LonghaulError"]

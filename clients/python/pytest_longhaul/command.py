@@ -1,0 +1,72 @@
+"""Runs the `longhaul` command."""
+
+import contextlib
+import json
+import os
+import shutil
+import socket
+import subprocess
+import tempfile
+from typing import Any
+
+
+class LonghaulError(Exception):
+    """A longhaul command failed, or a lab did not behave as its file describes."""
+
+
+def find_program() -> str:
+    name = os.environ.get("LONGHAUL") or "longhaul"
+    if path := shutil.which(name):
+        return os.path.abspath(path)
+    raise LonghaulError(f"cannot find `{name}`; install longhaul, or set LONGHAUL to its path")
+
+
+class Server:
+    """A long-running command that prints lines of JSON."""
+
+    def __init__(self, argv: list[str], env: dict[str, str]) -> None:
+        # Unlike a pipe, a socket can be shut down while a forked child still has a copy.
+        self._socket, theirs = socket.socketpair()
+        for end in self._socket, theirs:
+            end.settimeout(None)
+        self._lines = self._socket.makefile("rb")
+        self._errors = tempfile.TemporaryFile()
+        with theirs:
+            # In its own session, the command outlives a kill of the process group and cleans up.
+            self._process = subprocess.Popen(
+                argv,
+                env=env,
+                stdin=theirs.fileno(),
+                stdout=theirs.fileno(),
+                stderr=self._errors,
+                start_new_session=True,
+            )
+
+    def read(self) -> Any:
+        """Returns the next line. Raises the command's error if it has exited."""
+        with contextlib.suppress(ConnectionError):
+            if line := self._lines.readline():
+                return json.loads(line)
+        code = self._process.wait()
+        raise LonghaulError(self.errors() or f"longhaul exited with code {code}")
+
+    def ask(self) -> Any:
+        """Sends an empty line and returns the answer."""
+        with contextlib.suppress(ConnectionError):
+            self._socket.sendall(b"\n")
+        return self.read()
+
+    def errors(self) -> str:
+        return os.pread(self._errors.fileno(), 1 << 16, 0).decode(errors="replace").strip()
+
+    def end_input(self) -> None:
+        self._socket.shutdown(socket.SHUT_WR)
+
+    def kill(self) -> None:
+        self._process.kill()
+
+    def close(self) -> None:
+        """Ends the input, and waits for the command to exit."""
+        with self._socket, self._lines, self._errors:
+            self.end_input()
+            self._process.wait()

@@ -1,0 +1,202 @@
+"""A lab and the faults that a test can cause in it."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import subprocess
+from collections.abc import Callable, Iterable
+
+from .command import LonghaulError, Server, find_program
+
+Nodes = str | Iterable[str]
+"""A node, a region, a pattern such as `db*`, or several of them."""
+
+LOG_TAIL_BYTES = 4000
+
+open_labs: list[Lab] = []
+"""The labs that are checked after each test, whichever fixture opened them."""
+
+
+class Fault:
+    """A fault that is in effect. It lasts until `end()` or the end of its `with` block."""
+
+    def __init__(self, undo: Callable[[], object]) -> None:
+        self._undo: Callable[[], object] | None = undo
+
+    def end(self) -> None:
+        undo, self._undo = self._undo, None
+        if undo:
+            undo()
+
+    def __enter__(self) -> Fault:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.end()
+
+
+class Lab:
+    """An emulated network with the programs of its file."""
+
+    def __init__(self, file: str | os.PathLike[str] | None, *options: str) -> None:
+        """Starts a lab, with `options` for `longhaul lab up`.
+
+        If `file` is None, uses the running lab that LONGHAUL_LAB names, and leaves it running.
+        """
+        self._program = find_program()
+        # A copy, so that a test which patches the environment still reaches its lab.
+        self._env = dict(os.environ)
+        self._holder: Server | None = None
+        self._forwarders: list[Server] = []
+        self._ports: dict[tuple[str, str, int], int] = {}
+        self._partitions: dict[object, list[str]] = {}
+        self._reported: list[str] = []
+        if file is not None:
+            argv = ["lab", "up", os.path.abspath(file), *options, "--json", "--until-eof"]
+            self._holder = Server([self._program, *argv], self._env)
+            try:
+                self._env["LONGHAUL_LAB"] = self._holder.read()["lab"]
+            except BaseException:
+                self._holder.close()
+                raise
+        self.name = self._env.get("LONGHAUL_LAB", "")
+        if not self.name:
+            raise LonghaulError("LONGHAUL_LAB is not set; name a lab file")
+        open_labs.append(self)
+
+    def port(self, source: str, node: str, port: int) -> int:
+        """Returns a port of 127.0.0.1 that leads to `port` of `node`, by the path from `source`."""
+        key = (source, node, port)
+        if key not in self._ports:
+            argv = ["lab", "forward", f"--from={source}", f"0:{node}:{port}", "--json"]
+            forwarder = Server([self._program, *argv], self._env)
+            self._forwarders.append(forwarder)
+            self._ports[key] = forwarder.read()["ports"][0]["port"]
+        return self._ports[key]
+
+    def command(self, node: str, *argv: str | os.PathLike[str]) -> list[str]:
+        """Returns the arguments with which `subprocess` runs a program on `node`."""
+        prefix = [self._program, "lab", "exec", f"--name={self.name}", node, "--"]
+        return [*prefix, *(os.fspath(argument) for argument in argv)]
+
+    def partition(self, a: Nodes, b: Nodes | None = None, *, one_way: bool = False) -> Fault:
+        """Drops all packets between `a` and `b`, or between `a` and all other nodes."""
+        sides = [_join(side) for side in (a, b) if side is not None]
+        argv = [*sides, "--one-way"] if one_way else sorted(sides)
+        self.call("partition", *argv)
+        token = object()
+        self._partitions[token] = argv
+
+        def undo() -> None:
+            # `heal()` may have ended it, or an enclosing block may have made the same partition.
+            if self._partitions.pop(token, None) and argv not in self._partitions.values():
+                self.call("heal", *argv)
+
+        return Fault(undo)
+
+    def heal(self) -> None:
+        """Ends all partitions."""
+        self.call("heal")
+        self._partitions.clear()
+
+    def set(self, source: Nodes, node: Nodes, *, both: bool = False, **fields: str) -> Fault:
+        """Changes paths as `longhaul set` does, such as with `delay="+50ms"` or `loss="1%"`.
+
+        Ending the fault restores the values of the lab file on these paths.
+        """
+        paths = [_join(source), _join(node), *(["--both"] if both else [])]
+        options = [f"--{name.replace('_', '-')}={value}" for name, value in fields.items()]
+        self.call("set", *paths, *options)
+        return Fault(lambda: self.call("set", *paths, "--clear"))
+
+    def reject(self, node: str, port: int | None = None, *, source: str | None = None) -> Fault:
+        """Resets the TCP connections to `node`, and refuses new ones."""
+        target = node if port is None else f"{node}:{port}"
+        argv = ["lab", "reject", target, *_option("from", source)]
+        self.call(*argv)
+        return Fault(lambda: self.call(*argv, "--clear"))
+
+    def kill(self, program: str, *, on: str | None = None) -> Fault:
+        """Kills a program of the lab file. Ending the fault starts it again."""
+        self.call("lab", "kill", program, *_option("on", on))
+        return Fault(lambda: self.restart(program, on=on))
+
+    def restart(self, program: str, *, on: str | None = None) -> None:
+        """Starts a program again, and waits until it is ready."""
+        self.call("lab", "restart", program, *_option("on", on))
+
+    def pause(self, program: str, *, on: str | None = None) -> Fault:
+        """Freezes a program. Ending the fault resumes it."""
+        self.call("lab", "pause", program, *_option("on", on))
+        return Fault(lambda: self.resume(program, on=on))
+
+    def resume(self, program: str, *, on: str | None = None) -> None:
+        """Continues a paused program."""
+        self.call("lab", "resume", program, *_option("on", on))
+
+    def call(self, *argv: str) -> str:
+        """Runs any longhaul command on this lab, and returns its output."""
+        __tracebackhide__ = True
+        done = subprocess.run(
+            [self._program, *argv],
+            env=self._env,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            encoding="utf-8",
+            errors="replace",
+        )
+        if done.returncode != 0:
+            raise LonghaulError(f"longhaul {' '.join(argv)}\n{done.stdout}{done.stderr}".strip())
+        return done.stdout
+
+    def logs(self) -> dict[str, str]:
+        """Returns the end of each program's output, and the errors of forwarded connections."""
+        logs = {"forwarded ports": "\n".join(server.errors() for server in self._forwarders)}
+        for program in json.loads(self.call("lab", "programs", "--json"))["programs"]:
+            with contextlib.suppress(FileNotFoundError), open(program["log"], "rb") as log:
+                log.seek(max(0, log.seek(0, os.SEEK_END) - LOG_TAIL_BYTES))
+                title = f"{program['program']} on {program['node']}"
+                logs[title] = log.read().decode(errors="replace")
+        return {title: text for title, text in logs.items() if text.strip()}
+
+    def check(self) -> None:
+        """Raises an error if delays have been missing, or a server has ended by itself."""
+        __tracebackhide__ = True
+        if self._holder is None:
+            self.call("status")
+        elif findings := self._holder.ask()["findings"]:
+            self._reported = findings
+            raise LonghaulError("\n".join(findings))
+
+    def close(self) -> None:
+        """Removes the lab. Raises an error for what `check` has not reported yet."""
+        __tracebackhide__ = True
+        if self not in open_labs:
+            return
+        open_labs.remove(self)
+        for forwarder in self._forwarders:
+            forwarder.kill()
+            forwarder.close()
+        if self._holder is None:
+            return
+        with contextlib.closing(self._holder) as holder:
+            holder.end_input()
+            findings = holder.read()["findings"]
+        if new := [finding for finding in findings if finding not in self._reported]:
+            raise LonghaulError("\n".join(new))
+
+    def __enter__(self) -> Lab:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+
+def _join(nodes: Nodes) -> str:
+    return nodes if isinstance(nodes, str) else ",".join(sorted(nodes))
+
+
+def _option(name: str, value: str | None) -> list[str]:
+    return [] if value is None else [f"--{name}={value}"]

@@ -1,0 +1,124 @@
+"""Runs small suites in other processes, and checks their results and what they leave behind."""
+
+import contextlib
+import os
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+import pytest
+
+pytest_plugins = ["pytester"]
+
+
+@pytest.fixture
+def suite(pytester):
+    for name in "lab.yaml", "net.csv":
+        shutil.copy(Path(__file__).with_name(name), pytester.path)
+    return pytester
+
+
+def test_faulty_labs_fail_passing_tests(suite):
+    suite.makepyfile("""
+        import subprocess, time, pytest, pytest_longhaul
+
+        def test_cleared(lab):
+            lab.call("clear")
+            lab.call("apply", "net.csv")
+
+        def test_crashed(lab):
+            subprocess.run(lab.command("db", "redis-cli", "shutdown"), check=True)
+            while "ended" not in lab.call("lab", "programs"):
+                time.sleep(0.01)
+
+        def test_planned(lab):
+            lab.kill("redis")
+            lab.partition("app")
+
+        @pytest.mark.lab("net.csv", "--mtu", "1300")
+        def test_marker(lab):
+            mtu = lab.command("app", "cat", "/sys/class/net/eth0/mtu")
+            assert int(subprocess.check_output(mtu)) == 1300
+
+        @pytest.fixture(scope="module")
+        def shared():
+            with pytest_longhaul.Lab("lab.yaml") as lab:
+                yield lab
+
+        def test_shared(shared):
+            shared.call("clear")
+    """)
+    result = suite.runpytest_subprocess(timeout=120)
+    result.assert_outcomes(passed=2, failed=3)
+    failed = [f"FAILED *::test_{name}*" for name in ("cleared", "crashed", "shared")]
+    result.stdout.fnmatch_lines(["*output of redis on db*", "*Ready to accept*", *failed])
+
+
+def test_missing_and_wrong_files_are_errors(pytester):
+    pytester.makefile(".csv", wrong=",a,b\na,0,soon\nb,1,0")
+    pytester.makepyfile("""
+        import pytest
+
+        def test_missing(lab): ...
+
+        @pytest.mark.lab("wrong.csv")
+        def test_wrong(lab): ...
+    """)
+    result = pytester.runpytest_subprocess(timeout=120)
+    result.assert_outcomes(errors=2)
+    result.stdout.fnmatch_lines(["E *there is no lab.yaml*", "E *soon*"])
+
+
+def test_suite_on_a_node_uses_the_enclosing_lab(suite):
+    suite.makepyfile("""
+        import socket, pytest
+
+        def test_connect(lab):
+            with lab.partition("app", "db"), pytest.raises(TimeoutError):
+                socket.create_connection(("db", 6379), 0.3)
+            with lab.kill("redis"), pytest.raises(ConnectionRefusedError):
+                socket.create_connection(("db", 6379), 30)
+            socket.create_connection(("db", 6379), 30).close()
+    """)
+    program = os.environ.get("LONGHAUL", "longhaul")
+    on_node = [program, "lab", "run", "lab.yaml", "--", program, "lab", "exec", "app", "--"]
+    suite.run(*on_node, sys.executable, "-m", "pytest", timeout=120).assert_outcomes(passed=1)
+
+
+def leftovers(folder):
+    found = os.listdir(folder)
+    for process in Path("/proc").glob("[0-9]*/"):
+        with contextlib.suppress(OSError):
+            if os.fsencode(folder) in (process / "environ").read_bytes():
+                found.append((process / "cmdline").read_text())
+    return found
+
+
+@pytest.mark.parametrize("kill", [os.kill, os.killpg])
+def test_nothing_is_left_after_sigkill(suite, kill):
+    suite.makepyfile("""
+        import subprocess, time
+
+        def test_hangs(lab):
+            lab.port("app", "db", 6379)
+            lab.pause("redis")
+            subprocess.Popen(lab.command("app", "sh", "-c", "echo ready; sleep 100"))
+            time.sleep(100)
+    """)
+    before = set(os.listdir())
+    with tempfile.TemporaryDirectory() as folder:
+        env = {**os.environ, "TMPDIR": folder, "LONGHAUL_RUNTIME_DIR": f"{folder}/run"}
+        argv = [sys.executable, "-B", "-m", "pytest", "-sq"]
+        with subprocess.Popen(argv, env=env, stdout=subprocess.PIPE, start_new_session=True) as run:
+            assert run.stdout.readline() == b"ready\n"
+            assert any("forward" in entry for entry in leftovers(folder))
+            kill(run.pid, signal.SIGKILL)
+        deadline = time.monotonic() + 30
+        while found := leftovers(folder):
+            assert time.monotonic() < deadline, found
+            time.sleep(0.05)
+    assert set(os.listdir()) == before

@@ -1,0 +1,118 @@
+//! Installs the pytest plugin and runs its tests, and runs the examples for Go and Node.js.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use longhaul_harness::programs;
+
+use super::user::{User, describe};
+
+const CLIENTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/clients");
+
+/// Installs the plugin from a wheel and from a git URL, and compares the two.
+const INSTALL: &str = r#"
+umask 022
+chmod 755 .
+cp -r "$0" clients
+pip() { /usr/bin/python3 -m pip --quiet "$@"; }
+pip wheel --no-deps --wheel-dir wheels clients/python
+pip install --target site wheels/*.whl pytest==8.4.2 pytest-xdist==3.8.0 redis==6.4.0
+git init --quiet
+git add clients
+git -c user.name=test -c user.email=test@example.com -c commit.gpgsign=false commit --quiet --message test
+pip install --no-deps --target from-git "git+file://$PWD#subdirectory=clients/python"
+diff -r -x __pycache__ site/pytest_longhaul from-git/pytest_longhaul
+test -e site/pytest_longhaul/py.typed
+"#;
+
+fn succeed(command: &mut Command) -> String {
+    let output = command.output().unwrap();
+    assert!(
+        output.status.success(),
+        "{command:?}: {}",
+        describe(&output)
+    );
+    String::from_utf8(output.stdout).unwrap()
+}
+
+/// Returns a command that runs `program` in the user's copy of a client's folder.
+fn in_copy(user: &User, client: &str, program: &Path) -> Command {
+    programs::require("redis-server");
+    let source = Path::new(CLIENTS).join(client);
+    succeed(
+        Command::new("cp")
+            .args(["-r", "--no-preserve=mode"])
+            .arg(source)
+            .arg(user.folder()),
+    );
+    let mut command = user.command_for(program);
+    let path = format!("{}:/usr/local/bin:/usr/bin:/bin", user.folder().display());
+    command
+        .current_dir(user.folder().join(client))
+        .env("PATH", path);
+    command
+}
+
+#[test]
+fn installed_pytest_plugin_passes_its_tests_in_parallel() {
+    let folder = tempfile::tempdir().unwrap();
+    succeed(
+        Command::new("sh")
+            .args(["-ec", INSTALL, CLIENTS])
+            .current_dir(&folder),
+    );
+    let site = folder.path().join("site");
+    assert!(
+        site.join(format!(
+            "pytest_longhaul-{}.dist-info",
+            env!("CARGO_PKG_VERSION")
+        ))
+        .exists()
+    );
+    for user in User::all() {
+        succeed(
+            in_copy(&user, "python", &site.join("bin/pytest"))
+                .args([
+                    "-n",
+                    "3",
+                    "-W",
+                    "error",
+                    "-p",
+                    "no:cacheprovider",
+                    "--basetemp",
+                ])
+                .arg(user.folder().join("tmp"))
+                .env("PYTHONPATH", &site),
+        );
+    }
+}
+
+#[test]
+fn go_example_passes() {
+    let Some(go) = programs::find_or_skip("go") else {
+        return;
+    };
+    let user = User::all().remove(0);
+    let output = succeed(in_copy(&user, "go", &go).args(["test", "-v"]));
+    assert!(output.contains("--- PASS"), "{output}");
+}
+
+#[test]
+fn node_example_passes() {
+    let Some(node) = programs::find_or_skip("node") else {
+        return;
+    };
+    let user = User::all().remove(0);
+    let output = succeed(in_copy(&user, "node", &node).arg("--test"));
+    assert!(output.contains(" pass 1"), "{output}");
+}
+
+#[test]
+fn guide_shows_tested_example() {
+    let guide = include_str!("../../docs/guides/test-runners.md");
+    for name in ["net.csv", "lab.yaml", "test_redis.py"] {
+        let file = fs::read_to_string(format!("{CLIENTS}/python/example/{name}")).unwrap();
+        assert!(guide.contains(&file), "{name}");
+    }
+}
