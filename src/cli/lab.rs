@@ -77,6 +77,15 @@ Examples:
 Without --from, connections start inside the node, so no delay or partition applies to them.
 Forwarding ends with Ctrl-C or with the lab.")]
     Forward(ForwardArgs),
+    /// Reset the TCP connections to a node, and refuse new ones
+    #[command(after_help = "\
+Examples:
+  longhaul lab reject paris:80
+  longhaul lab reject paris --from tokyo
+
+It lasts until the same command with --clear. Resets take the delayed path to the client.
+UDP, ping, and the connections that the node opens itself are not affected.")]
+    Reject(super::lab_reject::RejectArgs),
     /// List the programs started by the lab's file, and their log files
     #[command(after_help = "\
 Examples:
@@ -130,6 +139,7 @@ pub(super) fn run(args: LabArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode
         LabCommand::Run(args) => super::lab_run::run(&args),
         LabCommand::Exec(args) => lab_exec::run(&args),
         LabCommand::Forward(args) => super::forward::run(&args, out),
+        LabCommand::Reject(args) => super::lab_reject::run(&args, out),
         LabCommand::Programs(args) => lab_programs::list(&args, out),
         LabCommand::List(args) => list(&args, out),
         LabCommand::Down(args) => down(&args, out),

@@ -19,6 +19,7 @@ mod lab;
 mod lab_exec;
 mod lab_name;
 mod lab_programs;
+mod lab_reject;
 mod lab_run;
 mod lab_setup;
 mod load;

@@ -97,6 +97,9 @@ pub(super) fn run(args: &StatusArgs, out: &mut dyn Write) -> anyhow::Result<Exit
         if !activity.is_empty() {
             status["activity"] = json!(activity);
         }
+        if !survey.rejections.is_empty() {
+            status["rejections"] = json!(survey.rejections);
+        }
         status
     })? {
         return Ok(code);
@@ -121,6 +124,12 @@ pub(super) fn run(args: &StatusArgs, out: &mut dyn Write) -> anyhow::Result<Exit
     lines.extend(replay_lines(nodes, &statuses));
     lines.extend(set_lines(nodes, &statuses));
     lines.extend(survey.kept);
+    lines.extend(
+        survey
+            .rejections
+            .iter()
+            .map(|rejection| format!("rejecting {rejection}")),
+    );
     let rows: Vec<_> = reachable.into_iter().map(|status| status.row).collect();
     lines.extend(target.notes(&rows));
     for line in lines {

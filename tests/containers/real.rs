@@ -1,5 +1,7 @@
 //! Tests with real Docker and Podman, which keep their state in temporary folders.
 
+mod machine;
+
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
 use std::path::PathBuf;
@@ -115,6 +117,15 @@ struct Project {
 }
 
 fn check_contract(engine: &'static Engine) {
+    with_project(engine, |project| {
+        project.run("web", "eu");
+        project.run("db", "us");
+        contract::check(project);
+    });
+}
+
+/// Runs `body` with an engine that has no containers yet.
+fn with_project(engine: &'static Engine, body: impl FnOnce(&mut Project)) {
     let script =
         "env | grep -E '^(DOCKER_HOST|CONTAINERS_|LONGHAUL_)' | sed 's/^/set /'; echo ready; cat";
     with_shell(engine, script, |mut shell, folder| {
@@ -155,9 +166,7 @@ fn check_contract(engine: &'static Engine) {
             "name: shop\nservices: {}\n",
         )
         .unwrap();
-        project.run("web", "eu");
-        project.run("db", "us");
-        contract::check(&mut project);
+        body(&mut project);
     });
 }
 
@@ -174,20 +183,24 @@ impl Project {
     fn client(&self, arguments: &str) -> String {
         let output = self
             .command(self.engine.needs[0])
-            .args(arguments.split(' '))
+            .args(arguments.split_whitespace())
             .output()
             .unwrap();
         super::assert_exit(&output, 0).0.trim().to_owned()
     }
 
     fn run(&self, service: &str, region: &str) {
+        self.run_with(service, region, "");
+    }
+
+    fn run_with(&self, service: &str, region: &str, options: &str) {
         let image = self
             .engine
             .image
             .replace('@', &self.folder.path().to_string_lossy());
         self.client(&format!(
             "run --detach --name={service} --label=com.docker.compose.project=shop \
-             --label=com.docker.compose.service={service} --label=longhaul.region={region} {image} /bin/busybox sleep 1000"
+             --label=com.docker.compose.service={service} --label=longhaul.region={region} {options} {image} /bin/busybox sleep 1000"
         ));
     }
 

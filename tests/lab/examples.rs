@@ -286,9 +286,9 @@ fn guide_examples_work() {
 }
 
 /// Commands whose examples need a running lab.
-const ON_A_LAB: [&str; 11] = [
+const ON_A_LAB: [&str; 12] = [
     "apply", "set", "replay", "measure", "status", "watch", "clear", "exec", "forward", "programs",
-    "down",
+    "reject", "down",
 ];
 
 #[test]

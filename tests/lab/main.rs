@@ -14,6 +14,7 @@ mod impaired;
 mod life;
 mod ping;
 mod refusals;
+mod reject;
 mod replay;
 mod results;
 mod run;

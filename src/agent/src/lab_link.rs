@@ -60,6 +60,7 @@ impl LabLink {
         let mut extended = Row {
             paths: row.paths.clone(),
             exclusions: row.exclusions.clone(),
+            incoming: None,
             downlink: row.downlink.clone(),
             applied: None,
             seed: row.seed,

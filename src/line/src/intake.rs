@@ -66,6 +66,10 @@ impl Intake {
         let mut is_multicast = false;
         if let Some(flow) = &mut flow {
             flow.ports = self.ports.value(flow, || flow.ports);
+            if self.is_downlink {
+                flow.original_destination = Some(flow.destination);
+                flow.destination = flow.source;
+            }
             match schedule.neighbours.receivers(packet.frame()) {
                 Receivers::Unknown => {}
                 Receivers::All => is_multicast = true,

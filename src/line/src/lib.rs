@@ -146,10 +146,21 @@ impl Line {
         Self::spawn(capture, emit, pool, schedule(config, framing, &[]))
     }
 
-    /// Makes all packets pass `link`, in place of any paths.
+    /// Makes all received packets pass `link`, if any, and then the path that their source address
+    /// selects.
     #[doc(hidden)]
-    pub fn set_downlink(&self, link: Link) -> Result<(), LineError> {
-        self.set_paths(&Paths::downlink(link))
+    pub fn set_incoming(
+        &self,
+        link: Option<Link>,
+        by_sender: &BTreeMap<Selector, Impairment>,
+    ) -> Result<(), LineError> {
+        let mut paths = link.map(Paths::downlink).unwrap_or_default();
+        paths.extend(
+            by_sender
+                .iter()
+                .map(|(sender, path)| (*sender, path.clone().with_uplink(link))),
+        );
+        self.set_paths(&paths)
     }
 
     fn spawn(

@@ -10,8 +10,8 @@ use super::filters::{Rules, capture_list, list};
 use super::fragments::capture_fragments;
 use super::pattern::patterns;
 use super::{
-    Abilities, Ability, Backend, CaptureKind, ClassShape, DeviceKind, Downlink, Impairment,
-    ImpairmentError, Key, Link, Pattern, PortRange, Row, Selector, Service, Setting, Share, State,
+    Abilities, Ability, Backend, CaptureKind, ClassShape, DeviceKind, Impairment, ImpairmentError,
+    Incoming, Key, Link, Pattern, PortRange, Row, Selector, Service, Setting, Share, Side, State,
     Target, Transport,
 };
 
@@ -71,7 +71,9 @@ pub enum ShapingError {
         selector: Selector,
         link: &'static str,
     },
-    #[error("a downlink needs the user-space delay line: {why}; leave `down` out")]
+    #[error(
+        "a downlink needs the user-space delay line: {why}; leave `down` out, and --host-region too"
+    )]
     NoDownlink { why: String },
     #[error(
         "the path to {selector} has the uplink {second} and others {first}; all paths from a node share one"
@@ -97,8 +99,16 @@ pub fn desired(
     current: &State,
 ) -> Result<State, ShapingError> {
     let mut outcomes = outcomes(row)?;
+    let inbound = inbound(row)?;
+    if let Some(incoming) = &row.incoming {
+        outcomes.extend(
+            incoming
+                .name_lookups(Side::Destination)
+                .map(|selector| (selector, None)),
+        );
+    }
     if outcomes.values().all(Option::is_none) {
-        if row.downlink.is_none() && !row.local.keeps_line {
+        if inbound.is_empty() && !row.local.keeps_line {
             return Ok(State::default());
         }
         outcomes.clear();
@@ -116,27 +126,64 @@ pub fn desired(
         }
         Backend::Userspace => userspace(&outcomes, abilities.capture(), current)?,
     };
-    if let Some(downlink) = &row.downlink {
+    if !inbound.is_empty() {
         if let Some((_, why, _)) = abilities.lacks(Backend::Userspace).first() {
             return Err(ShapingError::NoDownlink {
                 why: (*why).to_owned(),
             });
         }
-        inbound(downlink, &mut state);
+        state.extend(inbound);
     }
     Ok(state)
 }
 
-/// Adds the ingress queue, which is the same for both back-ends.
-fn inbound(downlink: &Downlink, state: &mut State) {
-    state.insert(Key::Clsact, Setting::Present);
-    state.insert(Key::Inbound, Setting::Downlink(downlink.link));
-    state.extend(
-        downlink
-            .senders
+/// Returns the objects that impair received packets, which are the same for both back-ends.
+fn inbound(row: &Row) -> Result<Vec<(Key, Setting)>, ShapingError> {
+    let link = row.downlink.as_ref().map(|downlink| downlink.link);
+    let mut setting = link.map(Setting::Downlink);
+    let mut senders: Vec<&IpNet> = row
+        .downlink
+        .iter()
+        .flat_map(|downlink| &downlink.senders)
+        .collect();
+    if let Some(incoming) = &row.incoming {
+        let paths = by_sender(incoming)?;
+        if !paths.values().all(Impairment::is_nothing) {
+            setting = Some(Setting::Incoming(link, paths));
+            senders.extend(&incoming.senders);
+        }
+    }
+    let Some(setting) = setting else {
+        return Ok(Vec::new());
+    };
+    let mut objects = vec![(Key::Clsact, Setting::Present), (Key::Inbound, setting)];
+    objects.extend(
+        senders
             .iter()
             .map(|sender| (Key::Sender(sender.trunc()), Setting::Present)),
     );
+    Ok(objects)
+}
+
+/// Returns the impairments of a received path, with the sender's addresses as prefixes.
+fn by_sender(incoming: &Incoming) -> Result<BTreeMap<Selector, Impairment>, ShapingError> {
+    let mut paths = BTreeMap::new();
+    for (selector, outcome) in outcomes(&incoming.row)? {
+        if selector.prefix == incoming.receiver {
+            let impairment = outcome.unwrap_or_default();
+            paths.extend(
+                incoming
+                    .selectors(selector.service)
+                    .map(|sender| (sender, impairment.clone())),
+            );
+        }
+    }
+    paths.extend(
+        incoming
+            .name_lookups(Side::Source)
+            .map(|selector| (selector, Impairment::default())),
+    );
+    Ok(paths)
 }
 
 /// The impairment of each selector, or `None` for excluded packets.

@@ -19,6 +19,7 @@ mod expected;
 mod filters;
 mod fragments;
 mod impairment;
+mod incoming;
 
 mod key;
 mod link;
@@ -51,6 +52,8 @@ pub use distribution::{Distribution, TABLE_SCALE, UnknownDistribution};
 pub use expected::{Delays, Expected, SeenShare};
 pub use filters::{MAX_IN_BUCKET, Rank};
 pub use impairment::{Aspect, Impairment, ImpairmentError, Jitter, Reorder, Share};
+#[doc(hidden)]
+pub use incoming::Incoming;
 pub use key::{DeviceKind, Exempt, Family, FilterKey, Key, Treatment};
 pub use link::{Downlink, Link};
 pub use loss::{FourState, GilbertElliott, Loss};

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::streams::{self, with_own_stream};
 use super::{
-    Downlink, Impairment, Link, OwnTable, Protocol, Selector, Service, TableError, Tables,
+    Downlink, Impairment, Incoming, Link, OwnTable, Protocol, Selector, Service, TableError, Tables,
 };
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_core::units::Delay;
@@ -33,6 +33,8 @@ pub struct Row {
     pub paths: Vec<RowPath>,
     /// Packets that stay unimpaired although a less specific selector of a path matches them.
     pub exclusions: Vec<Selector>,
+    /// The path to this container from the machine that runs it.
+    pub incoming: Option<Box<Incoming>>,
     /// The node's ingress link.
     pub downlink: Option<Downlink>,
     /// The originally applied row, if paths have been changed manually since.
@@ -75,6 +77,8 @@ struct WrittenRow {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     exclusions: Vec<Selector>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    incoming: Option<Box<Incoming>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     downlink: Option<Downlink>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     applied: Option<Box<Row>>,
@@ -94,6 +98,7 @@ impl TryFrom<WrittenRow> for Row {
             local: LocalRules::default(),
             paths: row.paths,
             exclusions: row.exclusions,
+            incoming: row.incoming,
             downlink: row.downlink,
             applied: row.applied,
             seed: row.seed,
@@ -107,6 +112,7 @@ impl From<Row> for WrittenRow {
             tables: Tables::new(own_tables(&row.paths)),
             paths: row.paths,
             exclusions: row.exclusions,
+            incoming: row.incoming,
             downlink: row.downlink,
             applied: row.applied,
             seed: row.seed,
@@ -457,6 +463,7 @@ mod tests {
                 delayed_path(&["10.0.0.3", "fd00::3"], 3),
             ],
             exclusions: selectors(&["10.0.0.2 tcp:22", "10.9.0.0/16"]),
+            incoming: None,
             downlink: None,
             applied: Some(Box::new(Row::from_iter([delayed_path(&["fd00::3"], 9)]))),
         };
@@ -468,6 +475,7 @@ mod tests {
                 delayed_path(&["10.0.0.2"], 3),
             ],
             exclusions: selectors(&["10.0.0.3 tcp:22", "10.9.0.0/16"]),
+            incoming: None,
             downlink: None,
             applied: Some(Box::default()),
         };

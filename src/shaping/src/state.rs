@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use super::{Catch, ClassId, ClassShape, DeviceKind, Impairment, Key, Link, Netem, Verdicts};
+use super::{
+    Catch, ClassId, ClassShape, DeviceKind, Impairment, Key, Link, Netem, Selector, Verdicts,
+};
 
 /// The longhaul objects in one node's kernel, each with its setting.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -20,6 +22,8 @@ pub enum Setting {
 
     /// The rate and queue of the downlink.
     Downlink(Link),
+    /// The downlink, if any, and the impairments of received packets by their sender.
+    Incoming(Option<Link>, BTreeMap<Selector, Impairment>),
     /// The BPF capture program's action for a destination prefix.
     Caught(Catch),
     /// The BPF capture program's verdicts for a protocol and port rule.

@@ -12,7 +12,11 @@ mod kernel;
 pub mod namespaces;
 pub mod netlink;
 #[doc(hidden)]
+pub mod nftables;
+#[doc(hidden)]
 pub mod outside;
+#[doc(hidden)]
+pub mod tcp_sockets;
 
 pub use apply::{
     Applied, ApplyError, Prepared, TrafficControl, apply, clear, impair, prepare, prepare_device,

@@ -89,6 +89,13 @@ pub trait Testbed: Send {
         true
     }
 
+    /// Returns the node that is the machine of the containers. It has no agent, but the containers
+    /// impair the packets that it sends.
+    #[doc(hidden)]
+    fn machine(&self) -> Option<NodeIndex> {
+        None
+    }
+
     /// Returns how `from` reaches `to` over IPv6 or IPv4.
     fn way(&self, _from: NodeIndex, _to: NodeIndex, _ipv6: bool) -> Way {
         Way::Usual

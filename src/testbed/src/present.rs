@@ -132,6 +132,11 @@ impl Testbed for Present<'_> {
         self.whole.has_agent(self.indices[node])
     }
 
+    fn machine(&self) -> Option<NodeIndex> {
+        let machine = self.whole.machine()?;
+        self.indices.iter().position(|index| *index == machine)
+    }
+
     fn way(&self, from: NodeIndex, to: NodeIndex, ipv6: bool) -> Way {
         self.whole.way(self.indices[from], self.indices[to], ipv6)
     }

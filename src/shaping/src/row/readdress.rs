@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ipnet::IpNet;
 use longhaul_core::topology::Node;
 
-use super::{Downlink, Row, RowPath, Selector, selectors_for};
+use super::{Downlink, Incoming, Row, RowPath, Selector, selectors_for};
 
 impl Row {
     /// Returns the row with each node's old addresses (`before`) replaced by its new ones (`now`).
@@ -51,10 +51,18 @@ impl Row {
                 .collect(),
             ..*downlink
         });
+        let incoming = self.incoming.as_ref().and_then(|incoming| {
+            Some(Box::new(Incoming {
+                senders: incoming.senders.clone(),
+                receiver: *moved(&moves, &incoming.receiver).first()?,
+                row: incoming.row.readdressed(before, now),
+            }))
+        });
         Self {
             seed: self.seed,
             local: self.local.clone(),
             downlink,
+            incoming,
             paths: paths.collect(),
             exclusions: moved_selectors(&moves, &self.exclusions),
             applied: self

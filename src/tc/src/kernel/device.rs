@@ -17,6 +17,9 @@ pub(super) const FAR_NAME: &str = "lh1";
 /// Names of the veth pair for a delay line that runs alongside netem.
 const SIDE_NAME: &str = "lh4";
 const SIDE_FAR_NAME: &str = "lh5";
+/// Names of the veth pair for received packets.
+pub(super) const INBOUND_NAME: &str = "lhin0";
+const INBOUND_FAR_NAME: &str = "lhin1";
 
 /// Names of the devices that longhaul creates to impair one interface.
 #[derive(Debug, Clone)]
@@ -47,6 +50,14 @@ impl Names {
         Self {
             near: self.near.replace(NAME, SIDE_NAME),
             far: self.far.replace(FAR_NAME, SIDE_FAR_NAME),
+        }
+    }
+
+    /// Returns the veth pair's names for the delay line of received packets.
+    pub(super) fn inbound(&self) -> Self {
+        Self {
+            near: self.near.replace(NAME, INBOUND_NAME),
+            far: self.far.replace(FAR_NAME, INBOUND_FAR_NAME),
         }
     }
 

@@ -4,10 +4,13 @@
 //! ingress of eth0 ─filter─► lhin0 ═veth═ lhin1 ─► queue ─► lhin1 ═veth═ lhin0 ─filter─► eth0
 //! ```
 
+use std::collections::BTreeMap;
+
 use netlink_packet_route::RouteNetlinkMessage;
 use netlink_packet_route::link::LinkAttribute;
 
-use super::inbound::{self, Inbound, MARK, NAME};
+use super::device::Names;
+use super::inbound::{self, Inbound, MARK};
 use super::medium::{self, Medium};
 use super::objects::filters_at;
 use super::read::Snapshot;
@@ -18,16 +21,14 @@ use crate::codec::{Handle, Object};
 use crate::netlink::link::{self, VethEnd};
 use crate::netlink::{Connection, Request};
 use longhaul_line::{BARE_RETURN_ADDRESS, Line, LineConfig};
-use longhaul_shaping::{DeviceKind, Key, Link, Operation, Setting};
+use longhaul_shaping::{DeviceKind, Key, Operation, Setting};
 
-/// Name of the veth pair's end at which the line receives and sends.
-const FAR_NAME: &str = "lhin1";
 /// `ETH_P_ALL`.
 const ALL_PROTOCOLS: u16 = 3;
 
 pub(super) struct RunningDownlink {
     pub(super) line: Line,
-    link: Link,
+    setting: Setting,
     /// The interface index of the device that the line was started for.
     device: u32,
 }
@@ -37,7 +38,7 @@ impl KernelTc {
     pub(super) fn working_downlink(
         &mut self,
         snapshot: &Snapshot,
-    ) -> Result<Option<Link>, TcError> {
+    ) -> Result<Option<Setting>, TcError> {
         let (Some(running), Some(device), Some(interface)) =
             (&self.downlink, &snapshot.inbound.device, snapshot.interface)
         else {
@@ -50,8 +51,9 @@ impl KernelTc {
             matches!(Options::parse(filter.options()), Ok(Options::Rule(rule)) if rule.verdict == Verdict::ReceiveOn { interface })
         });
         let address = return_address(&mut self.connection, &self.interface)?;
-        let has_address = link::hardware_address(&mut self.connection, NAME)? == Some(address);
-        Ok((returns && has_address).then_some(running.link))
+        let has_address =
+            link::hardware_address(&mut self.connection, &device.name)? == Some(address);
+        Ok((returns && has_address).then(|| running.setting.clone()))
     }
 
     /// Executes an operation on the downlink or on one of its filters.
@@ -69,15 +71,15 @@ impl KernelTc {
                 snapshot.interface,
                 &self.interface,
             ),
-            (_, Some(Setting::Downlink(link))) => {
+            (_, Some(setting @ (Setting::Downlink(_) | Setting::Incoming(..)))) => {
                 if self.working_downlink(snapshot)?.is_some()
                     && let Some(running) = &mut self.downlink
                 {
-                    running.line.set_downlink(*link)?;
-                    running.link = *link;
+                    configure(&running.line, setting)?;
+                    running.setting = setting.clone();
                     return Ok(());
                 }
-                self.start_downlink(*link, snapshot)
+                self.start_downlink(setting, snapshot)
             }
             _ => self.remove_downlink(snapshot),
         }
@@ -93,20 +95,25 @@ impl KernelTc {
 
     /// Creates the device and starts the line. Filters that led to an earlier device are moved to
     /// the new one.
-    fn start_downlink(&mut self, settings: Link, snapshot: &mut Snapshot) -> Result<(), TcError> {
+    fn start_downlink(
+        &mut self,
+        setting: &Setting,
+        snapshot: &mut Snapshot,
+    ) -> Result<(), TcError> {
         let interface = snapshot.index_of(&self.interface)?;
         let senders = std::mem::take(&mut snapshot.inbound.senders);
         self.remove_downlink(snapshot)?;
-        let device = make_device(&mut self.connection, &self.interface, interface)?;
+        let names = self.names.inbound();
+        let device = make_device(&mut self.connection, &names, &self.interface, interface)?;
         let line = Line::start_downlink(&LineConfig {
-            capture: FAR_NAME.to_owned(),
+            capture: names.far,
             emit: self.interface.clone(),
             ..LineConfig::default()
         })?;
-        line.set_downlink(settings)?;
+        configure(&line, setting)?;
         self.downlink = Some(RunningDownlink {
             line,
-            link: settings,
+            setting: setting.clone(),
             device: device.index,
         });
         snapshot.inbound.device = Some(device);
@@ -117,25 +124,36 @@ impl KernelTc {
             )?;
         }
         let filters = filters_at(&mut self.connection, interface, Handle::INGRESS)?;
-        snapshot.inbound = Inbound::read(&mut self.connection, &self.interface, &filters)?;
+        snapshot.inbound =
+            Inbound::read(&mut self.connection, &self.names, &self.interface, &filters)?;
         Ok(())
     }
+}
+
+fn configure(delay_line: &Line, setting: &Setting) -> Result<(), TcError> {
+    match setting {
+        Setting::Downlink(link) => delay_line.set_incoming(Some(*link), &BTreeMap::new())?,
+        Setting::Incoming(link, paths) => delay_line.set_incoming(*link, paths)?,
+        _ => {}
+    }
+    Ok(())
 }
 
 /// Creates the veth pair, and the filter that returns packets to the interface with this `index`.
 fn make_device(
     connection: &mut Connection,
+    names: &Names,
     interface: &str,
     index: u32,
 ) -> Result<link::Link, TcError> {
     let address = return_address(connection, interface)?;
     connection.execute_one(link::create_veth(
-        VethEnd::here(NAME),
-        VethEnd::here(FAR_NAME),
+        VethEnd::here(&names.near),
+        VethEnd::here(&names.far),
         None,
     ))?;
-    device::ignore_incoming(FAR_NAME);
-    for name in [NAME, FAR_NAME] {
+    device::ignore_incoming(&names.far);
+    for name in [&names.near, &names.far] {
         let end = device::existing(connection, name)?;
         let alias = LinkAttribute::IfAlias(device::alias(MARK, interface, false));
         connection.execute(&[
@@ -144,8 +162,8 @@ fn make_device(
             link::set_up_without_arp(&end),
         ])?;
     }
-    offloads::restrict(NAME)?;
-    let near = device::existing(connection, NAME)?;
+    offloads::restrict(&names.near)?;
+    let near = device::existing(connection, &names.near)?;
     let rule = Rule {
         location: TOP,
         keys: vec![KeyMatch::ANY],
@@ -161,11 +179,11 @@ fn make_device(
         link::set_attributes(&near, vec![LinkAttribute::Address(address)]),
         Request::create(
             RouteNetlinkMessage::NewQueueDiscipline(hook_object(near.index).to_message()),
-            format!("add clsact on {NAME}"),
+            format!("add clsact on {}", near.name),
         ),
         Request::create(
             RouteNetlinkMessage::NewTrafficFilter(filter.to_message()),
-            format!("lead packets from {NAME} back to {interface}"),
+            format!("lead packets from {} back to {interface}", near.name),
         ),
     ])?;
     Ok(near)
@@ -185,7 +203,7 @@ fn return_address(connection: &mut Connection, interface: &str) -> Result<Vec<u8
 /// Adapts the downlink of `interface`, if it has one, to a new hardware address.
 pub fn follow_hardware_address(interface: &str) -> Result<(), TcError> {
     let mut connection = Connection::open()?;
-    if let Some(device) = inbound::find(&mut connection, interface)? {
+    if let Some(device) = inbound::find(&mut connection, &Names::only(), interface)? {
         let address = LinkAttribute::Address(return_address(&mut connection, interface)?);
         connection.execute_one(link::set_attributes(&device, vec![address]))?;
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use netlink_packet_route::RouteNetlinkMessage;
 
-use super::device;
+use super::device::{self, INBOUND_NAME, Names};
 use super::objects::{filters_at, unless_absent};
 
 use super::rules::protocol;
@@ -17,7 +17,6 @@ use crate::netlink::{Connection, Request};
 
 use longhaul_shaping::{Family, Key, Operation, Setting};
 
-pub(super) const NAME: &str = "lhin0";
 /// Marker at the start of the downlink device's alias, followed by the interface name.
 pub(super) const MARK: &str = "longhaul-in";
 /// The tc preference of the IPv4 filter list, which sorts after commonly used values. The IPv6 list
@@ -37,10 +36,11 @@ pub(super) struct Inbound {
 impl Inbound {
     pub(super) fn read(
         connection: &mut Connection,
+        names: &Names,
         interface: &str,
         ingress: &[Object],
     ) -> Result<Self, TcError> {
-        let device = find(connection, interface)?;
+        let device = find(connection, names, interface)?;
         let index = device.as_ref().map_or(DELETED, |device| device.index);
         Ok(Self {
             device,
@@ -202,18 +202,26 @@ pub(super) fn is_ours(object: &Object) -> bool {
 }
 
 /// Finds the downlink's device, if it was created for `interface`.
-pub(super) fn find(connection: &mut Connection, interface: &str) -> Result<Option<Link>, TcError> {
-    Ok(link::find(connection, NAME)?.filter(|link| serves(link) == Some(interface)))
+pub(super) fn find(
+    connection: &mut Connection,
+    names: &Names,
+    interface: &str,
+) -> Result<Option<Link>, TcError> {
+    Ok(link::find(connection, &names.inbound().near)?
+        .filter(|link| serves(link) == Some(interface)))
 }
 
 /// Returns the interface that a downlink device was created for.
 fn serves(link: &Link) -> Option<&str> {
-    let alias = link.alias.as_deref().filter(|_| link.name == NAME)?;
+    let alias = link
+        .alias
+        .as_deref()
+        .filter(|_| link.name.starts_with(INBOUND_NAME))?;
     device::read_alias(MARK, alias).map(|(interface, _)| interface)
 }
 
-/// Removes the filters and the device, even if they are incomplete, and returns the interface that
-/// they served.
+/// Removes the filters and the devices, even if they are incomplete, and returns the interfaces
+/// that they served.
 ///
 /// If `only` is given, filters and devices of other interfaces are kept. If `dry` is set, nothing
 /// is changed.
@@ -221,22 +229,20 @@ pub(super) fn remove(
     connection: &mut Connection,
     only: Option<&str>,
     dry: bool,
-) -> Result<Option<String>, TcError> {
-    let Some(device) = link::find(connection, NAME)? else {
-        return Ok(None);
-    };
-    let Some(interface) = serves(&device).map(str::to_owned) else {
-        return Ok(None);
-    };
-    if only.is_some_and(|only| only != interface) {
-        return Ok(None);
+) -> Result<Vec<String>, TcError> {
+    let mut served = Vec::new();
+    for device in link::list(connection)? {
+        let Some(interface) = serves(&device).filter(|name| only.is_none_or(|only| only == *name))
+        else {
+            continue;
+        };
+        if !dry {
+            remove_filters(connection, interface)?;
+            connection.execute_one(link::delete(&device))?;
+        }
+        served.push(interface.to_owned());
     }
-    if dry {
-        return Ok(Some(interface));
-    }
-    remove_filters(connection, &interface)?;
-    connection.execute_one(link::delete(&device))?;
-    Ok(Some(interface))
+    Ok(served)
 }
 
 /// Removes the filters of `interface` if their device is gone, and returns `true` in that case.

@@ -367,8 +367,8 @@ impl TrafficControl for KernelTc {
             let paths = line.line.paths().into_iter();
             state.extend(paths.map(|(prefix, path)| (Key::Line(prefix), Setting::Line(path))));
         }
-        if let Some(link) = self.working_downlink(&snapshot)? {
-            state.insert(Key::Inbound, Setting::Downlink(link));
+        if let Some(setting) = self.working_downlink(&snapshot)? {
+            state.insert(Key::Inbound, setting);
         }
         self.resolve_tables(&mut state);
         self.add_program(&snapshot, &mut state)?;

@@ -103,7 +103,7 @@ impl Snapshot {
             snapshot.capture.tables.extend(&snapshot.ingress.tables);
         }
         // The downlink's queue has its own device, which a replay creates before `clsact`.
-        snapshot.inbound = Inbound::read(connection, interface, &ingress)?;
+        snapshot.inbound = Inbound::read(connection, names, interface, &ingress)?;
         if snapshot.has_netem() {
             // A foreign device of this name only matters once the pair has to be created.
             let side = device::find(connection, &names.beside_netem(), interface);

@@ -44,7 +44,7 @@ pub fn remove_all(only: Option<&str>, dry: bool) -> Result<Removal, TcError> {
     if only.is_some() && serves.is_some() && only != serves {
         return Ok(removal);
     }
-    if let Some(served) = inbound::remove(&mut connection, only, dry)? {
+    for served in inbound::remove(&mut connection, only, dry)? {
         let what = format!("the queue for packets that come in by {served}");
         removal.removed.push(what);
     }

@@ -10,6 +10,7 @@ pub mod link;
 pub mod monitor;
 #[doc(hidden)]
 pub mod outside;
+pub(crate) mod raw;
 pub mod route;
 
 pub use connection::{Connection, Request};

@@ -5,18 +5,17 @@ use std::time::{Duration, Instant};
 
 use super::compose::{self, ENGINES, Stopped};
 use super::follower::{self, Task};
-use super::machine;
 use super::reconciler::{Owner, REPLAYS, Reconciler};
 use super::record::Record;
 use super::roster::Roster;
 use crate::hosts::{Caller, connect_target, sweep_hosts};
 use crate::port::{
-    Adapter, Changed, Delays, Event, Gap, Holder, Identity, Lock, Purpose, Report, Selection,
-    Survey, Sweep, Target, change_rows, follow_restarts, in_order, is_positional, keep_for,
-    mismatch, missing_entry, regions_of, wait_for_hold,
+    Adapter, Delays, Event, Gap, Holder, Identity, Lock, Purpose, Report, Selection, Survey, Sweep,
+    Target, follow_restarts, in_order, is_positional, keep_for, mismatch, missing_entry,
+    regions_of, wait_for_hold,
 };
 use crate::{ErrorKind, Testbed, TestbedError};
-use longhaul_network::intended::{Intended, Member, PathRule, Regions, find_region};
+use longhaul_network::intended::{Intended, Member, Regions, find_region};
 
 /// The testbed kind under which Compose projects are locked.
 const KIND: &str = "project";
@@ -347,23 +346,6 @@ impl Adapter for ProjectAdapter {
             }
         }
         Ok(survey)
-    }
-
-    fn change(
-        &mut self,
-        testbed: &mut dyn Testbed,
-        identity: &Identity,
-        rule: &PathRule,
-        regions: &Regions,
-    ) -> Result<Changed, TestbedError> {
-        change_rows(testbed, identity, |nodes, rows| {
-            match self.roster.machine_index() {
-                Some(index) => machine::change_as_one_way(nodes, rows, index, |rows| {
-                    rule.on_rows(nodes, rows, regions)
-                }),
-                None => rule.on_rows(nodes, rows, regions),
-            }
-        })
     }
 
     fn detach(

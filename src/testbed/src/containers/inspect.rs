@@ -1,10 +1,13 @@
 //! Parses the output of container engines. Performs no I/O.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use ipnet::IpNet;
 use serde::Deserialize;
+
+use super::published::Published;
+use longhaul_shaping::Transport;
 
 /// A container as its engine describes it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -24,6 +27,7 @@ pub struct Container {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Details {
     pub(super) container: Container,
+    pub(super) published: Vec<Published>,
     /// `starting`, `healthy` or `unhealthy`; `None` without a health check.
     pub(super) health: Option<String>,
     /// True if the container has exited and its engine will restart it.
@@ -76,6 +80,54 @@ struct Config {
 #[serde(rename_all = "PascalCase")]
 struct NetworkSettings {
     networks: Option<BTreeMap<String, Option<Endpoint>>>,
+    /// The bindings of each port, which is written as `80/tcp`.
+    ports: Option<BTreeMap<String, Option<Vec<Binding>>>>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Binding {
+    #[serde(default)]
+    host_ip: String,
+    #[serde(default)]
+    host_port: String,
+}
+
+impl NetworkSettings {
+    fn published(&self) -> Vec<Published> {
+        let mut all = Vec::new();
+        for (port, bindings) in self.ports.iter().flatten() {
+            all.extend(
+                bindings
+                    .iter()
+                    .flatten()
+                    .filter_map(|binding| binding.published(port))
+                    .flatten(),
+            );
+        }
+        all
+    }
+}
+
+impl Binding {
+    fn published(&self, port: &str) -> Option<Vec<Published>> {
+        let (port, transport) = match port.split_once('/')? {
+            (port, "tcp") => (port.parse().ok()?, Transport::Tcp),
+            (port, "udp") => (port.parse().ok()?, Transport::Udp),
+            _ => return None,
+        };
+        let outer_port = self.host_port.parse().ok()?;
+        let addresses: Vec<IpAddr> = match self.host_ip.as_str() {
+            "" => vec![Ipv4Addr::UNSPECIFIED.into(), Ipv6Addr::UNSPECIFIED.into()],
+            address => vec![address.parse().ok()?],
+        };
+        let published = addresses.into_iter().map(|address| Published {
+            transport,
+            outer: SocketAddr::new(address, outer_port),
+            port,
+        });
+        Some(published.collect())
+    }
 }
 
 #[derive(Deserialize)]
@@ -123,6 +175,11 @@ fn details(mut answer: Answer) -> Details {
         .take()
         .or(answer.state.healthcheck.take());
     Details {
+        published: answer
+            .network_settings
+            .iter()
+            .flat_map(NetworkSettings::published)
+            .collect(),
         health: health
             .map(|health| health.status)
             .filter(|status| !status.is_empty()),

@@ -18,8 +18,10 @@ mod machine;
 mod networks;
 mod overrides;
 mod procfs;
+mod published;
 mod reconciler;
 pub mod record;
+mod redirects;
 mod roster;
 
 #[doc(hidden)]

@@ -14,8 +14,9 @@ use super::events::{Action, Events};
 use super::gate::Gate;
 use super::ledger::{Ledger, admission, gap, may_be_member, run_of};
 use super::overrides::Overrides;
+use super::procfs;
+use super::redirects::Redirects;
 use super::roster::Roster;
-use super::{machine, procfs};
 use crate::apply::same_backend;
 use crate::hosts::{Caller, Hosts, is_replaying};
 use crate::inventory::Engine;
@@ -61,6 +62,7 @@ pub(super) struct Reconciler {
     connected: Option<Connected>,
     overrides: Overrides,
     ledger: Ledger,
+    redirects: Redirects,
     next_lookup: Instant,
     failing_since: Option<Instant>,
     has_new_table: bool,
@@ -105,6 +107,7 @@ impl Reconciler {
             connected: None,
             overrides: Overrides::default(),
             ledger: Ledger::default(),
+            redirects: Redirects::default(),
             next_lookup: Instant::now(),
             failing_since: None,
             has_new_table: true,
@@ -155,6 +158,7 @@ impl Reconciler {
         if self.has_new_table && self.connected.is_some() && !self.is_cleared {
             self.apply(&mut **testbed, None, &mut events)?;
         }
+        self.redirects.report(is_final, &mut events);
         let is_due =
             Instant::now() >= self.next_lookup || (has_changes && self.failing_since.is_none());
         if !is_due && !is_final {
@@ -223,6 +227,7 @@ impl Reconciler {
         });
         let listed = std::mem::take(&mut roster.listed);
         self.is_connection_current = is_current;
+        self.redirects.update(&roster, events);
         if !is_current && !self.is_cleared {
             self.reconnect(testbed, roster, interfaces, events)?;
         }
@@ -380,8 +385,7 @@ impl Reconciler {
         let rows = self
             .overrides
             .apply((&current.nodes, &keys(&current.roster)), &baseline);
-        let containers = 0..current.roster.residents.len();
-        let requests = containers.zip(rows).map(|(node, row)| {
+        let requests = rows.into_iter().enumerate().map(|(node, row)| {
             let status = statuses[node]
                 .as_ref()
                 .ok()
@@ -389,7 +393,9 @@ impl Reconciler {
             let backend = status.map_or(self.delays.backends.default, same_backend);
             (node, Request::Apply { row, backend })
         });
-        let answers = testbed.ask(requests.collect())?;
+        let mut answers = testbed.ask(requests.collect())?;
+        // The containers apply the row of the machine.
+        answers.truncate(current.roster.residents.len());
         let is_first = self.connected.is_none();
         let mut failure = None;
         for (node, answer) in answers.into_iter().enumerate() {
@@ -449,12 +455,7 @@ impl Reconciler {
                 Ok((member.name.clone(), entry))
             })
             .collect::<Result<Vec<_>, TestbedError>>()?;
-        let mut intended = table.for_nodes(&nodes).map_err(mismatch)?;
-        if let Some(index) = connected.roster.machine_index() {
-            intended = machine::fold(intended, index)?
-                .with_far_ends(&[index])
-                .map_err(|error| mismatch(format!("{place}: {error}")))?;
-        }
+        let intended = table.for_nodes(&nodes).map_err(mismatch)?;
         Ok(intended.to_rows(&connected.nodes))
     }
 }

@@ -1,16 +1,16 @@
 //! A snapshot of the nodes of a compose project.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::compose::{self, NO_REGION, REGION, Resident};
 use super::engine::Scope;
-use super::machine::{self, Machine};
+use super::machine::Machine;
 use super::procfs;
+use super::published::Published;
 use crate::ErrorKind;
 use crate::TestbedError;
 use crate::inventory::{Engine, Inventory};
 use crate::port::{fit_members, mismatch};
-use longhaul_core::topology::NodeIndex;
 use longhaul_network::intended::{Intended, Member};
 
 /// The nodes of a project: its running containers that have their own network namespace, followed
@@ -19,6 +19,8 @@ use longhaul_network::intended::{Intended, Member};
 pub(super) struct Roster {
     pub(super) residents: Vec<Resident>,
     pub(super) machine: Option<Machine>,
+    /// The published ports of each container, by its ID.
+    pub(super) published: BTreeMap<String, Vec<Published>>,
     /// The project's containers that have no IP address.
     pub(super) unconnected: Vec<Resident>,
     /// The init PIDs of all listed containers, including those that do not belong to the project.
@@ -40,6 +42,10 @@ impl Roster {
                 .into_iter()
                 .partition(|resident| !resident.container.networks.is_empty());
         Ok(Self {
+            published: found
+                .iter()
+                .map(|(_, details)| (details.container.id.clone(), details.published.clone()))
+                .collect(),
             machine: host_region
                 .map(|region| Machine::find(region, &residents))
                 .transpose()?,
@@ -59,10 +65,6 @@ impl Roster {
         containers.chain(machine).cloned().collect()
     }
 
-    pub(super) fn machine_index(&self) -> Option<NodeIndex> {
-        self.machine.as_ref().map(|_| self.residents.len())
-    }
-
     pub(super) fn inventory(&self, project: &str) -> Result<Inventory, TestbedError> {
         let mut inventory = compose::inventory_of(project, &self.residents)?;
         inventory
@@ -73,16 +75,7 @@ impl Roster {
 
     /// Converts a delay table into the delays between these nodes.
     pub(super) fn fit(&self, table: Intended, source: &str) -> Result<Intended, TestbedError> {
-        let members = self.members();
-        let fitted = fit_members(&members, table, source)?;
-        let Some(index) = self.machine_index() else {
-            return Ok(fitted);
-        };
-        let names: Vec<_> = members.into_iter().map(|member| member.name).collect();
-        machine::fold(
-            crate::port::in_order(&names, "the project", fitted, source)?,
-            index,
-        )
+        fit_members(&self.members(), table, source)
     }
 
     /// Returns the containers whose packets cannot be delayed, each with the reason.

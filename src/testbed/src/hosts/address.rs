@@ -3,14 +3,53 @@
 
 use longhaul_agent::protocol::{Applied, NodeStatus, Request, Response};
 use longhaul_agent::replay::now_ns;
+use longhaul_core::topology::NodeIndex;
 use longhaul_shaping::Backend;
 
-use crate::Answers;
+use super::Hosts;
+use crate::{Answers, Testbed, TestbedError};
 
 pub(super) const NO_AGENT: &str = "it is an address without an agent";
 
+impl Hosts {
+    /// Sends requests to the agents, and answers those for the other nodes.
+    pub(super) fn ask_nodes(
+        &mut self,
+        requests: Vec<(NodeIndex, Request)>,
+    ) -> Result<Answers, TestbedError> {
+        let is_address: Vec<bool> = requests
+            .iter()
+            .map(|(node, _)| !self.has_agent(*node))
+            .collect();
+        if !is_address.contains(&true) {
+            return self.ask_agents(requests);
+        }
+        let local: Vec<_> = requests
+            .iter()
+            .zip(&is_address)
+            .map(|((_, request), is_address)| is_address.then(|| answer(request)))
+            .collect();
+        let remote = requests
+            .into_iter()
+            .zip(&is_address)
+            .filter_map(|(request, is_address)| (!is_address).then_some(request))
+            .collect();
+        let mut answers = self.ask_agents(remote)?.into_iter();
+        let mut all: Answers = local
+            .into_iter()
+            .map(|local| {
+                local
+                    .or_else(|| answers.next())
+                    .unwrap_or_else(|| Err("there is no answer".to_owned()))
+            })
+            .collect();
+        adopt_backend(&mut all, &is_address);
+        Ok(all)
+    }
+}
+
 /// Answers a request on behalf of an address-only node, which cannot apply delays.
-pub(super) fn answer(request: &Request) -> Result<Response, String> {
+fn answer(request: &Request) -> Result<Response, String> {
     match request {
         Request::Ready => Ok(Response::Ready {
             now_realtime_ns: now_ns(),
@@ -35,7 +74,7 @@ pub(super) fn answer(request: &Request) -> Result<Response, String> {
 
 /// Copies the agents' back-end into the answers of address-only nodes, so that they are not
 /// reported as using a different one.
-pub(super) fn adopt_backend(answers: &mut Answers, is_address: &[bool]) {
+fn adopt_backend(answers: &mut Answers, is_address: &[bool]) {
     let known = answers
         .iter()
         .zip(is_address)

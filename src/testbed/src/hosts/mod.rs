@@ -16,6 +16,7 @@ mod follow;
 mod handshake;
 mod local;
 mod lock;
+mod machine;
 mod nodes;
 mod panic;
 mod programs;
@@ -51,7 +52,7 @@ use self::session::{Session, SessionEvent};
 use self::ssh::Ssh;
 use self::timeline::Timeline;
 use super::{Answers, Followed, OperationError, Testbed, TestbedError, Way};
-use crate::inventory::{Inventory, Reach};
+use crate::inventory::{Host, Inventory, Reach};
 use longhaul_agent::hold::Holder;
 use longhaul_agent::protocol::{CancelLine, Place, Request, RequestLine, Response, ResponseLine};
 use longhaul_agent::version::Program;
@@ -304,34 +305,18 @@ impl Testbed for Hosts {
     }
 
     fn ask(&mut self, requests: Vec<(NodeIndex, Request)>) -> Result<Answers, TestbedError> {
-        let is_address: Vec<bool> = requests
-            .iter()
-            .map(|(node, _)| !self.has_agent(*node))
-            .collect();
-        if !is_address.contains(&true) {
-            return self.ask_agents(requests);
+        match self.machine() {
+            Some(machine) => self.ask_with_machine(machine, requests),
+            None => self.ask_nodes(requests),
         }
-        let local: Vec<_> = requests
+    }
+
+    fn machine(&self) -> Option<NodeIndex> {
+        self.starter
+            .inventory
+            .hosts
             .iter()
-            .zip(&is_address)
-            .map(|((_, request), is_address)| is_address.then(|| address::answer(request)))
-            .collect();
-        let remote = requests
-            .into_iter()
-            .zip(&is_address)
-            .filter_map(|(request, is_address)| (!is_address).then_some(request))
-            .collect();
-        let mut answers = self.ask_agents(remote)?.into_iter();
-        let mut all: Answers = local
-            .into_iter()
-            .map(|local| {
-                local
-                    .or_else(|| answers.next())
-                    .unwrap_or_else(|| Err("there is no answer".to_owned()))
-            })
-            .collect();
-        address::adopt_backend(&mut all, &is_address);
-        Ok(all)
+            .position(Host::is_machine)
     }
 
     fn has_agent(&self, node: NodeIndex) -> bool {

@@ -70,6 +70,11 @@ impl Host {
         matches!(&self.interface, Interface::Named(name) if name == ALL_INTERFACES)
     }
 
+    /// Returns `true` if this is the machine of the containers. No inventory file can describe it.
+    pub(crate) fn is_machine(&self) -> bool {
+        self.reach == Reach::Address && self.has_all_interfaces()
+    }
+
     /// Creates a host for a container, with default settings.
     pub(crate) fn for_container(
         name: NodeName,

@@ -165,6 +165,7 @@ impl Expectation {
                 judged.insert(*path, observable(&measured.clocks, *path, *expected));
             }
         }
+        add_lost_replies(&mut judged, &measured.addresses);
         let mut stalled = self.stalled.clone();
         if measured.clocks.basis() == Basis::RoundTrip {
             stalled.extend(self.stalled.iter().map(|(from, to)| (*to, *from)));
@@ -272,6 +273,28 @@ pub fn lost_as_intended_note(paths: usize) -> Option<String> {
         let paths = pluralize(paths as u64, "paths");
         format!("note: all probes of {paths} were lost, as intended: the delay cannot be measured")
     })
+}
+
+/// Adds the loss of the return path to the paths toward nodes without an agent, where a lost reply
+/// cannot be told from a lost probe.
+fn add_lost_replies(
+    judged: &mut BTreeMap<(NodeIndex, NodeIndex), Expected>,
+    addresses: &BTreeSet<NodeIndex>,
+) {
+    let returns: Vec<_> = judged
+        .iter()
+        .filter(|((from, _), _)| addresses.contains(from))
+        .map(|((from, to), back)| ((*to, *from), back.lost))
+        .collect();
+    for (path, back) in returns {
+        let lost = &mut judged
+            .entry(path)
+            .or_insert_with(|| Impairment::default().expected(0))
+            .lost;
+        lost.least += (1.0 - lost.least) * back.least;
+        lost.most += (1.0 - lost.most) * back.most;
+        lost.inflation = lost.inflation.max(back.inflation);
+    }
 }
 
 /// Removes the expected reordering ratio if the clocks are too uncertain to detect reordered

@@ -81,6 +81,7 @@ impl Adapter for LabAdapter {
         Ok(Survey {
             has_failed: !failures.is_empty(),
             kept: failures,
+            rejections: super::reject::rejections(&folder(&self.name)?)?,
             ..Survey::default()
         })
     }

@@ -19,13 +19,14 @@ use netlink_packet_route::{AddressFamily, RouteNetlinkMessage};
 
 use super::addressing::{IPV4_PREFIX, LAB_NETWORK};
 use super::interfaces::{find, quiet_ipv6};
-use super::masquerade::{Lifetime, masquerade};
+use super::masquerade::masquerade;
 use super::namespaces::with_new_network;
 use super::system;
 use crate::TestbedError;
 use longhaul_agent::command::NODE_INTERFACE;
 use longhaul_tc::netlink::link::{self, Link, VethEnd};
 use longhaul_tc::netlink::{Connection, Request};
+use longhaul_tc::nftables::Lifetime;
 
 /// The gateway's address on the lab's bridge. All nodes have lower addresses.
 pub(super) const ADDRESS: Ipv4Addr = Ipv4Addr::new(LAB_NETWORK[0], LAB_NETWORK[1], 255, 254);

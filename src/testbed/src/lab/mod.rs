@@ -30,6 +30,7 @@ mod preflight;
 pub mod program;
 mod protocol;
 pub(crate) mod registry;
+mod reject;
 mod relay;
 mod resolver;
 mod tcp;
@@ -61,6 +62,8 @@ pub use protocol::LabInfo;
 #[doc(hidden)]
 pub use protocol::LabOptions;
 pub use registry::{MOUNT_POINT, check_name, folder, living};
+#[doc(hidden)]
+pub use reject::{RejectError, Rejecter, Rejection};
 #[doc(hidden)]
 pub use tcp::TcpState;
 pub use uplink::UPLINK_COMMAND;

@@ -159,6 +159,7 @@ impl Entry {
             return Ok(None);
         }
         let _ = fs::remove_file(folder.join("control"));
+        let _ = fs::remove_file(folder.join(super::reject::REJECTIONS));
         Ok(Some(Self {
             folder: folder.to_owned(),
             _lock: ManuallyDrop::new(lock),

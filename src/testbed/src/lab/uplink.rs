@@ -19,7 +19,7 @@ use nix::unistd::{Pid, pause};
 use super::gateway::{OUTSIDE, default_route, no_masquerading};
 use super::holder::die_with;
 use super::interfaces::find;
-use super::masquerade::{Lifetime, masquerade};
+use super::masquerade::masquerade;
 use super::namespaces::{NodeNamespaces, enter_network, enter_user, fork_child};
 use super::program::find as find_program;
 use super::system;
@@ -28,6 +28,7 @@ use longhaul_agent::process::{Process, leave_starter};
 use longhaul_core::wording::excerpt;
 use longhaul_tc::netlink::Connection;
 use longhaul_tc::netlink::link::{self, VethEnd};
+use longhaul_tc::nftables::{Lifetime, Table};
 
 /// The hidden subcommand that runs a lab's uplink process. Its argument is the lab's name.
 pub const UPLINK_COMMAND: &str = "lab-uplink";
@@ -116,7 +117,7 @@ pub(super) enum Uplink {
     /// A veth pair with NAT. Closing the socket removes the nftables table, and the veth pair is
     /// removed with the gateway.
     Veth {
-        _table: OwnedFd,
+        _table: Table,
     },
     Pasta(Child),
 }
@@ -141,7 +142,7 @@ impl Drop for Uplink {
     }
 }
 
-fn connect_veth(gateway: &OwnedFd) -> Result<OwnedFd, TestbedError> {
+fn connect_veth(gateway: &OwnedFd) -> Result<Table, TestbedError> {
     use std::os::fd::AsFd;
     let mut host = Connection::open()?;
     let name = format!("lhlab{}", std::process::id());

@@ -328,6 +328,8 @@ pub struct Survey {
     pub kept: Vec<String>,
     /// True if one of the processes or objects in `kept` reports a failure.
     pub has_failed: bool,
+    /// The connections that the nodes of a lab refuse.
+    pub rejections: Vec<crate::lab::Rejection>,
 }
 
 /// The result of removing all longhaul state.

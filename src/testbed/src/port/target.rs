@@ -161,7 +161,9 @@ impl Target {
                 None => error,
             }
         })?;
-        let ordered = match self.without_agents().as_slice() {
+        let mut far_ends = self.without_agents();
+        far_ends.retain(|node| Some(*node) != self.testbed.machine());
+        let ordered = match far_ends.as_slice() {
             [] => ordered,
             ends => ordered
                 .with_far_ends(ends)

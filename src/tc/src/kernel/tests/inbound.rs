@@ -94,7 +94,7 @@ fn orphaned_downlink_is_removed() {
         std::mem::forget(tc);
         let mut connection = crate::netlink::Connection::open().unwrap();
         let removed = super::super::inbound::remove(&mut connection, Some("eth1"), false);
-        assert_eq!(removed.unwrap(), None, "another interface has none");
+        assert!(removed.unwrap().is_empty(), "another interface has none");
         if by_panic {
             let removal = remove_all(None, false).unwrap();
             let what = "the queue for packets that come in by eth0";

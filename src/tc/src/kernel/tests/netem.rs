@@ -27,6 +27,40 @@ fn backend_can_change_while_delays_are_active() {
     assert_eq!(everything(), before);
 }
 
+#[test]
+fn received_path_is_impaired_beside_either_backend() {
+    use longhaul_shaping::{Impairment, Incoming, RowPath};
+    let Some(lab) = lab(BOTH) else { return };
+    let before = everything();
+    let receiver = "10.77.0.1/32".parse().unwrap();
+    let path = RowPath::to(&[receiver], Impairment::delay("200ms".parse().unwrap()));
+    let senders = ["10.77.0.2/32", "fd77::2/128"].map(|sender| sender.parse().unwrap());
+    let row = Row {
+        incoming: Some(Box::new(Incoming {
+            senders: senders.to_vec(),
+            receiver,
+            row: Row::from_iter([path]),
+        })),
+        ..Row::default()
+    };
+    let mut tc = Leafless::open();
+    for backend in [Backend::Netem, Backend::Userspace] {
+        apply(&mut tc, &row, backend);
+        assert_eq!(apply(&mut tc, &row, backend), 0);
+        for (path, expected) in [
+            ("10.77.0.2 10.77.0.1", 200.0..400.0),
+            ("fd77::2 fd77::1", 200.0..400.0),
+            ("10.77.0.4 10.77.0.1", 0.0..200.0),
+        ] {
+            let fastest =
+                round_trips(&lab.there(&format!("ping -q -n -c 3 -i 0.2 -W 5 -I {path}")))[0];
+            assert!(expected.contains(&fastest), "{backend}, {path}: {fastest}");
+        }
+    }
+    clear(&mut tc).unwrap();
+    assert_eq!(everything(), before);
+}
+
 /// A dump that races with an interface's deletion may omit qdiscs; they must still be found.
 #[test]
 fn qdiscs_missing_from_dump_are_queried_directly() {

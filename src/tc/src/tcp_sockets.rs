@@ -1,0 +1,111 @@
+//! Lists and resets TCP connections, through the kernel's `sock_diag` interface.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+
+use nix::sys::socket::SockProtocol;
+
+use crate::netlink::raw::{self, DUMP, RawSocket, field};
+
+const LIST: u16 = 20;
+const DESTROY: u16 = 21;
+const IPV4: u8 = 2;
+const IPV6: u8 = 10;
+const TCP: u8 = 6;
+
+/// Bit masks of TCP states: `LISTEN`, and all others except `TIME_WAIT` and `CLOSE`.
+const LISTENING: u32 = 1 << 10;
+const CONNECTED: u32 = 0b1011_0011_1110;
+
+/// A `struct inet_diag_sockid`: ports, addresses, interface and the socket's unique number.
+type SocketId = [u8; 48];
+
+#[derive(Debug, Clone, Copy)]
+pub struct TcpSocket {
+    pub local: SocketAddr,
+    pub peer: SocketAddr,
+    family: u8,
+    id: SocketId,
+}
+
+/// The TCP sockets of the network namespace in which this was opened.
+#[derive(Debug)]
+pub struct TcpSockets(RawSocket);
+
+impl TcpSockets {
+    pub fn open() -> io::Result<Self> {
+        RawSocket::open(SockProtocol::NetlinkSockDiag).map(Self)
+    }
+
+    pub fn listening_ports(&self) -> io::Result<BTreeSet<u16>> {
+        Ok(self
+            .list(LISTENING)?
+            .iter()
+            .map(|socket| socket.local.port())
+            .collect())
+    }
+
+    /// Aborts the selected connections, which sends a reset to their peers, and returns their
+    /// number. The caller must keep new ones from being opened.
+    pub fn reset(&self, is_selected: impl Fn(&TcpSocket) -> bool) -> io::Result<usize> {
+        let mut aborted = BTreeSet::new();
+        // A listing can miss a connection whose handshake ends meanwhile.
+        for _ in 0..2 {
+            for socket in self.list(CONNECTED)?.into_iter().filter(&is_selected) {
+                let request =
+                    raw::message(DESTROY, 0, &query(socket.family, CONNECTED, &socket.id));
+                match self.0.exchange(&request) {
+                    Ok(_) => _ = aborted.insert(socket.id),
+                    Err(error)
+                        if matches!(error.raw_os_error(), Some(libc::ENOENT | libc::ESTALE)) => {}
+                    Err(error) => return Err(error),
+                }
+            }
+        }
+        Ok(aborted.len())
+    }
+
+    fn list(&self, states: u32) -> io::Result<Vec<TcpSocket>> {
+        let mut sockets = Vec::new();
+        for family in [IPV4, IPV6] {
+            let request = raw::message(LIST, DUMP, &query(family, states, &[0; 48]));
+            sockets.extend(
+                self.0
+                    .exchange(&request)?
+                    .iter()
+                    .filter_map(|body| parse(body)),
+            );
+        }
+        Ok(sockets)
+    }
+}
+
+/// Encodes a `struct inet_diag_req_v2`.
+fn query(family: u8, states: u32, id: &SocketId) -> Vec<u8> {
+    [&[family, TCP, 0, 0][..], &states.to_ne_bytes(), id].concat()
+}
+
+/// Parses a `struct inet_diag_msg`. Returns `None` for the remains of a closed socket, which older
+/// kernels cannot abort.
+fn parse(body: &[u8]) -> Option<TcpSocket> {
+    const TIME_WAIT_TIMER: u8 = 3;
+    let [family, _state, timer] = field(body, 0)?;
+    let id: SocketId = field(body, 4).filter(|_| timer != TIME_WAIT_TIMER)?;
+    let [local, peer] = [(0, 4), (2, 20)].map(|(port, address)| {
+        let address = match family {
+            IPV4 => IpAddr::from(field::<4>(&id, address)?),
+            _ => Ipv6Addr::from(field::<16>(&id, address)?).to_canonical(),
+        };
+        Some(SocketAddr::new(
+            address,
+            u16::from_be_bytes(field(&id, port)?),
+        ))
+    });
+    Some(TcpSocket {
+        local: local?,
+        peer: peer?,
+        family,
+        id,
+    })
+}
