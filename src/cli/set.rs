@@ -16,8 +16,8 @@ use longhaul_core::formats;
 use longhaul_core::topology::{Node, NodeName};
 use longhaul_formats::{ReadOptions, read_bytes};
 use longhaul_network::intended::{
-    Intended, LinkChange, PathChanges, PathRule, RULE_FIELDS, RateOrNone, Regions, RuleField,
-    SetPath,
+    Change, Intended, LinkChange, PathChanges, PathRule, RULE_FIELDS, RateOrNone, Regions,
+    RuleField, SetPath,
 };
 use longhaul_shaping::{PathIntent, Queue, Row};
 use longhaul_testbed::judgement::queue_note_of;
@@ -41,9 +41,10 @@ Examples:
   longhaul set paris tokyo --clear                    # as the file says
   longhaul set --clear                                # the same for all paths
 
-Other paths and values stay unchanged. `longhaul status` lists these overrides; the next `apply` discards them.")]
+Other paths and values stay unchanged. `longhaul status` lists these overrides; the next `apply` discards them.
+They also apply to nodes that start later and to the steps of a timeline, and never open a partition.")]
 pub(super) struct SetArgs {
-    /// Sending nodes: a name, a pattern with one `*`, a region, or a comma-separated list
+    /// Sending nodes: a name, a pattern with one `*`, a region, a service, or a comma-separated list
     #[arg(required_unless_present = "clear", add = complete::nodes())]
     from: Option<String>,
     /// Receiving nodes
@@ -171,21 +172,23 @@ impl SetArgs {
 
 /// Runs `longhaul set`.
 pub(super) fn run(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
-    let mut target = args.target.connect()?;
+    let mut target = args.target.connect_to_change()?;
     let regions = args.regions(&target)?;
     let Changed {
+        nodes,
         mut paths,
         rows,
         operations,
         backend_note,
-    } = target.change(&args.rule()?, &regions)?;
+        ..
+    } = target.change(&Change::Set(args.rule()?), &regions)?;
     if let Some(note) = backend_note {
         eprintln!("note: {note}");
     }
-    if args.clear {
+    if args.clear || args.up.or(args.down).is_some() || args.to.is_none() {
         paths.retain(|path| path.now != path.before);
     }
-    let nodes = target.nodes();
+    let nodes = &nodes[..];
     let downlinks: Vec<SetDownlink> = nodes
         .iter()
         .zip(&rows)
@@ -206,6 +209,9 @@ pub(super) fn run(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
             .iter()
             .map(|path| (path.from, path.to, path.now.all.clone()));
         lines.extend(queue_note_of(&names, paths));
+    }
+    if paths.is_empty() && args.to.is_some() && !args.clear {
+        lines.push("no such path exists yet; the change applies when its nodes run".to_owned());
     }
     for line in lines {
         writeln!(out, "{line}")?;

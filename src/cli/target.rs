@@ -99,7 +99,9 @@ impl TargetArgs {
             && living().is_empty()
             && let Some(project) = current_project()?
         {
-            return Ok(Box::new(Project::new(project, None)));
+            return Ok(Box::new(
+                Project::new(project, None).with_files(ComposeFiles::default()),
+            ));
         }
         Ok(Box::new(RunningLab { name }))
     }
@@ -109,6 +111,13 @@ impl TargetArgs {
         Ok(self
             .select(&KubeMatrixArgs::default())?
             .connect(Purpose::Inspect)?)
+    }
+
+    /// Connects to the selected testbed in order to change its rules.
+    pub(super) fn connect_to_change(&self) -> anyhow::Result<Target> {
+        Ok(self
+            .select(&KubeMatrixArgs::default())?
+            .connect(Purpose::Change)?)
     }
 }
 
@@ -163,10 +172,9 @@ impl HostsArgs {
             project: self.project.clone(),
             profiles: Vec::new(),
         };
-        Ok(Some(Box::new(Project::new(
-            files.project_name()?,
-            self.host_region.clone(),
-        ))))
+        Ok(Some(Box::new(
+            Project::new(files.project_name()?, self.host_region.clone()).with_files(files),
+        )))
     }
 
     /// Returns the `--hosts` and `--push` options, each preceded by a space, for a suggested

@@ -245,6 +245,16 @@ impl Engine {
         });
     }
 
+    /// Kills the agents' worker processes, which their daemons then replace.
+    pub(super) fn kill_workers(&self) {
+        let mut workers = left_behind(&self.namespaces[1..]);
+        workers.retain(|(_, name)| name == "lh-worker");
+        assert!(!workers.is_empty());
+        for (pid, _) in workers {
+            kill(pid, Signal::SIGKILL).unwrap();
+        }
+    }
+
     /// Kills the background process that maintains this test's detached delays.
     pub(super) fn kill_follower(&self) {
         kill(self.follower().unwrap(), Signal::SIGKILL).unwrap();

@@ -7,6 +7,7 @@ mod engine;
 mod lost;
 mod networks;
 mod real;
+mod rules;
 mod start;
 
 use std::fs;

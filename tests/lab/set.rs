@@ -1,6 +1,7 @@
 //! Tests that `longhaul set` changes individual paths, reports them, and restores them.
 
 use std::process::Stdio;
+use std::time::{Duration, Instant};
 
 use longhaul_harness::accuracy;
 use serde_json::Value;
@@ -110,14 +111,36 @@ fn invalid_set_command_changes_nothing() {
         let error = user.fail(&[&["set"], arguments].concat(), 2);
         assert!(error.contains(expected), "{arguments:?}: {error}");
     }
-    let args = ["replay", "--every", "60s", "net.csv", "net.csv"];
-    let mut replay = user.command(&args).stdout(Stdio::null()).spawn().unwrap();
-    while !user.succeed(&["status"]).contains("replay") {
-        assert_eq!(replay.try_wait().unwrap(), None, "the replay has ended");
-    }
-    let error = user.fail(&["set", "a", "b", "--delay", "1ms"], 2);
-    assert!(error.contains("lab `net` replays `"), "{error}");
-    assert_eq!(delays(&user), ["20.0", "20.0", "20.0"]);
     user.succeed(&["lab", "down"]);
-    replay.wait().unwrap();
+}
+
+#[test]
+fn concurrent_changes_stay_on_top_of_replay() {
+    for user in User::all() {
+        user.write("net.csv", MATRIX);
+        user.write("far.csv", &MATRIX.replace("20", "50"));
+        user.write(
+            "net.yaml",
+            "apiVersion: longhaul/v1\nmatrix: net.csv\nregions: {right: [b, c]}\n",
+        );
+        user.succeed(&["lab", "up", "net.yaml", "--name", "net", "--detach"]);
+        user.succeed(&["set", "b", "a", "--delay", "7ms"]);
+        user.succeed(&[
+            "replay", "--every", "500ms", "--repeat", "forever", "--detach", "net.csv", "far.csv",
+        ]);
+        let set = ["set", "a", "right", "--delay", "+1ms"];
+        for mut child in [(); 6].map(|()| user.command(&set).stdout(Stdio::null()).spawn().unwrap())
+        {
+            assert!(child.wait().unwrap().success());
+        }
+        let deadline = Instant::now() + Duration::from_secs(60);
+        for step in ["56.0", "26.0", "56.0"] {
+            while delays(&user) != [step, "7.0", step] {
+                assert!(Instant::now() < deadline, "{:?}", delays(&user));
+            }
+        }
+        user.succeed(&["set", "a", "b", "--delay", "90ms"]);
+        assert_round_trip(&user, ("a", "b"), 97.0);
+        user.succeed(&["lab", "down"]);
+    }
 }

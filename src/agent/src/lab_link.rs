@@ -63,6 +63,7 @@ impl LabLink {
             incoming: None,
             downlink: row.downlink.clone(),
             applied: None,
+            rules: None,
             seed: row.seed,
             local: row.local.clone(),
         };

@@ -163,6 +163,8 @@ impl Request {
             | Self::Clear
             | Self::Reserve { .. }
             | Self::Release => None,
+            // Older agents would end the replay.
+            Self::Apply { row, .. } if row.has_replay_rules() => Some(row_protocol(row).max(8)),
             // Older agents would not remember the row's `applied` field.
             Self::Apply { row, .. } if row.applied.is_some() => Some(row_protocol(row).max(3)),
             Self::Apply { row, .. } | Self::Compare { row, .. } => Some(row_protocol(row)),

@@ -17,6 +17,7 @@ use std::time::{Duration, SystemTime};
 use super::failure::Failure;
 use super::protocol::{ReplayOrder, ReplayPhase, ReplayProgress, ReplayState, TakeUp};
 use longhaul_core::units::Span;
+use longhaul_network::intended::{Overlay, RuleError};
 use longhaul_shaping::Row;
 use longhaul_shaping::timeline::{ReplayGap, Switch, SwitchStamp};
 
@@ -104,6 +105,13 @@ pub(super) fn lock<T: ?Sized>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl ReplayOrder {
+    /// Returns the rules that apply on top of every step. The first step carries them.
+    pub(crate) fn overlay(&self) -> Result<Option<Overlay>, RuleError> {
+        self.steps
+            .first()
+            .map_or(Ok(None), |step| Overlay::read(step.change.row()))
+    }
+
     fn instants(&self) -> Vec<Span> {
         self.steps.iter().map(|step| step.at).collect()
     }

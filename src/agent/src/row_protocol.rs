@@ -22,6 +22,11 @@ pub(crate) fn row_protocol(row: &Row) -> u32 {
         .iter()
         .map(|path| path_protocol(&path.impairment))
         .chain(row.incoming.is_some().then_some(8))
+        .chain(
+            row.rules
+                .as_ref()
+                .and_then(|rules| rules.is_required.then_some(8)),
+        )
         .chain(downlink)
         .chain(has_one_sided_port.then_some(6))
         .chain(row.applied.as_deref().map(row_protocol))

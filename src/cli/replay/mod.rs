@@ -37,7 +37,7 @@ use longhaul_shaping::{BackendChoice, Row};
 use longhaul_testbed::Begun;
 use longhaul_testbed::judgement::Known;
 use longhaul_testbed::lab::Lab;
-use longhaul_testbed::port::{Purpose, Selection, Target};
+use longhaul_testbed::port::{Event, Purpose, Selection, Target};
 use longhaul_testbed::verification::applied_matrix;
 
 /// Change delays over time, from a series of matrices or a trace.
@@ -288,8 +288,24 @@ impl Run<'_> {
         choices: &[BackendChoice],
     ) -> anyhow::Result<(String, Option<Measurement>, Begun)> {
         let source_name = self.args.timeline.source_name();
-        let testbed = target.testbed();
-        let rehearsed = testbed.order_replay(&source_name, self.timeline, choices)?;
+        let mut rules = target.rules()?;
+        if !rules.is_empty() {
+            let note = if self.args.measure.measure {
+                rules.clear();
+                "note: --measure judges the timeline alone, so partitions and the changes of `set` end"
+            } else {
+                "note: partitions and the changes of `set` stay on top of the timeline"
+            };
+            hold::print_events([Event::Note(note.to_owned())]);
+        }
+        let scope = target.scope();
+        let rehearsed = target.testbed().order_replay_under(
+            &rules,
+            &scope,
+            &source_name,
+            self.timeline,
+            choices,
+        )?;
         let backends = backends(rehearsed.iter().map(|node| node.backend));
         if !self.args.measure.measure {
             return Ok((backends, None, target.testbed().begin_replay()?));

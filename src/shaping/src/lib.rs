@@ -64,7 +64,7 @@ pub use queue::{
     AqmSettings, Queue, QueueDocument, QueueError, QueueLimit, QueueSettingsError, is_discipline,
 };
 pub use random::{Damage, PathDice};
-pub use row::{LocalRules, NetworkIntent, PathIntent, Row, RowPath, SetPath};
+pub use row::{LocalRules, NetworkIntent, PathIntent, Row, RowPath, SetPath, StoredRules};
 pub use row_change::RowChange;
 pub use selector::{PortRange, Protocol, Selector, SelectorError, Service, Transport};
 pub use state::{Setting, State, Target};

@@ -15,8 +15,10 @@ use longhaul_matrix::{DelayMatrix, MatrixError};
 
 mod readdress;
 mod set_paths;
+mod stored_rules;
 
 pub use set_paths::SetPath;
+pub use stored_rules::StoredRules;
 
 /// One path of a row: the packets that it selects and their impairment.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,6 +41,8 @@ pub struct Row {
     pub downlink: Option<Downlink>,
     /// The originally applied row, if paths have been changed manually since.
     pub applied: Option<Box<Self>>,
+    /// The rules of `set` and `partition` that turn the applied row into this one.
+    pub rules: Option<Box<StoredRules>>,
     /// The network's seed, for paths that get random effects later.
     pub seed: Option<u64>,
     /// Additions by the node's agent, which are never serialized.
@@ -83,6 +87,8 @@ struct WrittenRow {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     applied: Option<Box<Row>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    rules: Option<Box<StoredRules>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     seed: Option<u64>,
 }
 
@@ -101,6 +107,7 @@ impl TryFrom<WrittenRow> for Row {
             incoming: row.incoming,
             downlink: row.downlink,
             applied: row.applied,
+            rules: row.rules,
             seed: row.seed,
         })
     }
@@ -115,6 +122,7 @@ impl From<Row> for WrittenRow {
             incoming: row.incoming,
             downlink: row.downlink,
             applied: row.applied,
+            rules: row.rules,
             seed: row.seed,
         }
     }

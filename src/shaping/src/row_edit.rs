@@ -7,6 +7,7 @@ use super::row::selectors_for;
 use super::streams::{self, with_own_stream};
 use super::{Impairment, PathIntent, Row, RowPath, Selector, Service};
 use longhaul_core::topology::{Node, NodeIndex};
+use longhaul_core::units::Probability;
 
 impl Row {
     /// Returns the impairments of packets to `node`, omitting the list of exempt services.
@@ -59,6 +60,34 @@ impl Row {
                 service == Service::All || new.services.iter().any(|(known, _)| *known == service)
             })
         });
+    }
+
+    /// Makes the path to `nodes[to]` lose every packet, including those of services and exceptions
+    /// and those to the networks that `base` routes through that node. Only the delay remains, as
+    /// netem delivers a packet that it both duplicates and loses.
+    pub fn cut(&mut self, nodes: &[Node], (from, to): (NodeIndex, NodeIndex), base: &Self) {
+        let node = &nodes[to];
+        let mut prefixes = node.prefixes();
+        let known = base
+            .paths
+            .iter()
+            .filter(|path| service_to(path, node).is_some());
+        for selector in known.flat_map(|path| &path.selectors) {
+            if !prefixes.contains(&selector.prefix) {
+                prefixes.push(selector.prefix);
+            }
+        }
+        let before = self.to_node(node).all;
+        let mut lost = Impairment::delay(before.delay).with_uplink(before.uplink);
+        lost.loss = Probability::ONE.into();
+        self.set_to_node(nodes, (from, to), &PathIntent::all(lost));
+        self.exclusions
+            .retain(|selector| !prefixes.contains(&selector.prefix));
+        for path in &mut self.paths {
+            if service_to(path, node).is_some() {
+                path.selectors = selectors_for(&prefixes, Service::All);
+            }
+        }
     }
 
     /// Returns `stream`, unless a path other than that of `service` to `node` has it. In that case

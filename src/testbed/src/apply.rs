@@ -124,8 +124,8 @@ impl dyn Testbed + '_ {
     }
 }
 
-fn restore_request(status: &NodeStatus) -> Request {
-    if status.backend.is_none() {
+pub(crate) fn restore_request(status: &NodeStatus) -> Request {
+    if status.backend.is_none() && !status.row.has_replay_rules() {
         return Request::Clear;
     }
     Request::Apply {
@@ -144,18 +144,15 @@ pub(crate) fn same_backend(status: &NodeStatus) -> BackendChoice {
     }
 }
 
-/// Describes the nodes that a change of their `rows` took off netem, or on which netem deviates.
-pub(crate) fn backend_note(
-    before: &[Option<Backend>],
-    rows: &[(Row, Row)],
+/// Describes the nodes that a change of their rows took off netem, or on which netem deviates.
+pub(crate) fn backend_note<'a>(
+    before: impl Iterator<Item = (Option<Backend>, &'a (Row, Row))>,
     applied: &[Applied],
 ) -> Option<String> {
     let noteworthy: Vec<Applied> = before
-        .iter()
-        .zip(rows)
         .zip(applied)
         .filter(|((before, (old, new)), applied)| match applied.backend {
-            Backend::Userspace => **before == Some(Backend::Netem),
+            Backend::Userspace => *before == Some(Backend::Netem),
             Backend::Netem => {
                 old != new
                     && (Deviation::in_change(old, new).is_some()

@@ -7,8 +7,9 @@ use super::{OperationError, Testbed, TestbedError, nanos};
 use longhaul_agent::protocol::{ReplayOrder, ReplayState, ReplayStep, Request, Response};
 use longhaul_core::topology::NodeIndex;
 use longhaul_measure::Clocks;
+use longhaul_network::intended::{Rules, Scope};
 use longhaul_network::timeline::Timeline;
-use longhaul_shaping::{Backend, BackendChoice};
+use longhaul_shaping::{Backend, BackendChoice, RowChange};
 
 /// Maximum number of attempts to start a replay, in case nodes miss the start time.
 const ATTEMPTS: u32 = 3;
@@ -53,13 +54,32 @@ impl dyn Testbed + '_ {
         timeline: &Timeline,
         backends: &[BackendChoice],
     ) -> Result<Vec<Rehearsed>, OperationError> {
+        self.order_replay_under(
+            &Rules::default(),
+            &Scope::default(),
+            name,
+            timeline,
+            backends,
+        )
+    }
+
+    /// Like [`order_replay`](Self::order_replay), with `rules` on top of every step.
+    #[doc(hidden)]
+    pub fn order_replay_under(
+        &mut self,
+        rules: &Rules,
+        scope: &Scope,
+        name: &str,
+        timeline: &Timeline,
+        backends: &[BackendChoice],
+    ) -> Result<Vec<Rehearsed>, OperationError> {
         self.check_size(timeline.names().len())?;
         let requests = (0..self.nodes().len()).map(|from| {
             let steps = timeline
                 .steps()
                 .iter()
                 .zip(timeline.rows_of(self.nodes(), from));
-            let order = ReplayOrder {
+            let mut order = ReplayOrder {
                 name: name.to_owned(),
                 steps: steps
                     .map(|(step, change)| ReplayStep {
@@ -71,6 +91,12 @@ impl dyn Testbed + '_ {
                 pace: timeline.pace(),
                 backend: backends.get(from).copied().unwrap_or_default(),
             };
+            if *rules != Rules::default()
+                && let Some(RowChange::Whole(row)) =
+                    order.steps.first_mut().map(|step| &mut step.change)
+            {
+                row.rules = Some(rules.for_replay(scope, from).into());
+            }
             (from, Request::Replay(order))
         });
         let accepted = self.ask_some(requests.collect(), |response| match response {

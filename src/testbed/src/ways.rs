@@ -8,7 +8,7 @@ use super::operations::OperationError;
 use longhaul_core::topology::{Node, NodeIndex};
 
 /// How one node reaches another.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum Way {
     /// Through the destination's default address, which all nodes use.
     Usual,

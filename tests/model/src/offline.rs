@@ -8,7 +8,9 @@ use longhaul_core::topology::Node;
 use longhaul_core::units::Span;
 use longhaul_formats::ReadOptions;
 use longhaul_line::offline::OfflineLine;
-use longhaul_network::intended::{Intended, LinkChange, PathChanges, PathRule, RULE_FIELDS};
+use longhaul_network::intended::{
+    Change, Intended, LinkChange, PathChanges, PathRule, RULE_FIELDS, Rules, Scope,
+};
 use longhaul_network::timeline::{
     Timeline, TimelineBuilder, TraceBase, parse_schedule, parse_trace,
 };
@@ -137,12 +139,19 @@ fn read(scenario: &Scenario, addresses: &Addresses) -> Result<(usize, Rows), Box
             networks: Vec::new(),
         });
     }
-    let mut current = first.to_rows(&nodes);
-    let mut rows: Vec<_> = current.iter().map(|row| vec![row.clone()]).collect();
+    let base = first.to_rows(&nodes);
+    let mut rows: Vec<_> = base.iter().map(|row| vec![row.clone()]).collect();
+    let scope = Scope::new(&nodes, first.regions());
+    let mut current = base.clone();
+    let mut rules = Rules::default();
     for arguments in &input.sets {
-        current = set_rule(arguments)?
-            .on_rows(&nodes, &current, first.regions())?
-            .rows;
+        rules.record(
+            &Change::Set(set_rule(arguments)?),
+            &scope,
+            first.regions(),
+            &base,
+        )?;
+        current = rules.rows(&scope, &base);
         for (steps, row) in rows.iter_mut().zip(&current) {
             steps.push(row.clone());
         }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use super::timeline::continues_replay;
 use super::{Keeper, Moment};
 use crate::failure::Failure;
 use crate::protocol::{
@@ -212,8 +213,10 @@ impl Keeper<'_> {
         match (kind, failure(response)) {
             (RequestKind::Apply(request), None) => self.upkeep.applied(request),
             // A failed apply may have made partial changes, so check that the delays are intact.
-            (RequestKind::Apply(_), Some(_)) => {
-                self.upkeep.stopped(response);
+            (RequestKind::Apply(request), Some(_)) => {
+                if !continues_replay(&request) {
+                    self.upkeep.stopped(response);
+                }
                 self.upkeep.needs_check = true;
             }
             (RequestKind::Clear, None) => {

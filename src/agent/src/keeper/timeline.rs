@@ -29,6 +29,19 @@ impl SavedReplay {
         }
     }
 
+    /// Replaces the rules on top of the steps with those of an apply `request`.
+    pub(super) fn set_rules(&mut self, mut request: Value) {
+        let mut order: Value = serde_json::from_str(&self.order).unwrap_or_default();
+        if let Some(Value::Object(first)) = order.pointer_mut("/steps/0/change/whole")
+            && let Some(Value::Object(rules)) = request.pointer_mut("/apply/row/rules")
+        {
+            first.insert("rules".to_owned(), rules.clone().into());
+            rules.remove("scope");
+            self.order = order.to_string();
+            self.before = Some(request);
+        }
+    }
+
     /// Restarts the replay at `start_ns`.
     pub(super) fn restart(&mut self, start_ns: u64) {
         self.start_ns = start_ns;
@@ -76,12 +89,24 @@ impl SavedReplay {
         if number == 0 {
             return self.before.clone();
         }
+        let step = order.row(number);
+        let row = match order.overlay().ok()? {
+            Some(overlay) => overlay.on(&step),
+            None => step,
+        };
         serde_json::to_value(Request::Apply {
-            row: order.row(number),
+            row,
             backend: order.backend,
         })
         .ok()
     }
+}
+
+/// Returns `true` if an apply request changes the rules of a replay instead of ending it.
+pub(super) fn continues_replay(request: &Value) -> bool {
+    request
+        .pointer("/apply/row/rules/scope")
+        .is_some_and(Value::is_string)
 }
 
 /// Extracts the scheduled time of the last step change from the response to stopping a replay.

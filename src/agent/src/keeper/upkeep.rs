@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 use serde_json::{Value, json};
 
 use super::requests::{Pending, failure};
-use super::timeline::{SavedReplay, last_switch_ns};
+use super::timeline::{SavedReplay, continues_replay, last_switch_ns};
 use super::{Keeper, Moment};
 use crate::heartbeat::Finding;
 use crate::keeper::guardian::Guardian;
@@ -77,6 +77,9 @@ impl Wanted {
 
 impl Upkeep {
     pub(super) fn applied(&mut self, request: Value) {
+        if let Some(replay) = self.timeline().filter(|_| continues_replay(&request)) {
+            return replay.set_rules(request);
+        }
         self.wanted = Some(Wanted::in_place(State::Row(request)));
         self.retry_at = None;
         self.ordered = None;

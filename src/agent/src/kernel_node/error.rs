@@ -10,6 +10,8 @@ use longhaul_tc::{ApplyError, TcError};
 #[derive(Debug, thiserror::Error)]
 pub(super) enum NodeError {
     #[error(transparent)]
+    Rules(#[from] longhaul_network::intended::RuleError),
+    #[error(transparent)]
     Netlink(#[from] NetlinkError),
     #[error(transparent)]
     Tc(#[from] TcError),

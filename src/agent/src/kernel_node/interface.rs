@@ -10,6 +10,7 @@ use crate::protocol::{
 };
 use crate::replay::now_ns;
 use longhaul_core::units::Span;
+use longhaul_network::intended::Overlay;
 use longhaul_shaping::timeline::Repeat;
 use longhaul_shaping::{
     Abilities, Backend, BackendChoice, ChoiceError, Impairment, Row, Selector, State, desired, diff,
@@ -436,6 +437,21 @@ impl Interface {
         let operations = prepared.operations();
         self.prepared = Some((row.clone(), prepared));
         Ok(operations)
+    }
+
+    /// Applies `overlay` to the current step of a replay. Discards any prepared step.
+    pub(super) fn overlay(&mut self, overlay: &Overlay) -> Result<Applied, NodeError> {
+        let step = self.applied.as_ref().map(|last| last.row.clone());
+        let operations = self.prepare(&overlay.on(&step.unwrap_or_default()))?;
+        self.switch()?;
+        let Chosen {
+            backend, reason, ..
+        } = self.replay_mode()?.chosen;
+        Ok(Applied {
+            backend,
+            reason,
+            operations,
+        })
     }
 
     /// Applies the prepared row, and returns the time at which the kernel acknowledged it.

@@ -10,6 +10,7 @@ use crate::protocol::{
     ALL_INTERFACES, Applied, Compared, NodeStatus, ReplayOrder, Response, TakeUp, Traffic,
 };
 use crate::replay::Switching;
+use longhaul_network::intended::Overlay;
 use longhaul_shaping::{Abilities, BackendChoice, Row};
 use longhaul_tc::KernelTc;
 use longhaul_tc::netlink::link::{self, Link};
@@ -46,6 +47,10 @@ pub(super) struct Interfaces {
     pub(super) name: String,
     abilities: Option<Abilities>,
     all: Vec<Interface>,
+    /// The rules on top of the steps of the replay.
+    overlay: Option<Overlay>,
+    /// The step of the replay that is prepared, without the rules.
+    next_step: Option<Row>,
 }
 
 impl Interfaces {
@@ -57,6 +62,8 @@ impl Interfaces {
             ),
             name,
             abilities,
+            overlay: None,
+            next_step: None,
         }
     }
 
@@ -127,13 +134,25 @@ impl Interfaces {
     ) -> Result<Applied, NodeError> {
         self.refresh()?;
         self.check(row)?;
-        self.each(
-            |interface| interface.apply(row, backend),
-            |sum, next| Applied {
-                operations: sum.operations + next.operations,
-                ..sum
-            },
-        )
+        self.each(|interface| interface.apply(row, backend), merge_applied)
+    }
+
+    /// Replaces the rules of a running replay with `overlay`, which `row` has brought.
+    pub(super) fn set_overlay(
+        &mut self,
+        row: &Row,
+        overlay: Overlay,
+    ) -> Result<Applied, NodeError> {
+        self.check(row)?;
+        let applied = self.each(|interface| interface.overlay(&overlay), merge_applied);
+        if applied.is_ok() {
+            self.overlay = Some(overlay);
+        }
+        if let Some(step) = self.next_step.take() {
+            // A step that cannot be prepared is recorded as failed when it is due.
+            let _ = self.prepare(&step);
+        }
+        applied
     }
 
     /// Clears all interfaces. With `may_be_gone`, a deleted interface is not an error.
@@ -176,6 +195,8 @@ impl Interfaces {
     /// Checks a timeline and prepares for its first step.
     pub(super) fn accept(&mut self, order: &ReplayOrder) -> Result<Response, NodeError> {
         self.refresh()?;
+        self.overlay = order.overlay()?;
+        self.next_step = None;
         order
             .steps
             .iter()
@@ -199,6 +220,7 @@ impl Interfaces {
 
     pub(super) fn take_up(&mut self, taken: &TakeUp) -> Result<(), NodeError> {
         self.refresh()?;
+        self.overlay = taken.order.overlay()?;
         self.each(|interface| interface.take_up(taken), |(), ()| ())
     }
 
@@ -209,13 +231,24 @@ impl Interfaces {
 
 impl Switching for Interfaces {
     fn prepare(&mut self, row: &Row) -> Result<usize, String> {
+        self.next_step = Some(row.clone());
+        let ruled = self.overlay.as_ref().map(|overlay| overlay.on(row));
+        let row = ruled.as_ref().unwrap_or(row);
         self.each(|interface| interface.prepare(row), usize::saturating_add)
             .map_err(|error| error.to_string())
     }
 
     fn switch(&mut self) -> Result<u64, String> {
+        self.next_step = None;
         self.each(Interface::switch, u64::max)
             .map_err(|error| error.to_string())
+    }
+}
+
+fn merge_applied(Applied { operations, .. }: Applied, second: Applied) -> Applied {
+    Applied {
+        operations: operations + second.operations,
+        ..second
     }
 }
 

@@ -13,10 +13,11 @@ pub(crate) use self::interfaces::links;
 use crate::failure::Failure;
 use crate::lab_link::LabLink;
 use crate::protocol::{
-    Applied, Compared, NodeStatus, Place, ReplayOrder, ReplayState, Response, TakeUp,
+    Applied, Compared, NodeStatus, Place, ReplayOrder, ReplayPhase, ReplayState, Response, TakeUp,
 };
 use crate::replay::{Replay, lock};
 use crate::session::NodeControl;
+use longhaul_network::intended::Overlay;
 use longhaul_shaping::{Abilities, BackendChoice, Row};
 use longhaul_tc as tc;
 use longhaul_tc::netlink::{Connection, link};
@@ -92,9 +93,21 @@ impl NodeControl for KernelNode {
     }
 
     fn apply(&mut self, row: &Row, backend: BackendChoice) -> Result<Applied, Failure> {
+        let phase = self.replay.progress().map(|progress| progress.phase);
+        if let Some(overlay) = Overlay::read(row).map_err(NodeError::Rules)? {
+            return match phase {
+                Some(ReplayPhase::Running | ReplayPhase::Finished) => {
+                    Ok(self.kernel().set_overlay(row, overlay)?)
+                }
+                _ => self.apply(&overlay.on(row), backend),
+            };
+        }
         self.replay.stop();
         let applied = self.kernel().apply(row, backend);
-        if applied.is_ok() {
+        // A change of the rules leaves the last step as the base, and its command may still ask for it.
+        let keeps_base = phase == Some(ReplayPhase::Finished)
+            && row.rules.as_ref().is_some_and(|rules| rules.version > 0);
+        if applied.is_ok() && !keeps_base {
             self.replay.forget();
         }
         Ok(applied?)

@@ -16,15 +16,15 @@ use super::{
 use crate::kubectl::{Kubectl, KubectlError, TESTBED, TestbedNode, node_name};
 use crate::{DELAYS_KIND, PodNetworks};
 use longhaul_core::topology::NodeName;
-use longhaul_network::intended::{PathRule, Regions};
+use longhaul_network::intended::{Change, Regions};
 use longhaul_rescheduler::cluster::Node;
 use longhaul_rescheduler::moves;
 use longhaul_shaping::{Row, Selector, Service};
 use longhaul_testbed::hosts::{Caller, connect_target, sweep_hosts};
 use longhaul_testbed::inventory::{Host, Inventory};
 use longhaul_testbed::port::{
-    Adapter, Changed, Delays, Event, Holder, Identity, Lifetime, Purpose, Report, Selection,
-    Survey, Sweep, Target, TrialNodes, change_rows, mismatch, wait_for_hold,
+    Adapter, Changed, Delays, Edit, Event, Holder, Identity, Lifetime, Purpose, Report, Selection,
+    Survey, Sweep, Target, TrialNodes, change_rules, mismatch, wait_for_hold,
 };
 use longhaul_testbed::{ErrorKind, Testbed, TestbedError};
 
@@ -435,15 +435,12 @@ impl Adapter for NodeAdapter {
         &mut self,
         testbed: &mut dyn Testbed,
         identity: &Identity,
-        rule: &PathRule,
+        change: &Change,
         regions: &Regions,
     ) -> Result<Changed, TestbedError> {
         self.objects().ensure_none()?;
-        change_rows(testbed, identity, |nodes, rows| {
-            Ok(rule
-                .on_rows(nodes, rows, regions)?
-                .protecting(rows, &self.protected()))
-        })
+        let edit = Edit::new(change, regions, self.scope(testbed.nodes()));
+        change_rules(testbed, identity, &edit)
     }
 
     fn detach(

@@ -7,12 +7,12 @@ use crate::pod_task::PodTask;
 use crate::pods::Selected;
 use crate::{PodError, RegionPod, services};
 use longhaul_core::topology::NodeName;
-use longhaul_network::intended::{Intended, Member, PathRule, Regions};
+use longhaul_network::intended::{Change, Intended, Member, Regions};
 use longhaul_shaping::Row;
 use longhaul_testbed::hosts::Hosts;
 use longhaul_testbed::port::{
-    Adapter, Changed, Event, Holder, Identity, Purpose, Survey, change_rows, in_order, mismatch,
-    refuse_node_settings, regions_of, wait_for_hold,
+    Adapter, Changed, Edit, Event, Holder, Identity, Purpose, Survey, change_rules, in_order,
+    mismatch, refuse_node_settings, regions_of, wait_for_hold,
 };
 use longhaul_testbed::{ErrorKind, Testbed, TestbedError};
 use serde_json::json;
@@ -168,15 +168,19 @@ impl Adapter for PodAdapter {
         &mut self,
         testbed: &mut dyn Testbed,
         identity: &Identity,
-        rule: &PathRule,
+        change: &Change,
         regions: &Regions,
     ) -> Result<Changed, TestbedError> {
         let Some(Related { object, is_same }) = self.active_object()? else {
-            return change_rows(testbed, identity, |nodes, rows| {
-                let mut set = rule.on_rows(nodes, rows, regions)?;
-                services::reroute(nodes, &mut set.rows);
-                Ok(set)
-            });
+            let edit = Edit {
+                finish: Some(services::reroute),
+                ..Edit::new(change, regions, self.scope(testbed.nodes()))
+            };
+            return change_rules(testbed, identity, &edit);
+        };
+        let Change::Set(rule) = change else {
+            let message = format!("{object} cannot keep partitions");
+            return Err(TestbedError::new(ErrorKind::Unsupported, message));
         };
         if !is_same {
             return Err(mismatch(format!(
@@ -194,10 +198,10 @@ impl Adapter for PodAdapter {
             return Err(TestbedError::new(ErrorKind::Node, problem));
         }
         Ok(Changed {
-            backend_note: None,
+            nodes: testbed.nodes().to_vec(),
             paths,
-            rows: Vec::new(),
             operations: 1,
+            ..Changed::default()
         })
     }
 

@@ -88,6 +88,11 @@ macro_rules! rule_fields {
                 [$(self.$name.as_ref().map(|_| stringify!($name))),*].into_iter().flatten()
             }
 
+            /// Returns the values of [`Self::fields`] in the syntax that [`Self::set`] parses.
+            pub(super) fn texts(&self) -> impl Iterator<Item = String> {
+                [$(self.$name.as_ref().map(|at| at.value.write())),*].into_iter().flatten()
+            }
+
             /// Unsets the fields whose name `keep` rejects.
             pub(super) fn retain(&mut self, keep: impl Fn(&str) -> bool) {
                 $(self.$name.take_if(|_| !keep(stringify!($name)));)*
@@ -140,10 +145,15 @@ rule_fields! {
 }
 
 /// A field value that can be parsed from and shown as plain text.
-trait Value: Sized {
+pub(super) trait Value: Sized {
     fn parse(text: &str) -> Result<Self, String>;
 
     fn describe(&self) -> String;
+
+    /// Returns text from which `parse` restores the value.
+    fn write(&self) -> String {
+        self.describe()
+    }
 }
 
 fn from_str<T: FromStr<Err: Display>>(text: &str) -> Result<T, String> {
@@ -208,6 +218,10 @@ impl Value for Bursts {
     fn describe(&self) -> String {
         Loss::Gilbert(self.model()).to_string()
     }
+
+    fn write(&self) -> String {
+        self.to_yaml()
+    }
 }
 
 impl Value for States {
@@ -217,6 +231,10 @@ impl Value for States {
 
     fn describe(&self) -> String {
         Loss::States(self.model()).to_string()
+    }
+
+    fn write(&self) -> String {
+        self.to_yaml()
     }
 }
 

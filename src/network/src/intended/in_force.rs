@@ -1,4 +1,4 @@
-//! Applies manual path changes (`longhaul set`) on top of each node's current impairments.
+//! Edits the current impairments of nodes directly, for agents that cannot store rules.
 
 use std::path::Path;
 
@@ -32,10 +32,7 @@ impl PathRule {
         let mut now = Intended::from_rows(nodes, rows)?.with_regions(regions.clone());
         let changed = now
             .apply_rule(self, Spot::File, &original, |path: &Path| read_bytes(path))
-            .map_err(|error| match error {
-                IntendedError::File { problem, .. } => *problem,
-                IntendedError::Matrix(error) => FileProblem::Form(error.to_string()),
-            })?;
+            .map_err(problem)?;
         let mut set = SetRows {
             rows: rows.to_vec(),
             paths: Vec::with_capacity(changed.len()),
@@ -63,6 +60,14 @@ impl PathRule {
             .map(|(row, applied)| row.remembering(applied, nodes))
             .collect();
         Ok(set)
+    }
+}
+
+/// Returns the cause of an error in a rule that is not part of a file.
+pub(super) fn problem(error: IntendedError) -> FileProblem {
+    match error {
+        IntendedError::File { problem, .. } => *problem,
+        IntendedError::Matrix(error) => FileProblem::Form(error.to_string()),
     }
 }
 

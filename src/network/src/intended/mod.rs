@@ -23,6 +23,7 @@ mod provenance;
 mod regions;
 mod resolve;
 mod rule;
+mod rules;
 mod shapes;
 mod sides;
 mod spread;
@@ -47,6 +48,8 @@ pub use mtu::{InvalidMtu, Mtu};
 pub use path_rule::{DelayChange, PathChanges, PathRule, RateOrNone};
 pub(crate) use provenance::{Provenance, Provenances};
 pub use regions::Regions;
+#[doc(hidden)]
+pub use rules::{Change, Overlay, Partition, RuleError, Rules, Scope};
 #[doc(hidden)]
 pub use table::{EncodedTable, Member, find_region};
 #[doc(hidden)]

@@ -27,7 +27,7 @@ use longhaul_shaping::{Distribution, Downlink, Impairment, Link, PathIntent, Que
 /// A rule that changes paths at run time. A rule that has nothing but endpoints resets its paths.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(transparent)]
-pub struct PathRule(Rule);
+pub struct PathRule(pub(super) Rule);
 
 impl PathRule {
     /// Returns `true` if the rule resets its paths to the applied state.
@@ -130,7 +130,7 @@ impl PathRule {
         })
     }
 
-    fn check(&self) -> Result<(), FileProblem> {
+    pub(super) fn check(&self) -> Result<(), FileProblem> {
         let bare = Self(Rule {
             service: None,
             ..self.0.clone()
@@ -161,7 +161,7 @@ pub struct PathChanges {
     pub downlink: Option<LinkChange>,
 }
 
-fn at<T>(value: T) -> At<T> {
+pub(super) fn at<T>(value: T) -> At<T> {
     let spot = Spot::File;
     At { value, spot }
 }
@@ -275,7 +275,7 @@ impl PathRule {
     }
 }
 
-fn set_uplink(intent: &mut PathIntent, uplink: Option<Link>) {
+pub(super) fn set_uplink(intent: &mut PathIntent, uplink: Option<Link>) {
     intent.all.uplink = uplink;
     for (_, impairment) in &mut intent.services {
         impairment.uplink = uplink;

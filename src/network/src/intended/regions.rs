@@ -11,7 +11,7 @@ use longhaul_core::yaml::{At, Spot};
 use longhaul_matrix::DelayMatrix;
 
 /// Prefix that marks a name as a region where a node name is also allowed.
-const REGION: &str = "region:";
+pub(super) const REGION: &str = "region:";
 
 /// Groups of nodes that rules may name.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -40,8 +40,15 @@ impl Regions {
         Self::new(names, homes)
     }
 
+    /// Returns the name of each region, with a membership flag per node.
+    #[doc(hidden)]
+    pub fn iter(&self) -> impl Iterator<Item = (&str, &[bool])> {
+        self.all.iter().map(|(name, inside)| (&**name, &**inside))
+    }
+
     /// Adds a group, unless one of this name exists.
-    pub(super) fn add(&mut self, name: &str, inside: Vec<bool>) {
+    #[doc(hidden)]
+    pub fn add(&mut self, name: &str, inside: Vec<bool>) {
         if self.all.iter().all(|(known, _)| known != name) {
             self.all.push((name.to_owned(), inside));
         }
@@ -286,7 +293,7 @@ impl Nodes {
 }
 
 /// Matches a name against a pattern with at most one `*`.
-fn matches_pattern(pattern: &str, name: &str) -> bool {
+pub(super) fn matches_pattern(pattern: &str, name: &str) -> bool {
     match pattern.split_once('*') {
         None => name == pattern,
         Some((head, tail)) => {

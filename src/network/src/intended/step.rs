@@ -5,7 +5,7 @@ use super::fields::Rule;
 use super::regions::Nodes;
 use super::rule::{Layer, Origin};
 use super::shapes::{Prepared, Shapes};
-use super::values::{Between, Ends};
+use super::values::{Between, Ends, Shape};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::yaml::{At, Spot};
 use longhaul_matrix::MAX_DELAY;
@@ -56,6 +56,26 @@ impl<'a> Step<'a> {
             from,
             to,
             both_ways: rule.between.is_some(),
+            shape,
+        })
+    }
+
+    /// Prepares a rule of a command for [`changed`](Self::changed). The caller selects the paths.
+    pub(super) fn without_ends(rule: &'a Rule) -> Result<Self, FileProblem> {
+        let shape = match rule.distribution.as_ref().map(|shape| &shape.value) {
+            Some(Shape::Named(distribution)) => Some((distribution.clone(), None)),
+            Some(Shape::File(_)) => {
+                let message = "only an impairment file can read a distribution from a file";
+                return Err(FileProblem::Form(message.to_owned()));
+            }
+            None => None,
+        };
+        Ok(Self {
+            file: "",
+            rule,
+            from: Vec::new(),
+            to: Vec::new(),
+            both_ways: false,
             shape,
         })
     }
@@ -140,6 +160,16 @@ impl<'a> Step<'a> {
 }
 
 impl Rule {
+    /// Returns the names at the rule's two endpoints.
+    pub(super) fn names(&self) -> [Vec<String>; 2] {
+        let (from, to) = self.ends();
+        [from, to].map(|ends| match ends.map(|ends| &ends.value) {
+            None => vec!["*".to_owned()],
+            Some(Ends::One(name)) => vec![name.clone()],
+            Some(Ends::Several(names)) => names.iter().map(|name| name.value.clone()).collect(),
+        })
+    }
+
     /// Returns the rule's two endpoints; `None` means all nodes.
     pub(super) fn ends(&self) -> (Option<&At<Ends>>, Option<&At<Ends>>) {
         match self.between.as_ref().map(|between| &between.value) {

@@ -13,7 +13,7 @@ use longhaul_matrix::{DelayMatrix, MatrixError};
 use longhaul_shaping::{Impairment, Link, NetworkIntent, PathIntent, Service, Tables};
 
 /// A node with the keys under which its impairments are looked up: name, service and region.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
     pub name: NodeName,
     /// The service that the node is a replica of.
@@ -31,7 +31,7 @@ pub fn find_region<N: ToString>(regions: &[N], label: &str) -> Option<usize> {
     })
 }
 
-fn fold(name: &str) -> String {
+pub(super) fn fold(name: &str) -> String {
     name.to_lowercase()
         .replace(|c: char| !c.is_alphanumeric(), "-")
 }

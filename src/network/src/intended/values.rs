@@ -185,6 +185,13 @@ pub(super) struct Bursts {
 }
 
 impl Bursts {
+    pub(super) fn to_yaml(self) -> String {
+        format!(
+            "{{toBad: {}, toGood: {}, badLoss: {}, goodLoss: {}}}",
+            self.to_bad.0, self.to_good.0, self.bad_loss.0, self.good_loss.0
+        )
+    }
+
     pub(super) fn model(self) -> GilbertElliott {
         GilbertElliott {
             to_bad: self.to_bad.0,
@@ -210,6 +217,18 @@ pub(super) struct States {
 }
 
 impl States {
+    pub(super) fn to_yaml(self) -> String {
+        let p31 = self.p31.map(|p31| format!(", p31: {}", p31.0));
+        format!(
+            "{{p13: {}, p32: {}, p23: {}, p14: {}{}}}",
+            self.p13.0,
+            self.p32.0,
+            self.p23.0,
+            self.p14.0,
+            p31.unwrap_or_default()
+        )
+    }
+
     pub(super) fn model(self) -> FourState {
         FourState {
             p13: self.p13.0,

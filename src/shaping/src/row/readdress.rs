@@ -63,6 +63,7 @@ impl Row {
             local: self.local.clone(),
             downlink,
             incoming,
+            rules: self.rules.clone(),
             paths: paths.collect(),
             exclusions: moved_selectors(&moves, &self.exclusions),
             applied: self

@@ -1,21 +1,29 @@
 //! The testbed adapter for Compose projects.
 
+mod options;
+
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+use nix::unistd::Uid;
+
+use super::ComposeFiles;
 use super::compose::{self, ENGINES, Stopped};
+use super::control::Client;
 use super::follower::{self, Task};
+use super::layers::Layers;
 use super::reconciler::{Owner, REPLAYS, Reconciler};
 use super::record::Record;
 use super::roster::Roster;
 use crate::hosts::{Caller, connect_target, sweep_hosts};
 use crate::port::{
-    Adapter, Delays, Event, Gap, Holder, Identity, Lock, Purpose, Report, Selection, Survey, Sweep,
-    Target, follow_restarts, in_order, is_positional, keep_for, mismatch, missing_entry,
-    regions_of, wait_for_hold,
+    Adapter, Changed, Delays, Edit, Event, Gap, Holder, Identity, Lock, Purpose, Report, Selection,
+    Survey, Sweep, Target, change_rules, follow_restarts, in_order, is_positional, keep_for,
+    mismatch, missing_entry, regions_of, wait_for_hold,
 };
 use crate::{ErrorKind, Testbed, TestbedError};
-use longhaul_network::intended::{Intended, Member, Regions, find_region};
+use longhaul_core::topology::Node;
+use longhaul_network::intended::{Change, Intended, Member, Regions, Scope, find_region};
 
 /// The testbed kind under which Compose projects are locked.
 const KIND: &str = "project";
@@ -29,11 +37,30 @@ pub struct Project {
     name: String,
     /// The region of the local machine, if it takes part as a node.
     host_region: Option<String>,
+    files: Option<ComposeFiles>,
+    services: Vec<Member>,
+    /// A further user who may ask this process to change the rules.
+    user: Option<Uid>,
+}
+
+pub(super) fn identity(project: &str) -> Identity {
+    Identity {
+        kind: "testbed",
+        name: project.to_owned(),
+        option: "--compose …",
+        noun: "container",
+    }
 }
 
 impl Project {
     pub const fn new(name: String, host_region: Option<String>) -> Self {
-        Self { name, host_region }
+        Self {
+            name,
+            host_region,
+            files: None,
+            services: Vec::new(),
+            user: None,
+        }
     }
 
     /// Returns the region of this machine: the configured one or, when inspecting, the one recorded
@@ -88,12 +115,7 @@ impl Project {
     }
 
     fn target(&self, roster: Roster) -> Result<Target, TestbedError> {
-        let identity = Identity {
-            kind: "testbed",
-            name: self.name.clone(),
-            option: "--compose …",
-            noun: "container",
-        };
+        let identity = identity(&self.name);
         let inventory = roster.inventory(&self.name)?;
         connect_target(identity, &inventory, Caller::Here, false, |_| {
             Box::new(ProjectAdapter {
@@ -141,6 +163,11 @@ impl Selection for Project {
     }
 
     fn connect(&self, purpose: Purpose) -> Result<Target, TestbedError> {
+        if purpose == Purpose::Change
+            && let Some(holder) = Client::connect(&self.name)
+        {
+            return holder.into_target(self);
+        }
         let roster = self.roster(purpose)?;
         if purpose == Purpose::Apply {
             roster.check()?;
@@ -298,7 +325,9 @@ impl Adapter for ProjectAdapter {
     }
 
     fn claim(&mut self, testbed: &mut dyn Testbed, holder: &Holder) -> Result<(), TestbedError> {
-        let Project { name, host_region } = &self.project;
+        let Project {
+            name, host_region, ..
+        } = &self.project;
         self.lock = Lock::acquire(KIND, name, holder, host_region.as_deref())?;
         self.is_nested = self.lock.is_none();
         self.holder = Some(holder.clone());
@@ -348,6 +377,26 @@ impl Adapter for ProjectAdapter {
         Ok(survey)
     }
 
+    fn scope(&self, nodes: &[Node]) -> Scope {
+        Layers::default().scope(&self.roster, nodes)
+    }
+
+    fn change(
+        &mut self,
+        testbed: &mut dyn Testbed,
+        identity: &Identity,
+        change: &Change,
+        regions: &Regions,
+    ) -> Result<Changed, TestbedError> {
+        self.project.try_with_services(|absent| {
+            let scope = Scope {
+                absent,
+                ..self.scope(testbed.nodes())
+            };
+            change_rules(testbed, identity, &Edit::new(change, regions, scope))
+        })
+    }
+
     fn detach(
         &mut self,
         testbed: &mut dyn Testbed,
@@ -357,6 +406,7 @@ impl Adapter for ProjectAdapter {
     ) -> Result<Report, TestbedError> {
         let report = keep_for(testbed, identity, stay)?;
         if self.is_nested {
+            delays.map(|delays| self.follow(delays)).transpose()?;
             return Ok(report);
         }
         let inventory = self.roster.inventory(&self.project.name)?;
@@ -379,9 +429,13 @@ impl Adapter for ProjectAdapter {
 
     fn follow(&mut self, delays: &Delays) -> Result<(), TestbedError> {
         if self.is_nested {
-            return Ok(());
+            return match Client::connect(&self.project.name) {
+                Some(holder) => holder.apply(&self.with_names(delays)?),
+                None => Ok(()),
+            };
         }
-        if self.reconciler.is_none() && self.roster.residents.is_empty() {
+        let has_applied = !self.roster.residents.is_empty();
+        if self.reconciler.is_none() && !has_applied {
             // An unnamed matrix refers to the nodes that are running now.
             self.roster = self.project.roster(Purpose::Apply)?;
         }
@@ -389,14 +443,17 @@ impl Adapter for ProjectAdapter {
         match (&mut self.reconciler, &self.holder) {
             (Some(reconciler), _) => reconciler.replace_delays(delays),
             (None, Some(holder)) => {
-                let Project { name, host_region } = &self.project;
+                let Project {
+                    name, host_region, ..
+                } = &self.project;
                 let owner = Owner::Command(holder.clone());
-                self.reconciler = Some(Reconciler::start(
-                    name,
-                    host_region.as_deref(),
-                    owner,
-                    delays,
-                )?);
+                let mut reconciler =
+                    Reconciler::start(name, host_region.as_deref(), owner, delays)?;
+                reconciler.serve(self.project.user, &self.project.services);
+                if !has_applied {
+                    reconciler.discard_earlier_rules();
+                }
+                self.reconciler = Some(reconciler);
             }
             (None, None) => {}
         }

@@ -109,6 +109,11 @@ impl ComposeFiles {
         }
     }
 
+    /// Returns the services of all profiles, if a compose program can list them.
+    pub(super) fn services(&self) -> Option<Vec<Member>> {
+        Some(Compose::find_with(self, |_| Ok(())).ok()?.services)
+    }
+
     fn check_files(&self) -> Result<(), TestbedError> {
         for file in &self.files {
             std::fs::metadata(file).map_err(|error| format!("{}: {error}", file.display()))?;

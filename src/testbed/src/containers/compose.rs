@@ -341,7 +341,7 @@ pub(super) fn residents(
 }
 
 /// Returns the number of a replica. With nerdctl it appears only in the container's name.
-fn number(container: &Container) -> Option<u32> {
+pub(super) fn number(container: &Container) -> Option<u32> {
     let in_name = container.name.rsplit(['-', '_']).next();
     container
         .labels

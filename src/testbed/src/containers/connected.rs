@@ -2,7 +2,6 @@
 //! them.
 
 use super::ledger::run_of;
-use super::overrides::{Key, Overrides};
 use super::roster::Roster;
 use longhaul_agent::protocol::NodeStatus;
 use longhaul_core::topology::Node;
@@ -20,56 +19,50 @@ pub(super) struct Connected {
     pub(super) baseline: Vec<Row>,
 }
 
-pub(super) fn keys(roster: &Roster) -> Vec<Key> {
-    let containers = roster
-        .residents
-        .iter()
-        .map(|resident| resident.container.name.clone());
-    containers
-        .chain([String::new()])
-        .zip(roster.members())
-        .map(|(container, member)| Key {
-            group: member
-                .region
-                .or(member.service)
-                .unwrap_or_else(|| container.clone()),
-            container,
-        })
-        .collect()
-}
-
-/// Records the manual changes on the nodes that are in both this connection and `current`, using
-/// their `statuses` in the latter. Returns `true` if there are at least two such nodes and all of
-/// them have had their delays cleared.
-pub(super) fn learn(
-    overrides: &mut Overrides,
-    old: &Connected,
-    current: &Connected,
-    statuses: &[Result<NodeStatus, String>],
-) -> bool {
-    let keys = keys(&old.roster);
-    let mut kept = 0;
-    let mut cleared = 0;
-    for (node, resident) in current.roster.residents.iter().enumerate() {
-        let before = old
-            .roster
-            .residents
-            .iter()
-            .position(|known| run_of(known) == run_of(resident))
-            .filter(|before| old.interfaces[*before] == current.interfaces[node]);
-        match before.zip(statuses[node].as_ref().ok()) {
-            Some((_, status)) if status.backend.is_none() => cleared += 1,
-            Some((before, status)) => {
-                kept += 1;
-                overrides.learn(
-                    (&old.nodes, &keys),
-                    before,
-                    &old.baseline[before],
-                    &status.row,
-                );
-            }
-            None => {}
-        }
+impl Connected {
+    /// Returns the nodes that are also in `current`, each with its index here and its status there.
+    fn survivors<'a>(
+        &self,
+        current: &Self,
+        statuses: &'a [Result<NodeStatus, String>],
+    ) -> Vec<(usize, &'a NodeStatus)> {
+        let residents = current.roster.residents.iter().enumerate();
+        residents
+            .filter_map(|(node, resident)| {
+                let mut known = self.roster.residents.iter();
+                known
+                    .position(|known| run_of(known) == run_of(resident))
+                    .filter(|before| self.interfaces[*before] == current.interfaces[node])
+                    .zip(statuses[node].as_ref().ok())
+            })
+            .collect()
     }
-    kept == 0 && cleared >= 2
+
+    /// Returns `true` if at least two nodes are also in `current`, and all of them were cleared.
+    pub(super) fn is_cleared(
+        &self,
+        current: &Self,
+        statuses: &[Result<NodeStatus, String>],
+    ) -> bool {
+        let survivors = self.survivors(current, statuses);
+        survivors.len() >= 2 && survivors.iter().all(|(_, status)| status.backend.is_none())
+    }
+
+    /// Returns `true` if the replay of another command has left other delays than the table's.
+    pub(super) fn is_replayed(
+        &self,
+        current: &Self,
+        statuses: &[Result<NodeStatus, String>],
+    ) -> bool {
+        self.survivors(current, statuses)
+            .into_iter()
+            .any(|(node, status)| {
+                let base = status.row.as_applied();
+                status.replay.is_some()
+                    && self
+                        .nodes
+                        .iter()
+                        .any(|to| base.to_node(to) != self.baseline[node].to_node(to))
+            })
+    }
 }

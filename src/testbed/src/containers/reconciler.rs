@@ -4,16 +4,19 @@
 //! all of them replaces the old one, and each node's impairments are recomputed from the delay
 //! table. Meanwhile, the [gate](super::gate) pauses starting containers.
 
+mod calls;
+
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use super::compose::{self, ENGINES};
-use super::connected::{Connected, keys, learn};
+use super::connected::Connected;
+use super::control::Server;
 use super::engine::Scope;
 use super::events::{Action, Events};
 use super::gate::Gate;
+use super::layers::Layers;
 use super::ledger::{Ledger, admission, gap, may_be_member, run_of};
-use super::overrides::Overrides;
 use super::procfs;
 use super::redirects::Redirects;
 use super::roster::Roster;
@@ -60,7 +63,8 @@ pub(super) struct Reconciler {
     engines: Vec<Engine>,
     /// The nodes of the current connection; `None` before the first one.
     connected: Option<Connected>,
-    overrides: Overrides,
+    layers: Layers,
+    server: Server,
     ledger: Ledger,
     redirects: Redirects,
     next_lookup: Instant,
@@ -79,6 +83,12 @@ impl Reconciler {
         owner: Owner,
         delays: Delays,
     ) -> Result<Self, TestbedError> {
+        let token = match &owner {
+            Owner::Command(holder) => Some(holder.token.as_str()),
+            Owner::Until(_) => None,
+        };
+        let server = Server::listen(project, token)
+            .map_err(|error| format!("listen for changes of project `{project}`: {error}"))?;
         let gate = Gate::start();
         let events = Events::subscribe({
             let gate = gate.clone();
@@ -105,7 +115,8 @@ impl Reconciler {
             events,
             engines: ENGINES.to_vec(),
             connected: None,
-            overrides: Overrides::default(),
+            layers: Layers::default(),
+            server,
             ledger: Ledger::default(),
             redirects: Redirects::default(),
             next_lookup: Instant::now(),
@@ -132,9 +143,8 @@ impl Reconciler {
         self.is_cleared
     }
 
-    /// Performs any pending work. With `is_final`, forces a lookup and reports all remaining
-    /// problems.
-    pub(super) fn step(
+    /// Brings the delays up to date with the containers and the table.
+    fn follow_members(
         &mut self,
         testbed: &mut Box<dyn Testbed>,
         is_final: bool,
@@ -315,7 +325,7 @@ impl Reconciler {
     }
 
     /// Stops the keepers (the agents' daemons) of containers that have exited or whose interfaces
-    /// have changed, and saves the manual changes to their delays.
+    /// have changed, and saves any newer rules that they have.
     fn hand_over(
         &mut self,
         testbed: &mut dyn Testbed,
@@ -337,16 +347,14 @@ impl Reconciler {
             })
             .collect();
         let answers = testbed.ask(gone.iter().map(|node| (*node, Request::HandOver)).collect())?;
-        let keys = keys(&old.roster);
-        for (node, answer) in gone.into_iter().zip(answers) {
+        for answer in answers {
             if let Ok(Response::HandedOver {
                 wanted: Some(wanted),
                 ..
             }) = answer
                 && let Request::Apply { row, .. } = *wanted
             {
-                self.overrides
-                    .learn((&old.nodes, &keys), node, &old.baseline[node], &row);
+                self.layers.adopt([&row])?;
             }
         }
         Ok(())
@@ -376,15 +384,20 @@ impl Reconciler {
             return Ok(());
         };
         if let Some(old) = &self.connected {
-            self.is_cleared |= learn(&mut self.overrides, old, current, &statuses);
+            self.is_cleared |= old.is_cleared(current, &statuses);
+            if next.is_some() && old.is_replayed(current, &statuses) {
+                let cause = "lost the last step of a replay when its containers changed; use `longhaul ci --timeline`";
+                events.push(gap(&self.project, cause.to_owned()));
+            }
         }
         if self.is_cleared {
             return Ok(());
         }
         let baseline = self.baseline(current)?;
-        let rows = self
-            .overrides
-            .apply((&current.nodes, &keys(&current.roster)), &baseline);
+        self.layers
+            .adopt(statuses.iter().flatten().map(|status| &status.row))?;
+        let scope = self.layers.scope(&current.roster, &current.nodes);
+        let rows = self.layers.rules.rows(&scope, &baseline);
         let requests = rows.into_iter().enumerate().map(|(node, row)| {
             let status = statuses[node]
                 .as_ref()

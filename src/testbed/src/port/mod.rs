@@ -12,6 +12,7 @@
 //! 6. Only the network namespace that has the node's addresses is changed.
 
 mod audit;
+mod change;
 mod fit;
 mod launcher;
 mod lock;
@@ -24,6 +25,7 @@ use std::time::{Duration, SystemTime};
 
 use serde_json::Value;
 
+pub use self::change::{Changed, Edit, change_rules};
 pub(crate) use self::fit::missing_entry;
 pub use self::fit::{
     fit_members, in_order, is_positional, mismatch, refuse_node_settings, regions_of,
@@ -33,14 +35,14 @@ pub(crate) use self::lock::lock_file_name;
 pub use self::lock::{HOLDER_VARIABLE, Lock, held_error, this_command, wait_for_hold};
 pub(crate) use self::monitor::follow_restarts;
 pub use self::monitor::{Event, Gap};
-pub use self::target::{Changed, Listing, Target, change_rows, keep_for, writes};
+pub use self::target::{Listing, Target, keep_for, writes};
 pub use longhaul_agent::hold::Holder;
 
 use crate::hosts::Cleanup;
 use crate::lab::TcpState;
 use crate::{ErrorKind, Testbed, TestbedError};
 use longhaul_core::topology::{Node, NodeName};
-use longhaul_network::intended::{Intended, Member, PathRule, Regions};
+use longhaul_network::intended::{Change, Intended, Member, Regions, Rules, Scope};
 use longhaul_shaping::{BackendChoice, Row, Selector};
 
 /// Opens another connection to the nodes of a [`Target`].
@@ -176,19 +178,30 @@ pub trait Adapter: Send {
         Vec::new()
     }
 
-    /// Changes the current delays of the paths that `rule` selects.
+    /// Returns the `nodes` with the names by which rules select them.
+    fn scope(&self, nodes: &[Node]) -> Scope {
+        Scope {
+            protected: self.protected(),
+            ..Scope::new(nodes, &self.regions())
+        }
+    }
+
+    /// Returns the `set` rules and partitions in force.
+    fn rules(&self, testbed: &mut dyn Testbed) -> Result<Rules, TestbedError> {
+        let statuses = testbed.statuses()?;
+        Rules::newest(statuses.iter().flatten().map(|status| &status.row)).map_err(mismatch)
+    }
+
+    /// Records a change in the rules, and applies it.
     fn change(
         &mut self,
         testbed: &mut dyn Testbed,
         identity: &Identity,
-        rule: &PathRule,
+        change: &Change,
         regions: &Regions,
     ) -> Result<Changed, TestbedError> {
-        change_rows(testbed, identity, |nodes, rows| {
-            Ok(rule
-                .on_rows(nodes, rows, regions)?
-                .protecting(rows, &self.protected()))
-        })
+        let edit = Edit::new(change, regions, self.scope(testbed.nodes()));
+        change_rules(testbed, identity, &edit)
     }
 
     /// Keeps the current delays for `stay` after this command exits. `delays` is `None` for a
@@ -234,9 +247,11 @@ pub trait Adapter: Send {
 pub enum Purpose {
     /// Apply delays. Nodes that cannot be delayed cause an error.
     Apply,
-    /// Read, change or clear delays. Nodes that cannot be delayed are listed by
+    /// Read or clear delays. Nodes that cannot be delayed are listed by
     /// [`Adapter::survey`].
     Inspect,
+    /// Change the rules, and probe the result. The holder of the delays may do both on request.
+    Change,
 }
 
 /// The terms used for a testbed in messages and JSON.

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::{Duration, Instant, SystemTime};
 
+use super::change::{Changed, UNDELAYED, replace_base};
 use super::monitor::{Monitor, has_delays};
 use super::{
     Adapter, Connector, Delays, Event, Gap, Holder, Identity, Report, Survey, in_order, mismatch,
@@ -11,10 +12,10 @@ use super::{
 use crate::lab::TcpState;
 use crate::{EndWaiter, ErrorKind, NodeFailure, OperationError, Testbed, TestbedError};
 use longhaul_agent::awake::Awake;
-use longhaul_agent::protocol::{Applied, NodeStatus, Request, Response};
+use longhaul_agent::protocol::{NodeStatus, Request, Response};
 use longhaul_core::topology::{Node, NodeIndex, NodeName};
 use longhaul_core::wording::OneLine;
-use longhaul_network::intended::{FileProblem, Intended, PathRule, Regions, SetPath, SetRows};
+use longhaul_network::intended::{Change, Intended, Regions, Rules, Scope};
 use longhaul_shaping::{Row, Selector};
 
 /// Minimum interval between checks that the applied delays are still in place.
@@ -23,10 +24,6 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Minimum ratio of the interval between checks to the duration of one check. This makes checks
 /// less frequent on large testbeds.
 const CHECK_SHARE: u32 = 20;
-
-/// The message for a node without delays in a testbed that should have some.
-const UNDELAYED: &str =
-    "no delays: it was started or connected after they were applied; apply them again";
 
 /// A testbed that a command is connected to.
 pub struct Target {
@@ -47,17 +44,6 @@ pub struct Listing {
     pub nodes: Vec<Node>,
     pub statuses: Vec<Result<NodeStatus, String>>,
     pub survey: Survey,
-}
-
-/// The result of [`Target::change`].
-#[derive(Debug, Default)]
-pub struct Changed {
-    pub paths: Vec<SetPath>,
-    /// Each node's impairments before and after the change.
-    pub rows: Vec<(Row, Row)>,
-    pub operations: usize,
-    /// Says why a node has left netem, or how netem deviates from the new impairments.
-    pub backend_note: Option<String>,
 }
 
 impl Target {
@@ -259,25 +245,33 @@ impl Target {
         })
     }
 
-    /// Changes the paths that `rule` selects. Fails if a node lacks delays while others have them,
-    /// as the change would hide that.
-    pub fn change(&mut self, rule: &PathRule, regions: &Regions) -> Result<Changed, TestbedError> {
-        let statuses = self.testbed.statuses()?;
-        let answers = statuses.iter().map(|status| status.as_ref().ok());
-        if let Some((node, why)) = self.undelayed(&Survey::default(), answers).pop_first() {
-            let message = format!(
-                "{} `{}` has {why}",
-                self.identity.noun,
-                self.nodes()[node].name
-            );
-            return Err(TestbedError::new(ErrorKind::Node, message));
-        }
+    /// Records a change in the testbed's rules and applies it. Fails if a node lacks delays while
+    /// others have them, as the change would hide that.
+    pub fn change(&mut self, change: &Change, regions: &Regions) -> Result<Changed, TestbedError> {
         self.adapter
-            .change(&mut *self.testbed, &self.identity, rule, regions)
+            .change(&mut *self.testbed, &self.identity, change, regions)
     }
 
-    /// Applies these delays to any new nodes that later calls of [`watch`](Self::watch) find.
+    /// Returns the `set` rules and partitions in force.
+    pub fn rules(&mut self) -> Result<Rules, TestbedError> {
+        self.adapter.rules(&mut *self.testbed)
+    }
+
+    /// Returns the nodes with the names by which rules select them.
+    pub fn scope(&self) -> Scope {
+        self.adapter.scope(self.nodes())
+    }
+
+    /// Makes these delays the base beneath the rules: at once in a lab, and elsewhere for the nodes
+    /// that later calls of [`watch`](Self::watch) find.
     pub fn follow(&mut self, delays: &Delays) -> Result<(), TestbedError> {
+        if self.testbed.keeps_delays() {
+            let base = self
+                .fit(delays.table.clone(), &delays.place)?
+                .to_rows(self.nodes());
+            let scope = self.scope();
+            return replace_base(&mut *self.testbed, &scope, &base);
+        }
         self.adapter.follow(delays)
     }
 
@@ -407,61 +401,6 @@ impl fmt::Display for Target {
 /// Formats a count as `1 write` or `12 writes`.
 pub fn writes(count: usize) -> String {
     format!("{count} {}", if count == 1 { "write" } else { "writes" })
-}
-
-/// Replaces each node's current impairments with the result of `change`, while the nodes are
-/// locked.
-pub fn change_rows(
-    testbed: &mut dyn Testbed,
-    identity: &Identity,
-    change: impl FnOnce(&[Node], &[Row]) -> Result<SetRows, FileProblem>,
-) -> Result<Changed, TestbedError> {
-    let keeps_delays = testbed.keeps_delays();
-    let mut backends = Vec::new();
-    let (applied, changed): (Vec<Applied>, Changed) = testbed.change(|nodes, statuses| {
-        if !keeps_delays && statuses.iter().all(|status| status.backend.is_none()) {
-            return Err(TestbedError::from(format!(
-                "{identity} has no delays that could be changed; apply some: longhaul apply {} FILE",
-                identity.option
-            )));
-        }
-        refuse_replays(identity, nodes, statuses)?;
-backends.extend(statuses.iter().map(|status| status.backend));
-        let before: Vec<Row> = statuses.iter().map(|status| status.row.clone()).collect();
-        let set = change(nodes, &before).map_err(mismatch)?;
-        let changed = Changed {
-            paths: set.paths,
-            rows: before.into_iter().zip(set.rows.clone()).collect(),
-            operations: 0, backend_note: None }; Ok((set.rows, changed))
-    })?;
-    Ok(Changed {
-        operations: applied.iter().map(|applied| applied.operations).sum(),
-        backend_note: crate::apply::backend_note(&backends, &changed.rows, &applied),
-        ..changed
-    })
-}
-
-/// Fails if a replay is active, as its next step would undo the change.
-fn refuse_replays(
-    identity: &Identity,
-    nodes: &[Node],
-    statuses: &[NodeStatus],
-) -> Result<(), TestbedError> {
-    for (node, status) in nodes.iter().zip(statuses) {
-        if let Some(replay) = status
-            .replay
-            .as_ref()
-            .filter(|_| crate::hosts::is_replaying(status))
-        {
-            let message = format!(
-                "{identity} replays `{}` (node `{}`), which sets all paths; end it with Ctrl-C or `longhaul clear` first",
-                OneLine(&replay.name),
-                node.name
-            );
-            return Err(TestbedError::new(ErrorKind::Held, message));
-        }
-    }
-    Ok(())
 }
 
 /// Makes every agent keep its delays for `stay` after the connection closes.

@@ -11,7 +11,7 @@ use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Delay;
 use longhaul_matrix::DelayMatrix;
 use longhaul_measure::{Comparison, Tolerance, Verdict, compare_by};
-use longhaul_network::intended::Intended;
+use longhaul_network::intended::{Intended, Rules, Scope};
 use longhaul_shaping::{Abilities, BackendChoice, Row};
 
 /// Number of probes per path in the unimpaired baseline measurement. Few are needed, as it only
@@ -228,5 +228,7 @@ pub fn apply_intended(
 ) -> Result<Vec<Applied>, TestbedError> {
     testbed.check_size(intended.matrix().len())?;
     let rows: Vec<Row> = intended.to_rows(testbed.nodes());
+    let scope = Scope::new(testbed.nodes(), intended.regions());
+    let rows = Rules::for_file(intended, &scope).rows(&scope, &rows);
     Ok(testbed.apply(rows, backends)?)
 }

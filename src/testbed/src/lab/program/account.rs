@@ -64,6 +64,10 @@ impl Account {
         })
     }
 
+    pub(crate) const fn uid(&self) -> Uid {
+        self.uid
+    }
+
     /// Returns the user's `USER`, `LOGNAME` and `HOME` variables.
     pub fn environment(&self) -> Vec<(&'static str, String)> {
         let name = self.name.to_string_lossy().into_owned();

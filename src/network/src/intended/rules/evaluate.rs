@@ -1,0 +1,259 @@
+//! Computes rows from their base and the rules.
+//!
+//! A rule is validated against the base at the time of its command. On a later base it applies as
+//! far as it can: delays end at zero, and jitter at the delay.
+
+use super::{Effect, Rules, Scope, Setting, signed};
+use crate::intended::fields::Rule;
+use crate::intended::path_rule::set_uplink;
+use crate::intended::rule::{Layer, Origin};
+use crate::intended::step::{Path, Step};
+use crate::intended::values::Shape;
+use crate::intended::{FileProblem, LinkChange, PathRule};
+use longhaul_core::topology::NodeIndex;
+use longhaul_core::units::Delay;
+use longhaul_core::yaml::Spot;
+use longhaul_matrix::MAX_DELAY;
+use longhaul_shaping::{
+    Aspect, Downlink, Impairment, ImpairmentError, Jitter, Link, Loss, PathIntent, Row, Service,
+    Share,
+};
+
+/// The settings that concern the row of one node.
+struct Sender<'a> {
+    scope: &'a Scope,
+    from: NodeIndex,
+    base: &'a Row,
+    settings: Vec<&'a Setting>,
+    /// The uplink and downlink of the base.
+    base_links: [Option<Link>; 2],
+    links: [Option<Link>; 2],
+}
+
+impl Rules {
+    /// Returns the rows of all nodes, as [`row`](Self::row) does.
+    pub fn rows(&self, scope: &Scope, base: &[Row]) -> Vec<Row> {
+        let stored = self.stored();
+        let rows = base.iter().enumerate().map(|(from, base)| Row {
+            rules: stored.clone(),
+            ..self.evaluate(scope, from, base)
+        });
+        rows.collect()
+    }
+
+    /// Returns the row of node `from`. It remembers `base`, and carries a copy of the rules.
+    pub fn row(&self, scope: &Scope, from: NodeIndex, base: &Row) -> Row {
+        Row {
+            rules: self.stored(),
+            ..self.evaluate(scope, from, base)
+        }
+    }
+
+    fn evaluate(&self, scope: &Scope, from: NodeIndex, base: &Row) -> Row {
+        let base = Row {
+            rules: None,
+            ..base.as_applied().clone()
+        };
+        if self.is_empty() {
+            return base;
+        }
+        let sender = self.sender(scope, from, &base);
+        let mut row = base.clone();
+        for to in scope.peers(from) {
+            if let Some(intent) = sender.intent(to) {
+                row.set_to_node(&scope.nodes, (from, to), &intent);
+            }
+            let mut cuts = self.cuts.iter();
+            if cuts.any(|cut| cut.paths.separates(scope, (from, to))) {
+                row.cut(&scope.nodes, (from, to), &base);
+            }
+        }
+        if sender.links[1] != sender.base_links[1] {
+            row.downlink = sender.links[1].map(|link| Downlink::new(link, &scope.nodes, from));
+        }
+        if row == base {
+            return row;
+        }
+        Row {
+            applied: Some(Box::new(base)),
+            ..row.protecting(&scope.protected, from)
+        }
+    }
+
+    fn sender<'a>(&'a self, scope: &'a Scope, from: NodeIndex, base: &'a Row) -> Sender<'a> {
+        let settings: Vec<&Setting> = self
+            .settings
+            .iter()
+            .filter(|setting| setting.paths.starts_at(scope, from))
+            .collect();
+        let base_links = [
+            base.paths.iter().find_map(|path| path.impairment.uplink),
+            base.downlink.as_ref().map(|downlink| downlink.link),
+        ];
+        let mut links = base_links;
+        for setting in &settings {
+            let is_selected = |to| setting.paths.contains(scope, (from, to));
+            match &setting.effect {
+                // All paths of a node share its links, so they are only reset together.
+                Effect::Reset if scope.peers(from).all(is_selected) => links = base_links,
+                Effect::Fields(fields) => links = change_links(&fields.0, links, base_links),
+                _ => {}
+            }
+        }
+        Sender {
+            scope,
+            from,
+            base,
+            settings,
+            base_links,
+            links,
+        }
+    }
+
+    /// Fails if `rule` is invalid for one of `paths`, on top of the settings so far.
+    pub(super) fn check(
+        &self,
+        rule: &PathRule,
+        paths: &[Path],
+        scope: &Scope,
+        base: &[Row],
+    ) -> Result<(), FileProblem> {
+        if rule.puts_back() || paths.is_empty() {
+            return Ok(());
+        }
+        let names: Vec<_> = scope.nodes.iter().map(|node| node.name.clone()).collect();
+        let step = Step::without_ends(&rule.0)?;
+        let mut has_link = false;
+        for paths in paths.chunk_by(|a, b| a.0 == b.0) {
+            let from = paths[0].0;
+            let sender = self.sender(scope, from, base[from].as_applied());
+            for &(_, to) in paths {
+                let before = sender.intent(to);
+                let before = before.unwrap_or_else(|| sender.base.to_node(&scope.nodes[to]));
+                step.changed(&names, (from, to), before, Spot::File)
+                    .map_err(crate::intended::in_force::problem)?;
+            }
+            let [uplink, downlink] = change_links(&rule.0, sender.links, sender.base_links);
+            if let Some(link) = rule.0.downlink.and(downlink) {
+                link.checked().map_err(FileProblem::Link)?;
+            }
+            has_link |= uplink.or(downlink).is_some();
+        }
+        let mut changes = [rule.0.uplink, rule.0.downlink].into_iter().flatten();
+        if !has_link && changes.any(|change| change.queue.is_some()) {
+            return Err(FileProblem::QueueAlone);
+        }
+        Ok(())
+    }
+}
+
+fn change_links(rule: &Rule, now: [Option<Link>; 2], base: [Option<Link>; 2]) -> [Option<Link>; 2] {
+    let changed = |change: Option<LinkChange>, now, base| {
+        change.map_or(now, |change| change.on(change.base(now, base)))
+    };
+    [
+        changed(rule.uplink, now[0], base[0]),
+        changed(rule.downlink, now[1], base[1]),
+    ]
+}
+
+impl Sender<'_> {
+    /// Returns the impairments of the path to `to`, or `None` if no setting concerns it.
+    fn intent(&self, to: NodeIndex) -> Option<PathIntent> {
+        let mut settings = self.settings.clone();
+        settings.retain(|setting| setting.paths.contains(self.scope, (self.from, to)));
+        let settings = settings
+            .rsplit(|setting| setting.effect == Effect::Reset)
+            .next()?;
+        let has_new_uplink = self.links[0] != self.base_links[0];
+        if settings.is_empty() && !has_new_uplink {
+            return None;
+        }
+        let mut intent = self.base.to_node(&self.scope.nodes[to]);
+        if has_new_uplink {
+            set_uplink(&mut intent, self.links[0]);
+        }
+        for service in settings.iter().filter_map(|setting| setting.service) {
+            intent.set_apart(service);
+        }
+        intent.all = impair(intent.all, Service::All, settings);
+        for (service, impairment) in &mut intent.services {
+            *impairment = impair(impairment.clone(), *service, settings);
+        }
+        Some(intent)
+    }
+}
+
+/// Applies the settings that cover `service` to its impairment in the base.
+fn impair(mut impairment: Impairment, service: Service, settings: &[&Setting]) -> Impairment {
+    let uplink = impairment.uplink;
+    let mut nanos = signed(impairment.delay);
+    for setting in settings {
+        if setting.service.is_some_and(|own| !own.covers(&service)) {
+            continue;
+        }
+        match &setting.effect {
+            Effect::Delay(delay) => nanos = signed(*delay),
+            Effect::Shift(shift) => nanos = nanos.saturating_add(*shift),
+            Effect::Fields(fields) => impairment = with_fields(impairment, &fields.0),
+            Effect::Reset => {}
+        }
+    }
+    impairment.uplink = uplink;
+    impairment.delay = Delay::from_nanos(u64::try_from(nanos).unwrap_or(0)).min(MAX_DELAY);
+    made_valid(impairment)
+}
+
+fn layer(impairment: Impairment) -> Layer<'static> {
+    let origin = Origin {
+        file: "",
+        spot: Spot::File,
+    };
+    Layer::new(impairment, origin)
+}
+
+fn with_fields(below: Impairment, rule: &Rule) -> Impairment {
+    let shape = match rule.distribution.as_ref().map(|shape| &shape.value) {
+        Some(Shape::Named(distribution)) => Some((distribution.clone(), None)),
+        _ => None,
+    };
+    let mut layer = layer(below);
+    if rule.apply("", shape.clone(), &mut layer).is_err() {
+        // This base has no reordering that the rule could refine.
+        let mut rest = rule.clone();
+        rest.gap = None;
+        rest.reorder_correlation = None;
+        let _ = rest.apply("", shape, &mut layer);
+    }
+    let mut impairment = layer.impairment;
+    if let Some(length) = rule.burst_length
+        && let Ok(loss) = length.value.0.loss(impairment.expected_loss())
+    {
+        impairment.loss = loss;
+    }
+    impairment
+}
+
+/// Removes the parts of an impairment that lack what they depend on.
+fn made_valid(mut impairment: Impairment) -> Impairment {
+    loop {
+        let before = impairment.clone();
+        match layer(before.clone()).finish() {
+            Ok(valid) => return valid,
+            Err(ImpairmentError::JitterAboveDelay { jitter, delay }) if jitter > delay.into() => {
+                impairment.jitter.span = delay.into();
+            }
+            Err(error) => match error.aspect() {
+                Aspect::Delay | Aspect::Jitter => impairment.jitter = Jitter::default(),
+                Aspect::Loss => impairment.loss = Loss::None,
+                Aspect::Duplicate => impairment.duplicate = Share::default(),
+                Aspect::Corrupt => impairment.corrupt = Share::default(),
+                Aspect::Reorder => impairment.reorder = None,
+                Aspect::Rate => impairment.queue = None,
+            },
+        }
+        if impairment == before {
+            return impairment;
+        }
+    }
+}

@@ -1,0 +1,321 @@
+//! [`Rules`]: the changes that commands have made to a running testbed, as the user stated them.
+//!
+//! A node's row is computed in layers, and no layer is ever derived from the result:
+//!
+//! ```text
+//! base (the file, or the current step of a timeline) ──► `set` rules, in order ──► partitions
+//! ```
+
+mod compact;
+mod evaluate;
+mod scope;
+mod stored;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+pub use self::scope::Scope;
+use self::scope::{Paths, Side};
+pub use self::stored::Overlay;
+use super::fields::Rule;
+use super::step::Path;
+use super::{DelayChange, FileProblem, Intended, PathRule, Regions};
+use longhaul_core::units::Delay;
+use longhaul_core::wording::OneLine;
+use longhaul_shaping::Row;
+
+/// A cut between two sides. Each side is a list of nodes, patterns, regions and services.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Partition {
+    pub a: Vec<String>,
+    /// The other side; `None` means all nodes outside `a`.
+    pub b: Option<Vec<String>>,
+    /// True if only packets from `a` to `b` are lost.
+    pub one_way: bool,
+}
+
+/// A command that changes the rules.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[allow(clippy::large_enum_variant)] // A command has only one.
+pub enum Change {
+    Set(#[serde(with = "stored::as_text")] PathRule),
+    Partition(Partition),
+    /// Ends the partition with these sides, or all partitions.
+    Heal(Option<Partition>),
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum RuleError {
+    #[error(transparent)]
+    Invalid(#[from] FileProblem),
+    #[error("a partition {0} cuts no path; name two different sides")]
+    CutsNothing(Partition),
+    #[error("there is no partition {0}; {known}", known = list(.1))]
+    NoSuchPartition(Partition, Vec<Partition>),
+    #[error("read the changes that the nodes have stored: {0}; apply the delays again")]
+    Unreadable(#[from] serde_json::Error),
+}
+
+/// The `set` rules and partitions of a testbed.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Rules {
+    /// The number of changes so far. Of several copies, the one with the highest counts.
+    version: u64,
+    /// The regions that the applied file defines, with their nodes.
+    regions: BTreeMap<String, Side>,
+    settings: Vec<Setting>,
+    cuts: Vec<Cut>,
+}
+
+/// One effect of a `set` command.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct Setting {
+    paths: Paths,
+    service: Option<longhaul_shaping::Service>,
+    effect: Effect,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Effect {
+    /// Restores the base.
+    Reset,
+    Delay(Delay),
+    /// Adds this many nanoseconds to the delay.
+    Shift(i64),
+    /// Sets fields other than the delay.
+    Fields(#[serde(with = "stored::as_text")] Box<PathRule>),
+}
+
+/// A partition with its names resolved.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct Cut {
+    stated: Partition,
+    paths: Paths,
+}
+
+impl Partition {
+    /// Returns `true` if both partitions name the same sides, in any order that means the same.
+    fn is_same(&self, other: &Self) -> bool {
+        let [(a, b), theirs] = [self, other].map(|partition| {
+            let a = Some(partition.a.iter().collect::<BTreeSet<_>>());
+            (a, partition.b.as_ref().map(BTreeSet::from_iter))
+        });
+        self.one_way == other.one_way
+            && ((&a, &b) == (&theirs.0, &theirs.1) || !self.one_way && (b, a) == theirs)
+    }
+}
+
+/// Formats the sides, as in `between eu and us,ap` or `from db to all others`.
+impl fmt::Display for Partition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let a = OneLine(self.a.join(","));
+        let b = self.b.as_ref().map(|names| names.join(","));
+        let b = OneLine(b.as_deref().unwrap_or("all others"));
+        if self.one_way {
+            write!(f, "from {a} to {b}")
+        } else {
+            write!(f, "between {a} and {b}")
+        }
+    }
+}
+
+fn list(partitions: &[Partition]) -> String {
+    if partitions.is_empty() {
+        return "none is in force".to_owned();
+    }
+    let all: Vec<String> = partitions.iter().map(ToString::to_string).collect();
+    format!("`longhaul heal` ends those in force: {}", all.join("; "))
+}
+
+impl Rules {
+    /// Returns rules without changes, to which later commands can name the regions of `intended`.
+    pub fn for_file(intended: &Intended, scope: &Scope) -> Self {
+        let regions = intended.regions().iter();
+        Self {
+            regions: regions
+                .map(|(name, inside)| (name.to_owned(), scope.listing(inside)))
+                .collect(),
+            ..Self::default()
+        }
+    }
+
+    /// Like [`for_file`](Self::for_file), for a table whose entries are services or regions.
+    pub fn for_table(table: &Intended) -> Self {
+        let regions = table.regions().iter().map(|(name, inside)| {
+            let entries = table.matrix().names().iter().zip(inside);
+            let entries = entries.filter(|(_, is_inside)| **is_inside);
+            (
+                name.to_owned(),
+                Side::entries(entries.map(|(entry, _)| entry.as_str())),
+            )
+        });
+        Self {
+            regions: regions.collect(),
+            ..Self::default()
+        }
+    }
+
+    pub const fn version(&self) -> u64 {
+        self.version
+    }
+
+    /// Returns `true` if the rules leave every base unchanged.
+    pub fn is_empty(&self) -> bool {
+        self.settings.is_empty() && self.cuts.is_empty()
+    }
+
+    /// Removes all `set` rules and partitions.
+    pub fn clear(&mut self) {
+        self.settings.clear();
+        self.cuts.clear();
+        self.version += 1;
+    }
+
+    pub fn partitions(&self) -> impl Iterator<Item = &Partition> {
+        self.cuts.iter().map(|cut| &cut.stated)
+    }
+
+    /// Returns the paths between the nodes of `scope` that partitions cut.
+    pub fn cut_paths(&self, scope: &Scope) -> Vec<Path> {
+        paths_cut_by(&self.cuts, scope)
+    }
+
+    /// Records a change, and returns the paths that it selects among the nodes of `scope`. Leaves
+    /// the rules unchanged if it names something unknown, or is invalid on top of `base`.
+    ///
+    /// `regions` are further groups of these nodes that the change may name.
+    pub fn record(
+        &mut self,
+        change: &Change,
+        scope: &Scope,
+        regions: &Regions,
+        base: &[Row],
+    ) -> Result<Vec<Path>, RuleError> {
+        let paths = match change {
+            Change::Set(rule) => self.set(rule, scope, regions, base)?,
+            Change::Partition(partition) => self.partition(partition, scope, regions)?,
+            Change::Heal(partition) => paths_cut_by(&self.heal(partition.as_ref())?, scope),
+        };
+        self.version += 1;
+        Ok(paths)
+    }
+
+    fn set(
+        &mut self,
+        rule: &PathRule,
+        scope: &Scope,
+        regions: &Regions,
+        base: &[Row],
+    ) -> Result<Vec<Path>, FileProblem> {
+        rule.check()?;
+        rule.0.check().map_err(|(_, problem)| problem)?;
+        let [from, to] = rule.0.names();
+        let paths = Paths {
+            from: scope.resolve(&from, regions, &self.regions)?,
+            to: scope.resolve(&to, regions, &self.regions)?,
+            both_ways: rule.0.between.is_some(),
+        };
+        let selected: Vec<Path> = scope
+            .paths()
+            .filter(|path| paths.contains(scope, *path))
+            .collect();
+        if selected.is_empty() && !scope.may_gain(&paths) {
+            return Err(if paths.both_ways {
+                FileProblem::NoPathBetween
+            } else {
+                FileProblem::NoPath
+            });
+        }
+        self.check(rule, &selected, scope, base)?;
+        for effect in effects(rule) {
+            let setting = Setting {
+                paths: paths.clone(),
+                service: rule.0.service.map(|service| service.value),
+                effect,
+            };
+            compact::push(&mut self.settings, setting);
+        }
+        Ok(selected)
+    }
+
+    fn partition(
+        &mut self,
+        partition: &Partition,
+        scope: &Scope,
+        regions: &Regions,
+    ) -> Result<Vec<Path>, RuleError> {
+        let paths = Paths {
+            from: scope.resolve(&partition.a, regions, &self.regions)?,
+            to: match &partition.b {
+                Some(names) => scope.resolve(names, regions, &self.regions)?,
+                None => Side::everyone(),
+            },
+            both_ways: !partition.one_way,
+        };
+        let may_cut_later = paths.from != paths.to && scope.may_gain(&paths);
+        let cut = Cut {
+            stated: partition.clone(),
+            paths,
+        };
+        let selected = paths_cut_by(std::slice::from_ref(&cut), scope);
+        if selected.is_empty() && !may_cut_later {
+            return Err(RuleError::CutsNothing(cut.stated));
+        }
+        self.cuts.retain(|known| !known.stated.is_same(partition));
+        self.cuts.push(cut);
+        Ok(selected)
+    }
+
+    /// Removes and returns the cut of `partition`, or all cuts.
+    fn heal(&mut self, partition: Option<&Partition>) -> Result<Vec<Cut>, RuleError> {
+        let Some(partition) = partition else {
+            return Ok(std::mem::take(&mut self.cuts));
+        };
+        let Some(index) = self.partitions().position(|known| known.is_same(partition)) else {
+            let known = self.partitions().cloned().collect();
+            return Err(RuleError::NoSuchPartition(partition.clone(), known));
+        };
+        Ok(vec![self.cuts.remove(index)])
+    }
+}
+
+fn paths_cut_by(cuts: &[Cut], scope: &Scope) -> Vec<Path> {
+    scope
+        .paths()
+        .filter(|path| cuts.iter().any(|cut| cut.paths.separates(scope, *path)))
+        .collect()
+}
+
+/// Splits a rule into its change of the delay and that of the other fields.
+fn effects(rule: &PathRule) -> Vec<Effect> {
+    if rule.puts_back() {
+        return vec![Effect::Reset];
+    }
+    let delay = rule.0.delay.map(|change| match change.value.0 {
+        DelayChange::To(delay) => Effect::Delay(delay),
+        DelayChange::Plus(more) => Effect::Shift(signed(more)),
+        DelayChange::Minus(less) => Effect::Shift(-signed(less)),
+    });
+    let fields = PathRule(Rule {
+        from: None,
+        to: None,
+        between: None,
+        service: None,
+        except: Vec::new(),
+        delay: None,
+        ..rule.0.clone()
+    });
+    let fields = (!fields.puts_back()).then(|| Effect::Fields(Box::new(fields)));
+    delay.into_iter().chain(fields).collect()
+}
+
+fn signed(delay: Delay) -> i64 {
+    i64::try_from(delay.as_nanos()).unwrap_or(i64::MAX)
+}

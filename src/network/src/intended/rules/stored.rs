@@ -1,0 +1,160 @@
+//! The form in which rules travel in rows and between processes.
+
+use super::{RuleError, Rules, Scope};
+use longhaul_core::topology::NodeIndex;
+use longhaul_shaping::{Row, StoredRules};
+
+impl Rules {
+    /// Returns the most recent rules that any of `rows` carries.
+    pub fn newest<'a>(rows: impl IntoIterator<Item = &'a Row>) -> Result<Self, RuleError> {
+        Self::default().or_newer(rows)
+    }
+
+    /// Returns these rules, unless one of `rows` carries more recent ones.
+    pub fn or_newer<'a>(&self, rows: impl IntoIterator<Item = &'a Row>) -> Result<Self, RuleError> {
+        let copies = rows.into_iter().filter_map(|row| row.rules.as_ref());
+        match copies.max_by_key(|copy| copy.version) {
+            Some(copy) if copy.version > self.version || self.version == 0 => {
+                Ok(serde_json::from_str(&copy.json)?)
+            }
+            _ => Ok(self.clone()),
+        }
+    }
+
+    pub(super) fn stored(&self) -> Option<Box<StoredRules>> {
+        (*self != Self::default()).then(|| Box::new(self.encode()))
+    }
+
+    fn encode(&self) -> StoredRules {
+        StoredRules {
+            version: self.version,
+            json: serde_json::json!(self).to_string(),
+            is_required: !self.cuts.is_empty(),
+            scope: None,
+        }
+    }
+
+    /// Returns the rules in the form that the agent of node `from` applies to the steps of a replay.
+    pub fn for_replay(&self, scope: &Scope, from: NodeIndex) -> StoredRules {
+        StoredRules {
+            is_required: !self.is_empty(),
+            scope: Some(serde_json::json!((scope, from)).to_string()),
+            ..self.encode()
+        }
+    }
+}
+
+/// The rules that an agent applies to each step of a replay.
+#[derive(Debug)]
+pub struct Overlay {
+    rules: Rules,
+    scope: Scope,
+    from: NodeIndex,
+}
+
+impl Overlay {
+    /// Reads the result of [`Rules::for_replay`] from a row, if it carries one.
+    pub fn read(row: &Row) -> Result<Option<Self>, RuleError> {
+        let Some(StoredRules {
+            json,
+            scope: Some(scope),
+            ..
+        }) = row.rules.as_deref()
+        else {
+            return Ok(None);
+        };
+        let (scope, from): (Scope, NodeIndex) = serde_json::from_str(scope)?;
+        if from >= scope.nodes.len() || scope.members.len() != scope.nodes.len() {
+            let error = serde::de::Error::custom("the list of nodes is incomplete");
+            return Err(RuleError::Unreadable(error));
+        }
+        let rules = serde_json::from_str(json)?;
+        Ok(Some(Self { rules, scope, from }))
+    }
+
+    pub fn on(&self, step: &Row) -> Row {
+        self.rules.row(&self.scope, self.from, step)
+    }
+}
+
+/// Serializes a [`PathRule`](crate::intended::PathRule) with its values as on the command line.
+pub(super) mod as_text {
+    use std::collections::BTreeMap;
+
+    use serde::de::Error;
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    use crate::intended::fields::Value;
+    use crate::intended::path_rule::at;
+    use crate::intended::values::{Between, Ends};
+    use crate::intended::{LinkChange, PathRule, RateOrNone, RuleField};
+    use longhaul_shaping::{Queue, Service};
+
+    /// The rate and queue of a link.
+    type WrittenLink = (Option<String>, Option<Queue>);
+
+    #[derive(Serialize, Deserialize)]
+    struct Written {
+        /// The two ends, and whether the rule applies in both directions.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        ends: Option<([Vec<String>; 2], bool)>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        service: Option<Service>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        uplink: Option<WrittenLink>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        downlink: Option<WrittenLink>,
+        values: BTreeMap<String, String>,
+    }
+
+    fn write_link(link: LinkChange) -> WrittenLink {
+        (link.rate.map(|rate| rate.write()), link.queue)
+    }
+
+    fn read_link<E: Error>((rate, queue): WrittenLink) -> Result<LinkChange, E> {
+        let rate = rate.as_deref().map(RateOrNone::parse).transpose();
+        let rate = rate.map_err(E::custom)?;
+        Ok(LinkChange { rate, queue })
+    }
+
+    pub(in super::super) fn serialize<S: Serializer>(
+        PathRule(rule): &PathRule,
+        serializer: S,
+    ) -> Result<S::Ok, S::Error> {
+        let has_ends = rule.ends() != (None, None);
+        let written = Written {
+            ends: has_ends.then(|| (rule.names(), rule.between.is_some())),
+            service: rule.service.map(|service| service.value),
+            uplink: rule.uplink.map(write_link),
+            downlink: rule.downlink.map(write_link),
+            values: rule.fields().map(str::to_owned).zip(rule.texts()).collect(),
+        };
+        written.serialize(serializer)
+    }
+
+    pub(in super::super) fn deserialize<'de, D: Deserializer<'de>, T: From<PathRule>>(
+        deserializer: D,
+    ) -> Result<T, D::Error> {
+        let written = Written::deserialize(deserializer)?;
+        let PathRule(mut rule) = PathRule::everywhere();
+        if let Some((ends, both_ways)) = written.ends {
+            let [from, to] =
+                ends.map(|names| at(Ends::Several(names.into_iter().map(at).collect())));
+            if both_ways {
+                rule.between = Some(at(Between::Ends(from, to)));
+            } else {
+                rule.from = Some(from);
+                rule.to = Some(to);
+            }
+        }
+        rule.service = written.service.map(at);
+        rule.uplink = written.uplink.map(read_link).transpose()?;
+        rule.downlink = written.downlink.map(read_link).transpose()?;
+        for (name, text) in &written.values {
+            let field = RuleField::named(name)
+                .ok_or_else(|| Error::custom(format!("unknown field `{name}`")))?;
+            rule.set(field, text).map_err(Error::custom)?;
+        }
+        Ok(PathRule(rule).into())
+    }
+}

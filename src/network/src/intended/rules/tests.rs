@@ -1,0 +1,350 @@
+//! Checks rules against a model that keeps the state of every path.
+
+use std::net::Ipv4Addr;
+
+use super::*;
+use crate::intended::{LinkChange, Member, PathChanges, RULE_FIELDS, RuleField};
+use longhaul_core::random::fnv1a;
+use longhaul_core::topology::Node;
+use longhaul_shaping::{Impairment, PathIntent, Selector, Service};
+
+/// The name, service and region of every member.
+const MEMBERS: [[&str; 3]; 5] = [
+    ["api-1", "api", "eu"],
+    ["api-2", "api", "eu"],
+    ["db", "db", "us"],
+    ["cache", "cache", "us"],
+    ["tests-run-1", "tests", "ap"],
+];
+const ALL: [usize; 5] = [0, 1, 2, 3, 4];
+
+/// Selectors, with the members that they mean.
+const SIDES: [(&str, &[usize]); 8] = [
+    ("*", &ALL),
+    ("api", &[0, 1]),
+    ("api-2", &[1]),
+    ("us", &[2, 3]),
+    ("db", &[2]),
+    ("c*", &[3]),
+    ("ap", &[4]),
+    ("tests,eu", &[0, 1, 4]),
+];
+
+struct Dice(u64);
+
+impl Dice {
+    fn below(&mut self, limit: usize) -> usize {
+        self.0 = fnv1a(self.0.to_le_bytes());
+        usize::try_from(self.0 >> 33).unwrap() % limit
+    }
+
+    fn pick<T: Copy>(&mut self, all: &[T]) -> T {
+        all[self.below(all.len())]
+    }
+}
+
+fn scope(running: &[usize]) -> Scope {
+    let member = |index: &usize| Member {
+        name: MEMBERS[*index][0].parse().unwrap(),
+        service: Some(MEMBERS[*index][1].to_owned()),
+        region: Some(MEMBERS[*index][2].to_owned()),
+    };
+    let nodes = running.iter().zip(1..).map(|(index, host)| Node {
+        name: member(index).name,
+        ipv4: Some(Ipv4Addr::new(10, 0, 0, host)),
+        ipv6: None,
+        networks: Vec::new(),
+    });
+    Scope {
+        nodes: nodes.collect(),
+        members: running.iter().map(member).collect(),
+        absent: ALL.iter().map(member).collect(),
+        ..Scope::default()
+    }
+}
+
+fn delay(millis: u64) -> Impairment {
+    Impairment::delay(Delay::from_nanos(millis * 1_000_000))
+}
+
+fn base(scope: &Scope, millis: u64) -> Vec<Row> {
+    (0..scope.nodes.len())
+        .map(|from| Row::from_paths(&scope.nodes, from, |_| delay(millis)))
+        .collect()
+}
+
+/// Builds a rule from fields such as `delay=5ms;loss=1%`.
+fn rule(ends: [&str; 2], both_ways: bool, fields: &str) -> PathRule {
+    let mut rule = PathRule::new(ends, both_ways, &PathChanges::default());
+    for (name, text) in fields.split(';').filter_map(|field| field.split_once('=')) {
+        let link = Some(LinkChange {
+            rate: text.parse().ok(),
+            queue: text.parse().ok(),
+        });
+        match name {
+            "up" => rule.0.uplink = link,
+            "down" => rule.0.downlink = link,
+            _ => rule.set(RuleField::named(name).unwrap(), text).unwrap(),
+        }
+    }
+    rule
+}
+
+fn partition(a: &str, b: Option<&str>, one_way: bool) -> Partition {
+    let names = |list: &str| list.split(',').map(str::to_owned).collect();
+    Partition {
+        a: names(a),
+        b: b.map(names),
+        one_way,
+    }
+}
+
+fn record(rules: &mut Rules, change: &Change) -> Result<Vec<Path>, RuleError> {
+    let scope = scope(&ALL);
+    rules.record(change, &scope, &Regions::default(), &base(&scope, 50))
+}
+
+#[derive(Clone, Copy, Default)]
+struct ModelPath {
+    delay: Option<u64>,
+    more: u64,
+    is_lossy: bool,
+}
+
+#[test]
+fn seeded_sequences_agree_with_model() {
+    for seed in 0..40 {
+        let mut dice = Dice(seed);
+        let mut rules = Rules::default();
+        let mut model = [[ModelPath::default(); 5]; 5];
+        let mut cuts: Vec<(Partition, Vec<Path>)> = Vec::new();
+        for step in 0..100 {
+            // Every step has other members and another base.
+            let running: Vec<usize> = ALL.into_iter().filter(|_| dice.below(4) > 0).collect();
+            let now = scope(&running);
+            let millis = dice.pick(&[0, 10, 80]);
+            let [(a, in_a), (b, in_b)] = [(); 2].map(|()| dice.pick(&SIDES));
+            let both_ways = dice.below(2) == 0;
+            if a == b && a != "*" {
+                continue;
+            }
+            let leads = |x, y| in_a.contains(&x) && in_b.contains(&y);
+            let mut paths: Vec<Path> = scope(&ALL).paths().collect();
+            paths.retain(|&(x, y)| leads(x, y) || both_ways && leads(y, x));
+            let change = match dice.below(10) {
+                0 => {
+                    cuts.clear();
+                    Change::Heal(None)
+                }
+                1 if !cuts.is_empty() => Change::Heal(Some(cuts.remove(dice.below(cuts.len())).0)),
+                2 | 3 if a != b => {
+                    let new = partition(a, (b != "*").then_some(b), !both_ways);
+                    paths.retain(|&(x, y)| !(leads(x, y) && leads(y, x)));
+                    cuts.retain(|(known, _)| !known.is_same(&new));
+                    cuts.push((new.clone(), paths));
+                    Change::Partition(new)
+                }
+                _ => {
+                    let fields = dice.pick(&["", "delay=7ms", "delay=+3ms", "loss=0%", "loss=50%"]);
+                    for (x, y) in paths {
+                        let path = &mut model[x][y];
+                        match fields {
+                            "" => *path = ModelPath::default(),
+                            "delay=7ms" => (path.delay, path.more) = (Some(7), 0),
+                            "delay=+3ms" => path.more += 3,
+                            loss => path.is_lossy = loss == "loss=50%",
+                        }
+                    }
+                    Change::Set(rule([a, b], both_ways, fields))
+                }
+            };
+            let base = base(&now, millis);
+            rules
+                .record(&change, &now, &Regions::default(), &base)
+                .unwrap();
+            let rows = rules.rows(&now, &base);
+            for (from, to) in now.paths() {
+                let ends = (running[from], running[to]);
+                let path = model[ends.0][ends.1];
+                let is_cut = cuts.iter().any(|(_, paths)| paths.contains(&ends));
+                let loss = if is_cut {
+                    1.0
+                } else {
+                    f64::from(path.is_lossy) / 2.0
+                };
+                let expected = delay(path.delay.unwrap_or(millis) + path.more).delay;
+                let actual = rows[from].pings_to(now.nodes[to].ipv4.unwrap().into());
+                assert!(
+                    actual.delay == expected && (actual.expected_loss() - loss).abs() < 1e-6,
+                    "seed {seed}, step {step}, {ends:?}: {actual} instead of {expected}, {loss}"
+                );
+            }
+            assert!(rows.is_empty() || Rules::newest(&rows).unwrap() == rules);
+        }
+    }
+}
+
+#[test]
+fn long_sequences_stay_small_and_match_stepwise_edits() {
+    let fields: Vec<&str> = "|delay=40ms|delay=+2ms|delay=-1ms|jitter=0ms|jitter=2ms|jitter=3ms|\
+        distribution=normal|loss=0%|loss=1%|loss=2%;delay=+1ms|loss_correlation=20%|reorder=0%|\
+        reorder=5%|reorder=9%|gap=3|keep_order=true|keep_order=false|rate=none|rate=1mbit|\
+        rate=2mbit|queue=20ms|up=5mbit|up=6mbit|up=none|up=30ms|down=5mbit|down=6mbit|down=30ms"
+        .split('|')
+        .collect();
+    let scope = scope(&[0, 2, 3]);
+    let base = base(&scope, 50);
+    let none = Regions::default();
+    let mut dice = Dice(1);
+    let mut rules = Rules::default();
+    let mut edited = base.clone();
+    for step in 0..4000 {
+        // The second half has no resets, which would shorten the list.
+        let fields = dice.pick(&fields[usize::from(step >= 2000)..]);
+        let mut ends = dice.pick(&[["db", "cache"], ["db", "*"], ["*", "cache"]]);
+        if fields.starts_with("up") || fields.starts_with("down") {
+            ends[1] = "*";
+        }
+        let rule = rule(ends, false, fields);
+        let expected = rule.on_rows(&scope.nodes, &edited, &none);
+        let recorded = rules.record(&Change::Set(rule), &scope, &none, &base);
+        assert_eq!(recorded.is_ok(), expected.is_ok(), "step {step}: {fields}");
+        edited = expected.map_or(edited, |set| set.rows);
+        let rows = rules.rows(&scope, &base);
+        for (from, to) in scope.paths() {
+            let [actual, expected] = [&rows[from], &edited[from]]
+                .map(|row| (row.to_node(&scope.nodes[to]), row.downlink.clone()));
+            assert_eq!(actual, expected, "step {step}: {fields}");
+        }
+        assert!(rules.settings.len() < 80, "step {step}");
+    }
+    record(&mut rules, &Change::Set(rule(["*", "*"], false, ""))).unwrap();
+    assert!(rules.is_empty());
+}
+
+#[test]
+fn partition_lets_only_protected_traffic_pass() {
+    let [ssh, web, dns]: [Service; 3] =
+        ["tcp:22", "tcp:80", "udp:53"].map(|text| text.parse().unwrap());
+    let mut scope = scope(&[2, 3]);
+    let protected = Selector {
+        prefix: scope.nodes[1].prefixes()[0],
+        service: ssh,
+    };
+    scope.protected = vec![Vec::new(), vec![protected]];
+    let mut with_network = scope.nodes.clone();
+    with_network[1].networks = vec!["10.9.0.0/16".parse().unwrap()];
+    let base = Row::from_intents(&with_network, 0, |_| PathIntent {
+        all: delay(10),
+        services: vec![(web, delay(5))],
+        except: vec![dns],
+    });
+    let mut rules = Rules::default();
+    record(&mut rules, &Change::Partition(partition("db", None, false))).unwrap();
+    for fields in ["delay=0ms", "loss=0%;duplicate=50%", ""] {
+        record(&mut rules, &Change::Set(rule(["*", "*"], false, fields))).unwrap();
+        let row = rules.row(&scope, 0, &base);
+        assert_eq!(row.exclusions, [protected]);
+        assert_eq!(row.paths.len(), 1);
+        assert_eq!(row.paths[0].selectors, base.paths[0].selectors);
+        assert!(row.paths[0].impairment.to_string().ends_with("loss 100%"));
+    }
+    let cut = rules.row(&scope, 0, &base);
+    record(&mut rules, &Change::Heal(None)).unwrap();
+    let healed = rules.row(&scope, 0, &cut);
+    assert_eq!(
+        Row {
+            rules: None,
+            ..healed
+        },
+        base
+    );
+}
+
+#[test]
+fn rule_applies_as_far_as_later_base_allows() {
+    let mut rules = Rules::default();
+    let set = rule(
+        ["*", "*"],
+        false,
+        "delay=-20ms;jitter=10ms;reorder=5%;loss=1%",
+    );
+    record(&mut rules, &Change::Set(set)).unwrap();
+    let scope = scope(&ALL);
+    for (millis, delay_ms, jitter_ms) in [(100, 80, 10), (24, 4, 4), (5, 0, 0)] {
+        let path = rules.rows(&scope, &base(&scope, millis))[0].to_node(&scope.nodes[1]);
+        let path = path.all.checked().unwrap();
+        assert_eq!(path.delay, delay(delay_ms).delay);
+        assert_eq!(path.jitter.span, delay(jitter_ms).delay.into());
+        assert!(path.expected_loss() > 0.0);
+    }
+}
+
+#[test]
+fn mistakes_are_refused_and_change_nothing() {
+    let mut rules = Rules::default();
+    record(
+        &mut rules,
+        &Change::Partition(partition("eu,ap", Some("us"), false)),
+    )
+    .unwrap();
+    let before = rules.clone();
+    for (change, message) in [
+        (
+            Change::Set(rule(["apy", "db"], false, "loss=1%")),
+            "called `apy`",
+        ),
+        (Change::Set(rule(["db", "db"], false, "loss=1%")), "no path"),
+        (Change::Set(rule(["eu", "db"], false, "delay=-1s")), "api-1"),
+        (
+            Change::Partition(partition("x*", None, false)),
+            "called `x*`",
+        ),
+        (
+            Change::Partition(partition("*", None, false)),
+            "cuts no path",
+        ),
+        (
+            Change::Heal(Some(partition("eu", Some("us"), false))),
+            "between eu,ap and us",
+        ),
+    ] {
+        let error = record(&mut rules, &change).unwrap_err().to_string();
+        assert!(error.contains(message), "{error}");
+        assert_eq!(rules, before);
+    }
+    record(
+        &mut rules,
+        &Change::Heal(Some(partition("us", Some("ap,eu"), false))),
+    )
+    .unwrap();
+    assert!(rules.is_empty());
+}
+
+#[test]
+fn every_field_survives_serialization() {
+    let samples = [
+        "1.234567ms",
+        "0.0123%",
+        "true",
+        "2.5",
+        "3",
+        "pareto",
+        "1.5mbit",
+        "pie ecn limit 200",
+        "{toBad: 1%, toGood: 30%, badLoss: 80%}",
+        "{p13: 1%}",
+        "{p13: 1%, p31: 20%}",
+    ];
+    for field in RULE_FIELDS {
+        let mut accepted = 0;
+        for text in samples {
+            let mut rule = rule(["a,b", "c"], true, "up=none;down=30ms");
+            accepted += usize::from(rule.set(*field, text).is_ok());
+            let change = Change::Set(rule);
+            let json = serde_json::to_string(&change).unwrap();
+            assert_eq!(serde_json::from_str::<Change>(&json).unwrap(), change);
+        }
+        assert!(accepted > 0, "no sample for {}", field.name);
+    }
+}

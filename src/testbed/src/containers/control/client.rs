@@ -1,0 +1,207 @@
+//! A command's end of the socket: a testbed whose requests the holder carries out.
+
+use std::io::{self, BufRead, BufReader};
+use std::os::unix::net::UnixStream;
+use std::sync::Arc;
+
+use super::{Call, ChangeCall, Description, Reply, TIMEOUT, addresses, is_trusted, peer};
+use crate::containers::Project;
+use crate::containers::adapter::identity;
+use crate::port::{
+    Adapter, Changed, Delays, HOLDER_VARIABLE, Identity, Target, fit_members, mismatch,
+};
+use crate::{Answers, Testbed, TestbedError, Way};
+use longhaul_agent::lines::write_json;
+use longhaul_agent::protocol::Request;
+use longhaul_core::topology::{Node, NodeIndex};
+use longhaul_network::intended::{Change, Intended, Member, Regions, Rules};
+
+#[derive(Clone)]
+pub(in crate::containers) struct Client(Arc<UnixStream>);
+
+impl Client {
+    /// Connects to the holder of a project, if it has one.
+    pub(in crate::containers) fn connect(project: &str) -> Option<Self> {
+        let token = std::env::var(HOLDER_VARIABLE).ok();
+        addresses(project, token.as_deref())
+            .ok()?
+            .iter()
+            .filter_map(|address| UnixStream::connect_addr(address).ok())
+            .find(|stream| peer(stream).is_ok_and(is_trusted))
+            .map(|stream| Self(Arc::new(stream)))
+    }
+
+    pub(in crate::containers) fn into_target(
+        self,
+        project: &Project,
+    ) -> Result<Target, TestbedError> {
+        let testbed = self.clone().into_testbed()?;
+        let name = testbed.description.inventory.testbed.clone();
+        let identity = identity(&name);
+        let adapter = HeldProject {
+            client: self,
+            project: project.clone(),
+            members: testbed.description.members.clone(),
+        };
+        let connector = Arc::new(move || {
+            let client =
+                Self::connect(&name).ok_or_else(|| format!("the delays of `{name}` have ended"))?;
+            Ok(Box::new(client.into_testbed()?) as Box<dyn Testbed>)
+        });
+        Ok(Target::new(
+            identity,
+            Box::new(testbed),
+            connector,
+            Box::new(adapter),
+        ))
+    }
+
+    fn into_testbed(self) -> Result<HeldNodes, TestbedError> {
+        match self.call(&Call::Describe)? {
+            Reply::Description(description) => Ok(HeldNodes {
+                client: self,
+                description,
+            }),
+            _ => Err(unexpected()),
+        }
+    }
+
+    /// Makes the holder keep `delays` instead of its own table and rules.
+    pub(in crate::containers) fn apply(&self, delays: &Delays) -> Result<(), TestbedError> {
+        let call = Call::Apply {
+            table: Box::new((&delays.table).into()),
+            place: delays.place.clone(),
+        };
+        self.call(&call).map(drop)
+    }
+
+    fn call(&self, call: &Call) -> Result<Reply, TestbedError> {
+        match self.exchange(call) {
+            Ok(Reply::Failed(message)) => Err(message.into()),
+            Ok(Reply::Mismatch(message)) => Err(mismatch(message)),
+            Ok(reply) => Ok(reply),
+            Err(error) => Err(format!(
+                "the command that holds the project's delays did not answer: {error}; see `longhaul status`"
+            )
+            .into()),
+        }
+    }
+
+    fn exchange(&self, call: &Call) -> io::Result<Reply> {
+        let mut stream = &*self.0;
+        stream.set_read_timeout(Some(TIMEOUT))?;
+        // A refusal can be read even if the holder has closed the connection already.
+        let sent = write_json(&mut stream, call);
+        let mut line = String::new();
+        if BufReader::new(stream).read_line(&mut line)? == 0 {
+            return sent.and(Err(io::ErrorKind::UnexpectedEof.into()));
+        }
+        Ok(serde_json::from_str(&line)?)
+    }
+}
+
+fn unexpected() -> TestbedError {
+    "unexpected reply from the command that holds the project's delays"
+        .to_owned()
+        .into()
+}
+
+struct HeldNodes {
+    client: Client,
+    description: Description,
+}
+
+impl Testbed for HeldNodes {
+    fn nodes(&self) -> &[Node] {
+        &self.description.nodes
+    }
+
+    fn ask(&mut self, requests: Vec<(NodeIndex, Request)>) -> Result<Answers, TestbedError> {
+        match self.client.call(&Call::Ask(requests))? {
+            Reply::Answers(answers) => Ok(answers),
+            _ => Err(unexpected()),
+        }
+    }
+
+    fn has_agent(&self, node: NodeIndex) -> bool {
+        self.description.machine != Some(node)
+    }
+
+    fn machine(&self) -> Option<NodeIndex> {
+        self.description.machine
+    }
+
+    fn way(&self, from: NodeIndex, to: NodeIndex, ipv6: bool) -> Way {
+        self.description.ways[from][to][usize::from(ipv6)]
+    }
+}
+
+struct HeldProject {
+    client: Client,
+    project: Project,
+    members: Vec<Member>,
+}
+
+impl Adapter for HeldProject {
+    fn is_local(&self) -> bool {
+        true
+    }
+
+    fn fit(&self, table: Intended, source: &str) -> Result<Intended, TestbedError> {
+        fit_members(&self.members, table, source)
+    }
+
+    fn rules(&self, _testbed: &mut dyn Testbed) -> Result<Rules, TestbedError> {
+        match self.client.call(&Call::Rules)? {
+            Reply::Rules(rules) => Ok(rules),
+            _ => Err(unexpected()),
+        }
+    }
+
+    fn change(
+        &mut self,
+        _testbed: &mut dyn Testbed,
+        _identity: &Identity,
+        change: &Change,
+        regions: &Regions,
+    ) -> Result<Changed, TestbedError> {
+        let names = |inside: &[bool]| {
+            let members = self
+                .members
+                .iter()
+                .zip(inside)
+                .filter(|(_, is_inside)| **is_inside);
+            members.map(|(member, _)| member.name.to_string()).collect()
+        };
+        let reply = self.project.try_with_services(|services| {
+            self.client.call(&Call::Change(Box::new(ChangeCall {
+                change: change.clone(),
+                regions: regions
+                    .iter()
+                    .map(|(name, inside)| (name.to_owned(), names(inside)))
+                    .collect(),
+                services,
+            })))
+        })?;
+        let Reply::Changed {
+            nodes,
+            paths,
+            rows,
+            rules,
+            operations,
+            backend_note,
+        } = reply
+        else {
+            return Err(unexpected());
+        };
+        let changed = Changed {
+            nodes,
+            paths: Vec::new(),
+            rows,
+            rules,
+            operations,
+            backend_note,
+        };
+        Ok(changed.selecting(&paths))
+    }
+}

@@ -1,0 +1,192 @@
+//! The holder's end of the socket. Each client has a thread, so that neither a slow client nor its
+//! probes keep the holder from following the containers.
+
+use std::io::{self, BufReader};
+use std::os::unix::net::{UnixListener, UnixStream};
+use std::sync::mpsc::{self, Receiver, Sender};
+
+use nix::unistd::Uid;
+
+use super::{Call, Description, Reply, addresses, is_trusted, peer};
+use crate::hosts::{Caller, Hosts};
+use crate::{Testbed, TestbedError};
+use longhaul_agent::lines::{Line, MAX_LINE, read_line, write_json};
+use longhaul_agent::protocol::Request;
+use longhaul_core::program::version;
+use longhaul_core::topology::{Node, NodeIndex};
+
+/// Maximum number of clients accepted at a time, so that a flood cannot stall the holder.
+const MAX_ACCEPTS: usize = 64;
+
+type Pending = (Call, Sender<Reply>);
+
+pub(in crate::containers) struct Server {
+    listeners: Vec<UnixListener>,
+    /// The user who may call besides root and the holder's own.
+    guest: Option<Uid>,
+    sender: Sender<Pending>,
+    calls: Receiver<Pending>,
+}
+
+impl Server {
+    pub(in crate::containers) fn listen(project: &str, token: Option<&str>) -> io::Result<Self> {
+        let mut listeners = Vec::new();
+        for address in addresses(project, token)? {
+            let listener = UnixListener::bind_addr(&address)?;
+            listener.set_nonblocking(true)?;
+            listeners.push(listener);
+        }
+        let (sender, calls) = mpsc::channel();
+        Ok(Self {
+            listeners,
+            guest: None,
+            sender,
+            calls,
+        })
+    }
+
+    pub(in crate::containers) const fn admit(&mut self, guest: Option<Uid>) {
+        self.guest = guest;
+    }
+
+    /// Accepts new clients, and returns the calls that wait for the holder.
+    pub(in crate::containers) fn pending(&self) -> Vec<Pending> {
+        for listener in &self.listeners {
+            for stream in listener.incoming().map_while(Result::ok).take(MAX_ACCEPTS) {
+                // The client reports a connection that ends without a reply.
+                let _ = self.start_session(stream);
+            }
+        }
+        self.calls.try_iter().collect()
+    }
+
+    fn start_session(&self, mut stream: UnixStream) -> io::Result<()> {
+        let user = peer(&stream)?;
+        if !is_trusted(user) && Some(user) != self.guest {
+            let message =
+                "this user may not change the project's delays; name it in `longhaul ci --user`";
+            return write_json(&mut stream, &Reply::Failed(message.to_owned()));
+        }
+        let mut session = Session {
+            user,
+            holder: self.sender.clone(),
+            description: None,
+            hosts: None,
+        };
+        std::thread::Builder::new()
+            .name("holder-client".to_owned())
+            .spawn(move || session.run(&stream))
+            .map(drop)
+    }
+}
+
+struct Session {
+    user: Uid,
+    holder: Sender<Pending>,
+    description: Option<Description>,
+    /// The session's own connection to the described nodes, opened on first use.
+    hosts: Option<Hosts>,
+}
+
+impl Session {
+    fn run(&mut self, mut stream: &UnixStream) -> io::Result<()> {
+        let mut input = BufReader::new(stream);
+        while let Some(Line::Whole(line)) = read_line(&mut input, MAX_LINE)? {
+            let reply = self
+                .answer(&line)
+                .unwrap_or_else(|error| Reply::Failed(error.to_string()));
+            write_json(&mut stream, &reply)?;
+        }
+        Ok(())
+    }
+
+    fn answer(&mut self, line: &[u8]) -> Result<Reply, TestbedError> {
+        let call = serde_json::from_slice(line).map_err(|error| {
+            format!(
+                "the project is held by longhaul {}; use that version: {error}",
+                version()
+            )
+        })?;
+        match call {
+            Call::Ask(requests) => self.ask(requests),
+            Call::Apply { .. } if !is_trusted(self.user) => {
+                Err("this user may not replace the project's delays"
+                    .to_owned()
+                    .into())
+            }
+            call => {
+                let (sender, replies) = mpsc::channel();
+                // Without a holder, the call is dropped and `recv` fails.
+                let _ = self.holder.send((call, sender));
+                let reply = replies
+                    .recv()
+                    .map_err(|_| "the project's delays have ended".to_owned())?;
+                if let Reply::Description(description) = &reply {
+                    self.description = Some(description.clone());
+                    self.hosts = None;
+                }
+                Ok(reply)
+            }
+        }
+    }
+
+    fn ask(&mut self, requests: Vec<(NodeIndex, Request)>) -> Result<Reply, TestbedError> {
+        let description = self
+            .description
+            .as_ref()
+            .filter(|Description { nodes, .. }| {
+                requests
+                    .iter()
+                    .all(|(node, request)| *node < nodes.len() && is_harmless(request, nodes))
+            });
+        let Some(Description { inventory, .. }) = description else {
+            return Err("the holder only reads and probes the project's nodes"
+                .to_owned()
+                .into());
+        };
+        let hosts = match &mut self.hosts {
+            Some(hosts) => hosts,
+            none => none.insert(Hosts::connect(inventory, &Caller::Here, version(), false)?),
+        };
+        hosts.ask(requests).map(Reply::Answers)
+    }
+}
+
+/// Returns `true` if a request changes nothing, and sends packets to `nodes` at most.
+fn is_harmless(request: &Request, nodes: &[Node]) -> bool {
+    match request {
+        Request::Status
+        | Request::Ready
+        | Request::Handshake { .. }
+        | Request::FinishProbe { .. } => true,
+        Request::Probe(order) => order.addresses.iter().all(|address| {
+            let mut prefixes = nodes.iter().flat_map(Node::prefixes);
+            address.is_unspecified() || prefixes.any(|prefix| prefix.contains(address))
+        }),
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+    use longhaul_core::units::Span;
+
+    #[test]
+    fn clients_may_only_read_and_probe_nodes() {
+        let nodes: Vec<Node> = from_value(json!([{"name": "a", "ipv4": "192.0.2.1"}])).unwrap();
+        let probe = |address: &str| -> Request {
+            from_value(json!({"probe": {
+                "run": 1, "me": 0, "addresses": ["0.0.0.0", address], "probes": 1, "warm_up": 0,
+                "interval": Span::ZERO, "start_realtime_ns": 0, "grace": Span::ZERO,
+            }}))
+            .unwrap()
+        };
+        assert!(is_harmless(&probe("192.0.2.1"), &nodes));
+        for request in [probe("192.0.2.2"), Request::Clear, Request::HandOver] {
+            assert!(!is_harmless(&request, &nodes), "{request:?}");
+        }
+    }
+}

@@ -1,0 +1,276 @@
+//! Changes the rules of a testbed, or the base beneath them.
+//!
+//! Every agent stores the rules with its row. A command locks the nodes, reads the newest copy, and
+//! writes all rows anew, so concurrent commands lose no change, from whichever machine they run.
+
+use super::monitor::has_delays;
+use super::{Identity, mismatch};
+use crate::apply::{backend_note, restore_request, same_backend};
+use crate::hosts::is_replaying;
+use crate::operations::failure_of;
+use crate::{ErrorKind, NodeFailure, OperationError, Testbed, TestbedError};
+use longhaul_agent::protocol::{Applied, NodeStatus, Request, Response};
+use longhaul_core::topology::{Node, NodeIndex};
+use longhaul_network::intended::{Change, Regions, Rules, Scope, SetPath};
+use longhaul_shaping::Row;
+
+/// The message for a node without delays in a testbed that should have some.
+pub(super) const UNDELAYED: &str =
+    "no delays: it was started or connected after they were applied; apply them again";
+
+/// A change of the rules, with everything that its names refer to.
+#[derive(Debug)]
+pub struct Edit<'a> {
+    pub change: &'a Change,
+    pub regions: &'a Regions,
+    pub scope: Scope,
+    /// The rules so far, unless an agent has newer ones.
+    pub known: Rules,
+    /// Adapts the computed rows to the testbed. It cannot open a partition.
+    pub finish: Option<Finish>,
+}
+
+/// The result of [`Target::change`](super::Target::change).
+#[derive(Debug, Default)]
+pub struct Changed {
+    /// The nodes at the time of the change, to which `paths` and `rows` refer.
+    pub nodes: Vec<Node>,
+    /// All paths that the change selects, including those that it leaves as they were.
+    pub paths: Vec<SetPath>,
+    /// Each node's impairments before and after the change.
+    pub rows: Vec<(Row, Row)>,
+    /// The rules after the change.
+    pub rules: Rules,
+    pub operations: usize,
+    /// Says why a node has left netem, or how netem deviates from the new impairments.
+    pub backend_note: Option<String>,
+}
+
+type Finish = fn(&[Node], &mut [Row]);
+
+type Path = (NodeIndex, NodeIndex);
+
+impl<'a> Edit<'a> {
+    pub fn new(change: &'a Change, regions: &'a Regions, scope: Scope) -> Self {
+        Self {
+            change,
+            regions,
+            scope,
+            known: Rules::default(),
+            finish: None,
+        }
+    }
+
+    /// Records the change in `rules`, and returns the new rows and the selected paths.
+    fn on(&self, rules: &mut Rules, before: &[Row]) -> Result<(Vec<Row>, Vec<Path>), TestbedError> {
+        let Self {
+            change,
+            regions,
+            scope,
+            ..
+        } = self;
+        let has_lost_rules = rules.version() == 0 && before.iter().any(|row| row.applied.is_some());
+        let (mut rows, paths) = if has_lost_rules {
+            self.without_rules(before)?
+        } else {
+            let paths = rules
+                .record(change, scope, regions, before)
+                .map_err(mismatch)?;
+            (rules.rows(scope, before), paths)
+        };
+        if let Some(finish) = self.finish.filter(|_| has_lost_rules || !rules.is_empty()) {
+            finish(&scope.nodes, &mut rows);
+            for (from, to) in rules.cut_paths(scope) {
+                rows[from].cut(&scope.nodes, (from, to), before[from].as_applied());
+            }
+            for (from, row) in rows.iter_mut().enumerate() {
+                *row = std::mem::take(row).protecting(&scope.protected, from);
+                if row.applied.is_none() {
+                    *row = std::mem::take(row).remembering(before[from].as_applied(), &scope.nodes);
+                }
+            }
+        }
+        Ok((rows, paths))
+    }
+
+    /// Edits rows that an earlier version has changed or stored, and that therefore carry no rules.
+    fn without_rules(&self, before: &[Row]) -> Result<(Vec<Row>, Vec<Path>), TestbedError> {
+        let rule = match self.change {
+            Change::Set(rule) => rule,
+            Change::Heal(None) => return Ok((before.to_vec(), Vec::new())),
+            Change::Partition(_) | Change::Heal(Some(_)) => {
+                let message = "an earlier version of longhaul holds changes of `set` here; update the agents, and apply the delays again";
+                return Err(TestbedError::new(ErrorKind::Unsupported, message));
+            }
+        };
+        let set = rule
+            .on_rows(&self.scope.nodes, before, self.regions)
+            .map_err(mismatch)?
+            .protecting(before, &self.scope.protected);
+        let paths = set.paths.iter().map(|path| (path.from, path.to)).collect();
+        Ok((set.rows, paths))
+    }
+}
+
+impl Changed {
+    /// Lists `paths` with their impairments before and after the change.
+    pub(crate) fn selecting(mut self, paths: &[Path]) -> Self {
+        for &(from, to) in paths {
+            let (before, now) = &self.rows[from];
+            let base = before.as_applied();
+            self.paths.push(SetPath {
+                from,
+                to,
+                before: before.current_intent(&self.nodes[to], Some(base)),
+                now: now.current_intent(&self.nodes[to], Some(base)),
+            });
+        }
+        self
+    }
+}
+
+/// Records a change and applies the resulting rows. If one node fails, all are rolled back.
+pub fn change_rules(
+    testbed: &mut dyn Testbed,
+    identity: &Identity,
+    edit: &Edit<'_>,
+) -> Result<Changed, TestbedError> {
+    locked(testbed, |testbed, mut statuses| {
+        require_delays(testbed, identity, &statuses)?;
+        let mut before = vec![Row::default(); testbed.nodes().len()];
+        for (node, status) in &statuses {
+            before[*node].clone_from(&status.row);
+        }
+        let earlier = edit.known.or_newer(&before).map_err(mismatch)?;
+        let mut rules = earlier.clone();
+        let (mut rows, mut paths) = edit.on(&mut rules, &before)?;
+        for (node, status) in statuses
+            .iter_mut()
+            .filter(|(_, status)| is_replaying(status))
+        {
+            rows[*node].rules = Some(rules.for_replay(&edit.scope, *node).into());
+            // A rollback must not end the replay either.
+            status.row.rules = Some(earlier.for_replay(&edit.scope, *node).into());
+        }
+        let applied = write(testbed, &statuses, &rows)?;
+        let rows: Vec<(Row, Row)> = before.into_iter().zip(rows).collect();
+        let backends = statuses
+            .iter()
+            .map(|(node, status)| (status.backend, &rows[*node]));
+        let is_present = |node: &NodeIndex| {
+            statuses
+                .binary_search_by_key(node, |(known, _)| *known)
+                .is_ok()
+        };
+        paths.retain(|(from, to)| is_present(from) && is_present(to));
+        let changed = Changed {
+            nodes: edit.scope.nodes.clone(),
+            paths: Vec::new(),
+            operations: applied.iter().map(|applied| applied.operations).sum(),
+            backend_note: backend_note(backends, &applied),
+            rows,
+            rules,
+        };
+        Ok(changed.selecting(&paths))
+    })
+}
+
+/// Replaces the base of all rows, and keeps the rules on top of it.
+pub(super) fn replace_base(
+    testbed: &mut dyn Testbed,
+    scope: &Scope,
+    base: &[Row],
+) -> Result<(), TestbedError> {
+    locked(testbed, |testbed, statuses| {
+        let rules =
+            Rules::newest(statuses.iter().map(|(_, status)| &status.row)).map_err(mismatch)?;
+        write(testbed, &statuses, &rules.rows(scope, base)).map(drop)
+    })
+}
+
+/// Returns `true` if a node takes no part in a change, as it gets the rules when it returns.
+fn is_away(testbed: &dyn Testbed, node: NodeIndex) -> bool {
+    testbed.has_exited(node)
+}
+
+/// Runs `work` with the statuses of the nodes that are not away, while the nodes are locked.
+fn locked<T>(
+    testbed: &mut dyn Testbed,
+    work: impl FnOnce(&mut dyn Testbed, Vec<(NodeIndex, NodeStatus)>) -> Result<T, TestbedError>,
+) -> Result<T, TestbedError> {
+    testbed.reserve()?;
+    let outcome = present(testbed).and_then(|statuses| work(testbed, statuses));
+    testbed.release();
+    outcome
+}
+
+fn present(testbed: &mut dyn Testbed) -> Result<Vec<(NodeIndex, NodeStatus)>, TestbedError> {
+    let mut present = Vec::new();
+    let mut failures = Vec::new();
+    for (node, status) in testbed.statuses()?.into_iter().enumerate() {
+        match status {
+            _ if is_away(testbed, node) => {}
+            Ok(status) => present.push((node, status)),
+            Err(why) => failures.push(NodeFailure::new(&testbed.nodes()[node], why)),
+        }
+    }
+    if failures.is_empty() {
+        Ok(present)
+    } else {
+        Err(OperationError::Nodes(failures).into())
+    }
+}
+
+/// Fails if a node lacks delays that it should have, as a change would hide that.
+fn require_delays(
+    testbed: &dyn Testbed,
+    identity: &Identity,
+    statuses: &[(NodeIndex, NodeStatus)],
+) -> Result<(), TestbedError> {
+    let (delayed, undelayed): (Vec<_>, Vec<_>) = statuses
+        .iter()
+        .filter(|(node, _)| testbed.has_agent(*node))
+        .partition(|(_, status)| has_delays(status));
+    match undelayed.first() {
+        Some((node, _)) if !delayed.is_empty() => {
+            let name = &testbed.nodes()[*node].name;
+            let message = format!("{} `{name}` has {UNDELAYED}", identity.noun);
+            Err(TestbedError::new(ErrorKind::Node, message))
+        }
+        Some(_) if !testbed.keeps_delays() => Err(format!(
+            "{identity} has no delays that could be changed; apply some: longhaul apply {} FILE",
+            identity.option
+        )
+        .into()),
+        _ => Ok(()),
+    }
+}
+
+/// Applies `rows` to the nodes of `previous`, and restores that state if one of them fails.
+fn write(
+    testbed: &mut dyn Testbed,
+    previous: &[(NodeIndex, NodeStatus)],
+    rows: &[Row],
+) -> Result<Vec<Applied>, TestbedError> {
+    let requests = previous.iter().map(|(node, status)| {
+        let row = rows[*node].clone();
+        let backend = same_backend(status);
+        (*node, Request::Apply { row, backend })
+    });
+    let applied = testbed.ask_some(requests.collect(), |response| match response {
+        Response::Applied(applied) => Ok(applied),
+        other => Err(other),
+    });
+    let Err(OperationError::Nodes(failures)) = applied else {
+        return Ok(applied?);
+    };
+    let requests = previous
+        .iter()
+        .map(|(node, status)| (*node, restore_request(status)));
+    let answers = testbed.ask(requests.collect())?.into_iter().zip(previous);
+    let left = answers
+        .filter(|(answer, _)| matches!(answer, Ok(Response::Failed(_)) | Err(_)))
+        .map(|(answer, (node, _))| NodeFailure::new(&testbed.nodes()[*node], failure_of(answer)))
+        .collect();
+    Err(OperationError::NotApplied { failures, left }.into())
+}
