@@ -50,7 +50,7 @@ macro_rules! file {
     };
 }
 
-const FILES: [ExampleFile; 34] = [
+const FILES: [ExampleFile; 35] = [
     file!("net.csv", "delay matrix of four cities"),
     file!("light.csv", "the same cities on a quiet day"),
     file!("heavy.csv", "the same cities on a busy day"),
@@ -61,6 +61,7 @@ const FILES: [ExampleFile; 34] = [
         "net.yaml",
         "impairment file: jitter, loss, rate, single ports"
     ),
+    file!("lab.yaml", "lab file: servers on the nodes"),
     file!("day.yaml", "timeline: matrix after matrix"),
     file!("trace.csv", "trace: single paths over time"),
     file!(

@@ -55,6 +55,7 @@ const HEADINGS: &[(&str, &[&str], &[&str])] = &[
         &["push"],
         &["hosts", "compose", "project", "host_region", "push"],
     ),
+    ("Lab", &["wait_timeout"], &["lab", "on", "outside"]),
     (
         "Compose",
         &["wait_timeout"],

@@ -115,7 +115,7 @@ impl MatrixInput {
 }
 
 /// The back-end option of commands that apply a matrix.
-#[derive(Debug, Clone, Args)]
+#[derive(Debug, Clone, Default, Args)]
 pub(super) struct NodeBackendArgs {
     #[command(flatten)]
     all: BackendArgs,

@@ -11,12 +11,8 @@ use super::json::JsonText;
 use super::lab_exec::{self, ExecArgs};
 use super::lab_name::NameArgs;
 use super::lab_programs::{self, ProgramsArgs};
-use super::lab_setup::{LabSetupArgs, bring_up};
 use super::print::{self, json_instead};
 use longhaul_core::formats;
-use longhaul_core::topology::{Node, NodeIndex};
-use longhaul_testbed::Testbed;
-use longhaul_testbed::lab::addressing::host_names;
 use longhaul_testbed::lab::{self, Lab, LabInfo};
 
 /// Bring up nodes on this machine, and run programs in them.
@@ -42,11 +38,12 @@ Examples:
   longhaul lab up net.csv              # until Ctrl-C
   longhaul lab up net.csv --detach     # until `longhaul lab down`
   longhaul lab up trade.csv --name mine --backend userspace --detach
+  longhaul lab up lab.yaml --json --until-eof    # for test runners
 
 One process holds the lab; when it exits or is killed, everything in the lab stops.
 Nothing outside the lab changes. As root, --outside adds an interface and an nftables
 table to the host, which are removed with the lab.")]
-    Up(UpArgs),
+    Up(Box<super::lab_up::UpArgs>),
     /// Bring up a lab, run a command beside it, and take it down
     #[command(after_help = "\
 Examples:
@@ -92,6 +89,8 @@ Examples:
   longhaul lab programs
   longhaul lab programs net --json")]
     Programs(ProgramsArgs),
+    #[command(flatten)]
+    Control(super::lab_control::ControlCommand),
     /// List the labs that are running
     #[command(after_help = "Examples:\n  longhaul lab list\n  longhaul lab list --json")]
     List(ListArgs),
@@ -102,18 +101,6 @@ Examples:
   longhaul lab down net           # or: longhaul lab down --name net
   longhaul lab down --all")]
     Down(DownArgs),
-}
-
-#[derive(Debug, Args)]
-struct UpArgs {
-    #[command(flatten)]
-    lab: LabSetupArgs,
-    /// Name of the lab [default: the matrix file's name]
-    #[arg(long)]
-    name: Option<String>,
-    /// Leave the lab running in the background
-    #[arg(long)]
-    detach: bool,
 }
 
 #[derive(Debug, Args)]
@@ -135,64 +122,16 @@ struct DownArgs {
 
 pub(super) fn run(args: LabArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     match args.command {
-        LabCommand::Up(args) => up(&args, out),
+        LabCommand::Up(args) => super::lab_up::run(&args, out),
         LabCommand::Run(args) => super::lab_run::run(&args),
         LabCommand::Exec(args) => lab_exec::run(&args),
         LabCommand::Forward(args) => super::forward::run(&args, out),
         LabCommand::Reject(args) => super::lab_reject::run(&args, out),
         LabCommand::Programs(args) => lab_programs::list(&args, out),
+        LabCommand::Control(command) => super::lab_control::run(&command, out),
         LabCommand::List(args) => list(&args, out),
         LabCommand::Down(args) => down(&args, out),
     }
-}
-
-fn up(args: &UpArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
-    let intended = args.lab.matrix.intended()?;
-    let count = intended.matrix().len();
-    let name = args.name.clone().unwrap_or_else(|| args.lab.matrix.stem());
-    let (lab, outcome, notes) = bring_up(&args.lab, &intended, &name)?;
-    let [first, second] = [0, 1].map(|node| host_name(lab.nodes(), node));
-    // Detach before printing, so that a closed pipe, as in `… | head -1`, does not stop the lab.
-    let (lab, detached) = if args.detach {
-        (None, Some(lab.detach()?))
-    } else {
-        (Some(lab), None)
-    };
-    writeln!(out, "lab `{name}` is up: {count} nodes, {outcome}")?;
-    for note in notes {
-        writeln!(out, "{note}")?;
-    }
-    writeln!(
-        out,
-        "try: longhaul lab exec --name {name} {first} -- ping -c 3 {second}"
-    )?;
-    if let Some(info) = detached {
-        writeln!(
-            out,
-            "end it with: longhaul lab down {name} (holder process {})",
-            info.holder
-        )?;
-        return Ok(ExitCode::SUCCESS);
-    }
-    writeln!(out, "Ctrl-C ends it")?;
-    out.flush()?;
-    if let Some(mut lab) = lab {
-        lab.wait_for_end();
-    }
-    anyhow::bail!(
-        "lab `{name}` has ended: its holder process is gone, or `longhaul lab down` was called"
-    )
-}
-
-/// Returns a name for `node` that `lab exec` accepts. The node's real name may need quoting (`New
-/// York`) or be reserved (`localhost`).
-fn host_name(nodes: &[Node], node: NodeIndex) -> String {
-    let derived = nodes[node].name.as_host_name();
-    let mut known = host_names(nodes).swap_remove(node);
-    if known.is_empty() || known.contains(&derived) {
-        return derived;
-    }
-    known.swap_remove(0)
 }
 
 fn list(args: &ListArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{ExitCode, Stdio};
 use std::time::SystemTime;
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail};
 use clap::Args;
 use serde::{Deserialize, Serialize};
 
@@ -18,8 +18,9 @@ use longhaul_agent::process::leave_starter;
 use longhaul_core::formats;
 use longhaul_core::storage::folder;
 use longhaul_core::topology::{NodeIndex, NodeName};
-use longhaul_kinds::programs::{LIST, LabProgramList, LabPrograms};
+use longhaul_kinds::programs::LabPrograms;
 use longhaul_testbed::Testbed;
+use longhaul_testbed::lab::control::{self, ControlSocket, ProgramState, ProgramStatus};
 use longhaul_testbed::lab::{self, Lab, NodeNamespaces};
 
 /// Hidden subcommand that supervises the programs of a lab file. It reads a [`Request`] from
@@ -28,6 +29,18 @@ pub(super) const COMMAND: &str = "lab-programs";
 
 /// Output of the supervisor once all programs are ready. Any other output is an error message.
 const READY: &str = "ready";
+
+/// Number of lines of each log that are shown if the programs fail to start.
+const LOG_LINES: usize = 20;
+
+/// The lifetime of the programs' logs, results and scratch data.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum ProgramFiles {
+    /// The files stay in a new folder under `runs/`.
+    Kept,
+    /// The files are removed with the lab.
+    Temporary,
+}
 
 /// The validated `programs:` section of a lab file.
 pub(super) struct ProgramsSection {
@@ -66,9 +79,12 @@ impl ProgramsSection {
     }
 
     /// Starts the programs in a lab, and returns the folder of their logs once all are ready.
-    pub(super) fn start(&self, lab: &str) -> anyhow::Result<PathBuf> {
+    pub(super) fn start(&self, lab: &str, files: ProgramFiles) -> anyhow::Result<PathBuf> {
         let stem = format!("{}-programs", self.stem);
-        let run = folder::given_or_new(None, &stem, SystemTime::now())?;
+        let run = match files {
+            ProgramFiles::Kept => folder::given_or_new(None, &stem, SystemTime::now())?,
+            ProgramFiles::Temporary => control::scratch_folder(lab)?,
+        };
         self.programs.copy_files(&run)?;
         let request = Request {
             lab: lab.to_owned(),
@@ -92,14 +108,38 @@ impl ProgramsSection {
         }
         child.wait().context("start the lab's programs")?;
         let logs = run.join("logs");
-        ensure!(
-            !reply.is_empty(),
-            "the lab's programs have ended before they were ready; their logs are in {}",
-            logs.display()
-        );
-        ensure!(reply == READY, "{reply}; logs are in {}", logs.display());
-        Ok(logs)
+        let error = match reply.as_str() {
+            READY => return Ok(logs),
+            "" => "the lab's programs have ended before they were ready",
+            error => error,
+        };
+        match files {
+            ProgramFiles::Kept => bail!("{error}; logs are in {}", logs.display()),
+            ProgramFiles::Temporary => {
+                print_log_tails(&logs)?;
+                bail!("{error}")
+            }
+        }
     }
+}
+
+/// Prints the end of each log in a folder that is about to be removed.
+fn print_log_tails(logs: &Path) -> io::Result<()> {
+    for log in fs::read_dir(logs).into_iter().flatten().flatten() {
+        let bytes = fs::read(log.path())?;
+        let text = String::from_utf8_lossy(&bytes);
+        for line in text
+            .lines()
+            .skip(text.lines().count().saturating_sub(LOG_LINES))
+        {
+            writeln!(
+                super::terminal::errors(),
+                "{} | {line}",
+                log.file_name().display()
+            )?;
+        }
+    }
+    Ok(())
 }
 
 /// Entry point of the supervisor, which starts the programs inside their lab and exits with the
@@ -120,21 +160,32 @@ fn enter() -> anyhow::Result<()> {
         .context("the programs of a lab were started by hand; use `longhaul lab up`")?;
     let mut lab = Lab::connect(&request.lab)?;
     let folder = lab::folder(&request.lab)?;
+    let socket = ControlSocket::bind(&folder).context("open the socket of the lab's programs")?;
+    // The supervisor leaves the working directory.
+    let folder = std::path::absolute(folder)?;
     let nodes = (0..lab.nodes().len())
         .map(|node: NodeIndex| lab.namespaces(node))
         .collect::<Result<Vec<_>, _>>()?;
-    lab::settle_in(nodes, |nodes| supervise(&request, lab, nodes, &folder))?;
+    control::spawn_supervisor(nodes, |nodes| {
+        supervise(&request, lab, nodes, &folder, &socket)
+    })?;
     Ok(())
 }
 
 /// Runs the programs, and returns the supervisor's exit code.
-fn supervise(request: &Request, lab: Lab, nodes: Vec<NodeNamespaces>, folder: &Path) -> i32 {
+fn supervise(
+    request: &Request,
+    lab: Lab,
+    nodes: Vec<NodeNamespaces>,
+    folder: &Path,
+    socket: &ControlSocket,
+) -> i32 {
     let mut status_pipe = None;
     let result = detach(&mut status_pipe).and_then(|()| {
         let names: Vec<NodeName> = lab.nodes().iter().map(|node| node.name.clone()).collect();
         let programs = LabPrograms::parse(&request.file, &request.text, &names)?;
         let programs = programs.context("the file has no programs")?;
-        programs.run(lab, nodes, &request.run, folder, &mut || {
+        programs.run(lab, nodes, &request.run, folder, Some(socket), &mut || {
             // Closing the pipe lets the parent command continue.
             if let Some(mut status_pipe) = status_pipe.take() {
                 let _ = status_pipe.write_all(READY.as_bytes());
@@ -163,27 +214,25 @@ pub(super) struct ProgramsArgs {
     json: JsonText,
 }
 
+/// Returns a program as JSON, with the exit code in both spellings.
+fn program_json(program: &ProgramStatus) -> serde_json::Value {
+    let mut document = serde_json::json!(program);
+    document["exit_code"] = program.exit_code.into();
+    document
+}
+
 /// Runs `longhaul lab programs`.
 pub(super) fn list(args: &ProgramsArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let lab = lab::find_running(args.lab.name())?;
     let name = &lab.info().name;
-    let file = lab::folder(name)?.join(LIST);
-    let list: LabProgramList = match fs::read(&file) {
-        Ok(bytes) => {
-            serde_json::from_slice(&bytes).with_context(|| format!("read {}", file.display()))?
-        }
-        Err(error) if error.kind() == io::ErrorKind::NotFound => LabProgramList::default(),
-        Err(error) => return Err(error).with_context(|| format!("read {}", file.display())),
-    };
-    if json_instead(
-        &args.json,
-        out,
-        formats::LAB_PROGRAMS,
-        || serde_json::json!({ "lab": name, "programs": list.programs }),
-    )? {
+    let programs = control::list(name)?;
+    if json_instead(&args.json, out, formats::LAB_PROGRAMS, || {
+        let programs: Vec<_> = programs.iter().map(program_json).collect();
+        serde_json::json!({ "lab": name, "programs": programs })
+    })? {
         return Ok(ExitCode::SUCCESS);
     }
-    if list.programs.is_empty() {
+    if programs.is_empty() {
         writeln!(
             out,
             "lab `{name}` has no programs of its file; `longhaul lab exec` runs others"
@@ -191,10 +240,12 @@ pub(super) fn list(args: &ProgramsArgs, out: &mut dyn Write) -> anyhow::Result<E
         return Ok(ExitCode::SUCCESS);
     }
     let mut table = print::table(["PROGRAM", "NODE", "STATE", "OUTPUT"]);
-    for program in list.programs {
-        let state = match program.exit_code {
-            None => "runs".to_owned(),
-            Some(code) => format!("ended with exit code {code}"),
+    for program in programs {
+        let state = match (program.state, program.exit_code) {
+            (ProgramState::Killed, _) => "killed".to_owned(),
+            (ProgramState::Paused, _) => "paused".to_owned(),
+            (_, None) => "runs".to_owned(),
+            (_, Some(code)) => format!("ended with exit code {code}"),
         };
         let log = program.log.display().to_string();
         table.add_row([program.program, program.node, state, log]);

@@ -8,7 +8,7 @@ use nix::sys::prctl;
 use nix::sys::signal::{SigHandler, Signal, signal};
 
 use super::input::{MatrixInput, NodeBackendArgs};
-use super::lab_programs::ProgramsSection;
+use super::lab_programs::{ProgramFiles, ProgramsSection};
 use longhaul_agent::awake;
 use longhaul_agent::command::lab_environment;
 use longhaul_network::intended::{Intended, Mtu, TcpSettings};
@@ -37,12 +37,26 @@ pub(super) struct LabSetupArgs {
     backend: NodeBackendArgs,
 }
 
+impl LabSetupArgs {
+    /// Returns the default options for a lab of `matrix`.
+    pub(super) fn new(matrix: MatrixInput, outside: bool) -> Self {
+        Self {
+            matrix,
+            outside,
+            mtu: None,
+            keep_awake: false,
+            backend: NodeBackendArgs::default(),
+        }
+    }
+}
+
 /// Starts a lab, including its delays, its route to external networks and its programs. Returns the
 /// lab, a description of its back-ends, and notes for the user.
 pub(super) fn bring_up(
     args: &LabSetupArgs,
     intended: &Intended,
     name: &str,
+    files: ProgramFiles,
 ) -> anyhow::Result<(Lab, String, Vec<String>)> {
     let matrix = intended.matrix();
     let programs = ProgramsSection::from_input(&args.matrix, matrix.names())?;
@@ -84,7 +98,7 @@ pub(super) fn bring_up(
         notes.push("note: this machine has only loopback or IPv6 name servers: nodes reach the outside by address, not by name".to_owned());
     }
     if let Some(programs) = programs {
-        let logs = programs.start(name)?;
+        let logs = programs.start(name, files)?;
         notes.push(format!(
             "its programs have started; their output is in {} (`longhaul lab programs`)",
             logs.display()

@@ -188,7 +188,7 @@ mod tests {
     use crate::cli::Cli;
 
     /// Options that name files or folders to read.
-    const INPUTS: [&str; 39] = [
+    const INPUTS: [&str; 40] = [
         "prometheus_credentials",
         "recommendation",
         "after",
@@ -209,6 +209,7 @@ mod tests {
         "hosts",
         "jitter",
         "kubeconfig",
+        "lab",
         "loss",
         "matrix",
         "members",

@@ -13,14 +13,12 @@ use longhaul_experiment::plan::Testbed as PlanTestbed;
 use longhaul_experiment::report::quoted;
 use longhaul_kubernetes::kubectl::Kubectl;
 use longhaul_matrix::DelayMatrix;
+use longhaul_testbed::ci::CI_PROJECT_VARIABLE;
 use longhaul_testbed::containers::{ComposeFiles, Project, compose};
 use longhaul_testbed::hosts::HostList;
 use longhaul_testbed::inventory;
 use longhaul_testbed::lab::{RunningLab, living};
 use longhaul_testbed::port::{Purpose, Selection, Target, TrialNodes};
-
-/// Environment variable through which `ci` passes its project name to the test command.
-pub(super) const CI_PROJECT_VARIABLE: &str = "LONGHAUL_PROJECT";
 
 /// The result of checking the options for one kind of testbed: the selected testbed, or `None` if
 /// they select none of that kind.

@@ -89,6 +89,7 @@ impl LabPrograms {
         lab_folder: &Path,
         begun: &mut dyn FnMut(),
     ) -> anyhow::Result<()> {
-        self.0.run(lab.engine, namespaces, run, lab_folder, begun)
+        self.0
+            .run(lab.engine, namespaces, run, lab_folder, None, begun)
     }
 }

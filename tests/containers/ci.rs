@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -163,5 +164,50 @@ fn test_processes_are_killed_when_ci_exits() {
             wait_until("the test's child exits", || !child.exists());
             engine.assert_clean();
         }
+    });
+}
+
+#[test]
+fn mistakes_are_found_before_the_project_starts() {
+    in_own_namespaces(|| {
+        let engine = shop();
+        fs::remove_file(engine.path("up")).unwrap();
+        let ci = |options: &str| format!("ci --keep --split-rtt halves --matrix {options} -- true");
+        engine.write("other.csv", &REGIONS.replace("us", "ap"));
+        for (options, expected) in [
+            ("other.csv", "has no region `us`, where `db` is"),
+            (
+                "regions.csv --host-region ap",
+                "has no region `ap`, where `host` is",
+            ),
+        ] {
+            let output = run(&engine, &ci(options), 2);
+            assert!(output.contains(expected), "{output}");
+        }
+
+        let longhaul = engine.longhaul(&[]);
+        let unprivileged = Command::new("setpriv")
+            .args(["--bounding-set=-all", "--inh-caps=-all"])
+            .arg(longhaul.get_program())
+            .args(ci("regions.csv").split(' '))
+            .envs(
+                longhaul
+                    .get_envs()
+                    .filter_map(|(name, value)| Some((name, value?))),
+            )
+            .current_dir(engine.path(""))
+            .output();
+        let (_, error) = assert_exit(&unprivileged.unwrap(), 2);
+        assert!(error.contains("`sudo longhaul ci --user"), "{error}");
+        assert!(!engine.path("up").exists());
+
+        let compose = "#!/bin/sh\ncase $* in *version) ;; *) echo TAG is unset >&2; exit 1;; esac";
+        for program in ["docker", "docker-compose", "podman-compose"] {
+            engine.script(program, compose);
+        }
+        assert_eq!(
+            run(&engine, &ci("regions.csv"), 2),
+            "error: `docker compose` cannot read the project: TAG is unset\n"
+        );
     });
 }

@@ -7,6 +7,7 @@
 
 mod accuracy;
 mod addresses;
+mod ci;
 mod contract;
 mod coverage;
 mod host;
@@ -20,6 +21,7 @@ mod results;
 mod run;
 mod set;
 mod tcp;
+mod until_eof;
 #[allow(dead_code)] // `system.rs` uses the rest.
 mod user;
 mod verify;

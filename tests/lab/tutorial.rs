@@ -128,7 +128,7 @@ fn tutorial_works_as_written() {
     reader.expect("singapore -- etcdctl get", "goodbye");
     reader.succeed("lab down");
 
-    reader.expect("lab run", "only the majority accepts writes");
+    reader.expect("ci --lab", "only the majority accepts writes");
 
     reader.expect("run plan.yaml", "a local leader is faster");
     let run = reader.user.folder().join("runs/leader");

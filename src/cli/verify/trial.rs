@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use super::VerifyArgs;
 use crate::cli::interrupt::Interrupt;
-use crate::cli::lab_programs::ProgramsSection;
+use crate::cli::lab_programs::{ProgramFiles, ProgramsSection};
 use crate::cli::lab_setup::unapplied_tcp_note;
 use crate::cli::progress::Progress;
 use crate::cli::terminal;
@@ -191,7 +191,9 @@ pub(super) fn run(
     let mut logs = None;
     let tcp = target.tcp();
     let verified = verify(&mut target, intended, &settings, || {
-        logs = programs.map(|programs| programs.start(&name)).transpose()?;
+        logs = programs
+            .map(|programs| programs.start(&name, ProgramFiles::Kept))
+            .transpose()?;
         anyhow::Ok(())
     })?;
     let noise = noise.stop();

@@ -5,9 +5,10 @@ use clap::{Args, ValueEnum};
 use longhaul_shaping::BackendChoice;
 
 /// Delay element of the agents.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
 pub enum BackendName {
     /// Netem where the kernel has it, userspace elsewhere
+    #[default]
     Auto,
     /// The kernel's own network emulator
     Netem,
@@ -16,7 +17,7 @@ pub enum BackendName {
 }
 
 /// The back-end option.
-#[derive(Debug, Clone, Copy, Args)]
+#[derive(Debug, Clone, Copy, Default, Args)]
 pub struct BackendArgs {
     /// Back-end that delays the packets
     #[arg(long, value_enum, default_value_t = BackendName::Auto)]

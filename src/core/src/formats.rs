@@ -49,6 +49,10 @@ pub const LAB_FORWARD: &str = "longhaul/lab-forward/v1";
 pub const LABS: &str = "longhaul/labs/v1";
 /// Format of `lab programs --json` and of the program list in a lab's directory.
 pub const LAB_PROGRAMS: &str = "longhaul/lab-programs/v1";
+/// Format of the line that `lab up --json` prints once the lab is ready.
+pub const LAB_UP: &str = "longhaul/lab-up/v1";
+/// Format of the later lines of `lab up --json --until-eof`.
+pub const LAB_FINDINGS: &str = "longhaul/lab-findings/v1";
 /// Format of each line of `watch --json`.
 pub const WATCH: &str = "longhaul/watch/v1";
 /// Format of `apply --dry-run --json`.

@@ -6,6 +6,8 @@
 //! top of that are implemented once, as methods of `dyn Testbed`.
 
 mod apply;
+#[doc(hidden)]
+pub mod ci;
 pub mod containers;
 mod error;
 #[cfg(test)]

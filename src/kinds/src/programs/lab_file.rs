@@ -19,10 +19,11 @@ use longhaul_experiment::plan::{PlanError, Topology, parse_all};
 use longhaul_experiment::run::{DirectoryError, Inputs};
 use longhaul_matrix::DelayMatrix;
 use longhaul_network::intended::Regions;
+use longhaul_testbed::lab::control::{self, ControlSocket};
 use longhaul_testbed::lab::{Lab, NodeNamespaces};
 
 /// Name of the program list in a lab's folder.
-pub const LIST: &str = "programs.json";
+pub const LIST: &str = control::LIST;
 
 /// Working folder of the programs, inside the log folder.
 const WORK: &str = "work";
@@ -90,7 +91,8 @@ impl LabPrograms {
         inputs.copy(&self.folder, run)
     }
 
-    /// Starts the programs in the caller's lab and blocks until the last has exited.
+    /// Starts the programs in the caller's lab and serves `socket`. Without one, blocks until the
+    /// last has exited.
     ///
     /// Logs go to `run`, and the program list to `lab_folder`. `on_ready` is called once all are
     /// ready.
@@ -100,6 +102,7 @@ impl LabPrograms {
         nodes: Vec<NodeNamespaces>,
         run: &Path,
         lab_folder: &Path,
+        socket: Option<&ControlSocket>,
         on_ready: &mut dyn FnMut(),
     ) -> anyhow::Result<()> {
         let work = run.join(WORK);
@@ -107,7 +110,7 @@ impl LabPrograms {
         on_running_lab(lab, nodes, &self.nodes, (work, run), |trial| {
             let names = self.nodes.matrix.names();
             self.programs
-                .run_with_lab(trial, names, lab_folder, on_ready)
+                .run_with_lab(trial, names, lab_folder, socket, on_ready)
         })
     }
 }

@@ -1,6 +1,6 @@
 //! Runs the user's Compose program to get the name and the services of a project.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::path::{Component, Path, PathBuf};
 use std::process::Command;
@@ -61,6 +61,8 @@ pub struct Compose {
     pub project: String,
     /// The services of all Compose profiles, except those that a label excludes from the testbed.
     pub services: Vec<Member>,
+    /// The services that `up` is known to start with a network of their own.
+    pub(super) starting: BTreeSet<String>,
 }
 
 /// The error from a failed Compose invocation.
@@ -88,6 +90,17 @@ struct Service {
     /// The service's labels: a map, or with podman-compose possibly a list of `NAME=VALUE`.
     #[serde(default)]
     labels: Value,
+    #[serde(default)]
+    profiles: Vec<String>,
+    network_mode: Option<String>,
+}
+
+impl Service {
+    fn starts_as_node(&self, profiles: &[String]) -> bool {
+        let is_enabled =
+            self.profiles.is_empty() || self.profiles.iter().any(|own| profiles.contains(own));
+        is_enabled && self.network_mode.is_none()
+    }
 }
 
 impl ComposeFiles {
@@ -191,6 +204,7 @@ impl Compose {
             .as_deref()
             .map_or(PROGRAMS.to_vec(), |program| vec![program]);
         let mut reasons = Vec::new();
+        let mut refusal = None;
         for program in programs {
             let mut compose = Self {
                 program: program.split_whitespace().map(str::to_owned).collect(),
@@ -198,12 +212,26 @@ impl Compose {
                 profiles: selection.profiles.clone(),
                 project: selection.project.clone().unwrap_or_default(),
                 services: Vec::new(),
+                starting: BTreeSet::new(),
             };
-            let config = compose
-                .config()
-                .and_then(|config| check(&compose).map(|()| config));
-            match config {
+            let config = compose.config();
+            // A program that prints its version works, so the fault is in the files.
+            if refusal.is_none() && (config.is_ok() || compose.output(&["version"]).is_ok()) {
+                refusal = Some(
+                    config
+                        .as_ref()
+                        .err()
+                        .map(|why| format!("`{program}` cannot read the project: {why}")),
+                );
+            }
+            match config.and_then(|config| check(&compose).map(|()| config)) {
                 Ok(config) => {
+                    compose.starting = config
+                        .services
+                        .iter()
+                        .filter(|(_, service)| service.starts_as_node(&selection.profiles))
+                        .map(|(name, _)| name.clone())
+                        .collect();
                     compose.services = services(config.services);
                     compose.project = config.name.map_or_else(|| selection.name_by_rules(), Ok)?;
                     if let Some(project) = &selection.project {
@@ -214,10 +242,12 @@ impl Compose {
                 Err(why) => reasons.push(format!("{program}: {why}")),
             }
         }
-        let message = format!(
-            "no working compose program was found; name one in {PROGRAM_VARIABLE}\n  {}",
-            reasons.join("\n  ")
-        );
+        let message = refusal.flatten().unwrap_or_else(|| {
+            format!(
+                "no working compose program was found; name one in {PROGRAM_VARIABLE}\n  {}",
+                reasons.join("\n  ")
+            )
+        });
         Err(TestbedError::new(ErrorKind::Tool, message))
     }
 

@@ -18,6 +18,7 @@ mod lifecycle;
 mod locate;
 mod machine;
 mod networks;
+mod preflight;
 mod procfs;
 mod published;
 mod reconciler;

@@ -2,15 +2,9 @@
 
 use std::sync::Arc;
 
-use serde_json::Value;
-
-use super::{Lab, TcpState, find_running, folder};
+use super::{Lab, TcpState, control, find_running, folder};
 use crate::port::{Adapter, Holder, Identity, Lock, Purpose, Selection, Survey, Target};
 use crate::{Testbed, TestbedError};
-
-/// Name of the file in a lab's directory that lists the programs which the lab is configured to
-/// start.
-const PROGRAMS: &str = "programs.json";
 
 /// Selects a running lab by name. Defaults to the lab named by `LONGHAUL_LAB`, and then to the only
 /// running lab.
@@ -66,15 +60,11 @@ impl Adapter for LabAdapter {
     }
 
     fn survey(&self) -> Result<Survey, TestbedError> {
-        let list = std::fs::read(folder(&self.name)?.join(PROGRAMS)).unwrap_or_default();
-        let list: Value = serde_json::from_slice(&list).unwrap_or_default();
-        let failures: Vec<String> = list["programs"]
-            .as_array()
+        let failures: Vec<String> = control::list(&self.name)?
             .into_iter()
-            .flatten()
-            .filter_map(|program| {
-                let code = program["exitCode"].as_i64().filter(|code| *code != 0)?;
-                let [name, node] = ["program", "node"].map(|field| program[field].as_str().unwrap_or_default());
+            .filter(|program| program.state == control::ProgramState::Ended)
+            .filter_map(|control::ProgramStatus { program: name, node, exit_code, .. }| {
+                let code = exit_code.filter(|code| *code != 0)?;
                 Some(format!("program `{name}` on `{node}` has ended with exit code {code}; see `longhaul lab programs`"))
             })
             .collect();

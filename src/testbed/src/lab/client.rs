@@ -236,6 +236,13 @@ impl Lab {
         self.exchange(HolderRequest::Info).map(|_| ())
     }
 
+    pub(super) fn gaps(&mut self) -> Result<Vec<crate::port::Gap>, TestbedError> {
+        match self.exchange(HolderRequest::Gaps)? {
+            HolderResponse::Gaps(gaps) => Ok(gaps),
+            other => Err(unexpected(other)),
+        }
+    }
+
     pub fn wait_for_end(&mut self) {
         let _ = io::copy(&mut self.reader, &mut io::sink());
     }

@@ -28,6 +28,16 @@ pub fn find_running(name: Option<&str>) -> Result<Lab, TestbedError> {
     }
 }
 
+/// Returns a unique name for a lab that lasts as long as this command.
+pub fn temporary_name() -> String {
+    // Commands in different PID namespaces may share a runtime folder.
+    let nanos = std::time::UNIX_EPOCH
+        .elapsed()
+        .unwrap_or_default()
+        .subsec_nanos();
+    format!("run-{}-{nanos:08x}", std::process::id())
+}
+
 /// Returns `true` if a command created this lab for its own use. Such labs are never selected by
 /// default.
 fn is_temporary(name: &str) -> bool {

@@ -14,12 +14,16 @@ mod adapter;
 pub mod addressing;
 mod client;
 #[doc(hidden)]
+pub mod control;
+#[doc(hidden)]
 pub mod exec;
 #[doc(hidden)]
 pub mod forward;
 mod gateway;
 mod holder;
 mod interfaces;
+mod journal;
+mod judge;
 mod lookup;
 mod masquerade;
 mod namespaces;
@@ -49,10 +53,12 @@ pub use client::{Lab, Outside};
 #[doc(hidden)]
 pub use holder::set_own_name;
 pub use holder::{AGENT_COMMAND, HOLDER_COMMAND, main as holder_main, own_program};
-pub use longhaul_agent::command::NODE_INTERFACE;
 #[doc(hidden)]
-pub use lookup::LAB_VARIABLE;
+pub use judge::{Finding, Judge};
+pub use longhaul_agent::command::NODE_INTERFACE;
 pub use lookup::find_running;
+#[doc(hidden)]
+pub use lookup::{LAB_VARIABLE, temporary_name};
 pub use namespaces::{
     NodeNamespaces, enter, enter_network, enter_user, name_host, place_in, settle_in,
 };

@@ -24,6 +24,8 @@ pub(super) struct Numbered {
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub(super) enum HolderRequest {
     Info,
+    /// List the gaps since the start of the lab.
+    Gaps,
     /// Forward `request` to the agent of `node`, and return its response.
     Relay {
         node: NodeIndex,
@@ -53,6 +55,7 @@ pub(super) struct HolderLine {
 #[serde(rename_all = "snake_case")]
 pub(super) enum HolderResponse {
     Info(LabInfo),
+    Gaps(Vec<crate::port::Gap>),
     Relayed {
         response: Value,
     },

@@ -27,6 +27,13 @@ const FORMAT: &str = "longhaul/lab/v1";
 /// lab.
 pub const MOUNT_POINT: &str = "at";
 
+/// Name of the symlink in a lab's folder to its programs' temporary files, which are removed with
+/// the lab.
+pub(super) const SCRATCH: &str = "scratch";
+
+/// Prefix of the name of the folder that [`SCRATCH`] points to.
+pub(super) const SCRATCH_PREFIX: &str = "longhaul-lab-";
+
 pub(super) const ROOT_VARIABLE: &str = "LONGHAUL_RUNTIME_DIR";
 
 /// File mode of a registry directory that longhaul created. The sticky bit distinguishes it from
@@ -128,7 +135,10 @@ impl Entry {
     fn acquire(folder: &Path) -> io::Result<Option<Self>> {
         let deadline = Instant::now() + LOCK_TIMEOUT;
         loop {
-            let taken = Self::try_acquire(folder)?;
+            let taken = match Self::try_acquire(folder) {
+                Err(error) if is_removal(&error) && Instant::now() < deadline => None,
+                taken => taken?,
+            };
             let settled = taken.is_some() || Instant::now() > deadline;
             if settled || UnixStream::connect(folder.join("control")).is_ok() {
                 return Ok(taken);
@@ -281,6 +291,13 @@ fn remove(folder: &Path) {
     if let Ok(at) = fs::read_link(folder.join(MOUNT_POINT)) {
         MountPoint::remove(&at);
     }
+    if let Ok(scratch) = fs::read_link(folder.join(SCRATCH))
+        && scratch
+            .file_name()
+            .is_some_and(|name| name.to_string_lossy().starts_with(SCRATCH_PREFIX))
+    {
+        let _ = longhaul_core::storage::remove_all(&scratch);
+    }
     // A command that is killed while it holds the delays leaves its lock file.
     let name = folder.file_name().unwrap_or_default().to_string_lossy();
     let _ = fs::remove_file(folder.with_file_name(lock_file_name("lab", &name)));
@@ -314,8 +331,24 @@ fn create_root(path: &Path) -> io::Result<()> {
 
 pub(crate) fn make_root() -> Result<(), TestbedError> {
     let path = root();
-    create_root(&path).map_err(in_folder(&path))?;
-    check_root(&path).map_err(in_folder(&path))
+    let deadline = Instant::now() + LOCK_TIMEOUT;
+    loop {
+        match create_root(&path).and_then(|()| check_root(&path)) {
+            Err(error) if is_removal(&error) && Instant::now() < deadline => {
+                std::thread::sleep(LOCK_TIMEOUT / 100);
+            }
+            made => return made.map_err(in_folder(&path)),
+        }
+    }
+}
+
+/// Returns `true` if creating a folder may have failed because another lab, on exit, removed it at
+/// the same moment.
+fn is_removal(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        io::ErrorKind::NotFound | io::ErrorKind::AlreadyExists
+    )
 }
 
 /// Fails unless only this user can write to `path`. Otherwise another user could plant a lab there.

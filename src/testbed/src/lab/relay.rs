@@ -11,6 +11,7 @@ use nix::sys::signalfd::SignalFd;
 use nix::sys::socket::MsgFlags;
 use nix::sys::wait::{WaitPidFlag, waitpid};
 
+use super::journal::Journal;
 use super::namespaces::NodeNamespaces;
 use super::protocol::{ClientLine, HolderLine, HolderRequest, HolderResponse, LabInfo, Numbered};
 use super::turns::LockQueue;
@@ -44,6 +45,7 @@ pub(super) struct Relay<'a> {
     agents: Vec<Option<Supervised>>,
     /// The reason for each agent's exit, such as `has ended`.
     exit_reasons: BTreeMap<NodeIndex, String>,
+    journal: Journal,
     /// Requests that agents have yet to answer, by the relay's request ID.
     pending: BTreeMap<u64, Pending>,
     next_request: u64,
@@ -109,6 +111,7 @@ impl<'a> Relay<'a> {
             next_client: FIRST_CLIENT + 1,
             agents,
             exit_reasons: BTreeMap::new(),
+            journal: Journal::default(),
             pending: BTreeMap::new(),
             next_request: 0,
             turns: LockQueue::default(),
@@ -216,6 +219,7 @@ impl<'a> Relay<'a> {
     fn handle(&mut self, client: u64, line: ClientLine) {
         let response = match line.ask {
             HolderRequest::Info => HolderResponse::Info(self.info.clone()),
+            HolderRequest::Gaps => HolderResponse::Gaps(self.journal.gaps().to_vec()),
             HolderRequest::Relay { node, request } => {
                 match self.relay(client, line.id, node, request) {
                     Ok(()) => return,
@@ -311,6 +315,8 @@ impl<'a> Relay<'a> {
             else {
                 continue;
             };
+            self.journal
+                .observe(&self.info.nodes[node].name, &line.response);
             if let Some(Pending { client, id, .. }) = self.pending.remove(&line.id) {
                 let response = line.response;
                 self.respond(client, id, HolderResponse::Relayed { response });
@@ -367,10 +373,10 @@ impl<'a> Relay<'a> {
         }
         self.host.agent_died(node);
         self.exit_reasons.insert(node, what.to_owned());
-        let message = format!(
-            "the agent of node `{}` {what}; its delays are removed",
-            self.info.nodes[node].name
-        );
+        let name = &self.info.nodes[node].name;
+        self.journal
+            .record(name, format!("has lost its delays: its agent {what}"));
+        let message = format!("the agent of node `{name}` {what}; its delays are removed");
         for (_, pending) in self.take_pending(|pending| pending.node == node) {
             self.fail(pending.client, pending.id, message.clone());
         }

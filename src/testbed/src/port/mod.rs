@@ -33,7 +33,7 @@ pub use self::fit::{
 pub use self::launcher::{Call, FixedNodes, Launcher, TrialNodes};
 pub(crate) use self::lock::lock_file_name;
 pub use self::lock::{HOLDER_VARIABLE, Lock, held_error, this_command, wait_for_hold};
-pub(crate) use self::monitor::follow_restarts;
+pub(crate) use self::monitor::{CLEARED, follow_restarts};
 pub use self::monitor::{Event, Gap};
 pub use self::target::{Listing, Target, keep_for, writes};
 pub use longhaul_agent::hold::Holder;

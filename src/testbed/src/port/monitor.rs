@@ -12,10 +12,10 @@ use longhaul_agent::protocol::NodeStatus;
 use longhaul_core::topology::NodeName;
 use longhaul_core::wording::OneLine;
 
-pub(super) const CLEARED: &str = "has lost its delays: another command has cleared them";
+pub(crate) const CLEARED: &str = "has lost its delays: another command has cleared them";
 
 /// A period in which a node lacked its delays.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Gap {
     pub node: NodeName,
     /// The time at which the gap was detected.

@@ -238,16 +238,23 @@ impl<'a> Stage<'a> {
         }
     }
 
-    /// Records the programs that have exited unexpectedly.
-    fn note_ends(&mut self, now: Moment) -> anyhow::Result<()> {
+    /// Removes the programs that have exited, and returns them with their exit codes.
+    fn take_ended(&mut self) -> anyhow::Result<Vec<((usize, NodeIndex), i32)>> {
         let mut gone = Vec::new();
         for (key, service) in &mut self.services {
             if let Some(code) = service.ended()? {
                 gone.push((*key, code));
             }
         }
-        for (key, code) in gone {
-            self.services.remove(&key);
+        for (key, _) in &gone {
+            self.services.remove(key);
+        }
+        Ok(gone)
+    }
+
+    /// Records the programs that have exited unexpectedly.
+    fn note_ends(&mut self, now: Moment) -> anyhow::Result<()> {
+        for (key, code) in self.take_ended()? {
             self.ends.push(EndRow {
                 program: self.plan.start[key.0].name.clone(),
                 node: self.site.names[key.1].clone(),

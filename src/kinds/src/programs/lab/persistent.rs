@@ -1,33 +1,47 @@
-//! Runs the programs that a lab file defines. They run for as long as the lab does.
+//! Runs the programs that a lab file defines, and kills, pauses and restarts them on request.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use anyhow::Context;
+use anyhow::{Context, bail, ensure};
 
 use super::Stage;
+use super::running::TICK;
 use super::site::Site;
+use super::starting::Startup;
 use crate::programs::Programs;
-use crate::programs::lab_file::{LIST, LabProgram, LabProgramList};
+use crate::programs::events::{Action, Change, Verb};
 use longhaul_core::formats::{LAB_PROGRAMS, Named};
-use longhaul_core::topology::NodeName;
+use longhaul_core::topology::{NodeIndex, NodeName};
+use longhaul_core::wording::short;
+use longhaul_experiment::lab::process::MAX_QUOTED_CHARS;
 use longhaul_experiment::lab::trial::LabTrial;
 use longhaul_experiment::run::write_atomic;
 use longhaul_testbed::lab::MOUNT_POINT;
+use longhaul_testbed::lab::control::{
+    Client, Control, ControlRequest, ControlSocket, LIST, ProgramList, ProgramState, ProgramStatus,
+};
 
 /// Polling interval for program exits.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
+/// Exit code of a program that `SIGKILL` has ended.
+const KILLED: i32 = 128 + 9;
+
+/// A program's index in the `start` section, and one of its nodes.
+type Instance = (usize, NodeIndex);
+
 impl Programs {
-    /// Starts all programs and returns when the last has exited. Keeps the program list in
-    /// `lab_folder` up to date.
+    /// Starts all programs, and keeps their list in `lab_folder` up to date. Without a `socket` to
+    /// serve, returns when the last has exited.
     pub(in crate::programs) fn run_with_lab(
         &self,
         mut lab: LabTrial,
         names: &[NodeName],
         lab_folder: &Path,
+        socket: Option<&ControlSocket>,
         on_ready: &mut dyn FnMut(),
     ) -> anyhow::Result<()> {
         let site = Site::new(self, &[], names, &lab)?;
@@ -37,48 +51,286 @@ impl Programs {
         let mut stage = Stage::new(self, &site);
         stage.start_all(&lab)?;
         lab.start = Instant::now();
-        stage.write_list(lab_folder)?;
+        let mut supervisor = Supervisor {
+            stage,
+            lab_folder,
+            paused: BTreeSet::new(),
+            exit_codes: BTreeMap::new(),
+            crashes: Vec::new(),
+            restarts: Vec::new(),
+        };
+        supervisor.write_list()?;
         on_ready();
-        while !stage.services.is_empty() {
+        if let Some(socket) = socket {
+            return supervisor.serve(&lab, socket);
+        }
+        while !supervisor.stage.services.is_empty() {
             std::thread::sleep(POLL_INTERVAL);
-            let before = stage.ends.len();
-            stage.note_ends(lab.now())?;
-            if stage.ends.len() > before {
-                stage.write_list(lab_folder)?;
-            }
+            supervisor.note_ends(&lab)?;
         }
         Ok(())
     }
 }
 
-impl Stage<'_> {
-    fn write_list(&self, folder: &Path) -> anyhow::Result<()> {
-        let list = Named {
-            format: LAB_PROGRAMS,
-            document: self.list(),
-        };
-        write_atomic(&folder.join(LIST), list.to_json().as_bytes()).context("list the programs")
+struct Supervisor<'a> {
+    stage: Stage<'a>,
+    lab_folder: &'a Path,
+    paused: BTreeSet<Instance>,
+    /// The exit codes of the instances that have ended by themselves, until they are restarted.
+    exit_codes: BTreeMap<Instance, i32>,
+    /// Descriptions of all unplanned ends, oldest first.
+    crashes: Vec<String>,
+    /// The restarts that wait for readiness. They do not block other requests, as a member of a
+    /// cluster may become ready only when another is back.
+    restarts: Vec<Restart<'a>>,
+}
+
+struct Restart<'a> {
+    program: usize,
+    nodes: Vec<NodeIndex>,
+    startup: Startup<'a>,
+    client: Client,
+}
+
+impl Supervisor<'_> {
+    fn serve(&mut self, lab: &LabTrial, socket: &ControlSocket) -> anyhow::Result<()> {
+        loop {
+            let request = socket.receive(self.poll_interval());
+            self.note_ends(lab)?;
+            match request {
+                Some((ControlRequest::Crashes, client)) => client.reply(&Ok(self.crashes.clone())),
+                Some((
+                    ControlRequest::Act {
+                        control,
+                        program,
+                        nodes,
+                    },
+                    client,
+                )) => match self.select(&program, &nodes) {
+                    Ok((program, nodes)) => self.handle(lab, control, program, nodes, client)?,
+                    Err(error) => self.reply(client, Err(error)),
+                },
+                None => {}
+            }
+            self.poll_restarts(lab);
+        }
     }
 
-    /// Lists every program, with its exit code if it has exited.
-    fn list(&self) -> LabProgramList {
-        let ends: BTreeMap<(&str, &str), i32> = self
-            .ends
-            .iter()
-            .map(|end| ((end.program.as_str(), end.node.as_str()), end.code))
-            .collect();
+    fn poll_interval(&self) -> Duration {
+        if !self.restarts.is_empty() {
+            TICK
+        } else if self.stage.services.is_empty() {
+            Duration::MAX
+        } else {
+            POLL_INTERVAL
+        }
+    }
+
+    fn reply(&self, client: Client, nodes: anyhow::Result<Vec<NodeIndex>>) {
+        let names = &self.stage.site.names;
+        client.reply(&match nodes {
+            Ok(nodes) => Ok(nodes.into_iter().map(|node| names[node].clone()).collect()),
+            Err(error) => Err(format!("{error:#}")),
+        });
+    }
+
+    /// Returns the index of the program `name`, and the nodes that a request means.
+    fn select(&self, name: &str, wanted: &[NodeIndex]) -> anyhow::Result<(usize, Vec<NodeIndex>)> {
+        let Stage { plan, site, .. } = self.stage;
+        let Some(program) = plan.start.iter().position(|service| service.name == name) else {
+            let known: Vec<&str> = plan.start.iter().map(|service| &*service.name).collect();
+            bail!(
+                "the lab has no program `{name}`; it has {}",
+                known.join(", ")
+            );
+        };
+        let mut nodes = site.nodes_of(&plan.start[program].command);
+        if !wanted.iter().all(|node| nodes.contains(node)) {
+            let known: Vec<&str> = nodes.iter().map(|node| &*site.names[*node]).collect();
+            bail!("--on: program `{name}` is only on {}", known.join(", "));
+        }
+        nodes.retain(|node| wanted.is_empty() || wanted.contains(node));
+        Ok((program, nodes))
+    }
+
+    fn handle(
+        &mut self,
+        lab: &LabTrial,
+        control: Control,
+        program: usize,
+        nodes: Vec<NodeIndex>,
+        client: Client,
+    ) -> anyhow::Result<()> {
+        let verb = match control {
+            Control::Kill | Control::Restart => Verb::Kill,
+            Control::Pause => Verb::Stop,
+            Control::Resume => Verb::Continue,
+        };
+        let mut outcome = self.act(lab, verb, program, &nodes);
+        let mut startup = None;
+        if control == Control::Restart && outcome.is_ok() {
+            startup = self
+                .stage
+                .startup(program, &nodes)
+                .map(|startup| startup.after_output(lab, &self.stage));
+            outcome = self.act(lab, Verb::Start, program, &nodes);
+        }
+        self.write_list()?;
+        match startup.filter(|_| outcome.is_ok()) {
+            Some(startup) => self.restarts.push(Restart {
+                program,
+                nodes,
+                startup,
+                client,
+            }),
+            None => self.reply(client, outcome.map(|()| nodes)),
+        }
+        Ok(())
+    }
+
+    /// Applies a plan's event to the instances that are not yet in the state that it leads to.
+    fn act(
+        &mut self,
+        lab: &LabTrial,
+        verb: Verb,
+        program: usize,
+        nodes: &[NodeIndex],
+    ) -> anyhow::Result<()> {
+        use ProgramState::{Ended, Killed, Paused, Running};
+
+        let mut affected = Vec::new();
+        for &node in nodes {
+            match (verb, self.state((program, node))) {
+                (Verb::Stop | Verb::Continue, Killed | Ended) => bail!(
+                    "{} does not run; start it with `longhaul lab restart`, or choose nodes with --on",
+                    self.name((program, node))
+                ),
+                (Verb::Kill, Killed | Ended) | (Verb::Stop, Paused) | (Verb::Continue, Running) => {
+                }
+                _ => affected.push(node),
+            }
+        }
+        if affected.is_empty() {
+            return Ok(());
+        }
+        let names = self.stage.site.node_names();
+        let on = Some(affected.iter().map(|node| names[*node].clone()).collect());
+        let outcome = self
+            .stage
+            .apply(lab, &Change::Do(Action { verb, program, on }));
+        for instance in affected.into_iter().map(|node| (program, node)) {
+            self.exit_codes.remove(&instance);
+            if verb == Verb::Stop {
+                self.paused.insert(instance);
+            } else {
+                self.paused.remove(&instance);
+            }
+            // A failed event ends the instances that it has not confirmed.
+            if let Err(error) = &outcome
+                && self.state(instance) == Killed
+            {
+                self.crashes
+                    .push(format!("{} has ended: {error:#}", self.name(instance)));
+            }
+        }
+        outcome
+    }
+
+    fn poll_restarts(&mut self, lab: &LabTrial) {
+        for mut restart in std::mem::take(&mut self.restarts) {
+            let is_ready = self
+                .require_running(lab, &restart)
+                .and_then(|()| restart.startup.poll(lab, &mut self.stage));
+            match is_ready {
+                Ok(false) => self.restarts.push(restart),
+                outcome => self.reply(restart.client, outcome.map(|_| restart.nodes)),
+            }
+        }
+    }
+
+    fn require_running(&self, lab: &LabTrial, restart: &Restart) -> anyhow::Result<()> {
+        for instance in restart.nodes.iter().map(|node| (restart.program, *node)) {
+            ensure!(
+                self.stage.services.contains_key(&instance),
+                "{} has ended before it was ready{}",
+                self.name(instance),
+                self.last_output(lab, instance)
+            );
+        }
+        Ok(())
+    }
+
+    /// Records the programs that have ended by themselves. Only a program without a readiness check
+    /// may do so, with exit code 0: it is a job and not a server.
+    fn note_ends(&mut self, lab: &LabTrial) -> anyhow::Result<()> {
+        let ended = self.stage.take_ended()?;
+        if ended.is_empty() {
+            return Ok(());
+        }
+        for (instance, code) in ended {
+            self.exit_codes.insert(instance, code);
+            if code != 0 || self.stage.plan.start[instance.0].ready.is_some() {
+                self.crashes.push(format!(
+                    "{} has ended with exit code {code}{}",
+                    self.name(instance),
+                    self.last_output(lab, instance)
+                ));
+            }
+        }
+        self.write_list()
+    }
+
+    fn name(&self, (program, node): Instance) -> String {
+        let Stage { plan, site, .. } = self.stage;
+        format!(
+            "program `{}` on `{}`",
+            plan.start[program].name, site.names[node]
+        )
+    }
+
+    /// Quotes the last line of an instance's log, as the end of a message.
+    fn last_output(&self, lab: &LabTrial, (program, node): Instance) -> String {
+        let Stage { plan, site, .. } = self.stage;
+        site.output(lab, &plan.start[program].command, node)
+            .lines()
+            .rfind(|line| !line.trim().is_empty())
+            .map(|line| format!("; its last output: {}", short(line, MAX_QUOTED_CHARS)))
+            .unwrap_or_default()
+    }
+
+    fn state(&self, instance: Instance) -> ProgramState {
+        if self.exit_codes.contains_key(&instance) {
+            ProgramState::Ended
+        } else if !self.stage.services.contains_key(&instance) {
+            ProgramState::Killed
+        } else if self.paused.contains(&instance) {
+            ProgramState::Paused
+        } else {
+            ProgramState::Running
+        }
+    }
+
+    fn write_list(&self) -> anyhow::Result<()> {
+        let Stage { plan, site, .. } = self.stage;
         let mut programs = Vec::new();
-        for service in &self.plan.start {
-            for node in self.site.nodes_of(&service.command) {
-                let name = &self.site.names[node];
-                programs.push(LabProgram {
+        for (program, service) in plan.start.iter().enumerate() {
+            for node in site.nodes_of(&service.command) {
+                let state = self.state((program, node));
+                let exit_code = self.exit_codes.get(&(program, node)).copied();
+                programs.push(ProgramStatus {
                     program: service.name.clone(),
-                    node: name.clone(),
-                    log: self.site.log(&service.command, node),
-                    exit_code: ends.get(&(service.name.as_str(), name.as_str())).copied(),
+                    node: site.names[node].clone(),
+                    log: site.log(&service.command, node),
+                    exit_code: exit_code.or((state == ProgramState::Killed).then_some(KILLED)),
+                    state,
                 });
             }
         }
-        LabProgramList { programs }
+        let list = Named {
+            format: LAB_PROGRAMS,
+            document: ProgramList { programs },
+        };
+        write_atomic(&self.lab_folder.join(LIST), list.to_json().as_bytes())
+            .context("list the programs")
     }
 }

@@ -21,12 +21,13 @@ impl<'a> Stage<'a> {
     pub(super) fn start_all(&mut self, lab: &LabTrial) -> anyhow::Result<()> {
         self.prepare(lab, None)?;
         for (number, service) in self.plan.start.iter().enumerate() {
-            for node in self.site.nodes_of(&service.command) {
+            let nodes = self.site.nodes_of(&service.command);
+            for &node in &nodes {
                 let running = self.start_service(lab, number, node)?;
                 self.services.insert((number, node), running);
             }
-            if let Some(ready) = &service.ready {
-                self.wait_until_ready(lab, number, ready)?;
+            if let Some(startup) = self.startup(number, &nodes) {
+                self.wait_until_ready(lab, startup)?;
             }
             self.prepare(lab, Some(number))?;
         }
@@ -84,41 +85,24 @@ impl<'a> Stage<'a> {
         Ok(())
     }
 
-    fn wait_until_ready(
-        &mut self,
-        lab: &LabTrial,
-        number: usize,
-        ready: &Ready,
-    ) -> anyhow::Result<()> {
-        let deadline = Instant::now() + ready.within.as_duration();
-        let command = &self.plan.start[number].command;
-        let nodes = self.site.nodes_of(command);
-        let mut waiting: Vec<Attempt<'a>> = nodes.into_iter().map(Attempt::new).collect();
+    /// Begins the readiness check of a program on `nodes`. Returns `None` if it has no such check.
+    pub(super) fn startup(&self, number: usize, nodes: &[NodeIndex]) -> Option<Startup<'a>> {
+        let ready = self.plan.start[number].ready.as_ref()?;
+        Some(Startup {
+            number,
+            ready,
+            deadline: Instant::now() + ready.within.as_duration(),
+            waiting: nodes.iter().copied().map(Attempt::new).collect(),
+        })
+    }
+
+    fn wait_until_ready(&mut self, lab: &LabTrial, mut startup: Startup<'a>) -> anyhow::Result<()> {
         loop {
             lab.check_stop()?;
             self.check_services()?;
-            let mut left = Vec::new();
-            for mut attempt in waiting {
-                if !self.is_ready(lab, number, &ready.test, &mut attempt)? {
-                    left.push(attempt);
-                }
-            }
-            let Some(first) = left.first() else {
+            if startup.poll(lab, self)? {
                 return Ok(());
-            };
-            if Instant::now() > deadline {
-                let name = &self.plan.start[number].name;
-                let node = &self.site.names[first.node];
-                let log = self.site.log(command, first.node);
-                let why = format!(
-                    "{name} is not ready on {node} within {}{}; its log is {}",
-                    ready.within,
-                    first.why,
-                    log.display()
-                );
-                bail!(ProgramFailure::new(why));
             }
-            waiting = left;
             std::thread::sleep(TICK);
         }
     }
@@ -135,7 +119,7 @@ impl<'a> Stage<'a> {
             Test::Log(expression) => {
                 let command = &self.plan.start[number].command;
                 let output = self.site.output(lab, command, attempt.node);
-                Ok(expression.is_match(&output))
+                Ok(expression.is_match(output.get(attempt.old_output..).unwrap_or_default()))
             }
             Test::Port(_) => match self.services.get_mut(&(number, attempt.node)) {
                 Some(service) => service.accepts(),
@@ -145,10 +129,55 @@ impl<'a> Stage<'a> {
     }
 }
 
+/// The readiness check of a program on several nodes.
+pub(super) struct Startup<'a> {
+    number: usize,
+    ready: &'a Ready,
+    deadline: Instant,
+    waiting: Vec<Attempt<'a>>,
+}
+
+impl<'a> Startup<'a> {
+    /// Ignores the program's output so far, which says nothing about its next run.
+    pub(super) fn after_output(mut self, lab: &LabTrial, stage: &Stage) -> Self {
+        let command = &stage.plan.start[self.number].command;
+        for attempt in &mut self.waiting {
+            attempt.old_output = stage.site.output(lab, command, attempt.node).len();
+        }
+        self
+    }
+
+    /// Returns `true` if the program is ready on all nodes. Fails once its time is up.
+    pub(super) fn poll(&mut self, lab: &LabTrial, stage: &mut Stage<'a>) -> anyhow::Result<bool> {
+        for mut attempt in std::mem::take(&mut self.waiting) {
+            if !stage.is_ready(lab, self.number, &self.ready.test, &mut attempt)? {
+                self.waiting.push(attempt);
+            }
+        }
+        let Some(first) = self.waiting.first() else {
+            return Ok(true);
+        };
+        if Instant::now() > self.deadline {
+            let service = &stage.plan.start[self.number];
+            bail!(ProgramFailure::new(format!(
+                "{} is not ready on {} within {}{}; its log is {}",
+                service.name,
+                stage.site.names[first.node],
+                self.ready.within,
+                first.why,
+                stage.site.log(&service.command, first.node).display()
+            )));
+        }
+        Ok(false)
+    }
+}
+
 /// The state of a program's readiness check on one node.
 struct Attempt<'a> {
     node: NodeIndex,
     running: Option<Running<'a>>,
+    /// Length of the output of earlier runs in the program's log.
+    old_output: usize,
     /// Time at which the check runs next.
     next: Instant,
     /// Description of the last failure, for messages.
@@ -160,6 +189,7 @@ impl<'a> Attempt<'a> {
         Self {
             node,
             running: None,
+            old_output: 0,
             next: Instant::now(),
             why: String::new(),
         }

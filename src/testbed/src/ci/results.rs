@@ -1,32 +1,42 @@
 //! Writes the output directory of `longhaul ci`.
 
 use std::ffi::OsString;
-use std::fmt::Write;
+use std::fmt::{Display, Write};
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 use std::{fs, io};
 
-use anyhow::Context;
 use serde_json::{Value, json};
 
+use super::CiError;
+use crate::port::Gap;
 use longhaul_core::formats::{self, Named};
 use longhaul_core::storage;
-use longhaul_testbed::port::Gap;
+use longhaul_network::timeline::Switch;
 
 const SUMMARY: &str = "ci.json";
 const JUNIT: &str = "junit.xml";
 const MEASUREMENT: &str = "measure.json";
 
 #[derive(Debug)]
-pub(super) struct Results {
+pub struct Results {
     started: SystemTime,
     command: Vec<String>,
-    pub(super) project: Option<String>,
+    pub project: Option<String>,
+    /// The name of the lab's file.
+    pub lab: Option<String>,
+    /// The name of the timeline's file.
+    pub timeline: Option<String>,
+    pub(super) steps: Vec<Step>,
     /// The last measurement, as JSON.
     pub(super) measurement: Option<String>,
     pub(super) is_proved: bool,
     pub(super) gaps_before_test: Vec<Gap>,
     pub(super) gaps: Vec<Gap>,
+    /// The servers that have ended unplanned; `None` if they were not watched.
+    pub(super) crashes: Option<Vec<String>>,
+    /// True if the subject was checked after the test.
+    pub(super) is_judged: bool,
     /// The run of the test command, or `None` if it has not started.
     pub(super) test: Option<TestRun>,
     exit_code: u8,
@@ -41,6 +51,24 @@ pub(super) struct TestRun {
     pub(super) has_timed_out: bool,
 }
 
+/// A step of the timeline.
+#[derive(Debug)]
+pub(super) struct Step {
+    pub(super) switch: Switch,
+    /// The time into the test at which the step was in force; `None` if it was never reached.
+    pub(super) applied: Option<Duration>,
+}
+
+impl Step {
+    fn to_json(&self) -> Value {
+        json!({
+            "step": self.switch.step + 1,
+            "due_seconds": self.switch.at.as_duration().as_secs_f64(),
+            "applied_seconds": self.applied.map(|applied| applied.as_secs_f64()),
+        })
+    }
+}
+
 /// The result of a test case.
 enum Case {
     Passed,
@@ -50,18 +78,14 @@ enum Case {
 
 /// Removes the files of an earlier job, so that they cannot be mistaken for this job's if it is
 /// killed.
-pub(super) fn remove_earlier(folder: &Path) -> anyhow::Result<()> {
+pub fn remove_earlier(folder: &Path) -> Result<(), CiError> {
     for file in [SUMMARY, JUNIT, MEASUREMENT].map(|name| folder.join(name)) {
         match fs::read_to_string(&file) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            text => {
-                anyhow::ensure!(
-                    text.is_ok_and(|text| is_result_file(&text)),
-                    "{} was not written by `longhaul ci`; name another folder with --out",
-                    file.display()
-                );
-                fs::remove_file(&file).with_context(|| format!("remove {}", file.display()))?;
+            Ok(text) if is_result_file(&text) => {
+                fs::remove_file(&file).map_err(CiError::file("remove", &file))?;
             }
+            _ => return Err(CiError::ForeignFile(file)),
         }
     }
     Ok(())
@@ -84,7 +108,7 @@ fn gaps_json(gaps: &[Gap]) -> Vec<Value> {
 }
 
 impl Results {
-    pub(super) fn new(command: &[OsString]) -> Self {
+    pub fn new(command: &[OsString]) -> Self {
         Self {
             started: SystemTime::now(),
             command: command
@@ -92,6 +116,11 @@ impl Results {
                 .map(|word| word.to_string_lossy().into_owned())
                 .collect(),
             project: None,
+            lab: None,
+            timeline: None,
+            steps: Vec::new(),
+            crashes: None,
+            is_judged: false,
             measurement: None,
             is_proved: false,
             gaps_before_test: Vec::new(),
@@ -103,14 +132,14 @@ impl Results {
     }
 
     /// Records the exit code or the error of the job.
-    pub(super) fn conclude(&mut self, outcome: &anyhow::Result<u8>) {
+    pub fn conclude(&mut self, outcome: &Result<u8, impl Display>) {
         match outcome {
             Ok(code) => self.exit_code = *code,
             Err(error) => self.error = Some(format!("{error:#}")),
         }
     }
 
-    pub(super) fn write(&self, folder: &Path) -> anyhow::Result<()> {
+    pub fn write(&self, folder: &Path) -> Result<(), CiError> {
         if let Some(measurement) = &self.measurement {
             storage::write(&folder.join(MEASUREMENT), measurement)?;
         }
@@ -126,8 +155,12 @@ impl Results {
         let test = self.test.as_ref().map(|test| {
             json!({ "exit_code": test.exit_code, "seconds": test.duration.as_secs_f64(), "timed_out": test.has_timed_out })
         });
+        let steps: Vec<Value> = self.steps.iter().map(Step::to_json).collect();
         json!({
             "project": self.project,
+            "lab": self.lab,
+            "timeline": self.timeline.as_ref().map(|file| json!({ "file": file, "steps": steps })),
+            "crashes": self.crashes,
             "command": self.command,
             "started": humantime::format_rfc3339_seconds(self.started).to_string(),
             "exit_code": self.exit_code,
@@ -145,22 +178,23 @@ impl Results {
             .unwrap_or_else(|| "interrupted".to_owned())
     }
 
-    fn cases(&self) -> [(&'static str, Case); 4] {
+    /// Returns a case that fails with all `findings`, and passes only if none can have been missed.
+    fn without(&self, findings: &[impl ToString]) -> Case {
+        let lines: Vec<String> = findings.iter().map(ToString::to_string).collect();
+        match lines.as_slice() {
+            [] if self.is_judged => Case::Passed,
+            [] if self.test.is_some() => Case::Skipped("the job ended early"),
+            [] => Case::Skipped("the test was not run"),
+            _ => Case::Failed(lines.join("\n")),
+        }
+    }
+
+    fn cases(&self) -> Vec<(&'static str, Case)> {
         let has_started = self.test.is_some();
         let proof = match (self.is_proved, has_started) {
             (true, _) => Case::Passed,
             (false, true) => Case::Skipped("no two nodes ran before the test"),
             (false, false) => Case::Failed(self.failure_message()),
-        };
-        let hold = match self.gaps.as_slice() {
-            [] if has_started => Case::Passed,
-            [] => Case::Skipped("the test was not run"),
-            gaps => Case::Failed(
-                gaps.iter()
-                    .map(Gap::to_string)
-                    .collect::<Vec<_>>()
-                    .join("\n"),
-            ),
         };
         let test = match &self.test {
             None => Case::Skipped("the test was not run"),
@@ -178,12 +212,16 @@ impl Results {
             Some(_) => Case::Failed(self.failure_message()),
         };
         let job = self.error.clone().map_or(Case::Passed, Case::Failed);
-        [
+        let mut cases = vec![
             ("the delays are proved", proof),
-            ("the delays hold during the test", hold),
+            ("the delays hold during the test", self.without(&self.gaps)),
             ("the test passes", test),
             ("the job ends without an error", job),
-        ]
+        ];
+        if let Some(crashes) = &self.crashes {
+            cases.push(("the servers keep running", self.without(crashes)));
+        }
+        cases
     }
 
     fn junit(&self) -> String {
@@ -204,7 +242,8 @@ impl Results {
             skipped,
             self.started.elapsed().unwrap_or_default().as_secs_f64(),
         );
-        let class = escape(self.project.as_deref().unwrap_or("longhaul"));
+        let subject = self.project.as_deref().or(self.lab.as_deref());
+        let class = escape(subject.unwrap_or("longhaul"));
         for (name, case) in &cases {
             let body = match case {
                 Case::Passed => String::new(),
@@ -243,7 +282,7 @@ mod tests {
     #[test]
     fn setup_error_is_reported_as_failure() {
         let mut results = Results::new(&["true".into()]);
-        results.conclude(&Err(anyhow::anyhow!("<db> \"died\"\u{1b}")));
+        results.conclude(&Err("<db> \"died\"\u{1b}"));
         let xml = results.junit();
         assert!(
             xml.contains("failures=\"2\" errors=\"0\" skipped=\"2\""),
@@ -256,7 +295,7 @@ mod tests {
     #[test]
     fn results_keep_the_fields_of_release_0_3() {
         let released =
-            Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compat/fixtures/279beea7/ci");
+            Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/compat/fixtures/279beea7/ci");
         for job in ["passed", "gap"] {
             let [summary, junit] = [SUMMARY, JUNIT]
                 .map(|file| fs::read_to_string(released.join(job).join(file)).unwrap());
@@ -273,6 +312,7 @@ mod tests {
                 command: serde_json::from_value(old["command"].clone()).unwrap(),
                 project: text(&old["project"]),
                 is_proved: true,
+                is_judged: true,
                 gaps: gaps.collect(),
                 test: Some(TestRun {
                     exit_code: Some(0),

@@ -1,0 +1,303 @@
+//! `longhaul ci`: runs a test command against a Compose project or a lab with emulated delays.
+
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitCode, Stdio};
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use clap::Args;
+
+use super::hold::parse_stay;
+use super::input::{MatrixInput, ProbeArgs, ToleranceText};
+use super::lab_programs::ProgramFiles;
+use super::lab_setup::{LabSetupArgs, bring_up};
+use super::matrix::{MatrixSource, SplitRtt};
+use super::replay::load::TimelineArgs;
+use super::signals::{Signals, unblocked};
+use super::{measure, terminal, tree};
+use longhaul_core::storage::folder;
+use longhaul_matrix::DelayMatrix;
+use longhaul_network::intended::Member;
+use longhaul_testbed::MeasureOptions;
+use longhaul_testbed::ci::{
+    ComposeOptions, ComposeSubject, Frontend, Job, JobConfig, LabSubject, Results, remove_earlier,
+};
+use longhaul_testbed::containers::compose::NO_REGION;
+use longhaul_testbed::containers::{Compose, ComposeFiles};
+use longhaul_testbed::lab::temporary_name;
+use longhaul_testbed::port::{Backends, Delays};
+use longhaul_testbed::verification::InForce;
+
+/// The options that have no meaning for a lab.
+const COMPOSE_OPTIONS: [&str; 10] = [
+    "compose",
+    "project",
+    "profile",
+    "build",
+    "matrix",
+    "host_region",
+    "wait_timeout",
+    "user",
+    "keep",
+    "volumes",
+];
+
+/// Run a test against a compose project or a lab with delays.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  longhaul ci --matrix regions.csv -- docker compose run --rm tests
+  longhaul ci --matrix regions.csv --host-region eu -- make test
+  longhaul ci --lab lab.yaml --on paris -- ping -c 1 tokyo
+  longhaul ci --compose compose.yaml --matrix regions.csv --keep -- sh
+
+Starts the project or lab under the delays, waits for its health checks, measures the delays, runs the command, and removes what was
+started. Containers that appear meanwhile are delayed too. Containers that were already running stay up, without delays.
+
+Exit code: that of the command; 124 after --timeout; 2 if the test could not be set up, or passed although delays were missing or
+a server of the lab crashed.")]
+#[allow(clippy::struct_excessive_bools)] // Each is a flag.
+pub(super) struct CiArgs {
+    /// Compose file; may be given several times [default: the files that Compose finds]
+    #[arg(long, value_name = "FILE")]
+    compose: Vec<PathBuf>,
+    /// Name of the compose project [default: as Compose chooses it]
+    #[arg(long, value_name = "NAME")]
+    project: Option<String>,
+    /// Also start the services of this profile; may be given several times
+    #[arg(long, value_name = "NAME")]
+    profile: Vec<String>,
+    /// Build the images before starting
+    #[arg(long)]
+    build: bool,
+    /// Delays between the services, or between the regions of their labels `longhaul.region`
+    #[arg(long, value_name = "FILE", required_unless_present = "lab")]
+    matrix: Option<PathBuf>,
+    /// Start a lab from this matrix or lab file, instead of a compose project
+    #[arg(long, value_name = "FILE", conflicts_with_all = COMPOSE_OPTIONS)]
+    lab: Option<PathBuf>,
+    /// Run the command on this node of the lab [default: on this machine]
+    #[arg(long, value_name = "NODE", conflicts_with = "matrix")]
+    on: Option<String>,
+    /// Give the lab's nodes a route to the outside network
+    #[arg(long, conflicts_with = "matrix")]
+    outside: bool,
+    /// Schedule or trace that changes the delays, from the start of the command
+    #[arg(long, value_name = "FILE")]
+    timeline: Option<PathBuf>,
+    /// Region of this machine, so that connections to published ports are delayed
+    #[arg(long, value_name = "REGION")]
+    host_region: Option<String>,
+    #[command(flatten)]
+    split: SplitRtt,
+    #[command(flatten)]
+    probes: ProbeArgs,
+    /// Allowed error of a path's median: a percentage, a duration, or the larger of both
+    #[arg(long, value_name = "SHARE,DURATION", default_value = "5%,1ms")]
+    tolerance: ToleranceText,
+    /// End the command after this time
+    #[arg(long, value_name = "DURATION", value_parser = parse_stay)]
+    timeout: Option<Duration>,
+    /// Longest wait for health checks after the containers have started
+    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = parse_stay)]
+    wait_timeout: Duration,
+    /// Run the command as this user, for calls by sudo
+    #[arg(long, value_name = "NAME")]
+    user: Option<String>,
+    /// Folder for ci.json, junit.xml, measure.json and the logs of a lab's programs
+    #[arg(long, short, alias = "output", value_name = "DIR")]
+    out: Option<PathBuf>,
+    /// Leave the project running at the end, without delays
+    #[arg(long)]
+    keep: bool,
+    /// Also remove the volumes of a project that was not there before
+    #[arg(long, conflicts_with = "keep")]
+    volumes: bool,
+    /// Test command and its arguments
+    #[arg(last = true, required = true, value_name = "COMMAND")]
+    command: Vec<OsString>,
+}
+
+pub(super) fn run(args: &CiArgs) -> anyhow::Result<ExitCode> {
+    if let Some(folder) = &args.out {
+        folder::make(folder)?;
+        remove_earlier(folder)?;
+    }
+    let mut results = Results::new(&args.command);
+    let outcome = run_job(args, &mut results);
+    results.conclude(&outcome);
+    let written = args
+        .out
+        .as_deref()
+        .map_or(Ok(()), |folder| results.write(folder));
+    let code = outcome?;
+    written?;
+    Ok(ExitCode::from(code))
+}
+
+/// Sets up, runs and cleans up the job, and returns the exit code.
+fn run_job(args: &CiArgs, results: &mut Results) -> anyhow::Result<u8> {
+    let file = args.lab.as_ref().or(args.matrix.as_ref());
+    let file = file.context("name the delays with --matrix or --lab")?;
+    ensure!(file.exists(), "{}: there is no such file", file.display());
+    check_program(Path::new(&args.command[0]))?;
+    results.timeline = args
+        .timeline
+        .as_ref()
+        .map(|file| file.display().to_string());
+    let input = MatrixInput::from_source(MatrixSource::from_file(file.clone(), args.split.clone()));
+    if args.lab.is_some() {
+        run_in_lab(args, input, results)
+    } else {
+        run_in_project(args, &input, results)
+    }
+}
+
+fn run_in_lab(args: &CiArgs, input: MatrixInput, results: &mut Results) -> anyhow::Result<u8> {
+    results.lab = Some(input.source_name());
+    let config = read_config(args, &input, None)?;
+    let setup = LabSetupArgs::new(input, args.outside);
+    let (lab, _, notes) = bring_up(
+        &setup,
+        &config.delays.table,
+        &temporary_name(),
+        ProgramFiles::Temporary,
+    )?;
+    let console = Console::new(args)?;
+    for note in notes {
+        console.print(&note);
+    }
+    let mut subject = LabSubject::new(lab, args.on.clone(), args.out.clone())?;
+    Ok(Job::new(&config, &mut subject, &console, results).run()?)
+}
+
+fn run_in_project(args: &CiArgs, input: &MatrixInput, results: &mut Results) -> anyhow::Result<u8> {
+    let compose = Compose::find(&ComposeFiles {
+        files: args.compose.clone(),
+        project: args.project.clone(),
+        profiles: args.profile.clone(),
+    })?;
+    results.project = Some(compose.project.clone());
+    let mut members = compose.services.clone();
+    if let Some(region) = args
+        .host_region
+        .as_ref()
+        .filter(|region| *region != NO_REGION)
+    {
+        members.push(Member {
+            name: "host".parse()?,
+            service: None,
+            region: Some(region.clone()),
+        });
+    }
+    let has_regions = members.iter().any(|member| member.region.is_some());
+    let config = read_config(args, input, has_regions.then_some(&members))?;
+    super::operate::note_ignored(&config.delays.table, None, false)?;
+    let console = Console::new(args)?;
+    let mut notes = BTreeSet::new();
+    for delays in config.all_delays() {
+        notes.extend(compose.check_regions(&members, &delays)?);
+    }
+    for note in notes {
+        console.print(&note);
+    }
+    let options = ComposeOptions {
+        host_region: args.host_region.clone(),
+        user: args.user.clone(),
+        build: args.build,
+        keep: args.keep,
+        volumes: args.volumes,
+    };
+    let mut subject = ComposeSubject::claim(compose, options)?;
+    Ok(Job::new(&config, &mut subject, &console, results).run()?)
+}
+
+/// Reads the delays and the timeline, whose rules may name the services and regions of `members`.
+fn read_config(
+    args: &CiArgs,
+    input: &MatrixInput,
+    members: Option<&[Member]>,
+) -> anyhow::Result<JobConfig> {
+    let delays = Delays {
+        table: input.table_for(members)?,
+        place: input.source_name(),
+        backends: Backends::default(),
+    };
+    let timeline = args.timeline.clone().map(|file| {
+        TimelineArgs::from_file(file, args.split.clone())
+            .load(members)?
+            .tables(&delays.table, &delays.place)
+    });
+    Ok(JobConfig {
+        command: args.command.clone(),
+        timeline: timeline.transpose().context("--timeline")?,
+        delays,
+        tolerance: args.tolerance.0,
+        timeout: args.timeout,
+        wait_timeout: args.wait_timeout,
+    })
+}
+
+/// Connects a job to this process. It writes to standard error, as standard output is the test's.
+struct Console<'a> {
+    signals: Signals,
+    probes: &'a ProbeArgs,
+}
+
+impl<'a> Console<'a> {
+    /// Takes the signals. Call this before any thread starts, so that only this one receives them.
+    fn new(args: &'a CiArgs) -> anyhow::Result<Self> {
+        Ok(Self {
+            signals: Signals::take()?,
+            probes: &args.probes,
+        })
+    }
+}
+
+impl Frontend for Console<'_> {
+    fn print(&self, line: &str) {
+        // A closed standard error must not prevent the clean-up.
+        let _ = writeln!(terminal::errors(), "{line}");
+    }
+
+    fn wait_for_signal(&self, timeout: Duration) -> Option<u8> {
+        self.signals.wait(timeout)
+    }
+
+    fn prepare_tool(&self, command: &mut Command) {
+        unblocked(command).stdin(Stdio::null()).stdout(io::stderr());
+    }
+
+    fn test_command(&self, argv: &[OsString]) -> Command {
+        tree::command(argv)
+    }
+
+    fn measure_options(&self, applied: &DelayMatrix) -> MeasureOptions {
+        self.probes.options(applied)
+    }
+
+    fn report(&self, measurement: &InForce) -> String {
+        let _ = measure::print(measurement, &mut terminal::errors());
+        measure::json(measurement)
+    }
+}
+
+/// Fails if the program does not exist, so that nothing is started needlessly.
+fn check_program(program: &Path) -> anyhow::Result<()> {
+    let exists = if program.components().count() > 1 {
+        program.exists()
+    } else {
+        std::env::var_os("PATH").is_none_or(|path| {
+            std::env::split_paths(&path).any(|folder| folder.join(program).exists())
+        })
+    };
+    ensure!(
+        exists,
+        "run {}: there is no such program",
+        program.display()
+    );
+    Ok(())
+}

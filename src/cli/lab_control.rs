@@ -1,0 +1,74 @@
+//! `longhaul lab kill`, `pause`, `resume` and `restart`: act on the programs of a lab file.
+
+use std::io::Write;
+use std::process::ExitCode;
+
+use clap::{Args, Subcommand};
+
+use super::complete;
+use longhaul_testbed::lab;
+use longhaul_testbed::lab::control::{self, Control, ControlRequest};
+
+#[derive(Debug, Subcommand)]
+pub(super) enum ControlCommand {
+    /// Kill a program of the lab's file, as in a crash
+    #[command(after_help = "\
+Examples:
+  longhaul lab run lab.yaml -- longhaul lab kill web --on paris
+
+Sends SIGKILL to all processes of the program, and returns when they are gone. Its files stay.")]
+    Kill(ControlArgs),
+    /// Suspend a program of the lab's file
+    #[command(after_help = "\
+Examples:
+  longhaul lab run lab.yaml -- longhaul lab pause web
+
+Returns when all processes of the program are suspended. Its connections stay open.")]
+    Pause(ControlArgs),
+    /// Let a paused program continue
+    #[command(after_help = "\
+Examples:
+  longhaul lab run lab.yaml -- sh -c 'longhaul lab pause web && longhaul lab resume web'")]
+    Resume(ControlArgs),
+    /// Start a program of the lab's file again
+    #[command(after_help = "\
+Examples:
+  longhaul lab run lab.yaml -- longhaul lab restart web --on paris
+
+Kills the program if it runs, starts it with the files that it left, and returns when it is ready.")]
+    Restart(ControlArgs),
+}
+
+#[derive(Debug, Args)]
+pub(super) struct ControlArgs {
+    /// Name of the program in the lab's file
+    program: String,
+    /// Node to act on; may be given several times [default: all nodes of the program]
+    #[arg(long, value_name = "NODE", add = complete::nodes())]
+    on: Vec<String>,
+    /// Name of the lab [default: the only one running]
+    #[arg(long, add = complete::labs())]
+    name: Option<String>,
+}
+
+pub(super) fn run(command: &ControlCommand, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
+    let (args, control, done) = match command {
+        ControlCommand::Kill(args) => (args, Control::Kill, "killed"),
+        ControlCommand::Pause(args) => (args, Control::Pause, "paused"),
+        ControlCommand::Resume(args) => (args, Control::Resume, "resumed"),
+        ControlCommand::Restart(args) => (args, Control::Restart, "restarted"),
+    };
+    let lab = lab::find_running(args.name.as_deref())?;
+    let request = ControlRequest::Act {
+        control,
+        program: args.program.clone(),
+        nodes: args
+            .on
+            .iter()
+            .map(|node| lab.find_node(node))
+            .collect::<Result<_, _>>()?,
+    };
+    let nodes = control::ask(&lab.info().name, &request)?;
+    writeln!(out, "{done} `{}` on {}", args.program, nodes.join(", "))?;
+    Ok(ExitCode::SUCCESS)
+}

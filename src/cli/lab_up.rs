@@ -1,0 +1,178 @@
+//! `longhaul lab up`: starts a lab that lasts until Ctrl-C, `lab down` or the end of the input.
+
+use std::io::{self, BufRead, Write};
+use std::process::ExitCode;
+
+use anyhow::{bail, ensure};
+use clap::Args;
+use serde_json::{Value, json};
+
+use super::exit::yes_or_no;
+use super::json::JsonText;
+use super::lab_programs::ProgramFiles;
+use super::lab_setup::{LabSetupArgs, bring_up};
+use longhaul_core::formats;
+use longhaul_core::topology::{Node, NodeIndex};
+use longhaul_testbed::lab::addressing::host_names;
+use longhaul_testbed::lab::{Judge, Lab, LabInfo, control, temporary_name};
+
+#[derive(Debug, Args)]
+pub(super) struct UpArgs {
+    #[command(flatten)]
+    lab: LabSetupArgs,
+    /// Name of the lab [default: the matrix file's name; with --until-eof, a unique one]
+    #[arg(long)]
+    name: Option<String>,
+    /// Leave the lab running in the background
+    #[arg(long)]
+    detach: bool,
+    /// Remove the lab and its files when standard input ends; exit with 1 if delays were missing or
+    /// a server crashed
+    #[arg(long, conflicts_with = "detach")]
+    until_eof: bool,
+    #[command(flatten)]
+    json: JsonText,
+}
+
+pub(super) fn run(args: &UpArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
+    let (default_name, files) = if args.until_eof {
+        ensure!(
+            !matches!(&*args.lab.matrix.source_name(), "-" | "/dev/stdin"),
+            "--until-eof needs standard input for itself; save the matrix to a file"
+        );
+        (temporary_name(), ProgramFiles::Temporary)
+    } else {
+        (args.lab.matrix.stem(), ProgramFiles::Kept)
+    };
+    let name = args.name.clone().unwrap_or(default_name);
+    let intended = args.lab.matrix.intended()?;
+    let (mut lab, backends, notes) = bring_up(&args.lab, &intended, &name, files)?;
+    if args.detach {
+        // Detach first, so that a closed pipe, as in `… | head -1`, does not stop the lab.
+        announce(args, &lab.detach()?, &backends, &notes, out)?;
+        return Ok(ExitCode::SUCCESS);
+    }
+    if args.until_eof {
+        let judge = Judge::connect(&name)?;
+        announce(args, lab.info(), &backends, &notes, out)?;
+        return judge_until_eof(args, lab, judge, out);
+    }
+    announce(args, lab.info(), &backends, &notes, out)?;
+    lab.wait_for_end();
+    bail!("lab `{name}` has ended: its holder process is gone, or `longhaul lab down` was called")
+}
+
+/// Reports that the lab is ready.
+fn announce(
+    args: &UpArgs,
+    lab: &LabInfo,
+    backends: &str,
+    notes: &[String],
+    out: &mut dyn Write,
+) -> anyhow::Result<()> {
+    let LabInfo {
+        name,
+        nodes,
+        holder,
+        ..
+    } = lab;
+    let programs = control::list(name)?;
+    let logs = programs.first().and_then(|program| program.log.parent());
+    if args.json.write_instead_of_text(out, || {
+        let nodes: Vec<Value> = nodes.iter().map(node_json).collect();
+        formats::line(
+            formats::LAB_UP,
+            json!({ "lab": name, "nodes": nodes, "logs": logs, "notes": notes }),
+        ) + "\n"
+    })? {
+        return Ok(out.flush()?);
+    }
+    writeln!(out, "lab `{name}` is up: {} nodes, {backends}", nodes.len())?;
+    for note in notes {
+        writeln!(out, "{note}")?;
+    }
+    let [first, second] = [0, 1].map(|node| host_name(nodes, node));
+    writeln!(
+        out,
+        "try: longhaul lab exec --name {name} {first} -- ping -c 3 {second}"
+    )?;
+    if args.detach {
+        writeln!(
+            out,
+            "end it with: longhaul lab down {name} (holder process {holder})"
+        )?;
+    } else if args.until_eof {
+        writeln!(out, "Ctrl-D ends it")?;
+    } else {
+        writeln!(out, "Ctrl-C ends it")?;
+    }
+    Ok(out.flush()?)
+}
+
+fn node_json(node: &Node) -> Value {
+    let addresses: Vec<_> = [false, true]
+        .into_iter()
+        .filter_map(|ipv6| node.address(ipv6))
+        .collect();
+    json!({ "name": node.name, "addresses": addresses })
+}
+
+/// Reports all findings so far for each line of input, and again after removing the lab at its end.
+fn judge_until_eof(
+    args: &UpArgs,
+    lab: Lab,
+    mut judge: Judge,
+    out: &mut dyn Write,
+) -> anyhow::Result<ExitCode> {
+    let name = lab.info().name.clone();
+    let mut findings = Vec::new();
+    // A socket whose peer has died reports an error instead of its end.
+    for _ in io::stdin().lock().split(b'\n').map_while(Result::ok) {
+        add_findings(&mut judge, &mut findings);
+        report(args, &name, &findings, out)?;
+    }
+    add_findings(&mut judge, &mut findings);
+    drop(lab);
+    report(args, &name, &findings, out)?;
+    Ok(yes_or_no(findings.is_empty()))
+}
+
+fn add_findings(judge: &mut Judge, findings: &mut Vec<String>) {
+    match judge.check() {
+        Ok(new) => findings.extend(new.iter().map(ToString::to_string)),
+        Err(error) => findings.push(format!("the lab could not be judged: {error}")),
+    }
+}
+
+fn report(
+    args: &UpArgs,
+    name: &str,
+    findings: &[String],
+    out: &mut dyn Write,
+) -> anyhow::Result<()> {
+    if !args.json.write_line_instead_of_text(out, || {
+        formats::line(
+            formats::LAB_FINDINGS,
+            json!({ "lab": name, "findings": findings }),
+        ) + "\n"
+    })? {
+        for finding in findings {
+            writeln!(out, "FAIL: {finding}")?;
+        }
+        if findings.is_empty() {
+            writeln!(out, "lab `{name}` has kept its delays and its servers")?;
+        }
+    }
+    Ok(out.flush()?)
+}
+
+/// Returns a name for `node` that `lab exec` accepts. The node's real name may need quoting (`New
+/// York`) or be reserved (`localhost`).
+fn host_name(nodes: &[Node], node: NodeIndex) -> String {
+    let derived = nodes[node].name.as_host_name();
+    let mut known = host_names(nodes).swap_remove(node);
+    if known.is_empty() || known.contains(&derived) {
+        return derived;
+    }
+    known.swap_remove(0)
+}

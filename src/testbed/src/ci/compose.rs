@@ -1,0 +1,154 @@
+//! A Compose project as the subject of a job.
+
+use std::ffi::OsString;
+use std::process::Command;
+
+use super::{CiError, Frontend, Subject};
+use crate::TestbedError;
+use crate::containers::{Compose, Project, Readiness, Snapshot};
+use crate::port::{Delays, Event, HOLDER_VARIABLE, Holder, Target, is_positional, this_command};
+
+/// Environment variable that names the job's project to the commands of its test.
+pub const CI_PROJECT_VARIABLE: &str = "LONGHAUL_PROJECT";
+
+#[derive(Debug, Clone)]
+pub struct ComposeOptions {
+    pub host_region: Option<String>,
+    /// The user that runs the test.
+    pub user: Option<String>,
+    pub build: bool,
+    /// True to leave the project running.
+    pub keep: bool,
+    /// True to remove the project's volumes with its containers.
+    pub volumes: bool,
+}
+
+/// A Compose project whose lock this process holds.
+pub struct ComposeSubject {
+    compose: Compose,
+    options: ComposeOptions,
+    project: Project,
+    before: Snapshot,
+    holder: Holder,
+    target: Target,
+}
+
+impl ComposeSubject {
+    pub fn claim(compose: Compose, options: ComposeOptions) -> Result<Self, TestbedError> {
+        compose.check_rights()?;
+        let project = Project::new(compose.project.clone(), options.host_region.clone())
+            .serving(&compose.services, options.user.as_deref())?;
+        let holder = this_command("ci");
+        let mut target = project.connect_empty()?;
+        target.claim(&holder)?;
+        Ok(Self {
+            before: Snapshot::take(&compose.project)?,
+            compose,
+            options,
+            project,
+            holder,
+            target,
+        })
+    }
+
+    fn restore(&self, frontend: &dyn Frontend) -> Result<(), TestbedError> {
+        if !self.before.is_empty() {
+            return self.before.restore(self.options.volumes);
+        }
+        let down = self.down(frontend);
+        // `down` skips one-off containers and other profiles, and then cannot remove the networks.
+        if !self.before.has_containers_now()? {
+            return down;
+        }
+        self.before.restore(self.options.volumes)?;
+        self.down(frontend)
+    }
+
+    fn down(&self, frontend: &dyn Frontend) -> Result<(), TestbedError> {
+        let mut command = self.compose.command(&["down"]);
+        frontend.prepare_tool(command.args(self.options.volumes.then_some("--volumes")));
+        let failure = match command.status() {
+            Ok(status) if status.success() => return Ok(()),
+            Ok(status) => status.to_string(),
+            Err(error) => error.to_string(),
+        };
+        Err(format!("`{} down`: {failure}", self.compose.program()).into())
+    }
+}
+
+/// Returns `true` for a matrix without names. It is matched to the containers by position, so all
+/// must be running.
+fn needs_all(delays: &Delays) -> bool {
+    is_positional(delays.table.matrix().names())
+}
+
+impl Subject for ComposeSubject {
+    fn target(&mut self) -> &mut Target {
+        &mut self.target
+    }
+
+    fn begin(&mut self, delays: &Delays) -> Result<Option<Command>, TestbedError> {
+        if !needs_all(delays) {
+            self.target.follow(delays)?;
+        }
+        let mut command = self.compose.command(&["up", "-d"]);
+        command.args(self.options.build.then_some("--build"));
+        Ok(Some(command))
+    }
+
+    fn readiness(&self) -> Result<Readiness, TestbedError> {
+        self.before.readiness()
+    }
+
+    fn complete(&mut self, delays: &Delays) -> Result<(), TestbedError> {
+        if needs_all(delays) {
+            self.target.follow(delays)?;
+        }
+        Ok(())
+    }
+
+    fn check(&self, delays: &Delays) -> Result<(), TestbedError> {
+        self.project.check(delays)
+    }
+
+    fn watch(&mut self, is_final: bool) -> Result<Vec<Event>, TestbedError> {
+        if is_final {
+            self.target.watch_now()
+        } else {
+            self.target.watch()
+        }
+    }
+
+    fn launcher(&self) -> Vec<OsString> {
+        match &self.options.user {
+            Some(user) => ["runuser", "--user", user, "--"].map(OsString::from).into(),
+            None => Vec::new(),
+        }
+    }
+
+    fn environment(&self) -> Vec<(&'static str, OsString)> {
+        let mut variables = self.compose.environment();
+        variables.push((HOLDER_VARIABLE, (&self.holder.token).into()));
+        variables.push((CI_PROJECT_VARIABLE, (&self.compose.project).into()));
+        variables
+    }
+
+    fn advice_without_packets(&self) -> &'static str {
+        "if it connects to published ports, add --host-region"
+    }
+
+    /// Clears the delays and, unless the project is kept, takes down what this job started.
+    fn clean_up(&mut self, frontend: &dyn Frontend) -> Result<(), CiError> {
+        let released = self.target.release();
+        for line in released.iter().flat_map(|report| &report.lines) {
+            frontend.print(line);
+        }
+        if !self.options.keep {
+            self.restore(frontend).map_err(CiError::Down)?;
+        }
+        released?
+            .is_success
+            .then_some(())
+            .ok_or(CiError::NotCleared)
+    }
+}

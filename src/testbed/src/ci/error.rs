@@ -1,0 +1,88 @@
+//! The reasons why a job fails although its test has not.
+
+use std::io;
+use std::path::PathBuf;
+use std::process::{Command, ExitStatus};
+use std::time::Duration;
+
+use crate::TestbedError;
+use crate::port::Gap;
+use longhaul_core::storage::WriteError;
+
+#[derive(Debug, thiserror::Error)]
+pub enum CiError {
+    #[error(transparent)]
+    Testbed(#[from] TestbedError),
+    #[error("run `{command}`: {cause}")]
+    Run { command: String, cause: io::Error },
+    #[error("start the project: `{command}`: {status}")]
+    Start { command: String, status: ExitStatus },
+    #[error("{0}; the test was not run")]
+    ServerFailed(String),
+    #[error(
+        "{why} after {}, so the test was not run; --wait-timeout waits longer",
+        humantime::format_duration(*.waited)
+    )]
+    NotReady { why: String, waited: Duration },
+    #[error("delays out of tolerance; the test was not run")]
+    OutOfTolerance,
+    #[error("the delays could not be proved in {0} measurements, so the test was not run")]
+    Inconclusive(u32),
+    #[error(
+        "no two nodes ran at any time, so nothing was delayed; give the test's container the label \
+         `longhaul.region`, or this machine a region with --host-region"
+    )]
+    NothingDelayed,
+    #[error("delays were missing during the test: {first}{}", more_times(*.others))]
+    Gaps { first: Gap, others: usize },
+    #[error("a server ended during the test: {first}{}", more_times(*.others))]
+    Crashes { first: String, others: usize },
+    #[error("take the project down: {0}")]
+    Down(TestbedError),
+    #[error("not all delays could be cleared")]
+    NotCleared,
+    #[error("{} was not written by `longhaul ci`; name another folder with --out", .0.display())]
+    ForeignFile(PathBuf),
+    #[error("{verb} {}: {cause}", .path.display())]
+    File {
+        verb: &'static str,
+        path: PathBuf,
+        cause: io::Error,
+    },
+    #[error(transparent)]
+    Write(#[from] WriteError),
+}
+
+impl CiError {
+    pub(super) fn run(command: &Command, cause: io::Error) -> Self {
+        Self::Run {
+            command: command_line(command),
+            cause,
+        }
+    }
+
+    pub(super) fn file(
+        verb: &'static str,
+        path: impl Into<PathBuf>,
+    ) -> impl FnOnce(io::Error) -> Self {
+        move |cause| Self::File {
+            verb,
+            path: path.into(),
+            cause,
+        }
+    }
+}
+
+pub(super) fn command_line(command: &Command) -> String {
+    let words = std::iter::once(command.get_program()).chain(command.get_args());
+    let words: Vec<_> = words.map(std::ffi::OsStr::to_string_lossy).collect();
+    words.join(" ")
+}
+
+fn more_times(count: usize) -> String {
+    match count {
+        0 => String::new(),
+        1 => "; and once more".to_owned(),
+        _ => format!("; and {count} more times"),
+    }
+}

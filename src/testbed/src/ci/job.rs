@@ -1,0 +1,443 @@
+//! The steps of a job: start the servers, wait for them, verify the delays, run the test, judge it
+//! and clean up.
+
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+use std::os::unix::process::ExitStatusExt;
+use std::process::{Child, Command, ExitStatus};
+use std::time::{Duration, Instant};
+
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+
+use super::error::command_line;
+use super::results::{Results, Step, TestRun};
+use super::timeline::Player;
+use super::{CiError, Frontend, Subject};
+use crate::containers::Readiness;
+use crate::port::{Delays, Event, mismatch};
+use crate::verification::{Listener, measure_in_force};
+use longhaul_measure::{Tolerance, Verdict};
+use longhaul_network::intended::Intended;
+use longhaul_network::timeline::{Tables, write_moment};
+
+const TICK: Duration = Duration::from_millis(20);
+
+/// Interval between health checks of the services.
+const HEALTH_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Maximum number of attempts to get a conclusive measurement. On a busy machine, some are
+/// inconclusive.
+const ATTEMPTS: u32 = 3;
+
+/// Exit code after `--timeout`, the same as that of `timeout(1)`.
+const TIMED_OUT: u8 = 124;
+
+#[derive(Debug)]
+pub struct JobConfig {
+    /// The test and its arguments.
+    pub command: Vec<OsString>,
+    pub delays: Delays,
+    pub timeline: Option<Tables>,
+    pub tolerance: Tolerance,
+    pub timeout: Option<Duration>,
+    /// Timeout for the servers to become ready.
+    pub wait_timeout: Duration,
+}
+
+impl JobConfig {
+    /// Returns the delays of every file that the job uses.
+    pub fn all_delays(&self) -> impl Iterator<Item = Delays> {
+        let files = self.timeline.iter().flat_map(Tables::files);
+        std::iter::once(self.delays.clone()).chain(files.map(|file| self.step_delays(file.clone())))
+    }
+
+    fn step_delays(&self, (place, table): (String, Intended)) -> Delays {
+        Delays {
+            table,
+            place,
+            backends: self.delays.backends.clone(),
+        }
+    }
+}
+
+/// One run of a test against a subject.
+pub struct Job<'a> {
+    config: &'a JobConfig,
+    subject: &'a mut dyn Subject,
+    frontend: &'a dyn Frontend,
+    results: &'a mut Results,
+    /// The largest number of nodes that had delays at once.
+    max_nodes: usize,
+    /// The notes on readiness that have been printed.
+    notes: BTreeSet<String>,
+}
+
+/// The reason why a job ends early.
+enum Stop {
+    Signal(u8),
+    Error(CiError),
+}
+
+impl<E: Into<CiError>> From<E> for Stop {
+    fn from(error: E) -> Self {
+        Self::Error(error.into())
+    }
+}
+
+/// Signals a child, which may have exited already.
+fn signal_child(child: &Child, signal: Signal) {
+    if let Ok(pid) = i32::try_from(child.id()) {
+        let _ = kill(Pid::from_raw(pid), signal);
+    }
+}
+
+impl<'a> Job<'a> {
+    pub fn new(
+        config: &'a JobConfig,
+        subject: &'a mut dyn Subject,
+        frontend: &'a dyn Frontend,
+        results: &'a mut Results,
+    ) -> Self {
+        Self {
+            config,
+            subject,
+            frontend,
+            results,
+            max_nodes: 0,
+            notes: BTreeSet::new(),
+        }
+    }
+
+    /// Runs all steps, and returns the exit code.
+    pub fn run(mut self) -> Result<u8, CiError> {
+        let outcome = match self.run_steps() {
+            Ok(code) => Ok(code),
+            Err(Stop::Signal(signal)) => Ok(128 + signal),
+            Err(Stop::Error(error)) => Err(error),
+        };
+        self.results.crashes = self.subject.crashes().map(<[_]>::to_vec);
+        match (outcome, self.subject.clean_up(self.frontend)) {
+            (Ok(0), Err(error)) => Err(error),
+            (outcome, Err(error)) => {
+                self.frontend.print(&format!("error: {error}"));
+                outcome
+            }
+            (outcome, Ok(())) => outcome,
+        }
+    }
+
+    fn run_steps(&mut self) -> Result<u8, Stop> {
+        self.start()?;
+        self.wait_until_ready()?;
+        self.watch(true)?;
+        for delays in self.config.all_delays() {
+            self.subject.check(&delays)?;
+        }
+        self.subject.complete(&self.config.delays)?;
+        self.prove()?;
+        let packets = self.delayed_packets()?;
+        let code = self.test()?;
+        self.watch(true)?;
+        self.results.is_judged = true;
+        if self.results.gaps.is_empty()
+            && !packets.is_empty()
+            && packets == self.delayed_packets()?
+        {
+            let advice = self.subject.advice_without_packets();
+            self.frontend.print(&format!(
+                "note: no packet was delayed during the test; {advice}"
+            ));
+        }
+        match self.objection() {
+            Some(objection) if code == 0 => return Err(objection.into()),
+            Some(objection) => self.frontend.print(&format!("note: {objection}")),
+            None => {}
+        }
+        Ok(code)
+    }
+
+    /// Returns the number of packets that each node has delayed so far.
+    fn delayed_packets(&mut self) -> Result<Vec<u64>, CiError> {
+        let statuses = self.subject.target().testbed().statuses()?;
+        Ok(statuses
+            .iter()
+            .flatten()
+            .filter_map(|status| Some(status.traffic?.packets))
+            .collect())
+    }
+
+    /// Records and prints new gaps. Other events are printed once the test has started.
+    fn watch(&mut self, is_final: bool) -> Result<(), CiError> {
+        let has_started = self.results.test.is_some();
+        for event in self.subject.watch(is_final)? {
+            match event {
+                Event::Gap(gap) if has_started => {
+                    self.frontend.print(&format!("warning: {gap}"));
+                    self.results.gaps.push(gap);
+                }
+                Event::Gap(gap) => {
+                    self.frontend
+                        .print(&format!("note: before the test: {gap}"));
+                    self.results.gaps_before_test.push(gap);
+                }
+                Event::Note(note) if has_started => self.frontend.print(&note),
+                Event::Note(_) => {}
+            }
+        }
+        self.max_nodes = self.max_nodes.max(self.subject.target().nodes().len());
+        Ok(())
+    }
+
+    /// Waits briefly for a signal, then checks the subject for changes.
+    fn tick(&mut self) -> Result<(), Stop> {
+        if let Some(signal) = self.frontend.wait_for_signal(TICK) {
+            return Err(Stop::Signal(signal));
+        }
+        Ok(self.watch(false)?)
+    }
+
+    /// Runs a command to completion while watching the subject, calling `on_tick` periodically.
+    /// Signals to this process are forwarded to the command.
+    fn supervise(
+        &mut self,
+        command: &mut Command,
+        mut on_tick: impl FnMut(&mut Self, &Child) -> Result<(), CiError>,
+    ) -> Result<ExitStatus, Stop> {
+        let mut child = command
+            .spawn()
+            .map_err(|cause| CiError::run(command, cause))?;
+        let mut stop = None;
+        loop {
+            // Check for signals first: a signal from the terminal also ends the command.
+            let outcome = self.tick().and_then(|()| Ok(on_tick(self, &child)?));
+            if let Err(reason) = outcome {
+                match reason {
+                    Stop::Signal(number) => {
+                        let signal = Signal::try_from(i32::from(number));
+                        signal_child(&child, signal.unwrap_or(Signal::SIGTERM));
+                    }
+                    Stop::Error(_) if stop.is_none() => signal_child(&child, Signal::SIGTERM),
+                    Stop::Error(_) => {}
+                }
+                stop.get_or_insert(reason);
+            }
+            if let Some(status) = child
+                .try_wait()
+                .map_err(|cause| CiError::run(command, cause))?
+            {
+                return stop.map_or(Ok(status), Err);
+            }
+        }
+    }
+
+    fn start(&mut self) -> Result<(), Stop> {
+        let Some(mut command) = self.subject.begin(&self.config.delays)? else {
+            return Ok(());
+        };
+        self.frontend.prepare_tool(&mut command);
+        let status = self.supervise(&mut command, |_, _| Ok(()))?;
+        if status.success() {
+            return Ok(());
+        }
+        // Prefer the error of a failed service, which is more informative.
+        self.awaited()?;
+        let command = command_line(&command);
+        Err(CiError::Start { command, status }.into())
+    }
+
+    /// Describes a server that is not ready yet, if there is one. Fails if a server has failed.
+    fn awaited(&mut self) -> Result<Option<String>, CiError> {
+        match self.subject.readiness()? {
+            Readiness::Waiting(why) => Ok(Some(why)),
+            Readiness::Failed(why, log) => {
+                for line in log {
+                    self.frontend.print(&format!("  | {line}"));
+                }
+                Err(CiError::ServerFailed(why))
+            }
+            Readiness::Ready(notes) => {
+                for note in notes {
+                    if self.notes.insert(note.clone()) {
+                        self.frontend.print(&note);
+                    }
+                }
+                Ok(None)
+            }
+        }
+    }
+
+    fn wait_until_ready(&mut self) -> Result<(), Stop> {
+        let waited = self.config.wait_timeout;
+        let deadline = Instant::now() + waited;
+        let mut last = String::new();
+        while let Some(why) = self.awaited()? {
+            if Instant::now() >= deadline {
+                return Err(CiError::NotReady { why, waited }.into());
+            }
+            if why != last {
+                self.frontend.print(&format!("waiting: {why}"));
+                last = why;
+            }
+            let next = Instant::now() + HEALTH_INTERVAL;
+            while Instant::now() < next {
+                self.tick()?;
+            }
+        }
+        Ok(())
+    }
+
+    fn settle(&mut self) -> Result<(), Stop> {
+        self.watch(true)?;
+        self.tick()
+    }
+
+    /// Measures the delays between the running nodes, and fails unless they are within tolerance.
+    fn prove(&mut self) -> Result<(), Stop> {
+        let listener = Listener {
+            steps: &|_, _| {},
+            begins: &|_| {},
+            is_interrupted: &|| false,
+        };
+        for _ in 0..ATTEMPTS {
+            self.settle()?;
+            let names = self.subject.target().names();
+            if names.len() < 2 {
+                self.frontend.print(
+                    "note: no two nodes run yet, so there is no path to measure before the test",
+                );
+                return Ok(());
+            }
+            let awake = self.subject.target().keep_awake()?;
+            let result = measure_in_force(
+                self.subject.target(),
+                |applied| self.frontend.measure_options(applied),
+                self.config.tolerance,
+                &listener,
+            );
+            drop(awake);
+            self.settle()?;
+            // Check the services before the result: one that failed or finished during the
+            // measurement would explain an error.
+            self.wait_until_ready()?;
+            self.subject.check(&self.config.delays)?;
+            if self.subject.target().names() != names {
+                continue;
+            }
+            let result = result?;
+            self.results.measurement = Some(self.frontend.report(&result));
+            match result.comparison.verdict {
+                Verdict::Pass => {
+                    self.results.is_proved = true;
+                    return Ok(());
+                }
+                Verdict::Fail => return Err(CiError::OutOfTolerance.into()),
+                Verdict::NotMeasured => {}
+            }
+        }
+        Err(CiError::Inconclusive(ATTEMPTS).into())
+    }
+
+    /// Runs the test, and returns its exit code.
+    fn test(&mut self) -> Result<u8, Stop> {
+        let mut argv = self.subject.launcher();
+        argv.extend_from_slice(&self.config.command);
+        let mut command = self.frontend.test_command(&argv);
+        command.envs(self.subject.environment());
+        let mut player = Player::new(self.config.timeline.as_ref());
+        self.results.test = Some(TestRun::default());
+        self.switch_if_due(&mut player, None)?;
+        let started = Instant::now();
+        let mut has_timed_out = false;
+        let status = self.supervise(&mut command, |job, child| {
+            if let Some(limit) = job.config.timeout
+                && started.elapsed() >= limit
+                && !has_timed_out
+            {
+                let limit = humantime::format_duration(limit);
+                job.frontend
+                    .print(&format!("the test has run for {limit}: ending it"));
+                has_timed_out = true;
+                signal_child(child, Signal::SIGTERM);
+            }
+            job.switch_if_due(&mut player, Some(started))
+        });
+        self.note_steps_not_reached(player);
+        let status = status?;
+        let code = status
+            .signal()
+            .map_or(status.code(), |signal| Some(128 + signal));
+        let code = code.and_then(|code| u8::try_from(code).ok()).unwrap_or(2);
+        let code = if has_timed_out { TIMED_OUT } else { code };
+        self.results.test = Some(TestRun {
+            exit_code: Some(code),
+            duration: started.elapsed(),
+            has_timed_out,
+        });
+        Ok(code)
+    }
+
+    /// Applies the step that is due. `started` is `None` just before the start of the test.
+    fn switch_if_due(
+        &mut self,
+        player: &mut Player,
+        started: Option<Instant>,
+    ) -> Result<(), CiError> {
+        let elapsed = || started.map_or(Duration::ZERO, |started| started.elapsed());
+        let Some((switch, timeline)) = player.due(elapsed()).zip(self.config.timeline.as_ref())
+        else {
+            return Ok(());
+        };
+        let next = self
+            .config
+            .step_delays(timeline.table(switch.step).map_err(mismatch)?);
+        self.subject.target().follow(&next)?;
+        self.watch(false)?;
+        self.results.steps.push(Step {
+            switch,
+            applied: Some(elapsed()),
+        });
+        self.frontend.print(&format!(
+            "timeline: +{} step {} ({})",
+            write_moment(switch.at),
+            switch.step + 1,
+            next.place
+        ));
+        Ok(())
+    }
+
+    fn note_steps_not_reached(&mut self, player: Player) {
+        let rest = player.not_reached();
+        if let Some(first) = rest.first() {
+            self.frontend.print(&format!(
+                "note: the test ended before step {} of {} of the timeline, which was due at +{}",
+                first.step + 1,
+                first.step + rest.len(),
+                write_moment(first.at)
+            ));
+        }
+        self.results
+            .steps
+            .extend(rest.into_iter().map(|switch| Step {
+                switch,
+                applied: None,
+            }));
+    }
+
+    /// Returns the reason why the test proves nothing, if there is one.
+    fn objection(&self) -> Option<CiError> {
+        if let [first, others @ ..] = self.results.gaps.as_slice() {
+            return Some(CiError::Gaps {
+                first: first.clone(),
+                others: others.len(),
+            });
+        }
+        if let Some([first, others @ ..]) = self.subject.crashes() {
+            return Some(CiError::Crashes {
+                first: first.clone(),
+                others: others.len(),
+            });
+        }
+        (self.max_nodes < 2).then_some(CiError::NothingDelayed)
+    }
+}

@@ -1,0 +1,88 @@
+//! The sequence of `longhaul ci`: start a system with delays, prove them, run a test, and judge
+//! whether its result can be trusted.
+//!
+//! A [`Job`] runs the same steps for every [`Subject`], and reaches the terminal and the signals of
+//! its process through a [`Frontend`].
+
+mod compose;
+mod error;
+mod job;
+mod lab;
+mod results;
+mod timeline;
+
+use std::ffi::OsString;
+use std::process::Command;
+use std::time::Duration;
+
+pub use self::compose::{CI_PROJECT_VARIABLE, ComposeOptions, ComposeSubject};
+pub use self::error::CiError;
+pub use self::job::{Job, JobConfig};
+pub use self::lab::LabSubject;
+pub use self::results::{Results, remove_earlier};
+
+use crate::containers::Readiness;
+use crate::port::{Delays, Event, Target};
+use crate::verification::InForce;
+use crate::{MeasureOptions, TestbedError};
+use longhaul_matrix::DelayMatrix;
+
+/// The program that runs a job.
+pub trait Frontend {
+    /// Shows a status line.
+    fn print(&self, line: &str);
+
+    /// Waits up to `timeout` for a termination signal, and returns its number.
+    fn wait_for_signal(&self, timeout: Duration) -> Option<u8>;
+
+    /// Prepares a tool such as Compose, whose output must not mix with that of the test.
+    fn prepare_tool(&self, command: &mut Command);
+
+    /// Returns a command that runs the test `argv`, and forwards signals to all its processes.
+    fn test_command(&self, argv: &[OsString]) -> Command;
+
+    fn measure_options(&self, applied: &DelayMatrix) -> MeasureOptions;
+
+    /// Shows a measurement, and returns it as JSON.
+    fn report(&self, measurement: &InForce) -> String;
+}
+
+/// The system under test.
+pub trait Subject {
+    fn target(&mut self) -> &mut Target;
+
+    /// Prepares the start, and returns the command that starts the servers, if one is needed.
+    fn begin(&mut self, _delays: &Delays) -> Result<Option<Command>, TestbedError> {
+        Ok(None)
+    }
+
+    fn readiness(&self) -> Result<Readiness, TestbedError>;
+
+    /// Applies the delays that could not be applied before all servers were ready.
+    fn complete(&mut self, _delays: &Delays) -> Result<(), TestbedError> {
+        Ok(())
+    }
+
+    /// Fails unless `delays` fit the running nodes.
+    fn check(&self, delays: &Delays) -> Result<(), TestbedError>;
+
+    /// Returns the events since the last call. Slow checks may be skipped unless `is_final` is set.
+    fn watch(&mut self, is_final: bool) -> Result<Vec<Event>, TestbedError>;
+
+    /// Describes the servers that have ended unplanned, or returns `None` if such ends cannot be
+    /// told from planned ones.
+    fn crashes(&self) -> Option<&[String]> {
+        None
+    }
+
+    /// Returns the words that precede the test's command line.
+    fn launcher(&self) -> Vec<OsString>;
+
+    /// Returns the variables by which the test's commands find the system.
+    fn environment(&self) -> Vec<(&'static str, OsString)>;
+
+    /// Returns advice for a test during which no packet was delayed.
+    fn advice_without_packets(&self) -> &'static str;
+
+    fn clean_up(&mut self, frontend: &dyn Frontend) -> Result<(), CiError>;
+}

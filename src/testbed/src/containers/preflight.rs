@@ -1,0 +1,79 @@
+//! Finds the mistakes that would fail a job, before its project is started.
+
+use super::command::Compose;
+use super::engine;
+use crate::inventory::Engine;
+use crate::port::{Delays, is_positional, mismatch, missing_entry};
+use crate::{ErrorKind, TestbedError};
+use longhaul_network::intended::{Member, find_region};
+
+impl Compose {
+    /// Fails if this user certainly cannot enter the project's containers: they belong to root's
+    /// Docker, and this process has no capabilities.
+    pub(crate) fn check_rights(&self) -> Result<(), TestbedError> {
+        let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+        let is_unprivileged = status
+            .lines()
+            .any(|line| line == "CapEff:\t0000000000000000");
+        // Another command line may select another engine.
+        let is_docker = matches!(&*self.program(), "docker compose" | "docker-compose");
+        if is_unprivileged && is_docker && is_docker_rootful() {
+            return Err(TestbedError::new(
+                ErrorKind::Unsupported,
+                "this user may not enter the networks of Docker's containers; run longhaul as root: \
+                 `sudo longhaul ci --user \"$USER\" …` still runs the test as you",
+            ));
+        }
+        Ok(())
+    }
+
+    /// Fails if `delays` lack the region of this machine or of a service that `up` starts. Returns
+    /// notes on the other `members` without an entry, which are harmless while they send nothing.
+    pub fn check_regions(
+        &self,
+        members: &[Member],
+        delays: &Delays,
+    ) -> Result<Vec<String>, TestbedError> {
+        let Delays { table, place, .. } = delays;
+        let names = table.matrix().names();
+        let entries = table.entries(members);
+        let has_a_region = members
+            .iter()
+            .filter_map(|member| member.region.as_ref())
+            .any(|region| find_region(names, region).is_some());
+        // A table of containers is checked once they run.
+        if !has_a_region && (is_positional(names) || entries.iter().any(Option::is_some)) {
+            return Ok(Vec::new());
+        }
+        let mut notes = Vec::new();
+        for (member, entry) in members.iter().zip(entries) {
+            let service = member.service.as_ref();
+            if entry.is_some() || service.is_some_and(|name| !self.starting.contains(name)) {
+                continue;
+            }
+            if member.region.is_some() {
+                return Err(mismatch(missing_entry(member, table, place)));
+            }
+            notes.push(format!(
+                "note: `{}` has no region, so the job fails if it uses the network; label it, or add --default-region",
+                member.name
+            ));
+        }
+        Ok(notes)
+    }
+}
+
+fn is_docker_rootful() -> bool {
+    engine::succeed(
+        Engine::Docker,
+        &[
+            "info",
+            "--format",
+            "{{.ServerVersion}} {{.SecurityOptions}}",
+        ],
+    )
+    // Without a server, the version is empty.
+    .is_ok_and(|info| {
+        info.starts_with(|first: char| first.is_ascii_digit()) && !info.contains("rootless")
+    })
+}

@@ -1,0 +1,138 @@
+//! Tests of `longhaul ci --lab`, and of the warnings of `lab run`.
+
+use std::fs;
+
+use serde_json::{Value, json};
+
+use super::host::assert_no_process;
+use super::until_eof::write_lab;
+use super::user::{User, describe};
+
+/// Makes the server on `b` exit with 3, and waits until it has.
+const CRASH: &str = "./longhaul lab exec a -- bash ask b 3 || true
+until ./longhaul lab programs | grep -q 'code 3'; do sleep 0.05; done";
+
+struct Job {
+    stdout: String,
+    stderr: String,
+    summary: Value,
+    junit: String,
+}
+
+/// Runs a job that must exit with `code`. The tolerance allows for a busy machine.
+fn ci(user: &User, options: &str, script: &str, code: i32) -> Job {
+    let options = format!("ci --out out --probes 5 --tolerance 0%,19ms --lab {options} -- sh -ec");
+    let arguments: Vec<&str> = options.split(' ').chain([script]).collect();
+    let output = user.run(&arguments);
+    assert_eq!(output.status.code(), Some(code), "{}", describe(&output));
+    assert_no_process(user.folder());
+    let read = |name| fs::read_to_string(user.folder().join("out").join(name)).unwrap();
+    Job {
+        stdout: String::from_utf8(output.stdout).unwrap(),
+        stderr: String::from_utf8(output.stderr).unwrap(),
+        summary: read("ci.json").parse().unwrap(),
+        junit: read("junit.xml"),
+    }
+}
+
+#[test]
+fn job_on_a_node_passes_with_planned_faults() {
+    for user in User::all() {
+        write_lab(&user);
+        let script = "hostname; ./longhaul lab restart db --on b >&2; bash ask b count";
+        let job = ci(&user, "lab.yaml --on a", script, 0);
+        assert_eq!(job.stdout, "a\n2\n");
+        assert_eq!(job.summary["proved"], true);
+        assert!(
+            job.junit
+                .contains(r#"tests="5" failures="0" errors="0" skipped="0""#)
+        );
+        let log = fs::read_to_string(user.folder().join("out/lab-logs/db-b.log"));
+        assert_eq!(log.unwrap(), "listening\nlistening\n");
+        assert!(!user.folder().join("runs").exists());
+    }
+}
+
+#[test]
+fn gaps_and_crashes_fail_a_passing_test() {
+    let user = User::all().pop().unwrap();
+    write_lab(&user);
+    let gap = "./longhaul clear; ./longhaul apply net.csv";
+    let job = ci(&user, "net.csv", gap, 2);
+    for node in ["a", "b"] {
+        assert!(
+            job.junit.contains(&format!("`{node}` has lost its delays")),
+            "{}",
+            job.junit
+        );
+    }
+    let job = ci(&user, "lab.yaml", CRASH, 2);
+    assert_eq!(job.summary["gaps"], json!([]));
+    assert!(
+        job.junit
+            .contains(r#"keep running"><failure message="program `db` on `b`"#),
+        "{}",
+        job.junit
+    );
+
+    let warnings = user.fail(
+        &[
+            "lab",
+            "run",
+            "lab.yaml",
+            "--",
+            "sh",
+            "-ec",
+            &format!("{gap}; {CRASH}"),
+        ],
+        0,
+    );
+    assert!(warnings.contains("`a` has lost its delays"), "{warnings}");
+    assert!(
+        warnings.contains("warning: program `db` on `b`"),
+        "{warnings}"
+    );
+}
+
+#[test]
+fn failure_and_timeout_keep_their_codes() {
+    let user = User::all().pop().unwrap();
+    write_lab(&user);
+    ci(&user, "net.csv", "./longhaul clear; exit 7", 7);
+    let job = ci(&user, "net.csv --on b --timeout 1s", "sleep 100", 124);
+    assert_eq!(job.summary["test"]["timed_out"], true);
+    let job = ci(&user, "net.csv --on c", "true", 2);
+    assert!(job.stderr.contains("no node `c`"), "{}", job.stderr);
+}
+
+#[test]
+fn timeline_is_played_and_recorded() {
+    let user = User::all().pop().unwrap();
+    write_lab(&user);
+    user.write(
+        "loss.csv",
+        "time,from,to,loss\n0,a,b,100%\n2,a,b,0%\n900,a,b,1%\n",
+    );
+    let script = "until ping -4 -c 1 -W 1 b; do :; done";
+    let job = ci(
+        &user,
+        "net.csv --on a --timeline loss.csv --timeout 1m",
+        script,
+        0,
+    );
+    let (_, round_trip) = job.stdout.split_once("time=").unwrap();
+    let round_trip: f64 = round_trip.split(' ').next().unwrap().parse().unwrap();
+    assert!(round_trip >= 40.0, "{}", job.stdout);
+    assert!(job.summary["test"]["seconds"].as_f64().unwrap() >= 2.0);
+    let steps = &job.summary["timeline"]["steps"];
+    assert!(steps[1]["applied_seconds"].as_f64().unwrap() >= 2.0);
+    assert_eq!(
+        steps[2],
+        json!({"step": 3, "due_seconds": 900.0, "applied_seconds": null})
+    );
+    assert!(
+        job.stderr.contains("ended before step 3 of 3"),
+        "{}",
+        job.stderr
+    );
+}
