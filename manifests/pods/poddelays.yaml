@@ -111,8 +111,12 @@ spec:
                         description: In place of these, in the form of longhaul's session protocol.
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
+                rules:
+                  description: The changes of `longhaul set` and `longhaul partition`, which write this field.
+                  type: string
+                  maxLength: 1000000
                 overrides:
-                  description: Paths that `longhaul set` has changed. An end is a region or pod:NAMESPACE/NAME; later entries win.
+                  description: Paths that replace those above. An end is a region or pod:NAMESPACE/NAME; later entries win.
                   type: array
                   maxItems: 10000
                   x-kubernetes-list-type: atomic

@@ -190,8 +190,20 @@ const GROUPS: [(&str, &[&str]); 5] = [
     (
         "Latencies between nodes",
         &[
-            "verify", "lab", "apply", "set", "replay", "measure", "watch", "status", "clear",
-            "matrix", "example", "doctor",
+            "verify",
+            "lab",
+            "apply",
+            "set",
+            "partition",
+            "heal",
+            "replay",
+            "measure",
+            "watch",
+            "status",
+            "clear",
+            "matrix",
+            "example",
+            "doctor",
         ],
     ),
     (

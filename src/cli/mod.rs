@@ -33,6 +33,7 @@ mod operate;
 mod outputs;
 mod own;
 mod panic;
+mod partition;
 mod place;
 mod plan;
 mod policies;
@@ -110,6 +111,8 @@ enum CliCommand {
     Lab(lab::LabArgs),
     Apply(operate::ApplyArgs),
     Set(Box<set::SetArgs>),
+    Partition(partition::PartitionArgs),
+    Heal(partition::HealArgs),
     Replay(replay::ReplayArgs),
     Measure(measure::MeasureArgs),
     Status(status::StatusArgs),
@@ -250,6 +253,8 @@ fn dispatch(command: CliCommand, out: &mut dyn Write) -> anyhow::Result<ExitCode
         CliCommand::Lab(args) => lab::run(args, out),
         CliCommand::Apply(args) => operate::run_apply(&args, out),
         CliCommand::Set(args) => set::run(&args, out),
+        CliCommand::Partition(args) => partition::run(&args, out),
+        CliCommand::Heal(args) => partition::run_heal(&args, out),
         CliCommand::Replay(args) => replay::run(&args, out),
         CliCommand::Measure(args) => measure::run(&args, out),
         CliCommand::Status(args) => status::run(&args, out),

@@ -180,9 +180,10 @@ pub(super) fn run(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
         rows,
         operations,
         backend_note,
+        notes,
         ..
     } = target.change(&Change::Set(args.rule()?), &regions)?;
-    if let Some(note) = backend_note {
+    for note in notes.iter().chain(&backend_note) {
         eprintln!("note: {note}");
     }
     if args.clear || args.up.or(args.down).is_some() || args.to.is_none() {

@@ -11,12 +11,12 @@ use super::json::JsonText;
 use super::kube::{KubeMatrixArgs, without_address};
 use super::print::{self, json_instead};
 use super::target::TargetArgs;
-use super::{hold, set};
+use super::{hold, partition, set};
 use longhaul_agent::protocol::{NodeStatus, ReplayPhase, ReplayProgress};
 use longhaul_core::formats;
 use longhaul_core::topology::Node;
 use longhaul_core::wording::OneLine;
-use longhaul_network::intended::SetPath;
+use longhaul_network::intended::{Rules, Scope, SetPath};
 use longhaul_report::replay::{gap_text, rfc3339};
 use longhaul_shaping::{RowPath, beyond_delay};
 use longhaul_testbed::judgement::{drops_note, link_lines};
@@ -72,6 +72,8 @@ pub(super) fn run(args: &StatusArgs, out: &mut dyn Write) -> anyhow::Result<Exit
         *message = without_address(message).to_owned();
     }
     let nodes = nodes.as_slice();
+    let rules = target.rules()?;
+    let set_paths = set_paths(&target.scope(), &rules, &statuses);
     let reachable: Vec<NodeStatus> = statuses.iter().flatten().cloned().collect();
     let wrong = statuses.len()
         - reachable
@@ -85,7 +87,7 @@ pub(super) fn run(args: &StatusArgs, out: &mut dyn Write) -> anyhow::Result<Exit
             .zip(&statuses)
             .map(|(node, status)| (node.name.to_string(), document(status, nodes)))
             .collect();
-        let set: Vec<Value> = set_paths(nodes, &statuses)
+        let set: Vec<Value> = set_paths
             .iter()
             .map(|path| set::document(path, nodes))
             .collect();
@@ -94,6 +96,7 @@ pub(super) fn run(args: &StatusArgs, out: &mut dyn Write) -> anyhow::Result<Exit
             .map(set::SetDownlink::document)
             .collect();
         let mut status = json!({ target.identity.kind: target.identity.name, "nodes": all, "set_by_hand": set, "downlinks_set_by_hand": downlinks });
+        status["partitions"] = json!(rules.partitions().collect::<Vec<_>>());
         if !activity.is_empty() {
             status["activity"] = json!(activity);
         }
@@ -122,7 +125,8 @@ pub(super) fn run(args: &StatusArgs, out: &mut dyn Write) -> anyhow::Result<Exit
         known.filter_map(|(node, status)| Some((node, status.as_ref().ok()?))),
     ));
     lines.extend(replay_lines(nodes, &statuses));
-    lines.extend(set_lines(nodes, &statuses));
+    lines.extend(set_lines(&set_paths, nodes, &statuses));
+    lines.extend(partition::lines(&rules));
     lines.extend(survey.kept);
     lines.extend(
         survey
@@ -139,8 +143,12 @@ pub(super) fn run(args: &StatusArgs, out: &mut dyn Write) -> anyhow::Result<Exit
 }
 
 /// Lists the paths and downlinks overridden with `longhaul set`, under a heading.
-fn set_lines(nodes: &[Node], statuses: &[Result<NodeStatus, String>]) -> Vec<String> {
-    let mut lines = set::lines(&set_paths(nodes, statuses), nodes);
+fn set_lines(
+    paths: &[SetPath],
+    nodes: &[Node],
+    statuses: &[Result<NodeStatus, String>],
+) -> Vec<String> {
+    let mut lines = set::lines(paths, nodes);
     lines.extend(
         set_downlinks(nodes, statuses)
             .iter()
@@ -164,12 +172,25 @@ fn set_downlinks(nodes: &[Node], statuses: &[Result<NodeStatus, String>]) -> Vec
 }
 
 /// Returns the paths of all nodes that were overridden with `longhaul set`.
-fn set_paths(nodes: &[Node], statuses: &[Result<NodeStatus, String>]) -> Vec<SetPath> {
+fn set_paths(
+    scope: &Scope,
+    rules: &Rules,
+    statuses: &[Result<NodeStatus, String>],
+) -> Vec<SetPath> {
+    let uncut = rules
+        .partitions()
+        .next()
+        .map(|_| rules.without_partitions());
     statuses
         .iter()
         .enumerate()
         .filter_map(|(from, status)| Some((from, status.as_ref().ok()?)))
-        .flat_map(|(from, status)| status.row.set_paths(nodes, from))
+        .flat_map(|(from, status)| match &uncut {
+            Some(rules) => rules
+                .row(scope, from, &status.row)
+                .set_paths(&scope.nodes, from),
+            None => status.row.set_paths(&scope.nodes, from),
+        })
         .collect()
 }
 

@@ -2,11 +2,13 @@
 
 use std::fs::File;
 use std::path::PathBuf;
-use std::process::Child;
+use std::process::{Child, Command};
+use std::sync::atomic::{AtomicU8, Ordering};
 
+use longhaul_harness::contract::sequences::{self, Hold, Mesh, Step};
 use longhaul_harness::contract::{self, Subject};
 
-use super::ci::{WEB, run, shop};
+use super::ci::{DB, WEB, run, shop};
 use super::engine::Engine;
 use super::in_own_namespaces;
 
@@ -71,4 +73,43 @@ fn wrong_namespace_is_not_modified() {
         assert!(engine.ping_ms("bystander", "shop-web-1") < 20.0);
         engine.assert_clean();
     });
+}
+
+const CONTAINERS: [&str; 3] = ["shop-web-1", "shop-web-2", "shop-db-1"];
+
+impl Mesh for Engine {
+    fn nodes(&self) -> [(&'static str, &'static str); 3] {
+        [("web-1", "eu"), ("web-2", "eu"), ("db", "us")]
+    }
+
+    fn ping_command(&self, from: usize, to: usize) -> (Command, String) {
+        (
+            self.command_in(CONTAINERS[from], "ping"),
+            self.address(CONTAINERS[to]).to_owned(),
+        )
+    }
+
+    /// A container comes back with an address that none has had.
+    fn set_running(&mut self, node: usize, is_running: bool) {
+        static NEXT_ADDRESS: AtomicU8 = AtomicU8::new(10);
+        if !is_running {
+            return self.exit(CONTAINERS[node], 0);
+        }
+        let number = ("com.docker.compose.container-number", ["1", "2", "1"][node]);
+        let labels = [if node == 2 { &DB[..] } else { &WEB[..] }, &[number]].concat();
+        let address = format!("10.77.0.{}", NEXT_ADDRESS.fetch_add(1, Ordering::Relaxed));
+        Self::start(self, CONTAINERS[node], &address, &labels);
+    }
+}
+
+#[test]
+fn sequences_with_restarts_agree_with_the_model() {
+    in_own_namespaces(|| {
+        sequences::check(&mut shop(), Hold::Attached, &[Step::Stop, Step::Start], 2);
+    });
+}
+
+#[test]
+fn sequences_with_timelines_agree_with_the_model() {
+    in_own_namespaces(|| sequences::check(&mut shop(), Hold::Detached, &[Step::Timeline], 1));
 }

@@ -269,13 +269,21 @@ impl Engine {
             .map(|(pid, _)| pid)
     }
 
-    pub(super) fn run_in(&self, name: &str, command: &str) -> String {
+    pub(super) fn address(&self, name: &str) -> &str {
+        &self.containers[name].address
+    }
+
+    pub(super) fn command_in(&self, name: &str, command: &str) -> Command {
         let pid = self.containers[name].process.id();
-        let output = Command::new("nsenter")
+        let mut nsenter = Command::new("nsenter");
+        nsenter
             .arg(format!("--net=/proc/{pid}/ns/net"))
-            .args(command.split(' '))
-            .output()
-            .unwrap();
+            .args(command.split(' '));
+        nsenter
+    }
+
+    pub(super) fn run_in(&self, name: &str, command: &str) -> String {
+        let output = self.command_in(name, command).output().unwrap();
         String::from_utf8(output.stdout).unwrap()
     }
 

@@ -2,8 +2,9 @@
 
 use std::fs::{self, File};
 use std::path::PathBuf;
-use std::process::Child;
+use std::process::{Child, Command};
 
+use longhaul_harness::contract::sequences::{self, Hold, Mesh, Step};
 use longhaul_harness::contract::{self, Subject};
 
 use super::bridged_nodes::v4;
@@ -57,5 +58,62 @@ fn hosts_satisfy_testbed_contract() {
         fixture.write("edge.yaml", &format!("{first_two}\n"));
         fixture.reversed("edge.yaml", "reversed.yaml");
         contract::check(&mut fixture);
+    });
+}
+
+impl Mesh for Fixture {
+    fn nodes(&self) -> [(&'static str, &'static str); 3] {
+        ["n1", "n2", "n3"].map(|name| (name, name))
+    }
+
+    fn ping_command(&self, from: usize, to: usize) -> (Command, String) {
+        (self.command_on(from, "ping"), by_v4(to))
+    }
+
+    fn set_running(&mut self, node: usize, is_running: bool) {
+        if is_running {
+            self.boot(node);
+        } else {
+            self.shut_down(node);
+        }
+    }
+}
+
+#[test]
+fn sequences_with_reboots_agree_with_the_model() {
+    in_own_namespaces(|| {
+        let mut fixture = Fixture::with_separate_kernels(3);
+        // Without `addresses`, those of a host that is down are unknown.
+        fixture.inventory("edge.yaml", by_v4, |_| "interface: eth0".to_owned());
+        sequences::check(&mut fixture, Hold::Attached, &[Step::Stop, Step::Start], 2);
+    });
+}
+
+#[test]
+fn sequences_with_timelines_agree_with_the_model() {
+    in_own_namespaces(|| {
+        let mut fixture = Fixture::new(3);
+        fixture.inventory("edge.yaml", by_v4, |host| {
+            format!("addresses: [{}]", v4(host))
+        });
+        sequences::check(&mut fixture, Hold::Detached, &[Step::Timeline], 1);
+    });
+}
+
+#[test]
+fn partition_does_not_cut_its_own_sessions() {
+    in_own_namespaces(|| {
+        let fixture = Fixture::new(3);
+        fixture.inventory("edge.yaml", by_v4, |host| {
+            format!("addresses: [{}]", v4(host))
+        });
+        fixture.write("net.csv", "0,1,1\n1,0,1\n1,1,0\n");
+        fixture.run_expecting(&["apply", "--hosts=edge.yaml", "net.csv", "--for=5m"], 0);
+        let refused = fixture.run_from(0, &["partition", "--hosts=edge.yaml", "n2"]);
+        let error = String::from_utf8_lossy(&refused.stderr);
+        assert!(error.contains("would cut this machine"), "{error}");
+        assert!(fixture.ping_ms(0, 1).is_finite());
+        let others = fixture.run_from(0, &["partition", "--hosts=edge.yaml", "n2", "n3"]);
+        assert!(others.status.success(), "{others:?}");
     });
 }

@@ -169,7 +169,7 @@ impl Fixture {
         fs::write(own.join("sshd_config"), config).unwrap();
         fs::write(
             own.join("boot"),
-            format!("00000000-0000-0000-0000-{host:012}\n"),
+            fs::read("/proc/sys/kernel/random/uuid").unwrap(),
         )
         .unwrap();
         let boot = "mount --bind \"$0/boot\" /proc/sys/kernel/random/boot_id && ";
@@ -212,6 +212,26 @@ impl Fixture {
             Signal::SIGKILL,
         );
         let _ = server.wait();
+    }
+
+    /// Ends the agent and the sshd of a host, as a shutdown does.
+    pub(crate) fn shut_down(&mut self, host: usize) {
+        self.end_server(host);
+        assert!(self.run_from(host, &["panic"]).status.success());
+    }
+
+    /// Starts a host again, with a new boot ID.
+    pub(crate) fn boot(&mut self, host: usize) {
+        self.serve(host, true);
+        self.servers.swap_remove(host).wait().unwrap();
+    }
+
+    /// Returns a command that runs `program` on a host, without ssh.
+    pub(crate) fn command_on(&self, host: usize, program: &str) -> Command {
+        let thread = self.bridged.nodes[host].pid;
+        let mut command = Command::new("nsenter");
+        command.args([&format!("--net=/proc/{thread}/ns/net"), program]);
+        command
     }
 
     /// Starts longhaul on the controller node, with its standard output in the file `stdout`.

@@ -171,7 +171,7 @@ fn detached_delays_can_be_managed_until_they_expire() {
 #[test]
 fn killed_client_leaves_no_delays() {
     in_own_namespaces(|| {
-        let fixture = Fixture::new(2);
+        let mut fixture = Fixture::new(2);
         fixture.inventory("edge.yaml", by_v4, addresses);
         fixture.write("net.csv", "0,30\n30,0\n");
         let log = fixture.path("applied.txt");
@@ -191,6 +191,8 @@ fn killed_client_leaves_no_delays() {
         holding.wait_for_output(&log, "Ctrl-C clears it");
         let all = holding.ssh_processes();
         assert_eq!(all.len(), 2);
+        // Otherwise the holder would connect again.
+        fixture.end_server(0);
         kill(all[0], Signal::SIGKILL).unwrap();
         let expected =
             "`n1` is lost: the connection was lost: ssh was killed; the others continue\n";

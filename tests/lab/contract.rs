@@ -2,8 +2,9 @@
 
 use std::fs::File;
 use std::path::PathBuf;
-use std::process::{Child, Stdio};
+use std::process::{Child, Command, Stdio};
 
+use longhaul_harness::contract::sequences::{self, Hold, Mesh, Step};
 use longhaul_harness::contract::{self, Subject};
 
 use super::user::User;
@@ -68,4 +69,28 @@ fn lab_meets_testbed_contract() {
     lab.0
         .succeed(&["lab", "up", "net.csv", "--name", "net", "--detach"]);
     contract::check(&mut lab);
+}
+
+impl Mesh for Lab {
+    fn nodes(&self) -> [(&'static str, &'static str); 3] {
+        ["a", "b", "c"].map(|name| (name, name))
+    }
+
+    fn ping_command(&self, from: usize, to: usize) -> (Command, String) {
+        let [from, to] = [from, to].map(|node| self.nodes()[node].0);
+        (
+            self.0.command(&["lab", "exec", from, "--", "ping"]),
+            to.to_owned(),
+        )
+    }
+}
+
+#[test]
+fn sequences_of_changes_agree_with_the_model() {
+    let mut lab = Lab(User::all().pop().unwrap());
+    lab.0
+        .write("net.csv", ",a,b,c\na,0,0,0\nb,0,0,0\nc,0,0,0\n");
+    lab.0
+        .succeed(&["lab", "up", "net.csv", "--name", "net", "--detach"]);
+    sequences::check(&mut lab, Hold::Detached, &[Step::Timeline], 2);
 }

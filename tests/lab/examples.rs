@@ -286,9 +286,21 @@ fn guide_examples_work() {
 }
 
 /// Commands whose examples need a running lab.
-const ON_A_LAB: [&str; 12] = [
-    "apply", "set", "replay", "measure", "status", "watch", "clear", "exec", "forward", "programs",
-    "reject", "down",
+const ON_A_LAB: [&str; 14] = [
+    "apply",
+    "set",
+    "partition",
+    "heal",
+    "replay",
+    "measure",
+    "status",
+    "watch",
+    "clear",
+    "exec",
+    "forward",
+    "programs",
+    "reject",
+    "down",
 ];
 
 #[test]

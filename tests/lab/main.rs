@@ -13,6 +13,7 @@ mod coverage;
 mod host;
 mod impaired;
 mod life;
+mod partition;
 mod ping;
 mod refusals;
 mod reject;

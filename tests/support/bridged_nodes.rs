@@ -45,7 +45,7 @@ type Job = Box<dyn FnOnce() + Send>;
 pub struct Node {
     jobs: Option<Sender<Job>>,
     thread: Option<JoinHandle<()>>,
-    pid: i32,
+    pub pid: i32,
 }
 
 impl Node {

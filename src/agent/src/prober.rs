@@ -1,8 +1,8 @@
 //! Runs a session's measurements with ICMP probes.
 
 use crate::failure::Failure;
-use crate::session::{Interrupt, Measuring};
-use longhaul_measure::{IcmpProber, ProbeOrder, ProbeReport, Prober, StopSignal};
+use crate::session::{Interrupt, Measuring, SpotChecker};
+use longhaul_measure::{IcmpProber, ProbeError, ProbeOrder, ProbeReport, Prober, StopSignal};
 
 /// Probes the paths from this node to its peers.
 pub(super) struct NodeProber {
@@ -26,5 +26,13 @@ impl Measuring for NodeProber {
 
     fn resume(&mut self) {
         self.stop.take_back();
+    }
+
+    fn spot_checker(&self) -> Option<SpotChecker> {
+        Some(|order| {
+            let stop =
+                StopSignal::new().map_err(|error| Failure::from(&ProbeError::Wait(error)))?;
+            Self { stop }.probe(order)
+        })
     }
 }

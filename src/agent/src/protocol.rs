@@ -317,6 +317,10 @@ pub struct Traffic {
     /// downlink.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub downlink_wait_ns: Option<u64>,
+    /// The time until cut paths have delivered their earlier packets, in nanoseconds; `None` if
+    /// they hold none. netem does not report this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cut_wait_ns: Option<u64>,
     /// Packets that left the user-space delay line more than a millisecond late, because the
     /// machine was too busy. netem does not report this.
     #[serde(default)]

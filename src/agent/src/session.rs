@@ -15,7 +15,7 @@ use super::replay::{lock, now_ns};
 use super::version::{FIRST_RELEASE, Protocols};
 use longhaul_core::units::Span;
 use longhaul_core::wording::excerpt;
-use longhaul_measure::{LargeOrder, ProbeOrder, ProbeReport, Sink, send_large};
+use longhaul_measure::{ProbeOrder, ProbeReport, Sink, send_large};
 use longhaul_shaping::{Abilities, BackendChoice, Row};
 
 pub trait NodeControl {
@@ -44,7 +44,14 @@ pub trait Measuring: Send + 'static {
     fn probe(&mut self, order: &ProbeOrder) -> Result<ProbeReport, Failure>;
     /// Clears a pending interrupt, so that it does not stop the next measurement.
     fn resume(&mut self);
+    /// Returns a prober that can run during a measurement. Without one, spot checks are queued.
+    #[doc(hidden)]
+    fn spot_checker(&self) -> Option<SpotChecker> {
+        None
+    }
 }
+
+pub(crate) type SpotChecker = fn(&ProbeOrder) -> Result<ProbeReport, Failure>;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Interrupt {
@@ -72,6 +79,7 @@ pub fn serve(
     let session = Arc::new(Session {
         output: Mutex::new(output),
         probing: Mutex::default(),
+        spot_checker: measuring.spot_checker(),
         interrupt,
     });
     let (sender, requests) = mpsc::channel();
@@ -99,6 +107,7 @@ fn thread(name: &str, stack: usize) -> std::thread::Builder {
 struct Session<W, I> {
     output: Mutex<W>,
     probing: Mutex<Probing>,
+    spot_checker: Option<SpotChecker>,
     interrupt: I,
 }
 
@@ -155,9 +164,16 @@ impl<W: Write + Send + 'static, I: Fn(Interrupt) + Send + Sync + 'static> Sessio
                 }
             };
             let response = match request {
-                // If the thread has panicked, that has been reported, and the client times out.
                 Request::Probe(order) => {
-                    let _ = measurements.send((id, Some(order)));
+                    match self.spot_checker.filter(|_| order.is_spot_check()) {
+                        Some(check) => self.answer_later(id, "spot check", move || {
+                            check(&order)
+                                .map(Box::new)
+                                .map_or_else(Response::Failed, Response::Probed)
+                        }),
+                        // A panic of the thread has been reported, and the client times out.
+                        None => drop(measurements.send((id, Some(order)))),
+                    }
                     continue;
                 }
                 Request::Ready => {
@@ -165,7 +181,9 @@ impl<W: Write + Send + 'static, I: Fn(Interrupt) + Send + Sync + 'static> Sessio
                     continue;
                 }
                 Request::SendLarge(order) => {
-                    self.send_large(id, order);
+                    self.answer_later(id, "large packets", move || {
+                        Response::LargeSent(send_large(&order))
+                    });
                     continue;
                 }
                 Request::FinishProbe { run } => {
@@ -196,15 +214,18 @@ impl<W: Write + Send + 'static, I: Fn(Interrupt) + Send + Sync + 'static> Sessio
         Ok(())
     }
 
-    /// Sends large test packets on a detached thread, because the test takes a long time if they
-    /// are lost.
-    fn send_large(self: &Arc<Self>, id: u64, order: LargeOrder) {
+    /// Answers a slow request on a detached thread.
+    fn answer_later(
+        self: &Arc<Self>,
+        id: u64,
+        name: &str,
+        work: impl FnOnce() -> Response + Send + 'static,
+    ) {
         let session = Arc::clone(self);
         // A write error is ignored, as the client then closes the input too.
-        let spawned = thread("large", 256 * 1024)
-            .spawn(move || drop(session.answer(id, Response::LargeSent(send_large(&order)))));
+        let spawned = thread(name, 256 * 1024).spawn(move || drop(session.answer(id, work())));
         if let Err(error) = spawned {
-            let message = format!("start a thread for large packets: {error}");
+            let message = format!("start a thread for {name}: {error}");
             let _ = self.answer(id, Response::Failed(message.into()));
         }
     }

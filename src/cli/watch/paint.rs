@@ -164,6 +164,9 @@ fn list_line(screen: &Screen, round: &Round, path: &PathResult, name_width: usiz
     if comparison.lacks(path) {
         return format!("!{name:name_width$} a node is missing");
     }
+    if path.is_cut() {
+        return format!(" {name:name_width$} cut as intended");
+    }
     let lost = if path.lost > 0 {
         format!(" {}/{} lost", path.lost, path.sent)
     } else {

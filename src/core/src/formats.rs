@@ -45,6 +45,10 @@ pub const STATUS: &str = "longhaul/status/v1";
 pub const SET: &str = "longhaul/set/v1";
 /// Format of `lab forward --json`.
 pub const LAB_FORWARD: &str = "longhaul/lab-forward/v1";
+/// Format of `partition --json`.
+pub const PARTITION: &str = "longhaul/partition/v1";
+/// Format of `heal --json`.
+pub const HEAL: &str = "longhaul/heal/v1";
 /// Format of `lab list --json`.
 pub const LABS: &str = "longhaul/labs/v1";
 /// Format of `lab programs --json` and of the program list in a lab's directory.

@@ -8,10 +8,12 @@ use serde_json::{Map, Value};
 
 use crate::kubectl::text;
 use crate::lifetime::resolved_spec;
-use crate::pod_delays::{PodDelaysSpec, RegionDelays, RegionPath};
+use crate::pod_delays::{PodDelaysSpec, RegionDelays, RegionPath, node};
 use crate::region_pod::{RegionPod, region_of};
+use crate::services::{Frontend, route};
 use crate::spec::{SpecError, parse_spec};
-use longhaul_shaping::{BackendChoice, Impairment, NetworkIntent, PathIntent};
+use longhaul_network::intended::{Member, Rules, Scope};
+use longhaul_shaping::{BackendChoice, Impairment, NetworkIntent, PathIntent, Row};
 
 /// Label with which a namespace allows `PodDelays` objects in other namespaces to delay its pods.
 pub(crate) const ALLOW_DELAYS: &str = "longhaul.dev/allow-delays";
@@ -29,9 +31,11 @@ struct Extras {
     #[serde(rename = "namespaces")]
     _namespaces: Vec<String>,
     overrides: Vec<RegionPath>,
+    /// The [`Rules`] as JSON text.
+    rules: Option<String>,
 }
 
-const EXTRAS: [&str; 3] = ["suspend", "namespaces", "overrides"];
+const EXTRAS: [&str; 4] = ["suspend", "namespaces", "overrides", "rules"];
 
 /// The validated spec of a `PodDelays` object.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,8 +46,9 @@ pub(crate) struct PodTask {
     pub(crate) end: Option<SystemTime>,
     pub(crate) is_suspended: bool,
     pub(crate) delays: RegionDelays,
-    /// Paths that `longhaul set` has changed. Later entries take precedence.
+    /// Paths that replace those of the regions, beneath the rules. Later entries take precedence.
     pub(crate) overrides: Vec<([String; 2], Impairment)>,
+    pub(crate) rules: Rules,
 }
 
 /// Returns the namespaces whose pods an object selects, even if the object is invalid. Its own
@@ -93,6 +98,12 @@ impl PodTask {
                 Err(cause) => Err(SpecError::Path { to: path.to, cause }),
             })
             .collect::<Result<_, _>>()?;
+        let rules = serde_json::from_str(extras.rules.as_deref().unwrap_or("{}"));
+        let rules = rules.map_err(|error| SpecError::Field {
+            field: "spec.rules".to_owned(),
+            cause: error.to_string(),
+            example: "; remove the field".to_owned(),
+        })?;
         Ok(Self {
             labels: spec.pods,
             namespaces: namespaces(object),
@@ -101,6 +112,7 @@ impl PodTask {
             is_suspended: extras.suspend,
             delays,
             overrides,
+            rules,
         })
     }
 
@@ -113,7 +125,56 @@ impl PodTask {
         !self.is_suspended && !self.has_expired(now)
     }
 
-    /// Returns the impairments of all paths between `pods`, including the overrides.
+    /// Returns `pods` with the names by which commands and rules select them.
+    pub(crate) fn scope(&self, pods: &[RegionPod]) -> Scope {
+        let mut scope = Scope {
+            entries: self.delays.regions().to_vec(),
+            ..Scope::default()
+        };
+        for pod in pods {
+            let mut node = node(pod);
+            if self.namespaces.len() > 1 {
+                let name = format!("{}.{}", pod.name, pod.namespace);
+                node.name = name.parse().unwrap_or(node.name);
+            }
+            scope.members.push(Member {
+                name: node.name.clone(),
+                service: None,
+                region: Some(pod.region.clone()),
+            });
+            scope.nodes.push(node);
+        }
+        scope
+    }
+
+    /// Returns the rows of the pods for which `is_wanted` holds, with the rules and Services.
+    pub(crate) fn rows(
+        &self,
+        pods: &[RegionPod],
+        frontends: &[Frontend],
+        is_wanted: impl Fn(&RegionPod) -> bool,
+    ) -> Vec<(RegionPod, Row)> {
+        let scope = self.scope(pods);
+        let mut base = self.network(pods);
+        let mut ruled =
+            (!self.rules.is_empty()).then(|| self.rules.on_network(&scope, base.clone()));
+        for network in ruled.iter_mut().chain([&mut base]) {
+            route(network, pods, frontends);
+        }
+        let wanted = pods.iter().enumerate().filter(|(_, pod)| is_wanted(pod));
+        let rows = wanted.map(|(from, pod)| {
+            let mut row = base.row(&scope.nodes, from);
+            if let Some(ruled) = &ruled {
+                row = ruled
+                    .row(&scope.nodes, from)
+                    .remembering(&row, &scope.nodes);
+            }
+            (pod.clone(), row)
+        });
+        rows.collect()
+    }
+
+    /// Returns the impairments of all paths between `pods`, with overrides but without rules.
     pub(crate) fn network(&self, pods: &[RegionPod]) -> NetworkIntent {
         let mut network = self.delays.network(pods);
         for (ends, impairment) in &self.overrides {

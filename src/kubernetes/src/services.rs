@@ -16,7 +16,7 @@ use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_core::units::Probability;
 use longhaul_rescheduler::cluster::{self, EndpointSlice};
 use longhaul_shaping::{
-    Impairment, Loss, NetworkIntent, PathIntent, PortRange, Row, Service, Side, Transport,
+    Impairment, Loss, NetworkIntent, PathIntent, PortRange, Row, Service, SetPath, Side, Transport,
 };
 
 /// A Service with a cluster IP.
@@ -203,6 +203,36 @@ fn set_port(path: &mut PathIntent, port: u16, side: Side, impairment: Impairment
     path.services.retain(|(known, _)| *known != service);
     path.services.push((service, impairment));
     path.services.sort_unstable_by_key(|(service, _)| *service);
+}
+
+/// Returns a note for each Service whose cluster IP can still lead a pod across a `cut` path, given
+/// the pods' `rows`.
+pub(crate) fn leaks(
+    pods: &[RegionPod],
+    frontends: &[Frontend],
+    rows: &[Row],
+    cut: &[SetPath],
+) -> Vec<String> {
+    let leaking = frontends.iter().filter(|frontend| {
+        cut.iter().any(|path| {
+            let is_backend = pods[path.to]
+                .addresses
+                .iter()
+                .any(|address| frontend.backends.contains_key(address));
+            is_backend
+                && frontend.addresses.iter().any(|address| {
+                    rows[path.from].pings_to(*address).loss != Loss::from(Probability::ONE)
+                })
+        })
+    });
+    leaking
+        .map(|Frontend { name, .. }| {
+            format!(
+                "requests to the cluster IP of service `{name}` can still reach backends behind \
+             the partition; use a headless service"
+            )
+        })
+        .collect()
 }
 
 /// Returns the source ports whose replies carry the whole round-trip delay on `path`.

@@ -5,11 +5,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::{fmt, io, process};
 
 use crate::broker::{self, Broker};
-use crate::network::Network;
+use crate::network::{self, Network};
 use crate::verification::{self, Settings};
 use crate::{Builder, Error, Impairment, Node, Verification, entry};
 use longhaul_core::topology::{self, NodeIndex};
-use longhaul_network::intended::Intended;
+use longhaul_network::intended::{Change, Intended};
 use longhaul_testbed::Testbed;
 use longhaul_testbed::lab::{Lab as Connection, LabOptions, NodeNamespaces, addressing};
 use longhaul_testbed::verification::apply_intended;
@@ -73,8 +73,8 @@ impl Lab {
                 connection: Connection::connect(&name).map_err(Error::testbed)?,
             }),
             control: Mutex::new(Control {
+                network: Network::new(intended, connection.nodes()),
                 connection,
-                network: Network::new(intended),
             }),
             name,
         })
@@ -110,7 +110,7 @@ impl Lab {
     /// or several of these separated by commas. On error, the network is left unchanged.
     pub fn impair(&self, a: &str, b: &str, impairment: &Impairment) -> Result<(), Error> {
         let rule = impairment.rule([a, b], true)?;
-        self.change(|network| network.impair(&rule))
+        self.change(Some(&Change::Set(rule)))
     }
 
     /// Changes the paths from `from` to `to` only. A loss of 100 % cuts that direction.
@@ -121,7 +121,7 @@ impl Lab {
         impairment: &Impairment,
     ) -> Result<(), Error> {
         let rule = impairment.rule([from, to], false)?;
-        self.change(|network| network.impair(&rule))
+        self.change(Some(&Change::Set(rule)))
     }
 
     /// Silently drops all packets between two groups of nodes, until [`heal`](Self::heal).
@@ -135,24 +135,19 @@ impl Lab {
     ) -> Result<(), Error> {
         let left = self.find_all(left)?;
         let right = self.find_all(right)?;
-        self.change(|network| network.partition(&left, &right))
+        let partition = network::partition(&self.nodes, &left, &right)?;
+        self.change(Some(&Change::Partition(partition)))
     }
 
     /// Removes all partitions. Impairments are kept, including those that were set during a
     /// partition.
     pub fn heal(&self) -> Result<(), Error> {
-        self.change(|network| {
-            network.heal();
-            Ok(())
-        })
+        self.change(Some(&Change::Heal(None)))
     }
 
     /// Restores the network to its state when the lab started.
     pub fn reset(&self) -> Result<(), Error> {
-        self.change(|network| {
-            network.reset();
-            Ok(())
-        })
+        self.change(None)
     }
 
     /// Measures every path and compares it with the configured impairments.
@@ -162,18 +157,13 @@ impl Lab {
     /// has disturbed are measured up to three times. Changes to the lab wait until this returns.
     pub fn verify(&self) -> Result<Verification, Error> {
         let mut control = lock(&self.control);
-        let intended = control.network.intended();
+        let intended = control.network.intended()?;
         verification::run(&mut control.connection, &intended, self.settings)
     }
 
-    fn change(&self, edit: impl FnOnce(&mut Network) -> Result<(), Error>) -> Result<(), Error> {
-        let mut control = lock(&self.control);
-        let mut network = control.network.clone();
-        edit(&mut network)?;
-        apply_intended(&mut control.connection, &network.intended(), &[])
-            .map_err(Error::testbed)?;
-        control.network = network;
-        Ok(())
+    fn change(&self, change: Option<&Change>) -> Result<(), Error> {
+        let control = &mut *lock(&self.control);
+        control.network.change(&mut control.connection, change)
     }
 
     pub(crate) fn topology(&self) -> &[topology::Node] {

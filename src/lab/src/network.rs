@@ -1,69 +1,95 @@
-//! The intended state of a lab's network: its impairments and partitions.
-
-use std::collections::BTreeSet;
+//! The intended state of a lab's network: the initial one, and the rules on top of it.
 
 use crate::Error;
-use longhaul_core::topology::NodeIndex;
+use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_core::yaml::Spot;
 use longhaul_formats::read_bytes;
-use longhaul_network::intended::{Intended, IntendedError, PathRule};
+use longhaul_network::intended::{
+    Change, Intended, IntendedError, Partition, PathRule, Rules, Scope,
+};
+use longhaul_testbed::port::mismatch;
+use longhaul_testbed::{ErrorKind, Testbed, TestbedError};
 
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub(crate) struct Network {
     initial: Intended,
-    /// The configured impairments, kept separately from the partitions so that healing restores
-    /// them.
-    impaired: Intended,
-    cuts: BTreeSet<(NodeIndex, NodeIndex)>,
+    scope: Scope,
+    rules: Rules,
 }
 
 impl Network {
-    pub(crate) fn new(initial: Intended) -> Self {
+    pub(crate) fn new(initial: Intended, nodes: &[Node]) -> Self {
+        let scope = Scope::new(&initial.to_network().nodes(nodes), initial.regions());
         Self {
-            impaired: initial.clone(),
+            rules: Rules::for_file(&initial, &scope),
             initial,
-            cuts: BTreeSet::new(),
+            scope,
         }
     }
 
-    pub(crate) fn impair(&mut self, rule: &PathRule) -> Result<(), Error> {
-        apply_rule(&mut self.impaired, rule)
-    }
-
-    /// Cuts every path between the two groups.
-    pub(crate) fn partition(
+    /// Adds `change` to the lab's rules, including those of commands. `None` removes all rules.
+    pub(crate) fn change(
         &mut self,
-        left: &[NodeIndex],
-        right: &[NodeIndex],
+        lab: &mut dyn Testbed,
+        change: Option<&Change>,
     ) -> Result<(), Error> {
-        if left.is_empty() || right.is_empty() {
-            return Err(Error::invalid("a partition needs a node on each side"));
-        }
-        if let Some(node) = left.iter().find(|node| right.contains(node)) {
-            let name = &self.initial.matrix().names()[*node];
-            return Err(Error::Invalid(format!(
-                "`{name}` is on both sides of the partition"
-            )));
-        }
-        for &from in left {
-            self.cuts
-                .extend(right.iter().flat_map(|&to| [(from, to), (to, from)]));
-        }
+        let changed = lab.change(|nodes, statuses| {
+            let base = self.initial.to_rows(nodes);
+            let stored = statuses.iter().map(|status| &status.row);
+            let mut rules = self.rules.or_newer(stored).map_err(mismatch)?;
+            if let Some(change) = change {
+                rules
+                    .record(change, &self.scope, self.initial.regions(), &base)
+                    .map_err(mismatch)?;
+            } else {
+                rules.clear();
+            }
+            Ok((rules.rows(&self.scope, &base), rules))
+        });
+        (_, self.rules) = changed.map_err(|error: TestbedError| match error.kind() {
+            ErrorKind::Mismatch => Error::invalid(error),
+            _ => Error::testbed(error),
+        })?;
         Ok(())
     }
 
-    pub(crate) fn heal(&mut self) {
-        self.cuts.clear();
-    }
-
-    pub(crate) fn reset(&mut self) {
-        *self = Self::new(self.initial.clone());
-    }
-
     /// Returns the intended behaviour of all paths, including the current partitions.
-    pub(crate) fn intended(&self) -> Intended {
-        self.impaired.clone().cutting(self.cuts.iter().copied())
+    pub(crate) fn intended(&self) -> Result<Intended, Error> {
+        let network = self
+            .rules
+            .on_network(&self.scope, self.initial.to_network());
+        self.initial
+            .clone()
+            .with_network(network)
+            .map_err(Error::invalid)
     }
+}
+
+/// Returns the partition between two groups of `nodes`.
+pub(crate) fn partition(
+    nodes: &[Node],
+    left: &[NodeIndex],
+    right: &[NodeIndex],
+) -> Result<Partition, Error> {
+    if left.is_empty() || right.is_empty() {
+        return Err(Error::invalid("a partition needs a node on each side"));
+    }
+    if let Some(node) = left.iter().find(|node| right.contains(node)) {
+        let name = &nodes[*node].name;
+        return Err(Error::Invalid(format!(
+            "`{name}` is on both sides of the partition"
+        )));
+    }
+    let [a, b] = [left, right].map(|side| {
+        side.iter()
+            .map(|node| nodes[*node].name.to_string())
+            .collect()
+    });
+    Ok(Partition {
+        a,
+        b: Some(b),
+        one_way: false,
+    })
 }
 
 /// Applies `rule` to the paths that it selects. On error, some of them may already have changed.
@@ -76,35 +102,5 @@ pub(crate) fn apply_rule(intended: &mut Intended, rule: &PathRule) -> Result<(),
         Ok(_) => Ok(()),
         Err(IntendedError::File { problem, .. }) => Err(Error::invalid(problem)),
         Err(error) => Err(Error::invalid(error)),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use longhaul_core::topology::NodeName;
-    use longhaul_core::units::Delay;
-    use longhaul_matrix::DelayMatrix;
-
-    fn cut_paths(network: &Network) -> Vec<(NodeIndex, NodeIndex)> {
-        let intended = network.intended();
-        intended
-            .matrix()
-            .paths()
-            .filter(|&(from, to)| intended.impairment(from, to).expected_loss() > 0.999)
-            .collect()
-    }
-
-    #[test]
-    fn partitions_accumulate_until_healed() {
-        let names = (1..=3).map(NodeName::numbered).collect();
-        let matrix = DelayMatrix::new(names, vec![Delay::ZERO; 9]).expect("a valid matrix");
-        let mut network = Network::new(Intended::plain(matrix));
-        network.partition(&[0], &[1]).expect("disjoint groups");
-        assert_eq!(cut_paths(&network), [(0, 1), (1, 0)]);
-        network.partition(&[2], &[1]).expect("disjoint groups");
-        assert_eq!(cut_paths(&network), [(0, 1), (1, 0), (1, 2), (2, 1)]);
-        network.heal();
-        assert_eq!(cut_paths(&network), []);
     }
 }

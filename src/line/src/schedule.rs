@@ -93,6 +93,10 @@ pub(crate) struct Schedule<T> {
     next_seed: u64,
     /// The lower bounds for each path's due times.
     floors: Vec<Floors>,
+    /// The latest due time on paths that the table no longer has.
+    removed_due: Moment,
+    /// The latest due time of a packet whose path may have been cut since it was sent.
+    cut_due: Moment,
     timings: Datagrams<Timing>,
     heap: BinaryHeap<Held<T>>,
     sequence: u64,
@@ -130,6 +134,8 @@ impl<T: Payload> Schedule<T> {
             uplink: None,
             next_seed,
             floors: Vec::new(),
+            removed_due: Moment::START,
+            cut_due: Moment::START,
             timings: Datagrams::default(),
             heap: BinaryHeap::new(),
             sequence: 0,
@@ -307,6 +313,9 @@ impl<T: Payload> Schedule<T> {
     /// Holds a packet that has passed all bottlenecks at `now` for the delay of its path.
     fn delay(&mut self, now: Moment, arrival: Arrival<T>, path: Option<PathIndex>, timing: Timing) {
         let due = path.map_or(now, |path| self.due(now, path, timing));
+        if let Some(floors) = path.map(|path| &mut self.floors[path]) {
+            floors.last_due = floors.last_due.max(due);
+        }
         self.bytes += arrival.size;
         self.sequence += 1;
         self.heap.push(Held {

@@ -37,6 +37,8 @@ pub struct LineCounters {
     pub marked: u64,
     /// Current queueing delay of the uplink, or `None` if there is no uplink.
     pub uplink_wait: Option<Span>,
+    /// Time until cut paths have delivered their earlier packets, or `None` if they hold none.
+    pub cut_wait: Option<Span>,
     /// Captured packets dropped because of the memory limit.
     pub dropped_memory: u64,
     /// Captured packets lost because the real interface did not accept them.
@@ -77,6 +79,8 @@ pub(crate) struct AtomicCounters {
     pub(crate) marked: AtomicU64,
     /// The time at which the uplink's backlog will have been sent, on the monotonic clock.
     pub(crate) uplink_free: AtomicU64,
+    /// The due time of the last packet on a cut path, or 0 if there is none.
+    pub(crate) cut_due: AtomicU64,
     pub(crate) dropped_memory: AtomicU64,
     pub(crate) dropped_emit: AtomicU64,
     pub(crate) dropped_unsupported: AtomicU64,
@@ -215,6 +219,7 @@ impl Shared {
         let held = numbers.held.load(Ordering::Acquire);
         let has_uplink = lock(&self.paths).values().any(|path| path.uplink.is_some());
         let free = Moment::from_nanos(read(&numbers.uplink_free));
+        let cut_due = read(&numbers.cut_due);
         LineCounters {
             captured: read(&numbers.captured),
             emitted: read(&numbers.emitted),
@@ -227,6 +232,7 @@ impl Shared {
             dropped_early: read(&numbers.dropped_early),
             marked: read(&numbers.marked),
             uplink_wait: has_uplink.then(|| free.since(clock::now())),
+            cut_wait: (cut_due > 0).then(|| Moment::from_nanos(cut_due).since(clock::now())),
             dropped_memory: read(&numbers.dropped_memory),
             dropped_emit: read(&numbers.dropped_emit),
             dropped_capture: read(&numbers.dropped_capture),

@@ -370,6 +370,8 @@ impl Worker {
             self.schedule.uplink_free(self.emptied).as_nanos(),
             Ordering::Relaxed,
         );
+        let cut_due = self.schedule.cut_due().map_or(0, Moment::as_nanos);
+        numbers.cut_due.store(cut_due, Ordering::Relaxed);
         let held = self.schedule.len() + self.emit.len();
         numbers.held.store(held as u64, Ordering::Release);
     }

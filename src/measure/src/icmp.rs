@@ -276,6 +276,10 @@ impl<'a> Run<'a> {
     /// Waits for the last replies and for late peers. Peers that may be missing probes from this
     /// node are notified that it has finished.
     fn receive_rest(&mut self, deadline: Instant) -> Result<(), ProbeError> {
+        if self.order.is_spot_check() {
+            let end = self.start + self.order.plan().duration().as_duration();
+            return self.wait_until(end, |_| false);
+        }
         let grace = self.order.grace.as_duration();
         self.wait_until((Instant::now() + grace).min(deadline), Ledger::complete)?;
         let silent_until = Instant::now() + grace;

@@ -54,6 +54,13 @@ impl ProbeOrder {
         }
     }
 
+    /// Returns `true` if the order only asks whether probes arrive: it probes steadily and awaits
+    /// no replies. Such a run ends with its schedule, and may overlap with a measurement.
+    #[doc(hidden)]
+    pub fn is_spot_check(&self) -> bool {
+        self.pattern == Pattern::Steady && self.warm_up == 0 && self.grace == Span::ZERO
+    }
+
     /// Returns a grace period for paths of at most `longest`: a round trip plus half a second.
     pub fn grace_for(longest: Delay) -> Span {
         const SPARE: Span = Span::from_millis(500);

@@ -125,6 +125,14 @@ pub struct PathResult {
     pub probes_needed: Option<u64>,
 }
 
+impl PathResult {
+    /// Returns `true` if all probes were lost, and the network is meant to lose them.
+    #[doc(hidden)]
+    pub fn is_cut(&self) -> bool {
+        self.verdict == Verdict::Pass && self.error.is_none() && self.sent > 0
+    }
+}
+
 /// The distribution of |measured − intended| over all probes that arrived.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ErrorSummary {

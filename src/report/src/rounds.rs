@@ -39,7 +39,7 @@ impl Round {
 }
 
 /// Returns the `count` worst paths: failing ones first, then by error relative to the tolerance,
-/// with unmeasured paths counting as worst.
+/// with unmeasured paths counting as worst unless they are cut as intended.
 pub fn worst_paths(comparison: &Comparison, count: usize) -> Vec<&PathResult> {
     let mut paths: Vec<&PathResult> = comparison.paths.iter().collect();
     if count == 0 || paths.is_empty() {
@@ -54,7 +54,8 @@ pub fn worst_paths(comparison: &Comparison, count: usize) -> Vec<&PathResult> {
 
 /// Returns a key that sorts the worst paths first.
 fn sort_key(comparison: &Comparison, path: &PathResult) -> impl Ord + use<> {
-    let share = comparison.share_of_allowed(path).unwrap_or(f64::INFINITY);
+    let unmeasured = if path.is_cut() { 0.0 } else { f64::INFINITY };
+    let share = comparison.share_of_allowed(path).unwrap_or(unmeasured);
     // Non-negative floats are ordered like their bits.
     let badness = (path.verdict == Verdict::Fail, share.abs().to_bits());
     (Reverse(badness), path.from, path.to)
@@ -116,8 +117,12 @@ pub fn round_totals(round: &Round) -> String {
         0 => String::new(),
         unknown => format!(", {} not judged", thousands(unknown)),
     };
+    let cut = match paths.iter().filter(|path| path.is_cut()).count() {
+        0 => String::new(),
+        cut => format!(", {} cut as intended", thousands(cut)),
+    };
     format!(
-        "{}, {error}, {} of {} lost, {outside}{unknown}",
+        "{}, {error}, {} of {} lost, {outside}{unknown}{cut}",
         counted(paths.len(), "path"),
         thousands(lost),
         thousands(sent)

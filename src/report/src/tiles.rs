@@ -233,6 +233,9 @@ impl Scene<'_> {
         });
         let text = match (paths.len(), value) {
             (0, _) => "·".to_owned(),
+            _ if paths.iter().all(|path| path.is_cut()) => {
+                if width > NARROW { "cut" } else { "x" }.to_owned()
+            }
             (_, None) => "?".to_owned(),
             (_, Some(value)) if width > NARROW => self.text(value),
             _ if outside => "!".to_owned(),

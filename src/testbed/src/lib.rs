@@ -134,6 +134,12 @@ pub trait Testbed: Send {
         false
     }
 
+    /// Returns `true` if a node is a host that does not answer at all, or a stopped container.
+    #[doc(hidden)]
+    fn is_down(&self, _node: NodeIndex) -> bool {
+        false
+    }
+
     /// Releases the lock taken by [`reserve`](Self::reserve).
     fn release(&mut self) {}
 

@@ -1,7 +1,7 @@
 //! The addresses by which nodes reach each other.
 
 use std::collections::BTreeSet;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 
 use super::Testbed;
 use super::operations::OperationError;
@@ -35,6 +35,18 @@ pub(crate) fn addresses(nodes: &[Node], ipv6: bool) -> Result<Vec<IpAddr>, Opera
             })
         })
         .collect()
+}
+
+/// Returns `true` if this process runs on `node`. Sends no packet.
+pub(crate) fn is_this_machine(node: &Node) -> bool {
+    node.addresses().any(|address| {
+        // Only the route to an own address has that address as its source.
+        let source = UdpSocket::bind((unspecified(address), 0)).and_then(|socket| {
+            socket.connect((address, 9))?;
+            socket.local_addr()
+        });
+        source.is_ok_and(|source| source.ip() == address)
+    })
 }
 
 /// Returns the unspecified address of the same family.

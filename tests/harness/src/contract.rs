@@ -4,6 +4,8 @@
 //! The sixth rule, that only the right namespace is changed, needs a container engine that reports
 //! wrong data. It is checked in `tests/containers/contract.rs`.
 
+pub mod sequences;
+
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Child;

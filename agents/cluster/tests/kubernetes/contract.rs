@@ -4,6 +4,7 @@ use std::fs::File;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
+use longhaul_harness::contract::sequences::{self, Hold, Mesh, Step};
 use longhaul_harness::contract::{self, Subject};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -98,6 +99,45 @@ impl Subject for Pods<'_> {
     }
 }
 
+impl Mesh for Nodes<'_> {
+    fn nodes(&self) -> [(&'static str, &'static str); 3] {
+        ["n1", "n2", "n3"].map(|name| (name, name))
+    }
+
+    fn ping_command(&self, from: usize, to: usize) -> (Command, String) {
+        let namespace = self.0.namespace(self.nodes()[from].0);
+        let mut command = Command::new("nsenter");
+        command.args([&format!("--net={}", namespace.display()), "ping"]);
+        (command, format!("10.77.0.1{}", to + 1))
+    }
+}
+
+impl Mesh for Pods<'_> {
+    fn nodes(&self) -> [(&'static str, &'static str); 3] {
+        [("eu-0", "eu"), ("us-0", "us"), ("eu-1", "eu")]
+    }
+
+    fn ping_command(&self, from: usize, to: usize) -> (Command, String) {
+        let [from, to] = [from, to].map(|node| self.nodes()[node].0);
+        let mut command = Command::new(self.0.state.join("kubectl"));
+        command.args(["exec", from, "--", "busybox", "ping"]);
+        (command, self.0.field(&format!("pod {to}"), ".status.podIP"))
+    }
+
+    fn set_running(&mut self, node: usize, is_running: bool) {
+        let (name, region) = self.nodes()[node];
+        if is_running {
+            self.0.apply(toolbox(name, node + 1, region));
+            self.0.kubectl(&format!(
+                "wait --for=condition=Ready --timeout=120s pod/{name}"
+            ));
+        } else {
+            self.0
+                .kubectl(&format!("delete pod {name} --grace-period=1"));
+        }
+    }
+}
+
 /// Builds a busybox pod that listens on port 8080.
 pub(crate) fn toolbox(name: &str, node: usize, region: &str) -> Value {
     let mut pod = pod(name, node, Some(region));
@@ -132,7 +172,9 @@ fn nodes_and_pods_satisfy_contract() {
     cluster.apply(list(
         [toolbox("eu-0", 1, "eu"), toolbox("us-0", 2, "us")].into_iter(),
     ));
-    contract::check(&mut Nodes(&cluster, TempDir::new().unwrap()));
+    let mut nodes = Nodes(&cluster, TempDir::new().unwrap());
+    contract::check(&mut nodes);
+    sequences::check(&mut nodes, Hold::Detached, &[], 1);
 
     cluster.kubectl("wait --for=condition=Ready --timeout=120s pod/eu-0 pod/us-0");
     cluster
@@ -141,5 +183,6 @@ fn nodes_and_pods_satisfy_contract() {
     let matrix = folder.path().join("far.csv");
     let mut pods = Pods(&cluster, folder);
     contract::check(&mut pods);
+    sequences::check(&mut pods, Hold::Detached, &[Step::Restart], 1);
     shared::check(&cluster, &matrix);
 }

@@ -284,6 +284,7 @@ impl Interface {
                 ecn_marks: traffic.ecn_marks,
                 uplink_wait_ns: traffic.uplink_wait.map(Span::as_nanos),
                 downlink_wait_ns: traffic.downlink_wait.map(Span::as_nanos),
+                cut_wait_ns: traffic.cut_wait.map(Span::as_nanos),
             });
         }
         Ok(status)

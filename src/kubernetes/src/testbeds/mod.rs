@@ -3,6 +3,7 @@
 
 mod node_map;
 mod node_objects;
+mod node_rules;
 mod nodes;
 mod pod_adapter;
 mod pod_objects;

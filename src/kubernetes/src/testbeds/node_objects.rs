@@ -77,7 +77,7 @@ impl NodeObjects<'_> {
     }
 
     /// Waits until each object's status refers to its latest spec, and returns the objects.
-    fn wait_for_agents(&self) -> Result<Vec<Declared>, TestbedError> {
+    pub(super) fn wait_for_agents(&self) -> Result<Vec<Declared>, TestbedError> {
         let start = Instant::now();
         loop {
             let found = self.declared()?;

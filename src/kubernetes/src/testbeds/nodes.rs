@@ -438,9 +438,14 @@ impl Adapter for NodeAdapter {
         change: &Change,
         regions: &Regions,
     ) -> Result<Changed, TestbedError> {
-        self.objects().ensure_none()?;
-        let edit = Edit::new(change, regions, self.scope(testbed.nodes()));
-        change_rules(testbed, identity, &edit)
+        let mut edit = Edit::new(change, regions, self.scope(testbed.nodes()));
+        if self.objects().declared()?.is_empty() {
+            return change_rules(testbed, identity, &edit);
+        }
+        let unconnected = self.unconnected()?.into_iter().map(|(node, _)| node);
+        self.objects()
+            .include(unconnected, &self.protected, &mut edit.scope)?;
+        self.objects().change(testbed, &edit)
     }
 
     fn detach(

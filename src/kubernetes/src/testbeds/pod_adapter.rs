@@ -1,13 +1,14 @@
 //! The testbed adapter for selected pods, once sessions with their agents are open.
 
-use super::pod_overrides::overrides_after;
+use super::pod_objects::PodObject;
+use super::pod_overrides::{overrides_after, rules_after};
 use super::pods::{PodSelection, Related, region, replace, undelayable};
 use super::{Newcomer, Newcomers};
 use crate::pod_task::PodTask;
 use crate::pods::Selected;
 use crate::{PodError, RegionPod, services};
 use longhaul_core::topology::NodeName;
-use longhaul_network::intended::{Change, Intended, Member, Regions};
+use longhaul_network::intended::{Change, Intended, Member, Regions, Rules};
 use longhaul_shaping::Row;
 use longhaul_testbed::hosts::Hosts;
 use longhaul_testbed::port::{
@@ -22,6 +23,9 @@ use std::cell::RefCell;
 /// destination port, which is needed to delay Service traffic.
 const ONE_SIDED_PORTS: u32 = 6;
 
+/// The protocol version of the first agents that read `spec.rules`.
+const RULES: u32 = 8;
+
 pub(super) struct PodAdapter {
     selection: PodSelection,
     pods: Vec<RegionPod>,
@@ -29,6 +33,7 @@ pub(super) struct PodAdapter {
     obstacles: Vec<(String, PodError)>,
     /// True if the agents can delay requests to Services.
     can_route: bool,
+    can_keep_rules: bool,
     /// Warnings about Services, collected when a region table was last mapped onto the pods.
     caveats: RefCell<Option<Vec<String>>>,
     newcomers: Newcomers,
@@ -40,6 +45,8 @@ impl PodAdapter {
             selection,
             can_route: (0..selected.pods.len())
                 .all(|pod| hosts.speaks(pod, ONE_SIDED_PORTS) || hosts.is_lost(pod)),
+            can_keep_rules: (0..selected.pods.len())
+                .all(|pod| hosts.speaks(pod, RULES) || hosts.is_lost(pod)),
             names: hosts.nodes().iter().map(|node| node.name.clone()).collect(),
             pods: selected.pods.into_iter().map(|(pod, _)| pod).collect(),
             obstacles: selected.obstacles,
@@ -74,6 +81,45 @@ impl PodAdapter {
         intended.with_network(network).map_err(mismatch)
     }
 
+    /// Stores a change in the object that keeps the delays, and waits for the agents.
+    fn change_object(
+        &self,
+        object: &PodObject,
+        change: &Change,
+        regions: &Regions,
+    ) -> Result<Changed, TestbedError> {
+        let task = PodTask::read(&object.json)
+            .map_err(|error| mismatch(format!("{object} is invalid: {error}")))?;
+        let mut spec = object.json["spec"].clone();
+        let changed = match change {
+            // Rules could not undo the overrides of an earlier version.
+            Change::Set(rule) if !self.can_keep_rules || !task.overrides.is_empty() => {
+                let (overrides, paths) = overrides_after(&task, &self.pods, &self.names, rule)?;
+                spec["overrides"] = json!(overrides);
+                Changed {
+                    paths,
+                    ..Changed::default()
+                }
+            }
+            _ if !self.can_keep_rules => return Err(outdated()),
+            _ => {
+                let changed = rules_after(&task, &self.pods, change, regions)?;
+                spec["rules"] = json!(json!(changed.rules).to_string());
+                changed
+            }
+        };
+        replace(&self.selection.kubectl, object, &spec)?;
+        let (written, _) = self.selection.wait_for_agents(object)?;
+        // The API server drops a field that its definition of the kind lacks.
+        if spec["rules"].is_string() && written.json["spec"]["rules"].is_null() {
+            return Err(outdated());
+        }
+        match written.problems().pop() {
+            Some(problem) => Err(TestbedError::new(ErrorKind::Node, problem)),
+            None => Ok(changed),
+        }
+    }
+
     fn watch(&mut self, is_final: bool) -> Result<Vec<Event>, TestbedError> {
         self.newcomers.report(is_final, || {
             let now = self.selection.select(Purpose::Inspect)?;
@@ -96,6 +142,12 @@ impl PodAdapter {
             Ok(new.chain(obstacles).collect())
         })
     }
+}
+
+fn outdated() -> TestbedError {
+    let message = "the cluster's set `pods` is too old for this change; apply it again: \
+                   longhaul manifests pods | kubectl apply -f -";
+    TestbedError::new(ErrorKind::Unsupported, message)
 }
 
 impl Adapter for PodAdapter {
@@ -171,38 +223,54 @@ impl Adapter for PodAdapter {
         change: &Change,
         regions: &Regions,
     ) -> Result<Changed, TestbedError> {
-        let Some(Related { object, is_same }) = self.active_object()? else {
-            let edit = Edit {
-                finish: Some(services::reroute),
-                ..Edit::new(change, regions, self.scope(testbed.nodes()))
-            };
-            return change_rules(testbed, identity, &edit);
+        let mut changed = match self.active_object()? {
+            None => {
+                let edit = Edit {
+                    finish: Some(services::reroute),
+                    ..Edit::new(change, regions, self.scope(testbed.nodes()))
+                };
+                change_rules(testbed, identity, &edit)?
+            }
+            Some(Related {
+                object,
+                is_same: true,
+            }) => Changed {
+                nodes: testbed.nodes().to_vec(),
+                operations: 1,
+                ..self.change_object(&object, change, regions)?
+            },
+            Some(Related { object, .. }) => {
+                return Err(mismatch(format!(
+                    "{object} keeps these delays; select its pods: `{}`",
+                    object.labels()
+                )));
+            }
         };
-        let Change::Set(rule) = change else {
-            let message = format!("{object} cannot keep partitions");
-            return Err(TestbedError::new(ErrorKind::Unsupported, message));
-        };
-        if !is_same {
-            return Err(mismatch(format!(
-                "{object} keeps these delays; select its pods: `{}`",
-                object.labels()
-            )));
+        if matches!(change, Change::Partition(_)) {
+            let statuses = testbed.statuses()?.into_iter();
+            let rows: Vec<Row> = statuses
+                .map(|status| status.unwrap_or_default().row)
+                .collect();
+            changed.notes.extend(match self.selection.frontends() {
+                Ok(frontends) => services::leaks(&self.pods, &frontends, &rows, &changed.paths),
+                Err(error) => vec![format!("requests to cluster IPs are not checked: {error}")],
+            });
+            let obstacles = undelayable(&self.obstacles);
+            changed
+                .notes
+                .extend(obstacles.map(|(name, error)| format!("`{name}` is not cut off: {error}")));
         }
-        let task = PodTask::read(&object.json)
-            .map_err(|error| mismatch(format!("{object} is invalid: {error}")))?;
-        let (overrides, paths) = overrides_after(&task, &self.pods, &self.names, rule)?;
-        let mut spec = object.json["spec"].clone();
-        spec["overrides"] = json!(overrides);
-        replace(&self.selection.kubectl, &object, &spec)?;
-        if let Some(problem) = self.selection.wait_for_agents(&object)?.0.problems().pop() {
-            return Err(TestbedError::new(ErrorKind::Node, problem));
+        Ok(changed)
+    }
+
+    fn rules(&self, testbed: &mut dyn Testbed) -> Result<Rules, TestbedError> {
+        if let Some(Related { object, .. }) = self.active_object()? {
+            return Ok(PodTask::read(&object.json)
+                .map(|task| task.rules)
+                .unwrap_or_default());
         }
-        Ok(Changed {
-            nodes: testbed.nodes().to_vec(),
-            paths,
-            operations: 1,
-            ..Changed::default()
-        })
+        let statuses = testbed.statuses()?;
+        Rules::newest(statuses.iter().flatten().map(|status| &status.row)).map_err(mismatch)
     }
 
     fn maintain(&mut self, _testbed: &mut Box<dyn Testbed>) -> Result<Vec<Event>, TestbedError> {

@@ -1,8 +1,8 @@
-//! Implements `longhaul set` for delays that are stored in a `PodDelays` object. Performs no I/O.
+//! Computes changes of delays that are stored in a `PodDelays` object. Performs no I/O.
 //!
-//! The rule is applied to the running pods and to two placeholder pods per region, which represent
-//! pods that start later. The paths of the placeholder pods determine the overrides between
-//! regions.
+//! Earlier agents read overrides instead of rules. For them, a rule is applied to the running pods
+//! and to two placeholder pods per region, which represent pods that start later. The paths of the
+//! placeholder pods determine the overrides between regions.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
@@ -11,14 +11,58 @@ use crate::pod_delays::{RegionPath, node};
 use crate::pod_task::{PodTask, pod_end};
 use crate::{RegionPod, region_of};
 use longhaul_core::topology::{Node, NodeName};
-use longhaul_network::intended::{PathRule, Regions, SetPath};
+use longhaul_network::intended::{Change, PathRule, Regions, SetPath};
 use longhaul_shaping::{Impairment, Row};
-use longhaul_testbed::port::mismatch;
+use longhaul_testbed::port::{Changed, mismatch};
 use longhaul_testbed::{ErrorKind, TestbedError};
 
 /// Base address of the placeholder pods that represent pods started later. `2001:db8::/32` is
 /// reserved for documentation, so no real pod has an address in it.
 const IMAGINARY: u128 = 0x2001_0db8 << 96;
+
+/// Records `change` in a copy of the object's rules.
+pub(super) fn rules_after(
+    task: &PodTask,
+    pods: &[RegionPod],
+    change: &Change,
+    regions: &Regions,
+) -> Result<Changed, TestbedError> {
+    let scope = task.scope(pods);
+    let network = task.network(pods);
+    let base: Vec<Row> = (0..pods.len())
+        .map(|from| network.row(&scope.nodes, from))
+        .collect();
+    let mut rules = task.rules.clone();
+    let paths = rules
+        .record(change, &scope, regions, &base)
+        .map_err(mismatch)?;
+    let rows = rules.rows(&scope, &base);
+    refuse_links(&rows)?;
+    let changed = Changed {
+        rows: task
+            .rules
+            .rows(&scope, &base)
+            .into_iter()
+            .zip(rows)
+            .collect(),
+        nodes: scope.nodes,
+        rules,
+        ..Changed::default()
+    };
+    Ok(changed.selecting(&paths))
+}
+
+fn refuse_links(rows: &[Row]) -> Result<(), TestbedError> {
+    let mut paths = rows.iter().flat_map(|row| &row.paths);
+    if rows.iter().any(|row| row.downlink.is_some())
+        || paths.any(|path| path.impairment.uplink.is_some())
+    {
+        let message =
+            "`--up` and `--down` are rates of single nodes, which the cluster cannot keep for pods";
+        return Err(TestbedError::new(ErrorKind::Unsupported, message));
+    }
+    Ok(())
+}
 
 /// Applies `rule` and returns the object's resulting path overrides and the changed paths between
 /// `pods`. `names` are the pods' names as testbed nodes.
@@ -55,17 +99,7 @@ pub(super) fn overrides_after(
         .on_rows(&nodes, &rows, &Regions::new(regions, &homes))
         .map_err(mismatch)?;
     let path = |from: usize, to: usize| portable(set.rows[from].to_node(&nodes[to]).all);
-    if set.rows.iter().any(|row| {
-        row.downlink.is_some()
-            || row
-                .paths
-                .iter()
-                .any(|path| path.impairment.uplink.is_some())
-    }) {
-        let message =
-            "`--up` and `--down` are rates of single nodes, which the cluster cannot keep for pods";
-        return Err(TestbedError::new(ErrorKind::Unsupported, message));
-    }
+    refuse_links(&set.rows)?;
     let mut overrides = Vec::new();
     let mut by_region = BTreeMap::new();
     for (from, sender) in regions.iter().enumerate() {

@@ -34,11 +34,14 @@ pub(super) struct Floors {
     pub(super) nominal: Floor,
     /// For final due times. Only packets that keep their order raise it.
     pub(super) due: Floor,
+    /// The latest due time of any packet so far.
+    pub(super) last_due: Moment,
 }
 
 impl Floors {
     pub(super) fn inherit(&mut self, previous: Self) {
         self.nominal.inherit(previous.nominal);
         self.due.inherit(previous.due);
+        self.last_due = self.last_due.max(previous.last_due);
     }
 }

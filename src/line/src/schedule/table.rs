@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::mem::take;
 
+use longhaul_core::units::Probability;
 use longhaul_shaping::{Impairment, Selector};
 
 use super::lane::{Lane, LaneIndex, Waiting};
@@ -31,9 +32,15 @@ impl<T: Payload> Schedule<T> {
             while self.depart(lane, now) {}
         }
         let mut floors = vec![Floors::default(); paths.len()];
+        let mut removed = self.floors.clone();
         for (old, new) in paths.inherited(&self.paths) {
             floors[new].inherit(self.floors[old]);
+            removed[old] = Floors::default();
         }
+        self.removed_due = removed
+            .iter()
+            .map(|floors| floors.last_due)
+            .fold(self.removed_due, Moment::max);
         self.floors = floors;
         self.paths = paths;
 
@@ -57,6 +64,18 @@ impl<T: Payload> Schedule<T> {
             }
         }
         self.set_uplink(now);
+        self.cut_due = (0..self.paths.len())
+            .filter(|path| {
+                self.paths.impairment(*path).loss.share().probability == Probability::ONE
+            })
+            .map(|path| self.floors[path].last_due.max(self.removed_due))
+            .fold(Moment::START, Moment::max);
+    }
+
+    /// Returns the time at which the paths that lose everything will have delivered their earlier
+    /// packets, or `None` if they have.
+    pub(crate) fn cut_due(&self) -> Option<Moment> {
+        (self.heap.peek()?.due <= self.cut_due).then_some(self.cut_due)
     }
 
     /// Returns the lane of a path, which is created if necessary. A plain delay needs none.

@@ -27,6 +27,8 @@ pub struct Traffic {
     pub uplink_wait: Option<Span>,
     /// Current queueing delay of the downlink, or `None` without one.
     pub downlink_wait: Option<Span>,
+    /// Time until cut paths have delivered their earlier packets, or `None` if they hold none.
+    pub cut_wait: Option<Span>,
 }
 
 impl KernelTc {
@@ -41,6 +43,7 @@ impl KernelTc {
             traffic.early_drops += counters.dropped_early;
             traffic.ecn_marks += counters.marked;
             traffic.downlink_wait = counters.uplink_wait;
+            traffic.cut_wait = traffic.cut_wait.max(counters.cut_wait);
         }
         Ok(traffic)
     }
@@ -63,6 +66,7 @@ impl KernelTc {
                 ecn_marks: counters.marked,
                 uplink_wait: counters.uplink_wait,
                 downlink_wait: None,
+                cut_wait: counters.cut_wait,
             };
             if line.names.near == self.names.near {
                 return Ok(traffic);

@@ -1,20 +1,22 @@
 //! The testbed adapter for the hosts of an inventory, some of which may be containers.
 
+use std::net::ToSocketAddrs;
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Caller, Hosts, clean_all};
 use crate::containers::follower::{self, Task};
 use crate::containers::record::Record;
-use crate::inventory::Inventory;
+use crate::inventory::{Inventory, Reach};
 use crate::port::{
-    Adapter, Delays, Holder, Identity, Purpose, Report, Selection, Survey, Sweep, Target,
-    TrialNodes, fit_members, keep_for, regions_of, wait_for_hold,
+    Adapter, Changed, Delays, Edit, Holder, Identity, Purpose, Report, Selection, Survey, Sweep,
+    Target, TrialNodes, change_rules, fit_members, keep_for, mismatch, regions_of, wait_for_hold,
 };
+use crate::ways::is_this_machine;
 use crate::{Testbed, TestbedError};
 use longhaul_core::program::version;
-use longhaul_core::topology::NodeName;
-use longhaul_network::intended::{Intended, Member, Regions};
+use longhaul_core::topology::{Node, NodeIndex, NodeName};
+use longhaul_network::intended::{Change, Intended, Member, Regions};
 
 /// Environment variable that overrides the `ssh` program.
 const SSH_VARIABLE: &str = "LONGHAUL_SSH";
@@ -47,6 +49,40 @@ impl HostList {
             .hosts
             .iter()
             .any(|host| host.reach.is_local())
+    }
+
+    /// Fails if one of the `cut` paths carries an ssh session of this machine, which `heal` needs.
+    fn refuse_lockout(
+        &self,
+        nodes: &[Node],
+        cut: &[(NodeIndex, NodeIndex)],
+    ) -> Result<(), TestbedError> {
+        let Some(own) = nodes.iter().position(is_this_machine) else {
+            return Ok(());
+        };
+        for (node, host) in self.inventory.hosts.iter().enumerate() {
+            let is_cut = cut.contains(&(own, node)) || cut.contains(&(node, own));
+            if !is_cut || host.reach != Reach::Program {
+                continue;
+            }
+            let mut targets = (host.ssh.host.as_str(), 0)
+                .to_socket_addrs()
+                .into_iter()
+                .flatten();
+            if targets.any(|target| {
+                nodes[node]
+                    .prefixes()
+                    .iter()
+                    .any(|net| net.contains(&target.ip()))
+            }) {
+                return Err(mismatch(format!(
+                    "the partition would cut this machine (`{}`) off from `{}`, so that it could not \
+                     heal it; run longhaul on another machine",
+                    nodes[own].name, host.name
+                )));
+            }
+        }
+        Ok(())
     }
 
     fn regional_members(&self) -> Option<Vec<Member>> {
@@ -115,6 +151,22 @@ impl Adapter for HostList {
         // Stop the follower of any earlier command, as it would restore that command's delays.
         Record::end(&self.inventory.testbed)?;
         Ok(())
+    }
+
+    fn change(
+        &mut self,
+        testbed: &mut dyn Testbed,
+        identity: &Identity,
+        change: &Change,
+        regions: &Regions,
+    ) -> Result<Changed, TestbedError> {
+        let scope = self.scope(testbed.nodes());
+        if matches!(change, Change::Partition(_)) {
+            // `change_rules` reports an invalid partition.
+            let paths = self.rules(testbed)?.record(change, &scope, regions, &[]);
+            self.refuse_lockout(&scope.nodes, &paths.unwrap_or_default())?;
+        }
+        change_rules(testbed, identity, &Edit::new(change, regions, scope))
     }
 
     fn survey(&self) -> Result<Survey, TestbedError> {

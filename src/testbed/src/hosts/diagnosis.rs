@@ -4,6 +4,9 @@
 /// The exit code with which ssh reports its own errors. Any other code is the remote program's.
 const SSH_FAILED: i32 = 255;
 
+/// The start of the message for a session that the agent has ended, as opposed to ssh.
+pub(super) const AGENT_ENDED: &str = "the agent has ended";
+
 /// Describes why a session ended, given its exit code, if any, and its standard error.
 pub(super) fn describe(code: Option<i32>, stderr: &str) -> String {
     let lines: Vec<&str> = stderr
@@ -42,10 +45,23 @@ pub(super) fn describe(code: Option<i32>, stderr: &str) -> String {
             let last = last.map_or(String::new(), |line| format!(": {line}"));
             format!("the connection was lost: ssh was killed{last}")
         }
-        (Some(0), None) => "the agent has ended".to_owned(),
-        (Some(_), Some(line)) => format!("the agent has ended: {line}"),
-        (Some(code), None) => format!("the agent has ended with exit code {code}"),
+        (Some(0), None) => AGENT_ENDED.to_owned(),
+        (Some(_), Some(line)) => format!("{AGENT_ENDED}: {line}"),
+        (Some(code), None) => format!("{AGENT_ENDED} with exit code {code}"),
     }
+}
+
+/// Returns `true` if the reason for a host's loss is that it does not run or cannot be reached. A
+/// host that refuses the login or lacks an agent is not down.
+pub(super) fn is_down(why: &str) -> bool {
+    const UNREACHABLE: [&str; 5] = [
+        "ssh: connect to host ",
+        "ssh: Connection ",
+        "ssh: Could not resolve ",
+        "ssh: Timeout, ",
+        "ssh: kex_exchange_identification",
+    ];
+    UNREACHABLE.iter().any(|start| why.starts_with(start)) || why.ends_with("` does not run")
 }
 
 fn last_containing<'a>(lines: &[&'a str], part: &str) -> Option<&'a str> {

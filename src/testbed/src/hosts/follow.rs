@@ -14,6 +14,7 @@ use crate::{Followed, Testbed, TestbedError};
 use longhaul_agent::failure::NO_INTERFACE;
 use longhaul_agent::protocol::{ALL_INTERFACES, NodeStatus, Place, ReplayPhase, Request, Response};
 use longhaul_core::topology::{Node, NodeIndex};
+use longhaul_network::intended::Rules;
 use longhaul_shaping::{BackendChoice, Row};
 
 /// Bounds on the interval at which the container engines are polled.
@@ -128,7 +129,9 @@ impl Hosts {
                 continue;
             };
             if let Some(Request::Apply { row, backend }) = wanted.map(|wanted| *wanted) {
-                outage.rows.entry(*node).or_insert((row, backend));
+                // An earlier copy has the addresses of `before`, but may have older rules.
+                let rules = row.rules.clone();
+                outage.rows.entry(*node).or_insert((row, backend)).0.rules = rules;
             }
             let until = seconds.map(|seconds| Instant::now() + Duration::from_secs(seconds));
             outage.expiry.extend(until.map(|until| (*node, until)));
@@ -158,7 +161,7 @@ impl Hosts {
     }
 
     /// Returns the statuses of all connected nodes except those in `without`.
-    fn statuses_without(
+    pub(super) fn statuses_without(
         &mut self,
         without: &BTreeSet<NodeIndex>,
     ) -> Result<BTreeMap<NodeIndex, NodeStatus>, TestbedError> {
@@ -248,9 +251,12 @@ impl Hosts {
         events: &mut Events,
     ) -> Result<(), TestbedError> {
         let joined = self.rejoin(back, outage, events)?;
-        let now = nodes::build(&self.starter.inventory, &self.places)?;
-        let before = std::mem::replace(&mut self.nodes, now);
-        self.restore_rows(&joined, &before, outage, events)
+        self.nodes = nodes::build(&self.starter.inventory, &self.places)?;
+        // The lock keeps the rules from changing between reading and applying them.
+        self.reserve()?;
+        let restored = self.restore_rows(&joined, outage, events);
+        self.release();
+        restored
     }
 
     /// Starts sessions in the containers' new namespaces. Returns the nodes for which that
@@ -290,11 +296,10 @@ impl Hosts {
     }
 
     /// Reapplies the impairments of the restarted nodes, and of other nodes whose destination
-    /// addresses have changed since `last`.
+    /// addresses have changed.
     fn restore_rows(
         &mut self,
         joined: &[NodeIndex],
-        last: &[Node],
         outage: &mut Outage,
         events: &mut Events,
     ) -> Result<(), TestbedError> {
@@ -318,11 +323,9 @@ impl Hosts {
             // The testbed was cleared meanwhile.
             outage.rows.clear();
         }
-        let requests = self.requests(&restarted, last, outage);
+        let requests = self.requests(&restarted, &current, outage)?;
         let asked: Vec<NodeIndex> = requests.iter().map(|(node, _)| *node).collect();
-        self.reserve()?;
         let answers = self.ask_agents(requests);
-        self.release();
         let mut failed = BTreeMap::new();
         for (node, answer) in asked.into_iter().zip(answers?) {
             let why = match answer {
@@ -352,17 +355,22 @@ impl Hosts {
     }
 
     /// Builds the requests that restore the impairments of the `joined` nodes, and of other nodes
-    /// whose destinations have changed since `last`.
+    /// whose destinations have changed.
     fn requests(
         &self,
         joined: &BTreeSet<NodeIndex>,
-        last: &[Node],
+        current: &BTreeMap<NodeIndex, (Row, BackendChoice)>,
         outage: &Outage,
-    ) -> Vec<(NodeIndex, Request)> {
+    ) -> Result<Vec<(NodeIndex, Request)>, TestbedError> {
+        let known = outage.rows.values().chain(current.values());
+        let rules = Rules::newest(known.map(|(row, _)| row)).map_err(|error| error.to_string())?;
+        let scope = self.scope();
         let mut requests = Vec::new();
         for (node, (row, backend)) in &outage.rows {
-            let now = row.readdressed(&outage.before, &self.nodes);
-            let is_new = joined.contains(node) || now != row.readdressed(&outage.before, last);
+            let base = row.as_applied().readdressed(&outage.before, &self.nodes);
+            let now = rules.row(&scope, *node, &base);
+            let is_new =
+                joined.contains(node) || current.get(node).is_some_and(|(row, _)| *row != now);
             if is_new && !outage.is_missing(*node) {
                 let backend = *backend;
                 requests.push((*node, Request::Apply { row: now, backend }));
@@ -378,7 +386,7 @@ impl Hosts {
                 requests.push((*node, Request::Detach { seconds }));
             }
         }
-        requests
+        Ok(requests)
     }
 }
 

@@ -21,6 +21,7 @@ mod nodes;
 mod panic;
 mod programs;
 mod push;
+mod reboot;
 mod renewal;
 mod session;
 mod ssh;
@@ -47,6 +48,7 @@ pub(crate) use self::lock::own_name;
 use self::address::NO_AGENT;
 use self::follow::Outage;
 use self::local::Locals;
+use self::reboot::Reboots;
 use self::renewal::Starter;
 use self::session::{Session, SessionEvent};
 use self::ssh::Ssh;
@@ -111,6 +113,7 @@ pub struct Hosts {
     local: Locals,
     /// State for restoring delays; set from a container's exit until all containers run again.
     outage: Option<Outage>,
+    reboots: Reboots,
     /// Time of the last check of the containers' interfaces.
     checked: Instant,
 }
@@ -155,6 +158,7 @@ impl Hosts {
             },
             local,
             outage: None,
+            reboots: Reboots::default(),
             checked: Instant::now(),
         };
         for (node, pushed) in pushed.into_iter().enumerate() {
@@ -305,6 +309,7 @@ impl Testbed for Hosts {
     }
 
     fn ask(&mut self, requests: Vec<(NodeIndex, Request)>) -> Result<Answers, TestbedError> {
+        self.reboots.note(&self.nodes, &requests);
         match self.machine() {
             Some(machine) => self.ask_with_machine(machine, requests),
             None => self.ask_nodes(requests),
@@ -407,7 +412,7 @@ impl Testbed for Hosts {
     }
 
     fn follow(&mut self) -> Result<Vec<(NodeIndex, Followed)>, TestbedError> {
-        self.follow_containers()
+        Ok([self.follow_containers()?, self.follow_reboots()].concat())
     }
 
     fn reserve(&mut self) -> Result<(), TestbedError> {
@@ -422,6 +427,7 @@ impl Testbed for Hosts {
         // Take the hold under the lock, so that one of two racing commands gets all hosts.
         self.reserve()?;
         let held = self.hold_all(holder);
+        self.reboots.holder = held.is_ok().then(|| holder.clone());
         self.release();
         held
     }
@@ -432,6 +438,10 @@ impl Testbed for Hosts {
                 .outage
                 .as_ref()
                 .is_some_and(|outage| outage.is_missing(node))
+    }
+
+    fn is_down(&self, node: NodeIndex) -> bool {
+        matches!(&self.links[node], Link::Lost(why) if diagnosis::is_down(why))
     }
 
     fn release(&mut self) {

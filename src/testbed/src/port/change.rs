@@ -4,13 +4,13 @@
 //! writes all rows anew, so concurrent commands lose no change, from whichever machine they run.
 
 use super::monitor::has_delays;
-use super::{Identity, mismatch};
+use super::{Identity, absent, mismatch};
 use crate::apply::{backend_note, restore_request, same_backend};
 use crate::hosts::is_replaying;
 use crate::operations::failure_of;
 use crate::{ErrorKind, NodeFailure, OperationError, Testbed, TestbedError};
 use longhaul_agent::protocol::{Applied, NodeStatus, Request, Response};
-use longhaul_core::topology::{Node, NodeIndex};
+use longhaul_core::topology::{Node, NodeIndex, NodeName};
 use longhaul_network::intended::{Change, Regions, Rules, Scope, SetPath};
 use longhaul_shaping::Row;
 
@@ -44,6 +44,10 @@ pub struct Changed {
     pub operations: usize,
     /// Says why a node has left netem, or how netem deviates from the new impairments.
     pub backend_note: Option<String>,
+    /// The paths of a partition that `paths` omits, as one of their ends does not run.
+    pub pending: Vec<[NodeName; 2]>,
+    /// Describes the nodes and the traffic that the change does not reach.
+    pub notes: Vec<String>,
 }
 
 type Finish = fn(&[Node], &mut [Row]);
@@ -62,7 +66,11 @@ impl<'a> Edit<'a> {
     }
 
     /// Records the change in `rules`, and returns the new rows and the selected paths.
-    fn on(&self, rules: &mut Rules, before: &[Row]) -> Result<(Vec<Row>, Vec<Path>), TestbedError> {
+    pub fn on(
+        &self,
+        rules: &mut Rules,
+        before: &[Row],
+    ) -> Result<(Vec<Row>, Vec<Path>), TestbedError> {
         let Self {
             change,
             regions,
@@ -90,6 +98,9 @@ impl<'a> Edit<'a> {
                 }
             }
         }
+        for (row, before) in rows.iter_mut().zip(before) {
+            absent::keep_other_paths(row, before, &scope.nodes);
+        }
         Ok((rows, paths))
     }
 
@@ -114,7 +125,8 @@ impl<'a> Edit<'a> {
 
 impl Changed {
     /// Lists `paths` with their impairments before and after the change.
-    pub(crate) fn selecting(mut self, paths: &[Path]) -> Self {
+    #[must_use]
+    pub fn selecting(mut self, paths: &[Path]) -> Self {
         for &(from, to) in paths {
             let (before, now) = &self.rows[from];
             let base = before.as_applied();
@@ -166,6 +178,8 @@ pub fn change_rules(
         let changed = Changed {
             nodes: edit.scope.nodes.clone(),
             paths: Vec::new(),
+            pending: absent::pending_paths(edit, earlier, is_present),
+            notes: absent::notes(testbed),
             operations: applied.iter().map(|applied| applied.operations).sum(),
             backend_note: backend_note(backends, &applied),
             rows,
@@ -207,9 +221,14 @@ fn locked<T>(
 fn present(testbed: &mut dyn Testbed) -> Result<Vec<(NodeIndex, NodeStatus)>, TestbedError> {
     let mut present = Vec::new();
     let mut failures = Vec::new();
-    for (node, status) in testbed.statuses()?.into_iter().enumerate() {
+    let statuses = testbed.statuses()?;
+    // At least one agent must store the rules.
+    let any_is_up =
+        (0..statuses.len()).any(|node| testbed.has_agent(node) && statuses[node].is_ok());
+    for (node, status) in statuses.into_iter().enumerate() {
         match status {
             _ if is_away(testbed, node) => {}
+            Err(_) if any_is_up && testbed.is_down(node) => {}
             Ok(status) => present.push((node, status)),
             Err(why) => failures.push(NodeFailure::new(&testbed.nodes()[node], why)),
         }

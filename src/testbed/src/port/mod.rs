@@ -10,13 +10,17 @@
 //! 4. `clear` and `panic` remove everything that affects the nodes, or list what remains.
 //! 5. A path that is meant to lose everything, and does, passes.
 //! 6. Only the network namespace that has the node's addresses is changed.
+//! 7. `set` and `partition` hold through timelines and restarts, in any order.
 
+mod absent;
 mod audit;
 mod change;
 mod fit;
 mod launcher;
 mod lock;
 mod monitor;
+mod partition;
+mod proof;
 mod target;
 
 use std::fmt;
@@ -35,6 +39,7 @@ pub(crate) use self::lock::lock_file_name;
 pub use self::lock::{HOLDER_VARIABLE, Lock, held_error, this_command, wait_for_hold};
 pub(crate) use self::monitor::{CLEARED, follow_restarts};
 pub use self::monitor::{Event, Gap};
+pub use self::proof::{CutState, PathProof, Proof, prove_cut};
 pub use self::target::{Listing, Target, keep_for, writes};
 pub use longhaul_agent::hold::Holder;
 

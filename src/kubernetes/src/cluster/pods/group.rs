@@ -16,11 +16,10 @@ use super::status::{NodeReport, Phase, Proof};
 use super::writer::{Writer, status};
 use crate::cluster::conditions::rfc3339;
 use crate::cluster::delays::version;
-use crate::pod_delays::{NodeState, POD_DELAYS_KIND, PodDelaysStatus, node};
+use crate::pod_delays::{NodeState, POD_DELAYS_KIND, PodDelaysStatus};
 use crate::pod_peers::{peers, starting};
 use crate::pod_task::PodTask;
 use crate::region_pod::RegionPod;
-use crate::services;
 
 /// Interval between checks of the applied delays.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -257,15 +256,7 @@ impl Group {
     /// start once all nodes delay packets to it. Returns `true` if reconciliation is complete.
     async fn apply(&mut self, task: &PodTask, snapshot: &Snapshot, object: &DynamicObject) -> bool {
         let pods = &snapshot.pods;
-        let mut network = task.network(pods);
-        services::route(&mut network, pods, &snapshot.frontends);
-        let nodes: Vec<_> = pods.iter().map(node).collect();
-        let rows: Vec<_> = pods
-            .iter()
-            .enumerate()
-            .filter(|(_, pod)| pod.node == self.node)
-            .map(|(index, pod)| (pod.clone(), network.row(&nodes, index)))
-            .collect();
+        let rows = task.rows(pods, &snapshot.frontends, |pod| pod.node == self.node);
         let has_pods = !rows.is_empty();
         let outcome = self.held.hold(rows, task.backend, !self.has_applied).await;
         self.interruption = outcome.interruption.or(self.interruption.take());

@@ -8,6 +8,7 @@
 
 mod compact;
 mod evaluate;
+mod network;
 mod scope;
 mod stored;
 #[cfg(test)]
@@ -180,6 +181,14 @@ impl Rules {
 
     pub fn partitions(&self) -> impl Iterator<Item = &Partition> {
         self.cuts.iter().map(|cut| &cut.stated)
+    }
+
+    #[must_use]
+    pub fn without_partitions(&self) -> Self {
+        Self {
+            cuts: Vec::new(),
+            ..self.clone()
+        }
     }
 
     /// Returns the paths between the nodes of `scope` that partitions cut.

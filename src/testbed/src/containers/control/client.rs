@@ -190,6 +190,7 @@ impl Adapter for HeldProject {
             rules,
             operations,
             backend_note,
+            pending,
         } = reply
         else {
             return Err(unexpected());
@@ -201,6 +202,8 @@ impl Adapter for HeldProject {
             rules,
             operations,
             backend_note,
+            pending,
+            notes: Vec::new(),
         };
         Ok(changed.selecting(&paths))
     }

@@ -24,7 +24,7 @@ use crate::lab::registry::root;
 use crate::{Answers, Way};
 use longhaul_agent::protocol::Request;
 use longhaul_core::random::fnv1a;
-use longhaul_core::topology::{Node, NodeIndex};
+use longhaul_core::topology::{Node, NodeIndex, NodeName};
 use longhaul_network::intended::{Change, EncodedTable, Member, Rules};
 use longhaul_shaping::Row;
 
@@ -65,6 +65,7 @@ pub(super) enum Reply {
         rules: Rules,
         operations: usize,
         backend_note: Option<String>,
+        pending: Vec<[NodeName; 2]>,
     },
     Answers(Answers),
     /// The call does not fit the project, as with an unknown name.

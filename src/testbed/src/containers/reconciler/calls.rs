@@ -71,6 +71,7 @@ impl Reconciler {
                     rules: changed.rules,
                     operations: changed.operations,
                     backend_note: changed.backend_note,
+                    pending: changed.pending,
                 })
             }
             Call::Apply { table, place } => {

@@ -1,0 +1,178 @@
+//! `longhaul partition` and `longhaul heal`.
+
+use std::collections::BTreeMap;
+use std::io::Write;
+use std::process::ExitCode;
+
+use clap::Args;
+use serde_json::json;
+
+use super::complete;
+use super::exit::yes_or_no;
+use super::json::JsonText;
+use super::print::json_instead;
+use super::target::TargetArgs;
+use longhaul_core::formats;
+use longhaul_network::intended::{Change, Partition, Rules};
+use longhaul_testbed::port::{Changed, CutState, Proof};
+
+/// Maximum number of paths that one line names.
+const SHOWN_PATHS: usize = 6;
+
+/// Cut nodes off from each other, and prove it with probes.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  longhaul partition paris tokyo
+  longhaul partition oslo                          # from everyone else
+  longhaul partition paris,oslo tokyo --one-way    # tokyo still reaches them
+  longhaul partition --hosts edge.yaml paris
+
+Returns when probes have shown the cut and earlier packets have arrived. The partition also covers members that start later, and lasts until `longhaul heal` or the next `apply`.
+
+Exit code: 0 the paths are cut, 1 a probe has crossed, 2 an input or system error.")]
+pub(super) struct PartitionArgs {
+    /// One side: a node, region or service, a pattern with one `*`, or a comma-separated list
+    #[arg(add = complete::nodes())]
+    a: String,
+    /// The other side [default: everyone else]
+    #[arg(add = complete::nodes())]
+    b: Option<String>,
+    /// Drop only the packets from A to B
+    #[arg(long)]
+    one_way: bool,
+    #[command(flatten)]
+    target: TargetArgs,
+    #[command(flatten)]
+    json: JsonText,
+}
+
+/// End partitions; delays and the changes of `set` stay.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  longhaul partition paris tokyo && longhaul heal paris tokyo
+  longhaul heal                                    # all partitions
+  longhaul heal --hosts edge.yaml
+
+A path that several partitions cut stays cut until the last of them ends.")]
+pub(super) struct HealArgs {
+    /// One side, as it was given to `partition` [default: end all partitions]
+    #[arg(add = complete::nodes())]
+    a: Option<String>,
+    /// The other side, if `partition` was given one
+    #[arg(add = complete::nodes())]
+    b: Option<String>,
+    /// End the partition that was made with --one-way
+    #[arg(long, requires = "a")]
+    one_way: bool,
+    #[command(flatten)]
+    target: TargetArgs,
+    #[command(flatten)]
+    json: JsonText,
+}
+
+fn parse(a: &str, b: Option<&str>, one_way: bool) -> Partition {
+    Partition {
+        a: names(a),
+        b: b.map(names),
+        one_way,
+    }
+}
+
+fn names(side: &str) -> Vec<String> {
+    side.split(',').map(|name| name.trim().to_owned()).collect()
+}
+
+/// Runs `longhaul partition`.
+pub(super) fn run(args: &PartitionArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
+    let partition = parse(&args.a, args.b.as_deref(), args.one_way);
+    let mut target = args.target.connect_to_change()?;
+    let proof = target.partition(&partition)?;
+    let code = yes_or_no(proof.count(&CutState::Crossed) == 0);
+    if json_instead(
+        &args.json,
+        out,
+        formats::PARTITION,
+        || json!({ target.identity.kind: target.identity.name, "partition": partition, "paths": proof.paths, "notes": proof.notes }),
+    )? {
+        return Ok(code);
+    }
+    let summary = match (proof.count(&CutState::Cut), proof.paths.len()) {
+        (_, 0) => "no running members to probe; it applies when they start".to_owned(),
+        (1, 1) => "probes show that the path is cut".to_owned(),
+        (cut, all) => format!("probes show that {cut} of {all} paths are cut"),
+    };
+    writeln!(out, "partition {partition} on {target}: {summary}")?;
+    for line in exceptions(&proof) {
+        writeln!(out, "{line}")?;
+    }
+    for note in &proof.notes {
+        writeln!(out, "note: {note}")?;
+    }
+    Ok(code)
+}
+
+/// Describes the paths that are not proven to be cut, with one line for each reason.
+fn exceptions(proof: &Proof) -> impl Iterator<Item = String> {
+    let mut groups: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for path in &proof.paths {
+        let heading = match &path.state {
+            CutState::Cut => continue,
+            CutState::Crossed => "FAIL: probes still arrive (see `longhaul status`)".to_owned(),
+            CutState::NotProbed(reason) => format!("not probed ({reason})"),
+        };
+        groups
+            .entry(heading)
+            .or_default()
+            .push(format!("{} → {}", path.from, path.to));
+    }
+    groups.into_iter().map(|(heading, mut paths)| {
+        if paths.len() > SHOWN_PATHS {
+            let more = paths.split_off(SHOWN_PATHS).len();
+            paths.push(format!("and {more} more"));
+        }
+        format!("{heading}: {}", paths.join(", "))
+    })
+}
+
+/// Runs `longhaul heal`.
+pub(super) fn run_heal(args: &HealArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
+    let partition = args
+        .a
+        .as_deref()
+        .map(|a| parse(a, args.b.as_deref(), args.one_way));
+    let mut target = args.target.connect_to_change()?;
+    let Changed { rules, notes, .. } =
+        target.change(&Change::Heal(partition), &target.regions())?;
+    if json_instead(
+        &args.json,
+        out,
+        formats::HEAL,
+        || json!({ target.identity.kind: target.identity.name, "partitions": rules.partitions().collect::<Vec<_>>(), "notes": notes }),
+    )? {
+        return Ok(ExitCode::SUCCESS);
+    }
+    let left = lines(&rules);
+    if left.is_empty() {
+        writeln!(out, "{target} has no partitions now")?;
+    } else {
+        writeln!(out, "ended the partition on {target}\n{}", left.join("\n"))?;
+    }
+    for note in notes {
+        writeln!(out, "note: {note}")?;
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Lists the partitions under a heading, if there are any.
+pub(super) fn lines(rules: &Rules) -> Vec<String> {
+    let mut lines: Vec<String> = rules
+        .partitions()
+        .map(|partition| format!("  {partition}"))
+        .collect();
+    if !lines.is_empty() {
+        lines.insert(0, "partitions, until `longhaul heal`:".to_owned());
+    }
+    lines
+}
