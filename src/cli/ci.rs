@@ -88,7 +88,7 @@ pub(super) struct CiArgs {
     /// Schedule or trace that changes the delays, from the start of the command
     #[arg(long, value_name = "FILE")]
     timeline: Option<PathBuf>,
-    /// Region of this machine, so that connections to published ports are delayed
+    /// Region of this machine, so that connections to published ports are delayed; `none` leaves it out
     #[arg(long, value_name = "REGION")]
     host_region: Option<String>,
     #[command(flatten)]

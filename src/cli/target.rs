@@ -54,7 +54,7 @@ pub(super) struct HostsArgs {
     /// Name of the compose project [default: as Compose chooses it]
     #[arg(long, value_name = "NAME", requires = "compose")]
     project: Option<String>,
-    /// Region of this machine, so that connections to published ports are delayed
+    /// Region of this machine, so that connections to published ports are delayed; `none` leaves it out
     #[arg(long, value_name = "REGION", requires = "compose")]
     host_region: Option<String>,
     /// First copy longhaul, as the agent, to the hosts that lack it

@@ -93,7 +93,7 @@ fn ci_returns_test_exit_code() {
         assert_eq!(out, "tested\n");
         assert!(engine.path("up").exists());
         fs::remove_file(engine.path("up")).unwrap();
-        assert_exit(&ci(&["ping", "-c", "1", "10.77.0.4"]), 0);
+        assert_exit(&ci(&["ping", "-c", "1", "127.0.0.1"]), 0);
         assert!(!engine.path("up").exists());
         let (_, error) = assert_exit(&ci(&["./no-such-program"]), 2);
         assert!(error.contains("run ./no-such-program"), "{error}");

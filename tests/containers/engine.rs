@@ -34,6 +34,7 @@ compose\ *)
         case "$word" in config) cat ../compose.yaml;; up) echo up; touch ../up;; down) rm ../up;; esac
     done;;
 "info --format") echo '28.0.0 [name=seccomp]';;
+"rm --force") ;;
 "logs --tail") echo 'last words';;
 *) echo "unknown: $*" >&2; exit 1;;
 esac

@@ -45,7 +45,7 @@ is_down
 ci 2 -- "$LONGHAUL" clear
 said 'cleared'
 ci 2 --project shop -- docker run --rm --network shop_default busybox:1 /bin/busybox ping -c 1 db
-said 'has joined the network `shop_default` without delays'
+said '`db` exchanged 2 packets without delays'
 
 # A second job is refused, and leaves the first one's project alone.
 ci 0 -- bash -c 'env -u LONGHAUL_HOLDER "$LONGHAUL" ci --matrix regions.csv --split-rtt halves -- true

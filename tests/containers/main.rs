@@ -1,6 +1,7 @@
 //! Tests of delays between containers, with a mock `docker` and with real Podman and Docker.
 #![allow(clippy::unwrap_used)]
 
+mod bypass;
 mod ci;
 mod contract;
 mod engine;

@@ -62,6 +62,18 @@ fn ci_delays_new_containers_or_fails() {
 }
 
 #[test]
+fn docker_starts_leave_no_gaps() {
+    let options = "engine=docker image=(busybox:1) network=()\n";
+    run_script(&DOCKER, &[options, include_str!("starts.sh")].concat());
+}
+
+#[test]
+fn podman_starts_leave_no_gaps() {
+    let options = "engine=podman image=(--rootfs \"$PWD/root\") network=(--disable-dns)\n";
+    run_script(&PODMAN, &[options, include_str!("starts.sh")].concat());
+}
+
+#[test]
 fn docker_satisfies_testbed_contract() {
     check_contract(&DOCKER);
 }

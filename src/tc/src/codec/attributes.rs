@@ -53,7 +53,7 @@ pub(super) fn words<const N: usize>(numbers: [u32; N]) -> Vec<u8> {
 }
 
 /// Iterates over the attributes in `bytes`, stopping at the first malformed one.
-pub(super) fn read(mut bytes: &[u8]) -> impl Iterator<Item = (u16, &[u8])> {
+pub(crate) fn read(mut bytes: &[u8]) -> impl Iterator<Item = (u16, &[u8])> {
     std::iter::from_fn(move || {
         let length = usize::from(u16::from_ne_bytes(*bytes.first_chunk()?));
         let kind = u16::from_ne_bytes(*bytes.get(2..)?.first_chunk()?) & KIND_MASK;

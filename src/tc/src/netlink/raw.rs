@@ -42,13 +42,26 @@ impl RawSocket {
             setsockopt(&self.0, sockopt::SndBuf, &size)?;
         }
         send(self.0.as_raw_fd(), requests, MsgFlags::empty())?;
+        self.receive(usize::MAX)
+    }
+
+    /// Enlarges the receive buffer to `size` bytes, or as far as this process may.
+    pub(crate) fn reserve(&self, size: usize) -> io::Result<()> {
+        if setsockopt(&self.0, sockopt::RcvBufForce, &size).is_err() {
+            setsockopt(&self.0, sockopt::RcvBuf, &size)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the bodies of the messages in up to `limit` waiting datagrams, or the first error.
+    pub(crate) fn receive(&self, limit: usize) -> io::Result<Vec<Vec<u8>>> {
         let mut buffer = vec![0; DATAGRAM];
         let mut datagrams = Vec::new();
-        loop {
+        while datagrams.len() < limit {
             match recv(self.0.as_raw_fd(), &mut buffer, MsgFlags::MSG_DONTWAIT) {
                 Ok(length) => datagrams.push(bodies(&buffer[..length])),
                 Err(Errno::EAGAIN) => break,
-                // Only errors can overflow the buffer, and the first of them are still in it.
+                // Only errors and logs can overflow the buffer, and the first are still in it.
                 Err(Errno::ENOBUFS) => {}
                 Err(error) => return Err(error.into()),
             }

@@ -1,13 +1,17 @@
 //! Tables of nftables, written by netlink. The numbers are those of `linux/netfilter/nf_tables.h`.
 
+mod log;
 mod rule;
+mod set;
 
 use std::collections::BTreeMap;
 use std::io;
 
 use nix::sys::socket::SockProtocol;
 
-pub use self::rule::Rule;
+pub use self::log::{LoggedPacket, PacketLog};
+pub use self::rule::{Field, Rule};
+pub use self::set::SetEdit;
 use crate::netlink::raw::{self, DUMP, RawSocket, attribute, nested, number, text};
 
 const SUBSYSTEM: u8 = 10;
@@ -31,6 +35,8 @@ pub enum TableFamily {
     /// IPv4 and IPv6.
     Inet = 1,
     Ipv4 = 2,
+    /// The frames of all bridges.
+    Bridge = 7,
 }
 
 /// Lifetime of a table.
@@ -53,6 +59,11 @@ pub enum Hook {
     /// Own packets, after their destination has been translated.
     Output,
     SourceNat,
+    /// Frames that enter a bridge, before their destination is translated.
+    BridgePrerouting,
+    /// Frames between two ports that the firewall has let pass.
+    BridgeForward,
+    BridgeOutput,
 }
 
 /// A change to a table. Adding a table, chain or counter that exists has no effect.
@@ -66,6 +77,7 @@ pub enum Edit {
     /// Appends a rule to a chain.
     AddRule(&'static str, Rule),
     DeleteRules,
+    Set(&'static str, SetEdit),
 }
 
 /// A handle of a table, which need not exist yet.
@@ -124,6 +136,7 @@ impl Table {
                 let attributes = [text(2, chain), nested(4, &rule.expressions)];
                 self.message(NEW_RULE, CREATE | APPEND, &attributes)
             }
+            Edit::Set(name, edit) => self.encode_set(name, edit),
             Edit::DeleteRules => self.message(DELETE_RULE, 0, &[]),
         }
     }
@@ -142,6 +155,9 @@ fn encode_hook(hook: Hook) -> Vec<u8> {
         Hook::DestinationNat => ("nat", 3, -99),
         Hook::Output => ("filter", 3, 0),
         Hook::SourceNat => ("nat", 4, 100),
+        Hook::BridgePrerouting => ("filter", 0, -200),
+        Hook::BridgeForward => ("filter", 2, 200),
+        Hook::BridgeOutput => ("filter", 3, 200),
     };
     let place = [number(1, place), attribute(2, &priority.to_be_bytes())];
     [nested(4, &place), text(7, kind)].concat()

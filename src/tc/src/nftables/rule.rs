@@ -1,7 +1,10 @@
 //! Builds the expressions of a rule. Performs no I/O.
 
+mod field;
+
 use std::net::{IpAddr, SocketAddr};
 
+pub use self::field::Field;
 use super::COUNTER;
 use crate::netlink::raw::{attribute, nested, number, text};
 use longhaul_shaping::Transport;

@@ -31,7 +31,7 @@ const LONG_REGION: &str = "longhaul.dev/region";
 /// Value of the region label that excludes a service from the testbed.
 pub const NO_REGION: &str = "none";
 
-/// Label that assigns a container to a project although Compose did not create it.
+/// Label that assigns a container to a project although Compose did not create it for that project.
 pub(super) const GUEST_OF: &str = "longhaul.project";
 
 pub(super) const ENGINES: [Engine; 3] = [Engine::Docker, Engine::Podman, Engine::Nerdctl];
@@ -244,20 +244,21 @@ pub(super) enum Relation {
     /// The container has a region but no project. It is a member if it shares a network with a
     /// member.
     Guest,
-    /// The container has neither a region nor a project.
-    Unlabelled,
-    /// The container belongs to another project, or is left out on purpose.
+    /// The container has no labels, belongs to another project, or is left out on purpose.
     Unrelated,
 }
 
+/// Returns the project that a container belongs to.
+pub(super) fn owner(labels: &Labels) -> Option<&String> {
+    labels.get(GUEST_OF).or_else(|| labels.get(PROJECT))
+}
+
 pub(super) fn relation(project: &str, labels: &Labels) -> Relation {
-    let owner = labels.get(PROJECT).or_else(|| labels.get(GUEST_OF));
-    match (owner, region(labels)) {
+    match (owner(labels), region(labels)) {
         (_, Some(NO_REGION)) => Relation::Unrelated,
         (Some(owner), _) if owner == project => Relation::Member,
-        (Some(_), _) => Relation::Unrelated,
         (None, Some(_)) => Relation::Guest,
-        (None, None) => Relation::Unlabelled,
+        _ => Relation::Unrelated,
     }
 }
 
@@ -277,12 +278,13 @@ pub(super) fn residents(
     let mut others = Vec::new();
     for &(engine, Details { ref container, .. }) in found {
         let service = label(&container.labels, SERVICE);
+        let is_service = !service.is_empty() && label(&container.labels, PROJECT) == project;
         let shares_network = container
             .networks
             .keys()
             .any(|name| networks.contains(name));
         match relation(project, &container.labels) {
-            Relation::Member if !service.is_empty() && !is_one_off(&container.labels) => {
+            Relation::Member if is_service && !is_one_off(&container.labels) => {
                 services
                     .entry(service)
                     .or_default()

@@ -97,6 +97,18 @@ pub(super) fn listed(
     .into_iter()
     .flatten()
     .collect::<Result<Vec<String>, _>>()?;
+    inspect_listed(engine, &lists)
+}
+
+/// Finds all running containers of an engine.
+pub(super) fn running(engine: Engine) -> Answer {
+    inspect_listed(
+        engine,
+        &[succeed(engine, &["ps", "--quiet", "--no-trunc"])?],
+    )
+}
+
+fn inspect_listed(engine: Engine, lists: &[String]) -> Answer {
     let ids: BTreeSet<&str> = lists
         .iter()
         .flat_map(|list| list.split_whitespace())

@@ -28,11 +28,10 @@ pub(super) struct Notice {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Action {
-    Created { name: String, labels: Labels },
+    Created { labels: Labels },
     Started { name: String, labels: Labels },
     Exited,
-    Connected { network: String },
-    Disconnected,
+    NetworksChanged,
 }
 
 /// The running event streams. Dropping this value stops them.
@@ -127,17 +126,16 @@ fn parse(line: &str) -> Option<Notice> {
     let labels = attributes
         .and_then(|all| serde_json::from_value(all.clone()).ok())
         .unwrap_or_default();
-    let name = text_at(&event, &["/Actor/Attributes/name", "/Network", "/Name"]);
+    let name = text_at(&event, &["/Actor/Attributes/name", "/Name"]);
     let kind = text_at(&event, &["/Type"]);
     let action = match (
         kind.as_str(),
         text_at(&event, &["/Action", "/Status"]).as_str(),
     ) {
-        ("container", "create") => Action::Created { name, labels },
+        ("container", "create") => Action::Created { labels },
         ("container", "start") => Action::Started { name, labels },
         ("container", "die" | "died") => Action::Exited,
-        ("network", "connect") => Action::Connected { network: name },
-        ("network", "disconnect") => Action::Disconnected,
+        ("network", "connect" | "disconnect") => Action::NetworksChanged,
         _ => return None,
     };
     let id = match kind.as_str() {
@@ -181,13 +179,12 @@ mod tests {
         }
         for line in [
             r#"{"Type":"network","Action":"connect","Actor":{"ID":"1","Attributes":{"name":"net","container":"7"}}}"#,
-            r#"{"ID":"7","Network":"net","Status":"connect","Type":"network"}"#,
+            r#"{"ID":"7","network":"net","Status":"connect","Type":"network"}"#,
         ] {
-            let network = "net".to_owned();
             let notice = parse(line).unwrap();
             assert_eq!(
                 (notice.id.as_str(), notice.action),
-                ("7", Action::Connected { network })
+                ("7", Action::NetworksChanged)
             );
         }
         assert_eq!(

@@ -5,9 +5,11 @@
 //! kernel stops it before the program's first instruction. The engine sees a running container and
 //! answers questions about it, and neither the image nor the container's configuration is changed.
 //!
-//! The gate may lose the race for a process, or lack the permission to attach. Callers therefore
-//! check the container's traffic counters in any case. If this process dies, the kernel lets all
-//! held processes continue.
+//! Commands of `exec` are held in the same way until then.
+//!
+//! The gate may lose the race for a process, or lack the permission to attach, and a container's
+//! kernel answers its peers regardless. The [guard](super::guard) covers these cases. If this
+//! process dies, the kernel lets all held processes continue.
 #![allow(unsafe_code)] // `nix` cannot pass on real-time signals, which runtimes use.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,7 +22,7 @@ use nix::sys::ptrace::{self, Options};
 use nix::sys::signal::SigSet;
 use nix::unistd::Pid;
 
-use super::procfs;
+use super::{Container, procfs};
 
 use longhaul_core::processes::{self, Stat};
 
@@ -44,8 +46,32 @@ const FORKED_ONLY: u32 = 0x40;
 struct Shared {
     /// IDs of the containers to pause at startup.
     watched: BTreeSet<String>,
-    /// The stopped init processes, each with the ID of its container.
+    /// The stopped processes, each with the ID of its container.
     held: BTreeMap<u32, String>,
+    /// The init PID of the last admitted run of each container.
+    admitted: BTreeMap<String, u32>,
+}
+
+impl Shared {
+    fn is_admitted(&self, id: &str) -> bool {
+        // A zombie has left its namespaces.
+        self.admitted
+            .get(id)
+            .is_some_and(|pid| fs::read_link(format!("/proc/{pid}/ns/net")).is_ok())
+    }
+}
+
+fn is_enabled() -> bool {
+    std::env::var(VARIABLE).as_deref() != Ok("no")
+}
+
+/// Returns the cure for a container whose program ran before it had its delays.
+pub(super) fn advice() -> &'static str {
+    if is_enabled() {
+        "let the program wait a second before it uses the network"
+    } else {
+        "unset LONGHAUL_HOLD_STARTS, so that programs wait for their delays"
+    }
 }
 
 /// Pauses starting containers until their delays are in place. Dropping the last clone resumes all
@@ -56,7 +82,7 @@ pub(super) struct Gate(Arc<Mutex<Shared>>);
 impl Gate {
     pub(super) fn start() -> Self {
         let gate = Self(Arc::default());
-        if std::env::var(VARIABLE).as_deref() != Ok("no") {
+        if is_enabled() {
             let shared = Arc::downgrade(&gate.0);
             // A single thread does all the tracing, as only the attaching thread can control a
             // tracee.
@@ -83,13 +109,22 @@ impl Gate {
         !self.lock().held.is_empty()
     }
 
-    /// Returns the init PIDs of the containers that are paused at startup.
-    pub(super) fn held(&self) -> BTreeSet<u32> {
-        self.lock().held.keys().copied().collect()
+    /// Resumes the processes of this run of a container, and pauses no further ones.
+    pub(super) fn admit(&self, container: &Container) {
+        let mut shared = self.lock();
+        shared
+            .admitted
+            .extend(container.pid.map(|pid| (container.id.clone(), pid)));
+        if shared.is_admitted(&container.id) {
+            shared.held.retain(|_, id| *id != container.id);
+        }
     }
 
-    /// Resumes the paused container whose init process is `pid`.
-    pub(super) fn release(&self, pid: u32) {
+    pub(super) fn release_all(&self) {
+        self.lock().held.clear();
+    }
+
+    fn release(&self, pid: u32) {
         self.lock().held.remove(&pid);
     }
 }
@@ -103,14 +138,12 @@ pub(super) fn raise_priority() {
 
 struct Tracee {
     container: String,
-    /// True if this is the container's init process rather than one from `docker exec`.
-    is_first: bool,
     stopped_at: Option<Instant>,
 }
 
 #[derive(Default)]
 struct Tracer {
-    /// Init processes of PID namespaces that have not called `exec` yet, and are not yet known to
+    /// Processes of runtimes that have not called `exec` yet, and are not yet known to
     /// belong to a watched container.
     candidates: BTreeSet<u32>,
     tracees: BTreeMap<u32, Tracee>,
@@ -144,34 +177,23 @@ impl Tracer {
         if self.tracees.contains_key(&pid) || !has_only_forked(pid) {
             return;
         }
-        let Some(inner_pid) = pid_in_container(pid) else {
-            return;
-        };
-        let is_first = inner_pid == 1;
-        if !is_first && !gate.is_holding() {
+        if !has_entered_container(pid) {
             return;
         }
         let ids = procfs::container_ids(pid);
         let shared = gate.lock();
-        let container = ids.into_iter().find(|id| {
-            if is_first {
-                shared.watched.contains(id)
-            } else {
-                shared.held.values().any(|held| held == id)
-            }
-        });
-        match container {
+        match ids.into_iter().find(|id| shared.watched.contains(id)) {
+            Some(container) if shared.is_admitted(&container) => {}
             Some(container) => {
                 if ptrace::seize(to_pid(pid), Options::PTRACE_O_TRACEEXEC).is_ok() {
                     let tracee = Tracee {
                         container,
-                        is_first,
                         stopped_at: None,
                     };
                     self.tracees.insert(pid, tracee);
                 }
             }
-            None => self.candidates.extend(is_first.then_some(pid)),
+            None => _ = self.candidates.insert(pid),
         }
     }
 }
@@ -188,8 +210,9 @@ impl Tracee {
                 }
                 State::Executed => {
                     self.stopped_at = Some(Instant::now());
-                    if self.is_first {
-                        gate.lock().held.insert(pid, self.container.clone());
+                    let mut shared = gate.lock();
+                    if !shared.is_admitted(&self.container) {
+                        shared.held.insert(pid, self.container.clone());
                     }
                 }
                 // If the process executed its program just before the gate attached, it is detached
@@ -207,11 +230,7 @@ impl Tracee {
             }
             return true;
         };
-        let is_held = gate
-            .lock()
-            .held
-            .values()
-            .any(|held| *held == self.container);
+        let is_held = gate.lock().held.contains_key(&pid);
         if is_held && stopped_at.elapsed() < TIMEOUT {
             return true;
         }
@@ -294,19 +313,23 @@ fn has_only_forked(pid: u32) -> bool {
         .is_some_and(|stat| stat.flags & FORKED_ONLY != 0)
 }
 
-/// Returns a process's PID in its own PID namespace, or `None` for threads and for processes in the
-/// caller's namespace.
-fn pid_in_container(pid: u32) -> Option<u32> {
+/// Returns `true` if a process is in a deeper PID namespace than its parent. That holds for the
+/// processes that a runtime puts into a container, also one that shares another's namespace.
+fn has_entered_container(pid: u32) -> bool {
+    Stat::read(to_pid(pid)).is_some_and(|stat| {
+        namespace_depth(pid) > namespace_depth(stat.parent.as_raw().cast_unsigned()).or(Some(1))
+    })
+}
+
+/// Returns the number of PID namespaces that contain a process, or `None` for a thread.
+fn namespace_depth(pid: u32) -> Option<usize> {
     let status = fs::read(format!("/proc/{pid}/status")).ok()?;
     let status = String::from_utf8_lossy(&status);
     let ids: Vec<&str> = status_field(&status, "NSpid:")?
         .split_whitespace()
         .collect();
     let is_process = status_field(&status, "Tgid:")?.trim() == *ids.first()?;
-    ids.last()
-        .filter(|_| is_process && ids.len() > 1)?
-        .parse()
-        .ok()
+    is_process.then_some(ids.len())
 }
 
 fn status_field<'a>(status: &'a str, name: &str) -> Option<&'a str> {

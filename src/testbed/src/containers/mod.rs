@@ -1,6 +1,7 @@
 //! Finds local containers and their networks, using the engines' command-line tools.
 
 mod adapter;
+mod admission;
 mod command;
 pub mod compose;
 mod connected;
@@ -11,6 +12,7 @@ mod events;
 #[doc(hidden)]
 pub mod follower;
 mod gate;
+mod guard;
 mod inspect;
 mod layers;
 mod ledger;

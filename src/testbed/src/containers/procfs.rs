@@ -70,6 +70,15 @@ pub(super) fn check_identity(pid: u32, container: &Container) -> Result<(), Iden
     }
 }
 
+/// Returns `true` if a process is running and has an address other than loopback.
+pub(super) fn is_online(pid: u32) -> bool {
+    let [routes, ipv6] =
+        ["net/fib_trie", "net/if_inet6"].map(|file| read(pid, file).unwrap_or_default());
+    !local_addresses(&routes, &ipv6)
+        .iter()
+        .all(IpAddr::is_loopback)
+}
+
 /// Reads the addresses of a network namespace from its `fib_trie` and `if_inet6`.
 fn local_addresses(fib_trie: &str, if_inet6: &str) -> BTreeSet<IpAddr> {
     let ipv4 = fib_trie.split("|--").filter_map(|leaf| {

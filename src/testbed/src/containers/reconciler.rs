@@ -2,21 +2,22 @@
 //!
 //! Whenever the engine reports a change, the containers are looked up again, a new connection to
 //! all of them replaces the old one, and each node's impairments are recomputed from the delay
-//! table. Meanwhile, the [gate](super::gate) pauses starting containers.
+//! table. Meanwhile, starting containers wait for their [admission](super::admission).
 
 mod calls;
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use super::compose::{self, ENGINES};
+use super::admission::Admission;
+use super::compose::{self, ENGINES, NO_REGION};
 use super::connected::Connected;
 use super::control::Server;
 use super::engine::Scope;
 use super::events::{Action, Events};
 use super::gate::Gate;
 use super::layers::Layers;
-use super::ledger::{Ledger, admission, gap, may_be_member, run_of};
+use super::ledger::{gap, is_relevant, run_of};
 use super::procfs;
 use super::redirects::Redirects;
 use super::roster::Roster;
@@ -58,14 +59,13 @@ pub(super) struct Reconciler {
     host_region: Option<String>,
     owner: Owner,
     delays: Delays,
-    gate: Gate,
+    admission: Admission,
     events: Events,
     engines: Vec<Engine>,
     /// The nodes of the current connection; `None` before the first one.
     connected: Option<Connected>,
     layers: Layers,
     server: Server,
-    ledger: Ledger,
     redirects: Redirects,
     next_lookup: Instant,
     failing_since: Option<Instant>,
@@ -94,30 +94,32 @@ impl Reconciler {
             let gate = gate.clone();
             let project = project.to_owned();
             move |notice| {
-                if let Action::Created { labels, .. } = &notice.action
-                    && may_be_member(&project, labels)
+                if let Action::Created { labels } = &notice.action
+                    && is_relevant(&project, labels)
                 {
                     gate.watch(&notice.id);
                 }
             }
         });
         for (_, known) in compose::candidates(project, &ENGINES, Scope::All)? {
-            if may_be_member(project, &known.container.labels) {
+            if is_relevant(project, &known.container.labels) {
+                gate.admit(&known.container);
                 gate.watch(&known.container.id);
             }
         }
         Ok(Self {
             project: project.to_owned(),
-            host_region: host_region.map(str::to_owned),
+            host_region: host_region
+                .filter(|region| *region != NO_REGION)
+                .map(str::to_owned),
             owner,
             delays,
-            gate,
+            admission: Admission::start(project, host_region, gate),
             events,
             engines: ENGINES.to_vec(),
             connected: None,
             layers: Layers::default(),
             server,
-            ledger: Ledger::default(),
             redirects: Redirects::default(),
             next_lookup: Instant::now(),
             failing_since: None,
@@ -149,18 +151,23 @@ impl Reconciler {
         testbed: &mut Box<dyn Testbed>,
         is_final: bool,
     ) -> Result<Vec<Event>, TestbedError> {
+        let mut events = self.follow_containers(testbed, is_final)?;
+        events.extend(self.admission.step(&self.engines, is_final)?);
+        Ok(events)
+    }
+
+    fn follow_containers(
+        &mut self,
+        testbed: &mut Box<dyn Testbed>,
+        is_final: bool,
+    ) -> Result<Vec<Event>, TestbedError> {
         if is_final && self.connected.is_some() {
             std::thread::sleep(EVENT_LATENCY);
         }
         let mut events = Vec::new();
-        let mut has_changes = self.gate.is_holding();
+        let mut has_changes = self.admission.is_holding();
         for notice in self.events.take() {
-            has_changes |= self.ledger.note(
-                &self.project,
-                self.host_region.is_some(),
-                notice,
-                &mut events,
-            );
+            has_changes |= self.admission.ledger.note(&self.project, notice);
         }
         has_changes |= self.is_connection_current
             && (0..testbed.nodes().len())
@@ -178,10 +185,7 @@ impl Reconciler {
             let since = *self.failing_since.get_or_insert_with(Instant::now);
             self.next_lookup = Instant::now() + RETRY_DELAY;
             if since.elapsed() >= RETRY_TIMEOUT {
-                self.gate
-                    .held()
-                    .into_iter()
-                    .for_each(|pid| self.gate.release(pid));
+                self.admission.release_all();
                 self.next_lookup = Instant::now() + RETRY_TIMEOUT;
                 return Err(error);
             }
@@ -210,9 +214,10 @@ impl Reconciler {
         events: &mut Vec<Event>,
     ) -> Result<(), TestbedError> {
         let adopted = self
+            .admission
             .ledger
             .guests
-            .keys()
+            .iter()
             .filter(|_| self.host_region.is_some());
         let mut roster = Roster::look_up(
             &self.project,
@@ -223,7 +228,9 @@ impl Reconciler {
         if let Some(resident) = roster.residents.first() {
             self.engines = vec![resident.engine];
         }
-        self.set_aside_unknown(&mut roster, events);
+        let unchanged = self.unchanged(&roster);
+        self.admission
+            .prepare(&mut roster, &self.delays, &unchanged, events)?;
         let interfaces: Vec<_> = roster
             .residents
             .iter()
@@ -235,50 +242,27 @@ impl Reconciler {
                 && connected.interfaces == interfaces
                 && (0..testbed.nodes().len()).all(|node| !testbed.is_lost(node))
         });
-        let listed = std::mem::take(&mut roster.listed);
         self.is_connection_current = is_current;
         self.redirects.update(&roster, events);
         if !is_current && !self.is_cleared {
             self.reconnect(testbed, roster, interfaces, events)?;
         }
-        for pid in listed {
-            self.gate.release(pid);
-        }
-        self.ledger.report_missed_runs(events);
-        Ok(())
+        let connected = self.connected.as_ref().filter(|_| !self.is_cleared);
+        let delayed = connected.map(|connected| &connected.roster);
+        self.admission.admit(delayed, &self.engines, events)
     }
 
-    /// Removes from `roster` the containers that have no entry in the delay table, and reports
-    /// every container that cannot be delayed.
-    fn set_aside_unknown(&mut self, roster: &mut Roster, events: &mut Vec<Event>) {
-        let Delays { table, place, .. } = &self.delays;
-        let mut entries = table.entries(&roster.members()).into_iter();
-        let (known, unknown): (Vec<_>, Vec<_>) = std::mem::take(&mut roster.residents)
-            .into_iter()
-            .partition(|_| entries.next().flatten().is_some());
-        roster.residents = known;
-        let unknown = unknown.iter().map(|resident| {
-            (
-                resident,
-                format!(
-                    "has no delays: {}",
-                    missing_entry(&resident.member, table, place)
-                ),
-            )
-        });
-        let obstacles = roster
-            .obstacles()
-            .into_iter()
-            .map(|(resident, why)| (resident, format!("has no delays: it {why}")));
-        for (resident, cause) in unknown.chain(obstacles) {
-            if self.ledger.settled.insert(run_of(resident)) {
-                events.push(Event::Gap(Gap::now(resident.member.name.clone(), cause)));
-            }
-        }
-        // The remaining unconnected containers share the network of a node.
-        self.ledger
-            .settled
-            .extend(roster.unconnected.iter().map(run_of));
+    /// Returns the init PIDs of the connected nodes that are in `roster` with the same interfaces.
+    fn unchanged(&self, roster: &Roster) -> BTreeSet<u32> {
+        let runs: BTreeSet<_> = roster.residents.iter().map(run_of).collect();
+        self.connected
+            .iter()
+            .flat_map(|old| old.roster.residents.iter().map(run_of).zip(&old.interfaces))
+            .filter(|(run, interfaces)| {
+                runs.contains(run) && procfs::interfaces(run.1) == **interfaces
+            })
+            .map(|(run, _)| run.1)
+            .collect()
     }
 
     /// Replaces the connection with a new one to the nodes of `roster`, and applies their
@@ -292,7 +276,7 @@ impl Reconciler {
     ) -> Result<(), TestbedError> {
         if testbed.statuses()?.iter().flatten().any(is_replaying) {
             for resident in &roster.residents {
-                if self.ledger.settled.insert(run_of(resident)) {
+                if self.admission.ledger.settled.insert(run_of(resident)) {
                     events.push(Event::Gap(Gap::now(
                         resident.member.name.clone(),
                         REPLAYS.to_owned(),
@@ -398,6 +382,7 @@ impl Reconciler {
             .adopt(statuses.iter().flatten().map(|status| &status.row))?;
         let scope = self.layers.scope(&current.roster, &current.nodes);
         let rows = self.layers.rules.rows(&scope, &baseline);
+        self.admission.cut(current, &rows)?;
         let requests = rows.into_iter().enumerate().map(|(node, row)| {
             let status = statuses[node]
                 .as_ref()
@@ -418,8 +403,9 @@ impl Reconciler {
                 .is_ok_and(|status| status.backend.is_some());
             match answer {
                 Ok(Response::Applied(_)) => {
-                    let is_new = self.ledger.settled.insert(run_of(resident));
-                    let event = (!had_delays && !is_first).then(|| admission(resident, is_new));
+                    let is_new = self.admission.ledger.settled.insert(run_of(resident));
+                    let event = (!had_delays && !is_first)
+                        .then(|| self.admission.announce(resident, is_new));
                     events.extend(event);
                 }
                 _ if testbed.has_exited(node) => {}

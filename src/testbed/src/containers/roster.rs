@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::compose::{self, NO_REGION, REGION, Resident};
 use super::engine::Scope;
 use super::machine::Machine;
-use super::procfs;
 use super::published::Published;
+use super::{Container, procfs};
 use crate::ErrorKind;
 use crate::TestbedError;
 use crate::inventory::{Engine, Inventory};
@@ -23,8 +23,8 @@ pub(super) struct Roster {
     pub(super) published: BTreeMap<String, Vec<Published>>,
     /// The project's containers that have no IP address.
     pub(super) unconnected: Vec<Resident>,
-    /// The init PIDs of all listed containers, including those that do not belong to the project.
-    pub(super) listed: BTreeSet<u32>,
+    /// All listed containers, including those that do not belong to the project.
+    pub(super) listed: Vec<Container>,
 }
 
 impl Roster {
@@ -47,11 +47,12 @@ impl Roster {
                 .map(|(_, details)| (details.container.id.clone(), details.published.clone()))
                 .collect(),
             machine: host_region
+                .filter(|region| *region != NO_REGION)
                 .map(|region| Machine::find(region, &residents))
                 .transpose()?,
             listed: found
                 .iter()
-                .filter_map(|(_, details)| details.container.pid)
+                .map(|(_, details)| details.container.clone())
                 .collect(),
             residents,
             unconnected,

@@ -163,6 +163,8 @@ impl Reconciler {
         };
         let changed = change_rules(testbed, &identity(&self.project), &edit)?;
         self.layers.rules.clone_from(&changed.rules);
+        self.admission
+            .cut(connected, changed.rows.iter().map(|(_, after)| after))?;
         Ok(changed)
     }
 }

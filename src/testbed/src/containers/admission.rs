@@ -1,0 +1,251 @@
+//! Keeps containers from using the network before their delays are in place, and reports those
+//! that use it without any.
+//!
+//! The [gate](super::gate) pauses their programs, and the [guard](super::guard) holds and counts
+//! their packets. Where the engine's bridges are out of reach, as with rootless engines, the
+//! containers' own counters and the engine's events have to do.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::time::{Duration, Instant};
+
+use super::compose::Resident;
+use super::connected::Connected;
+use super::gate::{self, Gate};
+use super::guard::Guard;
+use super::ledger::{Ledger, gap, run_of};
+use super::roster::Roster;
+use super::{Container, procfs};
+use crate::TestbedError;
+use crate::inventory::Engine;
+use crate::port::{Delays, Event, missing_entry};
+use longhaul_shaping::{PathIntent, Row};
+
+/// Pause between the lookups for held packets, whose container the engine may not list yet.
+const LOOKUP_INTERVAL: Duration = Duration::from_millis(200);
+
+/// The reason why packets are not counted.
+#[derive(Debug, thiserror::Error)]
+enum Unguarded {
+    #[error("this user cannot reach the engine's bridges")]
+    NotPermitted,
+    #[error("counting them needs Linux 5.12 with nftables for bridges ({0})")]
+    Unsupported(io::Error),
+    #[error("`{0}` is in a network without a bridge on this machine")]
+    NoBridge(String),
+    #[error("the delays were cleared")]
+    Cleared,
+}
+
+pub(super) struct Admission {
+    gate: Gate,
+    guard: Result<Guard, Unguarded>,
+    pub(super) ledger: Ledger,
+    /// The containers of the last lookup.
+    listed: Vec<Container>,
+    last_lookup: Instant,
+}
+
+fn is_cut(path: &PathIntent) -> bool {
+    path.all.expected_loss() >= 1.0 && path.services.is_empty()
+}
+
+fn guard_error(error: impl std::fmt::Display) -> TestbedError {
+    format!("watch the packets on the engine's bridges: {error}").into()
+}
+
+impl Admission {
+    pub(super) fn start(project: &str, host_region: Option<&str>, gate: Gate) -> Self {
+        let guard = Guard::start(project, host_region).map_err(|error| match error.kind() {
+            io::ErrorKind::PermissionDenied => Unguarded::NotPermitted,
+            _ => Unguarded::Unsupported(error),
+        });
+        Self {
+            gate,
+            guard,
+            ledger: Ledger::default(),
+            listed: Vec::new(),
+            last_lookup: Instant::now(),
+        }
+    }
+
+    /// Returns `true` if a program or a packet is waiting for a lookup.
+    pub(super) fn is_holding(&self) -> bool {
+        let has_packets = self.guard.as_ref().is_ok_and(Guard::is_holding);
+        self.gate.is_holding() || (has_packets && self.last_lookup.elapsed() >= LOOKUP_INTERVAL)
+    }
+
+    /// Returns the reason why some packets are not counted, if any.
+    fn blind_spot(&self) -> Option<String> {
+        match &self.guard {
+            Ok(guard) => {
+                let name = guard.unguarded().values().next()?;
+                Some(Unguarded::NoBridge(name.clone()).to_string())
+            }
+            Err(why) => Some(why.to_string()),
+        }
+    }
+
+    /// Takes note of a lookup, before any delays are changed. Removes from `roster` the containers
+    /// that have no entry in the delay table. `unchanged` has the init PIDs of the nodes that keep
+    /// their agents.
+    pub(super) fn prepare(
+        &mut self,
+        roster: &mut Roster,
+        Delays { table, place, .. }: &Delays,
+        unchanged: &BTreeSet<u32>,
+        events: &mut Vec<Event>,
+    ) -> Result<(), TestbedError> {
+        let mut uncovered = Vec::new();
+        let entries = table.entries(&roster.members());
+        for (resident, entry) in std::mem::take(&mut roster.residents)
+            .into_iter()
+            .zip(entries)
+        {
+            if entry.is_some() {
+                roster.residents.push(resident);
+            } else {
+                let why = missing_entry(&resident.member, table, place);
+                uncovered.push((resident, why));
+            }
+        }
+        self.listed = std::mem::take(&mut roster.listed);
+        if let Ok(guard) = &mut self.guard {
+            guard
+                .prepare(roster, &uncovered, &self.listed, unchanged)
+                .map_err(guard_error)?;
+        }
+        let is_blind = self.blind_spot().is_some();
+        for (resident, why) in &uncovered {
+            if self.ledger.settled.insert(run_of(resident)) && is_blind {
+                events.push(gap(
+                    resident.member.name.as_str(),
+                    format!("has no delays: {why}"),
+                ));
+            }
+        }
+        for (resident, why) in roster.obstacles() {
+            // Its packets count as those of the namespace's owner, which hides a region of its own.
+            let is_hidden = is_blind || resident.member.region.is_some();
+            let run = run_of(resident);
+            if is_hidden && procfs::is_online(run.1) && !self.ledger.settled.contains(&run) {
+                events.push(gap(
+                    resident.member.name.as_str(),
+                    format!("has no delays: it {why}"),
+                ));
+            }
+        }
+        self.ledger
+            .settled
+            .extend(roster.unconnected.iter().map(run_of));
+        Ok(())
+    }
+
+    /// Returns the event for a container that has just received its delays. `is_new` means that
+    /// this run of the container had none before.
+    pub(super) fn announce(&self, resident: &Resident, is_new: bool) -> Event {
+        let name = resident.member.name.as_str();
+        let pid = run_of(resident).1;
+        let is_guarded = self
+            .guard
+            .as_ref()
+            .is_ok_and(|guard| !guard.unguarded().contains_key(&pid));
+        if !is_new {
+            let cause = "had no delays for a moment, as its networks changed or its agent ended; for a partition use \
+                         `longhaul partition`";
+            gap(name, cause.to_owned())
+        } else if !is_guarded && procfs::has_had_traffic(pid) {
+            let cause = "used the network before its delays were in place; wait a second between starting a \
+                         container and using its network";
+            gap(name, cause.to_owned())
+        } else {
+            Event::Note(format!(
+                "container `{name}` is delayed from its first packet"
+            ))
+        }
+    }
+
+    /// Lets the containers of the last lookup use the network. `delayed` has the nodes whose delays
+    /// are in force, and is `None` if another command has cleared them.
+    pub(super) fn admit(
+        &mut self,
+        delayed: Option<&Roster>,
+        engines: &[Engine],
+        events: &mut Vec<Event>,
+    ) -> Result<(), TestbedError> {
+        match (&mut self.guard, delayed) {
+            (Ok(guard), Some(delayed)) => {
+                let running = self
+                    .listed
+                    .iter()
+                    .filter_map(|container| container.pid)
+                    .collect();
+                guard.admit(&running, delayed).map_err(guard_error)?;
+            }
+            (Ok(_), None) => self.guard = Err(Unguarded::Cleared),
+            (Err(_), _) => {}
+        }
+        for container in &self.listed {
+            self.gate.admit(container);
+        }
+        if let Ok(guard) = &mut self.guard
+            && guard.is_holding_strangers()
+        {
+            guard.find_strangers(engines).map_err(guard_error)?;
+        }
+        self.last_lookup = Instant::now();
+        let missed = self.ledger.take_missed_runs();
+        if self.blind_spot().is_some() {
+            let cause = format!(
+                "ran and exited before it could be delayed; {}",
+                gate::advice()
+            );
+            events.extend(missed.iter().map(|name| gap(name, cause.clone())));
+        }
+        Ok(())
+    }
+
+    /// Extends the total loss of paths in `rows` to the packets that the nodes do not impair.
+    pub(super) fn cut<'a>(
+        &mut self,
+        Connected { roster, nodes, .. }: &Connected,
+        rows: impl IntoIterator<Item = &'a Row>,
+    ) -> Result<(), TestbedError> {
+        let Ok(guard) = &mut self.guard else {
+            return Ok(());
+        };
+        let mut paths = Vec::new();
+        for (from, row) in rows.into_iter().enumerate() {
+            let cut = (0..nodes.len()).filter(|to| is_cut(&row.to_node(&nodes[*to])));
+            paths.extend(cut.map(|to| (from, to)));
+        }
+        guard.cut(roster, &paths).map_err(guard_error)
+    }
+
+    /// Stops holding programs and packets, after the delays could not be applied.
+    pub(super) fn release_all(&mut self) {
+        self.gate.release_all();
+        if let Ok(guard) = &mut self.guard {
+            // The caller reports the earlier error.
+            let _ = guard.open_all();
+        }
+    }
+
+    /// Passes held packets on, and returns the findings that are due. With `is_final`, all are due.
+    pub(super) fn step(
+        &mut self,
+        engines: &[Engine],
+        is_final: bool,
+    ) -> Result<Vec<Event>, TestbedError> {
+        let mut events = match &mut self.guard {
+            Ok(guard) => guard.step(engines, is_final).map_err(guard_error)?,
+            Err(_) => Vec::new(),
+        };
+        if is_final && let Some(why) = self.blind_spot() {
+            events.push(Event::Note(format!(
+                "note: undelayed packets of this machine and of other containers may go unnoticed: {why}"
+            )));
+        }
+        Ok(events)
+    }
+}

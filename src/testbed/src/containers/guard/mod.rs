@@ -1,0 +1,398 @@
+//! Holds and counts packets on the engine's bridges, which every packet of a container crosses.
+//!
+//! A new bridge port is *closed*: packets between it and the project are held, until its container
+//! has its delays or turns out to need none. Packets that pass are counted unless both ends delay
+//! them. The counters outlive the ports, so a container is judged even if it ran only for a moment.
+
+mod count;
+mod held;
+mod judge;
+mod ports;
+mod table;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::time::{Duration, Instant};
+
+use self::count::Tally;
+use self::held::Held;
+use self::judge::{Bypass, Cause, Endpoint, Flow, MACHINE, Port, Role};
+use self::ports::{Ports, in_network_of, machine_addresses};
+use self::table::{Sets, Table};
+use super::compose::{self, NO_REGION, PROJECT, Resident};
+use super::roster::Roster;
+use super::{Container, engine, procfs};
+use crate::inventory::Engine;
+use crate::port::Event;
+use longhaul_core::topology::NodeIndex;
+
+/// Longest time for which a packet is held. A port that no engine lists by then is opened.
+const HOLD_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Maximum number of held packets. Further ones are lost.
+const MAX_HELD: usize = 4096;
+
+/// Interval between readings of the counters.
+const COUNT_INTERVAL: Duration = Duration::from_secs(1);
+
+pub(super) struct Guard {
+    project: String,
+    table: Table,
+    sets: Sets,
+    /// False until the first containers are admitted. Before that, nothing is expected to be
+    /// delayed.
+    is_armed: bool,
+    endpoints: BTreeMap<Port, Endpoint>,
+    /// The bridges that nodes have been connected to.
+    bridges: BTreeSet<u32>,
+    held: Vec<(Instant, Held)>,
+    /// The number of packets of each flow that have been judged.
+    judged: BTreeMap<Flow, u64>,
+    tallies: BTreeMap<Bypass, Tally>,
+    next_count: Instant,
+    has_overflowed: bool,
+    /// Process IDs and names of the nodes that are in a network without a bridge on this machine.
+    unguarded: BTreeMap<u32, String>,
+}
+
+impl Guard {
+    pub(super) fn start(project: &str, host_region: Option<&str>) -> io::Result<Self> {
+        let machine = Endpoint {
+            name: "host".to_owned(),
+            role: match host_region {
+                Some(NO_REGION) => Role::Exempt,
+                Some(_) => Role::MachineWithRegion,
+                None => Role::MachineWithoutRegion,
+            },
+            pid: Some(std::process::id()),
+            mac: None,
+            addresses: BTreeSet::new(),
+        };
+        let mut sets = Sets {
+            open: Ports::read()?.all(),
+            ..Sets::default()
+        };
+        sets.open.insert(MACHINE);
+        Ok(Self {
+            project: project.to_owned(),
+            table: Table::create()?,
+            sets,
+            is_armed: false,
+            endpoints: [(MACHINE, machine)].into(),
+            bridges: BTreeSet::new(),
+            held: Vec::new(),
+            judged: BTreeMap::new(),
+            tallies: BTreeMap::new(),
+            next_count: Instant::now(),
+            has_overflowed: false,
+            unguarded: BTreeMap::new(),
+        })
+    }
+
+    pub(super) const fn unguarded(&self) -> &BTreeMap<u32, String> {
+        &self.unguarded
+    }
+
+    /// Returns `true` if packets are waiting for a container to be looked up.
+    pub(super) fn is_holding(&self) -> bool {
+        !self.held.is_empty()
+    }
+
+    /// Records the containers of a lookup, and closes the ports of all nodes whose process is not
+    /// in `unchanged`. Call it before any delays are changed.
+    pub(super) fn prepare(
+        &mut self,
+        roster: &Roster,
+        uncovered: &[(Resident, String)],
+        listed: &[Container],
+        unchanged: &BTreeSet<u32>,
+    ) -> io::Result<()> {
+        let ports = Ports::read()?;
+        for Resident {
+            member, container, ..
+        } in &roster.residents
+        {
+            let name = member.name.as_str();
+            let own = self.record(&ports, container, name, &Role::Node);
+            self.bridges
+                .extend(own.iter().filter_map(|port| ports.bridge_of(*port)));
+            // A container that is leaving a network lacks the address as well as the port.
+            if own.len() < container.networks.len()
+                && let Some(pid) = container.pid
+                && procfs::check_identity(pid, container).is_ok()
+                && procfs::is_online(pid)
+            {
+                self.unguarded.insert(pid, name.to_owned());
+            }
+        }
+        for (
+            Resident {
+                member, container, ..
+            },
+            why,
+        ) in uncovered
+        {
+            self.record(
+                &ports,
+                container,
+                member.name.as_str(),
+                &Role::Uncovered(why.clone()),
+            );
+        }
+        let members = roster
+            .residents
+            .iter()
+            .chain(uncovered.iter().map(|(resident, _)| resident));
+        let members: BTreeSet<_> = members.map(|resident| &resident.container.id).collect();
+        for container in listed
+            .iter()
+            .filter(|container| !members.contains(&container.id))
+        {
+            self.record_outsider(&ports, container);
+        }
+        for (port, endpoint) in &self.endpoints {
+            if endpoint.role == Role::Node
+                && !endpoint.pid.is_some_and(|pid| unchanged.contains(&pid))
+            {
+                self.sets.open.remove(port);
+                self.sets.delayed.remove(port);
+            }
+        }
+        self.write()
+    }
+
+    /// Opens the ports of the nodes whose process is in `running`. `delayed` has the nodes whose
+    /// delays are in force.
+    pub(super) fn admit(&mut self, running: &BTreeSet<u32>, delayed: &Roster) -> io::Result<()> {
+        let pids: BTreeSet<_> = delayed
+            .residents
+            .iter()
+            .map(|resident| resident.container.pid)
+            .collect();
+        self.sets.addresses.clear();
+        for (port, endpoint) in &mut self.endpoints {
+            if let Some(machine) = delayed.machine.as_ref().filter(|_| *port == MACHINE) {
+                endpoint.addresses.extend(machine.host().addresses);
+            } else if !endpoint.pid.is_some_and(|pid| running.contains(&pid)) {
+                continue;
+            }
+            self.sets.open.insert(*port);
+            if *port == MACHINE || pids.contains(&endpoint.pid) {
+                self.sets.delayed.insert(*port);
+                self.sets.addresses.extend(&endpoint.addresses);
+            }
+        }
+        let was_armed = std::mem::replace(&mut self.is_armed, true);
+        self.write()?;
+        if !was_armed {
+            self.table.arm()?;
+        }
+        Ok(())
+    }
+
+    /// Cuts these paths between the nodes of `roster`, and no others, for multicast and for
+    /// addresses that the nodes do not know.
+    pub(super) fn cut(
+        &mut self,
+        roster: &Roster,
+        paths: &[(NodeIndex, NodeIndex)],
+    ) -> io::Result<()> {
+        let mut ports: Vec<Vec<Port>> = Vec::new();
+        for resident in &roster.residents {
+            let own = self
+                .endpoints
+                .iter()
+                .filter(|(_, endpoint)| endpoint.pid == resident.container.pid);
+            ports.push(own.map(|(port, _)| *port).collect());
+        }
+        ports.push(vec![MACHINE]);
+        self.sets.cut.clear();
+        for &(from, to) in paths {
+            for sender in &ports[from] {
+                self.sets
+                    .cut
+                    .extend(ports[to].iter().map(|receiver| [*sender, *receiver]));
+            }
+        }
+        self.table.update(&self.sets)
+    }
+
+    /// Opens all ports after the delays could not be applied. Their packets are still counted.
+    pub(super) fn open_all(&mut self) -> io::Result<()> {
+        self.sets.open.extend(Ports::read()?.all());
+        self.write()
+    }
+
+    /// Records the role of a container's ports, and returns them.
+    fn record(
+        &mut self,
+        ports: &Ports,
+        container: &Container,
+        name: &str,
+        role: &Role,
+    ) -> Vec<Port> {
+        // A container without networks uses the ports of another, if any.
+        let Some(pid) = container.pid.filter(|_| !container.networks.is_empty()) else {
+            return Vec::new();
+        };
+        let mut own = Vec::new();
+        for (port, mac) in ports.leading_to(pid) {
+            // Podman reports the networks of a node for its sidecars too.
+            if *role != Role::Node
+                && self
+                    .endpoints
+                    .get(&port)
+                    .is_some_and(|known| known.role == Role::Node && known.pid != Some(pid))
+            {
+                continue;
+            }
+            let endpoint = Endpoint {
+                name: name.to_owned(),
+                role: role.clone(),
+                pid: Some(pid),
+                mac,
+                addresses: container.networks.values().flatten().copied().collect(),
+            };
+            self.endpoints.insert(port, endpoint);
+            if *role != Role::Node {
+                self.sets.open.insert(port);
+                self.sets.delayed.remove(&port);
+            }
+            own.push(port);
+        }
+        own
+    }
+
+    fn record_outsider(&mut self, ports: &Ports, container: &Container) {
+        let role = if compose::region(&container.labels) == Some(NO_REGION) {
+            Role::Exempt
+        } else if compose::owner(&container.labels).is_some_and(|owner| *owner != self.project) {
+            Role::OtherProject
+        } else {
+            Role::Stranger
+        };
+        self.record(ports, container, &container.name, &role);
+    }
+
+    /// Looks for the containers that the lookups of the project do not list.
+    pub(super) fn find_strangers(&mut self, engines: &[Engine]) -> io::Result<()> {
+        // If an engine fails, its containers are named by their addresses.
+        let found: Vec<_> = engines
+            .iter()
+            .flat_map(|engine| engine::running(*engine).unwrap_or_default())
+            .collect();
+        let ports = Ports::read()?;
+        for container in found.iter().map(|details| &details.container) {
+            let labels = &container.labels;
+            if compose::region(labels).is_none() && compose::label(labels, PROJECT) != self.project
+            {
+                self.record_outsider(&ports, container);
+            }
+        }
+        self.write()
+    }
+
+    /// Returns `true` if a packet is held for a port whose container is unknown.
+    pub(super) fn is_holding_strangers(&self) -> bool {
+        let mut ports = self
+            .held
+            .iter()
+            .flat_map(|(_, packet)| [packet.from, packet.to]);
+        ports.any(|port| !self.endpoints.contains_key(&port))
+    }
+
+    fn is_in_project(&self, port: Port) -> bool {
+        self.endpoints
+            .get(&port)
+            .is_some_and(|endpoint| endpoint.role.is_in_project())
+    }
+
+    /// Brings the kernel's sets up to date.
+    fn write(&mut self) -> io::Result<()> {
+        self.sets.project = self
+            .endpoints
+            .keys()
+            .copied()
+            .filter(|port| self.is_in_project(*port))
+            .collect();
+        let role = &self.endpoints[&MACHINE].role;
+        self.sets.machine.clear();
+        self.sets.gateways.clear();
+        for (interface, address) in machine_addresses()? {
+            if *role != Role::Exempt {
+                self.sets.machine.insert(address);
+            }
+            if *role == Role::MachineWithRegion && self.bridges.contains(&interface) {
+                self.sets.gateways.insert(address);
+            }
+        }
+        self.table.update(&self.sets)
+    }
+
+    /// Sends the held packets that may pass now, and returns the findings that are due. With
+    /// `is_final`, all are due.
+    pub(super) fn step(&mut self, engines: &[Engine], is_final: bool) -> io::Result<Vec<Event>> {
+        let now = Instant::now();
+        self.held.extend(
+            self.table
+                .take_held(MAX_HELD)?
+                .into_iter()
+                .map(|packet| (now, packet)),
+        );
+        self.held.truncate(MAX_HELD);
+        let is_due = is_final || now >= self.next_count;
+        if is_due || self.is_holding() {
+            let mut present = Ports::read()?.all();
+            present.insert(MACHINE);
+            self.release(&present)?;
+            if is_due {
+                self.next_count = now + COUNT_INTERVAL;
+                self.count(engines, &present, is_final)?;
+            }
+        }
+        Ok(self.report(is_final))
+    }
+
+    fn release(&mut self, present: &BTreeSet<Port>) -> io::Result<()> {
+        let mut by_sender: BTreeMap<u32, Vec<Held>> = BTreeMap::new();
+        for (since, packet) in std::mem::take(&mut self.held) {
+            let ports = [packet.from, packet.to];
+            let [from, to] = ports.map(|port| self.endpoints.get(&port));
+            let is_flooded = packet.to != MACHINE
+                && to.is_some_and(|to| !to.addresses.contains(&packet.destination));
+            if !present.contains(&packet.to) {
+                continue;
+            }
+            if !present.contains(&packet.from) {
+                if from.is_none()
+                    && !is_flooded
+                    && let Some(to) = to.filter(|to| to.role.is_in_project())
+                {
+                    let bypass = Bypass {
+                        node: to.name.clone(),
+                        peer: packet.source.to_string(),
+                        cause: Cause::Vanished,
+                    };
+                    self.add(bypass, 1);
+                }
+            } else if ports.iter().all(|port| self.sets.open.contains(port)) {
+                if !is_flooded && let Some(pid) = from.and_then(|from| from.pid) {
+                    by_sender.entry(pid).or_default().push(packet);
+                }
+            } else if since.elapsed() < HOLD_TIMEOUT {
+                self.held.push((since, packet));
+            } else {
+                self.sets.open.extend(
+                    ports
+                        .iter()
+                        .filter(|port| !self.endpoints.contains_key(port)),
+                );
+            }
+        }
+        for (pid, packets) in by_sender {
+            // A packet that cannot be sent is lost, as it is when a partition refuses it.
+            in_network_of(pid, || packets.iter().for_each(|packet| _ = packet.send()));
+        }
+        self.table.update(&self.sets)
+    }
+}
