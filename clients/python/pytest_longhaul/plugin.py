@@ -34,7 +34,7 @@ def _open(request: pytest.FixtureRequest) -> Lab:
         return Lab(request.path.parent / file, *options)
     if not os.environ.get("LONGHAUL_LAB"):
         return Lab(_nearest_file(request.path, request.config.rootpath))
-    if int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", 1)) > 1:
+    if getattr(request.config, "workerinput", {}).get("workercount", 1) > 1:
         raise LonghaulError(
             "parallel tests would share the faults of the lab that LONGHAUL_LAB names; "
             "run pytest without -n, or outside of the lab"
