@@ -89,7 +89,8 @@ pub(super) fn run(args: &PartitionArgs, out: &mut dyn Write) -> anyhow::Result<E
     let partition = parse(&args.a, args.b.as_deref(), args.one_way);
     let mut target = args.target.connect_to_change()?;
     let proof = target.partition(&partition)?;
-    let code = yes_or_no(proof.count(&CutState::Crossed) == 0);
+    let crossed = proof.count(&CutState::Crossed);
+    let code = yes_or_no(crossed == 0);
     if json_instead(
         &args.json,
         out,
@@ -98,10 +99,11 @@ pub(super) fn run(args: &PartitionArgs, out: &mut dyn Write) -> anyhow::Result<E
     )? {
         return Ok(code);
     }
-    let summary = match (proof.count(&CutState::Cut), proof.paths.len()) {
-        (_, 0) => "no running members to probe; it applies when they start".to_owned(),
-        (1, 1) => "probes show that the path is cut".to_owned(),
-        (cut, all) => format!("probes show that {cut} of {all} paths are cut"),
+    let summary = match (proof.count(&CutState::Cut), crossed) {
+        (0, 0) => "set, but no path can be probed now".to_owned(),
+        (1, 0) => "probes show that 1 path is cut".to_owned(),
+        (cut, 0) => format!("probes show that {cut} paths are cut"),
+        _ => "set, but it leaks".to_owned(),
     };
     writeln!(out, "partition {partition} on {target}: {summary}")?;
     for line in exceptions(&proof) {
