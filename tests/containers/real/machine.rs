@@ -21,7 +21,19 @@ const SILENCE: Duration = Duration::from_millis(400);
 
 #[test]
 fn docker_impairs_both_directions_and_published_ports() {
-    with_project(&DOCKER, |project| check(project));
+    with_project(&DOCKER, |project| {
+        check(project);
+        project.client("start web");
+        longhaul(project, "apply net.csv --host-region eu --for 5m");
+        inside(project, "web", udp)
+            .send_to(b"x", (GATEWAY, 17_000))
+            .unwrap();
+        wait_until("the gap", || {
+            longhaul(project, "status").contains("`web` has sent packets to `db`")
+        });
+        longhaul(project, "clear");
+        assert!(!longhaul(project, "status").contains("warning"));
+    });
 }
 
 #[test]
@@ -107,7 +119,7 @@ fn check_machine(project: &Project, server: &TcpListener) {
         });
     }
 
-    longhaul(project, "set host db --loss 100%");
+    longhaul(project, "partition host db --one-way");
     (&client).write_all(b"x").unwrap();
     accepted.set_read_timeout(Some(SILENCE)).unwrap();
     assert!(
@@ -115,6 +127,8 @@ fn check_machine(project: &Project, server: &TcpListener) {
         "a write has crossed the cut"
     );
     pass(&accepted, &client);
+    longhaul(project, "heal");
+    longhaul(project, "set host db --delay 35ms");
     let status = longhaul(project, "status");
     assert!(
         status.contains("host → db") && !status.contains("db → host"),

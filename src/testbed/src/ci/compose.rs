@@ -134,7 +134,10 @@ impl Subject for ComposeSubject {
     }
 
     fn advice_without_packets(&self) -> &'static str {
-        "if it connects to published ports, add --host-region"
+        match self.options.host_region {
+            Some(_) => "check that it uses the project",
+            None => "if it connects to published ports, add --host-region",
+        }
     }
 
     /// Clears the delays and, unless the project is kept, takes down what this job started.

@@ -342,6 +342,7 @@ impl Adapter for ProjectAdapter {
         let record = Record::read(name);
         let mut survey = Survey {
             expects_delays: record.is_some() || Lock::holder_of(KIND, name).is_some(),
+            kept: Record::gaps(name),
             ..Survey::default()
         };
         for (resident, why) in self.roster.obstacles() {

@@ -15,7 +15,7 @@ use super::reconciler::{Owner, Reconciler};
 use super::record::{Held, Record};
 use crate::hosts::{Caller, Hosts};
 use crate::inventory::{Inventory, Reach};
-use crate::port::{Backends, Delays, mismatch};
+use crate::port::{Backends, Delays, Event, mismatch};
 use crate::{Testbed, TestbedError};
 use longhaul_agent::process::{leave_starter, set_name};
 use longhaul_core::program::version;
@@ -154,7 +154,16 @@ impl Follower {
             // A failed attempt is retried at the next tick, and `status` reports containers that
             // remain without delays.
             match &mut self.reconciler {
-                Some(reconciler) => _ = reconciler.step(&mut self.testbed, false),
+                Some(reconciler) => {
+                    for event in reconciler
+                        .step(&mut self.testbed, false)
+                        .unwrap_or_default()
+                    {
+                        if let Event::Gap(gap) = event {
+                            let _ = self.record.save_gap(&gap);
+                        }
+                    }
+                }
                 None => _ = self.testbed.follow(),
             }
             self.testbed.newly_lost();

@@ -7,7 +7,7 @@
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -15,12 +15,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::TestbedError;
 use crate::lab::registry::{check_root, make_root, remove_root, root};
+use crate::port::Gap;
 
 const FORMAT: &str = "longhaul/containers/v1";
 
 /// Time to wait for the background process that watches containers to exit. It may be blocked on a
 /// container engine.
 const TIMEOUT: Duration = Duration::from_secs(40);
+
+/// Number of recent gaps that are kept beside a record.
+const KEPT_GAPS: usize = 5;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -41,6 +45,8 @@ pub struct Record {
 pub struct Held {
     file: File,
     path: PathBuf,
+    gap_file: File,
+    gaps: Vec<String>,
 }
 
 /// Returns the path of a testbed's record. The `@` keeps it distinct from any lab name.
@@ -54,7 +60,15 @@ fn open(testbed: &str) -> Option<File> {
     File::open(path_of(testbed)).ok()
 }
 
+fn gaps_beside(record: &Path) -> PathBuf {
+    let mut path = record.as_os_str().to_owned();
+    path.push("@gaps");
+    path.into()
+}
+
 fn remove(path: &Path) -> io::Result<()> {
+    // Records of earlier versions have no such file.
+    let _ = fs::remove_file(gaps_beside(path));
     match fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}
@@ -70,6 +84,16 @@ impl Record {
     pub fn read(testbed: &str) -> Option<Self> {
         let record: Self = serde_json::from_reader(io::BufReader::new(open(testbed)?)).ok()?;
         (record.until > SystemTime::now()).then_some(record)
+    }
+
+    /// Returns a line for each of the last gaps that the follower has seen.
+    pub(super) fn gaps(testbed: &str) -> Vec<String> {
+        let text = Self::read(testbed)
+            .and_then(|_| fs::read_to_string(gaps_beside(&path_of(testbed))).ok());
+        text.unwrap_or_default()
+            .lines()
+            .map(str::to_owned)
+            .collect()
     }
 
     /// Writes and locks a new record for a testbed, stopping the background process that holds the
@@ -131,9 +155,22 @@ impl Held {
         new.write_all(&serde_json::to_vec(record)?)?;
         Ok(Self {
             file: new.persist(path)?,
+            gap_file: File::create(gaps_beside(path))?,
+            gaps: Vec::new(),
             // Store an absolute path, as the follower changes its working directory.
             path: std::path::absolute(path)?,
         })
+    }
+
+    /// Saves a gap for `status`, as the follower has no output.
+    pub(super) fn save_gap(&mut self, gap: &Gap) -> io::Result<()> {
+        if self.gaps.len() == KEPT_GAPS {
+            self.gaps.remove(0);
+        }
+        self.gaps.push(format!("warning: {gap}\n"));
+        let text = self.gaps.concat();
+        self.gap_file.write_all_at(text.as_bytes(), 0)?;
+        self.gap_file.set_len(text.len() as u64)
     }
 
     /// Returns `true` if the record has been neither removed nor replaced.

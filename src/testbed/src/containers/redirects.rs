@@ -23,8 +23,10 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 /// The tables of a project's containers. The kernel removes them when this is dropped.
 #[derive(Default)]
 pub(super) struct Redirects {
-    /// The containers by the PID of their first process; `None` after a failure.
-    clients: BTreeMap<u32, Option<Client>>,
+    /// The containers by the PID of their first process.
+    clients: BTreeMap<u32, Client>,
+    /// The containers whose table could not be written. The next update tries again.
+    failures: Vec<(NodeName, io::Error)>,
     last_report: Option<Instant>,
 }
 
@@ -35,6 +37,7 @@ impl Redirects {
             return;
         };
         let machine = machine.addresses();
+        self.failures.clear();
         let mut before = std::mem::take(&mut self.clients);
         for resident in &roster.residents {
             let Some(pid) = resident.container.pid else {
@@ -45,23 +48,19 @@ impl Redirects {
             let client = match before.remove(&pid) {
                 Some(client) => Ok(client),
                 None if routes.is_empty() => continue,
-                None => Client::open(name, pid).map(Some),
+                None => Client::open(name, pid),
             };
-            let updated = client.and_then(|client| {
-                client
-                    .map(|client| client.with_routes(&machine, routes))
-                    .transpose()
-            });
-            if let Err(error) = &updated
-                && File::open(namespace(pid)).is_ok()
-            {
-                events.push(Event::Gap(Gap::now(name.clone(), format!(
-                    "could reach published ports without their delays, as nftables failed: {error}; publish them on 127.0.0.1 only"
-                ))));
+            match client.and_then(|client| client.with_routes(&machine, routes)) {
+                Ok(client) => _ = self.clients.insert(pid, client),
+                // The container has exited.
+                Err(_) if File::open(namespace(pid)).is_err() => {}
+                Err(error) => {
+                    self.failures.push((name.clone(), error));
+                    self.last_report = None;
+                }
             }
-            self.clients.insert(pid, updated.ok().flatten());
         }
-        for client in before.values_mut().flatten() {
+        for client in before.values_mut() {
             client.report(events);
         }
     }
@@ -74,7 +73,13 @@ impl Redirects {
                 .is_none_or(|last| last.elapsed() >= REPORT_INTERVAL)
         {
             self.last_report = Some(Instant::now());
-            for client in self.clients.values_mut().flatten() {
+            for (name, error) in &self.failures {
+                let cause = format!(
+                    "can reach published ports without their delays, as nftables failed: {error}; publish them on 127.0.0.1 only"
+                );
+                events.push(Event::Gap(Gap::now(name.clone(), cause)));
+            }
+            for client in self.clients.values_mut() {
                 client.report(events);
             }
         }
