@@ -4,6 +4,7 @@
 //! could show them.
 #![allow(unsafe_code)] // `pre_exec` runs between fork and exec.
 
+use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
@@ -36,7 +37,10 @@ pub(super) enum Action {
 
 /// The running event streams. Dropping this value stops them.
 pub(super) struct Events {
-    notices: Receiver<Notice>,
+    notices: Receiver<(Engine, Notice)>,
+    /// The stream that first reported each container. `docker` may be an alias of Podman, and then
+    /// both streams have the same events.
+    sources: BTreeMap<String, Engine>,
     children: Arc<Mutex<Vec<(Engine, Child)>>>,
 }
 
@@ -73,17 +77,27 @@ impl Events {
                     .flat_map(|stdout| BufReader::new(stdout).lines());
                 for notice in lines.map_while(Result::ok).filter_map(|line| parse(&line)) {
                     on_event(&notice);
-                    let _ = sender.send(notice);
+                    let _ = sender.send((engine, notice));
                 }
             });
             let _ = has_started.recv();
         }
-        Self { notices, children }
+        Self {
+            notices,
+            sources: BTreeMap::new(),
+            children,
+        }
     }
 
     /// Returns the events since the last call.
-    pub(super) fn take(&self) -> Vec<Notice> {
-        self.notices.try_iter().collect()
+    pub(super) fn take(&mut self) -> Vec<Notice> {
+        self.notices
+            .try_iter()
+            .filter(|(engine, notice)| {
+                self.sources.entry(notice.id.clone()).or_insert(*engine) == engine
+            })
+            .map(|(_, notice)| notice)
+            .collect()
     }
 
     /// Returns `true` if the stream of an engine is running.

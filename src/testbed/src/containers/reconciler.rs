@@ -43,6 +43,9 @@ const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// Time after which a persistent failure is reported and containers paused at startup are resumed.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Minimum number of attempts before that. On a busy machine, a single one can take as long.
+const MIN_ATTEMPTS: u32 = 6;
+
 /// Time that an engine may need to deliver an event.
 const EVENT_LATENCY: Duration = Duration::from_millis(200);
 
@@ -68,7 +71,8 @@ pub(super) struct Reconciler {
     server: Server,
     redirects: Redirects,
     next_lookup: Instant,
-    failing_since: Option<Instant>,
+    /// The time of the first failure since the last success, and the number of failures.
+    failures: Option<(Instant, u32)>,
     has_new_table: bool,
     /// True if the connected nodes matched the project's containers at the last lookup. False
     /// during a replay.
@@ -122,7 +126,7 @@ impl Reconciler {
             server,
             redirects: Redirects::default(),
             next_lookup: Instant::now(),
-            failing_since: None,
+            failures: None,
             has_new_table: true,
             is_connection_current: true,
             is_cleared: false,
@@ -151,12 +155,12 @@ impl Reconciler {
         testbed: &mut Box<dyn Testbed>,
         is_final: bool,
     ) -> Result<Vec<Event>, TestbedError> {
-        let mut events = self.follow_containers(testbed, is_final)?;
+        let mut events = self.reconcile_if_due(testbed, is_final)?;
         events.extend(self.admission.step(&self.engines, is_final)?);
         Ok(events)
     }
 
-    fn follow_containers(
+    fn reconcile_if_due(
         &mut self,
         testbed: &mut Box<dyn Testbed>,
         is_final: bool,
@@ -176,15 +180,15 @@ impl Reconciler {
             self.apply(&mut **testbed, None, &mut events)?;
         }
         self.redirects.report(is_final, &mut events);
-        let is_due =
-            Instant::now() >= self.next_lookup || (has_changes && self.failing_since.is_none());
+        let is_due = Instant::now() >= self.next_lookup || (has_changes && self.failures.is_none());
         if !is_due && !is_final {
             return Ok(events);
         }
         while let Err(error) = self.reconcile(testbed, &mut events) {
-            let since = *self.failing_since.get_or_insert_with(Instant::now);
+            let (since, count) = self.failures.get_or_insert((Instant::now(), 0));
+            *count += 1;
             self.next_lookup = Instant::now() + RETRY_DELAY;
-            if since.elapsed() >= RETRY_TIMEOUT {
+            if since.elapsed() >= RETRY_TIMEOUT && *count >= MIN_ATTEMPTS {
                 self.admission.release_all();
                 self.next_lookup = Instant::now() + RETRY_TIMEOUT;
                 return Err(error);
@@ -194,7 +198,7 @@ impl Reconciler {
             }
             std::thread::sleep(RETRY_DELAY);
         }
-        self.failing_since = None;
+        self.failures = None;
         let has_events = self
             .engines
             .iter()
