@@ -74,6 +74,11 @@ fn podman_starts_leave_no_gaps() {
 }
 
 #[test]
+fn only_user_of_ci_changes_rules() {
+    run_script(&DOCKER, include_str!("rules.sh"));
+}
+
+#[test]
 fn docker_satisfies_testbed_contract() {
     check_contract(&DOCKER);
 }

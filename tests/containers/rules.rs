@@ -73,7 +73,8 @@ fn rules_cover_stopped_and_later_containers() {
 #[test]
 fn replay_runs_beneath_rules_and_survives_its_worker() {
     in_own_namespaces(|| {
-        let engine = shop();
+        let mut engine = shop();
+        engine.join("shop-web-2", "eth1", "10.78.0.3");
         engine.write("far.csv", "region,eu,us\neu,4,200\nus,200,1\n");
         run(&engine, "apply regions.csv --split-rtt halves --for 5m", 0);
         run(&engine, "set web db --delay +20ms", 0);
@@ -81,8 +82,8 @@ fn replay_runs_beneath_rules_and_survives_its_worker() {
             "replay --every 900ms --repeat forever regions.csv far.csv --split-rtt halves --for 5m";
         run(&engine, replay, 0);
         run(&engine, "set us eu --delay +40ms", 0);
-        // The agents refuse a link for containers, and are rolled back.
-        run(&engine, "set db --up 1mbit", 2);
+        // The container with two networks refuses a link, and the others are rolled back.
+        run(&engine, "set web --up 1mbit", 2);
         let await_both_steps = || {
             for ms in [260.0, 120.0] {
                 await_round_trip(&engine, "shop-web-1", ms);

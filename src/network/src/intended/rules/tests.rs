@@ -1,4 +1,5 @@
 //! Checks rules against a model that keeps the state of every path.
+#![allow(clippy::unwrap_used)]
 
 use std::net::Ipv4Addr;
 
@@ -34,7 +35,7 @@ struct Dice(u64);
 
 impl Dice {
     fn below(&mut self, limit: usize) -> usize {
-        self.0 = fnv1a(self.0.to_le_bytes());
+        self.0 = fnv1a(self.0.to_le_bytes().into_iter());
         usize::try_from(self.0 >> 33).unwrap() % limit
     }
 

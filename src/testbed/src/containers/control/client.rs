@@ -61,6 +61,7 @@ impl Client {
             Reply::Description(description) => Ok(HeldNodes {
                 client: self,
                 description,
+                stopped: Vec::new(),
             }),
             _ => Err(unexpected()),
         }
@@ -109,6 +110,7 @@ fn unexpected() -> TestbedError {
 struct HeldNodes {
     client: Client,
     description: Description,
+    stopped: Vec<NodeIndex>,
 }
 
 impl Testbed for HeldNodes {
@@ -118,9 +120,16 @@ impl Testbed for HeldNodes {
 
     fn ask(&mut self, requests: Vec<(NodeIndex, Request)>) -> Result<Answers, TestbedError> {
         match self.client.call(&Call::Ask(requests))? {
-            Reply::Answers(answers) => Ok(answers),
+            Reply::Answers(answers, stopped) => {
+                self.stopped = stopped;
+                Ok(answers)
+            }
             _ => Err(unexpected()),
         }
+    }
+
+    fn has_exited(&self, node: NodeIndex) -> bool {
+        self.stopped.contains(&node)
     }
 
     fn has_agent(&self, node: NodeIndex) -> bool {

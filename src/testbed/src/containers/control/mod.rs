@@ -67,7 +67,8 @@ pub(super) enum Reply {
         backend_note: Option<String>,
         pending: Vec<[NodeName; 2]>,
     },
-    Answers(Answers),
+    /// The answers of the nodes, and the nodes that have stopped since their description.
+    Answers(Answers, Vec<NodeIndex>),
     /// The call does not fit the project, as with an unknown name.
     Mismatch(String),
     Failed(String),

@@ -148,7 +148,10 @@ impl Session {
             Some(hosts) => hosts,
             none => none.insert(Hosts::connect(inventory, &Caller::Here, version(), false)?),
         };
-        hosts.ask(requests).map(Reply::Answers)
+        let answers = hosts.ask(requests)?;
+        let stopped =
+            (0..hosts.nodes().len()).filter(|node| hosts.has_exited(*node) || hosts.is_down(*node));
+        Ok(Reply::Answers(answers, stopped.collect()))
     }
 }
 
@@ -169,6 +172,7 @@ fn is_harmless(request: &Request, nodes: &[Node]) -> bool {
 
 #[cfg(test)]
 mod tests {
+    #![allow(clippy::unwrap_used)]
     use serde_json::{from_value, json};
 
     use super::*;
