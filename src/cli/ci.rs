@@ -32,13 +32,14 @@ use longhaul_testbed::port::{Backends, Delays};
 use longhaul_testbed::verification::InForce;
 
 /// The options that have no meaning for a lab.
-const COMPOSE_OPTIONS: [&str; 10] = [
+const COMPOSE_OPTIONS: [&str; 11] = [
     "compose",
     "project",
     "profile",
     "build",
     "matrix",
     "host_region",
+    "default_region",
     "wait_timeout",
     "user",
     "keep",
@@ -91,6 +92,9 @@ pub(super) struct CiArgs {
     /// Region of this machine, so that connections to published ports are delayed; `none` leaves it out
     #[arg(long, value_name = "REGION")]
     host_region: Option<String>,
+    /// Region of the services without a label `longhaul.region`
+    #[arg(long, value_name = "REGION")]
+    default_region: Option<String>,
     #[command(flatten)]
     split: SplitRtt,
     #[command(flatten)]
@@ -175,12 +179,19 @@ fn run_in_lab(args: &CiArgs, input: MatrixInput, results: &mut Results) -> anyho
 }
 
 fn run_in_project(args: &CiArgs, input: &MatrixInput, results: &mut Results) -> anyhow::Result<u8> {
-    let compose = Compose::find(&ComposeFiles {
+    let mut compose = Compose::find(&ComposeFiles {
         files: args.compose.clone(),
         project: args.project.clone(),
         profiles: args.profile.clone(),
     })?;
     results.project = Some(compose.project.clone());
+    for service in compose
+        .services
+        .iter_mut()
+        .filter(|service| service.region.is_none())
+    {
+        service.region.clone_from(&args.default_region);
+    }
     let mut members = compose.services.clone();
     if let Some(region) = args
         .host_region
@@ -206,6 +217,7 @@ fn run_in_project(args: &CiArgs, input: &MatrixInput, results: &mut Results) -> 
     }
     let options = ComposeOptions {
         host_region: args.host_region.clone(),
+        default_region: args.default_region.clone(),
         user: args.user.clone(),
         build: args.build,
         keep: args.keep,

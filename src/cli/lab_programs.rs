@@ -80,12 +80,19 @@ impl ProgramsSection {
 
     /// Starts the programs in a lab, and returns the folder of their logs once all are ready.
     pub(super) fn start(&self, lab: &str, files: ProgramFiles) -> anyhow::Result<PathBuf> {
-        let stem = format!("{}-programs", self.stem);
         let run = match files {
-            ProgramFiles::Kept => folder::given_or_new(None, &stem, SystemTime::now())?,
-            ProgramFiles::Temporary => control::scratch_folder(lab)?,
+            ProgramFiles::Kept => {
+                let stem = format!("{}-programs", self.stem);
+                let run = folder::given_or_new(None, &stem, SystemTime::now())?;
+                self.programs.copy_files(&run)?;
+                run
+            }
+            ProgramFiles::Temporary => {
+                let run = control::scratch_folder(lab)?;
+                self.programs.copy_files_unrecorded(&run)?;
+                run
+            }
         };
-        self.programs.copy_files(&run)?;
         let request = Request {
             lab: lab.to_owned(),
             file: std::path::absolute(&self.file).context("find the lab's file")?,

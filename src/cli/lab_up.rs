@@ -70,28 +70,27 @@ fn announce(
     notes: &[String],
     out: &mut dyn Write,
 ) -> anyhow::Result<()> {
-    let LabInfo {
-        name,
-        nodes,
-        holder,
-        ..
-    } = lab;
+    let LabInfo { name, holder, .. } = lab;
     let programs = control::list(name)?;
     let logs = programs.first().and_then(|program| program.log.parent());
     if args.json.write_instead_of_text(out, || {
-        let nodes: Vec<Value> = nodes.iter().map(node_json).collect();
+        let described: Vec<Value> = lab.nodes.iter().map(node_json).collect();
         formats::line(
             formats::LAB_UP,
-            json!({ "lab": name, "nodes": nodes, "logs": logs, "notes": notes }),
+            json!({ "lab": name, "nodes": described, "logs": logs, "notes": notes }),
         ) + "\n"
     })? {
         return Ok(out.flush()?);
     }
-    writeln!(out, "lab `{name}` is up: {} nodes, {backends}", nodes.len())?;
+    writeln!(
+        out,
+        "lab `{name}` is up: {} nodes, {backends}",
+        lab.nodes.len()
+    )?;
     for note in notes {
         writeln!(out, "{note}")?;
     }
-    let [first, second] = [0, 1].map(|node| host_name(nodes, node));
+    let [first, second] = [0, 1].map(|node| host_name(&lab.nodes, node));
     writeln!(
         out,
         "try: longhaul lab exec --name {name} {first} -- ping -c 3 {second}"

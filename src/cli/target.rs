@@ -17,7 +17,7 @@ use longhaul_testbed::ci::CI_PROJECT_VARIABLE;
 use longhaul_testbed::containers::{ComposeFiles, Project, compose};
 use longhaul_testbed::hosts::HostList;
 use longhaul_testbed::inventory;
-use longhaul_testbed::lab::{RunningLab, living};
+use longhaul_testbed::lab::{LAB_VARIABLE, RunningLab, living};
 use longhaul_testbed::port::{Purpose, Selection, Target, TrialNodes};
 
 /// The result of checking the options for one kind of testbed: the selected testbed, or `None` if
@@ -94,7 +94,7 @@ impl TargetArgs {
         }
         let name = self.name.clone();
         if name.is_none()
-            && living().is_empty()
+            && (is_in_compose_job() || living().is_empty())
             && let Some(project) = current_project()?
         {
             return Ok(Box::new(
@@ -117,6 +117,12 @@ impl TargetArgs {
             .select(&KubeMatrixArgs::default())?
             .connect(Purpose::Change)?)
     }
+}
+
+/// Returns `true` in the test of a Compose project, where the labs of other jobs are not meant.
+fn is_in_compose_job() -> bool {
+    let is_set = |name| std::env::var_os(name).is_some_and(|value| !value.is_empty());
+    is_set(CI_PROJECT_VARIABLE) && !is_set(LAB_VARIABLE)
 }
 
 /// Returns the Compose project of the enclosing `longhaul ci`, or else the one running from the

@@ -211,3 +211,34 @@ fn mistakes_are_found_before_the_project_starts() {
         );
     });
 }
+
+#[test]
+fn unlabelled_service_gets_the_default_region() {
+    in_own_namespaces(|| {
+        let mut engine = shop();
+        engine.start(
+            "shop-cache-1",
+            "10.77.0.8",
+            &[(PROJECT, "shop"), (SERVICE, "cache")],
+        );
+        // The test's commands mean the project, although a lab is running.
+        assert_exit(&engine.run(&["lab", "up", "--example", "--detach"]), 0);
+        let script =
+            r#""$0" set eu us --delay +40ms; echo changed; until [ -e end ]; do sleep 0.05; done"#;
+        let options = "ci --matrix regions.csv --split-rtt halves --tolerance 0%,30ms --default-region us -- sh -ec";
+        let args: Vec<&str> = options
+            .split(' ')
+            .chain([script, env!("CARGO_BIN_EXE_longhaul")])
+            .collect();
+        let mut ci = engine.begin(&args);
+        engine.wait_for_output("out", "changed\n");
+        let [far, near] =
+            ["shop-web-1", "shop-db-1"].map(|from| engine.ping_ms(from, "shop-cache-1"));
+        engine.write("end", "");
+        assert!(ci.wait().unwrap().success());
+        assert_exit(&engine.run(&["lab", "down"]), 0);
+        assert!((100.0..140.0).contains(&far), "{far}");
+        assert!((1.0..40.0).contains(&near), "{near}");
+        engine.assert_clean();
+    });
+}

@@ -143,14 +143,13 @@ impl Inputs {
 
     /// Copies the input files into the run directory and writes their digests there.
     pub fn copy(&self, from: &Path, run: &Path) -> Result<(), DirectoryError> {
-        let folder = run.join(INPUTS);
-        for file in self.files.keys() {
-            let copy = folder.join(file);
-            let parent = copy.parent().unwrap_or(&folder);
-            make_folder(parent, &folder).map_err(file_error("create", parent))?;
-            copy_file(&from.join(file), &copy)?;
-        }
+        copy_all(self.files.keys(), from, run)?;
         self.write_in(run)
+    }
+
+    /// Copies the mentioned files without recording digests, which take long for large programs.
+    pub fn copy_unrecorded(from: &Path, all: &Mentioned, run: &Path) -> Result<(), DirectoryError> {
+        copy_all(files(from, all)?, from, run)
     }
 
     /// Adds a program that a trial of `run` has found on a node, unless it has changed.
@@ -190,6 +189,21 @@ impl Inputs {
         };
         write_atomic(&run.join(RECORD), record.to_json().as_bytes())
     }
+}
+
+fn copy_all(
+    files: impl IntoIterator<Item: AsRef<Path>>,
+    from: &Path,
+    run: &Path,
+) -> Result<(), DirectoryError> {
+    let folder = run.join(INPUTS);
+    for file in files {
+        let copy = folder.join(&file);
+        let parent = copy.parent().unwrap_or(&folder);
+        make_folder(parent, &folder).map_err(file_error("create", parent))?;
+        copy_file(&from.join(file), &copy)?;
+    }
+    Ok(())
 }
 
 /// Looks up programs in each search path. A sweep over `PATH` may find several of one name; the

@@ -91,6 +91,11 @@ impl LabPrograms {
         inputs.copy(&self.folder, run)
     }
 
+    /// Like [`copy_files`](Self::copy_files), for a folder that is not kept and needs no digests.
+    pub fn copy_files_unrecorded(&self, run: &Path) -> Result<(), DirectoryError> {
+        Inputs::copy_unrecorded(&self.folder, &mentioned(&self.programs, &[]), run)
+    }
+
     /// Starts the programs in the caller's lab and serves `socket`. Without one, blocks until the
     /// last has exited.
     ///

@@ -6,6 +6,7 @@ use std::process::Command;
 use super::{CiError, Frontend, Subject};
 use crate::TestbedError;
 use crate::containers::{Compose, Project, Readiness, Snapshot};
+use crate::lab::LAB_VARIABLE;
 use crate::port::{Delays, Event, HOLDER_VARIABLE, Holder, Target, is_positional, this_command};
 
 /// Environment variable that names the job's project to the commands of its test.
@@ -14,6 +15,8 @@ pub const CI_PROJECT_VARIABLE: &str = "LONGHAUL_PROJECT";
 #[derive(Debug, Clone)]
 pub struct ComposeOptions {
     pub host_region: Option<String>,
+    /// The region of services without a label.
+    pub default_region: Option<String>,
     /// The user that runs the test.
     pub user: Option<String>,
     pub build: bool,
@@ -36,8 +39,9 @@ pub struct ComposeSubject {
 impl ComposeSubject {
     pub fn claim(compose: Compose, options: ComposeOptions) -> Result<Self, TestbedError> {
         compose.check_rights()?;
-        let project = Project::new(compose.project.clone(), options.host_region.clone())
+        let mut project = Project::new(compose.project.clone(), options.host_region.clone())
             .serving(&compose.services, options.user.as_deref())?;
+        project.default_region.clone_from(&options.default_region);
         let holder = this_command("ci");
         let mut target = project.connect_empty()?;
         target.claim(&holder)?;
@@ -130,6 +134,8 @@ impl Subject for ComposeSubject {
         let mut variables = self.compose.environment();
         variables.push((HOLDER_VARIABLE, (&self.holder.token).into()));
         variables.push((CI_PROJECT_VARIABLE, (&self.compose.project).into()));
+        // A lab that the caller has selected would take precedence.
+        variables.push((LAB_VARIABLE, OsString::new()));
         variables
     }
 

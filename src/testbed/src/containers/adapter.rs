@@ -14,19 +14,16 @@ use super::follower::{self, Task};
 use super::layers::Layers;
 use super::reconciler::{Owner, REPLAYS, Reconciler};
 use super::record::Record;
-use super::roster::Roster;
+use super::roster::{KIND, Roster};
 use crate::hosts::{Caller, connect_target, sweep_hosts};
 use crate::port::{
-    Adapter, Changed, Delays, Edit, Event, Gap, Holder, Identity, Lock, Purpose, Report, Selection,
-    Survey, Sweep, Target, change_rules, follow_restarts, in_order, is_positional, keep_for,
-    mismatch, missing_entry, regions_of, wait_for_hold,
+    Adapter, Changed, Delays, Edit, Event, Gap, HeldAs, Holder, Identity, Lock, Purpose, Report,
+    Selection, Survey, Sweep, Target, change_rules, follow_restarts, in_order, is_positional,
+    keep_for, mismatch, missing_entry, regions_of, wait_for_hold,
 };
 use crate::{ErrorKind, Testbed, TestbedError};
 use longhaul_core::topology::Node;
 use longhaul_network::intended::{Change, Intended, Member, Regions, Scope, find_region};
-
-/// The testbed kind under which Compose projects are locked.
-const KIND: &str = "project";
 
 /// Time between look-ups of new containers during a replay.
 const NEWCOMER_INTERVAL: Duration = Duration::from_secs(1);
@@ -37,6 +34,8 @@ pub struct Project {
     name: String,
     /// The region of the local machine, if it takes part as a node.
     host_region: Option<String>,
+    /// The region of services without a label, for as long as this command holds the project.
+    pub(crate) default_region: Option<String>,
     files: Option<ComposeFiles>,
     services: Vec<Member>,
     /// A further user who may ask this process to change the rules.
@@ -57,6 +56,7 @@ impl Project {
         Self {
             name,
             host_region,
+            default_region: None,
             files: None,
             services: Vec::new(),
             user: None,
@@ -325,10 +325,12 @@ impl Adapter for ProjectAdapter {
     }
 
     fn claim(&mut self, testbed: &mut dyn Testbed, holder: &Holder) -> Result<(), TestbedError> {
-        let Project {
-            name, host_region, ..
-        } = &self.project;
-        self.lock = Lock::acquire(KIND, name, holder, host_region.as_deref())?;
+        let name = &self.project.name;
+        let settings = HeldAs {
+            default_region: self.project.default_region.clone(),
+            host_region: self.project.host_region.clone(),
+        };
+        self.lock = Lock::acquire(KIND, name, holder, settings)?;
         self.is_nested = self.lock.is_none();
         self.holder = Some(holder.clone());
         wait_for_hold(testbed, holder)?;

@@ -10,8 +10,11 @@ use super::{Container, procfs};
 use crate::ErrorKind;
 use crate::TestbedError;
 use crate::inventory::{Engine, Inventory};
-use crate::port::{fit_members, mismatch};
+use crate::port::{Lock, fit_members, mismatch};
 use longhaul_network::intended::{Intended, Member};
+
+/// The testbed kind under which Compose projects are locked.
+pub(super) const KIND: &str = "project";
 
 /// The nodes of a project: its running containers that have their own network namespace, followed
 /// by this machine if it has a region.
@@ -37,10 +40,16 @@ impl Roster {
         let mut found = compose::candidates(project, engines, Scope::Running)?;
         // A container that is about to be restarted is listed too.
         found.retain(|(_, details)| details.container.pid.is_some());
-        let (residents, unconnected): (Vec<_>, Vec<_>) =
+        let (mut residents, unconnected): (Vec<_>, Vec<_>) =
             compose::residents(project, &found, adopted)?
                 .into_iter()
                 .partition(|resident| !resident.container.networks.is_empty());
+        // The lock tells every command the holder's default. Sidecars keep the region of their node.
+        if let Some(region) = Lock::holder_of(KIND, project).and_then(|held| held.default_region) {
+            for resident in &mut residents {
+                resident.member.region.get_or_insert_with(|| region.clone());
+            }
+        }
         Ok(Self {
             published: found
                 .iter()

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::{Lab, TcpState, control, find_running, folder};
-use crate::port::{Adapter, Holder, Identity, Lock, Purpose, Selection, Survey, Target};
+use crate::port::{Adapter, HeldAs, Holder, Identity, Lock, Purpose, Selection, Survey, Target};
 use crate::{Testbed, TestbedError};
 
 /// Selects a running lab by name. Defaults to the lab named by `LONGHAUL_LAB`, and then to the only
@@ -77,7 +77,7 @@ impl Adapter for LabAdapter {
     }
 
     fn claim(&mut self, _testbed: &mut dyn Testbed, holder: &Holder) -> Result<(), TestbedError> {
-        self.lock = Lock::acquire("lab", &self.name, holder, None)?;
+        self.lock = Lock::acquire("lab", &self.name, holder, HeldAs::default())?;
         Ok(())
     }
 }

@@ -68,7 +68,8 @@ pub fn held_error(what: &str, by: &str, since: &str) -> TestbedError {
 struct Contents {
     holder: Holder,
     since: String,
-    host_region: Option<String>,
+    #[serde(flatten)]
+    settings: HeldAs,
 }
 
 /// A held lock file. Dropping it removes the file.
@@ -98,17 +99,17 @@ fn read(path: &Path) -> Option<Contents> {
 impl Lock {
     /// Acquires the lock file of a testbed. Returns `None` if the lock is already held under the
     /// same owner token.
-    pub fn acquire(
+    pub(crate) fn acquire(
         kind: &str,
         name: &str,
         holder: &Holder,
-        host_region: Option<&str>,
+        settings: HeldAs,
     ) -> Result<Option<Self>, TestbedError> {
         let path = std::path::absolute(path_of(kind, name)).map_err(|error| error.to_string())?;
         let contents = Contents {
             holder: holder.clone(),
             since: humantime::format_rfc3339_seconds(SystemTime::now()).to_string(),
-            host_region: host_region.map(str::to_owned),
+            settings,
         };
         let deadline = Instant::now() + TIMEOUT;
         loop {
@@ -162,9 +163,7 @@ impl Lock {
 
     /// Returns the settings of the command that holds the testbed, if there is one.
     pub(crate) fn holder_of(kind: &str, name: &str) -> Option<HeldAs> {
-        read(&path_of(kind, name)).map(|contents| HeldAs {
-            host_region: contents.host_region,
-        })
+        read(&path_of(kind, name)).map(|contents| contents.settings)
     }
 
     /// Removes the lock file, which tells the owning command that its delays are being cleared.
@@ -188,7 +187,10 @@ impl Lock {
 }
 
 /// The settings of the lock's owner that other commands need.
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct HeldAs {
+    /// The region of the containers that have no label for it.
+    pub(crate) default_region: Option<String>,
     pub(crate) host_region: Option<String>,
 }
 

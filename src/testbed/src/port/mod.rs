@@ -35,8 +35,8 @@ pub use self::fit::{
     fit_members, in_order, is_positional, mismatch, refuse_node_settings, regions_of,
 };
 pub use self::launcher::{Call, FixedNodes, Launcher, TrialNodes};
-pub(crate) use self::lock::lock_file_name;
 pub use self::lock::{HOLDER_VARIABLE, Lock, held_error, this_command, wait_for_hold};
+pub(crate) use self::lock::{HeldAs, lock_file_name};
 pub(crate) use self::monitor::{CLEARED, follow_restarts};
 pub use self::monitor::{Event, Gap};
 pub use self::proof::{CutState, PathProof, Proof, prove_cut};

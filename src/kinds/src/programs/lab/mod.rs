@@ -175,6 +175,8 @@ struct Stage<'a> {
     commands: Vec<Running<'a>>,
     ends: Vec<EndRow>,
     has_unconfirmed_events: bool,
+    /// Pause after the first failure of a readiness command. Later pauses are longer.
+    first_retry: Duration,
 }
 
 impl Drop for Stage<'_> {
@@ -197,6 +199,7 @@ impl<'a> Stage<'a> {
             commands: Vec::new(),
             ends: Vec::new(),
             has_unconfirmed_events: false,
+            first_retry: starting::RETRY_INTERVAL,
         }
     }
 

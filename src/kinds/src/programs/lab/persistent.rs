@@ -49,6 +49,8 @@ impl Programs {
             symlink(at, lab_folder.join(MOUNT_POINT)).context("note the programs' folder")?;
         }
         let mut stage = Stage::new(self, &site);
+        // A test suite may start a lab for each test.
+        stage.first_retry = TICK;
         stage.start_all(&lab)?;
         lab.start = Instant::now();
         let mut supervisor = Supervisor {

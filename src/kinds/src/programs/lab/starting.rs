@@ -12,8 +12,8 @@ use longhaul_core::topology::NodeIndex;
 use longhaul_experiment::lab::trial::LabTrial;
 use longhaul_experiment::run::ProgramFailure;
 
-/// Interval between runs of a readiness command.
-const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+/// Longest interval between runs of a readiness command.
+pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 impl<'a> Stage<'a> {
     /// Starts the programs in plan order. Each starts on all its nodes at once, after the previous
@@ -180,6 +180,7 @@ struct Attempt<'a> {
     old_output: usize,
     /// Time at which the check runs next.
     next: Instant,
+    failures: u32,
     /// Description of the last failure, for messages.
     why: String,
 }
@@ -191,6 +192,7 @@ impl<'a> Attempt<'a> {
             running: None,
             old_output: 0,
             next: Instant::now(),
+            failures: 0,
             why: String::new(),
         }
     }
@@ -216,7 +218,8 @@ impl<'a> Attempt<'a> {
             Some(code) => {
                 self.why = format!(": {}", running.exit_error(code));
                 self.running = None;
-                self.next = Instant::now() + RETRY_INTERVAL;
+                self.failures += 1;
+                self.next = Instant::now() + RETRY_INTERVAL.min(stage.first_retry * self.failures);
                 Ok(false)
             }
         }
