@@ -118,12 +118,12 @@ fn tutorial_works_as_written() {
         assert_fits(node, reader.write_ms(node, expected_ms), expected_ms);
     }
 
-    reader.succeed("--loss 100%");
+    reader.expect("partition singapore", "4 of 4 paths are cut");
     let minority = reader.run("singapore -- sh put.sh");
     let curl_timed_out = minority.status.code() == Some(28);
     assert!(curl_timed_out, "{}", describe(&minority));
     reader.expect("frankfurt -- etcdctl put", "OK");
-    reader.succeed("set --clear");
+    reader.succeed("heal");
     reader.succeed("sleep");
     reader.expect("singapore -- etcdctl get", "goodbye");
     reader.succeed("lab down");

@@ -178,7 +178,7 @@ fn planned_faults_take_effect_and_are_no_findings() {
         assert_eq!(lab.ask("b count"), "3\n");
 
         lab.shell(
-            "longhaul set a b --loss 100%; longhaul set --clear; longhaul lab reject b; longhaul apply net.csv",
+            "longhaul set a b --loss 100%; longhaul set --clear; longhaul partition a; longhaul heal; longhaul lab reject b; longhaul apply net.csv",
             0,
         );
         lab.shell("longhaul lab exec b -- ip link set eth0 down", 0);

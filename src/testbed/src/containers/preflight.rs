@@ -28,7 +28,7 @@ impl Compose {
     }
 
     /// Fails if `delays` lack the region of this machine or of a service that `up` starts. Returns
-    /// notes on the other `members` without an entry, which are harmless while they send nothing.
+    /// notes on the other `members` without an entry, which may be jobs that send nothing.
     pub fn check_regions(
         &self,
         members: &[Member],
@@ -55,7 +55,7 @@ impl Compose {
                 return Err(mismatch(missing_entry(member, table, place)));
             }
             notes.push(format!(
-                "note: `{}` has no region, so the job fails if it uses the network; label it, or add --default-region",
+                "note: `{}` has no region, so the job fails if it uses the network or keeps running; label it, or add --default-region",
                 member.name
             ));
         }
