@@ -28,7 +28,7 @@ Returns when all processes of the program are suspended. Its connections stay op
     /// Let a paused program continue
     #[command(after_help = "\
 Examples:
-  longhaul lab run lab.yaml -- sh -c 'longhaul lab pause web && longhaul lab resume web'")]
+  longhaul lab run lab.yaml -- longhaul lab resume web")]
     Resume(ControlArgs),
     /// Start a program of the lab's file again
     #[command(after_help = "\

@@ -70,7 +70,7 @@ pub trait Subject {
     fn watch(&mut self, is_final: bool) -> Result<Vec<Event>, TestbedError>;
 
     /// Describes the servers that have ended unplanned, or returns `None` if such ends cannot be
-    /// told from planned ones.
+    /// distinguished from planned ones.
     fn crashes(&self) -> Option<&[String]> {
         None
     }
