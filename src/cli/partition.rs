@@ -30,12 +30,12 @@ Examples:
 
 Returns when probes have shown the cut and earlier packets have arrived. The partition also covers members that start later, and lasts until `longhaul heal` or the next `apply`.
 
-Exit code: 0 the paths are cut, 1 a probe has crossed, 2 an input or system error.")]
+Exit code: 0 the paths are cut, 1 packets can still cross, 2 an input or system error.")]
 pub(super) struct PartitionArgs {
     /// One side: a node, region or service, a pattern with one `*`, or a comma-separated list
     #[arg(add = complete::nodes())]
     a: String,
-    /// The other side [default: everyone else]
+    /// Other side [default: everyone else]
     #[arg(add = complete::nodes())]
     b: Option<String>,
     /// Drop only the packets from A to B
@@ -60,7 +60,7 @@ pub(super) struct HealArgs {
     /// One side, as it was given to `partition` [default: end all partitions]
     #[arg(add = complete::nodes())]
     a: Option<String>,
-    /// The other side, if `partition` was given one
+    /// Other side, if `partition` was given one
     #[arg(add = complete::nodes())]
     b: Option<String>,
     /// End the partition that was made with --one-way
@@ -89,25 +89,27 @@ pub(super) fn run(args: &PartitionArgs, out: &mut dyn Write) -> anyhow::Result<E
     let partition = parse(&args.a, args.b.as_deref(), args.one_way);
     let mut target = args.target.connect_to_change()?;
     let proof = target.partition(&partition)?;
-    let crossed = proof.count(&CutState::Crossed);
-    let code = yes_or_no(crossed == 0);
+    let code = yes_or_no(proof.holds());
     if json_instead(
         &args.json,
         out,
         formats::PARTITION,
-        || json!({ target.identity.kind: target.identity.name, "partition": partition, "paths": proof.paths, "notes": proof.notes }),
+        || json!({ target.identity.kind: target.identity.name, "partition": partition, "paths": proof.paths, "leaks": proof.leaks, "notes": proof.notes }),
     )? {
         return Ok(code);
     }
-    let summary = match (proof.count(&CutState::Cut), crossed) {
-        (0, 0) => "set, but no path can be probed now".to_owned(),
-        (1, 0) => "probes show that 1 path is cut".to_owned(),
-        (cut, 0) => format!("probes show that {cut} paths are cut"),
+    let summary = match (proof.count(&CutState::Cut), proof.holds()) {
+        (0, true) => "set, but no path can be probed now".to_owned(),
+        (1, true) => "probes show that 1 path is cut".to_owned(),
+        (cut, true) => format!("probes show that {cut} paths are cut"),
         _ => "set, but it leaks".to_owned(),
     };
     writeln!(out, "partition {partition} on {target}: {summary}")?;
     for line in exceptions(&proof) {
         writeln!(out, "{line}")?;
+    }
+    for leak in &proof.leaks {
+        writeln!(out, "FAIL: {leak}")?;
     }
     for note in &proof.notes {
         writeln!(out, "note: {note}")?;

@@ -251,10 +251,14 @@ impl Adapter for PodAdapter {
             let rows: Vec<Row> = statuses
                 .map(|status| status.unwrap_or_default().row)
                 .collect();
-            changed.notes.extend(match self.selection.frontends() {
-                Ok(frontends) => services::leaks(&self.pods, &frontends, &rows, &changed.paths),
-                Err(error) => vec![format!("requests to cluster IPs are not checked: {error}")],
-            });
+            match self.selection.frontends() {
+                Ok(frontends) => {
+                    changed.leaks = services::leaks(&self.pods, &frontends, &rows, &changed.paths)
+                }
+                Err(error) => changed
+                    .notes
+                    .push(format!("requests to cluster IPs are not checked: {error}")),
+            }
             let obstacles = undelayable(&self.obstacles);
             changed
                 .notes

@@ -18,6 +18,7 @@ const LINK_HEADER: u32 = 0;
 const NETWORK_HEADER: u32 = 1;
 const TRANSPORT_HEADER: u32 = 2;
 
+const ARPHRD_ETHER: u16 = 1;
 const META_INPUT_TYPE: u32 = 8;
 const META_FAMILY: u32 = 15;
 const META_TRANSPORT: u32 = 16;
@@ -47,7 +48,7 @@ pub struct Rule {
 impl Rule {
     /// Matches packets that have come in by an Ethernet interface.
     pub fn ethernet(self) -> Self {
-        self.meta(META_INPUT_TYPE, &libc::ARPHRD_ETHER.to_ne_bytes())
+        self.meta(META_INPUT_TYPE, &ARPHRD_ETHER.to_ne_bytes())
     }
 
     pub fn hardware_source(self, address: [u8; 6]) -> Self {

@@ -142,7 +142,7 @@ impl Subject for ComposeSubject {
     fn advice_without_packets(&self) -> &'static str {
         match self.options.host_region {
             Some(_) => "check that it uses the project",
-            None => "if it connects to published ports, add --host-region",
+            None => "check that it uses the project, and add --host-region for published ports",
         }
     }
 

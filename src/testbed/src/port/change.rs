@@ -46,6 +46,8 @@ pub struct Changed {
     pub backend_note: Option<String>,
     /// The paths of a partition that `paths` omits, as one of their ends does not run.
     pub pending: Vec<[NodeName; 2]>,
+    /// Known ways across a partition, other than its paths.
+    pub leaks: Vec<String>,
     /// Describes the nodes and the traffic that the change does not reach.
     pub notes: Vec<String>,
 }

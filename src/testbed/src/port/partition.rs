@@ -33,6 +33,7 @@ fn prove(testbed: &mut dyn Testbed, changed: &Changed) -> Result<Proof, TestbedE
         }
     }
     let mut proof = prove_cut(testbed, &paths)?;
+    proof.leaks.clone_from(&changed.leaks);
     proof
         .notes
         .extend(changed.notes.iter().chain(&changed.backend_note).cloned());

@@ -34,7 +34,9 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(120);
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Proof {
     pub paths: Vec<PathProof>,
-    /// Describes traffic that the partition does not stop.
+    /// Known ways across the partition that probes do not take.
+    pub leaks: Vec<String>,
+    /// Describes what could not be checked.
     pub notes: Vec<String>,
 }
 
@@ -64,6 +66,11 @@ impl CutState {
 }
 
 impl Proof {
+    /// Returns `true` if no probe has crossed and no other way across is known.
+    pub fn holds(&self) -> bool {
+        self.count(&CutState::Crossed) == 0 && self.leaks.is_empty()
+    }
+
     /// Returns the number of paths in `state`.
     pub fn count(&self, state: &CutState) -> usize {
         self.paths
@@ -116,7 +123,7 @@ pub fn prove_cut(testbed: &mut dyn Testbed, paths: &[SetPath]) -> Result<Proof, 
     });
     Ok(Proof {
         paths: paths.collect(),
-        notes: Vec::new(),
+        ..Proof::default()
     })
 }
 

@@ -11,6 +11,9 @@ use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Span;
 use longhaul_measure::{Pattern, ProbeOrder};
 
+/// The end of the message for `ENETUNREACH`.
+const NO_ROUTE: &str = "(os error 101)";
+
 /// Bounds on the number of probes per path, and the number that all paths should share.
 const MIN_PROBES: u64 = 3;
 const MAX_PROBES: u64 = 40;
@@ -132,7 +135,7 @@ impl Round {
             // A report explains only its first refusal; the next round judges the other paths.
             let is_own = refusal.starts_with(&format!("{}: ", self.paths[&path].0))
                 || sender.refused as usize == sender.sent.len();
-            if is_own && refusal.ends_with(&format!("(os error {})", nix::libc::ENETUNREACH)) {
+            if is_own && refusal.ends_with(NO_ROUTE) {
                 return Ok(CutState::not_probed("the sender has no route"));
             }
             return Err(format!("cannot send probes to {refusal}"));
