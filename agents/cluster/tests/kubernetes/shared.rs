@@ -17,6 +17,7 @@ pub(crate) fn check(cluster: &Cluster, matrix: &Path) {
     wait_for(cluster, "longhaul", "Effective", "True");
     assert_eq!(cluster.field("poddelays longhaul", ".status.delayed"), "3");
     services_get_the_whole_round_trip(cluster);
+    partition_cuts_services_or_fails(cluster);
     paths_are_set_and_suspended(cluster);
     lost_agent_is_reported(cluster);
     namespaces_opt_in(cluster, &apply);
@@ -80,6 +81,25 @@ fn services_get_the_whole_round_trip(cluster: &Cluster) {
     cluster.eventually("its pod still has it", || {
         whole.contains(&connect_ms(cluster, &direct))
     });
+}
+
+fn partition_cuts_services_or_fails(cluster: &Cluster) {
+    let partition = "partition eu us --pods app=geth";
+    cluster.longhaul(partition).succeeded();
+    let by_service = format!("{} 80", cluster.field("service us", ".spec.clusterIP"));
+    assert!(connect_ms(cluster, &by_service).is_infinite());
+    cluster.apply(json!({
+        "apiVersion": "v1", "kind": "Service", "metadata": {"name": "both"},
+        "spec": {"selector": {"app": "geth"}, "ports": [{"port": 80, "targetPort": 8080}]},
+    }));
+    cluster.eventually("a Service with backends on both sides is a leak", || {
+        !cluster.longhaul(partition).is_success()
+    });
+    cluster
+        .longhaul(partition)
+        .printed("FAIL: requests to the cluster IP of service `both`");
+    cluster.kubectl("delete service both");
+    cluster.longhaul("heal --pods app=geth").succeeded();
 }
 
 fn paths_are_set_and_suspended(cluster: &Cluster) {

@@ -178,6 +178,7 @@ pub fn change_rules(
         };
         paths.retain(|(from, to)| is_present(from) && is_present(to));
         let changed = Changed {
+            leaks: Vec::new(),
             nodes: edit.scope.nodes.clone(),
             paths: Vec::new(),
             pending: absent::pending_paths(edit, earlier, is_present),

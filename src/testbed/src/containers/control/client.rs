@@ -205,6 +205,7 @@ impl Adapter for HeldProject {
             return Err(unexpected());
         };
         let changed = Changed {
+            leaks: Vec::new(),
             nodes,
             paths: Vec::new(),
             rows,
