@@ -150,10 +150,7 @@ impl Admission {
             .guard
             .as_ref()
             .is_ok_and(|guard| !guard.unguarded().contains_key(&pid));
-        if !is_new && !procfs::is_online(pid) {
-            // Connections go by name, so this one has reached the next run, which is still held.
-            Event::Note(format!("container `{name}` has restarted"))
-        } else if !is_new {
+        if !is_new {
             let cause = "had no delays for a moment, as its networks changed or its agent ended; for a partition use \
                          `longhaul partition`";
             gap(name, cause.to_owned())

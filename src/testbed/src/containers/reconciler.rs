@@ -295,6 +295,12 @@ impl Reconciler {
         if let Some((node, why)) = hosts.lost().next() {
             return Err(format!("container `{}`: {why}", inventory.hosts[node].name).into());
         }
+        // Connections go by name, and must not reach a later run than the one that was listed.
+        for resident in &roster.residents {
+            if !procfs::is_online(run_of(resident).1) {
+                return Err(format!("container `{}` has just ended", resident.member.name).into());
+            }
+        }
         if let Owner::Command(holder) = &self.owner {
             hosts.hold(holder)?;
         }
