@@ -93,11 +93,9 @@ fn partition_cuts_services_or_fails(cluster: &Cluster) {
         "spec": {"selector": {"app": "geth"}, "ports": [{"port": 80, "targetPort": 8080}]},
     }));
     cluster.eventually("a Service with backends on both sides is a leak", || {
-        !cluster.longhaul(partition).is_success()
+        let finished = cluster.longhaul(partition);
+        finished.code == Some(1) && finished.stdout.contains("cluster IP of service `both`")
     });
-    cluster
-        .longhaul(partition)
-        .printed("FAIL: requests to the cluster IP of service `both`");
     cluster.kubectl("delete service both");
     cluster.longhaul("heal --pods app=geth").succeeded();
 }
