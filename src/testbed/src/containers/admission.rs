@@ -3,7 +3,8 @@
 //!
 //! The [gate](super::gate) pauses their programs, and the [guard](super::guard) holds and counts
 //! their packets. Where the engine's bridges are out of reach, as with rootless engines, the
-//! containers' own counters and the engine's events have to do.
+//! containers' own counters, their [neighbours](super::neighbours) and the engine's events have to
+//! do.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -14,6 +15,7 @@ use super::connected::Connected;
 use super::gate::{self, Gate};
 use super::guard::Guard;
 use super::ledger::{Ledger, gap, run_of};
+use super::neighbours::Neighbours;
 use super::roster::Roster;
 use super::{Container, procfs};
 use crate::TestbedError;
@@ -27,7 +29,9 @@ const LOOKUP_INTERVAL: Duration = Duration::from_millis(200);
 /// The reason why packets are not counted.
 #[derive(Debug, thiserror::Error)]
 enum Unguarded {
-    #[error("this user cannot reach the engine's bridges")]
+    #[error(
+        "this user cannot reach the engine's bridges; with Podman, run `podman unshare --rootless-netns longhaul ci --keep …`"
+    )]
     NotPermitted,
     #[error("counting them needs Linux 5.12 with nftables for bridges ({0})")]
     Unsupported(io::Error),
@@ -41,6 +45,7 @@ pub(super) struct Admission {
     gate: Gate,
     guard: Result<Guard, Unguarded>,
     pub(super) ledger: Ledger,
+    pub(super) neighbours: Neighbours,
     /// The containers of the last lookup.
     listed: Vec<Container>,
     last_lookup: Instant,
@@ -64,6 +69,7 @@ impl Admission {
             gate,
             guard,
             ledger: Ledger::default(),
+            neighbours: Neighbours::default(),
             listed: Vec::new(),
             last_lookup: Instant::now(),
         }
@@ -183,6 +189,9 @@ impl Admission {
                 guard.admit(&running, delayed).map_err(guard_error)?;
             }
             (Ok(_), None) => self.guard = Err(Unguarded::Cleared),
+            (Err(Unguarded::NotPermitted), Some(delayed)) => {
+                self.neighbours.update(delayed, &self.listed)
+            }
             (Err(_), _) => {}
         }
         for container in &self.listed {
@@ -239,7 +248,7 @@ impl Admission {
     ) -> Result<Vec<Event>, TestbedError> {
         let mut events = match &mut self.guard {
             Ok(guard) => guard.step(engines, is_final).map_err(guard_error)?,
-            Err(_) => Vec::new(),
+            Err(_) => self.neighbours.step(is_final),
         };
         if is_final && let Some(why) = self.blind_spot() {
             events.push(Event::Note(format!(

@@ -19,6 +19,7 @@ mod ledger;
 mod lifecycle;
 mod locate;
 mod machine;
+mod neighbours;
 mod networks;
 mod preflight;
 mod procfs;

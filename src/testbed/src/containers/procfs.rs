@@ -33,7 +33,7 @@ pub(super) enum IdentityError {
     MissingAddress(IpAddr),
 }
 
-fn read(pid: u32, file: &str) -> Option<String> {
+pub(super) fn read(pid: u32, file: &str) -> Option<String> {
     fs::read_to_string(format!("/proc/{pid}/{file}")).ok()
 }
 

@@ -171,6 +171,7 @@ impl Reconciler {
         let mut events = Vec::new();
         let mut has_changes = self.admission.is_holding();
         for notice in self.events.take() {
+            self.admission.neighbours.note(&notice);
             has_changes |= self.admission.ledger.note(&self.project, notice);
         }
         has_changes |= self.is_connection_current
