@@ -464,6 +464,7 @@ mod tests {
         (now[1].ipv4, now[2].ipv4) = (before[2].ipv4, before[1].ipv4);
         now[2].ipv6 = None;
         let row = Row {
+            rules: None,
             seed: None,
             local: crate::LocalRules::default(),
             paths: vec![
@@ -476,6 +477,7 @@ mod tests {
             applied: Some(Box::new(Row::from_iter([delayed_path(&["fd00::3"], 9)]))),
         };
         let expected = Row {
+            rules: None,
             seed: None,
             local: crate::LocalRules::default(),
             paths: vec![
