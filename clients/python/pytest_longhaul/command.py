@@ -59,6 +59,9 @@ class Server:
     def errors(self) -> str:
         return os.pread(self._errors.fileno(), 1 << 16, 0).decode(errors="replace").strip()
 
+    def has_exited(self) -> bool:
+        return self._process.poll() is not None
+
     def end_input(self) -> None:
         self._socket.shutdown(socket.SHUT_WR)
 

@@ -51,9 +51,15 @@ class Lab:
         self._holder: Server | None = None
         self._forwarders: list[Server] = []
         self._ports: dict[tuple[str, str, int], int] = {}
-        self._partitions: dict[object, list[str]] = {}
+        self._faults: dict[object, list[str]] = {}
+        self._changes: dict[object, tuple[frozenset[tuple[str, str]], list[str]]] = {}
         self._reported: list[str] = []
         if file is not None:
+            if outer := self._env.get("LONGHAUL_LAB"):
+                raise LonghaulError(
+                    f"these tests run with the lab `{outer}` (LONGHAUL_LAB), which the faults of a "
+                    "second lab would not affect; use the plain fixture `lab`, or run pytest alone"
+                )
             argv = ["lab", "up", os.path.abspath(file), *options, "--json", "--until-eof"]
             self._holder = Server([self._program, *argv], self._env)
             try:
@@ -72,8 +78,13 @@ class Lab:
         if key not in self._ports:
             argv = ["lab", "forward", f"--from={source}", f"0:{node}:{port}", "--json"]
             forwarder = Server([self._program, *argv], self._env)
+            try:
+                self._ports[key] = forwarder.read()["ports"][0]["port"]
+            except BaseException:
+                forwarder.kill()
+                forwarder.close()
+                raise
             self._forwarders.append(forwarder)
-            self._ports[key] = forwarder.read()["ports"][0]["port"]
         return self._ports[key]
 
     def command(self, node: str, *argv: str | os.PathLike[str]) -> list[str]:
@@ -85,56 +96,88 @@ class Lab:
         """Drops all packets between `a` and `b`, or between `a` and all other nodes."""
         sides = [_join(side) for side in (a, b) if side is not None]
         argv = [*sides, "--one-way"] if one_way else sorted(sides)
-        self.call("partition", *argv)
-        token = object()
-        self._partitions[token] = argv
-
-        def undo() -> None:
-            # `heal()` may have ended it, or an enclosing block may have made the same partition.
-            if self._partitions.pop(token, None) and argv not in self._partitions.values():
-                self.call("heal", *argv)
-
-        return Fault(undo)
+        return self._cause(["partition", *argv], ["heal", *argv])
 
     def heal(self) -> None:
         """Ends all partitions."""
         self.call("heal")
-        self._partitions.clear()
+        self._faults = {key: argv for key, argv in self._faults.items() if argv[0] != "partition"}
 
     def set(self, source: Nodes, node: Nodes, *, both: bool = False, **fields: str) -> Fault:
         """Changes paths as `longhaul set` does, such as with `delay="+50ms"` or `loss="1%"`.
 
-        Ending the fault restores the values of the lab file on these paths.
+        Ending the fault restores the values of the lab file and of other changes on these paths.
         """
         paths = [_join(source), _join(node), *(["--both"] if both else [])]
         options = [f"--{name.replace('_', '-')}={value}" for name, value in fields.items()]
-        self.call("set", *paths, *options)
-        return Fault(lambda: self.call("set", *paths, "--clear"))
+        result = json.loads(self.call("set", *paths, *options, "--json"))
+        changed = frozenset((path["from"], path["to"]) for path in result["paths"])
+        token = object()
+        self._changes[token] = (changed, options)
+
+        def undo() -> None:
+            del self._changes[token]
+            self.call("set", *paths, "--clear")
+            for other_paths, other_options in list(self._changes.values()):
+                for path in changed & other_paths:
+                    self.call("set", *path, *other_options)
+
+        return Fault(undo)
 
     def reject(self, node: str, port: int | None = None, *, source: str | None = None) -> Fault:
         """Resets the TCP connections to `node`, and refuses new ones."""
         target = node if port is None else f"{node}:{port}"
         argv = ["lab", "reject", target, *_option("from", source)]
-        self.call(*argv)
-        return Fault(lambda: self.call(*argv, "--clear"))
+        return self._cause(argv, [*argv, "--clear"])
 
-    def kill(self, program: str, *, on: str | None = None) -> Fault:
+    def kill(self, program: str, *, on: Iterable[str] | None = None) -> Fault:
         """Kills a program of the lab file. Ending the fault starts it again."""
-        self.call("lab", "kill", program, *_option("on", on))
-        return Fault(lambda: self.restart(program, on=on))
+        return self._control(program, on, "kill", "killed", "restart")
 
-    def restart(self, program: str, *, on: str | None = None) -> None:
+    def restart(self, program: str, *, on: Iterable[str] | None = None) -> None:
         """Starts a program again, and waits until it is ready."""
         self.call("lab", "restart", program, *_option("on", on))
 
-    def pause(self, program: str, *, on: str | None = None) -> Fault:
+    def pause(self, program: str, *, on: Iterable[str] | None = None) -> Fault:
         """Freezes a program. Ending the fault resumes it."""
-        self.call("lab", "pause", program, *_option("on", on))
-        return Fault(lambda: self.resume(program, on=on))
+        return self._control(program, on, "pause", "paused", "resume")
 
-    def resume(self, program: str, *, on: str | None = None) -> None:
+    def resume(self, program: str, *, on: Iterable[str] | None = None) -> None:
         """Continues a paused program."""
         self.call("lab", "resume", program, *_option("on", on))
+
+    def _cause(self, start: list[str], end: list[str]) -> Fault:
+        """Starts a fault that lasts until the last of all equal faults has ended."""
+        self.call(*start)
+        token = object()
+        self._faults[token] = start
+
+        def undo() -> None:
+            if self._faults.pop(token, None) and start not in self._faults.values():
+                self.call(*end)
+
+        return Fault(undo)
+
+    def _control(
+        self, program: str, on: Iterable[str] | None, verb: str, state: str, undo_verb: str
+    ) -> Fault:
+        """Puts a program into `state`. The end affects only instances that this call put there."""
+        before = self._nodes_in_state(program, state)
+        self.call("lab", verb, program, *_option("on", on))
+        affected = self._nodes_in_state(program, state) - before
+
+        def undo() -> None:
+            if nodes := affected & self._nodes_in_state(program, state):
+                self.call("lab", undo_verb, program, *_option("on", nodes))
+
+        return Fault(undo)
+
+    def _nodes_in_state(self, program: str, state: str) -> frozenset[str]:
+        return frozenset(
+            entry["node"]
+            for entry in json.loads(self.call("lab", "programs", "--json"))["programs"]
+            if (entry["program"], entry["state"]) == (program, state)
+        )
 
     def call(self, *argv: str) -> str:
         """Runs any longhaul command on this lab, and returns its output."""
@@ -169,6 +212,8 @@ class Lab:
         elif findings := self._holder.ask()["findings"]:
             self._reported = findings
             raise LonghaulError("\n".join(findings))
+        if any(forwarder.has_exited() for forwarder in self._forwarders):
+            raise LonghaulError("a forwarded port has closed, as its `lab forward` was ended")
 
     def close(self) -> None:
         """Removes the lab. Raises an error for what `check` has not reported yet."""
@@ -198,5 +243,10 @@ def _join(nodes: Nodes) -> str:
     return nodes if isinstance(nodes, str) else ",".join(sorted(nodes))
 
 
-def _option(name: str, value: str | None) -> list[str]:
-    return [] if value is None else [f"--{name}={value}"]
+def _option(name: str, values: Iterable[str] | None) -> list[str]:
+    if values is None:
+        return []
+    values = [values] if isinstance(values, str) else list(values)
+    if not values:
+        raise LonghaulError(f"`{name}` is empty; name a node, or omit it for all nodes")
+    return [f"--{name}={value}" for value in values]

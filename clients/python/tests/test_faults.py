@@ -41,6 +41,7 @@ def test_ports_take_the_path_of_their_source(lab):
         assert 0.01 <= min(ping(near) for _ in range(20)) < 0.08
         with lab.set("app", "db", delay="+200ms"):
             lab.partition("db").end()
+            lab.set("*", "db", loss="1%").end()
             assert ping(far) >= 0.28
         assert min(ping(far) for _ in range(10)) < 0.28
 
@@ -71,12 +72,35 @@ def test_reject_resets_a_waiting_client(lab):
             connection.recv(1)
 
 
-def test_inner_block_leaves_the_same_outer_partition(lab):
-    with lab.partition("app", "db"):
-        lab.partition("db", "app").end()
-        assert observe(lab, "app", 0.5) == "silence"
+@pytest.mark.parametrize(
+    ("fault", "target", "effect"),
+    [
+        ("partition", "db", "silence"),
+        ("pause", "redis", "silence"),
+        ("reject", "db", "reset"),
+        ("kill", "redis", "reset"),
+    ],
+)
+def test_inner_fault_leaves_the_same_outer_one(lab, fault, target, effect):
+    with getattr(lab, fault)(target):
+        getattr(lab, fault)(target).end()
+        assert observe(lab, "app", 0.5 if effect == "silence" else PATIENCE) == effect
+    assert observe(lab, "app", PATIENCE) == "answer"
+
+
+def test_faults_may_end_before_their_blocks(lab):
+    with lab.partition("db"), lab.pause("redis"), lab.kill("redis", on=["db"]):
         lab.heal()
-        assert observe(lab, "app", PATIENCE) == "answer"
+        lab.restart("redis")
+        connection = connect(lab)
+        ping(connection)
+    with connection:
+        ping(connection)
+
+
+def test_flushed_rejection_is_an_error(lab):
+    with pytest.raises(LonghaulError, match="ended early"), lab.reject("db"):
+        subprocess.run(lab.command("db", "/usr/sbin/nft", "flush", "ruleset"), check=True)
 
 
 @pytest.mark.parametrize("seed", range(3))

@@ -23,6 +23,9 @@ def suite(pytester):
 
 
 def test_faulty_labs_fail_passing_tests(suite):
+    daemon = Path("lab.yaml").read_text().replace("ready: {port: 6379},", "")
+    options = "--daemonize yes --pidfile {scratch}/pid --enable-debug-command yes --dir"
+    suite.makefile(".yaml", daemon=daemon.replace("--dir", options))
     suite.makepyfile("""
         import subprocess, time, pytest, pytest_longhaul
 
@@ -34,6 +37,11 @@ def test_faulty_labs_fail_passing_tests(suite):
             subprocess.run(lab.command("db", "redis-cli", "shutdown"), check=True)
             while "ended" not in lab.call("lab", "programs"):
                 time.sleep(0.01)
+
+        @pytest.mark.lab("daemon.yaml")
+        def test_daemon(lab):
+            while "ended" not in lab.call("lab", "programs"):
+                subprocess.run(lab.command("db", "redis-cli", "debug", "segfault"))
 
         def test_planned(lab):
             lab.kill("redis")
@@ -53,8 +61,8 @@ def test_faulty_labs_fail_passing_tests(suite):
             shared.call("clear")
     """)
     result = suite.runpytest_subprocess(timeout=120)
-    result.assert_outcomes(passed=2, failed=3)
-    failed = [f"FAILED *::test_{name}*" for name in ("cleared", "crashed", "shared")]
+    result.assert_outcomes(passed=2, failed=4)
+    failed = [f"FAILED *::test_{name}*" for name in ("cleared", "crashed", "daemon", "shared")]
     result.stdout.fnmatch_lines(["*output of redis on db*", "*Ready to accept*", *failed])
 
 
@@ -75,7 +83,7 @@ def test_missing_and_wrong_files_are_errors(pytester):
 
 def test_suite_on_a_node_uses_the_enclosing_lab(suite):
     suite.makepyfile("""
-        import socket, pytest
+        import socket, pytest, pytest_longhaul
 
         def test_connect(lab):
             with lab.partition("app", "db"), pytest.raises(TimeoutError):
@@ -83,6 +91,8 @@ def test_suite_on_a_node_uses_the_enclosing_lab(suite):
             with lab.kill("redis"), pytest.raises(ConnectionRefusedError):
                 socket.create_connection(("db", 6379), 30)
             socket.create_connection(("db", 6379), 30).close()
+            with pytest.raises(pytest_longhaul.LonghaulError, match="second lab"):
+                pytest_longhaul.Lab("lab.yaml")
     """)
     program = os.environ.get("LONGHAUL", "longhaul")
     on_node = [program, "lab", "run", "lab.yaml", "--", program, "lab", "exec", "app", "--"]
