@@ -44,6 +44,8 @@ pub enum RejectError {
     SameNode(NodeName),
     #[error("there is no rejection of {0}; `longhaul status` lists those in force")]
     NotInForce(Rejection),
+    #[error("the rejection of {0} ended early, as a program has flushed the node's firewall")]
+    Flushed(Rejection),
     #[error(
         "change the node's firewall: {0}; this needs a kernel with nf_tables and nft_reject_inet"
     )]
@@ -176,12 +178,16 @@ impl Rejecter {
         if !all.contains(&self.rejection) {
             return Err(RejectError::NotInForce(self.rejection.clone()));
         }
-        // A program of the node may have deleted the table.
-        self.table
-            .commit(&[Edit::AddTable(Lifetime::WithNamespace), Edit::DeleteTable])
-            .map_err(RejectError::Firewall)?;
+        let outcome = match self.table.commit(&[Edit::DeleteTable]) {
+            Ok(()) => Ok(()),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                Err(RejectError::Flushed(self.rejection.clone()))
+            }
+            Err(error) => return Err(RejectError::Firewall(error)),
+        };
         all.retain(|other| *other != self.rejection);
-        Ok(self.record(&all)?)
+        self.record(&all)?;
+        outcome
     }
 
     fn reset(&self) -> io::Result<usize> {

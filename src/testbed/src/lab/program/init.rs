@@ -121,7 +121,7 @@ fn start(config: &ProgramConfig, output: OwnedFd) -> io::Result<Child> {
 }
 
 /// Reaps children until the `main` process exits, and returns its exit code. If `lasts` is set and
-/// `main` succeeds, also waits for background processes.
+/// `main` succeeds, also waits for background processes, and fails if a signal has ended the last one.
 fn reap(main: Pid, lasts: bool, plain: bool) -> i32 {
     let mut wanted = SigSet::from_iter([Signal::SIGCHLD, PAUSE, RESUME]);
     if plain {
@@ -129,6 +129,7 @@ fn reap(main: Pid, lasts: bool, plain: bool) -> i32 {
         wanted.add(Signal::SIGTERM);
     }
     let mut code = None;
+    let mut daemon_code = 0;
     loop {
         match waitpid(None, Some(WaitPidFlag::WNOHANG)) {
             Ok(WaitStatus::Exited(pid, own)) if pid == main => code = Some(own),
@@ -146,8 +147,12 @@ fn reap(main: Pid, lasts: bool, plain: bool) -> i32 {
                     _ => {}
                 }
             }
-            Ok(_) | Err(Errno::EINTR) => {}
-            Err(_) => return code.unwrap_or(0),
+            Ok(WaitStatus::Signaled(_, signal, _)) if lasts && code.is_some() => {
+                daemon_code = 128 + signal as i32
+            }
+            Ok(_) => daemon_code = 0,
+            Err(Errno::EINTR) => {}
+            Err(_) => return code.filter(|code| *code != 0).unwrap_or(daemon_code),
         }
     }
 }
