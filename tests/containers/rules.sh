@@ -4,6 +4,7 @@ x-idle: &idle {image: "busybox:1", command: [/bin/busybox, sleep, "1000"], stop_
 services:
   api: {<<: *idle, labels: {longhaul.region: eu}}
   db: {<<: *idle, labels: {longhaul.region: us}}
+  sidecar: {<<: *idle, network_mode: "service:api"}
   later: {<<: *idle, profiles: [later], labels: {longhaul.region: eu}}
 END
 printf 'region,eu,us\neu,1,300\nus,300,1\n' > far.csv
@@ -22,13 +23,15 @@ ci 0 --user nobody --host-region eu --timeline day.yaml --timeout 2m -- bash -ex
     ./longhaul set host db --delay +100ms
     until ping -c 1 "$DB" | grep "time=4[0-9][0-9] "; do :; done
     ./longhaul partition later db
+    if ./longhaul partition sidecar db; then exit 1; fi
     ./longhaul partition us
     ./longhaul set --clear
     ./longhaul set eu us --both --loss 0% --delay +100ms
     ping -c 1 -W 1 "$DB" | grep "100% packet loss"
     ./longhaul heal
     until ping -c 1 "$DB" | grep "time=5[0-9][0-9] "; do :; done'
-said 'probes show that 2 of'
+said 'probes show that 2 paths'
+said '`sidecar` has no network of its own'
 
 # A user that `ci` was not given is refused.
 ci 2 --host-region eu -- runuser --user nobody -- ./longhaul partition us

@@ -111,7 +111,7 @@ fn exec_works_inside_node() {
     for user in User::all() {
         user.write("net.csv", TWO_NODES);
         let line = "lab run net.csv -- ./longhaul lab exec a -- ./longhaul lab exec b -- uname -n";
-        let mut command = user.command(&Vec::from_iter(line.split(' ')));
+        let mut command = user.command(&line.split(' ').collect::<Vec<_>>());
         // The default runtime folder is the harder case, as it depends on the user ID.
         let output = command.env_remove("LONGHAUL_RUNTIME_DIR").output().unwrap();
         assert_eq!(output.stdout, b"b\n", "{}", describe(&output));

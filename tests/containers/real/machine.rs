@@ -59,7 +59,7 @@ fn check(project: &Project) {
     let log = project.folder().join("log");
     let arguments = format!("apply net.csv --host-region eu {}", project.options());
     let mut apply = project.start(
-        &Vec::from_iter(arguments.split(' ')),
+        &arguments.split(' ').collect::<Vec<_>>(),
         File::create(&log).unwrap(),
     );
     // A connection that the engine relays is reset when the delays begin.
@@ -115,7 +115,7 @@ fn check_machine(project: &Project, server: &TcpListener) {
             _ = host
                 .send_to(b"x", to_api)
                 .and_then(|_| api.recv(&mut [0]))
-                .unwrap()
+                .unwrap();
         });
     }
 

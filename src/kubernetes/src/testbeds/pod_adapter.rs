@@ -253,7 +253,7 @@ impl Adapter for PodAdapter {
                 .collect();
             match self.selection.frontends() {
                 Ok(frontends) => {
-                    changed.leaks = services::leaks(&self.pods, &frontends, &rows, &changed.paths)
+                    changed.leaks = services::leaks(&self.pods, &frontends, &rows, &changed.paths);
                 }
                 Err(error) => changed
                     .notes

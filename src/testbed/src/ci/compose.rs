@@ -40,7 +40,7 @@ impl ComposeSubject {
     pub fn claim(compose: Compose, options: ComposeOptions) -> Result<Self, TestbedError> {
         compose.check_rights()?;
         let mut project = Project::new(compose.project.clone(), options.host_region.clone())
-            .serving(&compose.services, options.user.as_deref())?;
+            .serving(&compose.possible_nodes(), options.user.as_deref())?;
         project.default_region.clone_from(&options.default_region);
         let holder = this_command("ci");
         let mut target = project.connect_empty()?;

@@ -190,7 +190,7 @@ impl Admission {
             }
             (Ok(_), None) => self.guard = Err(Unguarded::Cleared),
             (Err(Unguarded::NotPermitted), Some(delayed)) => {
-                self.neighbours.update(delayed, &self.listed)
+                self.neighbours.update(delayed, &self.listed);
             }
             (Err(_), _) => {}
         }

@@ -63,6 +63,8 @@ pub struct Compose {
     pub services: Vec<Member>,
     /// The services that `up` is known to start with a network of their own.
     pub(super) starting: BTreeSet<String>,
+    /// The services without a network of their own.
+    sidecars: BTreeSet<String>,
 }
 
 /// The error from a failed Compose invocation.
@@ -96,6 +98,14 @@ struct Service {
 }
 
 impl Service {
+    fn is_sidecar(&self) -> bool {
+        let mode = self
+            .network_mode
+            .as_deref()
+            .and_then(|mode| mode.split(':').next());
+        matches!(mode, Some("service" | "container" | "host" | "none"))
+    }
+
     fn starts_as_node(&self, profiles: &[String]) -> bool {
         let is_enabled =
             self.profiles.is_empty() || self.profiles.iter().any(|own| profiles.contains(own));
@@ -124,7 +134,7 @@ impl ComposeFiles {
 
     /// Returns the services of all profiles, if a compose program can list them.
     pub(super) fn services(&self) -> Option<Vec<Member>> {
-        Some(Compose::find_with(self, |_| Ok(())).ok()?.services)
+        Some(Compose::find_with(self, |_| Ok(())).ok()?.possible_nodes())
     }
 
     fn check_files(&self) -> Result<(), TestbedError> {
@@ -213,6 +223,7 @@ impl Compose {
                 project: selection.project.clone().unwrap_or_default(),
                 services: Vec::new(),
                 starting: BTreeSet::new(),
+                sidecars: BTreeSet::new(),
             };
             let config = compose.config();
             // A program that prints its version works, so the fault is in the files.
@@ -232,6 +243,12 @@ impl Compose {
                         .filter(|(_, service)| service.starts_as_node(&selection.profiles))
                         .map(|(name, _)| name.clone())
                         .collect();
+                    compose.sidecars = config
+                        .services
+                        .iter()
+                        .filter(|(_, service)| service.is_sidecar())
+                        .map(|(name, _)| name.clone())
+                        .collect();
                     compose.services = services(config.services);
                     compose.project = config.name.map_or_else(|| selection.name_by_rules(), Ok)?;
                     if let Some(project) = &selection.project {
@@ -249,6 +266,13 @@ impl Compose {
             )
         });
         Err(TestbedError::new(ErrorKind::Tool, message))
+    }
+
+    /// Returns the services that can become nodes. A rule for another one would have no effect.
+    pub(crate) fn possible_nodes(&self) -> Vec<Member> {
+        let mut services = self.services.clone();
+        services.retain(|service| !self.sidecars.contains(service.name.as_str()));
+        services
     }
 
     fn config(&self) -> Result<Config, CallError> {

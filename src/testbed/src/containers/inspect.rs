@@ -28,6 +28,8 @@ pub struct Container {
 pub(super) struct Details {
     pub(super) container: Container,
     pub(super) published: Vec<Published>,
+    /// The ID of the container whose network this one has joined.
+    pub(super) network_owner: Option<String>,
     /// `starting`, `healthy` or `unhealthy`; `None` without a health check.
     pub(super) health: Option<String>,
     /// True if the container has exited and its engine will restart it.
@@ -44,6 +46,7 @@ struct Answer {
     name: String,
     state: State,
     config: Option<Config>,
+    host_config: Option<HostConfig>,
     network_settings: Option<NetworkSettings>,
 }
 
@@ -68,6 +71,12 @@ struct State {
 struct Health {
     #[serde(default)]
     status: String,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct HostConfig {
+    network_mode: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -175,6 +184,10 @@ fn details(mut answer: Answer) -> Details {
         .take()
         .or(answer.state.healthcheck.take());
     Details {
+        network_owner: answer
+            .host_config
+            .take()
+            .and_then(|config| Some(config.network_mode?.strip_prefix("container:")?.to_owned())),
         published: answer
             .network_settings
             .iter()

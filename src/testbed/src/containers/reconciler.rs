@@ -251,6 +251,8 @@ impl Reconciler {
         self.redirects.update(&roster, events);
         if !is_current && !self.is_cleared {
             self.reconnect(testbed, roster, interfaces, events)?;
+        } else if let Some(connected) = &mut self.connected {
+            connected.roster.unconnected = roster.unconnected;
         }
         let connected = self.connected.as_ref().filter(|_| !self.is_cleared);
         let delayed = connected.map(|connected| &connected.roster);

@@ -40,6 +40,21 @@ impl Roster {
         let mut found = compose::candidates(project, engines, Scope::Running)?;
         // A container that is about to be restarted is listed too.
         found.retain(|(_, details)| details.container.pid.is_some());
+        // Unlike Docker, Podman lists the addresses and ports of a container for its sidecars too.
+        let ids: BTreeSet<_> = found
+            .iter()
+            .map(|(_, details)| details.container.id.clone())
+            .collect();
+        for (_, details) in &mut found {
+            if details
+                .network_owner
+                .as_ref()
+                .is_some_and(|owner| ids.contains(owner))
+            {
+                details.container.networks.clear();
+                details.published.clear();
+            }
+        }
         let (mut residents, unconnected): (Vec<_>, Vec<_>) =
             compose::residents(project, &found, adopted)?
                 .into_iter()

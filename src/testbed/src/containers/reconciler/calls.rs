@@ -7,9 +7,10 @@ use nix::unistd::Uid;
 use super::{RETRY_DELAY, RETRY_TIMEOUT, Reconciler};
 use crate::containers::adapter::identity;
 use crate::containers::control::{Call, ChangeCall, Description, Reply};
+use crate::containers::roster::Roster;
 use crate::port::{Changed, Edit, Event, change_rules, mismatch};
 use crate::{ErrorKind, Testbed, TestbedError};
-use longhaul_network::intended::{Member, Regions, Rules};
+use longhaul_network::intended::{FileProblem, Member, Regions, Rules};
 
 impl Reconciler {
     /// Lets `user` call, and lets rules name `services` before they run.
@@ -161,10 +162,26 @@ impl Reconciler {
             known: self.layers.rules.clone(),
             ..Edit::new(&call.change, &regions, scope)
         };
-        let changed = change_rules(testbed, &identity(&self.project), &edit)?;
+        let changed = change_rules(testbed, &identity(&self.project), &edit)
+            .map_err(|error| explain_sidecar(error, &connected.roster))?;
         self.layers.rules.clone_from(&changed.rules);
         self.admission
             .cut(connected, changed.rows.iter().map(|(_, after)| after))?;
         Ok(changed)
     }
+}
+
+/// Replaces the error for an unknown name if that is the name of a container without a network.
+fn explain_sidecar(error: TestbedError, roster: &Roster) -> TestbedError {
+    let message = error.to_string();
+    roster
+        .unconnected
+        .iter()
+        .map(|resident| &resident.member.name)
+        .find(|name| message.contains(&FileProblem::UnknownNode(name.to_string()).to_string()))
+        .map_or(error, |name| {
+            mismatch(format!(
+                "`{name}` has no network of its own; name the node whose network it uses"
+            ))
+        })
 }

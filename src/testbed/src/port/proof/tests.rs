@@ -67,8 +67,8 @@ fn an_arrival_or_a_reply_refutes_a_cut() {
 
 #[test]
 fn netem_is_given_time_to_empty_a_full_queue() {
-    let mut slow = Impairment::delay("50ms".parse().unwrap());
-    slow.rate = Some("10mbit".parse().unwrap());
+    let mut slow = Impairment::delay("50ms".parse().expect("a delay"));
+    slow.rate = Some("10mbit".parse().expect("a rate"));
     let paths = [SetPath {
         from: 0,
         to: 1,
