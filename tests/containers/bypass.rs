@@ -119,6 +119,11 @@ fn intended_and_incidental_packets_are_no_gaps() {
         engine.stop("init");
         let job = begin(&engine, "--host-region none");
         ping_from_machine("10.77.0.4");
+        let printed = String::from_utf8(engine.run(&["partition", "db"]).stdout).unwrap();
+        assert!(
+            printed.contains("published ports lead across the partition"),
+            "{printed}"
+        );
         finish(&engine, job, 0);
     });
 }

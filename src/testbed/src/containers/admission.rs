@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::time::{Duration, Instant};
 
-use super::compose::Resident;
+use super::compose::{self, NO_REGION, Resident};
 use super::connected::Connected;
 use super::gate::{self, Gate};
 use super::guard::Guard;
@@ -49,6 +49,7 @@ pub(super) struct Admission {
     /// The containers of the last lookup.
     listed: Vec<Container>,
     last_lookup: Instant,
+    is_machine_left_out: bool,
 }
 
 fn is_cut(path: &PathIntent) -> bool {
@@ -72,6 +73,7 @@ impl Admission {
             neighbours: Neighbours::default(),
             listed: Vec::new(),
             last_lookup: Instant::now(),
+            is_machine_left_out: host_region == Some(NO_REGION),
         }
     }
 
@@ -79,6 +81,25 @@ impl Admission {
     pub(super) fn is_holding(&self) -> bool {
         let has_packets = self.guard.as_ref().is_ok_and(Guard::is_holding);
         self.gate.is_holding() || (has_packets && self.last_lookup.elapsed() >= LOOKUP_INTERVAL)
+    }
+
+    /// Returns notes on the containers and the machine that have the region `none`, which no
+    /// partition affects.
+    pub(super) fn left_out(&self, project: &str) -> Vec<String> {
+        let machine = self.is_machine_left_out.then(|| {
+            format!("this machine has the region `{NO_REGION}`, so published ports lead across the partition")
+        });
+        self.listed
+            .iter()
+            .filter(|Container { labels, .. }| {
+                compose::region(labels) == Some(NO_REGION)
+                    && compose::owner(labels).is_some_and(|owner| owner == project)
+            })
+            .map(|Container { name, .. }| {
+                format!("`{name}` has the region `{NO_REGION}`, and is not cut off")
+            })
+            .chain(machine)
+            .collect()
     }
 
     /// Returns the reason why some packets are not counted, if any.

@@ -298,6 +298,7 @@ pub(super) fn residents(
         }
     }
     let mut named = Vec::new();
+    let service_names: BTreeSet<&str> = services.keys().copied().collect();
     for (service, mut replicas) in services {
         replicas.sort_by_key(|(_, container)| (number(container), &container.name));
         let is_alone = replicas.len() == 1;
@@ -307,7 +308,12 @@ pub(super) fn residents(
             } else {
                 format!("{service}-{}", number(container).unwrap_or(position))
             };
-            named.push((name, engine, container));
+            // The second replica of `db` must not take the name of a service `db-2`.
+            if !is_alone && service_names.contains(name.as_str()) {
+                others.push((engine, container));
+            } else {
+                named.push((name, engine, container));
+            }
         }
     }
     others.sort_by_key(|(_, container)| &container.name);

@@ -17,7 +17,7 @@ pub(super) struct Layers {
     pub(super) services: Vec<Member>,
     /// True until the first rows are applied, if the agents may have rules of an earlier command.
     pub(super) ignores_agents: bool,
-    /// Every member so far, by the name of its container.
+    /// Every member so far that may start again, by the name of its container.
     seen: BTreeMap<String, Member>,
 }
 
@@ -38,8 +38,10 @@ impl Layers {
         let mut members = roster.members();
         for (member, resident) in members.iter_mut().zip(&roster.residents) {
             *member = self.lasting_member(resident);
-            self.seen
-                .insert(resident.container.name.clone(), member.clone());
+            if !compose::is_one_off(&resident.container.labels) {
+                self.seen
+                    .insert(resident.container.name.clone(), member.clone());
+            }
         }
         Scope {
             nodes: nodes.to_vec(),

@@ -200,6 +200,7 @@ impl Adapter for HeldProject {
             operations,
             backend_note,
             pending,
+            notes,
         } = reply
         else {
             return Err(unexpected());
@@ -213,7 +214,7 @@ impl Adapter for HeldProject {
             operations,
             backend_note,
             pending,
-            notes: Vec::new(),
+            notes,
         };
         Ok(changed.selecting(&paths))
     }

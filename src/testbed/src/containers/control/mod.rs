@@ -66,6 +66,7 @@ pub(super) enum Reply {
         operations: usize,
         backend_note: Option<String>,
         pending: Vec<[NodeName; 2]>,
+        notes: Vec<String>,
     },
     /// The answers of the nodes, and the nodes that have stopped since their description.
     Answers(Answers, Vec<NodeIndex>),

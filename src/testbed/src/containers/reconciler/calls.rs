@@ -10,7 +10,7 @@ use crate::containers::control::{Call, ChangeCall, Description, Reply};
 use crate::containers::roster::Roster;
 use crate::port::{Changed, Edit, Event, change_rules, mismatch};
 use crate::{ErrorKind, Testbed, TestbedError};
-use longhaul_network::intended::{FileProblem, Member, Regions, Rules};
+use longhaul_network::intended::{Change, FileProblem, Member, Regions, Rules};
 
 impl Reconciler {
     /// Lets `user` call, and lets rules name `services` before they run.
@@ -73,6 +73,7 @@ impl Reconciler {
                     operations: changed.operations,
                     backend_note: changed.backend_note,
                     pending: changed.pending,
+                    notes: changed.notes,
                 })
             }
             Call::Apply { table, place } => {
@@ -162,8 +163,11 @@ impl Reconciler {
             known: self.layers.rules.clone(),
             ..Edit::new(&call.change, &regions, scope)
         };
-        let changed = change_rules(testbed, &identity(&self.project), &edit)
+        let mut changed = change_rules(testbed, &identity(&self.project), &edit)
             .map_err(|error| explain_sidecar(error, &connected.roster))?;
+        if matches!(call.change, Change::Partition(_)) {
+            changed.notes.extend(self.admission.left_out(&self.project));
+        }
         self.layers.rules.clone_from(&changed.rules);
         self.admission
             .cut(connected, changed.rows.iter().map(|(_, after)| after))?;
