@@ -208,3 +208,17 @@ fn no_packets_are_held_after_the_job_is_killed() {
         ping_once(&engine, "plain", "10.77.0.4");
     });
 }
+
+#[test]
+fn silent_event_stream_is_renewed() {
+    in_own_namespaces(|| {
+        let mut engine = shop();
+        engine.write("streams", "");
+        let job = begin(&engine, "");
+        engine.write("streams", "");
+        engine.start("shop-db-1", "10.77.0.7", &DB);
+        engine.wait_for_output("streams", "started");
+        engine.wait_for_output("err", "`db` is delayed from its first packet");
+        finish(&engine, job, 0);
+    });
+}

@@ -35,6 +35,7 @@ compose\ *)
     done;;
 "info --format") echo '28.0.0 [name=seccomp]';;
 "rm --force") ;;
+"events --since") [ -e ../streams ] && echo started >> ../streams && exec sleep 1000;;
 "logs --tail") echo 'last words';;
 *) echo "unknown: $*" >&2; exit 1;;
 esac

@@ -93,7 +93,7 @@ mod tests {
     #[test]
     fn every_version_supports_status_and_clear() {
         let first = program(1, 1);
-        let later = program(8, 9);
+        let later = program(98, 99);
         for request in [
             Request::Status,
             Request::Clear,
@@ -109,7 +109,7 @@ mod tests {
             assert_eq!(program.refusal(&switches, ""), None);
         }
         let refused = later.refusal(&switches, "").unwrap_or_default();
-        for part in ["protocol 8 and later", "a newer longhaul here"] {
+        for part in ["protocol 98 and later", "a newer longhaul here"] {
             assert!(refused.contains(part), "{refused}");
         }
         let protocols = Protocols::OWN;

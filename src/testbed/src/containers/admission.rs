@@ -42,7 +42,7 @@ enum Unguarded {
 }
 
 pub(super) struct Admission {
-    gate: Gate,
+    pub(super) gate: Gate,
     guard: Result<Guard, Unguarded>,
     pub(super) ledger: Ledger,
     pub(super) neighbours: Neighbours,
@@ -77,10 +77,13 @@ impl Admission {
         }
     }
 
-    /// Returns `true` if a program or a packet is waiting for a lookup.
+    /// Returns `true` if a program, a packet or a new port is waiting for a lookup.
     pub(super) fn is_holding(&self) -> bool {
-        let has_packets = self.guard.as_ref().is_ok_and(Guard::is_holding);
-        self.gate.is_holding() || (has_packets && self.last_lookup.elapsed() >= LOOKUP_INTERVAL)
+        let is_waiting = self
+            .guard
+            .as_ref()
+            .is_ok_and(|guard| guard.is_holding() || guard.has_new_ports());
+        self.gate.is_holding() || (is_waiting && self.last_lookup.elapsed() >= LOOKUP_INTERVAL)
     }
 
     /// Returns notes on the containers and the machine that have the region `none`, which no

@@ -35,6 +35,12 @@ const MAX_HELD: usize = 4096;
 /// Interval between readings of the counters.
 const COUNT_INTERVAL: Duration = Duration::from_secs(1);
 
+/// Interval between searches for new ports.
+const SCAN_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Time for which the engine is asked about a new port.
+const IDENTIFY_TIMEOUT: Duration = Duration::from_secs(3);
+
 pub(super) struct Guard {
     project: String,
     table: Table,
@@ -50,6 +56,9 @@ pub(super) struct Guard {
     judged: BTreeMap<Flow, u64>,
     tallies: BTreeMap<Bypass, Tally>,
     next_count: Instant,
+    next_scan: Instant,
+    /// The time at which each port was first seen.
+    first_seen: BTreeMap<Port, Instant>,
     has_overflowed: bool,
     /// Process IDs and names of the nodes that are in a network without a bridge on this machine.
     unguarded: BTreeMap<u32, String>,
@@ -84,6 +93,8 @@ impl Guard {
             judged: BTreeMap::new(),
             tallies: BTreeMap::new(),
             next_count: Instant::now(),
+            next_scan: Instant::now(),
+            first_seen: BTreeMap::new(),
             has_overflowed: false,
             unguarded: BTreeMap::new(),
         })
@@ -96,6 +107,16 @@ impl Guard {
     /// Returns `true` if packets are waiting for a container to be looked up.
     pub(super) fn is_holding(&self) -> bool {
         !self.held.is_empty()
+    }
+
+    /// Returns `true` if a recent port has no known container. This finds new containers even if the
+    /// engine's events are lost.
+    pub(super) fn has_new_ports(&self) -> bool {
+        self.first_seen.iter().any(|(port, since)| {
+            since.elapsed() < IDENTIFY_TIMEOUT
+                && !self.sets.open.contains(port)
+                && !self.endpoints.contains_key(port)
+        })
     }
 
     /// Records the containers of a lookup, and closes the ports of all nodes whose process is not
@@ -341,8 +362,13 @@ impl Guard {
         );
         self.held.truncate(MAX_HELD);
         let is_due = is_final || now >= self.next_count;
-        if is_due || self.is_holding() {
+        if is_due || self.is_holding() || now >= self.next_scan {
             let mut present = Ports::read()?.all();
+            self.next_scan = now + SCAN_INTERVAL;
+            self.first_seen.retain(|port, _| present.contains(port));
+            for port in &present {
+                self.first_seen.entry(*port).or_insert(now);
+            }
             present.insert(MACHINE);
             self.release(&present)?;
             if is_due {

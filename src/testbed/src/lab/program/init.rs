@@ -148,7 +148,7 @@ fn reap(main: Pid, lasts: bool, plain: bool) -> i32 {
                 }
             }
             Ok(WaitStatus::Signaled(_, signal, _)) if lasts && code.is_some() => {
-                daemon_code = 128 + signal as i32
+                daemon_code = 128 + signal as i32;
             }
             Ok(_) => daemon_code = 0,
             Err(Errno::EINTR) => {}
