@@ -104,3 +104,41 @@ pub(crate) fn apply_rule(intended: &mut Intended, rule: &PathRule) -> Result<(),
         Err(error) => Err(Error::invalid(error)),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use longhaul_core::topology::NodeName;
+    use longhaul_core::units::Delay;
+    use longhaul_matrix::DelayMatrix;
+    use longhaul_testbed::lab::addressing;
+
+    #[test]
+    fn partitions_accumulate_until_healed() {
+        let names: Vec<_> = (1..=3).map(NodeName::numbered).collect();
+        let nodes = addressing::nodes(&names);
+        let matrix = DelayMatrix::new(names, vec![Delay::ZERO; 9]).expect("a valid matrix");
+        let mut network = Network::new(Intended::plain(matrix), &nodes);
+        let base = network.initial.to_rows(&nodes);
+        let [first, second] = [0, 2].map(|node| {
+            Change::Partition(partition(&nodes, &[node], &[1]).expect("disjoint groups"))
+        });
+        for (change, expected) in [
+            (first, vec![(0, 1), (1, 0)]),
+            (second, vec![(0, 1), (1, 0), (1, 2), (2, 1)]),
+            (Change::Heal(None), vec![]),
+        ] {
+            network
+                .rules
+                .record(&change, &network.scope, network.initial.regions(), &base)
+                .expect("known nodes");
+            let intended = network.intended().expect("a valid network");
+            let cut: Vec<_> = intended
+                .matrix()
+                .paths()
+                .filter(|&(from, to)| intended.impairment(from, to).expected_loss() > 0.999)
+                .collect();
+            assert_eq!(cut, expected);
+        }
+    }
+}
