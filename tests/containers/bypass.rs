@@ -210,14 +210,13 @@ fn no_packets_are_held_after_the_job_is_killed() {
 }
 
 #[test]
-fn silent_event_stream_is_renewed() {
+fn event_stream_continues_after_its_last_event() {
     in_own_namespaces(|| {
         let mut engine = shop();
         engine.write("streams", "");
         let job = begin(&engine, "");
-        engine.write("streams", "");
         engine.start("shop-db-1", "10.77.0.7", &DB);
-        engine.wait_for_output("streams", "started");
+        engine.wait_for_output("streams", "noon\n7.000000002\n");
         engine.wait_for_output("err", "`db` is delayed from its first packet");
         finish(&engine, job, 0);
     });

@@ -35,7 +35,10 @@ compose\ *)
     done;;
 "info --format") echo '28.0.0 [name=seccomp]';;
 "rm --force") ;;
-"events --since") [ -e ../streams ] && echo started >> ../streams && exec sleep 1000;;
+"events --since")
+    [ -e ../streams ] || exit 1
+    echo "$3" >> ../streams
+    case "$3" in noon) echo '{"timeNano":7000000001}';; 7.*) exec sleep 1000;; *) echo '{"Time":"noon"}';; esac;;
 "logs --tail") echo 'last words';;
 *) echo "unknown: $*" >&2; exit 1;;
 esac

@@ -42,7 +42,7 @@ enum Unguarded {
 }
 
 pub(super) struct Admission {
-    pub(super) gate: Gate,
+    gate: Gate,
     guard: Result<Guard, Unguarded>,
     pub(super) ledger: Ledger,
     pub(super) neighbours: Neighbours,

@@ -7,11 +7,11 @@
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
 use std::os::unix::process::CommandExt;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, ChildStdout, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use nix::sys::prctl;
 use nix::sys::signal::{SigSet, Signal};
@@ -41,21 +41,27 @@ pub(super) struct Events {
     /// The stream that first reported each container. `docker` may be an alias of Podman, and then
     /// both streams have the same events.
     sources: BTreeMap<String, Engine>,
-    children: Arc<Mutex<Vec<(Engine, Child)>>>,
+    children: Children,
 }
+
+/// The latest `events` process of each engine; `None` once the streams have been stopped.
+type Children = Arc<Mutex<Option<Vec<(Engine, Child)>>>>;
+
+/// A stream that ends sooner than this, and without an event, is not started again.
+const MIN_LIFETIME: Duration = Duration::from_secs(1);
 
 impl Events {
     /// Subscribes to future events. `on_event` is called for each one on the stream's own thread.
     pub(super) fn subscribe(on_event: impl Fn(&Notice) + Clone + Send + 'static) -> Self {
         let (sender, notices) = channel();
-        let children = Arc::new(Mutex::new(Vec::new()));
+        let children = Arc::new(Mutex::new(Some(Vec::new())));
         let since = SystemTime::now()
             .duration_since(UNIX_EPOCH)
             .unwrap_or_default();
         let since = format!("{}.{:09}", since.as_secs(), since.subsec_nanos());
         for engine in [Engine::Docker, Engine::Podman] {
             let (started, has_started) = channel::<()>();
-            let since = since.clone();
+            let mut since = since.clone();
             let sender = sender.clone();
             let on_event = on_event.clone();
             let children = Arc::clone(&children);
@@ -63,21 +69,22 @@ impl Events {
             thread::spawn(move || {
                 let _ = SigSet::all().thread_block();
                 super::gate::raise_priority();
-                let Ok(mut child) = command(engine, &since).spawn() else {
-                    return;
-                };
-                let stdout = child.stdout.take();
-                children
-                    .lock()
-                    .unwrap_or_else(PoisonError::into_inner)
-                    .push((engine, child));
+                let mut stream = start(engine, &since, &children);
                 drop(started);
-                let lines = stdout
-                    .into_iter()
-                    .flat_map(|stdout| BufReader::new(stdout).lines());
-                for notice in lines.map_while(Result::ok).filter_map(|line| parse(&line)) {
-                    on_event(&notice);
-                    let _ = sender.send((engine, notice));
+                // Podman ends the stream whenever it rotates its log.
+                while let Some(stdout) = stream.take() {
+                    let began = Instant::now();
+                    let earlier = since.clone();
+                    for line in BufReader::new(stdout).lines().map_while(Result::ok) {
+                        since = timestamp(&line).unwrap_or(since);
+                        if let Some(notice) = parse(&line) {
+                            on_event(&notice);
+                            let _ = sender.send((engine, notice));
+                        }
+                    }
+                    if since != earlier || began.elapsed() >= MIN_LIFETIME {
+                        stream = start(engine, &since, &children);
+                    }
                 }
             });
             let _ = has_started.recv();
@@ -105,17 +112,48 @@ impl Events {
         let mut children = self.children.lock().unwrap_or_else(PoisonError::into_inner);
         children
             .iter_mut()
+            .flatten()
             .any(|(own, child)| *own == engine && matches!(child.try_wait(), Ok(None)))
     }
 }
 
 impl Drop for Events {
     fn drop(&mut self) {
-        for (_, child) in &mut *self.children.lock().unwrap_or_else(PoisonError::into_inner) {
-            let _ = child.kill();
-            let _ = child.wait();
-        }
+        let children = self
+            .children
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .take();
+        children.into_iter().flatten().for_each(stop);
     }
+}
+
+fn stop((_, mut child): (Engine, Child)) {
+    let _ = child.kill();
+    let _ = child.wait();
+}
+
+/// Starts an engine's stream in place of its previous one, unless the streams have been stopped.
+fn start(engine: Engine, since: &str, children: &Children) -> Option<ChildStdout> {
+    let mut children = children.lock().unwrap_or_else(PoisonError::into_inner);
+    let children = children.as_mut()?;
+    children
+        .extract_if(.., |(own, _)| *own == engine)
+        .for_each(stop);
+    let mut child = command(engine, since).spawn().ok()?;
+    let stdout = child.stdout.take();
+    children.push((engine, child));
+    stdout
+}
+
+/// Returns the value of `--since` that continues after the event in `line`.
+fn timestamp(line: &str) -> Option<String> {
+    let event: Value = serde_json::from_str(line).ok()?;
+    let Some(nanos) = event["timeNano"].as_u64() else {
+        return event["Time"].as_str().map(str::to_owned);
+    };
+    let next = Duration::from_nanos(nanos.saturating_add(1));
+    Some(format!("{}.{:09}", next.as_secs(), next.subsec_nanos()))
 }
 
 fn command(engine: Engine, since: &str) -> Command {

@@ -22,8 +22,6 @@ use nix::sys::ptrace::{self, Options};
 use nix::sys::signal::SigSet;
 use nix::unistd::Pid;
 
-use super::events::{Action, Events};
-use super::ledger::is_relevant;
 use super::{Container, procfs};
 
 use longhaul_core::processes::{self, Stat};
@@ -101,22 +99,9 @@ impl Gate {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Registers a container to be paused whenever it starts. Returns `true` if it is new.
-    pub(super) fn watch(&self, id: &str) -> bool {
-        self.lock().watched.insert(id.to_owned())
-    }
-
-    /// Subscribes to the engines' events, and registers the project's containers as they are created.
-    pub(super) fn subscribe(&self, project: &str) -> Events {
-        let gate = self.clone();
-        let project = project.to_owned();
-        Events::subscribe(move |notice| {
-            if let Action::Created { labels } = &notice.action
-                && is_relevant(&project, labels)
-            {
-                gate.watch(&notice.id);
-            }
-        })
+    /// Registers a container to be paused whenever it starts.
+    pub(super) fn watch(&self, id: &str) {
+        self.lock().watched.insert(id.to_owned());
     }
 
     /// Returns `true` if any container is paused at startup.

@@ -14,7 +14,7 @@ use super::compose::{self, ENGINES, NO_REGION};
 use super::connected::Connected;
 use super::control::Server;
 use super::engine::Scope;
-use super::events::Events;
+use super::events::{Action, Events};
 use super::gate::Gate;
 use super::layers::Layers;
 use super::ledger::{gap, is_relevant, run_of};
@@ -94,7 +94,17 @@ impl Reconciler {
         let server = Server::listen(project, token)
             .map_err(|error| format!("listen for changes of project `{project}`: {error}"))?;
         let gate = Gate::start();
-        let events = gate.subscribe(project);
+        let events = Events::subscribe({
+            let gate = gate.clone();
+            let project = project.to_owned();
+            move |notice| {
+                if let Action::Created { labels } = &notice.action
+                    && is_relevant(&project, labels)
+                {
+                    gate.watch(&notice.id);
+                }
+            }
+        });
         for (_, known) in compose::candidates(project, &ENGINES, Scope::All)? {
             if is_relevant(project, &known.container.labels) {
                 gate.admit(&known.container);
@@ -223,7 +233,6 @@ impl Reconciler {
         if let Some(resident) = roster.residents.first() {
             self.engines = vec![resident.engine];
         }
-        self.renew_stalled_events(&roster);
         let unchanged = self.unchanged(&roster);
         self.admission
             .prepare(&mut roster, &self.delays, &unchanged, events)?;
@@ -248,18 +257,6 @@ impl Reconciler {
         let connected = self.connected.as_ref().filter(|_| !self.is_cleared);
         let delayed = connected.map(|connected| &connected.roster);
         self.admission.admit(delayed, &self.engines, events)
-    }
-
-    /// Subscribes again if a running container was never announced, as a stream can stall silently.
-    fn renew_stalled_events(&mut self, roster: &Roster) {
-        let gate = &self.admission.gate;
-        let mut is_stalled = false;
-        for resident in &roster.residents {
-            is_stalled |= gate.watch(&resident.container.id) && self.events.covers(resident.engine);
-        }
-        if is_stalled {
-            self.events = gate.subscribe(&self.project);
-        }
     }
 
     /// Returns the init PIDs of the connected nodes that are in `roster` with the same interfaces.
