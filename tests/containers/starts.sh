@@ -10,9 +10,10 @@ service() { # NAME REGION OPTION...
 idle=("${image[@]}" /bin/busybox sleep 1000)
 probe=(/bin/busybox ping -c 1 -W 20 10.89.7.100)
 # Podman would choose another hardware address at each start, which peers take a while to learn.
-service db us --detach --ip 10.89.7.100 --mac-address 02:00:00:00:00:64 "${idle[@]}"
+[ $engine = docker ] || mac=(--mac-address 02:00:00:00:00:64)
+service db us --detach --ip 10.89.7.100 "${mac[@]}" "${idle[@]}"
 service api eu --detach "${image[@]}" /bin/busybox ping -i 0.05 10.89.7.100
-$engine run --detach --network container:api --label com.docker.compose.project=shop "${idle[@]}"
+$engine run --detach --name proxy --stop-timeout 0 --network container:api --label com.docker.compose.project=shop "${idle[@]}"
 "$LONGHAUL" apply --compose compose.yaml --project shop regions.csv --split-rtt halves > said 2>&1 &
 apply=$!
 until grep -q Ctrl-C said; do kill -0 $apply; sleep 0.1; done
@@ -29,6 +30,7 @@ until grep -q Ctrl-C said; do kill -0 $apply; sleep 0.1; done
 kill $apply
 code=0
 wait $apply || code=$?
+$engine rm --force proxy
 cat replies said
 [ "$(grep -cE 'time=([89][0-9]|[0-9]{3,})\.' replies)" = 3 ]
 [ $code = 1 ]

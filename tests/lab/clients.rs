@@ -94,7 +94,11 @@ fn go_example_passes() {
         return;
     };
     let user = User::all().remove(0);
-    let output = succeed(in_copy(&user, "go", &go).args(["test", "-v"]));
+    let output = succeed(
+        in_copy(&user, "go", &go)
+            .args(["test", "-v"])
+            .env("GOPATH", user.folder().join("modules")),
+    );
     assert!(output.contains("--- PASS"), "{output}");
 }
 

@@ -118,7 +118,7 @@ fn tutorial_works_as_written() {
         assert_fits(node, reader.write_ms(node, expected_ms), expected_ms);
     }
 
-    reader.expect("partition singapore", "4 of 4 paths are cut");
+    reader.expect("partition singapore", "4 paths are cut");
     let minority = reader.run("singapore -- sh put.sh");
     let curl_timed_out = minority.status.code() == Some(28);
     assert!(curl_timed_out, "{}", describe(&minority));
