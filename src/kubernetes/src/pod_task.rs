@@ -148,6 +148,7 @@ impl PodTask {
     }
 
     /// Returns the rows of the pods for which `is_wanted` holds, with the rules and Services.
+    #[cfg_attr(not(feature = "cluster"), allow(dead_code))] // Only the agents compute rows.
     pub(crate) fn rows(
         &self,
         pods: &[RegionPod],
