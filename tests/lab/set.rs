@@ -137,6 +137,8 @@ fn concurrent_changes_stay_on_top_of_replay() {
         for step in ["56.0", "26.0", "56.0"] {
             while delays(&user) != [step, "7.0", step] {
                 assert!(Instant::now() < deadline, "{:?}", delays(&user));
+                // Virtual time advances only during sleep, and each poll there is expensive.
+                std::thread::sleep(Duration::from_millis(200));
             }
         }
         user.succeed(&["set", "a", "b", "--delay", "90ms"]);
