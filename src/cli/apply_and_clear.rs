@@ -62,8 +62,8 @@ pub(super) struct ApplyArgs {
     /// --for sets how long they last
     #[arg(long, requires = "stay", conflicts_with = "dry_run")]
     objects: bool,
-    /// Start the --for period when the printed objects are created in the cluster, not now, so that
-    /// they can be kept in a repository
+    /// With --objects, count the --for duration from when the objects are created in the cluster,
+    /// instead of from now
     #[arg(long, requires = "objects")]
     from_creation: bool,
     /// Show the current state, the desired state and the changes; apply nothing
@@ -119,8 +119,15 @@ pub(super) fn run_apply(args: &ApplyArgs, out: &mut dyn Write) -> anyhow::Result
     }
     let stay = args.stay.time().filter(|_| !keeps_delays);
     let note = claim(&mut target, "apply", stay.is_some())?;
+    // If a node does not answer, applying reports that.
+    let has_rules = target.rules().is_ok_and(|rules| !rules.is_empty());
     let applied = apply_intended(target.testbed(), &intended, &choices)?;
     hold::print_events(note);
+    hold::print_events(has_rules.then(|| {
+        MonitorEvent::Note(
+            "note: partitions and manual overrides from `set` are removed".to_owned(),
+        )
+    }));
     let operations = writes(applied.iter().map(|applied| applied.operations).sum());
     let backends = backends_in_words(&applied);
     writeln!(out, "applied to {target}: {operations}, {backends}")?;

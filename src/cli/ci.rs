@@ -91,8 +91,8 @@ pub(super) struct CiArgs {
     /// File of delay changes over time, to replay while the command runs
     #[arg(long, value_name = "FILE")]
     timeline: Option<PathBuf>,
-    /// Region of this machine, whose connections to published ports are then delayed; `none` allows
-    /// them without delays
+    /// Delay this machine's traffic to the containers as if it were in this region; use `none` for
+    /// no delay
     #[arg(long, value_name = "REGION")]
     host_region: Option<String>,
     /// Region for services that have no `longhaul.region` label

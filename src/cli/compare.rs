@@ -41,8 +41,7 @@ pub(super) struct CompareArgs {
     /// such as 2ms
     #[arg(long, value_name = "TOLERANCE")]
     tolerance: Option<Tolerance>,
-    /// Assume that the differences between the runs have this distribution, to get narrower
-    /// confidence intervals
+    /// Narrow the confidence intervals by assuming normally distributed or deterministic results
     #[arg(long, value_name = "ASSUMPTION")]
     assume: Option<AssumptionArg>,
     /// Plot the changes to this SVG, PNG or PDF file

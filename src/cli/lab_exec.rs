@@ -17,8 +17,8 @@ pub(super) struct ExecArgs {
     /// Name of the lab [default: the only running lab]
     #[arg(long, add = shell_completion::labs())]
     name: Option<String>,
-    /// Run the program as this user (name or ID); in a rootless lab, the program only appears to
-    /// run as that user
+    /// Run the program as this user (name or ID); in a lab started without root, the user ID is
+    /// only simulated
     #[arg(long, value_name = "USER")]
     user: Option<String>,
     /// Node to run the program on: its name, or n1, n2 and so on

@@ -20,8 +20,8 @@ pub(super) struct ForwardArgs {
     /// Open the forwarded connections from this node, so that its delays and partitions affect them
     #[arg(long = "client", alias = "from", value_name = "NODE", add = shell_completion::nodes())]
     from: Option<String>,
-    /// Local port, node and node port, such as 8080:n1:80. Local port 0 picks a free port. Prefix a
-    /// listen address to accept connections from other machines
+    /// Ports to forward, as `[ADDRESS:]LOCAL_PORT:NODE:NODE_PORT`, such as 8080:n1:80. Local port 0
+    /// picks a free port
     #[arg(required = true, value_name = "PORT:NODE:PORT")]
     ports: Vec<PortForward>,
     #[command(flatten)]

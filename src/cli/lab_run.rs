@@ -39,7 +39,8 @@ const TIMED_OUT: u8 = 124;
 pub(super) struct RunArgs {
     #[command(flatten)]
     lab: LabSetupArgs,
-    /// Run deterministically in virtual time, where computation takes no time and waits are skipped
+    /// Run the lab on a simulated clock (virtual time), which makes runs repeatable and skips idle
+    /// time
     #[arg(long = "virtual", conflicts_with_all = ["outside", "keep_awake"])]
     is_virtual: bool,
     /// Random seed for virtual time

@@ -41,7 +41,7 @@ const MAX_REQUESTS: f64 = 2e7;
 #[command(after_help = "\
 Examples:
   longhaul service --listen 127.0.0.1:8080 &     # start a test server
-  longhaul load http://127.0.0.1:8080/ --clients 4 --rate 10/s
+  longhaul load http://127.0.0.1:8080/ --clients 4 --request-rate 10/s
   longhaul load http://127.0.0.1:8080/ --arrivals poisson --at-least 90%
   longhaul load http://127.0.0.1:8080/x --service detect --csv load.csv
   longhaul load http://127.0.0.1:8080/ --trace servers/requests.csv
@@ -58,7 +58,12 @@ pub(super) struct LoadArgs {
     #[arg(value_name = "URL")]
     url: Uri,
     /// Request rate of each client
-    #[arg(long, value_name = "N/s", default_value = "10/s")]
+    #[arg(
+        long = "request-rate",
+        alias = "rate",
+        value_name = "N/s",
+        default_value = "10/s"
+    )]
     rate: RequestRate,
     /// Number of clients, each with its own connections
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=100_000))]
@@ -72,19 +77,19 @@ pub(super) struct LoadArgs {
     /// Random seed for --arrivals poisson and --mix
     #[arg(long, value_name = "N", default_value_t = 1)]
     seed: u64,
-    /// Replay the requests in this CSV file, with the columns `at_ms,client,work_ms` and, for
-    /// --application, an optional `request` type
+    /// Replay the requests in this CSV file, which has the columns `at_ms,client` and optionally
+    /// `work_ms` (service time) and `request` (request type)
     #[arg(long, value_name = "FILE", conflicts_with_all = ["rate", "clients", "duration", "arrivals", "seed"])]
     trace: Option<PathBuf>,
-    /// Send the request types of this application file; the URL must point to a proxy for its
-    /// services
+    /// Send the request types defined in this YAML file of a microservice application; the URL must
+    /// be a proxy for its services
     #[arg(long, value_name = "FILE", conflicts_with_all = ["service", "method", "body"])]
     application: Option<PathBuf>,
     /// Weights of the request types, as TYPE=N,TYPE=N [default: equal weights]
     #[arg(long, value_name = "WEIGHTS", requires = "application")]
     mix: Option<RequestWeights>,
-    /// Print {"ready":true}, then read the start time (monotonic clock, in nanoseconds) from
-    /// standard input, to synchronise several load generators
+    /// Wait for a start time on standard input, to synchronise several load generators. Prints
+    /// {"ready":true} first, and expects monotonic-clock nanoseconds
     #[arg(long)]
     start_on_input: bool,
     /// Latency objective: a 2xx response within this time counts as good
@@ -93,7 +98,8 @@ pub(super) struct LoadArgs {
     /// Fail unless this percentage of each client's requests meets --slo, such as 90%
     #[arg(long, value_name = "PERCENT", value_parser = parse_share)]
     at_least: Option<f64>,
-    /// Report the time window of this length with the lowest share of requests meeting --slo
+    /// Window length for reporting the worst period, in which the lowest share of requests met
+    /// --slo
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = time(MIN_DURATION, YEAR))]
     window: Span,
     /// Timeout for a response
@@ -102,7 +108,7 @@ pub(super) struct LoadArgs {
     /// Fail if more than 1% of the requests are sent this much later than scheduled
     #[arg(long, value_name = "DURATION", default_value = "5ms", value_parser = time(Span::ZERO, YEAR))]
     lateness: Span,
-    /// Service to request from a proxy, sent in the X-Longhaul-Service header
+    /// Name of the service that the proxy should route the requests to (X-Longhaul-Service header)
     #[arg(long, value_name = "NAME")]
     service: Option<HeaderValue>,
     /// Extra header, as 'Name: value'; may be given several times
@@ -334,7 +340,7 @@ fn options(args: &LoadArgs) -> anyhow::Result<LoadOptions> {
     if source.expected() > MAX_REQUESTS {
         bail!(
             "this would send {:.0} requests, but at most {MAX_REQUESTS} can be recorded; lower \
-             --rate, --clients or --for",
+             --request-rate, --clients or --for",
             source.expected()
         );
     }

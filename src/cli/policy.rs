@@ -46,7 +46,7 @@ Examples:
 
 Exit code: 0 all answers are valid, 1 an answer is invalid or missing, 2 invalid input.")]
 struct TryArgs {
-    /// Kind of policy
+    /// Kind of policy that the program implements [default: balancing]
     #[arg(long, value_parser = [balancing::KIND, placement::KIND, chains::KIND], conflicts_with = "replay")]
     kind: Option<String>,
     /// Replay the queries that `longhaul run` recorded for a failed trial

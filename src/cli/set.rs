@@ -67,8 +67,8 @@ pub(super) struct SetArgs {
     /// Downlink bandwidth of FROM, shared by all its incoming paths, or `none`
     #[arg(long, value_name = "RATE", group = "change", conflicts_with_all = ["to", "both"])]
     down: Option<RateOrNone>,
-    /// Change this link of the applied topology; with FROM, change only the direction that leaves
-    /// FROM
+    /// Name of the topology link to change; if FROM is given, only the direction away from that
+    /// node
     #[arg(long, value_name = "NAME", conflicts_with_all = ["to", "both", "up", "down", "regions"])]
     link: Option<String>,
     /// Take down the link given by --link, and wait until the routes have converged

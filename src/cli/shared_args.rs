@@ -97,19 +97,19 @@ impl LinkSharingArgs {
 /// The option that selects the delay line of a new lab.
 #[derive(Debug, Clone, Copy, Default, Args)]
 pub(super) struct DelayLineArgs {
-    /// Whether the nodes of a new lab share one userspace delay line (the queue that delays
-    /// packets) or each have their own [default: auto]
+    /// Whether a new lab holds delayed packets in one queue for all nodes, or in one queue per
+    /// node [default: auto]
     #[arg(long, value_enum, value_name = "LAYOUT")]
     line: Option<DelayLineLayout>,
 }
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
 enum DelayLineLayout {
-    /// Use `central` in large labs, unless the nodes use netem
+    /// Use `central` for large labs without netem, otherwise `per-node`
     Auto,
-    /// One delay line for all nodes; always used if paths share links
+    /// One queue for all nodes; always used if paths share links
     Central,
-    /// One delay line per node
+    /// One queue per node
     PerNode,
 }
 

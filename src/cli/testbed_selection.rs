@@ -54,8 +54,8 @@ pub(super) struct RemoteTestbedArgs {
     /// Name of the Compose project [default: the name that Compose uses]
     #[arg(long, value_name = "NAME", requires = "compose")]
     project: Option<String>,
-    /// Region of this machine, whose connections to published ports are then delayed; `none` allows
-    /// them without delays
+    /// Delay this machine's traffic to the containers as if it were in this region; use `none` for
+    /// no delay
     #[arg(long, value_name = "REGION", requires = "compose")]
     host_region: Option<String>,
     /// Copy the longhaul agent to hosts that do not have it

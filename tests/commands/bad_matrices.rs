@@ -177,7 +177,7 @@ fn rejects_bad_named_rows() {
         ("0,4", "0,-2",
          "net.csv:3: column 4 (path `b` → `c`): `-2` is negative; a one-way delay must be 0 or more milliseconds"),
         ("8,0", "8,0.5",
-         "net.csv:3: column 3: the delay from `b` to itself is `0.5`; the diagonal must be 0 (to ignore it, use `matrix convert --from table` with \
+         "net.csv:3: column 3: the delay from `b` to itself is `0.5`; the diagonal must be 0, except between the regions of containers or pods (to ignore it, use `matrix convert --from table` with \
           `--split-rtt halves` or a first line `# kind: one-way`)"),
         (",a", "RTT between our sites,,,\n,a",
          "net.csv:1: `RTT between our sites` indicates round-trip times, but a delay matrix needs one-way delays; add \

@@ -111,6 +111,22 @@ fn honours_seed_and_move_limit() {
 }
 
 #[test]
+fn example_accepts_limits_on_moves() {
+    for (limit, most) in [("--max-moves=3", 3), ("--move-price=1e12", 0)] {
+        let output = std::process::Command::new(env!("CARGO_BIN_EXE_longhaul"))
+            .args(["place", "--example", "--json", limit])
+            .output()
+            .unwrap();
+        assert!(output.status.success(), "{output:?}");
+        let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+        assert!(
+            report["after"]["moves"].as_u64().unwrap() <= most,
+            "{report}"
+        );
+    }
+}
+
+#[test]
 fn insufficient_capacity_exits_with_code_1() {
     let folder = tempfile::tempdir().unwrap();
     let services = folder.path().join("services.yaml");

@@ -436,7 +436,7 @@ fn rejects_invalid_options() {
             "--clients",
             "1000"
         ])
-        .contains("can be recorded; lower --rate, --clients or --for")
+        .contains("can be recorded; lower --request-rate, --clients or --for")
     );
     assert!(
         error_for(&["http://127.0.0.1:1/", "--header", "a b: c"]).contains("invalid header name")

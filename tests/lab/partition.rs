@@ -132,3 +132,34 @@ fn node_that_cannot_send_proves_nothing() {
         "{error}"
     );
 }
+
+#[test]
+fn commands_name_what_they_replace() {
+    let lab = Lab::start();
+    let notes = |command: &str| {
+        let output = lab.0.run(&command.split(' ').collect::<Vec<_>>());
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stderr).unwrap()
+    };
+    let removed = "partitions and manual overrides from `set` are removed";
+    lab.run("partition a b");
+    assert!(notes("apply net.csv").contains(removed));
+    lab.send("a", "b");
+    assert_eq!(lab.received("b"), 1);
+    assert!(!notes("apply net.csv --loss 1%").contains(removed));
+
+    let replay = "replay --every 100ms net.csv net.csv";
+    assert!(notes(replay).contains("replaces the existing impairments (loss on 6 paths)"));
+    assert!(!notes(replay).contains("replaces"));
+}
+
+#[test]
+fn verdict_does_not_claim_delays_that_were_not_measured() {
+    let lab = Lab::start();
+    lab.run("apply net.csv --loss 100%");
+    let text = lab.run("measure");
+    assert!(
+        text.contains("PASS for the intended loss only; no delay was judged"),
+        "{text}"
+    );
+}

@@ -22,7 +22,7 @@ use longhaul_policies::placement::plugins::PLUGINS;
 #[command(after_help = "\
 Examples:
   longhaul manifests measure | kubectl apply -f -
-  longhaul manifests measure --image registry.example/longhaul:1 --interval 1m
+  longhaul manifests measure --image registry.example/longhaul:1 --every 1m
   longhaul manifests measure | kubectl delete -f -
   longhaul manifests testbed | kubectl apply -f -
 
@@ -40,13 +40,13 @@ pub(in super::super) struct ManifestsArgs {
 enum ManifestSetCommand {
     /// Unprivileged agents that periodically measure the latencies between all nodes
     #[command(
-        after_help = "Examples:\n  longhaul manifests measure | kubectl apply -f -\n  longhaul manifests measure --image registry.example/longhaul:1 --interval 1m"
+        after_help = "Examples:\n  longhaul manifests measure | kubectl apply -f -\n  longhaul manifests measure --image registry.example/longhaul:1 --every 1m"
     )]
     Measure {
         #[command(flatten)]
         image: ImageArg,
         /// Time between latency measurements
-        #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = time(Span::from_secs(10), Span::from_secs(86_400)))]
+        #[arg(long = "every", alias = "interval", value_name = "DURATION", default_value = "10m", value_parser = time(Span::from_secs(10), Span::from_secs(86_400)))]
         interval: Span,
     },
     /// Agents that delay packets between the nodes
@@ -88,13 +88,13 @@ enum ManifestSetCommand {
         #[command(flatten)]
         image: ImageArg,
     },
-    /// Metrics of the measured latencies, with alerts and a Grafana dashboard
+    /// Prometheus endpoint for the measured latencies, with alerts and a Grafana dashboard
     #[command(after_help = "Example:\n  longhaul manifests metrics | kubectl apply -f -")]
     Metrics,
-    /// Export of the latencies between zones, for the network-aware Kubernetes scheduler plug-ins
+    /// Add-on that publishes the latencies between zones for network-aware scheduler plug-ins
     #[command(after_help = "Example:\n  longhaul manifests network-topology | kubectl apply -f -")]
     NetworkTopology,
-    /// Labels that group nodes by measured latency
+    /// Add-on that labels nodes, grouping those with low latency to each other
     #[command(after_help = "Example:\n  longhaul manifests node-labels | kubectl apply -f -")]
     NodeLabels,
     /// Admission policy that restricts each agent to the objects of its own node (Kubernetes 1.30
@@ -133,8 +133,8 @@ struct PrometheusArgs {
     /// username, password, headers, ca.crt, tls.crt and tls.key
     #[arg(long = "prometheus-secret", value_name = "NAME", requires = "prometheus", value_parser = parse_name)]
     secret: Option<String>,
-    /// Label that selects one cluster if Prometheus has metrics from several, such as cluster=prod,
-    /// or `all`
+    /// Cluster whose metrics to read from a shared Prometheus, such as cluster=prod, or `all` to
+    /// sum them
     #[arg(
         long = "prometheus-cluster",
         value_name = "LABEL=NAME",

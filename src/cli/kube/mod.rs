@@ -51,7 +51,7 @@ pub(super) struct KubeMatrixArgs {
     /// is exempt by default
     #[arg(long, conflicts_with = "remote")]
     no_protect: bool,
-    /// Delay only packets between node addresses, not between pod addresses
+    /// Delay only the traffic between the nodes' own IP addresses, and leave pod traffic undelayed
     #[arg(long, conflicts_with = "remote")]
     nodes_only: bool,
     /// Network delay between pods in the same region, if the matrix does not specify one

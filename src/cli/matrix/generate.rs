@@ -43,7 +43,7 @@ enum Generator {
     Table(TableArgs),
 }
 
-/// Generate random delays that grow with the difference between node indices, as in the TraDE paper
+/// Generate random delays that are longer between nodes farther apart in the node list
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\
 The delay from node i to node j of n is floor((base + U(0, addition) · |i − j| / n) · U(0.5, 1.5))
@@ -59,7 +59,7 @@ struct RandomArgs {
     /// Base delay of every path
     #[arg(long, value_name = "DELAY", default_value = "5ms")]
     base: Delay,
-    /// Maximum random delay added to --base, scaled by how far apart the two node indices are
+    /// Upper limit of the random delay added to --base; nodes close in the node list get less
     #[arg(long, value_name = "DELAY", default_value = "50ms")]
     addition: Delay,
     /// Random seed
@@ -154,7 +154,7 @@ struct PairsArgs {
     target: Target,
 }
 
-/// Expand delays between regions into delays between their nodes
+/// Generate a node-to-node matrix from a table of delays between regions
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\
 The table is read as by `longhaul matrix convert --from table`. The delay between two nodes is the

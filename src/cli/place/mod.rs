@@ -39,7 +39,8 @@ const CURRENT: &str = include_str!("../../../placements/social-network/current.y
 
 /// Compute which node each service should run on
 #[derive(Debug, Clone, Args)]
-#[command(group(ArgGroup::new("running").args(["from", "kube", "context", "kubeconfig"]).multiple(true)))]
+#[command(group(ArgGroup::new("priced").args(["from", "example"]).multiple(true)))]
+#[command(group(ArgGroup::new("running").args(["from", "example", "kube", "context", "kubeconfig"]).multiple(true)))]
 #[command(group(
     ArgGroup::new("cluster").args(["kube", "context", "kubeconfig"]).multiple(true).conflicts_with_all([
         "example", "services", "from", "program", "move_price", "overload_price", "weights", "output",
@@ -54,7 +55,7 @@ const CURRENT: &str = include_str!("../../../placements/social-network/current.y
 #[command(after_help = "\
 Examples:
   longhaul place --example --explain
-  longhaul place -t traffic.csv -m trade.csv --nodes nodes.yaml -s services.yaml
+  longhaul place -t traffic.csv -m trade.csv --capacities nodes.yaml -s services.yaml
   longhaul place --example --plot placement.svg
   longhaul place --example --program python3 policies/place.py
   longhaul place --kube --namespace shop --pin front
@@ -73,8 +74,8 @@ pub(super) struct PlaceArgs {
     /// Use the built-in example: 27 services on nine nodes
     #[arg(long, conflicts_with_all = ["traffic", "delays", "nodes", "services", "from"])]
     example: bool,
-    /// Table of the traffic between services, with the columns from,to,request,response (in bytes)
-    /// or from,to,stress
+    /// Table of the bytes sent between services, with the columns from,to,request,response (or
+    /// `stress`, the mean of the last two)
     #[arg(long, short, value_name = "FILE", required_unless_present_any = ["list", "example", "cluster"])]
     traffic: Option<PathBuf>,
     /// Matrix of one-way delays between the nodes, in any supported format
@@ -83,12 +84,12 @@ pub(super) struct PlaceArgs {
     #[command(flatten)]
     split: SplitRtt,
     /// File that lists the nodes, with their capacities and current usage
-    #[arg(long, short_alias = 'n', value_name = "FILE", required_unless_present_any = ["list", "example", "cluster"])]
+    #[arg(long = "capacities", alias = "nodes", short_alias = 'n', value_name = "FILE", required_unless_present_any = ["list", "example", "cluster"])]
     nodes: Option<PathBuf>,
     /// File that lists the services, with their resource requests and allowed nodes
     #[arg(long, short, value_name = "FILE", required_unless_present_any = ["list", "example", "cluster"])]
     services: Option<PathBuf>,
-    /// File with the node that each service runs on now; moves are relative to it
+    /// File with the current placement: the node that each service runs on now
     #[arg(
         long = "current",
         alias = "from",
@@ -112,8 +113,8 @@ pub(super) struct PlaceArgs {
     /// Maximum number of services to move
     #[arg(long, value_name = "COUNT", requires = "running")]
     max_moves: Option<usize>,
-    /// Minimum cost reduction, in KB·ms, that justifies moving a service
-    #[arg(long, value_name = "COST", default_value_t = 0.0, requires = "from")]
+    /// Move a service only if that lowers the cost (traffic × delay) by this many KB·ms
+    #[arg(long, value_name = "COST", default_value_t = 0.0, requires = "priced")]
     move_price: f64,
     /// Allow overloading nodes, and add this penalty to the cost for each core or GiB over capacity
     #[arg(long, value_name = "COST")]
@@ -141,7 +142,7 @@ pub(super) struct PlaceArgs {
     namespace: TrafficSourceArgs,
     #[command(flatten)]
     goal: ObjectiveArgs,
-    /// Write recommendation.json and the input files of `longhaul place` to a new directory
+    /// Save the recommended moves, and the inputs that they were computed from, in a new directory
     #[arg(long, value_name = "DIR")]
     save: Option<PathBuf>,
     #[command(flatten)]
@@ -241,7 +242,7 @@ fn inputs(args: &PlaceArgs) -> anyhow::Result<PlacementInputFiles> {
     let (Some(traffic), Some(delays), Some(nodes), Some(services)) =
         (&args.traffic, &args.delays, &args.nodes, &args.services)
     else {
-        anyhow::bail!("--traffic, --matrix, --nodes and --services are required");
+        anyhow::bail!("--traffic, --matrix, --capacities and --services are required");
     };
     let delays = args.split.load(delays)?;
     let table = args.split.sheet.read_companion(traffic)?;

@@ -28,8 +28,8 @@ use longhaul_testbed::port::in_order;
 /// Source of the timeline.
 #[derive(Debug, Clone, Args)]
 pub(in crate::cli) struct TimelineArgs {
-    /// Timeline to replay: a schedule (YAML), a delay trace (CSV: time,from,to,delay…) or a Kollaps
-    /// topology. With --every, several matrices or impairment files
+    /// File of delay changes: a YAML schedule, a CSV trace (time,from,to,delay…) or a Kollaps
+    /// topology. With --every, the matrices to switch between
     #[arg(value_name = "FILE", required = true)]
     files: Vec<PathBuf>,
     /// Switch to the next matrix at this interval, such as 10m
@@ -38,7 +38,7 @@ pub(in crate::cli) struct TimelineArgs {
     /// Number of times to play the timeline, or `forever`
     #[arg(long, value_name = "N")]
     repeat: Option<Repeat>,
-    /// Time after which --repeat restarts a trace, or a schedule that has a `timeline:` list
+    /// Duration of one repetition, when --repeat loops a CSV trace or a `timeline:` schedule
     #[arg(long, value_name = "DURATION", value_parser = parse_moment, conflicts_with = "every")]
     length: Option<Span>,
     /// Stop the replay after this time [default: when the last repetition ends]

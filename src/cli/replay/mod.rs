@@ -33,7 +33,7 @@ use longhaul_replay::{
     ReplayTracker,
 };
 use longhaul_report::replay::plan_line;
-use longhaul_shaping::{BackendChoice, Row};
+use longhaul_shaping::{BackendChoice, Row, beyond_delay};
 use longhaul_testbed::ReplayStart;
 use longhaul_testbed::judgement::TestbedStatus;
 use longhaul_testbed::lab::{Lab, LabOptions};
@@ -72,13 +72,13 @@ pub(super) struct ReplayArgs {
     #[arg(long, conflicts_with_all = ["dry_run", "remote"])]
     lab: bool,
     /// Print what each step would change, without applying it. With --name, --hosts or --kube, also
-    /// check that the testbed can run the timeline
+    /// check that the nodes support every step
     #[arg(long)]
     dry_run: bool,
     /// Run the replay in the background; stop it early with `longhaul clear` or `longhaul apply`
     #[arg(long, conflicts_with_all = ["lab", "dry_run", "json"])]
     detach: bool,
-    /// Run in the background on hosts, and remove the delays after this time, such as 10m or 2h
+    /// Replay in the background, and remove the delays after this time, such as 2h (not for labs)
     #[arg(id = "stay", long = "for", value_name = "DURATION", conflicts_with_all = ["lab", "dry_run", "json", "measure"], value_parser = hold::parse_stay)]
     stay: Option<Duration>,
     #[command(flatten)]
@@ -315,6 +315,14 @@ impl ReplaySession<'_> {
                  timeline"
             };
             hold::print_events([MonitorEvent::Note(note.to_owned())]);
+        }
+        if beyond_delay(self.timeline.network(0)).is_none()
+            && let Some(existing) = target.other_impairments()?
+        {
+            hold::print_events([MonitorEvent::Note(format!(
+                "note: the timeline replaces the existing impairments ({existing}); to keep them, \
+                 put them in the timeline's files, or add them with `longhaul set`"
+            ))]);
         }
         let scope = target.scope();
         let rehearsed = target.testbed().order_replay_under(

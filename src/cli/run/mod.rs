@@ -80,7 +80,8 @@ pub(super) struct RunArgs {
     settings: PlanOverrideArgs,
     #[command(flatten)]
     hosts: RemoteTestbedArgs,
-    /// Run only this trial, such as p0-t0-r7-s0; may be given several times
+    /// Run only the trial with this ID, such as p0-t0-r7-s0 (sweep point, topology, repetition,
+    /// strategy); may be given several times
     #[arg(long, value_name = "ID", conflicts_with = "only")]
     trial: Vec<String>,
     /// Keep doubling the repetitions, up to MAX, until every claim (expected result) in the plan

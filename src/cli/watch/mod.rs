@@ -27,7 +27,7 @@ use longhaul_report::measurement_rounds::{round_json, round_lines};
 #[command(after_help = "\
 Examples:
   longhaul watch
-  longhaul watch --name net --interval 2s --probes 5
+  longhaul watch --name net --every 2s --probes 5
   longhaul watch --rounds 3 | tee watch.log
   longhaul watch --hosts edge.yaml
   longhaul watch --json --rounds 3 > rounds.jsonl
@@ -44,7 +44,7 @@ pub(super) struct WatchArgs {
     #[command(flatten)]
     target: TestbedSelectionArgs,
     /// Interval between measurement rounds
-    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = time(Span::from_millis(100), Span::from_secs(86_400)))]
+    #[arg(long = "every", alias = "interval", value_name = "DURATION", default_value = "5s", value_parser = time(Span::from_millis(100), Span::from_secs(86_400)))]
     interval: Span,
     /// Number of probes per path in each measurement round
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=1_000))]

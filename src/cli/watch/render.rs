@@ -46,7 +46,11 @@ pub(super) fn paint(
     if let Some(round) = &screen.round {
         let notes = round.notes.iter().take(2);
         last.extend(notes.map(|note| Line::from(truncate(note, width)).bold()));
-        last.push(truncate(&round_totals(round), width).into());
+        last.extend(
+            wrap_list(&round_totals(round), width)
+                .into_iter()
+                .map(Line::from),
+        );
     }
     last.push(KEYS.dim().into());
     let [head, body, foot] = Layout::vertical([
@@ -91,6 +95,22 @@ fn path_name_width(screen: &ViewState, round: &MeasurementRound, width: u16) -> 
             .unwrap_or(u16::MAX)
             .saturating_sub(NAME_WIDTH)
             .min(spare)
+}
+
+/// Breaks a comma-separated list into lines of at most `width` characters.
+fn wrap_list(list: &str, width: u16) -> Vec<String> {
+    let mut lines: Vec<String> = Vec::new();
+    for item in list.split_inclusive(", ") {
+        let item_width = item.trim_end().chars().count();
+        match lines.last_mut() {
+            Some(line) if line.chars().count() + item_width <= usize::from(width) => *line += item,
+            _ => lines.push(item.to_owned()),
+        }
+    }
+    lines
+        .iter()
+        .map(|line| truncate(line.trim_end(), width))
+        .collect()
 }
 
 /// Truncates `text` to `width` characters, ending with `…` if it was too long.

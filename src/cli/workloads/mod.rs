@@ -51,8 +51,8 @@ pub(super) struct TrafficSourceArgs {
     /// headers, ca.crt, tls.crt and tls.key
     #[arg(long, value_name = "DIR", requires = "prometheus")]
     prometheus_credentials: Option<PathBuf>,
-    /// Label that selects one cluster if Prometheus has metrics from several, such as cluster=prod,
-    /// or `all`
+    /// Cluster whose metrics to read from a shared Prometheus, such as cluster=prod, or `all` to
+    /// sum them
     #[arg(long, value_name = "LABEL=NAME", requires = "prometheus")]
     prometheus_cluster: Option<ClusterSelector>,
     /// Source of the traffic metrics in Prometheus: istio, linkerd, opentelemetry, or a file of
@@ -78,16 +78,16 @@ impl TrafficSourceArgs {
         self.kube || self.context.is_some() || self.kubeconfig.is_some()
     }
 
-    /// Takes the value of `-n` as the namespace, for a command in which it is otherwise `--nodes`.
+    /// Takes the value of `-n` as the namespace, for a command in which it is otherwise
+    /// `--capacities`.
     pub(super) fn with_short_namespace(mut self, value: Option<&Path>) -> anyhow::Result<Self> {
         if let Some(value) = value {
             let name = value
                 .to_str()
                 .filter(|name| !name.contains('.') && self.namespace.is_none());
-            self.namespace = Some(
-                name.and_then(|name| parse_name(name).ok())
-                    .context("--nodes cannot be used with --kube, where -n names the namespace")?,
-            );
+            self.namespace = Some(name.and_then(|name| parse_name(name).ok()).context(
+                "--capacities cannot be used with --kube, where -n names the namespace",
+            )?);
         }
         Ok(self)
     }

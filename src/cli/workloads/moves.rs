@@ -88,12 +88,12 @@ pub(in crate::cli) struct MoveArgs {
     /// responses get slower or fail
     #[arg(long, value_name = "TARGET")]
     probe: Option<ProbeTarget>,
-    /// Treat this move as undoing an earlier one, and skip the checks that the Deployment is ready
-    /// and not scaling or rolling out
+    /// Move a pod back to undo an earlier move, even if the Deployment is not ready, is scaling or
+    /// is rolling out
     #[arg(long, requires = "workload", conflicts_with_all = ["probe", "recommendation"], conflicts_with_all = RECOMMENDING)]
     rollback: bool,
-    /// Node affinity that steers the new pod to the target node. `required` guarantees that node,
-    /// but may preempt other pods
+    /// Type of node affinity that puts the new pod on the target node; `required` guarantees the
+    /// node, but may preempt other pods
     #[arg(long, value_name = "AFFINITY", default_value = "preferred", value_parser = ["preferred", "required"])]
     steering: String,
     /// Undo a move that makes no progress for this long [default: 5m]

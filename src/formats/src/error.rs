@@ -234,7 +234,8 @@ pub enum Problem {
         unit = .2.plural())]
     NotADelay(String, Kind, DelayUnit),
     #[error(
-        "the delay from `{name}` to itself is `{text}`; the diagonal must be 0 (to ignore it, use \
+        "the delay from `{name}` to itself is `{text}`; the diagonal must be 0, except \
+         between the regions of containers or pods (to ignore it, use \
          `matrix convert --from table` with `--split-rtt halves` or a first line `# kind: \
          one-way`)"
     )]

@@ -1,4 +1,4 @@
-//! Node capacities in plans: uniform, per node, or from a `longhaul place --nodes` file.
+//! Node capacities in plans: uniform, per node, or from a `longhaul place --capacities` file.
 
 use std::fmt;
 use std::path::PathBuf;

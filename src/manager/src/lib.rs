@@ -30,7 +30,7 @@ struct ManagerCli {
     args: ManagerArgs,
 }
 
-/// Run a DREAMS domain manager, which votes on migrations
+/// Run a server that votes on service migrations (DREAMS algorithm)
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -45,7 +45,7 @@ pub struct ManagerArgs {
     /// Configuration file (YAML)
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
-    /// Validate the configuration and the application file, then exit
+    /// Validate the configuration and the application file that it names, then exit
     #[arg(long)]
     check: bool,
 }

@@ -95,6 +95,9 @@ fn verdict_text(
         return format!("INCOMPLETE: interrupted with {measured} of {paths} measured{bad}");
     }
     match comparison.verdict {
+        Verdict::Pass if comparison.error.is_none() && comparison.lost > 0 => {
+            "PASS for the intended loss only; no delay was judged".to_owned()
+        }
         Verdict::Pass => partly_judged(comparison, &beyond.not_judged()) + &long_tail(comparison),
         Verdict::NotMeasured if all == 0 => "NOT MEASURED: there are no paths".to_owned(),
         Verdict::NotMeasured => {
@@ -126,7 +129,11 @@ fn verdict_text(
         Verdict::Fail if beyond.misses_rates() => {
             format!("FAIL: saturated paths miss their intended rates{besides}")
         }
-        Verdict::Fail => format!("FAIL on impairments other than delay{besides}"),
+        Verdict::Fail if beyond.verdict() == Verdict::Fail => {
+            format!("FAIL on impairments other than delay{besides}")
+        }
+        // The caller found the fault, and explains it in a note.
+        Verdict::Fail => format!("FAIL: expected nodes or delays are missing{besides}"),
     }
 }
 
@@ -273,6 +280,19 @@ mod tests {
         insta::assert_snapshot!(summary_line(&good, &ImpairmentCheck::default()), @"2 paths, 2 probes, 0 lost; |error| p50 1 ms, p99 1 ms, max 1 ms; PASS (tolerance: larger of 5 % and 1 ms on the median)");
         let bad = test_fixtures::comparison(&matrix, &[lost((0, 1)), lost((1, 0))]);
         insta::assert_snapshot!(summary_line(&bad, &ImpairmentCheck::default()), @"2 paths, 2 probes, 2 lost; no probe arrived; FAIL on 2 of 2 paths (tolerance: larger of 5 % and 1 ms on the median)");
+    }
+
+    #[test]
+    fn failure_outside_the_comparison_is_not_blamed_on_impairments() {
+        let names = test_fixtures::numbered(2);
+        let matrix = test_fixtures::matrix(&names, &[0, 10, 10, 0]);
+        let samples = [on_time((0, 1)), on_time((1, 0))];
+        let mut comparison = test_fixtures::comparison(&matrix, &samples);
+        comparison.verdict = Verdict::Fail;
+        assert_eq!(
+            verdict_text(&comparison, &ImpairmentCheck::default(), &[]),
+            "FAIL: expected nodes or delays are missing"
+        );
     }
 
     #[test]

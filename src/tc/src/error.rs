@@ -33,7 +33,7 @@ pub enum TcError {
     Bpf(#[from] BpfError),
     #[error("cannot parse a traffic control object: {0}")]
     Unreadable(String),
-    #[error("delay line error: {0}")]
+    #[error("{0}")]
     Line(String),
     #[error("cannot {0}: the device of the user-space delay line is missing")]
     NoLine(String),

@@ -23,7 +23,7 @@ use longhaul_console::backend::BackendArgs;
 use longhaul_console::progress::Progress;
 use tcconfig::Tcset;
 
-/// Benchmark injecting delays for many destinations, compared with tc and tcconfig.
+/// Benchmark applying delays to many destinations, compared with tc and tcconfig.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:

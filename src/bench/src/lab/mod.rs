@@ -60,11 +60,11 @@ enum Measurement {
     Scale,
     /// Memory and CPU time of idle agents
     Rest,
-    /// TCP throughput over a path with 10 ms delay (needs iperf3; one result needs ethtool)
+    /// TCP throughput over a path with 10 ms delay (needs iperf3, optionally ethtool)
     Tcp,
     /// TCP throughput over 3 shared links (needs iperf3)
     Links,
-    /// Loss and highest rate of small packets over a path with 10 ms delay
+    /// Packet loss and maximum packet rate for small packets on a 10 ms path
     Packets,
     /// Slowdown of undelayed traffic while other paths are delayed (needs iperf3)
     Unmatched,

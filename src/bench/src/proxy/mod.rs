@@ -53,7 +53,7 @@ pub(super) struct ProxyBenchArgs {
     /// Measurements to run [default: all]
     #[arg(long, value_name = "NAME", value_enum, num_args = 1..)]
     only: Vec<Measurement>,
-    /// Seconds of requests per proxy and repetition [default: 6, or 1 to 2 with --quick]
+    /// How long to load each proxy per repetition, in seconds [default: 6, or 1 to 2 with --quick]
     #[arg(long, value_name = "S", value_parser = clap::value_parser!(u32).range(1..=3_600))]
     seconds: Option<u32>,
     /// Folder for a CSV file and plots of CPU and memory use over time

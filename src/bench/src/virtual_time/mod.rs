@@ -48,7 +48,7 @@ enum Measurement {
     Mesh,
     /// TCP throughput, compared with the link's theoretical rate and, under loss, Mathis' formula
     Tcp,
-    /// Virtual seconds per CPU second for three idle etcd nodes
+    /// Simulation speed of three idle etcd nodes, in virtual seconds per CPU second
     Idle,
 }
 

@@ -19,7 +19,7 @@ struct ProxyCli {
     args: ProxyArgs,
 }
 
-/// Run an HTTP proxy that balances requests by a policy
+/// Run an HTTP load balancer with a configurable policy
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -34,7 +34,7 @@ pub struct ProxyArgs {
     /// Configuration file (YAML)
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
-    /// Validate the configuration and the instance file, then exit
+    /// Validate the configuration and its list of service instances, then exit
     #[arg(long)]
     check: bool,
 }

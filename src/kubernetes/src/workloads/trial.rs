@@ -33,7 +33,7 @@ pub enum TrialError {
     NoRescheduler,
     #[error(
         "the rescheduler needs the node latencies to be measured at least once per observation \
-         window; run: longhaul manifests measure --interval 10s | kubectl apply -f -"
+         window; run: longhaul manifests measure --every 10s | kubectl apply -f -"
     )]
     NoDelays,
     #[error(

@@ -73,10 +73,17 @@ pub struct StreamReport {
 pub enum RateTestError {
     #[error("too few packets arrived to measure the rate")]
     TooFewPackets,
-    #[error("this machine can send only {offered}, too little to saturate the link")]
+    #[error("this machine can send only {}, too little to saturate the link", rounded(*offered))]
     SlowSender { offered: Rate },
     #[error("the receiver was too slow and dropped {missed} packets")]
     SlowReceiver { missed: u32 },
+}
+
+/// Rounds a measured rate down to three significant digits.
+fn rounded(rate: Rate) -> Rate {
+    let bits = rate.bits_per_second();
+    let step = 10_u64.pow(bits.checked_ilog10().unwrap_or(0).saturating_sub(2));
+    Rate::from_bits_per_second(bits - bits % step)
 }
 
 /// Intended and measured rate of a path's bottleneck.
@@ -268,7 +275,7 @@ mod tests {
         for (unclear, why) in [
             (
                 StreamReport {
-                    offered: mbit(10),
+                    offered: "10.012345mbit".parse().unwrap(),
                     ..report
                 },
                 "this machine can send only 10mbit, too little to saturate the link",

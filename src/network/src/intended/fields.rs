@@ -138,7 +138,7 @@ rule_fields! {
          80%}'";
     states: FourStateSpec, Loss, "loss", "Loss by netem's four-state Markov model, such as '{p13: 1%, p31: 20%}'";
     per_packet: bool, Loss, "per packet",
-        "Impair single packets instead of whole offloaded (GSO) segments: true or false";
+        "Impair each packet separately, even if the kernel batches them (GSO): true or false";
     duplicate: FromStrValue<Probability>, Duplicate, "duplicates", "Share of packets that arrive twice";
     duplicate_correlation: FromStrValue<Probability>, Duplicate, "correlation of duplicates",
         "Correlation of each duplication decision with the previous one";
@@ -148,7 +148,7 @@ rule_fields! {
     reorder: FromStrValue<Probability>, Reorder, "reordering", "Share of packets that skip the delay and so overtake earlier ones";
     reorder_correlation: FromStrValue<Probability>, Reorder, "correlation of reordering",
         "Correlation of each reordering decision with the previous one";
-    gap: u32, Reorder, "gap", "Consider only every Nth packet for reordering";
+    gap: u32, Reorder, "gap", "Apply reordering only to every Nth packet, such as 5";
     rate: RateOrNone, Rate, "rate", "Bandwidth limit, such as 10mbit, or none for no limit";
     queue: QueueDocument, Rate, "queue",
         "Size of the queue in front of the rate limit, such as 50ms, 100 (packets) or 150kB\n\n\

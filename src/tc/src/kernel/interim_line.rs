@@ -213,7 +213,7 @@ fn paths(row: &Row) -> Result<BTreeMap<Selector, Impairment>, TcError> {
         &Capabilities::all(),
         &State::default(),
     )
-    .map_err(|error| TcError::Line(error.to_string()))?;
+    .map_err(|error| TcError::Line(format!("cannot configure the delay line: {error}")))?;
     let lines = state
         .iter()
         .filter_map(|(key, setting)| match (key, setting) {

@@ -295,6 +295,19 @@ impl ConnectedTestbed {
         self.adapter.rules(&mut *self.testbed)
     }
 
+    /// Summarizes the applied impairments other than delay, without those that rules add.
+    pub fn other_impairments(&mut self) -> Result<Option<String>, TestbedError> {
+        let statuses = self.testbed.statuses()?;
+        let rows = statuses
+            .iter()
+            .flatten()
+            .map(|status| status.row.as_applied());
+        let paths = rows.flat_map(|row| &row.paths);
+        Ok(longhaul_shaping::beyond_delay(
+            paths.map(|path| path.impairment.clone()),
+        ))
+    }
+
     /// Returns the nodes with the names by which rules select them.
     pub fn scope(&self) -> Scope {
         self.adapter.scope(self.nodes())

@@ -42,7 +42,8 @@ pub struct ServiceArgs {
     /// Address to listen on; port 0 lets the kernel choose
     #[arg(long, value_name = "ADDRESS:PORT", default_value = "127.0.0.1:0")]
     listen: SocketAddr,
-    /// Service time per request: a duration, lognormal:MEAN:CV or exponential:MEAN
+    /// Time to process a request: fixed, such as 5ms, or random, as exponential:MEAN or
+    /// lognormal:MEAN:CV (coefficient of variation)
     #[arg(long, value_name = "DURATION", default_value = "lognormal:5.5ms:0.35")]
     time: ServiceTime,
     /// Let the X-Longhaul-Work header set a request's service time, such as 5.5ms
@@ -66,7 +67,8 @@ pub struct ServiceArgs {
     /// Random seed for the service times
     #[arg(long, value_name = "N", default_value_t = 1)]
     seed: u64,
-    /// Application file that defines the calls to other services for each X-Longhaul-Request
+    /// YAML file that defines which other services to call for each request type
+    /// (X-Longhaul-Request header)
     #[arg(long, value_name = "FILE", requires = "proxy")]
     application: Option<PathBuf>,
     /// Proxy for calls to the application's other services
