@@ -11,12 +11,12 @@ use std::time::Instant;
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::{Delay, Moment, Span};
 use longhaul_policies::parameters::{Given, Parameters};
-use longhaul_policies::placement::plugins::tiered::{Clock, Tiered};
+use longhaul_policies::placement::plugins::tiered_scoring::{Clock, Tiered};
 use longhaul_policies::placement::plugins::{
     GroupScheduler, Objectives, PLUGINS, Plugin, find, worth,
 };
 use longhaul_policies::placement::problem::{Draft, Host, Resource, Service, ServiceIndex};
-use longhaul_policies::placement::scheduling::{Cluster, Scorer, Ties, schedule};
+use longhaul_policies::placement::sequential_scheduling::{Cluster, Scorer, Ties, schedule};
 use longhaul_policies::placement::{NO_DEADLINE, Problem, Setting};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;

@@ -14,14 +14,14 @@ use std::time::{Duration, Instant};
 use bridged_nodes::{Bridged, in_own_namespaces, order, probe, v4, v6};
 use longhaul_core::units::{Delay, Rtt, Span};
 use longhaul_measure::{
-    IcmpProber, ProbeError, ProbeReport, ProbeRequest, Prober, Sample, StopSignal, TimestampSource,
-    collect,
+    IcmpProber, ProbeError, ProbeReport, ProbeRequest, ProbeSample, Prober, StopSignal,
+    TimestampSource, collect,
 };
 
 /// An upper bound for the delay of paths that are not slowed on purpose.
 const MAX_DELAY: Delay = Delay::from_millis(50);
 
-fn assert_complete(reports: &[Option<ProbeReport>], probes: u32) -> Vec<Sample> {
+fn assert_complete(reports: &[Option<ProbeReport>], probes: u32) -> Vec<ProbeSample> {
     let collected = collect(reports, probes);
     assert_eq!(
         (
@@ -264,7 +264,7 @@ fn assert_queued(lab: &Bridged, device: &str) {
     );
 }
 
-fn assert_all_arrived(reports: &[Option<ProbeReport>]) -> Vec<Sample> {
+fn assert_all_arrived(reports: &[Option<ProbeReport>]) -> Vec<ProbeSample> {
     assert!(
         reports
             .iter()
@@ -428,7 +428,7 @@ fn garbage_changes_nothing(address: fn(usize) -> IpAddr) {
         ),
         (0, 0, 0)
     );
-    let answered: Vec<&Sample> = collected
+    let answered: Vec<&ProbeSample> = collected
         .samples
         .iter()
         .filter(|sample| sample.rtt.is_some())

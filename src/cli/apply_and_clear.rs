@@ -8,10 +8,10 @@ use clap::Args;
 
 use super::exit_codes::yes_or_no;
 use super::hold::{self, DetachArgs};
-use super::json::JsonOutputArgs;
+use super::json_option::JsonOutputArgs;
 use super::kube::KubeMatrixArgs;
-use super::shared_args::{MatrixInput, NodeBackendArgs};
-use super::signals::SignalQueue;
+use super::shared_args::{MatrixInputArgs, NodeBackendArgs};
+use super::signal_queue::SignalQueue;
 use super::terminal;
 use super::testbed_selection::TestbedSelectionArgs;
 use longhaul_network::intended::IntendedNetwork;
@@ -19,8 +19,8 @@ use longhaul_testbed::backends_in_words;
 use longhaul_testbed::judgement::queue_note;
 use longhaul_testbed::lab::unapplied_tcp_note;
 use longhaul_testbed::port::{
-    ConnectPurpose, ConnectedTestbed, DelayExpiry, DelayInput, MonitorEvent, TestbedSelection,
-    this_command, writes,
+    ConnectPurpose, ConnectedTestbed, DelayExpiry, MonitorEvent, TestbedSelection,
+    UnresolvedDelays, this_command, writes,
 };
 use longhaul_testbed::verification::apply_intended;
 
@@ -49,7 +49,7 @@ system error.")]
 #[command(mut_arg("json", |json| json.help("With --dry-run: print JSON, or write it to FILE and print the usual text")))]
 pub(super) struct ApplyArgs {
     #[command(flatten)]
-    matrix: MatrixInput,
+    matrix: MatrixInputArgs,
     #[command(flatten)]
     target: TestbedSelectionArgs,
     #[command(flatten)]
@@ -96,7 +96,7 @@ pub(super) fn run_apply(args: &ApplyArgs, out: &mut dyn Write) -> anyhow::Result
     let selection = args.target.select(&args.kube)?;
     let keeps_delays = selection.keeps_delays();
     args.stay.check(keeps_delays)?;
-    let delays = DelayInput {
+    let delays = UnresolvedDelays {
         table: args.matrix.table_for(selection.members()?.as_deref())?,
         place: args.matrix.source_name(),
         backends: args.backend.backends(),
@@ -243,7 +243,7 @@ pub(super) fn note_ignored(
 fn print_objects(
     args: &ApplyArgs,
     selection: &dyn TestbedSelection,
-    delays: &DelayInput,
+    delays: &UnresolvedDelays,
     stay: Duration,
     out: &mut dyn Write,
 ) -> anyhow::Result<ExitCode> {

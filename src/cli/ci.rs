@@ -15,21 +15,21 @@ use super::lab_programs::ProgramFileLifetime;
 use super::lab_setup::{LabSetupArgs, bring_up};
 use super::matrix::{MatrixSource, SplitRtt};
 use super::replay::load_timeline::TimelineArgs;
-use super::shared_args::{LinkSharingArgs, MatrixInput, ProbeArgs, ToleranceArg};
-use super::signals::{SignalQueue, unblocked};
+use super::shared_args::{LinkSharingArgs, MatrixInputArgs, ProbeArgs, ToleranceArg};
+use super::signal_queue::{SignalQueue, unblocked};
 use super::{measure, process_tree, terminal};
-use longhaul_core::storage::folder;
+use longhaul_core::storage::output_directory;
 use longhaul_matrix::DelayMatrix;
-use longhaul_network::intended::{IntendedNetwork, Member};
+use longhaul_network::intended::{IntendedNetwork, LookupNode};
 use longhaul_testbed::MeasureOptions;
 use longhaul_testbed::ci::{
-    ComposeOptions, ComposeSubject, Frontend, Job, JobConfig, JobResults, LabSubject,
+    ComposeOptions, ComposeUnderTest, Job, JobConfig, JobFrontend, JobResults, LabUnderTest,
     remove_earlier,
 };
 use longhaul_testbed::containers::compose::NO_REGION;
 use longhaul_testbed::containers::{ComposeCli, ComposeFiles};
 use longhaul_testbed::lab::temporary_name;
-use longhaul_testbed::port::{BackendChoices, DelayInput, MonitorEvent};
+use longhaul_testbed::port::{BackendChoices, MonitorEvent, UnresolvedDelays};
 use longhaul_testbed::verification::LiveMeasurement;
 
 /// The options that have no meaning for a lab.
@@ -133,7 +133,7 @@ pub(super) struct CiArgs {
 
 pub(super) fn run(args: &CiArgs) -> anyhow::Result<ExitCode> {
     if let Some(folder) = &args.out {
-        folder::make(folder)?;
+        output_directory::make(folder)?;
         remove_earlier(folder)?;
     }
     let mut results = JobResults::new(&args.command);
@@ -158,7 +158,7 @@ fn run_job(args: &CiArgs, results: &mut JobResults) -> anyhow::Result<u8> {
         .timeline
         .as_ref()
         .map(|file| file.display().to_string());
-    let input = MatrixInput::from_source(
+    let input = MatrixInputArgs::from_source(
         MatrixSource::from_file(file.clone(), args.split.clone()),
         args.sharing,
     );
@@ -169,7 +169,11 @@ fn run_job(args: &CiArgs, results: &mut JobResults) -> anyhow::Result<u8> {
     }
 }
 
-fn run_in_lab(args: &CiArgs, input: MatrixInput, results: &mut JobResults) -> anyhow::Result<u8> {
+fn run_in_lab(
+    args: &CiArgs,
+    input: MatrixInputArgs,
+    results: &mut JobResults,
+) -> anyhow::Result<u8> {
     results.lab = Some(input.source_name());
     let config = read_config(args, &input, input.for_lab()?, None)?;
     let setup = LabSetupArgs::new(input, args.outside);
@@ -183,13 +187,13 @@ fn run_in_lab(args: &CiArgs, input: MatrixInput, results: &mut JobResults) -> an
     for note in notes {
         console.print(&note);
     }
-    let mut subject = LabSubject::new(lab, args.on.clone(), args.out.clone())?;
+    let mut subject = LabUnderTest::new(lab, args.on.clone(), args.out.clone())?;
     Ok(Job::new(&config, &mut subject, &console, results).run()?)
 }
 
 fn run_in_project(
     args: &CiArgs,
-    input: &MatrixInput,
+    input: &MatrixInputArgs,
     results: &mut JobResults,
 ) -> anyhow::Result<u8> {
     let mut compose = ComposeCli::find(&ComposeFiles {
@@ -211,7 +215,7 @@ fn run_in_project(
         .as_ref()
         .filter(|region| *region != NO_REGION)
     {
-        members.push(Member {
+        members.push(LookupNode {
             name: "host".parse()?,
             service: None,
             region: Some(region.clone()),
@@ -239,18 +243,18 @@ fn run_in_project(
         keep: args.keep,
         volumes: args.volumes,
     };
-    let mut subject = ComposeSubject::claim(compose, options)?;
+    let mut subject = ComposeUnderTest::claim(compose, options)?;
     Ok(Job::new(&config, &mut subject, &console, results).run()?)
 }
 
 /// Reads the delays and the timeline, whose rules may name the services and regions of `members`.
 fn read_config(
     args: &CiArgs,
-    input: &MatrixInput,
+    input: &MatrixInputArgs,
     table: IntendedNetwork,
-    members: Option<&[Member]>,
+    members: Option<&[LookupNode]>,
 ) -> anyhow::Result<JobConfig> {
-    let delays = DelayInput {
+    let delays = UnresolvedDelays {
         table,
         place: input.source_name(),
         backends: BackendChoices::default(),
@@ -286,7 +290,7 @@ impl<'a> CiConsole<'a> {
     }
 }
 
-impl Frontend for CiConsole<'_> {
+impl JobFrontend for CiConsole<'_> {
     fn print(&self, line: &str) {
         // A closed standard error must not prevent the clean-up.
         let _ = writeln!(terminal::errors(), "{line}");

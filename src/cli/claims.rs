@@ -11,7 +11,7 @@ use anyhow::{Context, ensure};
 use clap::Args;
 
 use longhaul_core::storage;
-use longhaul_experiment::claims::{JudgedRun, MARK, page_with_intro};
+use longhaul_experiment::claims_page::{JudgedRun, MARK, page_with_intro};
 use longhaul_experiment::report;
 use longhaul_experiment::run::RunDirectory;
 use longhaul_formats::read_bytes;

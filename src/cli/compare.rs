@@ -7,13 +7,15 @@ use std::process::ExitCode;
 use clap::{Args, ValueEnum};
 use serde_json::json;
 
-use super::json::JsonOutputArgs;
-use super::output_files::write_picture;
-use super::print::{self, json_instead};
+use super::json_option::JsonOutputArgs;
+use super::output_helpers::{self, json_instead};
+use super::overwrite_protection::write_picture;
 use longhaul_core::formats;
 use longhaul_core::sanitize::OneLine;
-use longhaul_experiment::report::comparison::{ChangeVerdict, Comparison, Tolerance, compare};
-use longhaul_report::statistics::Assumption;
+use longhaul_experiment::report::run_comparison::{
+    ChangeVerdict, RegressionTolerance, RunComparison, compare,
+};
+use longhaul_report::statistics::DistributionAssumption;
 
 /// Compare two runs trial by trial, and find regressions.
 #[derive(Debug, Args)]
@@ -40,10 +42,10 @@ pub(super) struct CompareArgs {
     /// Largest acceptable regression: a percentage of the earlier mean, such as 5%, or an amount,
     /// such as 2ms
     #[arg(long, value_name = "TOLERANCE")]
-    tolerance: Option<Tolerance>,
+    tolerance: Option<RegressionTolerance>,
     /// Narrow the confidence intervals by assuming normally distributed or deterministic results
     #[arg(long, value_name = "ASSUMPTION")]
-    assume: Option<AssumptionArg>,
+    assume: Option<DistributionAssumptionArg>,
     /// Plot the changes to this SVG, PNG or PDF file
     #[arg(long, value_name = "FILE")]
     plot: Option<PathBuf>,
@@ -52,7 +54,7 @@ pub(super) struct CompareArgs {
 }
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
-enum AssumptionArg {
+enum DistributionAssumptionArg {
     Normal,
     Deterministic,
 }
@@ -64,8 +66,8 @@ pub(super) fn run(args: &CompareArgs, out: &mut dyn Write) -> anyhow::Result<Exi
         &args.metric,
         args.tolerance.as_ref(),
         args.assume.map(|assume| match assume {
-            AssumptionArg::Normal => Assumption::Normal,
-            AssumptionArg::Deterministic => Assumption::Deterministic,
+            DistributionAssumptionArg::Normal => DistributionAssumption::Normal,
+            DistributionAssumptionArg::Deterministic => DistributionAssumption::Deterministic,
         }),
     )?;
     let [regressions, missing, worse, unclear] = [
@@ -109,8 +111,8 @@ pub(super) fn run(args: &CompareArgs, out: &mut dyn Write) -> anyhow::Result<Exi
     )))
 }
 
-fn table(comparison: &Comparison) -> String {
-    let mut table = print::table([
+fn table(comparison: &RunComparison) -> String {
+    let mut table = output_helpers::table([
         "METRIC",
         "CASE",
         "BEFORE",

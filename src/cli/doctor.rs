@@ -8,11 +8,11 @@ use clap::Args;
 use nix::unistd::Uid;
 
 use super::exit_codes::yes_or_no;
-use super::json::JsonOutputArgs;
-use super::print::json_instead;
+use super::json_option::JsonOutputArgs;
+use super::output_helpers::json_instead;
 use super::terminal::{self, hanging};
 use longhaul_core::formats;
-use longhaul_shaping::{Backend, BackendChoice, Capabilities, Capability, choose};
+use longhaul_shaping::{Backend, BackendChoice, CapabilityStatus, KernelCapabilities, choose};
 use longhaul_tc::abilities;
 use longhaul_testbed::{TestbedError, lab};
 use longhaul_uml::Kernel;
@@ -65,7 +65,7 @@ pub(super) fn run(args: &DoctorArgs, out: &mut dyn Write) -> anyhow::Result<Exit
 }
 
 fn describe(
-    abilities: &Capabilities,
+    abilities: &KernelCapabilities,
     lab_error: Option<&TestbedError>,
     virtual_time: &str,
     user: Uid,
@@ -97,7 +97,7 @@ fn describe(
 }
 
 /// Says whether labs work, and which backend they use.
-fn verdict(abilities: &Capabilities, lab_error: Option<&TestbedError>) -> String {
+fn verdict(abilities: &KernelCapabilities, lab_error: Option<&TestbedError>) -> String {
     match (lab_error, choose(BackendChoice::Auto, abilities)) {
         (Some(error), _) => format!("labs do not work here: {error}\n"),
         (None, Ok((backend, _))) => format!("labs work here, with the {backend} backend\n"),
@@ -106,7 +106,7 @@ fn verdict(abilities: &Capabilities, lab_error: Option<&TestbedError>) -> String
 }
 
 /// Lists the features of the kernel, and the backends that they allow.
-fn features(abilities: &Capabilities, columns: usize) -> String {
+fn features(abilities: &KernelCapabilities, columns: usize) -> String {
     let mut text = list(abilities, columns) + "\n";
     for backend in [Backend::Netem, Backend::Userspace] {
         let lacks: Vec<&str> = abilities
@@ -126,14 +126,14 @@ fn features(abilities: &Capabilities, columns: usize) -> String {
 
 /// Describes how packets are captured for the user-space delay line, and what happens to traffic if
 /// an agent is killed.
-fn capture(abilities: &Capabilities) -> String {
+fn capture(abilities: &KernelCapabilities) -> String {
     match &abilities.tcx {
-        Capability::Present => {
+        CapabilityStatus::Present => {
             "a BPF program; if an agent is killed, packets pass undelayed at once. Labs without \
              root use u32 filters instead"
                 .to_owned()
         }
-        Capability::Missing { .. } => {
+        CapabilityStatus::Missing { .. } => {
             "u32 filters (tcx is unavailable); if an agent is killed, packets to impaired \
              destinations are lost until longhaul has removed the filters"
                 .to_owned()
@@ -142,15 +142,15 @@ fn capture(abilities: &Capabilities) -> String {
 }
 
 /// Formats one line per capability, with the reason and the remedy for each missing one.
-fn list(abilities: &Capabilities, columns: usize) -> String {
+fn list(abilities: &KernelCapabilities, columns: usize) -> String {
     let all = abilities.list();
     let width = all.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
     let indent = width + 8;
     let mut lines = Vec::new();
     for (name, ability) in all {
         match ability {
-            Capability::Present => lines.push(format!("  {name:width$}  yes\n")),
-            Capability::Missing { why, remedy } => {
+            CapabilityStatus::Present => lines.push(format!("  {name:width$}  yes\n")),
+            CapabilityStatus::Missing { why, remedy } => {
                 lines.push(hanging(&format!("  {name:width$}  no"), why, indent, columns) + "\n");
                 lines.push(hanging("", &format!("→ {remedy}"), indent, columns) + "\n");
             }
@@ -160,7 +160,7 @@ fn list(abilities: &Capabilities, columns: usize) -> String {
 }
 
 /// Lists the missing capabilities that need root in the initial user namespace, and their benefits.
-fn root_benefits(abilities: &Capabilities) -> String {
+fn root_benefits(abilities: &KernelCapabilities) -> String {
     let gains = [
         (
             &abilities.tcx,
@@ -196,12 +196,12 @@ mod tests {
 
     #[test]
     fn describes_kernel_without_netem() {
-        let mut abilities = Capabilities::all();
+        let mut abilities = KernelCapabilities::all();
         abilities.kernel = "6.18.0".to_owned();
         abilities.netem =
-            Capability::missing("CONFIG_NET_SCH_NETEM is not set", "modprobe sch_netem");
-        abilities.large_buffers = Capability::missing("refused", "run as root");
-        abilities.tcx = Capability::missing("not permitted", "run as root");
+            CapabilityStatus::missing("CONFIG_NET_SCH_NETEM is not set", "modprobe sch_netem");
+        abilities.large_buffers = CapabilityStatus::missing("refused", "run as root");
+        abilities.tcx = CapabilityStatus::missing("not permitted", "run as root");
         let text = describe(&abilities, None, "", Uid::from_raw(1000), 60);
         for expected in [
             "kernel 6.18.0, as an ordinary user (uid 1000)",
@@ -221,7 +221,7 @@ mod tests {
     #[test]
     fn reports_unusable_kernel() {
         let text = describe(
-            &Capabilities::none("everything is forbidden", "run as root"),
+            &KernelCapabilities::none("everything is forbidden", "run as root"),
             None,
             "",
             Uid::from_raw(0),

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use clap::Args;
 
-use super::signals::SignalQueue;
+use super::signal_queue::SignalQueue;
 use super::terminal;
 use longhaul_core::program::time;
 use longhaul_core::units::Span;
@@ -53,13 +53,13 @@ impl DetachArgs {
 
 /// The outcome of keeping the delays in place until the command ended.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct HoldOutcome {
+pub(super) struct DelayHoldOutcome {
     /// True if every node had its delays for the whole time.
     pub(super) is_uninterrupted: bool,
     pub(super) is_cleared: bool,
 }
 
-impl HoldOutcome {
+impl DelayHoldOutcome {
     pub(super) fn exit_code(self) -> ExitCode {
         ExitCode::from(if self.is_cleared {
             u8::from(!self.is_uninterrupted)
@@ -94,12 +94,12 @@ pub(super) fn hold(
     target: &mut ConnectedTestbed,
     signals: &SignalQueue,
     out: &mut dyn Write,
-) -> anyhow::Result<HoldOutcome> {
+) -> anyhow::Result<DelayHoldOutcome> {
     let watched = watch(target, signals, out);
     let is_uninterrupted = report_gaps(target, out);
     let released = target.release();
     watched?;
-    Ok(HoldOutcome {
+    Ok(DelayHoldOutcome {
         is_uninterrupted: is_uninterrupted?,
         is_cleared: print(&released?, out)?,
     })

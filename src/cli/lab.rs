@@ -6,12 +6,12 @@ use std::process::ExitCode;
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
-use super::json::JsonOutputArgs;
+use super::json_option::JsonOutputArgs;
 use super::lab_exec::{self, ExecArgs};
 use super::lab_forward::ForwardArgs;
-use super::lab_name::LabNameArgs;
+use super::lab_name_args::LabNameArgs;
 use super::lab_programs::{self, ProgramsArgs};
-use super::print::{self, json_instead};
+use super::output_helpers::{self, json_instead};
 use longhaul_core::formats;
 use longhaul_testbed::lab::{self, Lab, LabInfo};
 
@@ -86,7 +86,7 @@ Examples:
 
 To accept connections again, repeat the command with --clear. Resets reach the client after the
 path's delay. UDP, ping and the node's outgoing connections are not affected.")]
-    Reject(super::lab_reject::RejectArgs),
+    Reject(super::lab_reject_connections::RejectArgs),
     /// List the programs from the lab file, with their log files
     #[command(after_help = "\
 Examples:
@@ -94,7 +94,7 @@ Examples:
   longhaul lab programs net --json")]
     Programs(ProgramsArgs),
     #[command(flatten)]
-    Control(super::lab_control::ControlCommand),
+    Control(super::lab_program_control::ProgramControlCommand),
     /// List the running labs
     #[command(after_help = "Examples:\n  longhaul lab list\n  longhaul lab list --json")]
     List(ListArgs),
@@ -130,9 +130,9 @@ pub(super) fn run(args: LabArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode
         LabCommand::Run(args) => super::lab_run::run(&args),
         LabCommand::Exec(args) => lab_exec::run(&args),
         LabCommand::Forward(args) => super::lab_forward::run(&args, out),
-        LabCommand::Reject(args) => super::lab_reject::run(&args, out),
+        LabCommand::Reject(args) => super::lab_reject_connections::run(&args, out),
         LabCommand::Programs(args) => lab_programs::list(&args, out),
-        LabCommand::Control(command) => super::lab_control::run(&command, out),
+        LabCommand::Control(command) => super::lab_program_control::run(&command, out),
         LabCommand::List(args) => list(&args, out),
         LabCommand::Down(args) => down(&args, out),
     }
@@ -156,7 +156,7 @@ fn list(args: &ListArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
         writeln!(out, "no lab is running")?;
         return Ok(ExitCode::SUCCESS);
     }
-    let mut table = print::table(["NAME", "NODES", "SINCE", "PID", "MATRIX"]);
+    let mut table = output_helpers::table(["NAME", "NODES", "SINCE", "PID", "MATRIX"]);
     for lab in &labs {
         let info = lab.info();
         table.add_row([

@@ -6,11 +6,11 @@ use std::process::ExitCode;
 use clap::Args;
 use serde_json::{Value, json};
 
-use super::json::JsonOutputArgs;
+use super::json_option::JsonOutputArgs;
 use super::shell_completion;
 use longhaul_core::{formats, terminal};
 use longhaul_testbed::lab;
-use longhaul_testbed::lab::forward::{self, PortForward};
+use longhaul_testbed::lab::port_forward::{self, PortForward};
 
 #[derive(Debug, Args)]
 pub(super) struct ForwardArgs {
@@ -32,7 +32,7 @@ pub(super) fn run(args: &ForwardArgs, out: &mut dyn Write) -> anyhow::Result<Exi
     let mut lab = lab::find_running(args.name.as_deref())?;
     let name = lab.info().name.clone();
     let from = args.from.as_deref();
-    let forwards = forward::start(&mut lab, &args.ports, from, print_error)?;
+    let forwards = port_forward::start(&mut lab, &args.ports, from, print_error)?;
     // One line, as callers read it while this command is still running.
     if !args.json.write_instead_of_text(out, || {
         let ports: Vec<Value> = forwards.iter().map(document).collect();

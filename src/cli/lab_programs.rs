@@ -10,17 +10,17 @@ use anyhow::{Context, bail};
 use clap::Args;
 use serde::{Deserialize, Serialize};
 
-use super::json::JsonOutputArgs;
-use super::lab_name::LabNameArgs;
-use super::print::{self, json_instead};
-use super::shared_args::{MatrixInput, read_text};
-use longhaul_agent::process::leave_starter;
+use super::json_option::JsonOutputArgs;
+use super::lab_name_args::LabNameArgs;
+use super::output_helpers::{self, json_instead};
+use super::shared_args::{MatrixInputArgs, read_text};
+use longhaul_agent::process_control::leave_starter;
 use longhaul_core::formats;
-use longhaul_core::storage::folder;
+use longhaul_core::storage::output_directory;
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_kinds::programs::LabPrograms;
 use longhaul_testbed::Testbed;
-use longhaul_testbed::lab::control::{self, ControlSocket, ProgramState, ProgramStatus};
+use longhaul_testbed::lab::program_control::{self, ControlSocket, ProgramState, ProgramStatus};
 use longhaul_testbed::lab::{self, Lab, NodeNamespaces};
 
 /// Hidden subcommand that supervises the programs of a lab file. It reads a
@@ -62,7 +62,7 @@ struct StartProgramsRequest {
 impl ProgramsSection {
     /// Reads the programs of the input file. Returns `None` if it has none.
     pub(super) fn from_input(
-        input: &MatrixInput,
+        input: &MatrixInputArgs,
         nodes: &[NodeName],
     ) -> anyhow::Result<Option<Self>> {
         let Some(file) = input.impairment_file() else {
@@ -83,12 +83,12 @@ impl ProgramsSection {
         let run = match files {
             ProgramFileLifetime::Kept => {
                 let stem = format!("{}-programs", self.stem);
-                let run = folder::given_or_new(None, &stem, SystemTime::now())?;
+                let run = output_directory::given_or_new(None, &stem, SystemTime::now())?;
                 self.programs.copy_files(&run)?;
                 run
             }
             ProgramFileLifetime::Temporary => {
-                let run = control::scratch_folder(lab)?;
+                let run = program_control::scratch_folder(lab)?;
                 self.programs.copy_files_unrecorded(&run)?;
                 run
             }
@@ -174,7 +174,7 @@ fn enter() -> anyhow::Result<()> {
     let nodes = (0..lab.nodes().len())
         .map(|node: NodeIndex| lab.namespaces(node))
         .collect::<Result<Vec<_>, _>>()?;
-    control::spawn_supervisor(nodes, |nodes| {
+    program_control::spawn_supervisor(nodes, |nodes| {
         supervise(&request, lab, nodes, &folder, &socket)
     })?;
     Ok(())
@@ -233,7 +233,7 @@ fn program_json(program: &ProgramStatus) -> serde_json::Value {
 pub(super) fn list(args: &ProgramsArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let lab = lab::find_running(args.lab.name())?;
     let name = &lab.info().name;
-    let programs = control::list(name)?;
+    let programs = program_control::list(name)?;
     if json_instead(&args.json, out, formats::LAB_PROGRAMS, || {
         let programs: Vec<_> = programs.iter().map(program_json).collect();
         serde_json::json!({ "lab": name, "programs": programs })
@@ -247,7 +247,7 @@ pub(super) fn list(args: &ProgramsArgs, out: &mut dyn Write) -> anyhow::Result<E
         )?;
         return Ok(ExitCode::SUCCESS);
     }
-    let mut table = print::table(["PROGRAM", "NODE", "STATE", "LOG"]);
+    let mut table = output_helpers::table(["PROGRAM", "NODE", "STATE", "LOG"]);
     for program in programs {
         let state = match (program.state, program.exit_code) {
             (ProgramState::Killed, _) => "killed".to_owned(),

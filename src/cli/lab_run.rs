@@ -14,14 +14,14 @@ use nix::unistd::Pid;
 
 use super::lab_programs::ProgramFileLifetime;
 use super::lab_setup::{LabSetupArgs, bring_up, prepare};
-use super::signals::{SignalQueue, unblocked};
+use super::signal_queue::{SignalQueue, unblocked};
 use super::terminal;
 use super::virtual_time::{DEFAULT_LIMIT, VirtualTimeArgs, time_line};
-use longhaul_agent::process::Process;
+use longhaul_agent::process_control::ProcessHandle;
 use longhaul_core::program::time;
-use longhaul_core::storage::folder;
+use longhaul_core::storage::output_directory;
 use longhaul_core::units::Span;
-use longhaul_testbed::lab::{LAB_VARIABLE, LabChecker, temporary_name};
+use longhaul_testbed::lab::{LAB_VARIABLE, LabHealthChecker, temporary_name};
 use longhaul_testbed::port::ConnectedTestbed;
 use longhaul_uml::{OUT, copy_tree, is_inside};
 
@@ -67,23 +67,23 @@ pub(super) fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
     }
     if let Some(given) = &args.out {
         ensure!(
-            folder::is_empty(given).unwrap_or(!given.exists()),
+            output_directory::is_empty(given).unwrap_or(!given.exists()),
             "{} already exists; name a new folder",
             given.display()
         );
     }
-    let results = folder::given_or_new(
+    let results = output_directory::given_or_new(
         args.out.as_deref(),
         &args.lab.matrix.stem(),
         SystemTime::now(),
     )?;
-    folder::make(&results)?;
+    output_directory::make(&results)?;
     let code = if args.is_virtual {
         run_virtual(args, &results)
     } else {
         run_here(args, &results, args.timeout)
     };
-    if !folder::is_empty(&results)? {
+    if !output_directory::is_empty(&results)? {
         writeln!(terminal::errors(), "files: {}", results.display())?;
     } else if args.out.is_none() {
         // Remove the empty results folder, and its parent if that is empty too.
@@ -127,7 +127,7 @@ fn run_here(args: &RunArgs, results: &Path, timeout: Option<Span>) -> anyhow::Re
         &std::path::absolute(results)?,
         timeout,
     )?;
-    let findings = LabChecker::connect(&name).and_then(|mut judge| judge.check());
+    let findings = LabHealthChecker::connect(&name).and_then(|mut judge| judge.check());
     for finding in findings.iter().flatten() {
         writeln!(terminal::errors(), "warning: {finding}")?;
     }
@@ -171,7 +171,7 @@ fn run_command(
             });
         }
     };
-    let process = Process::open(Pid::from_raw(child.id().cast_signed()))?;
+    let process = ProcessHandle::open(Pid::from_raw(child.id().cast_signed()))?;
     let start = Instant::now();
     // No signals arrive in virtual time, where frequent polling would only cost real time.
     let tick = if is_inside() {

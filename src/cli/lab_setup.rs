@@ -8,13 +8,13 @@ use nix::sys::prctl;
 use nix::sys::signal::{SigHandler, Signal, signal};
 
 use super::lab_programs::{ProgramFileLifetime, ProgramsSection};
-use super::shared_args::{DelayLineArgs, MatrixInput, NodeBackendArgs};
+use super::shared_args::{DelayLineArgs, MatrixInputArgs, NodeBackendArgs};
 use longhaul_agent::awake;
-use longhaul_agent::command::lab_environment;
+use longhaul_agent::entry_points::lab_environment;
 use longhaul_network::intended::{IntendedNetwork, Mtu};
 use longhaul_testbed::judgement::queue_note;
 use longhaul_testbed::lab::program::UserAccount;
-use longhaul_testbed::lab::{self, Lab, LabOptions, OutsideAccess, TcpState};
+use longhaul_testbed::lab::{self, EffectiveTcpSettings, HostNetworkAccess, Lab, LabOptions};
 use longhaul_testbed::verification::apply_intended;
 use longhaul_testbed::{Testbed, backends_in_words};
 
@@ -22,7 +22,7 @@ use longhaul_testbed::{Testbed, backends_in_words};
 #[derive(Debug, Args)]
 pub(super) struct LabSetupArgs {
     #[command(flatten)]
-    pub(super) matrix: MatrixInput,
+    pub(super) matrix: MatrixInputArgs,
     /// Let the nodes reach networks outside the lab; without root, this needs `pasta` (package
     /// passt)
     #[arg(long)]
@@ -41,7 +41,7 @@ pub(super) struct LabSetupArgs {
 
 impl LabSetupArgs {
     /// Returns the default options for a lab of `matrix`.
-    pub(super) fn new(matrix: MatrixInput, outside: bool) -> Self {
+    pub(super) fn new(matrix: MatrixInputArgs, outside: bool) -> Self {
         Self {
             matrix,
             outside,
@@ -63,7 +63,7 @@ pub(super) fn bring_up(
 ) -> anyhow::Result<(Lab, String, Vec<String>)> {
     let matrix = intended.matrix();
     let programs = ProgramsSection::from_input(&args.matrix, matrix.names())?;
-    let outside = args.outside.then(OutsideAccess::here).transpose()?;
+    let outside = args.outside.then(HostNetworkAccess::here).transpose()?;
     let has_no_resolver = outside
         .as_ref()
         .is_some_and(|outside| outside.resolver.is_none());
@@ -86,7 +86,7 @@ pub(super) fn bring_up(
     let outcome = backends_in_words(&apply_intended(&mut lab, intended, &choices)?);
     let beyond = intended.beyond_delay();
     let mut notes = Vec::from_iter(beyond.map(|beyond| format!("other impairments: {beyond}")));
-    notes.extend(TcpState::from_lab(name).map(|tcp| format!("TCP: {tcp}")));
+    notes.extend(EffectiveTcpSettings::from_lab(name).map(|tcp| format!("TCP: {tcp}")));
     notes.extend(intended.notes());
     notes.extend(queue_note(intended));
     if wants_awake && !keep_awake {

@@ -8,13 +8,13 @@ use clap::Args;
 use serde_json::{Value, json};
 
 use super::exit_codes::yes_or_no;
-use super::json::JsonOutputArgs;
+use super::json_option::JsonOutputArgs;
 use super::lab_programs::ProgramFileLifetime;
 use super::lab_setup::{LabSetupArgs, bring_up};
 use longhaul_core::formats;
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_testbed::lab::addressing::host_names;
-use longhaul_testbed::lab::{Lab, LabChecker, LabInfo, control, temporary_name};
+use longhaul_testbed::lab::{Lab, LabHealthChecker, LabInfo, program_control, temporary_name};
 
 #[derive(Debug, Args)]
 pub(super) struct UpArgs {
@@ -54,7 +54,7 @@ pub(super) fn run(args: &UpArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode
         return Ok(ExitCode::SUCCESS);
     }
     if args.until_eof {
-        let judge = LabChecker::connect(&name)?;
+        let judge = LabHealthChecker::connect(&name)?;
         announce(args, lab.info(), &backends, &notes, out)?;
         return judge_until_eof(args, lab, judge, out);
     }
@@ -72,7 +72,7 @@ fn announce(
     out: &mut dyn Write,
 ) -> anyhow::Result<()> {
     let LabInfo { name, holder, .. } = lab;
-    let programs = control::list(name)?;
+    let programs = program_control::list(name)?;
     let logs = programs.first().and_then(|program| program.log.parent());
     if args.json.write_instead_of_text(out, || {
         let described: Vec<Value> = lab.nodes.iter().map(node_json).collect();
@@ -121,7 +121,7 @@ fn node_json(node: &Node) -> Value {
 fn judge_until_eof(
     args: &UpArgs,
     lab: Lab,
-    mut judge: LabChecker,
+    mut judge: LabHealthChecker,
     out: &mut dyn Write,
 ) -> anyhow::Result<ExitCode> {
     let name = lab.info().name.clone();
@@ -137,7 +137,7 @@ fn judge_until_eof(
     Ok(yes_or_no(findings.is_empty()))
 }
 
-fn add_findings(judge: &mut LabChecker, findings: &mut Vec<String>) {
+fn add_findings(judge: &mut LabHealthChecker, findings: &mut Vec<String>) {
     match judge.check() {
         Ok(new) => findings.extend(new.iter().map(ToString::to_string)),
         Err(error) => findings.push(format!("cannot check the lab: {error}")),

@@ -14,12 +14,12 @@ use hyper::{Method, StatusCode, Uri};
 use serde_json::json;
 
 use super::exit_codes::yes_or_no;
-use super::json::JsonReportArgs;
-use super::print::{table, to_json};
+use super::json_option::JsonReportArgs;
+use super::output_helpers::{table, to_json};
 use super::shared_args::table_text;
-use super::signals::SignalQueue;
+use super::signal_queue::SignalQueue;
 use longhaul_core::formats;
-use longhaul_core::input;
+use longhaul_core::limited_reader;
 use longhaul_core::program::{YEAR, time};
 use longhaul_core::sanitize::{OneLine, excerpt};
 use longhaul_core::storage;
@@ -28,7 +28,7 @@ use longhaul_dataplane::serving::Clock;
 use longhaul_dataplane::workload::load::replay_command::start_line;
 use longhaul_dataplane::workload::load::{
     self, EarlyStop, LoadOptions, LoadResult, LoadSummary, RequestKindStats, RequestMix,
-    RequestSource, RequestTrace, RequestWeights, Schedule, summarise, write_csv,
+    RequestSchedule, RequestSource, RequestTrace, RequestWeights, summarise, write_csv,
 };
 use longhaul_dataplane::workload::{ArrivalProcess, RequestRate};
 use longhaul_policies::balance::Qos;
@@ -287,7 +287,7 @@ fn start_on_input(out: &mut dyn Write) -> anyhow::Result<(Clock, Moment)> {
         .parse::<u64>()
         .with_context(|| format!("`{}` is not a start time in nanoseconds", excerpt(&line)))?;
     let clock = Clock::start();
-    let ahead = wanted.saturating_sub(longhaul_core::host::monotonic_ns()?);
+    let ahead = wanted.saturating_sub(longhaul_core::host_info::monotonic_ns()?);
     Ok((clock, clock.now() + Span::from_nanos(ahead)))
 }
 
@@ -301,7 +301,7 @@ fn mix(args: &LoadArgs) -> anyhow::Result<Option<RequestMix>> {
         return Ok(None);
     };
     let name = path.display().to_string();
-    let bytes = input::read(path).with_context(|| format!("cannot read {name}"))?;
+    let bytes = limited_reader::read(path).with_context(|| format!("cannot read {name}"))?;
     let mix = RequestMix::read(&name, &bytes, args.mix.as_ref(), args.seed)?;
     Ok(Some(mix))
 }
@@ -325,7 +325,7 @@ fn source(args: &LoadArgs, mix: Option<&RequestMix>) -> anyhow::Result<RequestSo
         ArrivalProcessArg::Fixed => ArrivalProcess::Fixed,
         ArrivalProcessArg::Poisson => ArrivalProcess::Poisson,
     };
-    Ok(RequestSource::Drawn(Schedule {
+    Ok(RequestSource::Drawn(RequestSchedule {
         clients: args.clients,
         pace: args.rate,
         arrivals,

@@ -9,8 +9,8 @@ use std::time::SystemTime;
 use clap::Args;
 
 use super::exit_codes::exit_code;
-use super::interrupt::InterruptHandler;
-use super::json::JsonReportArgs;
+use super::interrupt_handler::InterruptHandler;
+use super::json_option::JsonReportArgs;
 use super::progress::Progress;
 use super::shared_args::{ProbeArgs, ToleranceArg};
 use super::testbed_selection::TestbedSelectionArgs;
@@ -19,12 +19,12 @@ use longhaul_core::formats;
 use longhaul_core::storage;
 use longhaul_formats::csv::{CsvOptions, to_csv};
 use longhaul_matrix::DelayMatrix;
-use longhaul_measure::Comparison;
-use longhaul_report::impairments::{beyond_lines, beyond_table};
+use longhaul_measure::DelayComparison;
+use longhaul_report::impairment_table::{beyond_lines, beyond_table};
+use longhaul_report::path_tables;
 use longhaul_report::result_files::{measured_csv, measured_matrix, missing_words, result_json};
-use longhaul_report::table;
 use longhaul_report::unverified_properties::with_unjudged;
-use longhaul_report::verdict::{cause_lines, summary_line};
+use longhaul_report::verdict_text::{cause_lines, summary_line};
 use longhaul_testbed::verification::{LiveMeasurement, MeasurementListener, measure_in_force};
 
 /// Default of `--tolerance`.
@@ -165,7 +165,7 @@ pub(super) fn print(result: &LiveMeasurement, out: &mut dyn Write) -> io::Result
     write!(
         out,
         "{}",
-        table::path_table(names, comparison, WORST_PATHS, columns)
+        path_tables::path_table(names, comparison, WORST_PATHS, columns)
     )?;
     if let Some(table) = beyond_table(names, beyond, WORST_PATHS, columns) {
         write!(out, "\n{table}")?;
@@ -173,7 +173,7 @@ pub(super) fn print(result: &LiveMeasurement, out: &mut dyn Write) -> io::Result
     writeln!(out, "{}", summary_line(comparison, beyond))?;
     let lines = cause_lines(comparison)
         .into_iter()
-        .chain(table::missing_lines(names, &comparison.missing))
+        .chain(path_tables::missing_lines(names, &comparison.missing))
         .chain(beyond_lines(beyond))
         .chain(result.notes.iter().cloned());
     for line in lines {
@@ -187,7 +187,7 @@ pub(super) fn print(result: &LiveMeasurement, out: &mut dyn Write) -> io::Result
 fn medians(
     from: &str,
     applied: &DelayMatrix,
-    comparison: &Comparison,
+    comparison: &DelayComparison,
     has_gaps: bool,
 ) -> anyhow::Result<String> {
     let without = missing_suffix(&missing_words(applied.names(), &comparison.missing));

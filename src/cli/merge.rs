@@ -6,9 +6,9 @@ use std::process::ExitCode;
 
 use clap::Args;
 
-use longhaul_core::shell::quoted;
+use longhaul_core::shell_quoting::quoted;
 use longhaul_experiment::campaign::{self, MergeSummary};
-use longhaul_experiment::plan::Testbed;
+use longhaul_experiment::plan::TestbedKind;
 use longhaul_experiment::run::{RunDirectory, RunLock};
 use longhaul_report::plot::PageFormat;
 
@@ -66,7 +66,7 @@ pub(super) fn run(args: &MergeArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
 /// Returns the number of missing trials. In virtual time a failure is a result.
 pub(super) fn trials_left(merged: &MergeSummary, run: &Path) -> anyhow::Result<usize> {
     let (directory, description) = RunDirectory::existing(run)?;
-    let is_virtual = Testbed::named(&description.testbed) == Some(Testbed::Virtual);
+    let is_virtual = TestbedKind::named(&description.testbed) == Some(TestbedKind::Virtual);
     let missing = merged.missing.iter();
     Ok(missing
         .filter(|id| !is_virtual || !directory.has_failed(**id))

@@ -12,39 +12,39 @@ mod example;
 mod exit_codes;
 mod help;
 mod hold;
-mod interrupt;
+mod interrupt_handler;
 mod kube;
 mod lab;
-mod lab_control;
 mod lab_exec;
 mod lab_forward;
-mod lab_name;
+mod lab_name_args;
+mod lab_program_control;
 mod lab_programs;
-mod lab_reject;
+mod lab_reject_connections;
 mod lab_run;
 mod lab_setup;
 mod lab_up;
+mod list_policies;
 mod load;
 mod man_and_completions;
 pub mod matrix;
 mod measure;
 mod merge;
-mod output_files;
+mod output_helpers;
+mod overwrite_protection;
 mod panic;
 mod partition;
 mod place;
 mod plan;
-mod policies;
-mod policy;
-mod print;
+mod policy_try;
 mod process_tree;
 mod replay;
 mod report;
 mod run;
-mod set;
+mod set_impairments;
 mod shared_args;
 mod shell_completion;
-mod signals;
+mod signal_queue;
 mod status;
 mod status_links;
 mod testbed_selection;
@@ -60,37 +60,37 @@ use std::process::{Command, ExitCode};
 
 use clap::{Parser, Subcommand};
 use longhaul_bench as bench;
-use longhaul_console::{json, progress};
+use longhaul_console::{json_option, progress};
 use longhaul_dataplane::remote::{self, ProgramEntryPoints};
 use nix::sys::signal::{SigHandler, Signal, signal};
 
 use longhaul_agent::awake;
-use longhaul_agent::command as agent;
-use longhaul_agent::process::keep_freed_memory;
+use longhaul_agent::entry_points as agent;
+use longhaul_agent::process_control::keep_freed_memory;
 use longhaul_core::program;
 use longhaul_core::program::finish;
 use longhaul_core::sanitize::is_terminal_control;
 use longhaul_core::terminal;
 use longhaul_dataplane::proxy::command as proxy;
 use longhaul_dataplane::workload::service::command as service;
-use longhaul_experiment::campaign::engine::pod;
+use longhaul_experiment::campaign::engine::pod_shard_runner;
 use longhaul_experiment::lab::virtual_time as virtual_trial;
 use longhaul_manager::{ManagerArgs, manage};
-use longhaul_testbed::containers::watcher;
+use longhaul_testbed::containers::container_watcher;
 use longhaul_testbed::lab::program::{HOLD_COMMAND, STEWARD_COMMAND, hold_main, serve};
 use longhaul_testbed::lab::{
     AGENT_COMMAND, HOLDER_COMMAND, UPLINK_COMMAND, holder_main, uplink_main,
 };
 
 pub use custom_policies::Commands;
-pub use longhaul_agent::command::command as agent_command;
+pub use longhaul_agent::entry_points::command as agent_command;
 pub use longhaul_dataplane::proxy::command::command as proxy_command;
 pub use longhaul_dataplane::workload::service::command::command as service_command;
 
 /// Emulate network latency from a delay matrix, and measure every path to prove it.
 #[derive(Debug, Parser)]
 #[command(name = "longhaul", version = env!("LONGHAUL_VERSION"), max_term_width = 100)]
-#[command(mut_subcommands(|command| help::with_headings(output_files::with_force("", command))))]
+#[command(mut_subcommands(|command| help::with_headings(overwrite_protection::with_force("", command))))]
 #[command(after_help = "\
 Examples:
   longhaul verify --example              # emulate and measure 9 nodes
@@ -111,7 +111,7 @@ enum CliCommand {
     Verify(verify::VerifyArgs),
     Lab(lab::LabArgs),
     Apply(apply_and_clear::ApplyArgs),
-    Set(Box<set::SetArgs>),
+    Set(Box<set_impairments::SetArgs>),
     Partition(partition::PartitionArgs),
     Heal(partition::HealArgs),
     Replay(replay::ReplayArgs),
@@ -130,8 +130,8 @@ enum CliCommand {
     Place(Box<place::PlaceArgs>),
     Traffic(Box<workloads::TrafficArgs>),
     Move(Box<workloads::MoveArgs>),
-    Policies(policies::PoliciesArgs),
-    Policy(policy::PolicyArgs),
+    Policies(list_policies::PoliciesArgs),
+    Policy(policy_try::PolicyArgs),
     Bench(bench::BenchArgs),
     Matrix(matrix::MatrixArgs),
     Load(load::LoadArgs),
@@ -161,27 +161,27 @@ pub fn main() -> ExitCode {
     // Internal subcommands with which the program re-executes itself; they are hidden from users.
     match command {
         Some(HOLDER_COMMAND) => return exit_code(holder_main(&agent::rescue)),
-        Some(watcher::COMMAND) => return watcher::main(),
+        Some(container_watcher::COMMAND) => return container_watcher::main(),
         Some(process_tree::COMMAND) => return process_tree::main(&arguments[2..]),
         Some(UPLINK_COMMAND) => {
             return exit_code(uplink_main(arguments.get(2).and_then(|name| name.to_str())));
         }
         Some(lab_programs::COMMAND) => return lab_programs::main(),
         Some(awake::COMMAND) => return exit_code(i32::from(awake::main().is_err())),
-        Some(longhaul_uml::guest::COMMAND) if arguments.len() > 2 => {
-            return longhaul_uml::guest::main(arguments[2].as_ref());
+        Some(longhaul_uml::guest_init::COMMAND) if arguments.len() > 2 => {
+            return longhaul_uml::guest_init::main(arguments[2].as_ref());
         }
         Some(virtual_trial::COMMAND) if arguments.len() > 2 => {
             return finish(|_| {
                 virtual_trial::main(&arguments[2].to_string_lossy()).map(|()| ExitCode::SUCCESS)
             });
         }
-        Some(pod::COMMAND) => {
+        Some(pod_shard_runner::COMMAND) => {
             let args: Vec<String> = arguments[2..]
                 .iter()
                 .map(|arg| arg.to_string_lossy().into_owned())
                 .collect();
-            return finish(|out| pod::main(&args, out));
+            return finish(|out| pod_shard_runner::main(&args, out));
         }
         Some(AGENT_COMMAND) => return agent::serve_lab_node(),
         Some(HOLD_COMMAND) => return exit_code(hold_main(arguments.get(2).map(AsRef::as_ref))),
@@ -199,12 +199,12 @@ pub fn main() -> ExitCode {
     let is_plain = !arguments
         .iter()
         .any(|arg| arg.to_string_lossy().contains(is_terminal_control));
-    let parsed = json::parse::<Cli>(&arguments)
+    let parsed = json_option::parse::<Cli>(&arguments)
         .map_err(|error| help::requested_help(&error, &arguments).unwrap_or(error))
         .map_err(|error| help::with_hint(error, &arguments));
     match parsed {
         Ok((cli, matches)) => finish(|out| {
-            output_files::check(&matches)?;
+            overwrite_protection::check(&matches)?;
             dispatch(cli.command, out)
         }),
         Err(error) if is_plain || !error.use_stderr() => error.exit(),
@@ -254,7 +254,7 @@ fn dispatch(command: CliCommand, out: &mut dyn Write) -> anyhow::Result<ExitCode
         CliCommand::Verify(args) => verify::run(&args, out),
         CliCommand::Lab(args) => lab::run(args, out),
         CliCommand::Apply(args) => apply_and_clear::run_apply(&args, out),
-        CliCommand::Set(args) => set::run(&args, out),
+        CliCommand::Set(args) => set_impairments::run(&args, out),
         CliCommand::Partition(args) => partition::run(&args, out),
         CliCommand::Heal(args) => partition::run_heal(&args, out),
         CliCommand::Replay(args) => replay::run(&args, out),
@@ -273,8 +273,8 @@ fn dispatch(command: CliCommand, out: &mut dyn Write) -> anyhow::Result<ExitCode
         CliCommand::Place(args) => place::run(&args, out),
         CliCommand::Traffic(args) => workloads::run_traffic(&args, out),
         CliCommand::Move(args) => workloads::run_move(&args, out),
-        CliCommand::Policies(args) => policies::run(&args, out),
-        CliCommand::Policy(args) => policy::run(&args, out),
+        CliCommand::Policies(args) => list_policies::run(&args, out),
+        CliCommand::Policy(args) => policy_try::run(&args, out),
         CliCommand::Bench(args) => bench::run(&args, out),
         CliCommand::Matrix(args) => matrix::run(args, out),
         CliCommand::Load(args) => load::run(&args, out),

@@ -8,7 +8,7 @@ use clap::Args;
 
 use super::kube::KubeMatrixArgs;
 use super::testbed_selection::RemoteTestbedArgs;
-use longhaul_agent::panic::{PanicArgs, run};
+use longhaul_agent::panic_command::{PanicArgs, run};
 use longhaul_testbed::hosts::CleanupOutcome;
 
 /// Emergency cleanup: remove longhaul's delays, filters and devices.

@@ -8,13 +8,13 @@ use clap::Args;
 use serde_json::json;
 
 use super::exit_codes::yes_or_no;
-use super::json::JsonOutputArgs;
-use super::print::json_instead;
+use super::json_option::JsonOutputArgs;
+use super::output_helpers::json_instead;
 use super::shell_completion;
 use super::testbed_selection::TestbedSelectionArgs;
 use longhaul_core::formats;
-use longhaul_network::intended::{Change, Partition, Rules};
-use longhaul_testbed::port::{ChangeOutcome, CutState, PartitionCheck};
+use longhaul_network::intended::{Partition, RuleChange, Rules};
+use longhaul_testbed::port::{CutState, PartitionCheck, RuleEditOutcome};
 
 /// Maximum number of paths that one line names.
 const SHOWN_PATHS: usize = 6;
@@ -151,8 +151,8 @@ pub(super) fn run_heal(args: &HealArgs, out: &mut dyn Write) -> anyhow::Result<E
         .as_deref()
         .map(|a| parse(a, args.b.as_deref(), args.one_way));
     let mut target = args.target.connect_to_change()?;
-    let ChangeOutcome { rules, notes, .. } =
-        target.change(&Change::Heal(partition), &target.regions())?;
+    let RuleEditOutcome { rules, notes, .. } =
+        target.change(&RuleChange::Heal(partition), &target.regions())?;
     if json_instead(
         &args.json,
         out,

@@ -16,8 +16,8 @@ use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{Pid, getpid, getppid, getsid};
 
-use super::signals::{SignalQueue, unblocked};
-use longhaul_agent::process::set_name;
+use super::signal_queue::{SignalQueue, unblocked};
+use longhaul_agent::process_control::set_name;
 use longhaul_core::processes::descendants;
 use longhaul_core::program::report;
 

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 
-use longhaul_core::storage::folder::{self, OutputCommand};
+use longhaul_core::storage::output_directory::{self, OutputCommand};
 use longhaul_core::terminal;
 use longhaul_experiment::report;
 use longhaul_experiment::run::{RunDescription, RunDirectory};
@@ -79,7 +79,7 @@ pub(super) fn run(args: &ReportArgs, out: &mut dyn Write) -> anyhow::Result<Exit
     let (directory, description) = RunDirectory::existing(&args.run)?;
     let output = args.output.as_ref().unwrap_or(&args.run);
     if !is_same(output, &args.run) {
-        folder::check(output, OutputCommand::Report)?;
+        output_directory::check(output, OutputCommand::Report)?;
     }
     conclude(&directory, &description, output, args.paper(), out)?;
     Ok(ExitCode::SUCCESS)

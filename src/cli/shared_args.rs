@@ -8,10 +8,10 @@ use std::str::FromStr;
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::{Args, ValueEnum};
 use longhaul_agent::central_line::DelayLineMode;
-use longhaul_console::backend::BackendArgs;
+use longhaul_console::backend_option::BackendArgs;
 
 use super::matrix::MatrixSource;
-use longhaul_core::input;
+use longhaul_core::limited_reader;
 use longhaul_core::program::time;
 use longhaul_core::sheet::text_decoding::decode;
 use longhaul_core::topology::Node;
@@ -20,7 +20,7 @@ use longhaul_formats::Quantity;
 use longhaul_formats::internal::{SheetChoice, read_table_file};
 use longhaul_matrix::DelayMatrix;
 use longhaul_measure::Tolerance;
-use longhaul_network::intended::{ImpairmentTableFiles, IntendedNetwork, Member};
+use longhaul_network::intended::{ImpairmentTableFiles, IntendedNetwork, LookupNode};
 use longhaul_shaping::{BackendChoice, BackendChoiceError};
 use longhaul_testbed::MeasureOptions;
 use longhaul_testbed::port::BackendChoices;
@@ -28,7 +28,7 @@ use longhaul_testbed::verification::default_probes;
 
 /// Reads a file as text, in any of the encodings supported for tables.
 pub(super) fn read_text(path: &Path) -> anyhow::Result<String> {
-    let text = input::read(path).and_then(|bytes| decode(&bytes).map(Cow::into_owned));
+    let text = limited_reader::read(path).and_then(|bytes| decode(&bytes).map(Cow::into_owned));
     // Format the error instead of chaining it: its message already includes the cause.
     text.map_err(|problem| anyhow::anyhow!("{}: {problem}", path.display()))
 }
@@ -41,7 +41,7 @@ pub(super) fn table_text(path: &Path) -> anyhow::Result<String> {
 
 /// The matrix of a command that applies it, with what its paths do beyond delay.
 #[derive(Debug, Clone, Args)]
-pub(super) struct MatrixInput {
+pub(super) struct MatrixInputArgs {
     #[command(flatten)]
     source: MatrixSource,
     /// Jitter for all paths, such as 2ms, or a matrix file with one value per path
@@ -132,7 +132,7 @@ impl DelayLineArgs {
     }
 }
 
-impl MatrixInput {
+impl MatrixInputArgs {
     /// Reads the network of a new lab.
     pub(super) fn for_lab(&self) -> anyhow::Result<IntendedNetwork> {
         Ok(self.table_for(None)?.for_lab())
@@ -148,7 +148,10 @@ impl MatrixInput {
 
     /// Reads the matrix for a testbed. If the testbed's `members` are given, the file may specify
     /// delays between their regions instead of between nodes.
-    pub(super) fn table_for(&self, members: Option<&[Member]>) -> anyhow::Result<IntendedNetwork> {
+    pub(super) fn table_for(
+        &self,
+        members: Option<&[LookupNode]>,
+    ) -> anyhow::Result<IntendedNetwork> {
         let table = match members {
             Some(members) => self.source.for_members(&self.side_files(), members)?,
             None => self.source.intended(&self.side_files())?,

@@ -7,17 +7,17 @@ use clap::Args;
 use serde_json::{Value, json};
 
 use super::exit_codes::yes_or_no;
-use super::json::JsonOutputArgs;
+use super::json_option::JsonOutputArgs;
 use super::kube::{KubeMatrixArgs, without_address};
-use super::print::{self, json_instead};
+use super::output_helpers::{self, json_instead};
 use super::status_links::LinkStatus;
 use super::testbed_selection::TestbedSelectionArgs;
-use super::{hold, partition, set};
+use super::{hold, partition, set_impairments};
 use longhaul_agent::protocol::{NodeStatus, ReplayPhase, ReplayProgress};
 use longhaul_core::formats;
 use longhaul_core::sanitize::OneLine;
 use longhaul_core::topology::Node;
-use longhaul_network::intended::{PathOverride, Rules, Scope};
+use longhaul_network::intended::{NameScope, PathOverride, Rules};
 use longhaul_report::replay::{gap_text, rfc3339};
 use longhaul_shaping::{RowPath, beyond_delay};
 use longhaul_testbed::judgement::{drops_note, link_lines};
@@ -76,7 +76,7 @@ pub(super) fn run(args: &StatusArgs, out: &mut dyn Write) -> anyhow::Result<Exit
     let nodes = nodes.as_slice();
     let rules = target.rules()?;
     let mut set_paths = set_paths(&target.scope(), &rules, &statuses);
-    set_paths.retain(set::is_visible);
+    set_paths.retain(set_impairments::is_visible);
     let topology = LinkStatus::read(&target, &statuses)?;
     let reachable: Vec<NodeStatus> = statuses.iter().flatten().cloned().collect();
     let wrong = statuses.len()
@@ -93,11 +93,11 @@ pub(super) fn run(args: &StatusArgs, out: &mut dyn Write) -> anyhow::Result<Exit
             .collect();
         let set: Vec<Value> = set_paths
             .iter()
-            .map(|path| set::document(path, nodes))
+            .map(|path| set_impairments::document(path, nodes))
             .collect();
         let downlinks: Vec<Value> = set_downlinks(nodes, &statuses)
             .iter()
-            .map(set::DownlinkOverride::document)
+            .map(set_impairments::DownlinkOverride::document)
             .collect();
         let mut status = json!({ target.identity.kind: target.identity.name, "nodes": all, "set_by_hand": set, "downlinks_set_by_hand": downlinks });
         status["partitions"] = json!(rules.partitions().collect::<Vec<_>>());
@@ -151,17 +151,20 @@ pub(super) fn run(args: &StatusArgs, out: &mut dyn Write) -> anyhow::Result<Exit
 
 /// Lists the paths and downlinks overridden with `longhaul set`, under a heading.
 fn set_lines(
-    changed: &[set::LinkOverride],
+    changed: &[set_impairments::LinkOverride],
     paths: &[PathOverride],
     nodes: &[Node],
     statuses: &[Result<NodeStatus, String>],
 ) -> Vec<String> {
-    let mut lines: Vec<String> = changed.iter().map(set::LinkOverride::line).collect();
-    lines.extend(set::lines(paths, nodes));
+    let mut lines: Vec<String> = changed
+        .iter()
+        .map(set_impairments::LinkOverride::line)
+        .collect();
+    lines.extend(set_impairments::lines(paths, nodes));
     lines.extend(
         set_downlinks(nodes, statuses)
             .iter()
-            .map(set::DownlinkOverride::line),
+            .map(set_impairments::DownlinkOverride::line),
     );
     if !lines.is_empty() {
         lines.insert(
@@ -175,20 +178,20 @@ fn set_lines(
 fn set_downlinks(
     nodes: &[Node],
     statuses: &[Result<NodeStatus, String>],
-) -> Vec<set::DownlinkOverride> {
+) -> Vec<set_impairments::DownlinkOverride> {
     nodes
         .iter()
         .zip(statuses)
         .filter_map(|(node, status)| {
             let row = &status.as_ref().ok()?.row;
-            set::DownlinkOverride::between(node, row.as_applied(), row)
+            set_impairments::DownlinkOverride::between(node, row.as_applied(), row)
         })
         .collect()
 }
 
 /// Returns the paths of all nodes that were overridden with `longhaul set`.
 fn set_paths(
-    scope: &Scope,
+    scope: &NameScope,
     rules: &Rules,
     statuses: &[Result<NodeStatus, String>],
 ) -> Vec<PathOverride> {
@@ -337,7 +340,7 @@ fn path_document(path: &RowPath, nodes: &[Node]) -> Value {
 }
 
 fn table(nodes: &[Node], statuses: &[Result<NodeStatus, String>]) -> String {
-    let mut table = print::table([
+    let mut table = output_helpers::table([
         "NODE",
         "ADDRESS",
         "BACKEND",
@@ -400,7 +403,7 @@ fn with_restarts(differences: String, restarts: &[String]) -> String {
         [] => differences,
         [only] => format!("{differences} (restarted: {only})"),
         [.., last] => {
-            let count = longhaul_agent::restarts::count(restarts);
+            let count = longhaul_agent::worker_restarts::count(restarts);
             format!("{differences} (restarted {count} times: {last})")
         }
     }

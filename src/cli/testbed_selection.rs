@@ -9,15 +9,15 @@ use clap::Args;
 use super::kube::{KubeArgs, KubeMatrixArgs};
 use super::shared_args::read_text;
 use super::shell_completion;
-use longhaul_core::shell::quoted;
-use longhaul_experiment::plan::Testbed as PlanTestbed;
+use longhaul_core::shell_quoting::quoted;
+use longhaul_experiment::plan::TestbedKind as PlanTestbed;
 use longhaul_kubernetes::kubectl::Kubectl;
 use longhaul_matrix::DelayMatrix;
 use longhaul_testbed::ci::CI_PROJECT_VARIABLE;
-use longhaul_testbed::containers::{ComposeFiles, ProjectSelector, compose};
+use longhaul_testbed::containers::{ComposeFiles, ComposeSelector, compose};
 use longhaul_testbed::hosts::InventorySelection;
 use longhaul_testbed::inventory;
-use longhaul_testbed::lab::{LAB_VARIABLE, RunningLab, living};
+use longhaul_testbed::lab::{LAB_VARIABLE, LabSelector, living};
 use longhaul_testbed::port::{ConnectPurpose, ConnectedTestbed, TestbedSelection, TrialNodes};
 
 /// The result of checking the options for one kind of testbed: the selected testbed, or `None` if
@@ -102,10 +102,10 @@ impl TestbedSelectionArgs {
             && let Some(project) = current_project()?
         {
             return Ok(Box::new(
-                ProjectSelector::new(project, None).with_files(ComposeFiles::default()),
+                ComposeSelector::new(project, None).with_files(ComposeFiles::default()),
             ));
         }
-        Ok(Box::new(RunningLab { name }))
+        Ok(Box::new(LabSelector { name }))
     }
 
     /// Connects to the testbed in order to read or change its delays.
@@ -181,7 +181,7 @@ impl RemoteTestbedArgs {
             profiles: Vec::new(),
         };
         Ok(Some(Box::new(
-            ProjectSelector::new(files.project_name()?, self.host_region.clone()).with_files(files),
+            ComposeSelector::new(files.project_name()?, self.host_region.clone()).with_files(files),
         )))
     }
 

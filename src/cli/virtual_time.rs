@@ -10,14 +10,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use anyhow::{Context, ensure};
 use clap::{Args, Subcommand};
 
-use super::signals::SignalQueue;
+use super::signal_queue::SignalQueue;
 use super::terminal;
 use longhaul_core::program::time;
-use longhaul_core::shell::quoted;
+use longhaul_core::shell_quoting::quoted;
 use longhaul_core::units::Span;
 use longhaul_experiment::plan::KernelOptions;
 use longhaul_uml::{
-    FinishedJob, GuestSettings, Job, Kernel, UmlError, UmlMachine, can_hide_rdrand,
+    FinishedJob, GuestJob, GuestSettings, Kernel, UmlError, UmlMachine, can_hide_rdrand,
 };
 
 /// The virtual time after which a command is killed, unless an option sets another limit.
@@ -113,7 +113,7 @@ impl VirtualTimeArgs {
             find_kernel()?,
             self.options()?.over(&GuestSettings::inherited()),
         )?;
-        let job = Job {
+        let job = GuestJob {
             arguments: std::env::args_os().skip(1).collect(),
             directory: std::env::current_dir()
                 .context("cannot find the working directory")?

@@ -3,18 +3,18 @@
 use std::io::{self, BufRead, Write};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
-use longhaul_agent::failure::RequestFailure;
+use longhaul_agent::peer_version::{self, ProtocolRange};
 use longhaul_agent::protocol::{self, ApplyOutcome, InterfaceInfo, ReplayProgress, ReplayState};
 use longhaul_agent::replay;
+use longhaul_agent::request_failure::RequestFailure;
 use longhaul_agent::session::{self, MeasurementInterrupt, MeasurementRunner};
-use longhaul_agent::version::{self, ProtocolRange};
 use longhaul_network::compat::{FromEngine, Row, ToEngine, forward, mirror, released, serialized};
-use longhaul_shaping::{BackendChoice, Capabilities};
+use longhaul_shaping::{BackendChoice, KernelCapabilities};
 
 use super::protocol::{Compared, NodeStatus, ReplayOrder, Request, Response, TakeUp};
 
 pub trait NodeControl {
-    fn abilities(&mut self) -> Capabilities;
+    fn abilities(&mut self) -> KernelCapabilities;
     fn place(&mut self) -> Result<InterfaceInfo, RequestFailure>;
     fn apply(&mut self, row: &Row, backend: BackendChoice) -> Result<ApplyOutcome, RequestFailure>;
     fn clear(&mut self) -> Result<usize, RequestFailure>;
@@ -31,7 +31,7 @@ struct NodeAdapter<'a>(&'a mut dyn NodeControl);
 
 impl session::NodeControl for NodeAdapter<'_> {
     forward! { to [.0]
-        fn abilities(&mut self) -> Capabilities;
+        fn abilities(&mut self) -> KernelCapabilities;
         fn place(&mut self) -> Result<InterfaceInfo, RequestFailure>;
         fn clear(&mut self) -> Result<usize, RequestFailure>;
         fn begin_replay(&mut self, start_realtime_ns: u64) -> Result<(), RequestFailure>;
@@ -158,7 +158,7 @@ impl Replay {
 
 mirror! {
     #[derive(Debug, Clone, PartialEq, Eq)]
-    pub struct Program: extended version::PeerVersion {
+    pub struct Program: extended peer_version::PeerVersion {
         pub version: String,
         pub protocols: ProtocolRange,
     }
@@ -177,7 +177,7 @@ impl Program {
 
 impl Default for Program {
     fn default() -> Self {
-        released(version::PeerVersion::default())
+        released(peer_version::PeerVersion::default())
     }
 }
 

@@ -8,12 +8,12 @@ use longhaul_core::topology::{Node, NodeIndex, NodeName};
 use longhaul_core::units::{Delay, Span};
 use longhaul_matrix::DelayMatrix;
 use longhaul_measure::{
-    Clocks, Comparison, ImpairmentCheck, LargePacketResult, MissingNodes, PathRateResult, Sample,
-    Tolerance,
+    DelayComparison, ImpairmentCheck, LargePacketResult, MissingNodes, NodeClocks, PathRateResult,
+    ProbeSample, Tolerance,
 };
 use longhaul_network::compat::{Impairment, ToEngine, forward, mirror, released, wrapper};
 use longhaul_network::intended::IntendedNetwork;
-use longhaul_shaping::{Delays, FractionRange};
+use longhaul_shaping::{DelayDistribution, FractionRange};
 use longhaul_testbed::judgement::{self as engine, compat::Unproved};
 use longhaul_testbed::verification::{self, MeasurementListener};
 use longhaul_testbed::{MeasureOptions, MeasurementData, OperationError};
@@ -24,7 +24,7 @@ use super::testbed::Testbed;
 mirror! {
     #[derive(Debug, Clone, PartialEq)]
     pub struct PathExpectation: exact longhaul_measure::PathExpectation {
-        pub delays: Delays,
+        pub delays: DelayDistribution,
         pub ahead: FractionRange,
         pub arriving: f64,
         pub bursts: f64,
@@ -46,12 +46,12 @@ impl PathExpectation {
 }
 
 pub fn compare_expected(
-    clocks: &Clocks,
+    clocks: &NodeClocks,
     intended: &DelayMatrix,
     expected: impl Fn(NodeIndex, NodeIndex) -> PathExpectation,
-    samples: &[Sample],
+    samples: &[ProbeSample],
     tolerance: Tolerance,
-) -> Comparison {
+) -> DelayComparison {
     longhaul_measure::compare_expected(
         clocks,
         intended,
@@ -75,11 +75,11 @@ impl Expectation {
         #[must_use]
         pub fn with_rates(self, rates: &[PathRateResult]) -> Self;
         pub fn judge(
-            &self, matrix: &DelayMatrix, samples: &[Sample], measured: &MeasurementData, late: &[u64],
+            &self, matrix: &DelayMatrix, samples: &[ProbeSample], measured: &MeasurementData, late: &[u64],
             tolerance: Tolerance
-        ) -> (Comparison, ImpairmentCheck);
-        pub fn unproved(&self, comparison: &Comparison) -> Vec<Unproved>;
-        pub fn notes(&self, comparison: &Comparison, beyond: &ImpairmentCheck) -> Vec<String>;
+        ) -> (DelayComparison, ImpairmentCheck);
+        pub fn unproved(&self, comparison: &DelayComparison) -> Vec<Unproved>;
+        pub fn notes(&self, comparison: &DelayComparison, beyond: &ImpairmentCheck) -> Vec<String>;
         pub fn crowding(&self) -> Option<String>;
     }
 
@@ -217,9 +217,9 @@ mirror! {
     pub struct Outcome: output verification::MeasurementOutcome {
         pub interval: Span,
         pub measurement: Measurement,
-        pub samples: Vec<Sample>,
+        pub samples: Vec<ProbeSample>,
         pub expectation: Expectation,
-        pub comparison: Comparison,
+        pub comparison: DelayComparison,
         pub beyond: ImpairmentCheck,
     }
 }

@@ -6,17 +6,17 @@ use std::time::{Duration, SystemTime};
 use longhaul_core::units::{Delay, Probability, Rate, Span};
 use longhaul_kubernetes::kubectl::{KubectlError, TestbedNode};
 use longhaul_kubernetes::{
-    self as engine, Metadata, NodeDelaysStatus, Object, Path, PodNetworks, PodQuery, RegionPod,
-    RegionPodsError, SpecError, UnsupportedImpairment, UnvalidatedPodDelays,
+    self as engine, KubernetesObject, Metadata, NodeDelaysStatus, Path, PodNetworks, PodQuery,
+    RegionPod, RegionPodsError, SpecError, UnsupportedImpairment, UnvalidatedPodDelays,
 };
 use longhaul_network::compat::{
     FromEngine, Impairment, Row, RowPath, ToEngine, forward, mirror, released, serialized, wrapper,
 };
 use longhaul_network::intended::IntendedNetwork;
-use longhaul_shaping::{BackendChoice, Selector};
+use longhaul_shaping::{BackendChoice, PacketSelector};
 use serde_json::Value;
 
-pub type DelaysObject = Object<NodeDelaysSpec, NodeDelaysStatus>;
+pub type DelaysObject = KubernetesObject<NodeDelaysSpec, NodeDelaysStatus>;
 
 mirror! {
     #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -26,7 +26,7 @@ mirror! {
         pub suspend: bool,
         pub backend: BackendChoice,
         pub paths: Vec<Path>,
-        pub except: Vec<Selector>,
+        pub except: Vec<PacketSelector>,
         pub row: Option<Row>,
     }
 }
@@ -61,8 +61,8 @@ mirror! {
     }
 }
 
-impl From<Object<Value, Value>> for Declared {
-    fn from(object: Object<Value, Value>) -> Self {
+impl From<KubernetesObject<Value, Value>> for Declared {
+    fn from(object: KubernetesObject<Value, Value>) -> Self {
         Self::from_engine(object.into())
     }
 }

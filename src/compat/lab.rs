@@ -7,7 +7,7 @@ use longhaul_experiment::compat::error::DirectoryError;
 use longhaul_experiment::plan::PlanError;
 use longhaul_network::compat::{FromEngine, forward, mirror, released, serialized, wrapper};
 use longhaul_testbed::TestbedError;
-use longhaul_testbed::lab::{self as engine, NodeNamespaces, OutsideAccess};
+use longhaul_testbed::lab::{self as engine, HostNetworkAccess, NodeNamespaces};
 
 use super::agent::Program;
 
@@ -46,7 +46,7 @@ impl Lab {
         ) -> Result<Self, TestbedError>;
         pub fn start_with(
             name: &str, names: &[NodeName], source: &str, environment: Vec<(String, String)>,
-            outside: Option<OutsideAccess>
+            outside: Option<HostNetworkAccess>
         ) -> Result<Self, TestbedError>;
         pub fn connect(name: &str) -> Result<Self, TestbedError>;
         pub fn find_node(&self, name: &str) -> Result<NodeIndex, TestbedError>;

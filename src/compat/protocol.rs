@@ -2,18 +2,18 @@
 
 use std::net::IpAddr;
 
-use longhaul_agent::failure::RequestFailure;
+use longhaul_agent::peer_version::ProtocolRange;
 use longhaul_agent::protocol::{
     self as engine, ApplyOutcome, DestinationChanges, InterfaceInfo, ReplayProgress, ReplayState,
 };
-use longhaul_agent::version::ProtocolRange;
+use longhaul_agent::request_failure::RequestFailure;
 use longhaul_core::units::Span;
 use longhaul_measure::{
     LargePacketReport, LargePacketRequest, ProbeReport, ProbeRequest, SinkPorts,
 };
 use longhaul_network::compat::{Row, ToEngine, forward, mirror, serialized};
 use longhaul_shaping::timeline::{ReplayGap, ReplaySchedule};
-use longhaul_shaping::{Backend, BackendChoice, Capabilities};
+use longhaul_shaping::{Backend, BackendChoice, KernelCapabilities};
 
 use super::shaping::RowChange;
 
@@ -55,7 +55,7 @@ mirror! {
         Hello {
             version: String,
             protocols: ProtocolRange,
-            abilities: Box<Capabilities>,
+            abilities: Box<KernelCapabilities>,
             boot: String,
             now_realtime_ns: u64,
             place: InterfaceInfo,

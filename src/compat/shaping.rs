@@ -8,8 +8,9 @@ use longhaul_network::compat::{
     serialized,
 };
 use longhaul_shaping::{
-    self as engine, Backend, BackendChoice, BackendChoiceError, Capabilities, CaptureAction,
-    HtbClassParams, ImpairmentError, Key, PortDecisions, Selector, Target,
+    self as engine, Backend, BackendChoice, BackendChoiceError, CaptureAction, FilterTarget,
+    HtbClassParams, ImpairmentError, KernelCapabilities, KernelObjectKey, PacketSelector,
+    PortDecisions,
 };
 
 /// The length of a full Ethernet frame.
@@ -35,7 +36,7 @@ impl Bucket {
         }
     }
 
-    pub(super) fn to_link(self) -> engine::Link {
+    pub(super) fn to_link(self) -> engine::AccessLink {
         Link {
             rate: self.rate,
             queue: Queue::Bytes(self.limit.into()),
@@ -49,7 +50,7 @@ pub enum Setting {
     Present,
     Class(HtbClassParams),
     Leaf(Netem),
-    Rule(Target),
+    Rule(FilterTarget),
     Line(Impairment),
     Bucket(Bucket),
     Caught(CaptureAction),
@@ -57,39 +58,39 @@ pub enum Setting {
 }
 
 impl FromEngine for Setting {
-    type Engine = engine::Setting;
+    type Engine = engine::KernelObjectConfig;
 
-    fn from_engine(setting: engine::Setting) -> Self {
+    fn from_engine(setting: engine::KernelObjectConfig) -> Self {
         match setting {
-            engine::Setting::Class(shape) => Self::Class(shape),
-            engine::Setting::Leaf(netem) => Self::Leaf(released(netem)),
-            engine::Setting::Rule(target) => Self::Rule(target),
-            engine::Setting::Line(impairment) => Self::Line(released(impairment)),
-            engine::Setting::Downlink(link) => Self::Bucket(Bucket::of(released(link))),
-            engine::Setting::Caught(catch) => Self::Caught(catch),
-            engine::Setting::Service(verdicts) => Self::Service(verdicts),
+            engine::KernelObjectConfig::Class(shape) => Self::Class(shape),
+            engine::KernelObjectConfig::Leaf(netem) => Self::Leaf(released(netem)),
+            engine::KernelObjectConfig::Rule(target) => Self::Rule(target),
+            engine::KernelObjectConfig::Line(impairment) => Self::Line(released(impairment)),
+            engine::KernelObjectConfig::Downlink(link) => Self::Bucket(Bucket::of(released(link))),
+            engine::KernelObjectConfig::Caught(catch) => Self::Caught(catch),
+            engine::KernelObjectConfig::Service(verdicts) => Self::Service(verdicts),
             _ => Self::Present,
         }
     }
 }
 
 impl ToEngine for Setting {
-    fn to_engine(&self) -> engine::Setting {
+    fn to_engine(&self) -> engine::KernelObjectConfig {
         match *self {
-            Self::Present => engine::Setting::Present,
-            Self::Class(shape) => engine::Setting::Class(shape),
-            Self::Leaf(netem) => engine::Setting::Leaf(netem.to_engine()),
-            Self::Rule(target) => engine::Setting::Rule(target),
-            Self::Line(impairment) => engine::Setting::Line(impairment.to_engine()),
-            Self::Bucket(bucket) => engine::Setting::Downlink(bucket.to_link()),
-            Self::Caught(catch) => engine::Setting::Caught(catch),
-            Self::Service(verdicts) => engine::Setting::Service(verdicts),
+            Self::Present => engine::KernelObjectConfig::Present,
+            Self::Class(shape) => engine::KernelObjectConfig::Class(shape),
+            Self::Leaf(netem) => engine::KernelObjectConfig::Leaf(netem.to_engine()),
+            Self::Rule(target) => engine::KernelObjectConfig::Rule(target),
+            Self::Line(impairment) => engine::KernelObjectConfig::Line(impairment.to_engine()),
+            Self::Bucket(bucket) => engine::KernelObjectConfig::Downlink(bucket.to_link()),
+            Self::Caught(catch) => engine::KernelObjectConfig::Caught(catch),
+            Self::Service(verdicts) => engine::KernelObjectConfig::Service(verdicts),
         }
     }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct State(BTreeMap<Key, Setting>);
+pub struct State(BTreeMap<KernelObjectKey, Setting>);
 
 impl State {
     pub fn is_empty(&self) -> bool {
@@ -100,52 +101,56 @@ impl State {
         self.0.len()
     }
 
-    pub fn get(&self, key: &Key) -> Option<&Setting> {
+    pub fn get(&self, key: &KernelObjectKey) -> Option<&Setting> {
         self.0.get(key)
     }
 
-    pub fn contains(&self, key: &Key) -> bool {
+    pub fn contains(&self, key: &KernelObjectKey) -> bool {
         self.0.contains_key(key)
     }
 
-    pub fn insert(&mut self, key: Key, setting: Setting) -> Option<Setting> {
+    pub fn insert(&mut self, key: KernelObjectKey, setting: Setting) -> Option<Setting> {
         self.0.insert(key, setting)
     }
 
-    pub fn remove(&mut self, key: &Key) -> Option<Setting> {
+    pub fn remove(&mut self, key: &KernelObjectKey) -> Option<Setting> {
         self.0.remove(key)
     }
 
-    pub fn iter(&self) -> impl DoubleEndedIterator<Item = (&Key, &Setting)> {
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = (&KernelObjectKey, &Setting)> {
         self.0.iter()
     }
 
     pub fn first_difference<'a>(
         &'a self,
         other: &'a Self,
-    ) -> Option<(&'a Key, Option<&'a Setting>, Option<&'a Setting>)> {
+    ) -> Option<(
+        &'a KernelObjectKey,
+        Option<&'a Setting>,
+        Option<&'a Setting>,
+    )> {
         let keys = self.0.keys().chain(other.0.keys());
         let key = keys.filter(|key| self.get(key) != other.get(key)).min()?;
         Some((key, self.get(key), other.get(key)))
     }
 }
 
-impl FromIterator<(Key, Setting)> for State {
-    fn from_iter<I: IntoIterator<Item = (Key, Setting)>>(items: I) -> Self {
+impl FromIterator<(KernelObjectKey, Setting)> for State {
+    fn from_iter<I: IntoIterator<Item = (KernelObjectKey, Setting)>>(items: I) -> Self {
         Self(items.into_iter().collect())
     }
 }
 
-impl Extend<(Key, Setting)> for State {
-    fn extend<I: IntoIterator<Item = (Key, Setting)>>(&mut self, items: I) {
+impl Extend<(KernelObjectKey, Setting)> for State {
+    fn extend<I: IntoIterator<Item = (KernelObjectKey, Setting)>>(&mut self, items: I) {
         self.0.extend(items);
     }
 }
 
 impl FromEngine for State {
-    type Engine = engine::State;
+    type Engine = engine::KernelState;
 
-    fn from_engine(state: engine::State) -> Self {
+    fn from_engine(state: engine::KernelState) -> Self {
         state
             .iter()
             .map(|(key, setting)| (*key, Setting::from_engine(setting.clone())))
@@ -154,7 +159,7 @@ impl FromEngine for State {
 }
 
 impl ToEngine for State {
-    fn to_engine(&self) -> engine::State {
+    fn to_engine(&self) -> engine::KernelState {
         self.iter()
             .map(|(key, setting)| (*key, setting.to_engine()))
             .collect()
@@ -163,15 +168,15 @@ impl ToEngine for State {
 
 mirror! {
     #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-    pub enum Operation: engine::Operation {
-        Add(key: Key, setting: Setting),
-        Change(key: Key, setting: Setting),
-        Delete(key: Key),
+    pub enum Operation: engine::KernelOperation {
+        Add(key: KernelObjectKey, setting: Setting),
+        Change(key: KernelObjectKey, setting: Setting),
+        Delete(key: KernelObjectKey),
     }
 }
 
 impl Operation {
-    pub const fn key(&self) -> &Key {
+    pub const fn key(&self) -> &KernelObjectKey {
         let (Self::Add(key, _) | Self::Change(key, _) | Self::Delete(key)) = self;
         key
     }
@@ -187,16 +192,16 @@ impl Operation {
 mirror! {
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub enum ShapingError: engine::ShapingError {
-        Ambiguous { selector: Selector, first: String, second: String },
-        Excluded { selector: Selector, impairment: String },
-        Overlap { first: Selector, second: Selector },
+        Ambiguous { selector: PacketSelector, first: String, second: String },
+        Excluded { selector: PacketSelector, impairment: String },
+        Overlap { first: PacketSelector, second: PacketSelector },
         Overfull { prefix: IpNet, rules: usize, most: usize },
-        Nonsense { selector: Selector, cause: ImpairmentError },
-        NoDuplicate { selector: Selector, why: String },
-        NoSeed { selector: Selector, kernel: String },
-        NoQueue { selector: Selector, link: &'static str },
+        Nonsense { selector: PacketSelector, cause: ImpairmentError },
+        NoDuplicate { selector: PacketSelector, why: String },
+        NoSeed { selector: PacketSelector, kernel: String },
+        NoQueue { selector: PacketSelector, link: &'static str },
         NoDownlink { why: String },
-        SeveralUplinks { selector: Selector, first: Link, second: Link },
+        SeveralUplinks { selector: PacketSelector, first: Link, second: Link },
         TooMany { count: usize },
     }
 }
@@ -238,7 +243,7 @@ serialized!(RowChange);
 
 pub fn choose_for(
     choice: BackendChoice,
-    abilities: &Capabilities,
+    abilities: &KernelCapabilities,
     row: &Row,
 ) -> Result<(Backend, String), BackendChoiceError> {
     engine::choose_for(choice, abilities, &row.to_engine())
@@ -247,7 +252,7 @@ pub fn choose_for(
 pub fn desired(
     row: &Row,
     backend: Backend,
-    abilities: &Capabilities,
+    abilities: &KernelCapabilities,
     current: &State,
 ) -> Result<State, ShapingError> {
     engine::desired(&row.to_engine(), backend, abilities, &current.to_engine())

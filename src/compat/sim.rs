@@ -94,7 +94,7 @@ impl Disturbances {
 
 wrapper! {
     #[derive(Debug, Clone)]
-    pub struct Network(engine::Network);
+    pub struct Network(engine::SimulatedNetwork);
 }
 
 impl Network {

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use longhaul_core::storage::{self, WriteError, overwrite};
+use longhaul_core::storage::{self, WriteError, overwrite_policy};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Content {
@@ -16,15 +16,15 @@ pub enum Content {
 }
 
 impl Content {
-    const fn to_engine(self) -> overwrite::OutputKind {
+    const fn to_engine(self) -> overwrite_policy::OutputKind {
         match self {
-            Self::Matrix(notes) => overwrite::OutputKind::Matrix(notes),
-            Self::Json => overwrite::OutputKind::Json,
-            Self::Requests => overwrite::OutputKind::Requests,
-            Self::Placement => overwrite::OutputKind::Placement,
-            Self::Picture => overwrite::OutputKind::Picture,
-            Self::ManPage => overwrite::OutputKind::ManPage,
-            Self::Plan => overwrite::OutputKind::Plan,
+            Self::Matrix(notes) => overwrite_policy::OutputKind::Matrix(notes),
+            Self::Json => overwrite_policy::OutputKind::Json,
+            Self::Requests => overwrite_policy::OutputKind::Requests,
+            Self::Placement => overwrite_policy::OutputKind::Placement,
+            Self::Picture => overwrite_policy::OutputKind::Picture,
+            Self::ManPage => overwrite_policy::OutputKind::ManPage,
+            Self::Plan => overwrite_policy::OutputKind::Plan,
         }
     }
 }
@@ -34,5 +34,5 @@ pub fn may_replace(path: &Path, content: Content, force: bool) -> Result<bool, W
 }
 
 pub fn may_replace_bytes(existing: &[u8], content: Content, force: bool) -> bool {
-    overwrite::may_replace(existing, content.to_engine(), force)
+    overwrite_policy::may_replace(existing, content.to_engine(), force)
 }

@@ -6,7 +6,7 @@ use longhaul_core::units::{Delay, Span};
 use longhaul_network::compat::{
     FromEngine, Impairment, Row, ToEngine, forward, mirror, released, wrapper,
 };
-use longhaul_shaping::{Backend, Capabilities, Selector};
+use longhaul_shaping::{Backend, KernelCapabilities, PacketSelector};
 use longhaul_tc::line::{self, LineConfig, LineError};
 use longhaul_tc::{self as engine, ApplyReport, FakeTc, TcError};
 
@@ -25,11 +25,11 @@ pub trait TrafficControl {
 struct Adapter<'a>(&'a mut dyn TrafficControl);
 
 impl engine::TrafficControl for Adapter<'_> {
-    fn current(&mut self) -> Result<longhaul_shaping::State, TcError> {
+    fn current(&mut self) -> Result<longhaul_shaping::KernelState, TcError> {
         Ok(self.0.current()?.to_engine())
     }
 
-    fn execute(&mut self, operations: &[longhaul_shaping::Operation]) -> Result<(), TcError> {
+    fn execute(&mut self, operations: &[longhaul_shaping::KernelOperation]) -> Result<(), TcError> {
         self.0
             .execute(&Vec::<Operation>::from_engine(operations.to_vec()))
     }
@@ -139,7 +139,7 @@ pub fn impair(
     tc: &mut dyn TrafficControl,
     row: &Row,
     backend: Backend,
-    abilities: &Capabilities,
+    abilities: &KernelCapabilities,
 ) -> Result<ApplyReport, ApplyError> {
     engine::impair(&mut Adapter(tc), &with_bucket(row), backend, abilities).map_err(released)
 }
@@ -148,7 +148,7 @@ pub fn prepare(
     tc: &mut dyn TrafficControl,
     row: &Row,
     backend: Backend,
-    abilities: &Capabilities,
+    abilities: &KernelCapabilities,
 ) -> Result<Prepared, ApplyError> {
     engine::prepare(&mut Adapter(tc), &with_bucket(row), backend, abilities)
         .map(Prepared)
@@ -159,7 +159,7 @@ pub fn prepare_device(
     tc: &mut dyn TrafficControl,
     row: &Row,
     backend: Backend,
-    abilities: &Capabilities,
+    abilities: &KernelCapabilities,
 ) -> Result<State, ApplyError> {
     engine::prepare_device(&mut Adapter(tc), &with_bucket(row), backend, abilities)
         .map(released)
@@ -200,18 +200,18 @@ impl Interim {
 
 wrapper! {
     #[derive(Debug)]
-    pub struct Line(line::Line);
+    pub struct Line(line::DelayLine);
 }
 
 impl Line {
     forward! { to [.0]
         pub fn start(config: &LineConfig) -> Result<Self, LineError>;
         pub fn let_kernel_segment(&self, is_allowed: bool);
-        pub fn paths(&self) -> BTreeMap<Selector, Impairment>;
+        pub fn paths(&self) -> BTreeMap<PacketSelector, Impairment>;
         pub fn counters(&self) -> LineCounters;
     }
 
-    pub fn set_paths(&self, paths: &BTreeMap<Selector, Impairment>) -> Result<(), LineError> {
+    pub fn set_paths(&self, paths: &BTreeMap<PacketSelector, Impairment>) -> Result<(), LineError> {
         self.0.set_paths(&paths.to_engine())
     }
 }
@@ -245,6 +245,9 @@ impl LineCounters {
     }
 }
 
-pub fn impairment_of(frame: &[u8], paths: &BTreeMap<Selector, Impairment>) -> Option<Impairment> {
+pub fn impairment_of(
+    frame: &[u8],
+    paths: &BTreeMap<PacketSelector, Impairment>,
+) -> Option<Impairment> {
     released(line::test_hooks::impairment_of(frame, &paths.to_engine()))
 }

@@ -6,14 +6,14 @@ use std::time::Duration;
 use longhaul_agent::protocol::{self, ApplyOutcome};
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_matrix::DelayMatrix;
-use longhaul_measure::{Clocks, LargePacketReport, Pattern, StreamRequest};
+use longhaul_measure::{LargePacketReport, NodeClocks, ProbePattern, RateTestRequest};
 use longhaul_network::compat::{FromEngine, Row, ToEngine, forward, released};
-use longhaul_shaping::{BackendChoice, Capabilities};
-use longhaul_testbed::hosts::Hosts;
+use longhaul_shaping::{BackendChoice, KernelCapabilities};
+use longhaul_testbed::hosts::HostTestbed;
 use longhaul_testbed::{
-    self as engine, ContainerChange, EndWaiter, MeasureOptions, MeasurementData, MeasurementStart,
+    self as engine, ContainerChange, MeasureOptions, MeasurementData, MeasurementStart,
     NodeFailure, NodeReplayResult, OperationError, Reachability, ReplayAcceptance, ReplayStart,
-    TestbedError,
+    TestbedError, WaitForEndFn,
 };
 
 use super::lab::Lab;
@@ -27,8 +27,8 @@ pub trait Testbed: Send {
 
     fn ask(&mut self, requests: Vec<(NodeIndex, Request)>) -> Result<Answers, TestbedError>;
 
-    fn clocks(&mut self) -> Result<Clocks, TestbedError> {
-        Ok(Clocks::One)
+    fn clocks(&mut self) -> Result<NodeClocks, TestbedError> {
+        Ok(NodeClocks::One)
     }
 
     fn now_ns(&self) -> u64 {
@@ -69,7 +69,7 @@ pub trait Testbed: Send {
         Ok(())
     }
 
-    fn end_waiter(&self) -> Result<Option<EndWaiter>, TestbedError> {
+    fn end_waiter(&self) -> Result<Option<WaitForEndFn>, TestbedError> {
         Ok(None)
     }
 
@@ -90,11 +90,11 @@ macro_rules! forward_shared_methods {
             fn has_agent(&self, node: NodeIndex) -> bool;
             fn way(&self, from: NodeIndex, to: NodeIndex, ipv6: bool) -> Reachability;
             fn keeps_delays(&self) -> bool;
-            fn end_waiter(&self) -> Result<Option<EndWaiter>, TestbedError>;
+            fn end_waiter(&self) -> Result<Option<WaitForEndFn>, TestbedError>;
         }
 
         forward! { to $mutable
-            fn clocks(&mut self) -> Result<Clocks, TestbedError>;
+            fn clocks(&mut self) -> Result<NodeClocks, TestbedError>;
             fn newly_lost(&mut self) -> Vec<(NodeIndex, String)>;
             fn follow(&mut self) -> Result<Vec<(NodeIndex, ContainerChange)>, TestbedError>;
             fn reserve(&mut self) -> Result<(), TestbedError>;
@@ -116,7 +116,7 @@ trait AsDyn: engine::Testbed + Sized {
 
 impl<T: engine::Testbed> AsDyn for T {}
 
-impl Testbed for Hosts {
+impl Testbed for HostTestbed {
     forward_shared_methods!([.as_dyn()], [.as_dyn_mut()]);
 
     fn ask(&mut self, requests: Vec<(NodeIndex, Request)>) -> Result<Answers, TestbedError> {
@@ -174,7 +174,7 @@ impl engine::Testbed for Adapter<'_> {
 // Rustdoc's JSON omits these methods, so `tests/compat/program` checks their signatures.
 impl dyn Testbed + '_ {
     forward! { to [.adapter().engine()]
-        pub fn abilities(&mut self) -> Result<Capabilities, OperationError>;
+        pub fn abilities(&mut self) -> Result<KernelCapabilities, OperationError>;
         pub fn clear(&mut self) -> Result<usize, OperationError>;
         pub fn statuses(&mut self) -> Result<Vec<Result<NodeStatus, String>>, TestbedError>;
         pub fn status(&mut self) -> Result<Vec<NodeStatus>, OperationError>;
@@ -182,7 +182,7 @@ impl dyn Testbed + '_ {
         pub fn apply_matrix(&mut self, matrix: &DelayMatrix, backends: &[BackendChoice])
             -> Result<Vec<ApplyOutcome>, OperationError>;
         pub fn send_large(
-            &mut self, ipv6: bool, paths: &[(NodeIndex, NodeIndex)], streams: &[StreamRequest]
+            &mut self, ipv6: bool, paths: &[(NodeIndex, NodeIndex)], streams: &[RateTestRequest]
         ) -> Result<Vec<LargePacketReport>, OperationError>;
         pub fn measure(&mut self, options: MeasureOptions, started: &dyn Fn(MeasurementStart))
             -> Result<MeasurementData, OperationError>;
@@ -190,12 +190,12 @@ impl dyn Testbed + '_ {
             &mut self, nodes: &BTreeSet<NodeIndex>, options: MeasureOptions,
             started: &dyn Fn(MeasurementStart)
         ) -> Result<MeasurementData, OperationError>;
-        pub fn measure_from(&mut self, options: MeasureOptions, pattern: Pattern, start_ns: u64)
+        pub fn measure_from(&mut self, options: MeasureOptions, pattern: ProbePattern, start_ns: u64)
             -> Result<MeasurementData, OperationError>;
         pub fn finish_measuring(&mut self, run: u64) -> Result<(), OperationError>;
         pub fn common_start(&mut self) -> Result<u64, OperationError>;
         pub fn begin_replay(&mut self) -> Result<ReplayStart, OperationError>;
-        pub fn begin_replay_at(&mut self, clocks: &Clocks, start_ns: u64)
+        pub fn begin_replay_at(&mut self, clocks: &NodeClocks, start_ns: u64)
             -> Result<ReplayStart, OperationError>;
         pub fn switches(&mut self, nodes: &[NodeIndex], from: u64)
             -> Result<Vec<NodeReplayResult>, TestbedError>;
@@ -312,10 +312,10 @@ impl Testbed for Present<'_> {
         self.whole.ask(requests)
     }
 
-    fn clocks(&mut self) -> Result<Clocks, TestbedError> {
+    fn clocks(&mut self) -> Result<NodeClocks, TestbedError> {
         Ok(match self.whole.clocks()? {
-            Clocks::One => Clocks::One,
-            Clocks::Apart(hosts) => Clocks::Apart(self.among(hosts)),
+            NodeClocks::One => NodeClocks::One,
+            NodeClocks::Apart(hosts) => NodeClocks::Apart(self.among(hosts)),
         })
     }
 

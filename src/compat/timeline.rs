@@ -7,19 +7,20 @@ use std::sync::OnceLock;
 use longhaul_core::topology::{Node, NodeIndex, NodeName};
 use longhaul_core::units::{Delay, Span};
 use longhaul_matrix::{DelayMatrix, MatrixError};
-use longhaul_measure::{Clocks, Sample};
+use longhaul_measure::{NodeClocks, ProbeSample};
 use longhaul_network::compat::{
     FromEngine, Impairment, Link, NetworkIntent, Queue, ToEngine, TraceError, forward, mirror,
     released, wrapper,
 };
 use longhaul_network::intended::IntendedNetwork;
 use longhaul_network::timeline::{
-    self as engine, DeliveryTrace, ReplaySchedule, StepChange, Switch, SwitchRecord, TimelineError,
+    self as engine, DeliveryTrace, ReplaySchedule, StepChange, StepSwitch, SwitchRecord,
+    TimelineError,
 };
 use longhaul_report::replay::{
     self as report, LabelledProbe, MeasurementConditions, ReplayRecord, StepResult, SwitchSummary,
 };
-use longhaul_shaping::Selector;
+use longhaul_shaping::PacketSelector;
 use serde_json::Value;
 
 use super::shaping::RowChange;
@@ -70,7 +71,7 @@ impl Timeline {
         pub fn has_more_than_paths(&self) -> bool;
         pub fn has_whole_networks(&self) -> bool;
         #[must_use]
-        pub fn protecting(self, protected: Vec<Vec<Selector>>) -> Self;
+        pub fn protecting(self, protected: Vec<Vec<PacketSelector>>) -> Self;
         pub fn paced(self, pace: ReplaySchedule) -> Result<Self, TimelineError>;
         pub fn names(&self) -> &[NodeName];
         pub fn pace(&self) -> ReplaySchedule;
@@ -131,7 +132,7 @@ impl Timeline {
         self.steps.get(self.engine.steps())
     }
 
-    pub fn switches(&self) -> impl Iterator<Item = Switch> + use<> {
+    pub fn switches(&self) -> impl Iterator<Item = StepSwitch> + use<> {
         self.engine.switches()
     }
 }
@@ -290,9 +291,9 @@ pub struct TraceBase {
 }
 
 impl FromEngine for TraceBase {
-    type Engine = engine::TraceBase;
+    type Engine = engine::TraceBaseline;
 
-    fn from_engine(base: engine::TraceBase) -> Self {
+    fn from_engine(base: engine::TraceBaseline) -> Self {
         Self {
             paths: base
                 .network
@@ -307,8 +308,8 @@ impl FromEngine for TraceBase {
 }
 
 impl ToEngine for TraceBase {
-    fn to_engine(&self) -> engine::TraceBase {
-        let mut base = engine::TraceBase::from_paths(self.paths.to_engine());
+    fn to_engine(&self) -> engine::TraceBaseline {
+        let mut base = engine::TraceBaseline::from_paths(self.paths.to_engine());
         base.network.downlinks = self.downlinks.to_engine();
         base.queue = self.queue.to_engine();
         base
@@ -317,7 +318,7 @@ impl ToEngine for TraceBase {
 
 impl TraceBase {
     pub fn of(intended: &IntendedNetwork) -> Self {
-        released(engine::TraceBase::from_intended(intended))
+        released(engine::TraceBaseline::from_intended(intended))
     }
 }
 
@@ -366,10 +367,10 @@ pub fn replay_json(
 
 pub fn label(
     timeline: &Timeline,
-    clocks: &Clocks,
+    clocks: &NodeClocks,
     stamps: &[Vec<SwitchRecord>],
     before: &[Delay],
-    samples: &[Sample],
+    samples: &[ProbeSample],
 ) -> Vec<LabelledProbe> {
     report::label(&timeline.engine, clocks, stamps, before, samples)
 }

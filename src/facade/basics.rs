@@ -26,9 +26,9 @@ pub mod units {
     //! of conversions unchanged.
 
     pub use longhaul_core::units::{
-        Delay, DelayUnit, Deviation, DurationParseError as TimeProblem, Moment, Probability, Rate,
-        Rtt, Span, Unit, UnitError, UnknownUnit, is_plain_zero, parse_time, scaled_decimal,
-        write_moment,
+        DeclaredUnit as Unit, Delay, DelayUnit, Deviation, DurationParseError as TimeProblem,
+        Moment, Probability, Rate, Rtt, Span, UnitError, UnknownUnit, is_plain_zero, parse_time,
+        scaled_decimal, write_moment,
     };
 }
 
@@ -44,14 +44,16 @@ pub mod formats {
 
 #[doc(hidden)]
 pub mod host {
-    pub use longhaul_core::host::{
+    pub use longhaul_core::host_info::{
         HostNoise, MachineInfo as Machine, NoiseMeter, kernel, machine, monotonic_ns,
     };
 }
 
 #[doc(hidden)]
 pub mod input {
-    pub use longhaul_core::input::{LONGEST_FILE, LONGEST_STREAM, LimitedReader as Input, read};
+    pub use longhaul_core::limited_reader::{
+        LONGEST_FILE, LONGEST_STREAM, LimitedReader as Input, read,
+    };
 }
 
 #[doc(hidden)]
@@ -85,15 +87,15 @@ pub mod storage {
     };
 
     pub mod folder {
-        pub use longhaul_core::storage::folder::{
-            FOOTPRINT, FolderError, OutputCommand as Maker, begin, check, check_given,
-            given_or_new, is_empty, made_by, make, moved_line,
+        pub use longhaul_core::storage::output_directory::{
+            FOOTPRINT, OutputCommand as Maker, OutputDirectoryError as FolderError, begin, check,
+            check_given, given_or_new, is_empty, made_by, make, moved_line,
         };
     }
 
     pub mod own {
         pub use crate::compat::storage::{Content, may_replace_bytes as may_replace};
-        pub use longhaul_core::storage::overwrite::{
+        pub use longhaul_core::storage::overwrite_policy::{
             CONVERTED, GENERATED, MEASURED, PDF_CREATOR, PNG_SOFTWARE, SVG_FONT, WRITTEN,
         };
     }

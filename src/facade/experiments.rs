@@ -7,10 +7,10 @@ pub mod experiment {
 
     pub mod balancing {
         pub use longhaul_kinds::balancing::{
-            BalancingScenario as Balancing, ClientGroup as Crowd, Clients,
-            ConnectionMode as Connections, Instances, NodeSelection as Nodes,
+            BalancingScenario as Balancing, ClientGroup as Crowd, ClientSettings as Clients,
+            ConnectionMode as Connections, InstancePlacement as Instances, NodeSelection as Nodes,
             PreparedTrial as Ready, QueueDiscipline as Discipline, RequestSource as Source,
-            Service, TimelineEvent as Change, TracedRequest, simulate,
+            ServiceSettings as Service, TimelineEvent as Change, TracedRequest, simulate,
         };
     }
 
@@ -22,24 +22,25 @@ pub mod experiment {
     }
 
     pub mod claims {
-        pub use longhaul_experiment::claims::MARK;
+        pub use longhaul_experiment::claims_page::MARK;
         pub use longhaul_experiment::compat::report::{JudgedRun, page};
     }
 
     pub mod domains {
         pub use longhaul_kinds::domains::{
-            Application, DomainsScenario as Managing, MOST_DOMAINS, ManagerSelector as Who,
-            POLICIES, RandomApplication as Generated, TimelineEvent as Change,
+            ApplicationSource as Application, DomainsScenario as Managing, MOST_DOMAINS,
+            ManagerSelector as Who, POLICIES, RandomApplication as Generated,
+            TimelineEvent as Change,
         };
     }
 
     pub mod kind {
         pub use longhaul_experiment::compat::kind::Shown;
-        pub use longhaul_experiment::kind::{
-            CommandDependencies as Mentioned, Kind, PerRequestMetrics as ByRequest,
-            PolicyDescriptor as Policy, ReportParameters as Facts, Scenario,
-            SimulationResult as Simulated, TrialClock as Clock, TrialClockReading as Reading,
-            TrialError as Unplayed,
+        pub use longhaul_experiment::kind_traits::{
+            CommandDependencies as Mentioned, ExperimentKind as Kind,
+            PerRequestMetrics as ByRequest, PolicyDescriptor as Policy, ReportParameters as Facts,
+            Scenario, SimulationResult as Simulated, TrialClock as Clock,
+            TrialClockReading as Reading, TrialError as Unplayed,
         };
     }
 
@@ -47,16 +48,16 @@ pub mod experiment {
         pub use longhaul_experiment::compat::remote::{BringUp, Reach, RemoteNodes};
         pub use longhaul_experiment::compat::run::{LabExecutor, estimate};
         pub use longhaul_experiment::lab::{
-            LiveScenario as Live, ProgressCallback as Steps, about,
+            ProgressCallback as Steps, RealProcessScenario as Live, about,
         };
     }
 
     pub mod placement {
         pub use longhaul_kinds::compat::compare;
         pub use longhaul_kinds::placement::{
-            ALIKE_METRICS, Capacities, Capacity, GraphError, GraphService,
-            InitialPlacement as Start, METRICS, PlacementReportParameters as PlacementFacts,
-            PlacementScenario as Placing, RandomGraph as Generated, ServiceGraph,
+            ALIKE_METRICS, Capacity, GraphError, GraphService, InitialPlacement as Start, METRICS,
+            NodeCapacities as Capacities, PlacementReportParameters as PlacementFacts,
+            PlacementScenario as Placing, RandomGraphSettings as Generated, ServiceGraph,
             ServiceSource as Services, solve,
         };
     }
@@ -65,8 +66,9 @@ pub mod experiment {
         pub use longhaul_experiment::compat::plan::{Claim, Expectation, Plan, Source};
         pub use longhaul_experiment::plan::{
             CrossCheckBound as Bound, MAX_POINTS, MAX_TRIALS, PlanBuildError as Failure, PlanError,
-            PlanOverride as Setting, PlanProblem, PlanSection as Part, PointSelection as Points,
-            Strategy, SweepPoint as Point, TestbedLabels as Testbed, Topology, Trial, TrialId,
+            PlanErrorKind as PlanProblem, PlanOverride as Setting, ScenarioInput as Part, Strategy,
+            SweepPoint as Point, SweepPointSelection as Points, TestbedLabels as Testbed, Topology,
+            Trial, TrialId,
         };
     }
 
@@ -78,7 +80,7 @@ pub mod experiment {
     }
 
     pub mod report {
-        pub use longhaul_core::shell::quoted;
+        pub use longhaul_core::shell_quoting::quoted;
         pub use longhaul_experiment::compat::error::ReportError;
         pub use longhaul_experiment::compat::kind::{Given, TrialTables};
         pub use longhaul_experiment::compat::report::{
@@ -90,7 +92,7 @@ pub mod experiment {
     pub mod rescheduling {
         pub use longhaul_kinds::compat::rescheduling::Rescheduling;
         pub use longhaul_kinds::rescheduling::{
-            Capacities, InitialPlacement as Start, Load, RequestSource as Source,
+            InitialPlacement as Start, Load, NodeCapacities as Capacities, RequestSource as Source,
             TimelineEvent as Change, TrafficUnit as Traffic, TriggerSettings as Watch,
         };
     }
@@ -101,16 +103,16 @@ pub mod experiment {
             Description, Inputs, RunDirectory, Simulation, Sources, TrialRecord, run, versions,
         };
         pub use longhaul_experiment::run::{
-            CONVERSATION, Executable as Tool, ExecuteError, Executor, FailedTrial,
-            MetricDescription, PointDescription, ProgramFailure, RunSummary as Ended,
-            StrategyDescription, TopologyDescription,
+            CONVERSATION, Executable as Tool, ExecuteError, FailedTrial, MetricDescription,
+            PointDescription, ProgramFailure, RunSummary as Ended, StrategyDescription,
+            TopologyDescription, TrialExecutor as Executor,
         };
     }
 
     pub mod table {
-        pub use longhaul_experiment::table::{
+        pub use longhaul_experiment::result_table::{
             FixedDecimals as Decimals, FullPrecision as AllDigits, LatencyCdfPoint as LatencyShare,
-            Table, TableRow,
+            ResultTable as Table, TableRow,
         };
     }
 }
@@ -118,12 +120,13 @@ pub mod experiment {
 #[doc(hidden)]
 pub mod report {
     pub use longhaul_report::{
-        HeatMap, HeatMapError, HeatMapKind, HostNoise, MachineInfo as Machine, MatrixSource,
-        NodeBackend, ProbeQuality as Probing, Rgb, RunRecord, latex, number,
+        HeatMap, HeatMapError, HeatMapKind, HostNoise, MachineInfo as Machine,
+        MatrixProvenance as MatrixSource, NodeBackend, ProbeQuality as Probing, Rgb, RunRecord,
+        latex, number,
     };
 
     pub mod beyond {
-        pub use longhaul_report::impairments::{beyond_lines, beyond_table};
+        pub use longhaul_report::impairment_table::{beyond_lines, beyond_table};
     }
 
     pub mod files {
@@ -134,7 +137,7 @@ pub mod report {
     }
 
     pub mod large {
-        pub use longhaul_report::large_packets::large_lines;
+        pub use longhaul_report::large_packet_results::large_lines;
     }
 
     pub mod page {
@@ -156,7 +159,7 @@ pub mod report {
     }
 
     pub mod rates {
-        pub use longhaul_report::rates::rate_lines;
+        pub use longhaul_report::rate_check_results::rate_lines;
     }
 
     pub mod replay {
@@ -181,13 +184,13 @@ pub mod report {
 
     pub mod statistics {
         pub use longhaul_report::statistics::{
-            Estimate, EstimateFormat as Printed, Five, Ratio, TrialValues as Cells, cumulative,
-            interval_words, quantile, quantile_975,
+            EstimateFormat as Printed, Five, MeanEstimate as Estimate, RatioOfMeans as Ratio,
+            TrialValues as Cells, cumulative, interval_words, quantile, quantile_975,
         };
     }
 
     pub mod table {
-        pub use longhaul_report::table::{
+        pub use longhaul_report::path_tables::{
             MATRIX_TABLE_NODES, matrix_table, missing_lines, path_table,
         };
     }
@@ -199,34 +202,35 @@ pub mod report {
     }
 
     pub mod tiles {
-        pub use longhaul_report::tiles::{
+        pub use longhaul_report::matrix_tiles::{
             Tile, TileGrid as Board, TileQuantity as Quantity, Viewport as Window, board, legend,
             name_room,
         };
     }
 
     pub mod verdict {
-        pub use longhaul_report::verdict::{cause_lines, summary_line};
+        pub use longhaul_report::verdict_text::{cause_lines, summary_line};
     }
 }
 
 #[doc(hidden)]
 pub mod consensus {
     pub use longhaul_consensus::{
-        DomainIndex, Domains, DomainsError, Migration, NamedEvent as Happened,
+        DomainIndex, DomainModel as Domains, DomainsError, Migration, NamedEvent as Happened,
         NamedMigration as Moved, ServiceIndex, ServiceLocations as Homes, Told, name_entries,
     };
 
     pub mod affinity {
         pub use longhaul_consensus::voting_rules::{
-            MajorityBase as Voters, Proposal, RoundTripFn as Distances, VotingRules as Rules,
-            agrees, propose,
+            MigrationProposal as Proposal, RoundTripFn as Distances, VoterSet as Voters,
+            VotingRules as Rules, agrees, propose,
         };
     }
 
     pub mod manager {
         pub use longhaul_consensus::manager::{
-            Event, Input, LONGEST_PACKET, LONGEST_ROUND_TRIP, Manager, Output, Settings, dice,
+            DomainManager as Manager, LONGEST_PACKET, LONGEST_ROUND_TRIP, ManagerEvent as Event,
+            ManagerInput as Input, ManagerOutput as Output, ManagerSettings as Settings, dice,
         };
     }
 
@@ -243,17 +247,18 @@ pub mod consensus {
     }
 
     pub mod saga {
-        pub use longhaul_consensus::saga::homes;
+        pub use longhaul_consensus::saga_placement::homes;
     }
 }
 
 #[doc(hidden)]
 pub mod proxy {
     pub use longhaul_dataplane::proxy::{
-        AdminAddress as Admin, BalancerConfig as Decider, ConfigError, Instance, InstanceList,
-        ListenAddresses as Addresses, MOST_INSTANCES, ProbeSettings, Protocol,
+        AdminAddress as Admin, BalancerConfig as Decider, ConfigError, InstanceEntry as Instance,
+        InstanceList, ListenAddresses as Addresses, MOST_INSTANCES, ProbeSettings,
         ProxyConfig as Config, ProxyError, ProxyLimits as Limits, ServiceConfig, Timeouts,
-        ask_instances, ask_traffic, check, parse, parse_instances, parse_list, run,
+        UpstreamProtocol as Protocol, ask_instances, ask_traffic, check, parse, parse_instances,
+        parse_list, run,
     };
 
     pub mod command {
@@ -284,9 +289,9 @@ pub mod workload {
             LoadError, LoadOptions, LoadResult as Load, LoadSummary as Summary, MixError,
             Quantiles, RequestKindLatency as KindLatency, RequestKindStats as KindFigures,
             RequestLogEntry as Record, RequestMix as Mix, RequestOutcome as Ending,
-            RequestSource as Source, RequestTrace as Trace, RequestWeights as Weights, Schedule,
-            ScheduledRequest as Slot, TraceError, WindowedQos as Quality, quality, run, run_from,
-            run_until, summarise, write_csv,
+            RequestSchedule as Schedule, RequestSource as Source, RequestTrace as Trace,
+            RequestWeights as Weights, ScheduledRequest as Slot, TraceError,
+            WindowedQos as Quality, quality, run, run_from, run_until, summarise, write_csv,
         };
 
         pub mod traced {
@@ -296,8 +301,8 @@ pub mod workload {
 
     pub mod service {
         pub use longhaul_dataplane::workload::service::{
-            Application, CoreQueue as Station, QueueFull as Full, ReadyCallback as Ready,
-            ServiceError, ServiceOptions, WorkMode as Work, serve,
+            ApplicationContext as Application, CoreQueue as Station, QueueFull as Full,
+            ReadyCallback as Ready, ServiceError, ServiceOptions, ServiceTimeMode as Work, serve,
         };
 
         pub mod command {

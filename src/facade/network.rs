@@ -4,8 +4,9 @@
 pub mod intended {
     pub use longhaul_network::compat::{LinkChange, PathChanges, PathRule, SetPath, SetRows};
     pub use longhaul_network::intended::{
-        DelayChange, FileProblem, ImpairmentTableFiles as SideFiles, IntendedError,
-        IntendedNetwork as Intended, RateOrNone, Regions, is_impairment_file,
+        DelayChange, ImpairmentFileErrorKind as FileProblem, ImpairmentTableFiles as SideFiles,
+        IntendedNetwork as Intended, NetworkLoadError as IntendedError, RateOrNone, Regions,
+        is_impairment_file,
     };
 }
 
@@ -17,10 +18,11 @@ pub mod timeline {
     };
     pub use longhaul_network::compat::{TraceError, TraceProblem};
     pub use longhaul_network::timeline::{
-        ActiveStep as InForce, DeliveryTrace as Deliveries, LATEST, MAX_SWITCHES, MomentError,
-        Repeat, ReplayGap, ReplaySchedule as Pace, Schedule, ScheduleError, ScheduleStep,
-        StepChange, StepIntervalError as PaceError, Switch, SwitchHistory as Force,
-        SwitchRecord as SwitchStamp, TimelineError, parse_moment, parse_schedule, write_moment,
+        ActiveStep as InForce, DeliveryTrace as Deliveries, LATEST, MAX_SWITCHES,
+        RepeatCount as Repeat, ReplayGap, ReplaySchedule as Pace, Schedule, ScheduleError,
+        ScheduleStep, StepChange, StepIntervalError as PaceError, StepSwitch as Switch,
+        SwitchHistory as Force, SwitchRecord as SwitchStamp, TimeOffsetError as MomentError,
+        TimelineError, parse_moment, parse_schedule, write_moment,
     };
 }
 
@@ -37,18 +39,21 @@ pub mod shaping {
         PathIntent, Queue, QueueError, Row, RowPath, Tables,
     };
     pub use longhaul_shaping::{
-        Backend, BackendChoice, BackendChoiceError as ChoiceError, Capabilities as Abilities,
-        Capability as Ability, CaptureAction as Catch, CaptureDecision as Verdict, CaptureKind,
-        CapturePrefix as Caught, CaptureRuleKey as Block, ClassId, CorrelatedProbability as Share,
-        Corruption as Damage, Delays, DeviceKind, ExpectedStats as Expected, Family,
-        FilterAction as Treatment, FilterKey, FourState, FractionRange as SeenShare,
-        GilbertElliott, HashField, HtbClassParams as ClassShape, ImpairmentError,
-        ImpairmentField as Aspect, Key, Loss, LossChain, MAX_IN_BUCKET, NdpExemption as Exempt,
-        NetemProbability as LossShare, NetemRate as RateShape, Pattern, PortBlock,
-        PortDecisions as Verdicts, PortRange, PortSide as Side, Protocol, ProtocolMatch as Portion,
-        Reorder, RulePriority as Rank, RuleSetId as Profile, Selector, SelectorError, Service,
-        TABLE_SCALE, Table, TableError, Target, Transport, UnknownDistribution, choose, limit_at,
-        limit_for,
+        Backend, BackendChoice, BackendChoiceError as ChoiceError, BucketAddressBits as HashField,
+        CapabilityStatus as Ability, CaptureAction as Catch, CaptureDecision as Verdict,
+        CaptureKind, CapturePrefix as Caught, CaptureRuleKey as Block, ClassId,
+        CorrelatedProbability as Share, Corruption as Damage, DelayDistribution as Delays,
+        DeviceKind, ExpectedStats as Expected, FilterAction as Treatment, FilterKey,
+        FilterPattern as Pattern, FilterTarget as Target, FourStateLoss as FourState,
+        FractionRange as SeenShare, GilbertElliott, HtbClassParams as ClassShape, ImpairmentError,
+        ImpairmentField as Aspect, IpFamily as Family, KernelCapabilities as Abilities,
+        KernelObjectKey as Key, LossChain, LossModel as Loss, MAX_IN_BUCKET,
+        NdpExemption as Exempt, NetemProbability as LossShare, NetemRate as RateShape,
+        PacketSelector as Selector, PortBlock, PortDecisions as Verdicts, PortRange,
+        PortSide as Side, Protocol, ProtocolMatch as Portion, ProtocolPorts as Service,
+        QuantileTableError as TableError, ReorderSettings as Reorder, RulePriority as Rank,
+        RuleSetId as Profile, SelectorError, TABLE_SCALE, TransportProtocol as Transport,
+        U32HashTable as Table, UnknownDistribution, choose, limit_at, limit_for,
     };
 }
 
@@ -56,7 +61,7 @@ pub mod shaping {
 pub mod sim {
     pub use crate::compat::sim::{Disturbances, Network};
     pub use longhaul_sim::{
-        EventQueue as Queue, FifoServer as Fifo, ProcessorSharing as Sharing,
+        EventQueue as Queue, FifoServer as Fifo, ProcessorSharingServer as Sharing,
         RandomStreams as Streams, SendOutcome as Passage, unit_interval,
     };
 }
@@ -106,7 +111,7 @@ pub mod netlink {
     }
 
     pub mod monitor {
-        pub use longhaul_tc::netlink::monitor::{LinkChange, LinkMonitor};
+        pub use longhaul_tc::netlink::link_monitor::{LinkChange, LinkMonitor};
     }
 
     pub mod outside {
@@ -114,7 +119,7 @@ pub mod netlink {
     }
 
     pub mod route {
-        pub use longhaul_tc::netlink::route::{
+        pub use longhaul_tc::netlink::route_lookup::{
             InterfaceDetectionError as TowardError, interface_toward, only_interface,
         };
     }

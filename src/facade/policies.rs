@@ -59,7 +59,7 @@ pub mod chains {
         //! variables. However, plans measure how long the study's program takes and how it scales with
         //! the replicas.
 
-        pub use longhaul_policies::chains::milp::{MAX_EDGES, MOST_WAYS, fits, solve};
+        pub use longhaul_policies::chains::integer_program::{MAX_EDGES, MOST_WAYS, fits, solve};
     }
 }
 
@@ -157,7 +157,7 @@ pub mod placement {
     /// there is none. The best worker's placement starts the next round. The number of workers
     /// therefore affects the result, so it is a parameter rather than the number of cores.
     pub mod pga {
-        pub use longhaul_policies::placement::pga::Pga;
+        pub use longhaul_policies::placement::parallel_greedy::Pga;
     }
 
     pub mod plugins {
@@ -185,7 +185,7 @@ pub mod placement {
             //! fast one otherwise. [`Question`] holds the decision logic and reads no clock. [`Tiered`]
             //! runs the two plug-ins against a [`Clock`].
 
-            pub use longhaul_policies::placement::plugins::tiered::{
+            pub use longhaul_policies::placement::plugins::tiered_scoring::{
                 Clock, Question, Step, Still, Tier, Tiered,
             };
         }
@@ -204,7 +204,7 @@ pub mod placement {
         //! them, pick the highest. A [`Scorer`] provides the scores and [`OneByOne`] turns it into a
         //! `Placer`.
 
-        pub use longhaul_policies::placement::scheduling::{
+        pub use longhaul_policies::placement::sequential_scheduling::{
             Cluster, OneByOne, Scorer, Ties, schedule,
         };
     }
@@ -279,7 +279,9 @@ pub mod placement {
         /// service would never fire the trigger. It also has no cool-down, so it fires again on
         /// traffic measured before the last moves.
         pub mod trigger {
-            pub use longhaul_policies::placement::trade::trigger::{Reason, Rule, Seen, Trigger};
+            pub use longhaul_policies::placement::trade::rescheduling_trigger::{
+                Reason, Rule, Seen, Trigger,
+            };
         }
     }
 }

@@ -4,13 +4,15 @@
 pub mod agent {
 
     pub mod command {
-        pub use longhaul_agent::command::{
+        pub use longhaul_agent::entry_points::{
             NODE_INTERFACE, command, lab_environment, rescue, serve_lab_node,
         };
     }
 
     pub mod failure {
-        pub use longhaul_agent::failure::{FailureCode, NO_INTERFACE, RequestFailure as Failure};
+        pub use longhaul_agent::request_failure::{
+            FailureCode, NO_INTERFACE, RequestFailure as Failure,
+        };
     }
 
     pub mod gate {
@@ -28,32 +30,32 @@ pub mod agent {
     }
 
     pub mod lease {
-        pub use longhaul_agent::lease::{LeaseTable as Leases, Moment};
+        pub use longhaul_agent::lease::{LeaseTable as Leases, LeaseTime as Moment};
     }
 
     pub mod lines {
-        pub use longhaul_agent::lines::{
+        pub use longhaul_agent::line_io::{
             InputLine as Line, LineStream as Lines, MAX_LINE, TOO_LONG, read_line, read_only_line,
             write_json,
         };
     }
 
     pub mod namespace {
-        pub use longhaul_agent::namespace::enter_network;
+        pub use longhaul_agent::network_namespace::enter_network;
     }
 
     pub mod panic {
-        pub use longhaul_agent::panic::{PanicArgs, run};
+        pub use longhaul_agent::panic_command::{PanicArgs, run};
     }
 
     pub mod pods {
-        pub use longhaul_agent::pods::enter;
+        pub use longhaul_agent::pod_namespaces::enter;
     }
 
     pub mod process {
-        pub use longhaul_agent::process::{
-            Process, close_all_but, fork_off, keep_freed_memory, leave_starter, outlast_signals,
-            ready, receive_files, send_files, set_name,
+        pub use longhaul_agent::process_control::{
+            ProcessHandle as Process, close_all_but, fork_off, keep_freed_memory, leave_starter,
+            outlast_signals, ready, receive_files, send_files, set_name,
         };
     }
 
@@ -62,9 +64,10 @@ pub mod agent {
             Compared, NodeStatus, ReplayOrder, ReplayStep, Request, Response, TakeUp, Traffic,
         };
         pub use longhaul_agent::protocol::{
-            ALIVE, ALL_INTERFACES, ApplyOutcome as Applied, CancelLine,
-            DestinationChanges as Destinations, HeartbeatLine as BeatLine, InterfaceInfo as Place,
-            ReplayPhase, ReplayProgress, ReplayState, RequestLine, ResponseLine, is_alive,
+            ALIVE, ALL_INTERFACES, ApplyOutcome as Applied, CancelMessage as CancelLine,
+            DestinationChanges as Destinations, HeartbeatMessage as BeatLine,
+            InterfaceInfo as Place, ReplayPhase, ReplayProgress, ReplayState,
+            RequestMessage as RequestLine, ResponseMessage as ResponseLine, is_alive,
         };
     }
 
@@ -86,7 +89,7 @@ pub mod agent {
 
     pub mod version {
         pub use crate::compat::agent::Program;
-        pub use longhaul_agent::version::{FIRST_RELEASE, ProtocolRange as Protocols};
+        pub use longhaul_agent::peer_version::{FIRST_RELEASE, ProtocolRange as Protocols};
     }
 }
 
@@ -104,15 +107,17 @@ pub mod kubernetes {
         Declared, DelaysObject, NodeDelaysSpec, PodDelaysSpec, Task,
     };
     pub use longhaul_kubernetes::{
-        CONFIG_MAP, Condition, DEFAULT_IMAGE, DEFAULT_SCHEDULER_IMAGE, DELAYS_KIND, DELAYS_PLURAL,
-        GROUP, KIND, KubernetesVersion as Release, Latencies, LatenciesObject as Row, MAX_WHOLE,
-        ManifestOptions, ManifestSet as Set, MeasuringAgent as Agent, Metadata, NodeDelaysStatus,
-        NodeLatenciesSpec, NodeLatenciesStatus, NodeState, Object, PLURAL, POD_DELAYS_KIND,
-        POD_DELAYS_NAME, POD_DELAYS_PLURAL, PODS, Path, PathLatency, PathRtt as Round, Peer,
-        PodDelaysStatus, PodError, PodNetworks, PodOutsideNodeNetwork as StrayPod,
-        PodQuery as PodChoice, REGION, RegionPod, RegionPodsError, SpecError, TESTBED,
-        UnsupportedImpairment as NotKept, UnvalidatedPodDelays as KeptDelays, VERSION, instant,
-        latencies, manifests, parse_image, peers_of, read_row, region_of,
+        CONFIG_MAP, ClusterLatencies as Latencies, Condition, DEFAULT_IMAGE,
+        DEFAULT_SCHEDULER_IMAGE, DELAYS_KIND, DELAYS_PLURAL, GROUP, KIND,
+        KubernetesObject as Object, KubernetesVersion as Release, LatenciesObject as Row,
+        MAX_WHOLE, ManifestOptions, ManifestSet as Set, MeasuringAgent as Agent, Metadata,
+        NodeDelaysStatus, NodeLatenciesSpec, NodeLatenciesStatus, NodeState, PLURAL,
+        POD_DELAYS_KIND, POD_DELAYS_NAME, POD_DELAYS_PLURAL, PODS, Path, PathLatency,
+        PathRtt as Round, Peer, PodDelaysStatus, PodError, PodNetworks,
+        PodOutsideNodeNetwork as StrayPod, PodQuery as PodChoice, REGION, RegionPod,
+        RegionPodsError, SpecError, TESTBED, UnsupportedImpairment as NotKept,
+        UnvalidatedPodDelays as KeptDelays, VERSION, instant, latencies, manifests, parse_image,
+        peers_of, read_row, region_of,
     };
 
     pub mod kubectl {
@@ -125,23 +130,26 @@ pub mod kubernetes {
 pub mod measure {
     pub use crate::compat::judgement::{PathExpectation, compare_expected};
     pub use longhaul_measure::{
-        BaseMatrix, Cause, ClockBasis as Basis, Clocks, CollectedSamples as Collected, Comparison,
-        DelaySummary, ErrorSummary, FRAME, FakeProber, IcmpProber, ImpairmentCheck as Beyond,
-        Judgement, LargePacketReport as LargeReport, LargePacketRequest as LargeOrder,
-        LargePacketResult as LargePath, Lateness, MAX_PROBES, MAX_RUN,
+        BaselineMatrix as BaseMatrix, CollectedSamples as Collected, ComparisonBasis as Basis,
+        DelayComparison as Comparison, DelayErrorSummary as ErrorSummary, DelaySummary, FRAME,
+        FakeProber, IcmpProber, ImpairmentCheck as Beyond, LargePacketReport as LargeReport,
+        LargePacketRequest as LargeOrder, LargePacketResult as LargePath, MAX_PROBES, MAX_RUN,
         MeasuredFraction as ShareFound, MeasuredJitter as JitterFound, MissingNode,
-        MissingNodes as Missing, PathImpairmentCheck as BeyondPath, PathRateResult as RatePath,
-        PathResult, Pattern, Plan, ProbeError, ProbeReport, ProbeRequest as ProbeOrder, Prober,
-        ReceivedProbe, RttSummary, Sample, ScheduledProbe as Slot, SendCounts as Sent, SentProbe,
-        Sequence, Sink, SinkPorts, StopSignal, StreamReport, StreamRequest as StreamOrder,
-        TimestampSource as Stamps, Tolerance, UnjudgedImpairment as NotJudged, Verdict, beyond,
-        collect, collect_by, compare, compare_by, median_interval, overtaken, percentile,
-        probe_length, send_large, subtract_base,
+        MissingNodes as Missing, NodeClocks as Clocks, PacketSink as Sink,
+        PathImpairmentCheck as BeyondPath, PathRateResult as RatePath, PathResult, ProbeError,
+        ProbePattern as Pattern, ProbePlan as Plan, ProbeReport, ProbeRequest as ProbeOrder,
+        ProbeSample as Sample, ProbeSequenceNumber as Sequence, Prober, RangeVerdict as Judgement,
+        RateTestReport as StreamReport, RateTestRequest as StreamOrder, ReceivedProbe, RttSummary,
+        ScheduledProbe as Slot, SendCounts as Sent, SendLateness as Lateness, SentProbe, SinkPorts,
+        StopSignal, TimestampSource as Stamps, Tolerance, UndersampledImpairment as NotJudged,
+        Verdict, VerdictReason as Cause, beyond, collect, collect_by, compare, compare_by,
+        median_interval, overtaken, percentile, probe_length, send_large, subtract_base,
     };
 
     pub mod clock {
-        pub use longhaul_measure::clock::{
-            Clock, ClockBasis as Basis, ClockReading as Reading, Clocks, HostClock,
+        pub use longhaul_measure::clock_offset::{
+            ClockReading as Reading, ComparisonBasis as Basis, HostClock, NodeClocks as Clocks,
+            RemoteClock as Clock,
         };
     }
 
@@ -155,10 +163,10 @@ pub mod testbed {
     pub use crate::compat::testbed::{Answers, Present, Testbed};
     pub use crate::inventory;
     pub use longhaul_testbed::{
-        ContainerChange as Followed, EndWaiter, MeasureOptions, MeasurementData as Measured,
+        ContainerChange as Followed, MeasureOptions, MeasurementData as Measured,
         MeasurementStart as Started, NodeFailure, NodeReplayResult as StateOfReplay,
         OperationError, Reachability as Way, ReplayAcceptance as Rehearsed, ReplayStart as Begun,
-        TestbedError, backends_in_words,
+        TestbedError, WaitForEndFn as EndWaiter, backends_in_words,
     };
 
     pub mod containers {
@@ -180,8 +188,8 @@ pub mod testbed {
 
     pub mod hosts {
         pub use longhaul_testbed::hosts::{
-            AgentLauncher as Start, CleanupOutcome as Cleanup, HostPrograms, Hosts, MARK,
-            RemoteShell as Caller, clean_all, starts,
+            AgentLauncher as Start, CleanupOutcome as Cleanup, HostTestbed as Hosts, MARK,
+            RemoteProgramConnections as HostPrograms, RemoteShell as Caller, clean_all, starts,
         };
     }
 
@@ -196,9 +204,10 @@ pub mod testbed {
     pub mod lab {
         pub use crate::compat::lab::{Lab, LabInfo, find_running};
         pub use longhaul_testbed::lab::{
-            AGENT_COMMAND, HOLDER_COMMAND, MOUNT_POINT, NODE_INTERFACE, NodeNamespaces,
-            OutsideAccess as Outside, UPLINK_COMMAND, check_name, enter, enter_network, enter_user,
-            folder, holder_main, living, name_host, own_program, place_in, settle_in, uplink_main,
+            AGENT_COMMAND, HOLDER_COMMAND, HostNetworkAccess as Outside, MOUNT_POINT,
+            NODE_INTERFACE, NodeNamespaces, UPLINK_COMMAND, check_name, enter, enter_network,
+            enter_user, folder, holder_main, living, name_host, own_program, place_in, settle_in,
+            uplink_main,
         };
 
         pub mod addressing {

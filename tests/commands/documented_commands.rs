@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use clap::error::ErrorKind;
 use longhaul::cli::Cli;
-use longhaul_console::json;
+use longhaul_console::json_option;
 
 /// Splits a line into the words of its simple commands, much as a shell would.
 fn split(line: &str) -> Vec<Vec<String>> {
@@ -56,7 +56,7 @@ pub(crate) fn commands_in(line: &str) -> Vec<Vec<String>> {
 /// Returns the usage error of a command, if it has one.
 pub(crate) fn parse_error(command: &[String]) -> Option<String> {
     let arguments: Vec<OsString> = command.iter().map(Into::into).collect();
-    let error = json::parse::<Cli>(&arguments).err()?;
+    let error = json_option::parse::<Cli>(&arguments).err()?;
     let is_fine = [ErrorKind::DisplayHelp, ErrorKind::DisplayVersion].contains(&error.kind());
     (!is_fine).then(|| error.to_string())
 }

@@ -18,7 +18,7 @@ fn check_page_of_claims(plan: &Plan, page: &str) {
         let (Some(id), None) = (&claim.id, claim.expectation.reason()) else {
             continue;
         };
-        let says = longhaul_experiment::claims::cell(&claim.says);
+        let says = longhaul_experiment::claims_page::cell(&claim.says);
         assert!(
             page.contains(&format!("\n| {id} | {says} ")),
             "{}: `{id}` is not in experiments/claims.md as it is now; CONTRIBUTING.md says how to make the page again",

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use longhaul_core::input;
+use longhaul_core::limited_reader;
 use longhaul_formats::internal;
-use longhaul_policies::chains::milp;
+use longhaul_policies::chains::integer_program;
 use longhaul_testbed::inventory;
 
 use longhaul_core::yaml;
@@ -57,13 +57,13 @@ fn limits() -> BTreeMap<&'static str, String> {
         ),
         (
             "nodes of a trial with clock skew",
-            longhaul_uml::clocks::COUNT as u64,
+            longhaul_uml::skewed_clocks::COUNT as u64,
         ),
         ("points of a sweep", plan::MAX_POINTS),
         ("hosts in a `chains` experiment", chains::MAX_HOSTS as u64),
         (
             "pairs of replicas, with `solver: milp`",
-            milp::MAX_EDGES as u64,
+            integer_program::MAX_EDGES as u64,
         ),
         (
             "managers in a `domains` experiment",
@@ -83,10 +83,10 @@ fn limits() -> BTreeMap<&'static str, String> {
         ),
         (
             "input from a pipe or device",
-            input::MAX_STREAM_BYTES >> 20,
+            limited_reader::MAX_STREAM_BYTES >> 20,
             "MiB",
         ),
-        ("input file", input::MAX_FILE_BYTES >> 20, "MiB"),
+        ("input file", limited_reader::MAX_FILE_BYTES >> 20, "MiB"),
         (
             "RIPE Atlas file",
             internal::MAX_ATLAS_BYTES as u64 >> 20,

@@ -86,7 +86,7 @@ targets! {
     edges: traffic::edges, traffic::EDGES, 500;
     queries: traffic::queries, traffic::QUERIES, 500;
     prometheus: traffic::prometheus, traffic::PROMETHEUS, 500;
-    engine: longhaul_experiment::campaign::engine::outside::parse, &["<task>", "|", ";", "="], 500;
+    engine: longhaul_experiment::campaign::engine::fuzz_hooks::parse, &["<task>", "|", ";", "="], 500;
     domains: managers::domains, managers::DOMAINS, 500;
     manager_packet: managers::packet, &[], 300;
 }

@@ -10,7 +10,8 @@ use std::time::{Duration, Instant};
 use longhaul_core::units::Delay;
 use longhaul_harness::programs;
 use longhaul_shaping::{
-    Backend, Capabilities, Capability, Downlink, Impairment, Link, Queue, Row, RowPath,
+    AccessLink, Backend, CapabilityStatus, Downlink, Impairment, KernelCapabilities, QueueConfig,
+    Row, RowPath,
 };
 use longhaul_tc::{KernelTc, impair};
 use nix::sys::socket::{setsockopt, sockopt};
@@ -205,7 +206,7 @@ pub(crate) fn large_segments_are_delayed_once() {
         // A segment that is captured again never arrives.
         assert_stream_arrives(&lab, "10.77.0.2:0");
         assert_datagrams_arrive(&lab, "10.77.0.2:0");
-        abilities.tcx = Capability::missing("for the test", "");
+        abilities.tcx = CapabilityStatus::missing("for the test", "");
     }
     assert_eq!(tc.traffic().unwrap().dropped, 0);
 }
@@ -242,8 +243,8 @@ pub(crate) fn packets_without_link_headers_are_delayed() {
     const DELAY: Duration = Duration::from_millis(30);
     let mut device = tun();
     let abilities = longhaul_tc::abilities::probe();
-    let filters = Capabilities {
-        tcx: Capability::missing("test", "none"),
+    let filters = KernelCapabilities {
+        tcx: CapabilityStatus::missing("test", "none"),
         ..abilities.clone()
     };
     for abilities in [abilities, filters] {
@@ -276,9 +277,9 @@ pub(crate) fn packets_without_link_headers_are_delayed() {
 
 pub(crate) fn packets_without_link_headers_pass_downlink() {
     let mut device = tun();
-    let link = Link {
+    let link = AccessLink {
         rate: "200kbit".parse().unwrap(),
-        queue: Queue::DEFAULT,
+        queue: QueueConfig::DEFAULT,
     };
     let row = Row {
         downlink: Some(Downlink {

@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use longhaul_core::units::Delay;
 use longhaul_harness::{Holder, namespaces, root_or_skip};
-use longhaul_shaping::{Impairment, Selector};
-use longhaul_tc::line::{Line, LineConfig};
+use longhaul_shaping::{Impairment, PacketSelector};
+use longhaul_tc::line::{DelayLine, LineConfig};
 use nix::sched::{CloneFlags, setns};
 
 /// Timeout for any wait in a test.
@@ -163,14 +163,14 @@ pub(crate) fn run(command: &str) -> String {
 }
 
 /// Starts a delay line with the given prefixes and delays in milliseconds.
-pub(crate) fn line(paths: &[(&str, u64)]) -> Line {
-    let line = Line::start(&LineConfig::default()).unwrap();
+pub(crate) fn line(paths: &[(&str, u64)]) -> DelayLine {
+    let line = DelayLine::start(&LineConfig::default()).unwrap();
     line.set_paths(&table(paths)).unwrap();
     line
 }
 
 /// Builds a path table from prefixes and delays in milliseconds.
-pub(crate) fn table(paths: &[(&str, u64)]) -> BTreeMap<Selector, Impairment> {
+pub(crate) fn table(paths: &[(&str, u64)]) -> BTreeMap<PacketSelector, Impairment> {
     paths
         .iter()
         .map(|(net, ms)| {

@@ -18,11 +18,11 @@ use interfaces::{
 };
 use lab::{Lab, User, line, run, table, until};
 use longhaul_harness::{accuracy, programs};
-use longhaul_tc::line::{Line, LineConfig, LineCounters, LineError, THREAD_NAME};
+use longhaul_tc::line::{DelayLine, LineConfig, LineCounters, LineError, THREAD_NAME};
 
 /// Waits until the line holds no packets, and returns its counters. A packet may arrive before it
 /// is counted as emitted.
-fn settled(line: &Line) -> LineCounters {
+fn settled(line: &DelayLine) -> LineCounters {
     until("emitting everything", || line.counters().held == 0);
     line.counters()
 }
@@ -292,7 +292,7 @@ fn stopping_flushes_held_packets() {
     exchange_on_stop(&near, &far, line);
 }
 
-fn exchange_on_stop(near: &std::net::UdpSocket, far: &std::net::UdpSocket, line: Line) {
+fn exchange_on_stop(near: &std::net::UdpSocket, far: &std::net::UdpSocket, line: DelayLine) {
     for number in 0..100u32 {
         near.send(&number.to_be_bytes()).unwrap();
     }
@@ -350,7 +350,7 @@ fn small_receive_buffers_use_more_sockets() {
         receive_buffer: Some(212_992),
         ..LineConfig::default()
     };
-    let line = Line::start(&config).unwrap();
+    let line = DelayLine::start(&config).unwrap();
     line.set_paths(&table(&[("10.77.0.2/32", 100)])).unwrap();
     let counters = line.counters();
     assert!(
@@ -373,7 +373,7 @@ fn memory_is_capped() {
         memory: 10_000,
         ..LineConfig::default()
     };
-    let line = Line::start(&config).unwrap();
+    let line = DelayLine::start(&config).unwrap();
     line.set_paths(&table(&[("10.77.0.2/32", 50_000)])).unwrap();
     let far = lab.far_socket("10.77.0.2:0");
     let near = Lab::sender(&far);
@@ -410,7 +410,7 @@ fn line_survives_interface_going_down() {
 }
 
 fn deleted_interface_stops_line() {
-    let missing = Line::start(&LineConfig {
+    let missing = DelayLine::start(&LineConfig {
         capture: "lh9".to_owned(),
         ..LineConfig::default()
     });
@@ -435,7 +435,7 @@ fn deleted_interface_stops_line() {
 fn deleted_capture_device_stops_line() {
     let _lab = Lab::new();
     for receive_buffer in [None, Some(212_992)] {
-        let line = Line::start(&LineConfig {
+        let line = DelayLine::start(&LineConfig {
             receive_buffer,
             ..LineConfig::default()
         })

@@ -234,7 +234,7 @@ pub fn order(
         probes,
         warm_up: 1,
         interval,
-        pattern: longhaul_measure::Pattern::Rounds,
+        pattern: longhaul_measure::ProbePattern::Rounds,
         start_realtime_ns: u64::try_from(now).unwrap()
             + 200_000_000
             + nodes.min(60) as u64 * 5_000_000,

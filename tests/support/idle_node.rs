@@ -4,13 +4,13 @@
 use std::io::{self, Write};
 use std::sync::{Arc, Mutex};
 
-use longhaul_agent::failure::RequestFailure;
 use longhaul_agent::protocol::{
     ApplyOutcome, InterfaceInfo, NodeStatus, ReplayPhase, ReplayRequest, ReplayResumption,
     ReplayState, Response, RowDiff,
 };
+use longhaul_agent::request_failure::RequestFailure;
 use longhaul_agent::session::NodeControl;
-use longhaul_shaping::{BackendChoice, Capabilities, Row};
+use longhaul_shaping::{BackendChoice, KernelCapabilities, Row};
 
 /// A node that only supports `clear`, which reports 7 operations.
 #[derive(Default)]
@@ -24,8 +24,8 @@ fn unsupported<T>() -> Result<T, RequestFailure> {
 }
 
 impl NodeControl for IdleNode {
-    fn abilities(&mut self) -> Capabilities {
-        Capabilities::all()
+    fn abilities(&mut self) -> KernelCapabilities {
+        KernelCapabilities::all()
     }
     fn place(&mut self) -> Result<InterfaceInfo, RequestFailure> {
         Err("nowhere".into())

@@ -121,7 +121,7 @@ fn pure_modules_have_no_side_effects() {
             &expected.iter().map(String::as_str).collect::<Vec<_>>(),
         );
     }
-    assert_findings(rules::purity, "src/measure/src/icmp.rs", text, &[]);
+    assert_findings(rules::purity, "src/measure/src/icmp_prober.rs", text, &[]);
     assert_findings(
         rules::purity,
         "src/a.rs",

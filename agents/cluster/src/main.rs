@@ -15,7 +15,7 @@ fn main() -> ExitCode {
         .file_name()
         .and_then(std::ffi::OsStr::to_str)
     {
-        Some("longhaul-agent") => longhaul_agent::command::command(),
+        Some("longhaul-agent") => longhaul_agent::entry_points::command(),
         Some("longhaul-proxy") => longhaul_dataplane::proxy::command::command(),
         Some("longhaul-service") => longhaul_dataplane::workload::service::command::command(),
         Some("longhaul-manager") => longhaul_manager::command(),

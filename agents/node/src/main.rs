@@ -5,5 +5,5 @@ use std::process::ExitCode;
 
 fn main() -> ExitCode {
     longhaul_core::program::start(env!("LONGHAUL_VERSION"));
-    longhaul_agent::command::command()
+    longhaul_agent::entry_points::command()
 }

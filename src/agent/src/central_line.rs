@@ -6,7 +6,7 @@ use std::os::unix::net::UnixListener;
 use std::path::PathBuf;
 
 use crate::privilege;
-use crate::process::{close_all_but, set_name};
+use crate::process_control::{close_all_but, set_name};
 use longhaul_shaping::Row;
 use longhaul_tc::CentralLine;
 

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use super::handshake::{HandshakeReply, HandshakeRequest, InterfaceOwner};
 use super::interface_lock::{self, HeldLock, SocketPeer};
 use super::join::ask;
-use super::process::Process;
+use super::process_control::ProcessHandle;
 
 /// Timeout for a responsive keeper to clear the node and exit.
 const TIMEOUT: Duration = Duration::from_secs(3);
@@ -121,11 +121,11 @@ fn wait_until_free(held: &HeldLock) -> bool {
 
 /// Returns the processes that have the lock socket with this inode open: the agent's daemon and its
 /// guardian and worker processes.
-fn holders_of(inode: u64) -> Vec<Process> {
+fn holders_of(inode: u64) -> Vec<ProcessHandle> {
     let wanted = format!("socket:[{inode}]");
     let found = longhaul_core::processes::all()
         .filter(|pid| has_open(pid.as_raw(), &wanted))
-        .filter_map(|pid| Process::open(pid).ok());
+        .filter_map(|pid| ProcessHandle::open(pid).ok());
     // Check again after opening the pidfd, as the PID may have been reused.
     found
         .filter(|process| {

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::peer_version::ProtocolRange;
 use super::protocol::read_if;
-use super::version::ProtocolRange;
 
 /// The handshake version that the agent's daemon accepts in every release. A client that needs
 /// another version must first send [`HandshakeRequest::Who`] to query the supported range.

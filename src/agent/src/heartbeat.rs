@@ -2,22 +2,22 @@
 
 use std::time::Duration;
 
-use super::lease::Moment;
+use super::lease::LeaseTime;
 
 const BEATS: u32 = 3;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Heartbeat {
     limit: Duration,
-    heard: Moment,
-    asked: Option<Moment>,
-    last_check: Moment,
+    heard: LeaseTime,
+    asked: Option<LeaseTime>,
+    last_check: LeaseTime,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HeartbeatStatus {
     /// The process is healthy, and need not be checked again until this time.
-    Fine(Moment),
+    Fine(LeaseTime),
     Ask,
     /// The process has been silent for too long and is considered hung.
     Hangs,
@@ -25,7 +25,7 @@ pub enum HeartbeatStatus {
 
 impl Heartbeat {
     /// Starts watching at `now`. The process may be silent for up to `limit`.
-    pub const fn new(limit: Duration, now: Moment) -> Self {
+    pub const fn new(limit: Duration, now: LeaseTime) -> Self {
         Self {
             limit,
             heard: now,
@@ -38,7 +38,7 @@ impl Heartbeat {
         self.limit
     }
 
-    pub const fn silence(&self, now: Moment) -> Duration {
+    pub const fn silence(&self, now: LeaseTime) -> Duration {
         now.saturating_sub(self.heard)
     }
 
@@ -47,12 +47,12 @@ impl Heartbeat {
         self.limit = limit;
     }
 
-    pub fn heard(&mut self, now: Moment) {
+    pub fn heard(&mut self, now: LeaseTime) {
         self.heard = self.heard.max(now);
         self.asked = None;
     }
 
-    pub const fn asked(&mut self, now: Moment) {
+    pub const fn asked(&mut self, now: LeaseTime) {
         if self.asked.is_none() {
             self.asked = Some(now);
         }
@@ -60,7 +60,7 @@ impl Heartbeat {
 
     /// Checks the process. All messages received by `now` must have been recorded with
     /// [`heard`](Self::heard).
-    pub fn check(&mut self, now: Moment) -> HeartbeatStatus {
+    pub fn check(&mut self, now: LeaseTime) -> HeartbeatStatus {
         let beat = self.limit / BEATS;
         let rest = self.limit.saturating_sub(beat);
         // Silence counts only while the watcher runs, so time in which it was suspended is skipped.
@@ -85,7 +85,7 @@ impl Heartbeat {
 
     #[doc(hidden)]
     #[deprecated(since = "0.3.0", note = "renamed to `check`")]
-    pub fn look(&mut self, now: Moment) -> HeartbeatStatus {
+    pub fn look(&mut self, now: LeaseTime) -> HeartbeatStatus {
         self.check(now)
     }
 }
@@ -94,7 +94,7 @@ impl Heartbeat {
 mod tests {
     use super::*;
 
-    const fn at(milliseconds: u64) -> Moment {
+    const fn at(milliseconds: u64) -> LeaseTime {
         Duration::from_millis(milliseconds)
     }
 

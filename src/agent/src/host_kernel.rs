@@ -12,10 +12,10 @@ use crate::protocol::ALL_INTERFACES;
 use crate::session::serve;
 use longhaul_core::units::Delay;
 use longhaul_measure::StopSignal;
-use longhaul_shaping::{Capabilities, Row};
+use longhaul_shaping::{KernelCapabilities, Row};
 use longhaul_tc::netlink::Connection;
 use longhaul_tc::netlink::link::Link;
-use longhaul_tc::netlink::monitor::LinkMonitor;
+use longhaul_tc::netlink::link_monitor::LinkMonitor;
 use longhaul_tc::{self as tc, InterimLine, KernelTc, TcError};
 
 /// The network devices that longhaul creates. Like changes to the impaired interface, changes to
@@ -25,8 +25,8 @@ const OWN_DEVICES: [&str; 2] = ["lh0", "lh1"];
 pub(super) struct LinuxHostKernel {
     interface: String,
     /// The kernel's features, if they were probed in advance.
-    probed: Option<Capabilities>,
-    abilities: Option<Capabilities>,
+    probed: Option<KernelCapabilities>,
+    abilities: Option<KernelCapabilities>,
     monitor: Option<LinkMonitor>,
     /// The interface's index at the last lookup, used to detect a rename.
     index: Option<u32>,

@@ -6,7 +6,9 @@ use std::os::fd::AsRawFd;
 use std::time::Duration;
 
 use super::keeper::HostKernel;
-use super::process::{Process, close_all_but, fork_off, leave_starter, outlast_signals, set_name};
+use super::process_control::{
+    ProcessHandle, close_all_but, fork_off, leave_starter, outlast_signals, set_name,
+};
 use longhaul_shaping::Row;
 use longhaul_tc::TcError;
 
@@ -34,7 +36,7 @@ pub(super) enum InterimProcessError {
 
 /// A handle of the interim process, which delays packets until it is dropped.
 pub(super) struct InterimProcess {
-    process: Process,
+    process: ProcessHandle,
     lifeline: PipeWriter,
     pub(super) longest: Duration,
 }
@@ -50,7 +52,7 @@ impl InterimProcess {
             interim_main(host, row, &status, &until)
         });
         drop((status, until));
-        let process = Process::open(pid?)?;
+        let process = ProcessHandle::open(pid?)?;
         let mut line = String::new();
         BufReader::new(read_status).read_line(&mut line)?;
         if let Ok(nanoseconds) = line.trim_end().parse() {

@@ -10,9 +10,9 @@ use nix::sys::wait::waitpid;
 use super::handshake::{HandshakeReply, HandshakeRequest, PROTOCOL, UnexpectedReply};
 use super::interface_lock::{self, SocketPeer};
 use super::keeper::{AgentDaemon, DaemonConfig, HostKernel};
-use super::lines::{read_only_line, write_json};
+use super::line_io::{read_only_line, write_json};
 use super::privilege;
-use super::process::{close_all_but, fork_off, leave_starter, set_name};
+use super::process_control::{close_all_but, fork_off, leave_starter, set_name};
 
 /// Timeout for connecting to the daemon, in addition to the lease duration (the time after which a
 /// hung daemon is replaced).

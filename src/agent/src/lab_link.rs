@@ -8,7 +8,7 @@ use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
 use crate::central_line::CentralLineAccess;
 use longhaul_core::topology::NodeIndex;
-use longhaul_shaping::{Row, Selector};
+use longhaul_shaping::{PacketSelector, Row};
 use longhaul_tc::line::Neighbour;
 
 /// The IPv4 network of every lab.
@@ -87,11 +87,11 @@ impl LabLink {
             return extended;
         }
         let selectors = row.paths.iter().flat_map(|path| &path.selectors);
-        let taken: BTreeSet<Selector> = selectors
+        let taken: BTreeSet<PacketSelector> = selectors
             .chain(&row.exclusions)
             .map(|selector| selector.canonical())
             .collect();
-        let is_free = |selector: &Selector| !taken.contains(selector);
+        let is_free = |selector: &PacketSelector| !taken.contains(selector);
         // Packets on unimpaired paths stay in the kernel.
         let fixed = self
             .neighbours
@@ -99,11 +99,11 @@ impl LabLink {
             .flat_map(|neighbour| [neighbour.ipv4.into(), neighbour.ipv6.into()]);
         let left_alone = fixed
             .chain(REPORTS)
-            .map(|address| Selector::all(IpNet::from(address)));
+            .map(|address| PacketSelector::all(IpNet::from(address)));
         extended.exclusions.extend(left_alone.filter(is_free));
         extended.local.by_receiver = everything
             .into_iter()
-            .map(Selector::all)
+            .map(PacketSelector::all)
             .filter(is_free)
             .collect();
         extended
@@ -113,7 +113,7 @@ impl LabLink {
 #[cfg(test)]
 mod tests {
     use longhaul_core::units::Delay;
-    use longhaul_shaping::{Downlink, Impairment, Link, Queue, RowPath};
+    use longhaul_shaping::{AccessLink, Downlink, Impairment, QueueConfig, RowPath};
 
     use super::*;
 
@@ -124,7 +124,7 @@ mod tests {
             .collect()
     }
 
-    fn prefixes(selectors: &[Selector]) -> Vec<IpNet> {
+    fn prefixes(selectors: &[PacketSelector]) -> Vec<IpNet> {
         selectors.iter().map(|selector| selector.prefix).collect()
     }
 
@@ -171,9 +171,9 @@ mod tests {
     fn downlink_covers_all_lab_senders() {
         let row = Row {
             downlink: Some(Downlink {
-                link: Link {
+                link: AccessLink {
                     rate: "1mbit".parse().expect("a rate"),
-                    queue: Queue::DEFAULT,
+                    queue: QueueConfig::DEFAULT,
                 },
                 senders: networks(&["10.77.0.2/32", "192.168.1.0/24", "fd4c:48::2/128"]),
             }),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// A point in time, as the duration since a fixed origin.
-pub type Moment = Duration;
+pub type LeaseTime = Duration;
 
 /// Maximum time that delays may outlive their session: one year.
 const MAX_DETACH: Duration = Duration::from_secs(366 * 24 * 3600);
@@ -14,20 +14,20 @@ const MAX_DETACH: Duration = Duration::from_secs(366 * 24 * 3600);
 pub struct LeaseTable {
     sessions: BTreeMap<u64, Lease>,
     /// Time until which the applied delays are kept while no session is open.
-    detached: Option<Moment>,
+    detached: Option<LeaseTime>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
 struct Lease {
     length: Duration,
-    until: Moment,
+    until: LeaseTime,
     /// How long the applied state is kept after this session ends.
     after: Option<Duration>,
 }
 
 impl LeaseTable {
     /// Adds a session, which must renew its lease at least every `length`.
-    pub fn join(&mut self, session: u64, length: Duration, now: Moment) {
+    pub fn join(&mut self, session: u64, length: Duration, now: LeaseTime) {
         let until = now.saturating_add(length);
         self.sessions.insert(
             session,
@@ -39,7 +39,7 @@ impl LeaseTable {
         );
     }
 
-    pub fn renew(&mut self, session: u64, now: Moment) {
+    pub fn renew(&mut self, session: u64, now: LeaseTime) {
         if let Some(lease) = self.sessions.get_mut(&session) {
             lease.until = now.saturating_add(lease.length);
         }
@@ -54,7 +54,7 @@ impl LeaseTable {
         after
     }
 
-    pub fn leave(&mut self, session: u64, now: Moment) {
+    pub fn leave(&mut self, session: u64, now: LeaseTime) {
         let Some(after) = self.sessions.remove(&session).and_then(|lease| lease.after) else {
             return;
         };
@@ -72,7 +72,7 @@ impl LeaseTable {
     }
 
     /// Returns the sessions whose lease has expired.
-    pub fn expired(&self, now: Moment) -> Vec<u64> {
+    pub fn expired(&self, now: LeaseTime) -> Vec<u64> {
         self.sessions
             .iter()
             .filter(|(_, lease)| lease.until <= now)
@@ -80,12 +80,12 @@ impl LeaseTable {
             .collect()
     }
 
-    pub fn wanted(&self, now: Moment) -> bool {
+    pub fn wanted(&self, now: LeaseTime) -> bool {
         !self.sessions.is_empty() || self.detached.is_some_and(|until| until > now)
     }
 
     /// Returns the time at which delays that outlive their session expire, if there are any.
-    pub const fn detached_until(&self) -> Option<Moment> {
+    pub const fn detached_until(&self) -> Option<LeaseTime> {
         self.detached
     }
 
@@ -95,7 +95,7 @@ impl LeaseTable {
         self.sessions.values().map(|lease| lease.length).min()
     }
 
-    pub fn next(&self) -> Option<Moment> {
+    pub fn next(&self) -> Option<LeaseTime> {
         self.sessions
             .values()
             .map(|lease| lease.until)
@@ -109,7 +109,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    const fn at(seconds: u64) -> Moment {
+    const fn at(seconds: u64) -> LeaseTime {
         Duration::from_secs(seconds)
     }
 

@@ -13,13 +13,13 @@ extern crate self as longhaul_agent;
 pub mod awake;
 #[doc(hidden)]
 pub mod central_line;
-pub mod command;
 mod daemon_stop;
-pub mod failure;
+mod daemon_upgrade;
+pub mod entry_points;
 mod handshake;
 pub mod heartbeat;
 #[doc(hidden)]
-pub mod hold;
+pub mod hold_request;
 mod host_kernel;
 pub mod interface_lock;
 mod interim_process;
@@ -29,25 +29,25 @@ mod kernel_node;
 #[doc(hidden)]
 pub mod lab_link;
 pub mod lease;
-pub mod lines;
+pub mod line_io;
 mod multicast_routes;
-pub mod namespace;
+pub mod network_namespace;
 mod orphan_cleanup;
 #[cfg(feature = "cli")]
-pub mod panic;
+pub mod panic_command;
+pub mod peer_version;
+pub mod pod_namespaces;
 pub mod pod_start_gate;
-pub mod pods;
 mod privilege;
 mod prober;
-pub mod process;
+pub mod process_control;
 pub mod protocol;
 mod protocol_range;
 pub mod replay;
-#[doc(hidden)]
-pub mod restarts;
+pub mod request_failure;
 mod row_protocol;
 pub mod session;
 mod session_client;
 pub mod supervised_process;
-mod upgrade;
-pub mod version;
+#[doc(hidden)]
+pub mod worker_restarts;

@@ -13,8 +13,8 @@ use netlink_packet_route::route::{
 use netlink_packet_route::{AddressFamily, RouteNetlinkMessage};
 use nix::poll::{PollFd, PollFlags};
 
-use crate::process::ready;
-use longhaul_tc::netlink::monitor::LinkMonitor;
+use crate::process_control::ready;
+use longhaul_tc::netlink::link_monitor::LinkMonitor;
 use longhaul_tc::netlink::{Connection, NetlinkError, Request, link};
 
 const DESTINATIONS: [(Ipv4Addr, u8); 2] =

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 
-use super::{interface_lock, pods};
+use super::{interface_lock, pod_namespaces};
 use longhaul_tc::netlink::{Connection, link};
 use longhaul_tc::{DEVICE, remove_all};
 
@@ -37,7 +37,7 @@ pub(super) fn run(watch_pods: bool) -> anyhow::Result<Infallible> {
         };
         if watch_pods {
             // A pod may be deleted during the check.
-            let _ = pods::in_each(check).inspect_err(|error| tracing::warn!("{error:#}"));
+            let _ = pod_namespaces::in_each(check).inspect_err(|error| tracing::warn!("{error:#}"));
         } else {
             check(Path::new(""))?;
         }

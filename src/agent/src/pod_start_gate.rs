@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow};
 
-use super::pods;
+use super::pod_namespaces;
 
 /// Abstract name of the socket.
 const NAME: &str = "longhaul/delayed";
@@ -25,7 +25,7 @@ const MESSAGE_INTERVAL: Duration = Duration::from_secs(10);
 /// listener is dropped. The calling thread's network namespace is unchanged.
 pub fn open(address: IpAddr) -> anyhow::Result<UnixListener> {
     let opened = std::thread::spawn(move || {
-        pods::enter(address)?;
+        pod_namespaces::enter(address)?;
         let name = SocketAddr::from_abstract_name(NAME)?;
         UnixListener::bind_addr(&name)
             .context("cannot notify the waiting pod that its network delays are in place")

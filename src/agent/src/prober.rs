@@ -2,8 +2,8 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::failure::RequestFailure;
-use crate::session::{MeasurementInterrupt, MeasurementRunner, SpotChecker};
+use crate::request_failure::RequestFailure;
+use crate::session::{MeasurementInterrupt, MeasurementRunner, SpotCheckFn};
 use longhaul_measure::{IcmpProber, ProbeError, ProbeReport, ProbeRequest, Prober, StopSignal};
 
 /// True if this process is the agent of a lab's node that has never had a queue which its paths
@@ -35,7 +35,7 @@ impl MeasurementRunner for NodeProber {
         self.stop.take_back();
     }
 
-    fn spot_checker(&self) -> Option<SpotChecker> {
+    fn spot_checker(&self) -> Option<SpotCheckFn> {
         Some(|order| {
             let stop = StopSignal::new()
                 .map_err(|error| RequestFailure::from(&ProbeError::Wait(error)))?;

@@ -11,25 +11,25 @@ use std::net::IpAddr;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::failure::RequestFailure;
 use super::protocol_range::ProtocolRange;
+use super::request_failure::RequestFailure;
 use super::row_protocol::row_protocol;
 use longhaul_core::units::Span;
 use longhaul_measure::{
     LargePacketReport, LargePacketRequest, ProbeReport, ProbeRequest, SinkPorts,
 };
 use longhaul_shaping::timeline::{ReplayGap, ReplaySchedule, SwitchRecord};
-use longhaul_shaping::{Backend, BackendChoice, Capabilities, Row, RowChange};
+use longhaul_shaping::{Backend, BackendChoice, KernelCapabilities, Row, RowChange};
 
 #[derive(Debug, Serialize, Deserialize)]
-pub struct RequestLine<T> {
+pub struct RequestMessage<T> {
     /// The request ID, chosen by the client and echoed in the response.
     pub id: u64,
     pub request: T,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub struct ResponseLine<T> {
+pub struct ResponseMessage<T> {
     pub id: u64,
     pub response: T,
 }
@@ -42,11 +42,11 @@ pub(super) fn read_if<T: DeserializeOwned>(line: &[u8], prefix: &[u8]) -> Option
 
 /// A protocol message that cancels an earlier request. The message itself gets no response.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct CancelLine {
+pub struct CancelMessage {
     pub cancel: u64,
 }
 
-impl CancelLine {
+impl CancelMessage {
     /// Parses a line, or returns `None` if it is not a cancel line.
     pub fn read(line: impl AsRef<[u8]>) -> Option<Self> {
         read_if(line.as_ref(), br#"{"cancel":"#)
@@ -62,12 +62,12 @@ pub fn is_alive(line: impl AsRef<[u8]>) -> bool {
 
 /// A ping from the agent's supervisor. The agent echoes it immediately, even during a long request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct HeartbeatLine {
+pub struct HeartbeatMessage {
     /// A number chosen by the supervisor.
     pub beat: u64,
 }
 
-impl HeartbeatLine {
+impl HeartbeatMessage {
     /// Parses a line, or returns `None` if it is not a ping.
     pub fn read(line: impl AsRef<[u8]>) -> Option<Self> {
         read_if(line.as_ref(), br#"{"beat":"#)
@@ -78,7 +78,7 @@ impl HeartbeatLine {
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Request {
     /// Requests the agent's version, addresses and capabilities. Sent only by clients of
-    /// [`FIRST_RELEASE`](super::version::FIRST_RELEASE), which expect their own version in the
+    /// [`FIRST_RELEASE`](super::peer_version::FIRST_RELEASE), which expect their own version in the
     /// response.
     Hello,
     /// Equivalent to [`Request::Hello`], but sent by later versions.
@@ -192,7 +192,7 @@ pub enum Response {
         version: String,
         #[serde(default)]
         protocols: ProtocolRange,
-        abilities: Box<Capabilities>,
+        abilities: Box<KernelCapabilities>,
         /// The kernel's boot ID. Agents with the same one share a clock.
         boot: String,
         /// The agent's time, in nanoseconds since the Unix epoch.

@@ -14,12 +14,12 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, SystemTime};
 
-use super::failure::RequestFailure;
 use super::protocol::{ReplayPhase, ReplayProgress, ReplayRequest, ReplayResumption, ReplayState};
+use super::request_failure::RequestFailure;
 use longhaul_core::units::Span;
 use longhaul_network::intended::{ReplayRules, RuleError};
 use longhaul_shaping::Row;
-use longhaul_shaping::timeline::{ReplayGap, Switch, SwitchRecord};
+use longhaul_shaping::timeline::{ReplayGap, StepSwitch, SwitchRecord};
 
 /// How long in advance a step is prepared. This is several times as long as preparing a thousand
 /// paths takes.
@@ -61,7 +61,7 @@ pub struct Replay {
     /// True if the replay was started by this agent and has not been stopped.
     is_running: bool,
     thread: Option<JoinHandle<()>>,
-    shared: Arc<SharedState>,
+    shared: Arc<SharedReplayState>,
 }
 
 /// A timeline with its start time.
@@ -84,7 +84,7 @@ struct TimelinePosition {
 
 /// State shared between the replay thread and the session.
 #[derive(Default)]
-struct SharedState {
+struct SharedReplayState {
     progress: Mutex<ReplayLog>,
     changed: Condvar,
 }
@@ -149,11 +149,11 @@ impl StartedTimeline {
         self.start_ns.saturating_add(at.as_nanos())
     }
 
-    fn switches(&self, first: u64) -> impl Iterator<Item = Switch> {
+    fn switches(&self, first: u64) -> impl Iterator<Item = StepSwitch> {
         self.order.pace.switches_from(self.instants.clone(), first)
     }
 
-    fn stamp(&self, switch: Switch) -> SwitchRecord {
+    fn stamp(&self, switch: StepSwitch) -> SwitchRecord {
         SwitchRecord {
             number: switch.number,
             step: switch.step,
@@ -163,7 +163,7 @@ impl StartedTimeline {
     }
 
     /// Returns the record of a step change that was skipped for the reason `why`.
-    fn skipped(&self, switch: Switch, why: &str) -> SwitchRecord {
+    fn skipped(&self, switch: StepSwitch, why: &str) -> SwitchRecord {
         let now = now_ns();
         SwitchRecord {
             begun_ns: now,
@@ -253,9 +253,9 @@ impl Replay {
             gap.until_ns.get_or_insert_with(now_ns);
         }
         progress.gaps = gaps;
-        self.shared = Arc::new(SharedState {
+        self.shared = Arc::new(SharedReplayState {
             progress: Mutex::new(progress),
-            ..SharedState::default()
+            ..SharedReplayState::default()
         });
         let position = TimelinePosition {
             number: latest,
@@ -378,7 +378,7 @@ impl ReplayLog {
     }
 }
 
-impl SharedState {
+impl SharedReplayState {
     /// Waits until `at_ns` on the real-time clock. Returns `false` if the replay was stopped
     /// meanwhile.
     fn wait_until(&self, at_ns: u64) -> bool {
@@ -402,7 +402,7 @@ fn run<S: ImpairmentSwitcher>(
     schedule: &StartedTimeline,
     position: TimelinePosition,
     node: &Mutex<S>,
-    shared: &SharedState,
+    shared: &SharedReplayState,
 ) {
     let TimelinePosition {
         number,
@@ -456,9 +456,9 @@ mod tests {
 
     use super::super::protocol::ReplayStep;
     use super::*;
-    use crate::failure::FailureCode;
+    use crate::request_failure::FailureCode;
     use longhaul_core::units::Delay;
-    use longhaul_shaping::timeline::{Repeat, ReplaySchedule};
+    use longhaul_shaping::timeline::{RepeatCount, ReplaySchedule};
     use longhaul_shaping::{BackendChoice, Impairment, RowChange, RowPath};
 
     /// A fake node that reports every set of impairments it applies, and fails on a delay of 13 ms.
@@ -523,7 +523,7 @@ mod tests {
     fn failed_step_does_not_delay_later_steps() {
         let pace = ReplaySchedule {
             length: Some(Span::from_millis(90)),
-            repeat: Repeat::Times(2),
+            repeat: RepeatCount::Times(2),
             until: None,
         };
         let mut replay = Replay::default();
@@ -568,7 +568,7 @@ mod tests {
     fn no_steps_are_applied_after_stop() {
         let pace = ReplaySchedule {
             length: Some(Span::from_millis(20)),
-            repeat: Repeat::Forever,
+            repeat: RepeatCount::Forever,
             until: None,
         };
         let mut replay = Replay::default();

@@ -1,7 +1,7 @@
 //! The protocol version that the settings of a row require. Performs no I/O.
 
 use longhaul_core::units::Rate;
-use longhaul_shaping::{Impairment, Queue, Row, Service};
+use longhaul_shaping::{Impairment, ProtocolPorts, QueueConfig, Row};
 
 /// The lowest downlink rate before protocol 7.
 const MIN_BUCKET_RATE: Rate = Rate::from_bits_per_second(8_000);
@@ -17,7 +17,7 @@ pub(crate) fn row_protocol(row: &Row) -> u32 {
         }
     });
     let has_one_sided_port = row.paths.iter().flat_map(|path| &path.selectors).chain(&row.exclusions)
-        .any(|selector| matches!(selector.service, Service::Port(_, ports) if ports.side().is_some()));
+        .any(|selector| matches!(selector.service, ProtocolPorts::Port(_, ports) if ports.side().is_some()));
     row.paths
         .iter()
         .map(|path| path_protocol(&path.impairment))
@@ -47,7 +47,7 @@ fn path_protocol(path: &Impairment) -> u32 {
     } else if path.keep_order
         || path.per_packet
         || path.deliveries.is_some()
-        || queues.any(Queue::is_managed)
+        || queues.any(QueueConfig::is_managed)
     {
         6
     } else if path.is_per_packet() {
@@ -61,7 +61,7 @@ fn path_protocol(path: &Impairment) -> u32 {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use longhaul_shaping::{Downlink, Link, RowPath};
+    use longhaul_shaping::{AccessLink, Downlink, RowPath};
 
     #[test]
     fn each_setting_requires_the_protocol_that_introduced_it() {
@@ -78,7 +78,7 @@ mod tests {
             assert_eq!(row_protocol(&row), protocol, "{row:?}");
         }
         for (queue, protocol) in [("5ms", 5), ("fq_codel", 7)] {
-            let link = Link {
+            let link = AccessLink {
                 rate: "1mbit".parse().unwrap(),
                 queue: queue.parse().unwrap(),
             };

@@ -5,21 +5,22 @@ use std::collections::BTreeSet;
 use std::io::{self, BufRead, Write};
 use std::sync::{Arc, Mutex, mpsc};
 
-use super::failure::RequestFailure;
-use super::lines::{InputLine, MAX_LINE, TOO_LONG, read_line, write_json};
+use super::line_io::{InputLine, MAX_LINE, TOO_LONG, read_line, write_json};
+use super::peer_version::{FIRST_RELEASE, ProtocolRange};
 use super::protocol::{
-    ApplyOutcome, CancelLine, HeartbeatLine, InterfaceInfo, NodeStatus, ReplayRequest,
-    ReplayResumption, ReplayState, Request, RequestLine, Response, ResponseLine, RowDiff, is_alive,
+    ApplyOutcome, CancelMessage, HeartbeatMessage, InterfaceInfo, NodeStatus, ReplayRequest,
+    ReplayResumption, ReplayState, Request, RequestMessage, Response, ResponseMessage, RowDiff,
+    is_alive,
 };
 use super::replay::{lock, now_ns};
-use super::version::{FIRST_RELEASE, ProtocolRange};
+use super::request_failure::RequestFailure;
 use longhaul_core::sanitize::excerpt;
 use longhaul_core::units::Span;
-use longhaul_measure::{ProbeReport, ProbeRequest, Sink, send_large};
-use longhaul_shaping::{BackendChoice, Capabilities, Row};
+use longhaul_measure::{PacketSink, ProbeReport, ProbeRequest, send_large};
+use longhaul_shaping::{BackendChoice, KernelCapabilities, Row};
 
 pub trait NodeControl {
-    fn abilities(&mut self) -> Capabilities;
+    fn abilities(&mut self) -> KernelCapabilities;
     fn place(&mut self) -> Result<InterfaceInfo, RequestFailure>;
     /// Replaces the node's current impairments with `row`.
     fn apply(&mut self, row: &Row, backend: BackendChoice) -> Result<ApplyOutcome, RequestFailure>;
@@ -46,12 +47,12 @@ pub trait MeasurementRunner: Send + 'static {
     fn resume(&mut self);
     /// Returns a prober that can run during a measurement. Without one, spot checks are queued.
     #[doc(hidden)]
-    fn spot_checker(&self) -> Option<SpotChecker> {
+    fn spot_checker(&self) -> Option<SpotCheckFn> {
         None
     }
 }
 
-pub(crate) type SpotChecker = fn(&ProbeRequest) -> Result<ProbeReport, RequestFailure>;
+pub(crate) type SpotCheckFn = fn(&ProbeRequest) -> Result<ProbeReport, RequestFailure>;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MeasurementInterrupt {
@@ -107,7 +108,7 @@ fn thread(name: &str, stack: usize) -> std::thread::Builder {
 struct Session<W, I> {
     output: Mutex<W>,
     probing: Mutex<ProbeTracker>,
-    spot_checker: Option<SpotChecker>,
+    spot_checker: Option<SpotCheckFn>,
     interrupt: I,
 }
 
@@ -117,7 +118,7 @@ type MeasurementTask = (u64, Option<ProbeRequest>);
 
 impl<W: Write + Send + 'static, I: Fn(MeasurementInterrupt) + Send + Sync + 'static> Session<W, I> {
     fn answer(&self, id: u64, response: Response) -> io::Result<()> {
-        write_json(&mut *lock(&self.output), &ResponseLine { id, response })
+        write_json(&mut *lock(&self.output), &ResponseMessage { id, response })
     }
 
     /// Reads the input, handles cancellations and pings, and queues all other requests.
@@ -133,9 +134,9 @@ impl<W: Write + Send + 'static, I: Fn(MeasurementInterrupt) + Send + Sync + 'sta
                     continue;
                 }
             };
-            if let Some(line) = CancelLine::read(&line) {
+            if let Some(line) = CancelMessage::read(&line) {
                 lock(&self.probing).cancel(line.cancel, &self.interrupt);
-            } else if let Some(beat) = HeartbeatLine::read(&line) {
+            } else if let Some(beat) = HeartbeatMessage::read(&line) {
                 let _ = write_json(&mut *lock(&self.output), &beat);
             } else if !is_alive(&line) && requests.send(line).is_err() {
                 break;
@@ -154,7 +155,7 @@ impl<W: Write + Send + 'static, I: Fn(MeasurementInterrupt) + Send + Sync + 'sta
         let mut sink = None;
         for line in requests {
             let _span = tracing::debug_span!("request", line = %excerpt(&line)).entered();
-            let (id, request) = match serde_json::from_str::<RequestLine<Request>>(&line) {
+            let (id, request) = match serde_json::from_str::<RequestMessage<Request>>(&line) {
                 Ok(line) => (line.id, line.request),
                 Err(error) => {
                     let failure = RequestFailure::unknown_request(error);
@@ -191,7 +192,7 @@ impl<W: Write + Send + 'static, I: Fn(MeasurementInterrupt) + Send + Sync + 'sta
                     Response::ProbeFinishes
                 }
                 Request::OpenSink { address, lifetime } => {
-                    let opened = Sink::open(address, lifetime.min(MAX_SINK_LIFETIME));
+                    let opened = PacketSink::open(address, lifetime.min(MAX_SINK_LIFETIME));
                     let response = match &opened {
                         Ok(sink) => Response::SinkOpen(sink.ports()),
                         Err(error) => {
@@ -308,7 +309,7 @@ impl ProbeTracker {
 /// Returns the ID of a request that cannot be parsed fully, so that its client still gets a
 /// response.
 fn request_id(line: &str) -> u64 {
-    serde_json::from_str::<RequestLine<serde_json::Value>>(line).map_or(0, |line| line.id)
+    serde_json::from_str::<RequestMessage<serde_json::Value>>(line).map_or(0, |line| line.id)
 }
 
 /// Extracts the request ID from the beginning of a line.
@@ -420,14 +421,14 @@ mod tests {
             probes: 1,
             warm_up: 0,
             interval: Span::ZERO,
-            pattern: longhaul_measure::Pattern::Rounds,
+            pattern: longhaul_measure::ProbePattern::Rounds,
             start_realtime_ns: 0,
             grace: Span::ZERO,
         }
     }
 
     fn ask(output: &mut impl Write, id: u64, request: Request) {
-        write_json(output, &RequestLine { id, request }).unwrap();
+        write_json(output, &RequestMessage { id, request }).unwrap();
     }
 
     type End = std::thread::JoinHandle<()>;
@@ -464,7 +465,7 @@ mod tests {
         started.recv().unwrap();
         // The first measurement is running, and the second is queued.
         for cancel in [2, 1] {
-            write_json(&mut write, &CancelLine { cancel }).unwrap();
+            write_json(&mut write, &CancelMessage { cancel }).unwrap();
         }
         ask(&mut write, 3, Request::Clear);
         ask(&mut write, 4, Request::Probe(order()));

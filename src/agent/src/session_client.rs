@@ -20,10 +20,10 @@ use super::handshake::CloseMessage;
 use super::interface_lock::SocketPeer;
 use super::join::join;
 use super::keeper::{DaemonConfig, HostKernel};
-use super::lines::{LineStream, write_json};
-use super::process::ready;
-use super::protocol::{HeartbeatLine, Response, ResponseLine, is_alive};
-use super::{awake, pods, upgrade};
+use super::line_io::{LineStream, write_json};
+use super::process_control::ready;
+use super::protocol::{HeartbeatMessage, Response, ResponseMessage, is_alive};
+use super::{awake, daemon_upgrade, pod_namespaces};
 
 /// Interval between checks that the pod still exists.
 const POD_CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -52,7 +52,7 @@ pub(crate) fn run(
 ) -> io::Result<i32> {
     let input = File::from(input);
     if options.renew
-        && let Err(error) = upgrade::renew(config, host)
+        && let Err(error) = daemon_upgrade::renew(config, host)
     {
         return refuse(&error.to_string(), &input, output);
     }
@@ -144,7 +144,7 @@ fn relay(
             ));
         }
         let ready = ready(files, pod.map_or(Duration::MAX, |_| POD_CHECK_INTERVAL))?;
-        if pod.is_some_and(pods::is_gone) {
+        if pod.is_some_and(pod_namespaces::is_gone) {
             close_reason = Some(POD_ENDED.to_owned());
             break;
         }
@@ -243,7 +243,7 @@ fn refuse(why: &str, input: &File, output: &mut dyn Write) -> io::Result<i32> {
             return Ok(2);
         }
         for line in unanswered.record(&bytes) {
-            if let Some(beat) = HeartbeatLine::read(&line) {
+            if let Some(beat) = HeartbeatMessage::read(&line) {
                 write_json(output, &beat)?;
             } else if !is_alive(&line) {
                 fail(line_id(&line).unwrap_or_default(), why, output)?;
@@ -254,7 +254,7 @@ fn refuse(why: &str, input: &File, output: &mut dyn Write) -> io::Result<i32> {
 
 fn fail(id: u64, why: &str, output: &mut dyn Write) -> io::Result<()> {
     let response = Response::Failed(why.into());
-    write_json(output, &ResponseLine { id, response })
+    write_json(output, &ResponseMessage { id, response })
 }
 
 #[cfg(test)]

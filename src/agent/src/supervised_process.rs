@@ -5,13 +5,13 @@ use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
 use super::heartbeat::{Heartbeat, HeartbeatStatus};
-use super::lease::Moment;
-use super::lines::LineStream;
-use super::process::Process;
-use super::protocol::HeartbeatLine;
+use super::lease::LeaseTime;
+use super::line_io::LineStream;
+use super::process_control::ProcessHandle;
+use super::protocol::HeartbeatMessage;
 
 pub struct SupervisedProcess {
-    pub process: Process,
+    pub process: ProcessHandle,
     pub lines: LineStream,
     pub heartbeat: Heartbeat,
 }
@@ -20,10 +20,10 @@ impl SupervisedProcess {
     /// Supervises the process at the other end of `stream`. `start` is the timeout for its first
     /// message.
     pub fn new(
-        process: Process,
+        process: ProcessHandle,
         stream: UnixStream,
         start: Duration,
-        now: Moment,
+        now: LeaseTime,
     ) -> io::Result<Self> {
         Ok(Self {
             process,
@@ -34,7 +34,7 @@ impl SupervisedProcess {
 
     /// Returns the received lines, and whether the connection has ended. After the first line, the
     /// process may be silent for `limit`.
-    pub fn read(&mut self, now: Moment, limit: Duration) -> (Vec<Vec<u8>>, bool) {
+    pub fn read(&mut self, now: LeaseTime, limit: Duration) -> (Vec<Vec<u8>>, bool) {
         let written = self.lines.flush();
         let (lines, end) = self.lines.read_lines();
         if !lines.is_empty() {
@@ -46,12 +46,12 @@ impl SupervisedProcess {
 
     /// Returns `true` if the process is hung. Sends it the ping `beat` if it has been silent for a
     /// while.
-    pub fn hangs(&mut self, now: Moment, beat: u64) -> bool {
+    pub fn hangs(&mut self, now: LeaseTime, beat: u64) -> bool {
         let finding = self.heartbeat.check(now);
         if finding == HeartbeatStatus::Ask {
             self.heartbeat.asked(now);
             // A write error is detected later, when the connection closes.
-            let _ = self.lines.write_json(&HeartbeatLine { beat });
+            let _ = self.lines.write_json(&HeartbeatMessage { beat });
         }
         finding == HeartbeatStatus::Hangs
     }

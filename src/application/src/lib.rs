@@ -1,12 +1,12 @@
 //! Application models: services, their demands and traffic, and the call trees of requests.
 //! Performs no I/O.
 
-mod calls;
-mod document;
-mod graph;
+mod call_tree_builder;
+mod graph_document;
 mod mubench;
-mod requests;
+mod request_kind;
+mod service_graph;
 
-pub use document::GraphError;
-pub use graph::{GraphService, KILOBYTE, ServiceGraph};
-pub use requests::{Call, RequestKind};
+pub use graph_document::GraphError;
+pub use request_kind::{RequestKind, ServiceCall};
+pub use service_graph::{GraphService, KILOBYTE, ServiceGraph};

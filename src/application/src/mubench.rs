@@ -14,8 +14,8 @@ use longhaul_core::units::scaled_decimal;
 use longhaul_core::yaml::{self, Located, OrderedMap, YamlLocation};
 use longhaul_policies::placement::problem::{Edge, MAX_SERVICES};
 
-use super::graph::{GraphService, KILOBYTE, ServiceGraph};
-use super::requests::{Call, MAX_CALLS, RequestKind, check_name};
+use super::request_kind::{MAX_CALLS, RequestKind, ServiceCall, check_name};
+use super::service_graph::{GraphService, KILOBYTE, ServiceGraph};
 
 type LocatedError = (YamlLocation, String);
 
@@ -241,7 +241,7 @@ impl WorkModelReader<'_> {
     fn call(
         &self,
         to: usize,
-        calls: &mut Vec<Call>,
+        calls: &mut Vec<ServiceCall>,
         open: &mut Vec<usize>,
     ) -> Result<usize, LocatedError> {
         let work = self.works[to];
@@ -253,7 +253,7 @@ impl WorkModelReader<'_> {
             let message = format!("a request may cause at most {MAX_CALLS} calls");
             return Err((work.spot, message));
         }
-        calls.push(Call {
+        calls.push(ServiceCall {
             to,
             request_bytes: 0,
             response_bytes: self.sizes[to],

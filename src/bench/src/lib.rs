@@ -4,14 +4,14 @@ mod files;
 mod inject;
 mod lab;
 mod place;
-mod print;
 mod proxy;
+mod result_output;
 mod results;
-mod run;
+mod runner;
 mod setup;
 mod sim;
 mod stopwatch;
-mod traffic;
+mod udp_traffic;
 mod virtual_time;
 
 use std::io::Write;
@@ -40,13 +40,13 @@ enum BenchCommand {
     Virtual(virtual_time::VirtualBenchArgs),
     /// Send or receive a stream of small packets, for use inside nodes.
     #[command(hide = true)]
-    Traffic(traffic::TrafficArgs),
+    Traffic(udp_traffic::TrafficArgs),
     /// Time other programs, for use inside nodes.
     #[command(hide = true)]
     Stopwatch(stopwatch::StopwatchArgs),
     /// Measure the CPU time and memory of one longhaul command.
     #[command(hide = true)]
-    Usage(files::UsageArgs),
+    Usage(files::MeasuredCommandArgs),
 }
 
 pub fn run(args: &BenchArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
@@ -60,6 +60,6 @@ pub fn run(args: &BenchArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
         BenchCommand::Virtual(args) => virtual_time::run(args, out),
         BenchCommand::Stopwatch(args) => stopwatch::run(args, out).map(|()| ExitCode::SUCCESS),
         BenchCommand::Usage(args) => files::run_usage(args, out).map(|()| ExitCode::SUCCESS),
-        BenchCommand::Traffic(args) => traffic::run(args, out).map(|()| ExitCode::SUCCESS),
+        BenchCommand::Traffic(args) => udp_traffic::run(args, out).map(|()| ExitCode::SUCCESS),
     }
 }

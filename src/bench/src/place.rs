@@ -9,8 +9,8 @@ use clap::Args;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
-use super::results::{BaselineComparison, ResultRow, Unit};
-use super::run::{BenchOptions, BenchRun};
+use super::results::{BaselineComparison, ResultRow, ResultUnit};
+use super::runner::{BenchOptions, BenchRun};
 use longhaul_console::progress::Progress;
 use longhaul_formats::{ReadOptions, parse};
 use longhaul_policies::parameters::{Given, Parameters};
@@ -207,11 +207,11 @@ fn measure_size(
     effort_factor: u64,
     problem: impl Fn(u64) -> anyhow::Result<Problem>,
 ) -> anyhow::Result<Vec<ResultRow>> {
-    let mut time = ResultRow::new(size.name, "time", Unit::Millis)
+    let mut time = ResultRow::new(size.name, "time", ResultUnit::Millis)
         .with_label("search time")
         .beside(BaselineComparison::Speedup, [])
         .at_most(size.target_ms);
-    let mut quality = ResultRow::new(size.name, "cost above the best known", Unit::Percent)
+    let mut quality = ResultRow::new(size.name, "cost above the best known", ResultUnit::Percent)
         .with_label("cost above the best known placement")
         .beside(BaselineComparison::Difference, []);
     if let Some(max_excess_percent) = size.max_excess_percent {
@@ -250,7 +250,7 @@ fn measure_size(
 /// Measures the running time of TraDE's greedy algorithm, for comparison with the time that its
 /// paper reports.
 fn measure_mapper(example: &Problem, repeat: u64) -> anyhow::Result<Vec<ResultRow>> {
-    let mut time = ResultRow::new(EXAMPLE.name, "time of TraDE's mapper", Unit::Millis)
+    let mut time = ResultRow::new(EXAMPLE.name, "time of TraDE's mapper", ResultUnit::Millis)
         .with_label("run time of TraDE's greedy algorithm (`pga`)")
         .at_most(EXAMPLE.target_ms);
     for seed in 1..=repeat {
@@ -268,10 +268,10 @@ fn measure_unlimited(example: &Problem, repeat: u64) -> anyhow::Result<Vec<Resul
         exact.proven,
         "the exact solver did not prove an optimal placement for the example"
     );
-    let mut time = ResultRow::new(EXAMPLE.name, "time without a limit", Unit::Millis)
+    let mut time = ResultRow::new(EXAMPLE.name, "time without a limit", ResultUnit::Millis)
         .with_label("search time without a time limit");
     let what = "cost above the optimum without a limit";
-    let mut above = ResultRow::new(EXAMPLE.name, what, Unit::Percent)
+    let mut above = ResultRow::new(EXAMPLE.name, what, ResultUnit::Percent)
         .with_label("cost above the optimum without a time limit")
         .at_most(1.0);
     for seed in 1..=repeat {
@@ -309,7 +309,7 @@ fn measure_optimality(count: u64) -> anyhow::Result<Vec<ResultRow>> {
         }
     }
     let what = format!("most above the optimum, {} proved of {count}", above.len());
-    let row = ResultRow::new("up to 15 x 5", what, Unit::Percent)
+    let row = ResultRow::new("up to 15 x 5", what, ResultUnit::Percent)
         .with_label(format!(
             "worst cost above the optimum (known in {} of {count} cases)",
             above.len()

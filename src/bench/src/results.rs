@@ -6,7 +6,7 @@ use serde::Serialize;
 use longhaul_measure::median_interval;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-pub(super) enum Unit {
+pub(super) enum ResultUnit {
     #[serde(rename = "ns")]
     Nanos,
     #[serde(rename = "us")]
@@ -51,7 +51,7 @@ pub(super) enum Unit {
     Times,
 }
 
-impl Unit {
+impl ResultUnit {
     pub(super) fn name(self) -> &'static str {
         match self {
             Self::Nanos => "ns",
@@ -140,14 +140,14 @@ pub(super) enum TargetQuantity {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
-pub(super) struct Target {
+pub(super) struct PerformanceTarget {
     pub(super) bound: TargetDirection,
     /// The threshold, in the row's unit, or as a ratio or difference to the baseline.
     pub(super) value: f64,
     pub(super) of: TargetQuantity,
 }
 
-impl Target {
+impl PerformanceTarget {
     fn is_reached(self, value: f64) -> bool {
         match self.bound {
             TargetDirection::AtMost => value <= self.value,
@@ -177,19 +177,23 @@ pub(super) struct ResultRow {
     pub(super) heading: Option<String>,
     /// Text that the table shows instead of `what`.
     pub(super) label: Option<String>,
-    pub(super) unit: Unit,
+    pub(super) unit: ResultUnit,
     pub(super) longhaul: Vec<f64>,
     /// Baseline results: the same measurement without longhaul or with another program. May be
     /// empty.
     pub(super) plain: Vec<f64>,
     pub(super) relation: BaselineComparison,
-    pub(super) target: Option<Target>,
+    pub(super) target: Option<PerformanceTarget>,
     /// The reason why the row has no values, if it has none.
     pub(super) problem: Option<String>,
 }
 
 impl ResultRow {
-    pub(super) fn new(measurement: impl Into<String>, what: impl Into<String>, unit: Unit) -> Self {
+    pub(super) fn new(
+        measurement: impl Into<String>,
+        what: impl Into<String>,
+        unit: ResultUnit,
+    ) -> Self {
         Self {
             measurement: measurement.into(),
             what: what.into(),
@@ -213,7 +217,7 @@ impl ResultRow {
         Self {
             problem: Some(problem.into()),
             // The unit is never shown without values.
-            ..Self::new(measurement, what, Unit::Packets)
+            ..Self::new(measurement, what, ResultUnit::Packets)
         }
     }
 
@@ -273,7 +277,7 @@ impl ResultRow {
 
     fn with_target(self, bound: TargetDirection, value: f64, of: TargetQuantity) -> Self {
         Self {
-            target: Some(Target { bound, value, of }),
+            target: Some(PerformanceTarget { bound, value, of }),
             ..self
         }
     }
@@ -361,7 +365,7 @@ mod tests {
     use super::*;
 
     fn row(relation: BaselineComparison, longhaul: &[f64], plain: &[f64]) -> ResultRow {
-        ResultRow::new("x", "y", Unit::Gigabits)
+        ResultRow::new("x", "y", ResultUnit::Gigabits)
             .with_values(longhaul.to_vec())
             .beside(relation, plain.to_vec())
     }

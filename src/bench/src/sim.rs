@@ -10,8 +10,8 @@ use nix::sys::time::TimeValLike;
 use nix::time::{ClockId, clock_gettime};
 use rand::Rng;
 
-use super::results::{ResultRow, Unit};
-use super::run::{BenchOptions, BenchRun};
+use super::results::{ResultRow, ResultUnit};
+use super::runner::{BenchOptions, BenchRun};
 use longhaul_console::progress::Progress;
 use longhaul_core::units::{Moment, Span};
 use longhaul_experiment::plan::{Plan, PlanError, Trial};
@@ -78,10 +78,14 @@ fn queue(repeat: u32, progress: &Progress) -> Vec<ResultRow> {
     WAITING
         .map(|waiting| {
             progress.set_step(&format!("queue of {waiting} events"));
-            ResultRow::new("queue", format!("{waiting} waiting"), Unit::MegaEvents)
-                .with_label(format!("{waiting} pending events"))
-                .with_values((0..repeat).map(|repetition| hold(waiting, events, repetition)))
-                .at_least(TARGET)
+            ResultRow::new(
+                "queue",
+                format!("{waiting} waiting"),
+                ResultUnit::MegaEvents,
+            )
+            .with_label(format!("{waiting} pending events"))
+            .with_values((0..repeat).map(|repetition| hold(waiting, events, repetition)))
+            .at_least(TARGET)
         })
         .into()
 }
@@ -123,7 +127,7 @@ fn strategies(
     let mut rows = Vec::new();
     for trial in trials {
         let strategy = &trial.strategy.name;
-        let mut row = ResultRow::new(name, strategy.clone(), Unit::MegaEvents);
+        let mut row = ResultRow::new(name, strategy.clone(), ResultUnit::MegaEvents);
         // Round robin costs almost nothing, so this row measures the engine itself.
         if trial.strategy.policy.name == "round-robin" {
             row = row.at_least(TARGET);

@@ -8,7 +8,7 @@ use anyhow::Context;
 use clap::Args;
 use serde::{Deserialize, Serialize};
 
-use super::setup::programs::output;
+use super::setup::node_commands::output;
 
 /// Programs to time.
 #[derive(Debug, Args)]

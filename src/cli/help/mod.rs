@@ -1,9 +1,9 @@
 //! Help layout: common options first, the others under headings, and prose wrapped to the terminal.
 
-mod hints;
-mod layout;
+mod command_hints;
 #[cfg(test)]
-mod reference;
+mod command_reference;
+mod layout;
 
 use std::ffi::OsString;
 use std::fmt::Write as _;
@@ -14,7 +14,7 @@ use clap::error::ErrorKind;
 use clap::{Arg, ArgAction, Command, CommandFactory};
 
 use super::Cli;
-pub(super) use hints::with_hint;
+pub(super) use command_hints::with_hint;
 use layout::{COMMON, GROUPS, HEADINGS, RARE};
 
 /// Maximum number of examples that `-h` shows.

@@ -10,13 +10,13 @@ use serde_json::{Value, json};
 
 use super::KubeArgs;
 use crate::cli::exit_codes::yes_or_no;
-use crate::cli::json::JsonReportArgs;
-use crate::cli::print::{self, to_json};
+use crate::cli::json_option::JsonReportArgs;
+use crate::cli::output_helpers::{self, to_json};
 use longhaul_core::formats;
 use longhaul_core::storage;
 use longhaul_core::units::Rtt;
 use longhaul_formats::csv::{CsvOptions, to_csv};
-use longhaul_kubernetes::{Latencies, PathRtt, latencies};
+use longhaul_kubernetes::{ClusterLatencies, PathRtt, latencies};
 use longhaul_matrix::DelayMatrix;
 
 /// Maximum number of paths in the table. If there are more, the longest round trips are shown.
@@ -92,14 +92,14 @@ impl KubeArgs {
     }
 }
 
-fn exit_code(found: &Latencies) -> ExitCode {
+fn exit_code(found: &ClusterLatencies) -> ExitCode {
     let is_complete =
         found.matrix.is_some() && found.missing.is_empty() && silent_paths(found).next().is_none();
     yes_or_no(is_complete)
 }
 
 /// Returns the paths that lost all probes.
-fn silent_paths(found: &Latencies) -> impl Iterator<Item = &PathRtt> {
+fn silent_paths(found: &ClusterLatencies) -> impl Iterator<Item = &PathRtt> {
     found.rounds.iter().filter(|round| round.p50.is_none())
 }
 
@@ -116,7 +116,7 @@ fn table(rounds: &[PathRtt]) -> String {
         shown.sort_by_key(|round| std::cmp::Reverse(round.p50));
         shown.truncate(SHOWN_PATHS);
     }
-    let mut table = print::table(["FROM", "TO", "RTT P50 MS", "P99 MS", "LOST"]);
+    let mut table = output_helpers::table(["FROM", "TO", "RTT P50 MS", "P99 MS", "LOST"]);
     for round in shown {
         table.add_row([
             &round.from,
@@ -135,7 +135,7 @@ fn table(rounds: &[PathRtt]) -> String {
     format!("{}\n{rest}", table.trim_fmt())
 }
 
-fn summary(found: &Latencies) -> String {
+fn summary(found: &ClusterLatencies) -> String {
     let nodes = found.matrix.as_ref().map_or(0, DelayMatrix::len);
     let since = found
         .since
@@ -164,7 +164,7 @@ fn summary(found: &Latencies) -> String {
     )
 }
 
-fn document(found: &Latencies) -> Value {
+fn document(found: &ClusterLatencies) -> Value {
     let paths: Vec<Value> = found
         .rounds
         .iter()

@@ -8,9 +8,9 @@ use clap::Args;
 
 use super::SplitRtt;
 use super::external_formats;
-use super::files::{Target, shown};
-use super::notes::noted;
-use longhaul_core::storage::overwrite::CONVERTED;
+use super::input_notes::noted;
+use super::input_output::{MatrixOutputArgs, shown};
+use longhaul_core::storage::overwrite_policy::CONVERTED;
 use longhaul_formats::{DelayUnit, FormatReader, NamedFormat, ReadOptions};
 
 /// Convert a matrix to another format, unit or layout
@@ -48,7 +48,7 @@ pub(super) struct ConvertArgs {
     #[arg(long)]
     ignore_unsupported: bool,
     #[command(flatten)]
-    target: Target,
+    target: MatrixOutputArgs,
 }
 
 pub(super) fn run(args: &ConvertArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {

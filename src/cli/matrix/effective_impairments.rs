@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use longhaul_network::intended::IntendedNetwork;
-use longhaul_shaping::PathIntent;
+use longhaul_shaping::PathImpairments;
 use longhaul_testbed::judgement::shared_link_lines;
 
 /// Formats one line per path, such as `a → b  10ms loss 1%`, plus one line for each service that
@@ -18,7 +18,7 @@ pub(super) fn paths(intended: &IntendedNetwork) -> String {
         .unwrap_or(0);
     let mut text = String::new();
     for (from, to) in intended.matrix().paths() {
-        let PathIntent {
+        let PathImpairments {
             all,
             services,
             except,

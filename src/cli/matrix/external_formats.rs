@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
-use super::notes::{noted, print_note};
+use super::input_notes::{noted, print_note};
 use anyhow::{Context, bail};
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 
-use longhaul_core::input::LimitedReader;
+use longhaul_core::limited_reader::LimitedReader;
 use longhaul_core::sheet::TextDecodeError;
 use longhaul_core::topology::NodeName;
 use longhaul_formats::{

@@ -7,9 +7,9 @@ use std::process::ExitCode;
 use clap::{Args, Subcommand};
 
 use super::SplitRtt;
-use super::files::{Target, shown};
-use super::notes::{noted, print_note};
-use super::sheet::SheetArg;
+use super::input_notes::{noted, print_note};
+use super::input_output::{MatrixOutputArgs, shown};
+use super::worksheet_option::SheetArg;
 use longhaul_core::units::{Delay, Rtt};
 use longhaul_formats::RegionTable;
 use longhaul_formats::generate::{
@@ -31,11 +31,11 @@ The same parameters and seed always give the same file. Its `# source:` line rec
 that reproduces it.")]
 pub(super) struct GenerateArgs {
     #[command(subcommand)]
-    generator: Generator,
+    generator: GeneratorCommand,
 }
 
 #[derive(Debug, Clone, Subcommand)]
-enum Generator {
+enum GeneratorCommand {
     Random(RandomArgs),
     Regions(RegionsArgs),
     Cities(CitiesArgs),
@@ -66,7 +66,7 @@ struct RandomArgs {
     #[arg(long, value_name = "N", default_value_t = 0)]
     seed: u64,
     #[command(flatten)]
-    target: Target,
+    target: MatrixOutputArgs,
 }
 
 /// Generate delays for equally sized regions arranged in a line
@@ -99,7 +99,7 @@ struct RegionsArgs {
     #[arg(long, value_name = "DELAY", default_value = "2ms")]
     step: Delay,
     #[command(flatten)]
-    target: Target,
+    target: MatrixOutputArgs,
 }
 
 /// Derive delays from the great-circle distances between cities
@@ -133,7 +133,7 @@ struct CitiesArgs {
     #[command(flatten)]
     sheet: SheetArg,
     #[command(flatten)]
-    target: Target,
+    target: MatrixOutputArgs,
 }
 
 /// Complete a partial list of delays by using shortest paths
@@ -151,7 +151,7 @@ struct PairsArgs {
     #[command(flatten)]
     split: SplitRtt,
     #[command(flatten)]
-    target: Target,
+    target: MatrixOutputArgs,
 }
 
 /// Generate a node-to-node matrix from a table of delays between regions
@@ -178,16 +178,16 @@ struct TableArgs {
     #[command(flatten)]
     split: SplitRtt,
     #[command(flatten)]
-    target: Target,
+    target: MatrixOutputArgs,
 }
 
 pub(super) fn run(args: GenerateArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let (matrix, target) = match args.generator {
-        Generator::Random(args) => (random(&args)?, args.target),
-        Generator::Regions(args) => (regions(&args)?, args.target),
-        Generator::Cities(args) => (cities(&args)?, args.target),
-        Generator::Pairs(args) => (pairs(&args)?, args.target),
-        Generator::Table(args) => (table(&args)?, args.target),
+        GeneratorCommand::Random(args) => (random(&args)?, args.target),
+        GeneratorCommand::Regions(args) => (regions(&args)?, args.target),
+        GeneratorCommand::Cities(args) => (cities(&args)?, args.target),
+        GeneratorCommand::Pairs(args) => (pairs(&args)?, args.target),
+        GeneratorCommand::Table(args) => (table(&args)?, args.target),
     };
     target.note_unused_addresses();
     let written = target.write(&matrix, out);
@@ -336,5 +336,5 @@ fn with_source(mut matrix: DelayMatrix, command: &str) -> DelayMatrix {
 
 /// Quotes a path for a shell, if necessary.
 fn quoted(path: &Path) -> String {
-    longhaul_core::shell::quoted(&path.to_string_lossy())
+    longhaul_core::shell_quoting::quoted(&path.to_string_lossy())
 }

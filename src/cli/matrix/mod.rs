@@ -5,17 +5,17 @@ mod convert;
 mod diff;
 mod effective_impairments;
 mod external_formats;
-mod files;
 mod generate;
-mod notes;
+mod input_notes;
+mod input_output;
 mod plot;
-mod sheet;
 mod show;
 mod stats;
+mod worksheet_option;
 
-pub use files::{MatrixSource, SplitRtt, example_matrix};
-pub use notes::noted;
-pub(in crate::cli) use notes::print_note;
+pub use input_notes::noted;
+pub(in crate::cli) use input_notes::print_note;
+pub use input_output::{MatrixSource, SplitRtt, example_matrix};
 pub(crate) use show::terminal_colour;
 
 use std::io::Write;

@@ -7,8 +7,8 @@ use std::process::ExitCode;
 use anyhow::Context;
 use clap::Args;
 
-use super::files::MatrixSource;
-use crate::cli::output_files::write_picture;
+use super::input_output::MatrixSource;
+use crate::cli::overwrite_protection::write_picture;
 use longhaul_core::sanitize::shown_path;
 use longhaul_network::intended::ImpairmentTableFiles;
 use longhaul_report::HeatMap;

@@ -12,9 +12,9 @@ use anyhow::Context;
 use clap::{ArgGroup, Args};
 
 use super::exit_codes::yes_or_no;
-use super::json::JsonOutputArgs;
+use super::json_option::JsonOutputArgs;
 use super::matrix::{SplitRtt, example_matrix, print_note};
-use super::print;
+use super::output_helpers;
 use super::shared_args::read_text;
 use super::shell_completion;
 use super::workloads::{ObjectiveArgs, Options, Outputs, TrafficSourceArgs, run_place};
@@ -152,7 +152,7 @@ pub(super) struct PlaceArgs {
 pub(super) fn run(args: &PlaceArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     if args.list {
         for policy in policies() {
-            print::policy(policy.name, policy.what, policy.parameters, out)?;
+            output_helpers::policy(policy.name, policy.what, policy.parameters, out)?;
         }
         return Ok(ExitCode::SUCCESS);
     }
@@ -187,7 +187,7 @@ pub(super) fn run(args: &PlaceArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
         problem: &problem,
         initial: start(&problem),
     };
-    if !print::json_instead(&args.json, out, formats::PLACE, || {
+    if !output_helpers::json_instead(&args.json, out, formats::PLACE, || {
         answer.document(args.explain)
     })? {
         out.write_all(answer.text(args.explain).as_bytes())?;
@@ -196,7 +196,7 @@ pub(super) fn run(args: &PlaceArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
         storage::write(path, answer.file())?;
     }
     if let Some(path) = &args.plot {
-        super::output_files::write_picture(path, &plot::svg(&answer), 2.0)?;
+        super::overwrite_protection::write_picture(path, &plot::svg(&answer), 2.0)?;
     }
     let fits = explain::is_allowed(&problem, &answer.decided.placed.placement);
     Ok(yes_or_no(fits))

@@ -4,15 +4,15 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use longhaul_external::message::parameters;
-use longhaul_external::placement::ProgramPlacer;
-use longhaul_external::process::{Process, REPLY_TIMEOUT};
+use longhaul_external::common_messages::parameters;
+use longhaul_external::placement_protocol::ProgramPlacer;
+use longhaul_external::policy_process::{PolicyProcess, REPLY_TIMEOUT};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
 use super::PlaceArgs;
-use crate::cli::signals::end_programs_first;
+use crate::cli::signal_queue::end_programs_first;
 use longhaul_core::units::Span;
 use longhaul_policies::parameters::{Given, Parameters};
 use longhaul_policies::placement::{Placed, Placer, Policy, Problem, Setting, find, policies};
@@ -75,7 +75,7 @@ fn by_program(
     let parameters = parameters(&given);
     let timeout = args.within.map_or(REPLY_TIMEOUT, Span::as_duration);
     end_programs_first()?;
-    let mut program = Process::start(command, Path::new("."), timeout)?;
+    let mut program = PolicyProcess::start(command, Path::new("."), timeout)?;
     let start = Instant::now();
     let placed = ProgramPlacer::start(&mut program, &parameters, args.seed, false)
         .and_then(|mut placer| placer.decide(problem));

@@ -8,7 +8,7 @@ use clap::Args;
 
 use super::rate_trace::{self, RateTrace};
 use crate::cli::matrix::{SplitRtt, noted, print_note};
-use crate::cli::print::stem;
+use crate::cli::output_helpers::stem;
 use crate::cli::shared_args::LinkSharingArgs;
 use longhaul_core::sheet::text_decoding::decode;
 use longhaul_core::topology::NodeName;
@@ -16,11 +16,12 @@ use longhaul_core::units::Span;
 use longhaul_formats::internal::LinkGraph;
 use longhaul_formats::topology::{TopologySchedule, is_containerlab, parse_schedule_with_links};
 use longhaul_network::intended::{
-    ImpairmentTableFiles, IntendedNetwork, Member, is_impairment_file,
+    ImpairmentTableFiles, IntendedNetwork, LookupNode, is_impairment_file,
 };
 use longhaul_network::timeline::{
-    MAX_SWITCHES, Repeat, ReplaySchedule, Schedule, TableTimeline, Timeline, TimelineBuilder,
-    Trace, TraceBase, is_trace, parse_deliveries, parse_moment, parse_schedule, parse_trace_with,
+    MAX_SWITCHES, RepeatCount, ReplaySchedule, Schedule, TableTimeline, Timeline, TimelineBuilder,
+    Trace, TraceBaseline, is_trace, parse_deliveries, parse_moment, parse_schedule,
+    parse_trace_with,
 };
 use longhaul_replay::NetworkFileSettings;
 use longhaul_testbed::port::in_order;
@@ -37,7 +38,7 @@ pub(in crate::cli) struct TimelineArgs {
     every: Option<Span>,
     /// Number of times to play the timeline, or `forever`
     #[arg(long, value_name = "N")]
-    repeat: Option<Repeat>,
+    repeat: Option<RepeatCount>,
     /// Duration of one repetition, when --repeat loops a CSV trace or a `timeline:` schedule
     #[arg(long, value_name = "DURATION", value_parser = parse_moment, conflicts_with = "every")]
     length: Option<Span>,
@@ -68,11 +69,11 @@ pub(in crate::cli) struct LoadedTimeline {
 
 enum TimelineSource {
     Matrices(MatrixSchedule),
-    Trace(Trace, Option<BaseNetwork>),
+    Trace(Trace, Option<TraceBaseFile>),
 }
 
 /// The file name and content of the base of a trace.
-type BaseNetwork = Box<(String, IntendedNetwork)>;
+type TraceBaseFile = Box<(String, IntendedNetwork)>;
 
 /// The steps of a schedule. Each file is stored once, however many steps use it.
 struct MatrixSchedule {
@@ -117,7 +118,7 @@ impl TimelineArgs {
     /// the members' regions.
     pub(in crate::cli) fn load(
         &self,
-        members: Option<&[Member]>,
+        members: Option<&[LookupNode]>,
     ) -> anyhow::Result<LoadedTimeline> {
         let (source, pace) = match (self.every, self.files.as_slice()) {
             (None, [base]) if !self.rate_trace.is_empty() => self.rates(base, members)?,
@@ -126,8 +127,8 @@ impl TimelineArgs {
                     .iter()
                     .map(|file| file.display().to_string())
                     .collect();
-                let schedule =
-                    Schedule::every(every, &names, Repeat::default(), None).context("--every")?;
+                let schedule = Schedule::every(every, &names, RepeatCount::default(), None)
+                    .context("--every")?;
                 (
                     self.matrices(&schedule, Path::new(""), members)?,
                     schedule.pace,
@@ -150,7 +151,7 @@ impl TimelineArgs {
     fn file(
         &self,
         file: &Path,
-        members: Option<&[Member]>,
+        members: Option<&[LookupNode]>,
     ) -> anyhow::Result<(TimelineSource, ReplaySchedule)> {
         let name = file.display().to_string();
         let bytes = self.split.sheet.read_table(file)?;
@@ -184,8 +185,8 @@ impl TimelineArgs {
         &self,
         file: &Path,
         text: &str,
-        members: Option<&[Member]>,
-    ) -> anyhow::Result<(Trace, Option<BaseNetwork>)> {
+        members: Option<&[LookupNode]>,
+    ) -> anyhow::Result<(Trace, Option<TraceBaseFile>)> {
         let name = file.display().to_string();
         let folder = file.parent().unwrap_or(Path::new(""));
         let trace = match parse_trace_with(&name, text, self.split.options().split_rtt) {
@@ -242,7 +243,7 @@ impl TimelineArgs {
     fn rates(
         &self,
         file: &Path,
-        members: Option<&[Member]>,
+        members: Option<&[LookupNode]>,
     ) -> anyhow::Result<(TimelineSource, ReplaySchedule)> {
         // Only a regular file can be read twice.
         let is_stream = !file.is_file() && members.is_none();
@@ -289,7 +290,7 @@ impl TimelineArgs {
         &self,
         schedule: &Schedule,
         folder: &Path,
-        members: Option<&[Member]>,
+        members: Option<&[LookupNode]>,
     ) -> anyhow::Result<TimelineSource> {
         let mut indices = HashMap::new();
         let mut files = Vec::new();
@@ -326,7 +327,7 @@ impl TimelineArgs {
 fn read_network(
     split: &SplitRtt,
     file: &Path,
-    members: Option<&[Member]>,
+    members: Option<&[LookupNode]>,
 ) -> anyhow::Result<IntendedNetwork> {
     match members {
         Some(members) => split.for_members(file, &ImpairmentTableFiles::default(), members),
@@ -455,7 +456,8 @@ impl LoadedTimeline {
             TimelineSource::Trace(trace, None) => (trace, base.clone()),
         };
         let names = base.matrix().names().to_vec();
-        let timeline = Timeline::from_trace_over(names, &trace, &TraceBase::from_intended(&base))?;
+        let timeline =
+            Timeline::from_trace_over(names, &trace, &TraceBaseline::from_intended(&base))?;
         Ok(TableTimeline::from_changes(
             base,
             name.to_owned(),
@@ -470,7 +472,7 @@ impl LoadedTimeline {
             TimelineSource::Trace(trace, None) => Timeline::from_trace(names.to_vec(), &trace)?,
             TimelineSource::Trace(trace, Some(base)) => {
                 let (name, base) = *base;
-                let base = TraceBase::from_intended(&in_order(names, owner, base, &name)?);
+                let base = TraceBaseline::from_intended(&in_order(names, owner, base, &name)?);
                 Timeline::from_trace_over(names.to_vec(), &trace, &base)?
             }
             TimelineSource::Matrices(MatrixSchedule { steps, files }) => {

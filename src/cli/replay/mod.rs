@@ -1,9 +1,9 @@
 //! `longhaul replay`: has the agents of a testbed apply a timeline of delays, each using its local
 //! clock.
 
+mod dry_run_preview;
 pub(super) mod load_timeline;
-mod measure;
-mod preview;
+mod measure_args;
 mod rate_trace;
 
 use std::io::Write;
@@ -14,18 +14,18 @@ use anyhow::ensure;
 use clap::Args;
 
 use self::load_timeline::{LoadedTimeline, TimelineArgs};
-use self::measure::MeasureArgs;
+use self::measure_args::MeasureArgs;
 use super::apply_and_clear::claim;
 use super::exit_codes::{exit_code, yes_or_no};
 use super::hold;
-use super::json::JsonReportArgs;
+use super::json_option::JsonReportArgs;
 use super::kube::KubeMatrixArgs;
-use super::print::backends;
+use super::output_helpers::backends;
 use super::shared_args::{DelayLineArgs, NodeBackendArgs};
-use super::signals::SignalQueue;
+use super::signal_queue::SignalQueue;
 use super::testbed_selection::TestbedSelectionArgs;
-use longhaul_agent::command::lab_environment;
-use longhaul_core::storage::folder::{self, OutputCommand};
+use longhaul_agent::entry_points::lab_environment;
+use longhaul_core::storage::output_directory::{self, OutputCommand};
 use longhaul_measure::Verdict;
 use longhaul_network::timeline::Timeline;
 use longhaul_replay::{
@@ -111,7 +111,7 @@ pub(super) fn run(args: &ReplayArgs, out: &mut dyn Write) -> anyhow::Result<Exit
         "--for needs --hosts, --compose or --kube; a lab keeps its delays until `longhaul clear`"
     );
     if args.measure.measure {
-        folder::check_given(args.measure.out.as_deref(), OutputCommand::Replay)?;
+        output_directory::check_given(args.measure.out.as_deref(), OutputCommand::Replay)?;
     }
     args.json.check()?;
     let members = selection
@@ -127,8 +127,8 @@ pub(super) fn run(args: &ReplayArgs, out: &mut dyn Write) -> anyhow::Result<Exit
     let out = &mut *args.json.text(out);
     if args.dry_run {
         return match selection {
-            Some(selection) => preview::on_testbed(args, &*selection, loaded, out),
-            None => preview::from_files(args, loaded, out),
+            Some(selection) => dry_run_preview::on_testbed(args, &*selection, loaded, out),
+            None => dry_run_preview::from_files(args, loaded, out),
         };
     }
     let mut target = match selection.filter(|_| !args.lab) {
@@ -222,7 +222,7 @@ impl ReplaySession<'_> {
         let stem = args.timeline.stem();
         let folder = measure
             .measure
-            .then(|| folder::given_or_new(measure.out.as_deref(), &stem, started))
+            .then(|| output_directory::given_or_new(measure.out.as_deref(), &stem, started))
             .transpose()?;
         let before = measure
             .measure

@@ -10,12 +10,12 @@ use crate::cli::virtual_time::find_kernel;
 use longhaul_core::sanitize::{excerpt, shown_path};
 use longhaul_experiment::campaign::RerunComparison;
 use longhaul_experiment::lab::virtual_time::RecordingMode;
-use longhaul_experiment::plan::{Plan, Testbed};
-use longhaul_experiment::run::{GuestKernel, PlanFileCopies, Platform};
+use longhaul_experiment::plan::{Plan, TestbedKind};
+use longhaul_experiment::run::{ExecutionPlatform, GuestKernel, PlanFileCopies};
 use longhaul_uml::{GuestSettings, UmlMachine};
 
 pub(super) struct RunEnvironment {
-    pub(super) platform: Platform,
+    pub(super) platform: ExecutionPlatform,
     /// The machine for trials in virtual time, if this process runs them.
     pub(super) machine: Option<UmlMachine>,
     pub(super) recording: RecordingMode,
@@ -28,7 +28,7 @@ impl RunEnvironment {
         let output = args.output.as_ref().and_then(|run| run.canonicalize().ok());
         let original = PlanFileCopies::origin(plan).filter(|run| run.canonicalize().ok() != output);
         let mut setup = Self {
-            platform: Platform {
+            platform: ExecutionPlatform {
                 guest: None,
                 is_job: args.job.engine().is_some(),
             },
@@ -36,7 +36,7 @@ impl RunEnvironment {
             recording: args.recording(),
             original: original.map(Path::to_path_buf),
         };
-        let is_virtual = plan.testbed == Testbed::Virtual;
+        let is_virtual = plan.testbed == TestbedKind::Virtual;
         let remedy = "set `testbed: virtual` in the plan, or add --set testbed=virtual";
         args.kernel.require(is_virtual, remedy)?;
         ensure!(

@@ -4,11 +4,11 @@ use std::io::Write;
 use std::sync::atomic::AtomicBool;
 
 use super::environment::RunEnvironment;
-use super::{RunArgs, local};
+use super::{RunArgs, local_trials};
 use crate::cli::progress::Progress;
 use longhaul_core::sanitize::{OneLine, shown_path};
-use longhaul_core::shell::quoted;
-use longhaul_experiment::lab::Interrupted;
+use longhaul_core::shell_quoting::quoted;
+use longhaul_experiment::lab::InterruptedError;
 use longhaul_experiment::plan::Plan;
 use longhaul_experiment::run::{FailedTrial, RunDirectory};
 use longhaul_experiment::search::{
@@ -39,14 +39,14 @@ pub(super) fn examine(
             guest,
             machine,
             version: env!("LONGHAUL_VERSION"),
-            workers: local::workers(args, false),
+            workers: local_trials::workers(args, false),
             stop,
             steps: &|step| progress.set_step(step),
         };
         let found = findings(&search, trial, !args.no_shrink);
         progress.finish();
         let lines = match found {
-            Err(error) if error.is::<Interrupted>() => return Ok(()),
+            Err(error) if error.is::<InterruptedError>() => return Ok(()),
             found => found?,
         };
         let reason = reason(&trial.why);

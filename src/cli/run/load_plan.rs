@@ -2,7 +2,7 @@
 
 use super::RunArgs;
 use crate::cli::plan::load;
-use longhaul_experiment::plan::{Plan, PlanOverride, Testbed};
+use longhaul_experiment::plan::{Plan, PlanOverride, TestbedKind};
 use longhaul_experiment::run::RunDirectory;
 
 /// The field of a plan that gives each repetition its own nodes for `between: random`.
@@ -15,7 +15,7 @@ impl RunArgs {
         args.settings = self.settings.with_repetitions(self.seeds);
         let mut plan = load(&self.plan, &args.settings)?;
         if self.seeds.is_some()
-            && plan.testbed == Testbed::Virtual
+            && plan.testbed == TestbedKind::Virtual
             && plan.shares_random_links()
             && !self.resumes_without(REDRAW)?
         {

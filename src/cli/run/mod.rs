@@ -1,10 +1,10 @@
 //! `longhaul run`: runs the trials of a plan, and stores each in the run directory as it finishes.
 
+mod cluster_job;
 mod environment;
 mod failure_search;
-mod job;
 mod load_plan;
-mod local;
+mod local_trials;
 mod trial_selection;
 
 use std::collections::BTreeSet;
@@ -19,19 +19,19 @@ use anyhow::ensure;
 use clap::Args;
 use nix::sys::signal::Signal;
 
+use self::cluster_job::JobArgs;
 use self::environment::RunEnvironment;
-use self::job::JobArgs;
 use super::plan::PlanOverrideArgs;
 use super::shell_completion;
-use super::signals::SignalQueue;
+use super::signal_queue::SignalQueue;
 use super::testbed_selection::RemoteTestbedArgs;
 use super::virtual_time::VirtualTimeArgs;
-use longhaul_core::shell::quoted;
-use longhaul_core::storage::folder;
+use longhaul_core::shell_quoting::quoted;
+use longhaul_core::storage::output_directory;
 use longhaul_experiment::campaign::{self, Shard};
 use longhaul_experiment::lab;
 use longhaul_experiment::lab::virtual_time::RecordingMode;
-use longhaul_experiment::plan::{Plan, Testbed};
+use longhaul_experiment::plan::{Plan, TestbedKind};
 use longhaul_experiment::report;
 use longhaul_experiment::run::{FailedTrial, RunDescription, RunDirectory, RunLock, RunSummary};
 use longhaul_report::plot::PageFormat;
@@ -164,7 +164,7 @@ pub(super) fn run(args: &RunArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
                 .any(|claim| claim.expectation.metric().is_some()),
         "--until-decided needs a claim (an expected result) in the plan; add one under `claims:`"
     );
-    job::check(args, &plan)?;
+    cluster_job::check(args, &plan)?;
     let setup = RunEnvironment::new(args, &plan)?;
     if args.dry_run {
         out.write_all(super::plan::overview(&plan, &trials).as_bytes())?;
@@ -182,7 +182,8 @@ pub(super) fn run(args: &RunArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
     if !plan.testbed.is_simulated() || args.shard.is_some() {
         write!(super::terminal::errors(), "{}", super::plan::notes(&plan))?;
     }
-    let folder = folder::given_or_new(args.output.as_deref(), &plan.name, SystemTime::now())?;
+    let folder =
+        output_directory::given_or_new(args.output.as_deref(), &plan.name, SystemTime::now())?;
     let _lock = RunLock::acquire(&folder)?;
     // Block signals before any thread starts, so that none of them receives one.
     let stop = stop_on_signal(args)?;
@@ -255,7 +256,7 @@ struct RunPass<'a> {
 
 enum RunPassOutcome {
     Local(RunSummary),
-    Job(job::JobOutcome),
+    Job(cluster_job::JobOutcome),
 }
 
 impl RunPassOutcome {
@@ -284,7 +285,7 @@ impl RunPass<'_> {
         if self.args.until_decided.is_some() {
             campaign::start_looking(&mut directory)?;
         }
-        job::recover(self.args, &directory)?;
+        cluster_job::recover(self.args, &directory)?;
         let mut pending = campaign::pending(&directory, &self.args.trials(plan, &self.skipped)?)?;
         if self.args.until_failure && self.args.trial.is_empty() {
             // A resumed search would stop at the same seed again.
@@ -292,10 +293,12 @@ impl RunPass<'_> {
             pending.retain(|trial| !directory.has_failed(trial.id));
             self.known_failures = count - pending.len();
         }
-        if let Some(outcome) = job::run(self.args, plan, &directory, &pending, &self.stop, out)? {
+        if let Some(outcome) =
+            cluster_job::run(self.args, plan, &directory, &pending, &self.stop, out)?
+        {
             return Ok(RunPassOutcome::Job(outcome));
         }
-        let ended = local::run_all(
+        let ended = local_trials::run_all(
             self.args,
             plan,
             &self.setup,
@@ -377,7 +380,7 @@ fn finish(
     plan: &Plan,
     out: &mut dyn Write,
 ) -> anyhow::Result<ExitCode> {
-    let is_virtual = plan.testbed == Testbed::Virtual;
+    let is_virtual = plan.testbed == TestbedKind::Virtual;
     // In virtual time a failure is a result, which another attempt would only repeat.
     let failures = if is_virtual { ended.failed.len() } else { 0 };
     let count = ended.run + failures;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use anyhow::Context;
 
 use super::RunArgs;
-use longhaul_core::input::LimitedReader;
+use longhaul_core::limited_reader::LimitedReader;
 use longhaul_experiment::plan::{Plan, Trial};
 
 impl RunArgs {

@@ -1,7 +1,7 @@
 //! `longhaul verify`: applies a matrix to a testbed, measures every path, and records the results.
 
-mod output;
-mod trial;
+mod output_files;
+mod run_verification;
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -12,25 +12,27 @@ use anyhow::ensure;
 use clap::Args;
 
 use super::exit_codes::exit_code;
-use super::json::JsonReportArgs;
+use super::json_option::JsonReportArgs;
 use super::kube::KubeMatrixArgs;
 use super::progress::Progress;
-use super::shared_args::{DelayLineArgs, MatrixInput, NodeBackendArgs, ProbeArgs, ToleranceArg};
+use super::shared_args::{
+    DelayLineArgs, MatrixInputArgs, NodeBackendArgs, ProbeArgs, ToleranceArg,
+};
 use super::terminal;
 use super::testbed_selection::RemoteTestbedArgs;
 use super::virtual_time::{DEFAULT_LIMIT, VirtualTimeArgs, time_line};
-use longhaul_core::storage::folder::{self, OutputCommand};
+use longhaul_core::storage::output_directory::{self, OutputCommand};
 use longhaul_matrix::DelayMatrix;
-use longhaul_report::large_packets::large_lines;
-use longhaul_report::links::link_lines;
-use longhaul_report::rates::rate_lines;
-use longhaul_report::verdict::{cause_lines, summary_line_with_links};
-use longhaul_report::{impairments, table};
+use longhaul_report::large_packet_results::large_lines;
+use longhaul_report::link_results::link_lines;
+use longhaul_report::rate_check_results::rate_lines;
+use longhaul_report::verdict_text::{cause_lines, summary_line_with_links};
+use longhaul_report::{impairment_table, path_tables};
 use longhaul_testbed::backends_in_words;
 use longhaul_testbed::port::{ConnectPurpose, TestbedSelection};
 use longhaul_uml::{OUT, copy_tree, is_inside};
-use output::VerifyOutput;
-use trial::VerifyResult;
+use output_files::VerifyOutput;
+use run_verification::VerifyResult;
 
 /// Maximum number of nodes for which every path is printed; larger labs print only the worst paths.
 const PRINT_ALL_NODES: usize = 12;
@@ -64,7 +66,7 @@ namespaces and delays are removed afterwards, even if the command is killed.
 Without --interval, probes are sent more slowly if the machine cannot keep up.")]
 pub(super) struct VerifyArgs {
     #[command(flatten)]
-    pub(super) matrix: MatrixInput,
+    pub(super) matrix: MatrixInputArgs,
     #[command(flatten)]
     pub(super) backend: NodeBackendArgs,
     #[command(flatten)]
@@ -104,7 +106,7 @@ pub(super) struct VerifyArgs {
 /// Runs the verification in virtual time, inside a new kernel, and keeps the result files.
 fn run_virtual(args: &VerifyArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     args.matrix.require_file("--virtual")?;
-    folder::check_given(args.out.as_deref(), OutputCommand::Verify)?;
+    output_directory::check_given(args.out.as_deref(), OutputCommand::Verify)?;
     args.json.check()?;
     let started = SystemTime::now();
     let seed = args.probes.seed();
@@ -117,12 +119,13 @@ fn run_virtual(args: &VerifyArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
         Err(code) => return Ok(code),
     };
     if let Ok(result) = std::fs::read_to_string(finished.out().join("result.json")) {
-        let folder = folder::given_or_new(args.out.as_deref(), &args.matrix.stem(), started)?;
-        let moved = folder::begin(&folder, OutputCommand::Verify)?;
+        let folder =
+            output_directory::given_or_new(args.out.as_deref(), &args.matrix.stem(), started)?;
+        let moved = output_directory::begin(&folder, OutputCommand::Verify)?;
         copy_tree(&finished.out(), &folder)?;
         args.json.write(|| result)?;
         writeln!(text, "{}", time_line(&finished, seed))?;
-        write!(text, "{}", folder::moved_line(moved.as_deref()))?;
+        write!(text, "{}", output_directory::moved_line(moved.as_deref()))?;
         writeln!(text, "files: {}", folder.display())?;
     }
     Ok(ExitCode::from(finished.code))
@@ -147,7 +150,7 @@ pub(super) fn run(args: &VerifyArgs, out: &mut dyn Write) -> anyhow::Result<Exit
     let mut intended = args.matrix.table_for(members.as_deref())?;
     let notes = intended.input_notes();
     let started = SystemTime::now();
-    folder::check_given(args.out.as_deref(), OutputCommand::Verify)?;
+    output_directory::check_given(args.out.as_deref(), OutputCommand::Verify)?;
     args.json.check()?;
     let hosts = selection
         .map(|selection| selection.connect(ConnectPurpose::Apply))
@@ -157,7 +160,7 @@ pub(super) fn run(args: &VerifyArgs, out: &mut dyn Write) -> anyhow::Result<Exit
         None => intended.for_lab(),
     };
     let matrix = intended.matrix();
-    let (trial, interrupt) = trial::run(args, &intended, hosts)?;
+    let (trial, interrupt) = run_verification::run(args, &intended, hosts)?;
     let Some(trial) = trial else {
         writeln!(
             terminal::errors(),
@@ -185,14 +188,14 @@ pub(super) fn run(args: &VerifyArgs, out: &mut dyn Write) -> anyhow::Result<Exit
     let printed = print_all(&mut text, matrix, &trial);
     let progress = Progress::new();
     progress.set_step("writing the files");
-    let written = folder::given_or_new(args.out.as_deref(), &args.matrix.stem(), started)
+    let written = output_directory::given_or_new(args.out.as_deref(), &args.matrix.stem(), started)
         .map_err(anyhow::Error::from)
         .and_then(|folder| evidence.write(&folder).map(|moved| (folder, moved)));
     args.json.write(|| evidence.result_json())?;
     progress.finish();
     let (folder, moved) = written?;
     printed?;
-    write!(text, "{}", folder::moved_line(moved.as_deref()))?;
+    write!(text, "{}", output_directory::moved_line(moved.as_deref()))?;
     writeln!(text, "files: {}", folder.display())?;
     Ok(interrupt
         .exit_code()
@@ -211,7 +214,7 @@ fn print_all(
         .iter()
         .map(|(_, applied)| applied.clone())
         .collect();
-    let missing = table::missing_lines(matrix.names(), &trial.comparison.missing);
+    let missing = path_tables::missing_lines(matrix.names(), &trial.comparison.missing);
     let large = large_lines(matrix.names(), &trial.beyond.large);
     let mut lines = vec![summary_line_with_links(
         &trial.comparison,
@@ -222,7 +225,7 @@ fn print_all(
     lines.extend(missing.into_iter().chain(large));
     lines.extend(rate_lines(matrix.names(), &trial.beyond.rates));
     lines.extend(link_lines(&trial.links));
-    lines.extend(impairments::beyond_lines(&trial.beyond));
+    lines.extend(impairment_table::beyond_lines(&trial.beyond));
     lines.extend(trial.caveats());
     lines.push(backends_in_words(&applied));
     for line in lines {
@@ -242,13 +245,13 @@ fn print_tables(
     let mut max_paths = WORST_PATHS;
     if matrix.len() <= PRINT_ALL_NODES {
         max_paths = usize::MAX;
-        if let Some(pairs) = table::matrix_table(names, comparison, columns) {
+        if let Some(pairs) = path_tables::matrix_table(names, comparison, columns) {
             writeln!(out, "{pairs}")?;
         }
     }
-    let paths = table::path_table(names, comparison, max_paths, columns);
+    let paths = path_tables::path_table(names, comparison, max_paths, columns);
     writeln!(out, "{paths}")?;
-    if let Some(table) = impairments::beyond_table(names, &trial.beyond, max_paths, columns) {
+    if let Some(table) = impairment_table::beyond_table(names, &trial.beyond, max_paths, columns) {
         writeln!(out, "{table}")?;
     }
     Ok(())

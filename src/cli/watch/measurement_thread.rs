@@ -10,9 +10,9 @@ use anyhow::anyhow;
 
 use longhaul_core::units::Span;
 use longhaul_measure::{Tolerance, Verdict};
-use longhaul_report::impairments::beyond_lines;
+use longhaul_report::impairment_table::beyond_lines;
 use longhaul_report::measurement_rounds::MeasurementRound;
-use longhaul_report::verdict::cause_lines;
+use longhaul_report::verdict_text::cause_lines;
 use longhaul_testbed::MeasureOptions;
 use longhaul_testbed::judgement::{TestbedStatus, caveats, link_lines};
 use longhaul_testbed::port::ConnectedTestbed;

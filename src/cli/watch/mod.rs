@@ -14,9 +14,9 @@ use nix::sys::signal::Signal::{SIGHUP, SIGINT, SIGQUIT, SIGTERM};
 
 use self::measurement_thread::{MeasurementEvent, MeasurementHandle, RoundSchedule};
 use super::exit_codes::exit_code;
-use super::json::JsonOutputArgs;
+use super::json_option::JsonOutputArgs;
 use super::shared_args::ToleranceArg;
-use super::signals::SignalQueue;
+use super::signal_queue::SignalQueue;
 use super::testbed_selection::TestbedSelectionArgs;
 use longhaul_core::program::time;
 use longhaul_core::units::Span;

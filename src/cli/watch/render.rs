@@ -11,9 +11,9 @@ use super::view_state::{ProbeTotals, ViewState};
 use longhaul_core::units::Deviation;
 use longhaul_measure::{PathResult, Verdict};
 use longhaul_report::Rgb;
+use longhaul_report::matrix_tiles::{Tile, TileGrid, Viewport, board, legend, name_width};
 use longhaul_report::measurement_rounds::{MeasurementRound, path_name, round_totals, worst_paths};
 use longhaul_report::terminal_heat_map::{ColourSupport, nearest_256};
-use longhaul_report::tiles::{Tile, TileGrid, Viewport, board, legend, name_width};
 
 /// Minimum width of the list of the worst paths, in columns.
 const LIST_WIDTH: u16 = 38;
@@ -310,12 +310,12 @@ mod tests {
     use ratatui::backend::TestBackend;
     use ratatui::style::Modifier;
 
-    use super::super::view_state::{Key, KeyAction};
+    use super::super::view_state::{KeyAction, KeyPress};
     use super::*;
     use longhaul_core::topology::NodeName;
     use longhaul_core::units::{Delay, Span as Time};
     use longhaul_matrix::DelayMatrix;
-    use longhaul_measure::{Sample, Tolerance, compare};
+    use longhaul_measure::{ProbeSample, Tolerance, compare};
 
     /// Returns a screen of `n` nodes whose paths should take 10 ms. The first takes 45 ms, the last
     /// loses all probes, and the others take 10.05 ms.
@@ -326,12 +326,12 @@ mod tests {
             .collect();
         let matrix = DelayMatrix::new(names.clone(), delays).unwrap();
         let last = (n - 1, n - 2);
-        let samples: Vec<Sample> = matrix
+        let samples: Vec<ProbeSample> = matrix
             .paths()
             .map(|(from, to)| {
                 let taken = Delay::from_micros(if (from, to) == (0, 1) { 45_000 } else { 10_050 });
                 let one_way = ((from, to) != last).then_some(taken);
-                Sample {
+                ProbeSample {
                     from,
                     to,
                     seq: 0,
@@ -391,7 +391,7 @@ mod tests {
             first.contains("n1         ·       45       10") && first.contains("0 to 45 ms"),
             "{first}"
         );
-        screen.press(Key::Errors, 0);
+        screen.press(KeyPress::Errors, 0);
         insta::assert_snapshot!(drawn(&screen, (80, 14), ColourSupport::None).0, @r#"
         lab trade · 4 nodes · round 3 at 2026-11-21T23:00:00Z, 4 s ago · waiting
         total: 12 probes, 1 lost, 2 dropped by the backends, failed rounds: 1
@@ -429,7 +429,7 @@ mod tests {
     #[test]
     fn key_switches_view_to_delays() {
         let mut screen = screen(3);
-        assert_eq!(screen.press(Key::Delays, 9), KeyAction::None);
+        assert_eq!(screen.press(KeyPress::Delays, 9), KeyAction::None);
         let text = drawn(&screen, (80, 12), ColourSupport::None).0;
         for line in [
             "n1          ·        45        10         !n3→n2",
@@ -462,7 +462,7 @@ mod tests {
             (ColourSupport::Ansi256, Color::Indexed(130)),
         ] {
             let mut screen = screen(4);
-            screen.press(Key::Errors, 0);
+            screen.press(KeyPress::Errors, 0);
             let (_, _, terminal) = drawn(&screen, (80, 14), colour);
             let cells = &terminal.backend().buffer().content;
             let cell = cells.iter().find(|cell| cell.symbol() == "9").unwrap();
@@ -479,14 +479,14 @@ mod tests {
             text.contains("to → (6×6 paths per cell)") && text.contains("n1→n2"),
             "{text}"
         );
-        screen.press(Key::Scroll(1, 0), shown.rows);
+        screen.press(KeyPress::Scroll(1, 0), shown.rows);
         let (text, shown, _) = drawn(&screen, (80, 24), ColourSupport::None);
         assert!(
             shown.corner == (0, 0) && !text.contains("per cell"),
             "{text}"
         );
         for _ in 0..20 {
-            screen.press(Key::Page(1), shown.rows);
+            screen.press(KeyPress::Page(1), shown.rows);
         }
         let (text, shown, _) = drawn(&screen, (80, 24), ColourSupport::None);
         assert!(
@@ -494,9 +494,9 @@ mod tests {
             "{text}"
         );
         screen.settle(shown.corner);
-        screen.press(Key::Scroll(-1, 1), shown.rows);
+        screen.press(KeyPress::Scroll(-1, 1), shown.rows);
         assert_eq!(screen.corner, Some((shown.corner.0 - 1, 1)));
-        screen.press(Key::Whole, shown.rows);
+        screen.press(KeyPress::Whole, shown.rows);
         assert_eq!(screen.corner, None);
     }
 
@@ -504,7 +504,7 @@ mod tests {
     fn pause_and_quit_keys_return_their_actions() {
         let mut screen = screen(2);
         assert_eq!(
-            [Key::Pause, Key::Pause, Key::Quit].map(|key| screen.press(key, 5)),
+            [KeyPress::Pause, KeyPress::Pause, KeyPress::Quit].map(|key| screen.press(key, 5)),
             [
                 KeyAction::Pause(true),
                 KeyAction::Pause(false),

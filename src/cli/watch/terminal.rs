@@ -21,9 +21,9 @@ use ratatui::crossterm::terminal::{
 use super::exit_code;
 use super::measurement_thread::{MeasurementEvent, MeasurementHandle};
 use super::render::{FrameGeometry, paint};
-use super::view_state::{Key, KeyAction, ViewState};
+use super::view_state::{KeyAction, KeyPress, ViewState};
 use crate::cli::matrix::terminal_colour;
-use crate::cli::signals::SignalQueue;
+use crate::cli::signal_queue::SignalQueue;
 use longhaul_measure::Verdict;
 
 /// Maximum latency between a key press or a finished round and the redraw.
@@ -93,7 +93,7 @@ fn show(
     }
 }
 
-fn key(input: &Input) -> Option<Key> {
+fn key(input: &Input) -> Option<KeyPress> {
     let Input::Key(KeyEvent {
         code,
         modifiers,
@@ -104,18 +104,20 @@ fn key(input: &Input) -> Option<Key> {
         return None;
     };
     match code {
-        KeyCode::Char('c' | 'd') if modifiers.contains(KeyModifiers::CONTROL) => Some(Key::Quit),
-        KeyCode::Char('q') | KeyCode::Esc => Some(Key::Quit),
-        KeyCode::Char('d') => Some(Key::Delays),
-        KeyCode::Char('e') => Some(Key::Errors),
-        KeyCode::Char(' ') => Some(Key::Pause),
-        KeyCode::Char('z') | KeyCode::Home => Some(Key::Whole),
-        KeyCode::Up => Some(Key::Scroll(-1, 0)),
-        KeyCode::Down => Some(Key::Scroll(1, 0)),
-        KeyCode::Left => Some(Key::Scroll(0, -1)),
-        KeyCode::Right => Some(Key::Scroll(0, 1)),
-        KeyCode::PageUp => Some(Key::Page(-1)),
-        KeyCode::PageDown => Some(Key::Page(1)),
+        KeyCode::Char('c' | 'd') if modifiers.contains(KeyModifiers::CONTROL) => {
+            Some(KeyPress::Quit)
+        }
+        KeyCode::Char('q') | KeyCode::Esc => Some(KeyPress::Quit),
+        KeyCode::Char('d') => Some(KeyPress::Delays),
+        KeyCode::Char('e') => Some(KeyPress::Errors),
+        KeyCode::Char(' ') => Some(KeyPress::Pause),
+        KeyCode::Char('z') | KeyCode::Home => Some(KeyPress::Whole),
+        KeyCode::Up => Some(KeyPress::Scroll(-1, 0)),
+        KeyCode::Down => Some(KeyPress::Scroll(1, 0)),
+        KeyCode::Left => Some(KeyPress::Scroll(0, -1)),
+        KeyCode::Right => Some(KeyPress::Scroll(0, 1)),
+        KeyCode::PageUp => Some(KeyPress::Page(-1)),
+        KeyCode::PageDown => Some(KeyPress::Page(1)),
         _ => None,
     }
 }
@@ -165,30 +167,30 @@ fn install_panic_hook() {
 mod tests {
     use super::*;
 
-    fn pressed(code: KeyCode, modifiers: KeyModifiers) -> Option<Key> {
+    fn pressed(code: KeyCode, modifiers: KeyModifiers) -> Option<KeyPress> {
         key(&Input::Key(KeyEvent::new(code, modifiers)))
     }
 
-    fn plain(code: KeyCode) -> Option<Key> {
+    fn plain(code: KeyCode) -> Option<KeyPress> {
         pressed(code, KeyModifiers::NONE)
     }
 
     #[test]
     fn maps_keys_as_documented() {
         for code in [KeyCode::Char('q'), KeyCode::Esc] {
-            assert_eq!(plain(code), Some(Key::Quit));
+            assert_eq!(plain(code), Some(KeyPress::Quit));
         }
         assert_eq!(
             pressed(KeyCode::Char('c'), KeyModifiers::CONTROL),
-            Some(Key::Quit)
+            Some(KeyPress::Quit)
         );
         assert_eq!(
             [plain(KeyCode::Char('c')), plain(KeyCode::Char('d'))],
-            [None, Some(Key::Delays)]
+            [None, Some(KeyPress::Delays)]
         );
         assert_eq!(
             [plain(KeyCode::PageDown), plain(KeyCode::Left)],
-            [Some(Key::Page(1)), Some(Key::Scroll(0, -1))]
+            [Some(KeyPress::Page(1)), Some(KeyPress::Scroll(0, -1))]
         );
         assert_eq!(key(&Input::Resize(80, 24)), None);
     }

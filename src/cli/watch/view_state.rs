@@ -3,12 +3,12 @@
 
 use longhaul_core::topology::NodeName;
 use longhaul_measure::Verdict;
+use longhaul_report::matrix_tiles::TileQuantity;
 use longhaul_report::measurement_rounds::MeasurementRound;
-use longhaul_report::tiles::TileQuantity;
 
 /// A key press that the view reacts to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Key {
+pub(super) enum KeyPress {
     Delays,
     Errors,
     /// Pauses or resumes measuring.
@@ -89,20 +89,20 @@ impl ViewState {
     }
 
     /// Handles a key press. `page` is the number of visible rows.
-    pub(super) fn press(&mut self, key: Key, page: usize) -> KeyAction {
+    pub(super) fn press(&mut self, key: KeyPress, page: usize) -> KeyAction {
         match key {
-            Key::Delays => self.quantity = TileQuantity::Delay,
-            Key::Errors => self.quantity = TileQuantity::Error,
-            Key::Whole => self.corner = None,
-            Key::Scroll(down, right) => self.scroll(down, right),
-            Key::Page(pages) => {
+            KeyPress::Delays => self.quantity = TileQuantity::Delay,
+            KeyPress::Errors => self.quantity = TileQuantity::Error,
+            KeyPress::Whole => self.corner = None,
+            KeyPress::Scroll(down, right) => self.scroll(down, right),
+            KeyPress::Page(pages) => {
                 self.scroll(pages.saturating_mul(isize::try_from(page).unwrap_or(1)), 0);
             }
-            Key::Pause => {
+            KeyPress::Pause => {
                 self.paused = !self.paused;
                 return KeyAction::Pause(self.paused);
             }
-            Key::Quit => return KeyAction::Quit,
+            KeyPress::Quit => return KeyAction::Quit,
         }
         KeyAction::None
     }

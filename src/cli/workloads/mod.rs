@@ -1,25 +1,27 @@
 //! The commands for a user's workloads: `traffic`, `place --kube` and `move`.
 
-mod advice;
 mod clear;
-mod moves;
+mod move_command;
 mod place;
-mod plot;
+mod recommendation_output;
 mod traffic;
+mod traffic_plot;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context;
 use clap::Args;
-use longhaul_core::shell::quoted;
+use longhaul_core::shell_quoting::quoted;
 use longhaul_rescheduler::api::parse_name;
-use longhaul_rescheduler::cluster::Snapshot;
-use longhaul_rescheduler::traffic::prometheus::{ClusterSelector, Prometheus};
-use longhaul_rescheduler::traffic::{Queries, SOURCES, Traffic, WorkloadNameMap, sockets};
+use longhaul_rescheduler::cluster::ClusterSnapshot;
+use longhaul_rescheduler::traffic::prometheus::{ClusterSelector, PrometheusClient};
+use longhaul_rescheduler::traffic::{
+    MetricSourceQueries, SOURCES, TrafficGraph, WorkloadNameMap, sockets,
+};
 
 pub(super) use self::clear::clear_moves;
-pub(super) use self::moves::{MoveArgs, run as run_move};
+pub(super) use self::move_command::{MoveArgs, run as run_move};
 pub(super) use self::place::{ObjectiveArgs, Options, Outputs, run as run_place};
 pub(super) use self::traffic::{TrafficArgs, run as run_traffic};
 use super::shared_args::{read_text, table_text};
@@ -131,7 +133,7 @@ impl TrafficSourceArgs {
         Duration::from_secs(self.over.as_duration().as_secs())
     }
 
-    fn prometheus(&self) -> anyhow::Result<Option<Prometheus>> {
+    fn prometheus(&self) -> anyhow::Result<Option<PrometheusClient>> {
         let Some(address) = &self.prometheus else {
             return Ok(None);
         };
@@ -142,9 +144,9 @@ impl TrafficSourceArgs {
                 let text = read_text(Path::new(file)).with_context(|| {
                     format!("--metrics must be one of {names}, or a file of queries")
                 })?;
-                vec![Queries::parse(file, text.as_bytes())?]
+                vec![MetricSourceQueries::parse(file, text.as_bytes())?]
             }
-            name => Queries::built_in(name)?,
+            name => MetricSourceQueries::built_in(name)?,
         };
         let names = match &self.names {
             Some(file) => {
@@ -152,11 +154,11 @@ impl TrafficSourceArgs {
             }
             None => WorkloadNameMap::default(),
         };
-        Ok(Some(Prometheus {
+        Ok(Some(PrometheusClient {
             names,
             credentials: self.prometheus_credentials.clone(),
             cluster: self.prometheus_cluster.clone(),
-            ..Prometheus::new(endpoint, sources)
+            ..PrometheusClient::new(endpoint, sources)
         }))
     }
 
@@ -166,15 +168,15 @@ impl TrafficSourceArgs {
         &self,
         kubectl: &Kubectl,
         file: Option<&Path>,
-    ) -> anyhow::Result<(Snapshot, Traffic)> {
+    ) -> anyhow::Result<(ClusterSnapshot, TrafficGraph)> {
         let prometheus = self.prometheus()?;
         anyhow::ensure!(
             file.is_none() || prometheus.is_none(),
             "--traffic and --prometheus cannot be used together; choose one source of traffic"
         );
-        let snapshot = Snapshot::read(kubectl, &self.namespace(kubectl)?)?;
+        let snapshot = ClusterSnapshot::read(kubectl, &self.namespace(kubectl)?)?;
         let mut traffic = match (file, prometheus) {
-            (Some(file), _) => Traffic::from_csv(
+            (Some(file), _) => TrafficGraph::from_csv(
                 &file.display().to_string(),
                 table_text(file)?.as_bytes(),
                 self.window(),

@@ -7,19 +7,19 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use clap::Args;
-use longhaul_core::shell::quoted;
-use longhaul_rescheduler::cluster::Snapshot;
-use longhaul_rescheduler::locations::WorkloadLocations;
+use longhaul_core::shell_quoting::quoted;
+use longhaul_rescheduler::cluster::ClusterSnapshot;
 use longhaul_rescheduler::recommend::{
     CostObjective, MoveRestrictions, RecommendError, Recommendation, RecommendationRequest,
     possible, recommend,
 };
-use longhaul_rescheduler::traffic::Traffic;
+use longhaul_rescheduler::traffic::TrafficGraph;
+use longhaul_rescheduler::workload_locations::WorkloadLocations;
 
-use super::{TrafficSourceArgs, plot};
-use crate::cli::json::JsonOutputArgs;
+use super::{TrafficSourceArgs, traffic_plot};
+use crate::cli::json_option::JsonOutputArgs;
 use crate::cli::matrix::print_note;
-use crate::cli::{output_files, print};
+use crate::cli::{output_helpers, overwrite_protection};
 use longhaul_core::formats;
 use longhaul_core::sanitize::shown_path;
 use longhaul_core::storage;
@@ -65,8 +65,8 @@ pub(in crate::cli) struct Outputs<'a> {
 
 /// A placement recommendation, with the data that it is based on.
 pub(super) struct PlacementAdvice {
-    pub(super) snapshot: Snapshot,
-    pub(super) traffic: Traffic,
+    pub(super) snapshot: ClusterSnapshot,
+    pub(super) traffic: TrafficGraph,
     delays: Option<DelayMatrix>,
     pub(super) recommendation: Recommendation,
     /// A better plan that needs blocked moves.
@@ -83,14 +83,14 @@ pub(in crate::cli) fn run(
 ) -> anyhow::Result<ExitCode> {
     if let Some(folder) = outputs.save {
         anyhow::ensure!(
-            !folder.exists() || storage::folder::is_empty(folder).unwrap_or(false),
+            !folder.exists() || storage::output_directory::is_empty(folder).unwrap_or(false),
             "--save: {} already exists; name a new folder",
             shown_path(folder)
         );
     }
     let advice = PlacementAdvice::new(args, &args.kubectl()?, options)?;
     let found = &advice.recommendation;
-    if !print::json_instead(outputs.json, out, formats::RECOMMENDATION, || {
+    if !output_helpers::json_instead(outputs.json, out, formats::RECOMMENDATION, || {
         advice.document()
     })? {
         advice.print(out)?;
@@ -110,7 +110,7 @@ pub(in crate::cli) fn run(
         }
         storage::write(
             &folder.join(SAVED),
-            print::to_json(formats::RECOMMENDATION, advice.document()),
+            output_helpers::to_json(formats::RECOMMENDATION, advice.document()),
         )?;
     }
     if let Some(file) = outputs.plot {
@@ -121,8 +121,8 @@ pub(in crate::cli) fn run(
             "Traffic in {} after the recommended moves",
             advice.snapshot.namespace
         );
-        let svg = plot::svg(&title, &advice.costs(), &advice.traffic, &locations);
-        output_files::write_picture(file, &svg, 2.0)?;
+        let svg = traffic_plot::svg(&title, &advice.costs(), &advice.traffic, &locations);
+        overwrite_protection::write_picture(file, &svg, 2.0)?;
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -6,17 +6,17 @@ use std::process::ExitCode;
 
 use clap::Args;
 use comfy_table::CellAlignment;
-use longhaul_rescheduler::locations::WorkloadLocations;
-use longhaul_rescheduler::time::Period;
+use longhaul_rescheduler::time::DurationWithUnit;
 use longhaul_rescheduler::traffic::prometheus::Endpoint;
-use longhaul_rescheduler::traffic::{Edge, Traffic, TrafficEndpoint};
+use longhaul_rescheduler::traffic::{TrafficEdge, TrafficEndpoint, TrafficGraph};
+use longhaul_rescheduler::workload_locations::WorkloadLocations;
 use serde_json::{Value, json};
 
-use super::{TrafficSourceArgs, plot};
+use super::{TrafficSourceArgs, traffic_plot};
 use crate::cli::exit_codes::yes_or_no;
-use crate::cli::json::JsonOutputArgs;
+use crate::cli::json_option::JsonOutputArgs;
 use crate::cli::matrix::print_note;
-use crate::cli::{output_files, print};
+use crate::cli::{output_helpers, overwrite_protection};
 use longhaul_core::formats;
 use longhaul_core::sanitize::OneLine;
 use longhaul_core::storage;
@@ -53,7 +53,7 @@ pub(in crate::cli) fn run(args: &TrafficArgs, out: &mut dyn Write) -> anyhow::Re
     let (namespace, traffic, locations) = observe(&args.namespace)?;
     traffic.notes.iter().for_each(|note| print_note(note));
     let is_piped = args.output.as_deref().is_some_and(storage::is_output);
-    if !print::json_instead(&args.json, out, formats::TRAFFIC, || {
+    if !output_helpers::json_instead(&args.json, out, formats::TRAFFIC, || {
         document(&namespace, &traffic, &locations)
     })? && !is_piped
     {
@@ -61,7 +61,7 @@ pub(in crate::cli) fn run(args: &TrafficArgs, out: &mut dyn Write) -> anyhow::Re
             writeln!(out, "{}", table(&traffic, &locations))?;
         }
         writeln!(out, "{}", summary("totals", &traffic))?;
-        if traffic.edges.values().any(Edge::is_estimate) {
+        if traffic.edges.values().any(TrafficEdge::is_estimate) {
             writeln!(
                 out,
                 "~ marks an estimated range: one call may span several TCP segments, as with gRPC"
@@ -72,20 +72,20 @@ pub(in crate::cli) fn run(args: &TrafficArgs, out: &mut dyn Write) -> anyhow::Re
         storage::write(file, traffic.to_csv())?;
     }
     if let Some(file) = &args.plot {
-        let svg = plot::svg(
+        let svg = traffic_plot::svg(
             &format!("Traffic in {namespace}"),
             &summary("mean rates", &traffic),
             &traffic,
             &locations,
         );
-        output_files::write_picture(file, &svg, 2.0)?;
+        overwrite_protection::write_picture(file, &svg, 2.0)?;
     }
     Ok(yes_or_no(
         !traffic.edges.is_empty() && !traffic.is_incomplete,
     ))
 }
 
-fn observe(args: &TrafficSourceArgs) -> anyhow::Result<(String, Traffic, WorkloadLocations)> {
+fn observe(args: &TrafficSourceArgs) -> anyhow::Result<(String, TrafficGraph, WorkloadLocations)> {
     let kubectl = args.kubectl()?;
     if !args.has_cluster()
         && let Some(prometheus) = args.prometheus()?
@@ -108,7 +108,7 @@ fn observe(args: &TrafficSourceArgs) -> anyhow::Result<(String, Traffic, Workloa
     Ok((snapshot.namespace, traffic, locations))
 }
 
-fn table(traffic: &Traffic, locations: &WorkloadLocations) -> String {
+fn table(traffic: &TrafficGraph, locations: &WorkloadLocations) -> String {
     let mut edges: Vec<_> = traffic.edges.iter().collect();
     edges.sort_by(|(_, a), (_, b)| {
         let [a, b] = [a, b].map(|edge| edge.bytes().or(edge.calls).unwrap_or_default());
@@ -130,8 +130,8 @@ fn table(traffic: &Traffic, locations: &WorkloadLocations) -> String {
                 Some(OneLine(to).to_string()),
                 edge.calls.map(|calls| format!("{mark}{calls:.0}")),
                 edge.failed.map(|failed| format!("{failed:.0}")),
-                edge.request.map(plot::format_bytes),
-                edge.response.map(plot::format_bytes),
+                edge.request.map(traffic_plot::format_bytes),
+                edge.response.map(traffic_plot::format_bytes),
                 mean.map(|(total, calls)| format!("{:.1}", total / calls)),
                 locations
                     .mean_round_trip_ms(from, to, edge)
@@ -152,7 +152,7 @@ fn table(traffic: &Traffic, locations: &WorkloadLocations) -> String {
     let columns: Vec<usize> = (0..header.len())
         .filter(|column| rows.iter().any(|row| row[*column].is_some()))
         .collect();
-    let mut table = print::table(columns.iter().map(|column| header[*column]));
+    let mut table = output_helpers::table(columns.iter().map(|column| header[*column]));
     for row in &rows {
         table.add_row(
             columns
@@ -166,8 +166,12 @@ fn table(traffic: &Traffic, locations: &WorkloadLocations) -> String {
     table.trim_fmt()
 }
 
-fn summary(amounts: &str, traffic: &Traffic) -> String {
-    let origin = format!("over {}, from {}", Period(traffic.window), traffic.source);
+fn summary(amounts: &str, traffic: &TrafficGraph) -> String {
+    let origin = format!(
+        "over {}, from {}",
+        DurationWithUnit(traffic.window),
+        traffic.source
+    );
     if traffic.edges.is_empty() {
         return format!("no traffic {origin}");
     }
@@ -179,7 +183,7 @@ fn name(peer: &TrafficEndpoint) -> Option<String> {
     (*peer != TrafficEndpoint::Unknown).then(|| peer.to_string())
 }
 
-fn document(namespace: &str, traffic: &Traffic, locations: &WorkloadLocations) -> Value {
+fn document(namespace: &str, traffic: &TrafficGraph, locations: &WorkloadLocations) -> Value {
     let edges = traffic.edges.iter().map(|((from, to), edge)| {
         json!({
             "from": name(from),

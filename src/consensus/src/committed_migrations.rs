@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::migration_ledger::MigrationLedger;
-use crate::{DomainIndex, Domains, NamedMigration, ServiceIndex};
+use crate::{DomainIndex, DomainModel, NamedMigration, ServiceIndex};
 
 /// The original and the current domain of a migrated service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,7 +25,7 @@ pub(crate) struct CommittedMigrations(BTreeMap<String, ServiceLocation>);
 
 /// The result of looking up a migrated service in a manager's application.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum ServiceLookup {
+pub(crate) enum ServiceLookupResult {
     At(ServiceIndex, DomainIndex),
     /// The service is unknown or its domain has no manager. Contains a warning message.
     Not(String),
@@ -75,14 +75,14 @@ impl CommittedMigrations {
     }
 
     /// Looks up a migrated service in an application. Returns `None` if it never migrated.
-    pub(crate) fn fit(&self, service: &str, domains: &Domains) -> Option<ServiceLookup> {
+    pub(crate) fn fit(&self, service: &str, domains: &DomainModel) -> Option<ServiceLookupResult> {
         let now = &self.0.get(service)?.now;
         Some(match (domains.service(service), domains.domain(now)) {
-            (Some(service), Some(home)) => ServiceLookup::At(service, home),
-            (None, _) => ServiceLookup::Not(format!(
+            (Some(service), Some(home)) => ServiceLookupResult::At(service, home),
+            (None, _) => ServiceLookupResult::Not(format!(
                 "`{service}` was migrated to {now}, but the application has no such service"
             )),
-            (_, None) => ServiceLookup::Not(format!(
+            (_, None) => ServiceLookupResult::Not(format!(
                 "`{service}` was migrated to domain {now}, which no longer has a manager"
             )),
         })
@@ -90,7 +90,7 @@ impl CommittedMigrations {
 
     /// Returns a warning if the application's declared domain of a service changed after it
     /// migrated.
-    pub(crate) fn contradiction(&self, service: &str, domains: &Domains) -> Option<String> {
+    pub(crate) fn contradiction(&self, service: &str, domains: &DomainModel) -> Option<String> {
         let ServiceLocation { first, now } = self.0.get(service)?;
         let declared = &domains.names[domains.homes.real[domains.service(service)?]];
         (declared != first && declared != now).then(|| {
@@ -108,9 +108,9 @@ mod tests {
     use super::*;
     use crate::ServiceLocations;
 
-    fn domains(services: &[(&str, usize)], names: &[&str]) -> Domains {
+    fn domains(services: &[(&str, usize)], names: &[&str]) -> DomainModel {
         let links = vec![Vec::new(); services.len()];
-        Domains {
+        DomainModel {
             names: names.iter().map(ToString::to_string).collect(),
             services: services
                 .iter()
@@ -165,8 +165,8 @@ mod tests {
             ),
         ] {
             let found = match agreed.fit("b", &domains(&services, &names)).unwrap() {
-                ServiceLookup::At(service, home) => Ok((service, home)),
-                ServiceLookup::Not(message) => Err(message),
+                ServiceLookupResult::At(service, home) => Ok((service, home)),
+                ServiceLookupResult::Not(message) => Err(message),
             };
             assert_eq!(found, expected.map_err(str::to_owned));
         }

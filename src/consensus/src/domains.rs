@@ -1,4 +1,4 @@
-//! [`Domains`]: services and their affinities, read from a file.
+//! [`DomainModel`]: services and their affinities, read from a file.
 //!
 //! [`ServiceLocations`] holds the domain in which each service runs, and the domain in which its
 //! peers believe it runs.
@@ -27,7 +27,7 @@ pub type ServiceIndex = usize;
 
 /// The services of all domains and the affinities between them.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Domains {
+pub struct DomainModel {
     pub names: Vec<String>,
     /// Names of the services.
     pub services: Vec<String>,
@@ -103,7 +103,7 @@ struct AssumedLocationDocument {
 
 type LocatedError = (YamlLocation, String);
 
-impl Domains {
+impl DomainModel {
     /// Parses a domains file. `file` is used in errors, and `names` lists the existing domains.
     pub fn parse(file: &str, bytes: &[u8], names: &[String]) -> Result<Self, DomainsError> {
         let with_file = |(spot, message): LocatedError| DomainsError {
@@ -287,9 +287,9 @@ affinities: [{between: [a, b], strength: 3}, {between: [c, a], strength: 5}]
 beliefs: [{by: [a], of: c, domain: x}]
 ";
 
-    fn parse(text: &str) -> Result<Domains, String> {
+    fn parse(text: &str) -> Result<DomainModel, String> {
         let names = ["x", "y"].map(str::to_owned);
-        Domains::parse("d.yaml", text.as_bytes(), &names).map_err(|error| error.to_string())
+        DomainModel::parse("d.yaml", text.as_bytes(), &names).map_err(|error| error.to_string())
     }
 
     #[test]

@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::manager::Event;
-use crate::{Domains, Migration};
+use crate::manager::ManagerEvent;
+use crate::{DomainModel, Migration};
 
 /// An entry in a manager's event log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,7 +55,7 @@ pub struct NamedMigration {
 
 impl NamedMigration {
     /// Converts a migration from indices to names.
-    pub(crate) fn new(domains: &Domains, migration: Migration) -> Self {
+    pub(crate) fn new(domains: &DomainModel, migration: Migration) -> Self {
         Self {
             service: domains.services[migration.service].clone(),
             from: domains.names[migration.from].clone(),
@@ -75,7 +75,7 @@ impl NamedMigration {
     }
 
     /// Converts the migration to indices, or returns `None` if a name is unknown.
-    pub(crate) fn migration(&self, domains: &Domains) -> Option<Migration> {
+    pub(crate) fn migration(&self, domains: &DomainModel) -> Option<Migration> {
         Some(Migration {
             service: domains.service(&self.service)?,
             from: domains.domain(&self.from)?,
@@ -86,49 +86,55 @@ impl NamedMigration {
 
 impl NamedEvent {
     /// Converts an event from indices to names.
-    pub fn new(domains: &Domains, event: Event) -> Self {
+    pub fn new(domains: &DomainModel, event: ManagerEvent) -> Self {
         let name = |domain: usize| domains.names[domain].clone();
         match event {
-            Event::Leader { domain, term } => Self::Leader {
+            ManagerEvent::Leader { domain, term } => Self::Leader {
                 leader: domain.map(name),
                 term,
             },
-            Event::Proposed(migration) => Self::Proposed(NamedMigration::new(domains, migration)),
-            Event::Voted { by, yes } => Self::Voted { by: name(by), yes },
-            Event::Rejected(migration) => Self::Rejected(NamedMigration::new(domains, migration)),
-            Event::Committed(migration) => Self::Committed(NamedMigration::new(domains, migration)),
-            Event::Idle => Self::Idle,
-            Event::Joined { domain } => Self::Joined {
+            ManagerEvent::Proposed(migration) => {
+                Self::Proposed(NamedMigration::new(domains, migration))
+            }
+            ManagerEvent::Voted { by, yes } => Self::Voted { by: name(by), yes },
+            ManagerEvent::Rejected(migration) => {
+                Self::Rejected(NamedMigration::new(domains, migration))
+            }
+            ManagerEvent::Committed(migration) => {
+                Self::Committed(NamedMigration::new(domains, migration))
+            }
+            ManagerEvent::Idle => Self::Idle,
+            ManagerEvent::Joined { domain } => Self::Joined {
                 domain: name(domain),
             },
-            Event::Gone { domain } => Self::Gone {
+            ManagerEvent::Gone { domain } => Self::Gone {
                 domain: name(domain),
             },
         }
     }
 
     /// Converts the event to indices. Returns `None` for a warning or if a name is unknown.
-    pub fn event(&self, domains: &Domains) -> Option<Event> {
+    pub fn event(&self, domains: &DomainModel) -> Option<ManagerEvent> {
         Some(match self {
-            Self::Leader { leader, term } => Event::Leader {
+            Self::Leader { leader, term } => ManagerEvent::Leader {
                 domain: match leader {
                     Some(name) => Some(domains.domain(name)?),
                     None => None,
                 },
                 term: *term,
             },
-            Self::Proposed(moved) => Event::Proposed(moved.migration(domains)?),
-            Self::Voted { by, yes } => Event::Voted {
+            Self::Proposed(moved) => ManagerEvent::Proposed(moved.migration(domains)?),
+            Self::Voted { by, yes } => ManagerEvent::Voted {
                 by: domains.domain(by)?,
                 yes: *yes,
             },
-            Self::Rejected(moved) => Event::Rejected(moved.migration(domains)?),
-            Self::Committed(moved) => Event::Committed(moved.migration(domains)?),
-            Self::Idle => Event::Idle,
-            Self::Joined { domain } => Event::Joined {
+            Self::Rejected(moved) => ManagerEvent::Rejected(moved.migration(domains)?),
+            Self::Committed(moved) => ManagerEvent::Committed(moved.migration(domains)?),
+            Self::Idle => ManagerEvent::Idle,
+            Self::Joined { domain } => ManagerEvent::Joined {
                 domain: domains.domain(domain)?,
             },
-            Self::Gone { domain } => Event::Gone {
+            Self::Gone { domain } => ManagerEvent::Gone {
                 domain: domains.domain(domain)?,
             },
             Self::Warning { .. } => return None,
@@ -143,33 +149,33 @@ mod tests {
 
     #[test]
     fn events_round_trip_with_names() {
-        let domains = Domains {
+        let domains = DomainModel {
             names: ["x", "y"].map(str::to_owned).to_vec(),
             services: vec!["a".to_owned()],
-            ..Domains::default()
+            ..DomainModel::default()
         };
         let migration = Migration {
             service: 0,
             from: 1,
             to: 0,
         };
-        let leader = Event::Leader {
+        let leader = ManagerEvent::Leader {
             domain: None,
             term: 3,
         };
         for (event, text) in [
             (leader, r#"{"event":"leader","leader":null,"term":3}"#),
             (
-                Event::Committed(migration),
+                ManagerEvent::Committed(migration),
                 r#"{"event":"committed","service":"a","from":"y","to":"x"}"#,
             ),
             (
-                Event::Voted { by: 1, yes: false },
+                ManagerEvent::Voted { by: 1, yes: false },
                 r#"{"event":"voted","by":"y","yes":false}"#,
             ),
-            (Event::Idle, r#"{"event":"idle"}"#),
+            (ManagerEvent::Idle, r#"{"event":"idle"}"#),
             (
-                Event::Joined { domain: 1 },
+                ManagerEvent::Joined { domain: 1 },
                 r#"{"event":"joined","domain":"y"}"#,
             ),
         ] {

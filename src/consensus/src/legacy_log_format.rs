@@ -4,11 +4,11 @@
 use std::collections::BTreeSet;
 
 use crate::raft::{CorruptionError, StateRecord};
-use crate::{Domains, Migration, NamedMigration};
+use crate::{DomainModel, Migration, NamedMigration};
 
 /// Rewrites a log entry's payload to use names instead of indices. An unknown index becomes a
 /// placeholder name, so the migration is later reported as not matching the application.
-pub(crate) fn named(domains: &Domains, data: &[u8]) -> Vec<u8> {
+pub(crate) fn named(domains: &DomainModel, data: &[u8]) -> Vec<u8> {
     let Ok(migration) = postcard::from_bytes(data) else {
         return Vec::new();
     };
@@ -25,7 +25,7 @@ fn name(names: &[String], index: usize) -> String {
 
 /// Converts a migration from indices to names, like [`named`].
 pub(crate) fn moved(
-    domains: &Domains,
+    domains: &DomainModel,
     Migration { service, from, to }: Migration,
 ) -> NamedMigration {
     NamedMigration {
@@ -37,7 +37,7 @@ pub(crate) fn moved(
 
 /// Rewrites a log entry's payload to use indices instead of names, for version 1 managers. They
 /// ignore unknown indices.
-pub(crate) fn numbered(domains: &Domains, data: &[u8]) -> Vec<u8> {
+pub(crate) fn numbered(domains: &DomainModel, data: &[u8]) -> Vec<u8> {
     let Some(moved) = NamedMigration::read(data) else {
         return Vec::new();
     };
@@ -54,7 +54,7 @@ pub(crate) fn numbered(domains: &Domains, data: &[u8]) -> Vec<u8> {
 /// Fails if the application has changed since the record was written. This is detected when a
 /// service's first migration does not start in its declared domain.
 pub fn name_entries(
-    domains: &Domains,
+    domains: &DomainModel,
     record: &mut StateRecord,
 ) -> Result<Vec<NamedMigration>, CorruptionError> {
     let mut all = Vec::new();
@@ -87,7 +87,7 @@ pub fn name_entries(
     Ok(all)
 }
 
-fn describe_mismatch(domains: &Domains, Migration { service, from, .. }: Migration) -> String {
+fn describe_mismatch(domains: &DomainModel, Migration { service, from, .. }: Migration) -> String {
     let from = domains
         .names
         .get(from)

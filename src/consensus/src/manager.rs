@@ -1,15 +1,15 @@
-//! [`Manager`]: the sans-I/O state machine of a domain's manager.
+//! [`DomainManager`]: the sans-I/O state machine of a domain's manager.
 //!
 //! It consumes time and packets, and emits packets, records to persist and events. The leader
 //! proposes a migration, the others vote, and Raft commits it if a majority accepts.
 
 mod apply_committed;
-mod codec;
 mod migration_steps;
 mod proposals;
 mod round_trip_times;
 #[cfg(test)]
 mod tests;
+mod versioned_codec;
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -21,15 +21,15 @@ use serde::{Deserialize, Serialize};
 use longhaul_core::units::{Moment, Rtt, Span};
 use longhaul_sim::RandomStreams;
 
-use self::codec::Codec;
 use self::migration_steps::StepExecutor;
 use self::proposals::LeaderActivity;
 #[allow(deprecated)]
 pub use self::round_trip_times::LONGEST_ROUND_TRIP;
 pub use self::round_trip_times::MAX_ROUND_TRIP;
 use self::round_trip_times::RoundTripSamples;
+use self::versioned_codec::VersionedCodec;
 use crate::committed_migrations::CommittedMigrations;
-use crate::membership::{self, GossipMembership, GossipOutput, LocalIdentity};
+use crate::gossip_membership::{self, GossipMembership, GossipOutput, LocalIdentity};
 use crate::migration_ledger::MigrationLedger;
 use crate::raft::{
     CorruptionError, RaftMemberId, RaftNode, RaftOutput, RaftPacket, StartError, StateRecord,
@@ -37,7 +37,7 @@ use crate::raft::{
 use crate::simulated_voting::LeaderRotation;
 use crate::voting_rules::VotingRules;
 use crate::wire_format::{self, DatagramError, ManagerPacket};
-use crate::{DomainIndex, Domains, Migration, ServiceLocations};
+use crate::{DomainIndex, DomainModel, Migration, ServiceLocations};
 
 /// Maximum size of a packet.
 pub const MAX_PACKET_BYTES: usize = 4_096;
@@ -59,10 +59,10 @@ const PROBE_INTERVAL: Span = Span::from_secs(1);
 
 /// Configuration of one manager and of the group that it belongs to.
 #[derive(Debug, Clone)]
-pub struct Settings {
+pub struct ManagerSettings {
     pub own: DomainIndex,
     /// All domains with their services.
-    pub domains: Domains,
+    pub domains: DomainModel,
     pub address: SocketAddr,
     /// Configured addresses of the managers, by domain. Gossip discovers the missing ones.
     pub told: Vec<Option<SocketAddr>>,
@@ -81,7 +81,7 @@ pub struct Settings {
 
 /// An input to a manager.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Input {
+pub enum ManagerInput {
     /// A packet from another manager.
     Packet(DomainIndex, Vec<u8>),
     Time,
@@ -91,12 +91,12 @@ pub enum Input {
 
 /// An action that a manager requests.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Output {
+pub enum ManagerOutput {
     /// Send a packet to another manager.
     Send(DomainIndex, Vec<u8>),
-    /// Persist a record, then confirm it with [`Input::Kept`] and its number.
+    /// Persist a record, then confirm it with [`ManagerInput::Kept`] and its number.
     Keep(u64, StateRecord),
-    Event(Event),
+    Event(ManagerEvent),
     /// A problem that needs an operator's attention.
     Warning(String),
 }
@@ -104,7 +104,7 @@ pub enum Output {
 /// An event as observed by one manager.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", tag = "event")]
-pub enum Event {
+pub enum ManagerEvent {
     /// The leader changed. `domain` is `None` if there is no leader.
     Leader {
         domain: Option<DomainIndex>,
@@ -129,11 +129,11 @@ pub enum Event {
 /// The state machine that represents one domain: it proposes, votes on and applies service
 /// migrations.
 #[derive(Debug)]
-pub struct Manager {
-    settings: Settings,
+pub struct DomainManager {
+    settings: ManagerSettings,
     consensus: RaftNode,
     members: GossipMembership,
-    codec: Codec,
+    codec: VersionedCodec,
     agreed: CommittedMigrations,
     ledger: MigrationLedger,
     /// State for carrying out migrations. `None` if migrations are only recorded, not carried out.
@@ -154,7 +154,7 @@ pub struct Manager {
     /// Warnings already emitted, kept to suppress duplicates.
     warned: BTreeSet<String>,
     /// Warnings raised during startup, held back until the manager first produces output.
-    startup_warnings: Vec<Output>,
+    startup_warnings: Vec<ManagerOutput>,
 }
 
 #[doc(hidden)]
@@ -177,10 +177,10 @@ fn domain(member: RaftMemberId) -> DomainIndex {
     usize::try_from(member.saturating_sub(1)).unwrap_or(usize::MAX)
 }
 
-impl Manager {
+impl DomainManager {
     /// Starts a manager from its persisted records.
     pub fn start(
-        settings: Settings,
+        settings: ManagerSettings,
         kept: &[StateRecord],
         mut rng: ChaCha8Rng,
         now: Moment,
@@ -203,7 +203,7 @@ impl Manager {
         };
         let consensus = RaftNode::start(member(settings.own), &voters, kept, rng, begin)?;
         let mut manager = Self {
-            codec: Codec::new(domains),
+            codec: VersionedCodec::new(domains),
             agreed: CommittedMigrations::default(),
             ledger: MigrationLedger::default(),
             execution: None,
@@ -232,7 +232,7 @@ impl Manager {
         Ok(manager)
     }
 
-    /// Returns the time at which [`Input::Time`] must next be passed to the manager.
+    /// Returns the time at which [`ManagerInput::Time`] must next be passed to the manager.
     pub fn wake_at(&self) -> Moment {
         let task = match &self.task {
             LeaderActivity::Wait(at) => Some(*at),
@@ -278,7 +278,7 @@ impl Manager {
                 else {
                     return None;
                 };
-                let (domain, own) = membership::sender(&gossip)?;
+                let (domain, own) = gossip_membership::sender(&gossip)?;
                 (own == address && self.settings.told.get(domain) == Some(&None)).then_some(domain)
             })
     }
@@ -289,22 +289,31 @@ impl Manager {
     }
 
     /// Processes an input and appends the resulting outputs to `out`.
-    pub fn take(&mut self, now: Moment, input: Input, out: &mut Vec<Output>) {
+    pub fn take(&mut self, now: Moment, input: ManagerInput, out: &mut Vec<ManagerOutput>) {
         let mut raft_outputs = Vec::new();
         out.append(&mut self.startup_warnings);
         match input {
-            Input::Time => self.tick(now, &mut raft_outputs, out),
-            Input::Kept(number) => self.consensus.kept(number, &mut raft_outputs),
-            Input::Packet(from, bytes) => self.receive(now, from, &bytes, &mut raft_outputs, out),
+            ManagerInput::Time => self.tick(now, &mut raft_outputs, out),
+            ManagerInput::Kept(number) => self.consensus.kept(number, &mut raft_outputs),
+            ManagerInput::Packet(from, bytes) => {
+                self.receive(now, from, &bytes, &mut raft_outputs, out)
+            }
         }
         self.handle_raft_outputs(now, raft_outputs, out);
         self.drive_migration(now, out);
         self.advance_task(now, out);
         self.take_snapshot(now, out);
-        out.retain(|output| !matches!(output, Output::Send(to, _) if self.address(*to).is_none()));
+        out.retain(
+            |output| !matches!(output, ManagerOutput::Send(to, _) if self.address(*to).is_none()),
+        );
     }
 
-    fn tick(&mut self, now: Moment, raft_outputs: &mut Vec<RaftOutput>, out: &mut Vec<Output>) {
+    fn tick(
+        &mut self,
+        now: Moment,
+        raft_outputs: &mut Vec<RaftOutput>,
+        out: &mut Vec<ManagerOutput>,
+    ) {
         self.consensus.wake(now, raft_outputs);
         if self.members.wake_at() <= now {
             let mut gossip_outputs = Vec::new();
@@ -328,7 +337,7 @@ impl Manager {
         from: DomainIndex,
         bytes: &[u8],
         raft_outputs: &mut Vec<RaftOutput>,
-        out: &mut Vec<Output>,
+        out: &mut Vec<ManagerOutput>,
     ) {
         let is_other = bytes.len() <= MAX_PACKET_BYTES
             && from < self.distances.len()
@@ -409,14 +418,14 @@ impl Manager {
         &mut self,
         now: Moment,
         raft_outputs: Vec<RaftOutput>,
-        out: &mut Vec<Output>,
+        out: &mut Vec<ManagerOutput>,
     ) {
         for output in raft_outputs {
             match output {
                 RaftOutput::Send(packet) => {
                     self.send(domain(packet.to), &ManagerPacket::Raft(packet), out);
                 }
-                RaftOutput::Keep(number, record) => out.push(Output::Keep(number, record)),
+                RaftOutput::Keep(number, record) => out.push(ManagerOutput::Keep(number, record)),
                 RaftOutput::Committed(entry) => self.apply(&entry, out),
                 RaftOutput::Restored(snapshot) => {
                     if !self.restore(&snapshot, out) {
@@ -428,7 +437,7 @@ impl Manager {
                     self.attempt = self.attempt.filter(|_| domain.is_none());
                     (self.transfer_attempts, self.leader) = (0, domain);
                     self.task = LeaderActivity::None;
-                    out.push(Output::Event(Event::Leader {
+                    out.push(ManagerOutput::Event(ManagerEvent::Leader {
                         domain,
                         term: self.consensus.term(),
                     }));
@@ -440,20 +449,20 @@ impl Manager {
         }
     }
 
-    fn warn(&mut self, message: String, out: &mut Vec<Output>) {
+    fn warn(&mut self, message: String, out: &mut Vec<ManagerOutput>) {
         if self.warned.insert(message.clone()) {
-            out.push(Output::Warning(message));
+            out.push(ManagerOutput::Warning(message));
         }
     }
 
-    fn send_all(&mut self, packet: &ManagerPacket, out: &mut Vec<Output>) {
+    fn send_all(&mut self, packet: &ManagerPacket, out: &mut Vec<ManagerOutput>) {
         let others = (0..self.distances.len()).filter(|domain| *domain != self.settings.own);
         for other in others.collect::<Vec<_>>() {
             self.send(other, packet, out);
         }
     }
 
-    fn send(&mut self, to: DomainIndex, packet: &ManagerPacket, out: &mut Vec<Output>) {
+    fn send(&mut self, to: DomainIndex, packet: &ManagerPacket, out: &mut Vec<ManagerOutput>) {
         let datagrams = self.codec.encode(to, packet, &self.settings.domains);
         if datagrams.is_empty() {
             let name = &self.settings.domains.names[to];
@@ -463,17 +472,25 @@ impl Manager {
             );
             self.warn(message, out);
         }
-        out.extend(datagrams.into_iter().map(|bytes| Output::Send(to, bytes)));
+        out.extend(
+            datagrams
+                .into_iter()
+                .map(|bytes| ManagerOutput::Send(to, bytes)),
+        );
     }
 
-    fn handle_gossip(&mut self, gossip_outputs: Vec<GossipOutput>, out: &mut Vec<Output>) {
+    fn handle_gossip(&mut self, gossip_outputs: Vec<GossipOutput>, out: &mut Vec<ManagerOutput>) {
         for output in gossip_outputs {
             match output {
                 GossipOutput::Send(to, gossip) => {
                     self.send(to, &ManagerPacket::Gossip(gossip), out);
                 }
-                GossipOutput::Joined(domain) => out.push(Output::Event(Event::Joined { domain })),
-                GossipOutput::Gone(domain) => out.push(Output::Event(Event::Gone { domain })),
+                GossipOutput::Joined(domain) => {
+                    out.push(ManagerOutput::Event(ManagerEvent::Joined { domain }))
+                }
+                GossipOutput::Gone(domain) => {
+                    out.push(ManagerOutput::Event(ManagerEvent::Gone { domain }))
+                }
             }
         }
     }

@@ -3,8 +3,8 @@
 //! It consumes time and packets, and emits packets, records to persist and committed entries.
 //! Randomness is seeded, so runs in virtual time are reproducible.
 
-mod log;
-mod record;
+mod log_storage;
+mod state_record;
 
 use std::collections::VecDeque;
 
@@ -16,8 +16,8 @@ use slog::{Discard, Logger, o};
 use longhaul_core::units::{Moment, Rtt, Span};
 use longhaul_sim::unit_interval;
 
-use self::log::Log;
-pub use self::record::{CorruptionError, PersistentState, StateRecord};
+use self::log_storage::RaftLogStorage;
+pub use self::state_record::{CorruptionError, PersistentState, StateRecord};
 pub use crate::raft_packet::{LogEntry, RaftMemberId, RaftPacket};
 
 /// Duration of one tick of Raft's logical clock.
@@ -101,7 +101,7 @@ struct PendingPackets {
 
 /// A sans-I/O member of a Raft group.
 pub struct RaftNode {
-    node: RawNode<Log>,
+    node: RawNode<RaftLogStorage>,
     own: RaftMemberId,
     members: Vec<RaftMemberId>,
     rng: ChaCha8Rng,
@@ -136,7 +136,7 @@ impl RaftNode {
         rng: ChaCha8Rng,
         now: Moment,
     ) -> Result<Self, StartError> {
-        let log = Log::new(members, PersistentState::new(kept, members.len())?);
+        let log = RaftLogStorage::new(members, PersistentState::new(kept, members.len())?);
         let applied = log.latest_snapshot().index;
         let config = Config {
             id: own,

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::voting_rules::{Proposal, RoundTripFn, VotingRules, agrees, propose};
-use crate::{DomainIndex, Domains, Migration};
+use crate::voting_rules::{MigrationProposal, RoundTripFn, VotingRules, agrees, propose};
+use crate::{DomainIndex, DomainModel, Migration};
 
 /// The rule for handing over leadership.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -22,7 +22,7 @@ const MAX_MIGRATIONS: usize = 10_000;
 /// Returns the migrations that the domains agree on when they take turns as leader in `order`,
 /// until no domain has a proposal.
 pub fn migrations(
-    domains: &Domains,
+    domains: &DomainModel,
     order: &[DomainIndex],
     rotation: LeaderRotation,
     distances: RoundTripFn,
@@ -38,7 +38,7 @@ pub fn migrations(
         let proposal = propose(domains, &homes, leader, distances, rules, &|migration| {
             vetoed.contains(&migration)
         });
-        let Some(Proposal { migration, .. }) = proposal else {
+        let Some(MigrationProposal { migration, .. }) = proposal else {
             turn += 1;
             idle += 1;
             continue;
@@ -67,15 +67,15 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::ServiceLocations;
-    use crate::voting_rules::MajorityBase;
+    use crate::voting_rules::VoterSet;
     use longhaul_core::units::Rtt;
 
     const TEN: &str = include_str!("../../../graphs/dreams-10.yaml");
     const MS: [[u64; 3]; 3] = [[0, 80, 250], [80, 0, 150], [250, 150, 0]];
 
-    fn domains(is_accurate: bool) -> Domains {
+    fn domains(is_accurate: bool) -> DomainModel {
         let names = ["us-east4", "europe-west3", "asia-southeast1"].map(str::to_owned);
-        let mut domains = Domains::parse("dreams-10.yaml", TEN.as_bytes(), &names).unwrap();
+        let mut domains = DomainModel::parse("dreams-10.yaml", TEN.as_bytes(), &names).unwrap();
         if is_accurate {
             domains.homes = ServiceLocations::accurate(&domains.links, domains.homes.real.clone());
         }
@@ -84,7 +84,7 @@ mod tests {
 
     /// Returns the total cross-domain affinity (the cut) at the start and after each migration.
     fn cuts(
-        domains: &Domains,
+        domains: &DomainModel,
         order: [usize; 3],
         rotation: LeaderRotation,
         min_services: usize,
@@ -143,7 +143,7 @@ mod tests {
     fn voters_reject_distant_moves() {
         let rules = VotingRules {
             longest: Rtt::from_millis(250),
-            voters: MajorityBase::Others,
+            voters: VoterSet::Others,
             ..VotingRules::default()
         };
         let mut domains = domains(false);

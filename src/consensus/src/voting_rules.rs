@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use longhaul_core::units::Rtt;
 
-use crate::{DomainIndex, Domains, Migration, ServiceIndex, ServiceLocations};
+use crate::{DomainIndex, DomainModel, Migration, ServiceIndex, ServiceLocations};
 
 /// A function that returns the round-trip time between two domains.
 pub type RoundTripFn<'a> = &'a dyn Fn(DomainIndex, DomainIndex) -> Rtt;
@@ -13,7 +13,7 @@ pub type RoundTripFn<'a> = &'a dyn Fn(DomainIndex, DomainIndex) -> Rtt;
 /// The set of managers in which a proposal must win a majority.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum MajorityBase {
+pub enum VoterSet {
     /// All managers, counting the leader as a yes, as in the DREAMS paper.
     #[default]
     All,
@@ -38,7 +38,7 @@ pub struct VotingRules {
     pub longest: Rtt,
     /// Minimum number of services that must remain in a domain.
     pub least: usize,
-    pub voters: MajorityBase,
+    pub voters: VoterSet,
 }
 
 impl VotingRules {
@@ -46,8 +46,8 @@ impl VotingRules {
     pub fn needed(&self, managers: usize) -> usize {
         let others = managers.saturating_sub(1);
         match self.voters {
-            MajorityBase::All => managers / 2,
-            MajorityBase::Others => others / 2 + 1,
+            VoterSet::All => managers / 2,
+            VoterSet::Others => others / 2 + 1,
         }
         .min(others)
     }
@@ -65,14 +65,14 @@ impl Default for VotingRules {
             greatest_affinity: 100.0,
             longest: Rtt::from_millis(1_000),
             least: 0,
-            voters: MajorityBase::default(),
+            voters: VoterSet::default(),
         }
     }
 }
 
 /// A migration with its score.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Proposal {
+pub struct MigrationProposal {
     pub migration: Migration,
     /// Affinity gain minus the distance penalty.
     pub score: f64,
@@ -86,13 +86,13 @@ fn score(gain: f64, distance: Rtt, rules: &VotingRules) -> f64 {
 /// Returns the best migration out of domain `own` that is not `vetoed`, based on where its services
 /// believe their peers to be. Returns `None` if no score exceeds the threshold.
 pub fn propose(
-    domains: &Domains,
+    domains: &DomainModel,
     homes: &ServiceLocations,
     own: DomainIndex,
     distances: RoundTripFn,
     rules: &VotingRules,
     vetoed: &dyn Fn(Migration) -> bool,
-) -> Option<Proposal> {
+) -> Option<MigrationProposal> {
     let local: Vec<ServiceIndex> = (0..domains.services.len())
         .filter(|service| homes.real[*service] == own)
         .collect();
@@ -117,7 +117,7 @@ pub fn propose(
                 to,
             };
             let score = score((affinity - inner) as f64, distances(own, to), rules);
-            (!vetoed(migration)).then_some((*affinity, Proposal { migration, score }))
+            (!vetoed(migration)).then_some((*affinity, MigrationProposal { migration, score }))
         });
         // Pick the domain with the highest affinity, the first on ties.
         let best = proposals.reduce(|best, next| if next.0 > best.0 { next } else { best });
@@ -129,7 +129,7 @@ pub fn propose(
 
 /// Returns `true` if domain `own` votes for another domain's migration.
 pub fn agrees(
-    domains: &Domains,
+    domains: &DomainModel,
     homes: &ServiceLocations,
     own: DomainIndex,
     migration: Migration,

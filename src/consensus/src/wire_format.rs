@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::migration_ledger::MigrationStage;
 use crate::raft_packet::{LogEntry, RaftPacket};
-use crate::{Domains, Migration, NamedMigration, legacy_log_format};
+use crate::{DomainModel, Migration, NamedMigration, legacy_log_format};
 
 /// The first protocol version, whose datagrams have no version header.
 pub(crate) const FIRST: u8 = 1;
@@ -101,7 +101,7 @@ pub(crate) enum DatagramError {
 
 /// Encodes a packet as datagrams of the given `version`. Returns an empty list if that version
 /// cannot express the packet, such as a snapshot in version 1.
-pub(crate) fn write(packet: &ManagerPacket, version: u8, domains: &Domains) -> Vec<Vec<u8>> {
+pub(crate) fn write(packet: &ManagerPacket, version: u8, domains: &DomainModel) -> Vec<Vec<u8>> {
     if version == FIRST {
         let packet = numbered(packet, domains);
         let datagram = packet.map(|packet| framed(&[], &packet, &[TRAILER[0], TRAILER[1], LATEST]));
@@ -128,7 +128,10 @@ fn framed(head: &[u8], packet: &impl Serialize, tail: &[u8]) -> Vec<u8> {
 }
 
 /// Decodes a datagram. Also returns the latest version that its sender is known to support.
-pub(crate) fn read(bytes: &[u8], domains: &Domains) -> Result<(ManagerPacket, u8), DatagramError> {
+pub(crate) fn read(
+    bytes: &[u8],
+    domains: &DomainModel,
+) -> Result<(ManagerPacket, u8), DatagramError> {
     let [MARK, version, body @ ..] = bytes else {
         return read_first(bytes, domains);
     };
@@ -141,7 +144,7 @@ pub(crate) fn read(bytes: &[u8], domains: &Domains) -> Result<(ManagerPacket, u8
     }
 }
 
-fn read_first(bytes: &[u8], domains: &Domains) -> Result<(ManagerPacket, u8), DatagramError> {
+fn read_first(bytes: &[u8], domains: &DomainModel) -> Result<(ManagerPacket, u8), DatagramError> {
     let (packet, rest) =
         postcard::take_from_bytes::<V1Packet>(bytes).map_err(|_| DatagramError::Malformed)?;
     let version = match rest {
@@ -151,7 +154,7 @@ fn read_first(bytes: &[u8], domains: &Domains) -> Result<(ManagerPacket, u8), Da
     Ok((named(packet, domains), version))
 }
 
-fn numbered(packet: &ManagerPacket, domains: &Domains) -> Option<V1Packet> {
+fn numbered(packet: &ManagerPacket, domains: &DomainModel) -> Option<V1Packet> {
     Some(match packet {
         ManagerPacket::Raft(raft) if raft.is_snapshot() => return None,
         ManagerPacket::Raft(raft) => V1Packet::Raft(with_data(raft.clone(), |data| {
@@ -174,7 +177,7 @@ fn numbered(packet: &ManagerPacket, domains: &Domains) -> Option<V1Packet> {
     })
 }
 
-fn named(packet: V1Packet, domains: &Domains) -> ManagerPacket {
+fn named(packet: V1Packet, domains: &DomainModel) -> ManagerPacket {
     match packet {
         V1Packet::Raft(raft) => ManagerPacket::Raft(with_data(raft, |data| {
             legacy_log_format::named(domains, data)
@@ -258,9 +261,9 @@ mod tests {
 
     const TEN: &str = include_str!("../../../graphs/dreams-10.yaml");
 
-    fn domains() -> Domains {
+    fn domains() -> DomainModel {
         let names = ["us-east4", "europe-west3", "asia-southeast1"].map(str::to_owned);
-        Domains::parse("ten", TEN.as_bytes(), &names).unwrap()
+        DomainModel::parse("ten", TEN.as_bytes(), &names).unwrap()
     }
 
     fn bytes(hex: &str) -> Vec<u8> {

@@ -4,24 +4,25 @@
 //! - [`sanitize`]: sanitizes untrusted text for messages (pure).
 //! - [`formats`]: identifiers of the output formats (pure).
 //! - [`storage`]: atomic file writes, and the policy for output directories.
-//! - [`input`]: size-limited reading of user-supplied files, pipes and devices.
+//! - [`limited_reader`]: size-limited reading of user-supplied files, pipes and devices.
 //! - [`csv_escape`]: escapes spreadsheet formulas in CSV cells (pure).
 //! - [`yaml`]: YAML parsing that tracks source positions (pure).
 //! - [`units`], [`topology`]: quantities, and node names and addresses (pure).
-//! - [`host`]: kernel, CPU, load and steal time of this machine.
+//! - [`host_info`]: kernel, CPU, load and steal time of this machine.
 //! - `log`: logging, controlled by `RUST_LOG`.
-//! - [`random`], [`statistics`]: seeded random streams, and percentiles (pure).
+//! - [`random`], [`percentiles`]: seeded random streams, and percentiles (pure).
 //! - [`program`], [`terminal`]: shared command-line code and terminal output.
 //! - [`sheet`]: a lenient parser for user-supplied tables (pure).
 
 pub mod csv_escape;
 pub mod formats;
-pub mod host;
-pub mod input;
+pub mod host_info;
+#[cfg(feature = "program")]
+mod host_user_lookup;
+pub mod limited_reader;
 #[cfg(feature = "program")]
 pub mod log;
-#[cfg(feature = "program")]
-mod name_service;
+pub mod percentiles;
 #[doc(hidden)]
 pub mod processes;
 pub mod program;
@@ -30,8 +31,7 @@ pub mod random;
 pub mod routing;
 pub mod sanitize;
 pub mod sheet;
-pub mod shell;
-pub mod statistics;
+pub mod shell_quoting;
 pub mod storage;
 pub mod terminal;
 pub mod topology;

@@ -21,7 +21,7 @@ static VERSION: OnceLock<&'static str> = OnceLock::new();
 #[cfg(feature = "program")]
 pub fn start(version: &'static str) {
     let _ = VERSION.set(version);
-    crate::name_service::use_built_in_sources();
+    crate::host_user_lookup::use_built_in_sources();
     crate::log::start();
 }
 

@@ -10,7 +10,7 @@ use crate::units::Delay;
 /// The quantity that routes minimise. The other one breaks ties, and then the order of the edges.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Metric {
+pub enum RoutingMetric {
     #[default]
     Delay,
     Hops,
@@ -28,7 +28,7 @@ pub struct RoutingGraph {
     edges: Vec<RoutingEdge>,
     /// The indices of the edges that start at each vertex.
     outgoing: Vec<Vec<usize>>,
-    metric: Metric,
+    metric: RoutingMetric,
 }
 
 /// The routes from one vertex to all others.
@@ -41,7 +41,7 @@ pub struct ShortestPathTree {
 
 impl RoutingGraph {
     /// Creates a graph whose edges connect vertices below `vertices`.
-    pub fn new(vertices: usize, edges: Vec<RoutingEdge>, metric: Metric) -> Self {
+    pub fn new(vertices: usize, edges: Vec<RoutingEdge>, metric: RoutingMetric) -> Self {
         let mut outgoing = vec![Vec::new(); vertices];
         for (index, edge) in edges.iter().enumerate() {
             outgoing[edge.from].push(index);
@@ -93,8 +93,8 @@ impl RoutingGraph {
 
     fn extended(&self, [first, second]: [u64; 2], delay: Delay) -> [u64; 2] {
         match self.metric {
-            Metric::Delay => [first.saturating_add(delay.as_nanos()), second + 1],
-            Metric::Hops => [first + 1, second.saturating_add(delay.as_nanos())],
+            RoutingMetric::Delay => [first.saturating_add(delay.as_nanos()), second + 1],
+            RoutingMetric::Hops => [first + 1, second.saturating_add(delay.as_nanos())],
         }
     }
 }
@@ -171,7 +171,7 @@ mod tests {
                 let delay = Delay::from_millis(millis);
                 edges.extend([(a, b), (b, a)].map(|(from, to)| RoutingEdge { from, to, delay }));
             }
-            let metric = if by_hops { Metric::Hops } else { Metric::Delay };
+            let metric = if by_hops { RoutingMetric::Hops } else { RoutingMetric::Delay };
             let graph = RoutingGraph::new(6, edges.clone(), metric);
             let tree = graph.tree(0);
             for to in 1..6 {

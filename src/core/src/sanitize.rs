@@ -97,7 +97,7 @@ fn elide_middle(word: &str) -> String {
 }
 
 fn sanitize(text: &dyn Display, max_chars: usize) -> String {
-    let mut line = BoundedLine {
+    let mut line = BoundedLineWriter {
         text: String::new(),
         remaining: max_chars,
     };
@@ -116,12 +116,12 @@ fn sanitize(text: &dyn Display, max_chars: usize) -> String {
 }
 
 /// A writer that escapes control characters and stops at a length limit.
-struct BoundedLine {
+struct BoundedLineWriter {
     text: String,
     remaining: usize,
 }
 
-impl Write for BoundedLine {
+impl Write for BoundedLineWriter {
     fn write_str(&mut self, part: &str) -> fmt::Result {
         for c in part.chars() {
             let escape = is_terminal_control(c).then(|| escape(c));

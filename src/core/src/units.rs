@@ -12,18 +12,18 @@ use serde::{Deserialize, Serialize};
 
 use crate::sanitize::excerpt;
 
+mod declared_unit;
 mod delay_unit;
 mod duration_format;
 mod moment;
 mod probability;
 mod rate;
-mod unit;
 
+pub use declared_unit::DeclaredUnit;
 pub use delay_unit::{DelayUnit, UnknownUnit};
 pub use duration_format::{DurationParseError, parse_time, write_moment};
 pub use moment::Moment;
 pub use probability::Probability;
-pub use unit::Unit;
 
 const NS_PER_MS: f64 = 1_000_000.0;
 

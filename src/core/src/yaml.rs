@@ -1,13 +1,13 @@
 //! YAML files: values with their positions, maps in file order, and parse errors.
 
-mod all_errors;
+mod error_collection;
 mod error_messages;
 mod path_tracking;
 mod type_erasure;
 
 #[allow(deprecated)]
-pub use all_errors::MOST_MISTAKES;
-pub use all_errors::{MAX_ERRORS, ParseOutcome, check};
+pub use error_collection::MOST_MISTAKES;
+pub use error_collection::{MAX_ERRORS, ParseOutcome, check};
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -88,7 +88,7 @@ pub const MAX_DEPTH: usize = 64;
 
 /// Deserializes a YAML file, stopping at the first error.
 pub fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, YamlError> {
-    let (result, _) = all_errors::read(bytes, &[], false);
+    let (result, _) = error_collection::read(bytes, &[], false);
     result.map_err(|error| error_messages::complaint(&error, bytes))
 }
 

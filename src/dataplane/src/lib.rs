@@ -6,8 +6,8 @@
 //! - [`proxy`]: the load balancer of a node, built on [`longhaul_policies::balance`].
 //! - [`remote`]: runs these programs on a node on behalf of a remotely controlled trial.
 
-mod callers;
-mod metrics;
+mod metrics_registry;
+mod per_caller_map;
 pub mod proxy;
 pub mod remote;
 pub mod serving;

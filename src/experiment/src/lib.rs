@@ -1,9 +1,9 @@
 //! The engine of experiments: plans, trials, run directories and reports.
 //!
-//! It knows no kind of experiment. Other crates add theirs to the [`registry`].
+//! It knows no kind of experiment. Other crates add theirs to the [`kind_registry`].
 //!
 //! - [`plan`]: pure; parses and validates YAML into a [`plan::Plan`], and derives its trials.
-//! - [`kind`]: the traits that an experiment kind implements.
+//! - [`kind_traits`]: the traits that an experiment kind implements.
 //! - [`run`]: the runner and the run directory.
 //! - `campaign`: runs that are split over machines, merged, or repeated until they are decided.
 //! - [`lab`]: shared code for trials with real processes.
@@ -11,18 +11,18 @@
 
 #[doc(hidden)]
 pub mod campaign;
-pub mod claims;
+pub mod claims_page;
 #[doc(hidden)]
 pub mod compat;
 mod folder_listing;
-pub mod kind;
+pub mod kind_registry;
+pub mod kind_traits;
 pub mod lab;
-pub mod link;
-pub mod outcome;
+pub mod link_change_event;
 pub mod plan;
-pub mod registry;
 pub mod report;
+pub mod result_table;
 pub mod run;
 pub mod search;
-pub mod table;
 pub mod time_scale;
+pub mod trial_outcome;

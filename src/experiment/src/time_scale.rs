@@ -5,13 +5,13 @@
 
 use std::sync::Arc;
 
-use crate::kind::PolicyDescriptor;
-use crate::plan::PlanProblem;
+use crate::kind_traits::PolicyDescriptor;
+use crate::plan::PlanErrorKind;
 use longhaul_core::units::{Delay, Moment, Rate, Span};
 use longhaul_matrix::{DelayMatrix, MatrixError};
 use longhaul_policies::balance::Qos;
 use longhaul_policies::parameters::{Given, ParameterError, Parameters, Value};
-use longhaul_shaping::{Impairment, Jitter, Link, Queue, Topology};
+use longhaul_shaping::{AccessLink, Impairment, Jitter, QueueConfig, Topology};
 
 /// A time dilation factor: seconds of plan time per second on the testbed. With 0.25, every
 /// duration in the plan takes four times as long on the testbed.
@@ -83,9 +83,9 @@ impl TimeScale {
     }
 
     /// Fails if the scaled delays are out of range.
-    pub fn check(self, matrix: &DelayMatrix) -> Result<(), PlanProblem> {
+    pub fn check(self, matrix: &DelayMatrix) -> Result<(), PlanErrorKind> {
         let scaled = self.matrix_on_testbed(matrix);
-        scaled.map(drop).map_err(|error| PlanProblem::Pace {
+        scaled.map(drop).map_err(|error| PlanErrorKind::Pace {
             what: error.to_string(),
         })
     }
@@ -95,7 +95,7 @@ impl TimeScale {
         scaled(matrix, |span| self.in_plan(span))
     }
 
-    fn queue_on_testbed(self, queue: Queue) -> Queue {
+    fn queue_on_testbed(self, queue: QueueConfig) -> QueueConfig {
         queue.map_times(|time| self.on_testbed(time))
     }
 
@@ -148,8 +148,8 @@ impl TimeScale {
         })
     }
 
-    pub(crate) fn link_on_testbed(self, link: Link) -> Link {
-        Link {
+    pub(crate) fn link_on_testbed(self, link: AccessLink) -> AccessLink {
+        AccessLink {
             rate: self.rate_on_testbed(link.rate),
             queue: self.queue_on_testbed(link.queue),
         }

@@ -1,4 +1,4 @@
-//! [`Replay`]: replays a built-in or recorded conversation against a policy program and
+//! [`ConversationReplay`]: replays a built-in or recorded conversation against a policy program and
 //! validates each answer. Performs no I/O.
 //!
 //! A recorded line starts with `→` if longhaul sent it, or `←` if the program did. Recorded answers
@@ -9,8 +9,10 @@ use std::collections::BTreeMap;
 use longhaul_core::sanitize::excerpt;
 use serde_json::Value;
 
-use crate::process::{RECEIVED_PREFIX, SENT_PREFIX};
-use crate::{PolicyConnection, ReplyError, balancing, chains, placement};
+use crate::policy_process::{RECEIVED_PREFIX, SENT_PREFIX};
+use crate::{
+    PolicyConnection, ReplyError, balancing_protocol, chains_protocol, placement_protocol,
+};
 
 mod built_in;
 
@@ -29,7 +31,7 @@ struct ReplayMessage {
 
 /// A conversation to replay against a program.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Replay(Vec<ReplayMessage>);
+pub struct ConversationReplay(Vec<ReplayMessage>);
 
 /// The result of a replay in which all of the program's answers were valid.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -46,8 +48,8 @@ pub struct ReplaySummary {
 /// The kind of question that a program subscribed to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SubscribedQueryKind {
-    Balancing(balancing::QueryKind),
-    Chains(chains::QueryKind),
+    Balancing(balancing_protocol::QueryKind),
+    Chains(chains_protocol::QueryKind),
 }
 
 /// For each kind of question, the message field that identifies it and the value of `asks` with
@@ -64,7 +66,7 @@ pub struct ReplayError {
 /// The names of the service instances currently available to each node.
 type AvailableInstances = BTreeMap<String, Vec<String>>;
 
-impl Replay {
+impl ConversationReplay {
     /// Parses a recorded conversation.
     pub fn parse(text: &str) -> Result<Self, String> {
         let mut lines: Vec<ReplayMessage> = Vec::new();
@@ -211,31 +213,35 @@ impl Replay {
     ) -> Result<(), ReplyError> {
         if message.get("hello").is_some() {
             rehearsed.asks = match self.kind() {
-                balancing::KIND => Some(SubscribedQueryKind::Balancing(balancing::ready(reply)?)),
-                chains::KIND => Some(SubscribedQueryKind::Chains(chains::ready(reply)?)),
+                balancing_protocol::KIND => Some(SubscribedQueryKind::Balancing(
+                    balancing_protocol::ready(reply)?,
+                )),
+                chains_protocol::KIND => {
+                    Some(SubscribedQueryKind::Chains(chains_protocol::ready(reply)?))
+                }
                 _ => {
-                    placement::ready(reply)?;
+                    placement_protocol::ready(reply)?;
                     None
                 }
             };
             return Ok(());
         }
-        if self.kind() == chains::KIND {
-            return chains::check(&self.0[0].message, message, reply);
+        if self.kind() == chains_protocol::KIND {
+            return chains_protocol::check(&self.0[0].message, message, reply);
         }
         let instances = message["node"].as_str().and_then(|node| present.get(node));
         let instances = instances.into_iter().flatten().map(String::as_str);
         if message.get("done").is_some() {
-            return balancing::weights(reply, instances).map(|_| ());
+            return balancing_protocol::weights(reply, instances).map(|_| ());
         }
         if message.get("pick").is_some() {
-            return balancing::picked(reply, instances).map(|_| ());
+            return balancing_protocol::picked(reply, instances).map(|_| ());
         }
-        let problem = placement::problem(message).map_err(ReplyError::Wrong)?;
-        let answer = placement::placed(reply, &problem)?;
+        let problem = placement_protocol::problem(message).map_err(ReplyError::Wrong)?;
+        let answer = placement_protocol::placed(reply, &problem)?;
         // Capacities are only enforced when re-placing running services.
         if message.get("why").is_some() {
-            placement::check_capacity(&problem, &answer.decided)?;
+            placement_protocol::check_capacity(&problem, &answer.decided)?;
         }
         Ok(())
     }
@@ -246,10 +252,10 @@ impl SubscribedQueryKind {
     /// question.
     fn name(self) -> &'static str {
         match self {
-            Self::Balancing(balancing::QueryKind::Weights { .. }) => "weights",
-            Self::Balancing(balancing::QueryKind::Picks)
-            | Self::Chains(chains::QueryKind::Picks { .. }) => "picks",
-            Self::Chains(chains::QueryKind::Paths) => "paths",
+            Self::Balancing(balancing_protocol::QueryKind::Weights { .. }) => "weights",
+            Self::Balancing(balancing_protocol::QueryKind::Picks)
+            | Self::Chains(chains_protocol::QueryKind::Picks { .. }) => "picks",
+            Self::Chains(chains_protocol::QueryKind::Paths) => "paths",
         }
     }
 }

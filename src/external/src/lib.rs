@@ -1,24 +1,24 @@
 //! External policies: programs that read JSON lines on standard input and reply on standard output.
 //!
-//! - [`balancing`]: protocol messages for balancers; pure.
-//! - [`placement`]: protocol messages for placing services; pure.
-//! - [`chains`]: protocol messages for scheduling service chains; pure.
-//! - [`message`]: parts that all protocols share; pure.
-//! - [`process`]: the child process, with its pipes, timeout and cleanup.
-//! - [`live`]: a program as a proxy's balancer, in real time.
+//! - [`balancing_protocol`]: protocol messages for balancers; pure.
+//! - [`placement_protocol`]: protocol messages for placing services; pure.
+//! - [`chains_protocol`]: protocol messages for scheduling service chains; pure.
+//! - [`common_messages`]: parts that all protocols share; pure.
+//! - [`policy_process`]: the child process, with its pipes, timeout and cleanup.
+//! - [`live_balancer`]: a program as a proxy's balancer, in real time.
 //! - [`conversation_replay`]: scripted conversations for testing programs; pure.
 //!
 //! Simulations see a program only as a [`PolicyConnection`], so they never start processes
 //! themselves.
 
-pub mod balancing;
-pub mod chains;
+pub mod balancing_protocol;
+pub mod chains_protocol;
+pub mod common_messages;
 pub mod conversation_replay;
 pub mod error;
-pub mod live;
-pub mod message;
-pub mod placement;
-pub mod process;
+pub mod live_balancer;
+pub mod placement_protocol;
+pub mod policy_process;
 
 /// Former name of [`ReplyError`], kept for compatibility.
 pub use error::ReplyError as Trouble;

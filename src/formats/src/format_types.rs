@@ -4,10 +4,10 @@ use std::error::Error;
 
 use longhaul_core::topology::NodeName;
 
-use crate::addresses::AddressList;
+use crate::address_list::AddressList;
 use crate::error::ReadError;
-use crate::import::{ImportScope, ImportedNetwork};
-use crate::options::ReadOptions;
+use crate::imported_network::{ImportScope, ImportedNetwork};
+use crate::read_options::ReadOptions;
 use longhaul_matrix::DelayMatrix;
 
 /// A format that is detected from a file's contents.
@@ -34,14 +34,14 @@ pub struct NamedFormat {
 #[derive(Debug, Clone, Copy)]
 pub enum FormatReader {
     /// Takes one file: its name for errors, and its contents.
-    File(fn(&str, &[u8], ReadOptions) -> Result<DelayMatrix, AnyError>),
+    File(fn(&str, &[u8], ReadOptions) -> Result<DelayMatrix, BoxError>),
     Nodes(fn(&[NodeFile], &AddressList, ReadOptions) -> Result<DelayMatrix, ReadError>),
     Logs(fn(&[PingLog], &AddressList, ReadOptions) -> Result<DelayMatrix, ReadError>),
     /// Takes several files whose contents identify the nodes.
     Files(fn(&[PlainFile], &AddressList, ReadOptions) -> Result<DelayMatrix, ReadError>),
 }
 
-type AnyError = Box<dyn Error + Send + Sync>;
+type BoxError = Box<dyn Error + Send + Sync>;
 
 /// One node's input file: the node's name, the file name used in errors, and the contents.
 pub type NodeFile = (NodeName, String, Vec<u8>);

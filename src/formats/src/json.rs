@@ -1,15 +1,15 @@
 //! Reads and writes delay matrices as JSON with integer nanoseconds, and reads other tools' JSON.
 
-mod annotations;
 mod error;
 mod node_link;
 mod ordered_value;
 mod path_samples;
-mod records;
+mod records_to_rows;
 mod third_party;
+mod unit_annotations;
 
 pub use error::JsonProblem;
-pub use records::{MAX_KEYS, parse_records};
+pub use records_to_rows::{MAX_KEYS, parse_records};
 
 use std::borrow::Cow;
 
@@ -18,15 +18,15 @@ use serde::{Deserialize, Serialize};
 use super::error::{FormatProblem, Kind, Place, Problem, ReadError};
 use super::format_types::DetectedFormat;
 use super::graph::GraphProblem;
-use super::import::ImportScope;
+use super::imported_network::ImportScope;
 use super::json_detection::is_json;
-use super::options::{ReadOptions, RowEnds};
+use super::read_options::{ReadOptions, RowEnds};
 use crate::generate::Pairs;
 use longhaul_core::formats;
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::{Delay, DelayUnit};
 use longhaul_matrix::{DelayMatrix, Metadata};
-pub(super) use ordered_value::Json;
+pub(super) use ordered_value::OrderedJson;
 
 /// Maximum size in bytes of another tool's JSON document. Its parsed tree needs many times that in
 /// memory.
@@ -35,7 +35,7 @@ const MAX_FOREIGN_BYTES: usize = 256 << 20;
 /// longhaul's own JSON document. `unit` is always `ns` and exists for human readers.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Document {
+struct MatrixDocument {
     /// The format identifier, which is absent in older and hand-written files.
     #[serde(default)]
     format: Option<String>,
@@ -126,7 +126,7 @@ fn syntax_error(file: &str, error: serde_json::Error) -> ReadError {
 }
 
 /// Parses another tool's document. Returns `None` for the format that [`to_json`] writes.
-fn foreign_document(file: &str, text: &str) -> Result<Option<Json>, ReadError> {
+fn foreign_document(file: &str, text: &str) -> Result<Option<OrderedJson>, ReadError> {
     if has_key(text, "delays_ns") {
         return Ok(None);
     }
@@ -151,7 +151,7 @@ fn has_key(text: &str, key: &str) -> bool {
 }
 
 fn parse_own(file: &str, text: &str, options: ReadOptions) -> Result<DelayMatrix, ReadError> {
-    let document: Document =
+    let document: MatrixDocument =
         serde_json::from_str(text).map_err(|error| syntax_error(file, error))?;
     if options.latency_unit.is_some() {
         return Err(ReadError::new(file, Place::File, GraphProblem::UnitUnused));
@@ -186,14 +186,14 @@ fn parse_own(file: &str, text: &str, options: ReadOptions) -> Result<DelayMatrix
 }
 
 /// Parses a JSON value. Several top-level values, as in JSON Lines, become a list.
-fn parse_values(text: &str) -> Result<Json, serde_json::Error> {
+fn parse_values(text: &str) -> Result<OrderedJson, serde_json::Error> {
     let text = without_nan(text);
     let values = serde_json::Deserializer::from_str(&text)
-        .into_iter::<Json>()
-        .collect::<Result<Vec<Json>, _>>()?;
-    Ok(match <[Json; 1]>::try_from(values) {
+        .into_iter::<OrderedJson>()
+        .collect::<Result<Vec<OrderedJson>, _>>()?;
+    Ok(match <[OrderedJson; 1]>::try_from(values) {
         Ok([value]) => value,
-        Err(values) => Json::List(values),
+        Err(values) => OrderedJson::List(values),
     })
 }
 
@@ -225,7 +225,7 @@ pub(super) fn next_string(json: &str, from: usize) -> Option<(usize, usize)> {
     Some((start, start + 1 + end + 1))
 }
 
-fn check_shape(document: &Document) -> Result<(), Problem> {
+fn check_shape(document: &MatrixDocument) -> Result<(), Problem> {
     let names = document.names.len();
     let rows = document.delays_ns.len();
     if document.unit != "ns" {

@@ -1,54 +1,54 @@
 //! Readers, writers and generators of delay matrices. Pure, except [`read()`].
 
-mod addresses;
+mod address_list;
 pub mod compat;
 pub mod csv;
 mod digest;
 mod error;
 mod format_hints;
+mod format_registry;
 mod format_types;
 pub mod generate;
 mod graph;
-mod grid;
-mod import;
+mod imported_network;
+mod interpretation_notes;
 mod json;
 mod json_detection;
 mod location;
-mod notes;
-mod options;
 mod owping;
+mod path_value_table;
 mod ping;
 mod read;
+mod read_options;
 mod region_table;
-mod registry;
 mod routes;
 mod tcconfig;
 pub mod topology;
 mod workbook;
 
-pub use addresses::AddressList;
+pub use address_list::AddressList;
 pub use digest::digest;
 pub use error::{Kind, Place, Problem, ReadError};
 pub use format_hints::describe_work_model;
+pub use format_registry::NAMED_FORMATS;
 pub use format_types::{FormatReader, NamedFormat, NodeFile, PingLog, PlainFile};
 pub use graph::{to_gml, to_graphml};
-pub use grid::{Grid, Quantity};
 pub use json::{JsonProblem, to_json};
 pub use longhaul_core::units::{DelayUnit, UnknownUnit};
-pub use options::{ReadOptions, RowEnds, RttSplit};
+pub use path_value_table::{Grid, Quantity};
 pub use ping::parse_pings;
 pub use read::{parse, read, read_bytes, read_bytes_from, read_from, read_sheet};
+pub use read_options::{ReadOptions, RowEnds, RttSplit};
 pub use region_table::{RegionTable, TableProblem, parse_table};
-pub use registry::NAMED_FORMATS;
 pub use tcconfig::{TcconfigProblem, parse_tcconfig, to_tcconfig};
 
 /// Items shared with longhaul's commands and its other crates.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::import::{ImportedNetwork, NonDelayImpairments};
+    pub use crate::imported_network::{ImportedNetwork, NonDelayImpairments};
+    pub use crate::interpretation_notes::unused_columns;
     pub use crate::json::{MAX_KEYS as MAX_RECORD_KEYS, parse_records};
-    pub use crate::notes::unused_columns;
-    pub use crate::ping::atlas::MAX_BYTES as MAX_ATLAS_BYTES;
+    pub use crate::ping::ripe_atlas::MAX_BYTES as MAX_ATLAS_BYTES;
     pub use crate::read::{TableFile, import, read_matrix_file, read_table_file};
     pub use crate::routes::{DirectedLink, LinkGraph, MAX_DIRECTED_LINKS};
     pub use crate::topology::MAX_VERTICES as MAX_TOPOLOGY_NODES;

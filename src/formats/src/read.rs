@@ -8,11 +8,11 @@ use std::path::Path;
 use super::csv;
 use super::error::{Place, Problem, ReadError};
 use super::format_hints;
-use super::import::{ImportScope, ImportedNetwork};
-use super::options::ReadOptions;
-use super::registry;
+use super::format_registry;
+use super::imported_network::{ImportScope, ImportedNetwork};
+use super::read_options::ReadOptions;
 use super::workbook::{self, SheetChoice, WorkbookProblem};
-use longhaul_core::input::{LimitedReader, MAX_FILE_BYTES};
+use longhaul_core::limited_reader::{LimitedReader, MAX_FILE_BYTES};
 use longhaul_core::sheet::text_decoding;
 use longhaul_matrix::{DelayMatrix, MAX_NODES};
 
@@ -119,7 +119,7 @@ fn parse_within(
             Problem::OtherFormat(what),
         ));
     }
-    registry::parser_of(&text)(name, &text, options, scope)
+    format_registry::parser_of(&text)(name, &text, options, scope)
 }
 
 fn open(path: &Path) -> Result<LimitedReader<File>, Problem> {
@@ -164,7 +164,7 @@ fn collect(
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use crate::options::{RowEnds, RttSplit};
+    use crate::read_options::{RowEnds, RttSplit};
     use longhaul_core::units::{Delay, DelayUnit};
 
     fn read_stream(bytes: &[u8]) -> Result<DelayMatrix, ReadError> {

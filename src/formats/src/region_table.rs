@@ -4,16 +4,16 @@
 use crate::error::SheetErrorExt;
 use std::collections::HashMap;
 
-use super::csv::cell;
-use super::csv::declarations::{ValueDeclarations, ValueFormat};
-use super::csv::layout::NameLayout;
+use super::csv::delay_cell;
+use super::csv::name_layout::NameLayout;
 use super::csv::normalize::arrange;
+use super::csv::value_declarations::{ValueDeclarations, ValueFormat};
 
-use super::csv::rows::column_names;
+use super::csv::matrix_builder::column_names;
 use super::error::{FormatProblem, Kind, Place, Problem, ReadError};
 use super::format_types::{FormatReader, NamedFormat};
-use super::options::ReadOptions;
-use super::{json_detection, notes};
+use super::read_options::ReadOptions;
+use super::{interpretation_notes, json_detection};
 use longhaul_core::sheet::{
     NumberFormatDetector, Row, Sheet, SheetErrorKind, is_missing_value, text_decoding,
 };
@@ -92,7 +92,7 @@ pub fn parse_table(
     matrix.metadata = table.metadata;
     let comments = &mut matrix.metadata.comments;
     if own > 0 {
-        let regions = notes::counted(own, "region");
+        let regions = interpretation_notes::counted(own, "region");
         comments.push(format!(
             "dropped: the intra-region delay of {regions}, since the diagonal of a matrix is 0"
         ));
@@ -129,7 +129,7 @@ impl RegionTable {
         let Some(first) = rows.peek().cloned() else {
             return Err(sheet.read_error(Place::File, Problem::Empty));
         };
-        let layout = NameLayout::detect(&sheet, cell::looks_like_number)
+        let layout = NameLayout::detect(&sheet, delay_cell::looks_like_number)
             .map_err(|problem| sheet.read_error(Place::Line(first.line), problem))?;
         if layout.corner() == 1 {
             meaning.apply_corner(&sheet, &first)?;
@@ -174,7 +174,7 @@ impl RegionTable {
         let filled = reader
             .fill()
             .map_err(|problem| sheet.read_error(Place::File, problem))?;
-        notes.extend(notes::filled_paths(&reader.names, &filled));
+        notes.extend(interpretation_notes::filled_paths(&reader.names, &filled));
         Ok(Self {
             names: reader.names,
             metadata: meaning.metadata,
@@ -200,7 +200,7 @@ impl RegionTable {
     pub(super) fn fill_comment(&self) -> Option<String> {
         let filled = self.filled;
         (filled > 0).then(|| {
-            let paths = notes::counted(filled, "path");
+            let paths = interpretation_notes::counted(filled, "path");
             format!("filled: {paths} without a value, copied from the reverse path")
         })
     }
@@ -252,7 +252,7 @@ impl RegionTableReader<'_> {
         }
         let cells = row.cells().skip(self.skipped).enumerate();
         for (to, text) in cells.filter(|(_, text)| !is_missing_value(text)) {
-            let ns = cell::read(text, self.numbers, self.scale.kind, self.scale.unit);
+            let ns = delay_cell::read(text, self.numbers, self.scale.kind, self.scale.unit);
             self.cells[from * n + to] = ns.map_err(|problem| {
                 let place = Place::Path {
                     line,
@@ -279,7 +279,7 @@ impl RegionTableReader<'_> {
                 .iter()
                 .find(|known| known.folded() == name.folded())
             else {
-                return Err(TableProblem::Stranger(cell::excerpt(name.as_str())).into());
+                return Err(TableProblem::Stranger(delay_cell::excerpt(name.as_str())).into());
             };
             let problem = SheetErrorKind::Alike {
                 name: name.to_string(),

@@ -1,12 +1,12 @@
 //! Computes routes through a topology and combines the impairments of the links along each route.
 
-mod link_loads;
+mod oversubscribed_links;
 
-use crate::grid::{Grid, Quantity};
-use link_loads::LinkLoads;
-use longhaul_core::routing::{Metric, RoutingEdge, RoutingGraph};
+use crate::path_value_table::{Grid, Quantity};
+use longhaul_core::routing::{RoutingEdge, RoutingGraph, RoutingMetric};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::{Delay, Probability, Rate, Span};
+use oversubscribed_links::LinkLoads;
 
 /// The rule for choosing a path's route.
 #[derive(Debug, Clone, Copy, Default)]
@@ -55,7 +55,7 @@ pub struct LinkGraph {
     /// The nodes of the file's matrix, followed by those that only forward.
     pub names: Vec<NodeName>,
     pub links: Vec<DirectedLink>,
-    pub metric: Metric,
+    pub metric: RoutingMetric,
     pub is_jitter_normal: bool,
     /// The remark of the file's matrix that holds only where paths do not share the links.
     pub unshared_remark: Option<String>,
@@ -82,10 +82,10 @@ impl LinkGraph {
 }
 
 impl Routing {
-    fn metric(self) -> Option<Metric> {
+    fn metric(self) -> Option<RoutingMetric> {
         match self {
-            Self::FewestLinks => Some(Metric::Hops),
-            Self::ShortestDelay => Some(Metric::Delay),
+            Self::FewestLinks => Some(RoutingMetric::Hops),
+            Self::ShortestDelay => Some(RoutingMetric::Delay),
             Self::Direct => None,
         }
     }
@@ -195,7 +195,7 @@ fn add_shortest_routes(
     start: NodeIndex,
     graph: &RoutingGraph,
     links: &[DirectedLink],
-    metric: Metric,
+    metric: RoutingMetric,
 ) {
     let tree = graph.tree(start);
     for edge in tree
@@ -206,7 +206,7 @@ fn add_shortest_routes(
         let (from, to, link) = links[edge];
         routes[to] = routes[from].map(|route| route.then(from, link));
     }
-    if metric != Metric::Hops {
+    if metric != RoutingMetric::Hops {
         return;
     }
     // Find the longest of the routes that have equally few links.

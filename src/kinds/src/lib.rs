@@ -7,23 +7,23 @@ pub mod balancing;
 pub mod chains;
 #[doc(hidden)]
 pub mod compat;
-mod curves;
 pub mod domains;
 mod node_capacities;
 pub mod placement;
 pub mod programs;
 pub mod rescheduling;
-mod shared_fields;
+mod shared_plan_fields;
+mod strategy_curves;
 #[cfg(test)]
 mod tests;
 mod timeline;
 mod trial_backend;
 
-use longhaul_experiment::kind::{Kind, PolicyDescriptor};
-use longhaul_experiment::registry::KindRegistration;
+use longhaul_experiment::kind_registry::KindRegistration;
+use longhaul_experiment::kind_traits::{ExperimentKind, PolicyDescriptor};
 
 /// All experiment kinds, in the order in which messages list them.
-pub static KINDS: &[&dyn Kind] = &[
+pub static KINDS: &[&dyn ExperimentKind] = &[
     &balancing::KIND,
     &placement::KIND,
     &rescheduling::KIND,

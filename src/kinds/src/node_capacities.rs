@@ -7,11 +7,11 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{Deserializer, Error, MapAccess, Visitor};
 use serde::{Deserialize, de};
 
-use crate::shared_fields::unknown;
+use crate::shared_plan_fields::unknown;
 use longhaul_core::topology::NodeName;
 use longhaul_core::yaml::{Located, OrderedMap, YamlLocation};
 use longhaul_experiment::plan::{
-    LocatedProblem, PlanBuildError, PlanProblem, PlanSection, Topology, out_of_range,
+    LocatedPlanError, PlanBuildError, PlanErrorKind, ScenarioInput, Topology, out_of_range,
 };
 use longhaul_policies::placement::files::{Source, hosts};
 use longhaul_policies::placement::problem::{Host, Resource};
@@ -119,7 +119,7 @@ impl<'de> Visitor<'de> for NumberOrCapacityVisitor {
 
 /// A node's capacity and its background usage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Capacity {
+pub struct NodeCapacity {
     /// CPU capacity in thousandths of a core.
     pub cpu: u64,
     /// Memory capacity in mebibytes.
@@ -128,7 +128,7 @@ pub struct Capacity {
     pub used: (u64, u64),
 }
 
-impl fmt::Display for Capacity {
+impl fmt::Display for NodeCapacity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} millicores and {} MiB", self.cpu, self.memory)?;
         match self.used {
@@ -143,15 +143,15 @@ impl fmt::Display for Capacity {
 
 /// Capacities of all nodes of a plan.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Capacities {
+pub struct NodeCapacities {
     /// Capacity of nodes that have no individual one; `None` if all nodes have one.
-    pub each: Option<Capacity>,
+    pub each: Option<NodeCapacity>,
     /// Nodes with an individual capacity.
-    pub own: Vec<(NodeName, Capacity)>,
+    pub own: Vec<(NodeName, NodeCapacity)>,
 }
 
-impl Capacities {
-    pub(crate) fn get(&self, node: &NodeName) -> Capacity {
+impl NodeCapacities {
+    pub(crate) fn get(&self, node: &NodeName) -> NodeCapacity {
         self.own
             .iter()
             .find(|(name, _)| name == node)
@@ -179,7 +179,7 @@ impl Capacities {
             };
             rows.push((subject.to_owned(), each.to_string()));
         }
-        let mut alike: Vec<(Vec<&str>, Capacity)> = Vec::new();
+        let mut alike: Vec<(Vec<&str>, NodeCapacity)> = Vec::new();
         for (name, capacity) in &self.own {
             match alike.iter_mut().find(|(_, other)| other == capacity) {
                 Some((names, _)) => names.push(name.as_str()),
@@ -200,7 +200,7 @@ impl Capacities {
     }
 }
 
-/// Returns the resources in the order that [`Capacities::host`] uses.
+/// Returns the resources in the order that [`NodeCapacities::host`] uses.
 pub(crate) fn resources() -> Vec<Resource> {
     vec![resource("cpu", 1000), resource("memory", 1024)]
 }
@@ -215,8 +215,8 @@ fn resource(name: &str, unit: u64) -> Resource {
 /// Reads a plan's capacities and checks that they cover all nodes.
 pub(crate) fn capacities(
     at: &Located<NodesDocument>,
-    part: &PlanSection,
-) -> Result<Capacities, PlanBuildError> {
+    part: &ScenarioInput,
+) -> Result<NodeCapacities, PlanBuildError> {
     match &at.value {
         NodesDocument::File(path) => from_file(path, at.spot, part),
         NodesDocument::Fields(fields) => Ok(from_fields(fields, at.spot, part.topologies)?),
@@ -224,7 +224,7 @@ pub(crate) fn capacities(
 }
 
 /// Returns the `slack` factor, the ratio of total capacity to total demand, if it is given.
-pub(crate) fn slack(at: &Located<NodesDocument>) -> Result<Option<f64>, LocatedProblem> {
+pub(crate) fn slack(at: &Located<NodesDocument>) -> Result<Option<f64>, LocatedPlanError> {
     let NodesDocument::Fields(fields) = &at.value else {
         return Ok(None);
     };
@@ -238,7 +238,7 @@ pub(crate) fn slack(at: &Located<NodesDocument>) -> Result<Option<f64>, LocatedP
         NumberOrCapacity::Size(_) => return Ok(None),
     };
     if fields.0.len() > 1 {
-        return Err((at.spot, PlanProblem::Nodes));
+        return Err((at.spot, PlanErrorKind::Nodes));
     }
     if (1.0..=1e6).contains(&value) {
         Ok(Some(value))
@@ -255,8 +255,8 @@ pub(crate) fn slack(at: &Located<NodesDocument>) -> Result<Option<f64>, LocatedP
 fn from_file(
     path: &std::path::Path,
     spot: YamlLocation,
-    part: &PlanSection,
-) -> Result<Capacities, PlanBuildError> {
+    part: &ScenarioInput,
+) -> Result<NodeCapacities, PlanBuildError> {
     let name = path.display().to_string();
     let bytes = part.read(path)?;
     let (resources, hosts) = hosts(Source {
@@ -277,7 +277,7 @@ fn from_file(
     let own: Vec<_> = hosts
         .into_iter()
         .map(|host| {
-            let capacity = Capacity {
+            let capacity = NodeCapacity {
                 cpu: host.capacity[cpu],
                 memory: host.capacity[memory] / MEBIBYTE,
                 used: (host.used[cpu], host.used[memory].div_ceil(MEBIBYTE)),
@@ -289,14 +289,14 @@ fn from_file(
         known(node, spot, part.topologies)?;
     }
     complete(&own, spot, part.topologies)?;
-    Ok(Capacities { each: None, own })
+    Ok(NodeCapacities { each: None, own })
 }
 
 fn from_fields(
     fields: &OrderedMap<Located<NumberOrCapacity>>,
     spot: YamlLocation,
     topologies: &[Topology],
-) -> Result<Capacities, LocatedProblem> {
+) -> Result<NodeCapacities, LocatedPlanError> {
     let mut each = NodeCapacityDocument {
         cpu: None,
         memory: None,
@@ -327,27 +327,27 @@ fn from_fields(
                 known(&node, name.spot, topologies)?;
                 sizes.push((node, *size, *location));
             }
-            _ => return Err((spot, PlanProblem::Nodes)),
+            _ => return Err((spot, PlanErrorKind::Nodes)),
         }
     }
     let all = size(each, each);
     let own = sizes
         .into_iter()
         .map(|(node, own, location)| {
-            let capacity = size(own, each).ok_or((location, PlanProblem::Nodes))?;
+            let capacity = size(own, each).ok_or((location, PlanErrorKind::Nodes))?;
             Ok((node, capacity))
         })
-        .collect::<Result<Vec<_>, LocatedProblem>>()?;
+        .collect::<Result<Vec<_>, LocatedPlanError>>()?;
     if all.is_none() {
         complete(&own, spot, topologies)?;
     }
-    Ok(Capacities { each: all, own })
+    Ok(NodeCapacities { each: all, own })
 }
 
 /// Builds a node's capacity from its `own` fields and the defaults in `each`. Returns `None` if a
 /// field is missing from both.
-fn size(own: NodeCapacityDocument, each: NodeCapacityDocument) -> Option<Capacity> {
-    Some(Capacity {
+fn size(own: NodeCapacityDocument, each: NodeCapacityDocument) -> Option<NodeCapacity> {
+    Some(NodeCapacity {
         cpu: own.cpu.or(each.cpu)?,
         memory: own.memory.or(each.memory)?,
         used: (0, 0),
@@ -359,7 +359,7 @@ pub(crate) fn known(
     node: &NodeName,
     spot: YamlLocation,
     topologies: &[Topology],
-) -> Result<(), LocatedProblem> {
+) -> Result<(), LocatedPlanError> {
     match topologies
         .iter()
         .find(|topology| !topology.matrix.names().contains(node))
@@ -374,15 +374,15 @@ pub(crate) fn known(
 
 /// Fails if no capacity is given for some node.
 fn complete(
-    own: &[(NodeName, Capacity)],
+    own: &[(NodeName, NodeCapacity)],
     spot: YamlLocation,
     topologies: &[Topology],
-) -> Result<(), LocatedProblem> {
+) -> Result<(), LocatedPlanError> {
     let mut nodes = topologies
         .iter()
         .flat_map(|topology| topology.matrix.names());
     match nodes.find(|node| own.iter().all(|(name, _)| name != *node)) {
         None => Ok(()),
-        Some(node) => Err((spot, PlanProblem::NoCapacity(node.clone()))),
+        Some(node) => Err((spot, PlanErrorKind::NoCapacity(node.clone()))),
     }
 }

@@ -1,11 +1,11 @@
 //! Expands a plan's timeline into events, including repetitions and the ends of temporary changes.
 
-use crate::shared_fields::MAX_DURATION;
+use crate::shared_plan_fields::MAX_DURATION;
 use longhaul_core::units::{Moment, Span};
 use longhaul_core::yaml::{FromStrValue, Located, YamlLocation};
-use longhaul_experiment::link::{Event, PathEffect, PathTracker};
+use longhaul_experiment::link_change_event::{EventPathEffect, PathTracker, PlanEvent};
 use longhaul_experiment::plan::{
-    LocatedProblem, PlanBuildError, PlanProblem, PlanSection, TimelineEntryDocument, both,
+    LocatedPlanError, PlanBuildError, PlanErrorKind, ScenarioInput, TimelineEntryDocument, both,
     check_all, failure_of, out_of_range,
 };
 
@@ -13,8 +13,8 @@ use longhaul_experiment::plan::{
 const MAX_OCCURRENCES: u64 = longhaul_experiment::plan::MAX_REPETITIONS as u64;
 
 /// Returns a plan's events up to `end`, sorted by time and with their effects on paths resolved.
-pub(crate) fn timeline<E, C: Event>(
-    part: &PlanSection,
+pub(crate) fn timeline<E, C: PlanEvent>(
+    part: &ScenarioInput,
     entries: &[Located<TimelineEntryDocument<E>>],
     end: Span,
     mut change: impl FnMut(&E, YamlLocation) -> Result<C, PlanBuildError>,
@@ -30,7 +30,7 @@ pub(crate) fn timeline<E, C: Event>(
     check_all(errors)?;
     let mut convergence = Vec::new();
     for (at, spot, change) in &mut events {
-        if let PathEffect::Link(link) = change.on_paths() {
+        if let EventPathEffect::Link(link) = change.on_paths() {
             let later = link.convergence(part).into_iter();
             convergence.extend(later.map(|(after, link)| (*at + after, *spot, C::from_link(link))));
         }
@@ -50,7 +50,7 @@ pub(crate) fn timeline<E, C: Event>(
 
 /// Expands a timeline entry into one event per occurrence, plus the events that end temporary
 /// changes. `number` is the count of earlier events.
-fn expand<E, C: Event>(
+fn expand<E, C: PlanEvent>(
     entry: &Located<TimelineEntryDocument<E>>,
     end: Span,
     number: usize,
@@ -77,18 +77,18 @@ fn expand<E, C: Event>(
 }
 
 /// Makes a change temporary. Returns its duration and the event that ends it.
-fn ending<C: Event>(
+fn ending<C: PlanEvent>(
     change: &mut C,
     number: usize,
     lasts: &Located<FromStrValue<Span>>,
-) -> Result<(Span, C), LocatedProblem> {
+) -> Result<(Span, C), LocatedPlanError> {
     if let Some(end) = change.end(number) {
         return Ok((lasts.value.0, end));
     }
-    let PathEffect::Link(link) = change.on_paths() else {
+    let EventPathEffect::Link(link) = change.on_paths() else {
         let field = "for";
         let to = C::TEMPORARY;
-        return Err((lasts.spot, PlanProblem::Belongs { field, to }));
+        return Err((lasts.spot, PlanErrorKind::Belongs { field, to }));
     };
     let end = C::from_link(link.until(number));
     Ok((lasts.value.0, end))
@@ -98,7 +98,7 @@ fn ending<C: Event>(
 fn moments<E>(
     entry: &Located<TimelineEntryDocument<E>>,
     end: Span,
-) -> Result<Vec<Span>, LocatedProblem> {
+) -> Result<Vec<Span>, LocatedPlanError> {
     let TimelineEntryDocument {
         at,
         every,
@@ -113,15 +113,15 @@ fn moments<E>(
             let first = from.as_ref().map_or(every.value.0, |from| from.value.0);
             (first, Some(every))
         }
-        _ => return Err((entry.spot, PlanProblem::When)),
+        _ => return Err((entry.spot, PlanErrorKind::When)),
     };
     if first > end {
-        return Err((event.spot, PlanProblem::AfterEnd { at: first, end }));
+        return Err((event.spot, PlanErrorKind::AfterEnd { at: first, end }));
     }
     let Some(every) = every else {
         for (field, at) in [("from", from), ("until", until)] {
             if let Some(at) = at {
-                return Err((at.spot, PlanProblem::Belongs { field, to: "every" }));
+                return Err((at.spot, PlanErrorKind::Belongs { field, to: "every" }));
             }
         }
         return Ok(vec![first]);

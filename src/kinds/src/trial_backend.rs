@@ -2,7 +2,7 @@
 
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Moment;
-use longhaul_experiment::link::LinkChangeEvent;
+use longhaul_experiment::link_change_event::LinkChangeEvent;
 use longhaul_matrix::DelayMatrix;
 
 /// The operations on a simulation or testbed that all experiments need. Each experiment kind

@@ -16,8 +16,8 @@ use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_core::units::Probability;
 use longhaul_rescheduler::cluster::{self, EndpointSlice};
 use longhaul_shaping::{
-    Impairment, Loss, NetworkIntent, PathIntent, PathOverride, PortRange, PortSide, Row, Service,
-    Transport,
+    Impairment, LossModel, NetworkImpairments, PathImpairments, PathOverride, PortRange, PortSide,
+    ProtocolPorts, Row, TransportProtocol,
 };
 
 /// A Service with a cluster IP.
@@ -76,7 +76,7 @@ struct ServiceBackends<'a> {
 /// Extends the impairments between pods to traffic sent through Services' cluster IPs. Returns a
 /// note for each Service whose round trips may get only the reply's one-way delay.
 pub(crate) fn route(
-    network: &mut NetworkIntent,
+    network: &mut NetworkImpairments,
     pods: &[RegionPod],
     frontends: &[ClusterIpService],
 ) -> Vec<String> {
@@ -137,7 +137,7 @@ pub(crate) fn route(
 }
 
 fn classify<'a>(
-    network: &NetworkIntent,
+    network: &NetworkImpairments,
     pods: &[RegionPod],
     frontends: &'a [ClusterIpService],
 ) -> Vec<ServiceBackends<'a>> {
@@ -194,17 +194,17 @@ fn classify<'a>(
 fn split(request: &Impairment, reply: Impairment) -> (Impairment, Impairment) {
     let (whole, mut direct) = reply.absorb(request.clone());
     // A path with 100 % loss must drop direct requests as well.
-    if request.loss == Loss::from(Probability::ONE) {
+    if request.loss == LossModel::from(Probability::ONE) {
         direct.loss = request.loss;
     }
     (direct, whole)
 }
 
-fn set_port(path: &mut PathIntent, port: u16, side: PortSide, impairment: Impairment) {
+fn set_port(path: &mut PathImpairments, port: u16, side: PortSide, impairment: Impairment) {
     let Some(ports) = PortRange::one_sided(port, side) else {
         return;
     };
-    let service = Service::Port(Transport::Tcp, ports);
+    let service = ProtocolPorts::Port(TransportProtocol::Tcp, ports);
     path.services.retain(|(known, _)| *known != service);
     path.services.push((service, impairment));
     path.services.sort_unstable_by_key(|(service, _)| *service);
@@ -226,7 +226,7 @@ pub(crate) fn leaks(
                 .any(|address| frontend.backends.contains_key(address));
             is_backend
                 && frontend.addresses.iter().any(|address| {
-                    rows[path.from].pings_to(*address).loss != Loss::from(Probability::ONE)
+                    rows[path.from].pings_to(*address).loss != LossModel::from(Probability::ONE)
                 })
         })
     });
@@ -241,11 +241,13 @@ pub(crate) fn leaks(
 }
 
 /// Returns the source ports whose replies carry the whole round-trip delay on `path`.
-fn reply_ports(path: &PathIntent) -> Vec<u16> {
+fn reply_ports(path: &PathImpairments) -> Vec<u16> {
     path.services
         .iter()
         .filter_map(|(service, _)| match service {
-            Service::Port(Transport::Tcp, ports) if ports.side() == Some(PortSide::Source) => {
+            ProtocolPorts::Port(TransportProtocol::Tcp, ports)
+                if ports.side() == Some(PortSide::Source) =>
+            {
                 Some(ports.first())
             }
             _ => None,
@@ -281,12 +283,12 @@ mod tests {
     use serde_json::{Value, from_value, json};
 
     use super::*;
-    use crate::pod_spec::ValidatedPodDelays;
-    use crate::pod_spec::tests::{object, pod};
+    use crate::pod_delays_validation::ValidatedPodDelays;
+    use crate::pod_delays_validation::tests::{object, pod};
 
     /// Computes the impairments and notes for a Service whose backends' addresses end in the given
     /// bytes.
-    fn routed(backends: &[u8], protocol: &str) -> (NetworkIntent, Vec<String>) {
+    fn routed(backends: &[u8], protocol: &str) -> (NetworkImpairments, Vec<String>) {
         let pods = [
             pod("a", "eu", 1),
             pod("b", "eu", 2),
@@ -309,7 +311,7 @@ mod tests {
         (network, notes)
     }
 
-    fn rules(network: &NetworkIntent, from: usize, to: usize) -> Vec<String> {
+    fn rules(network: &NetworkImpairments, from: usize, to: usize) -> Vec<String> {
         network.paths[from * 4 + to]
             .services
             .iter()

@@ -14,11 +14,11 @@ use serde_json::Value;
 
 pub use self::error::KubectlError;
 pub(crate) use self::error::{RejectionReason, default_if};
-use super::delays::{DELAYS_PLURAL, UnvalidatedNodeDelays};
+use super::node_delays::{DELAYS_PLURAL, UnvalidatedNodeDelays};
 use super::node_latencies::{GROUP, LatenciesObject, PLURAL, read_row};
 use longhaul_rescheduler::cluster::{Endpoints, Metadata, Node, PartialObject, Pod};
 use longhaul_rescheduler::time::Timestamp;
-use longhaul_testbed::process::{self, StdinSource};
+use longhaul_testbed::bounded_command::{self, StdinSource};
 
 /// Default namespace and application name of the testbed's pods.
 pub(crate) const TESTBED: &str = "longhaul-testbed";
@@ -355,7 +355,7 @@ impl Kubectl {
         let timeout = self.timeout.unwrap_or(TIMEOUT);
         let mut command = self.command();
         command.args(args);
-        let output = match process::output(
+        let output = match bounded_command::output(
             &mut command,
             input.map_or(StdinSource::Inherit, StdinSource::Text),
             timeout,

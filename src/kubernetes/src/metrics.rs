@@ -12,30 +12,30 @@ use prometheus_client::registry::{Registry, Unit};
 
 use serde_json::Value;
 
-use super::delays::DelaysObject;
-use super::lifetime::instant;
-use super::matrix::Latencies;
+use super::delay_lifetime::instant;
+use super::latency_matrix::ClusterLatencies;
+use super::node_delays::NodeDelaysObject;
 use super::node_latencies::LatenciesObject;
-use super::pod_spec::ValidatedPodDelays;
-use super::pod_state::PodDelaysState;
-use super::topology::{NodeLabels, between};
+use super::pod_delays_state::PodDelaysState;
+use super::pod_delays_validation::ValidatedPodDelays;
+use super::zone_latencies::{NodeLabels, between};
 
 /// Media type of the metrics.
 pub(crate) const METRICS_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 /// Maximum number of nodes for which per-pair series are exported.
 const MAX_NODES_FOR_PAIRS: usize = 100;
 
-type Series = Family<Vec<(&'static str, String)>, Gauge<f64, AtomicU64>>;
+type GaugeFamily = Family<Vec<(&'static str, String)>, Gauge<f64, AtomicU64>>;
 
 /// The cluster state from which metrics are generated.
 pub(crate) struct MetricsInput<'a> {
     /// The `NodeLatencies` objects of all nodes.
     pub rows: &'a [LatenciesObject],
-    pub latencies: &'a Latencies,
+    pub latencies: &'a ClusterLatencies,
     /// Zones of the nodes.
     pub zones: &'a NodeLabels,
     /// The `NodeDelays` objects.
-    pub delays: &'a [DelaysObject],
+    pub delays: &'a [NodeDelaysObject],
     /// The `PodDelays` objects of all namespaces.
     pub pod_delays: &'a [Value],
     /// True if a series is exported for each pair of nodes.
@@ -56,19 +56,19 @@ pub(crate) fn metrics(observed: &MetricsInput<'_>) -> Result<String, fmt::Error>
     Ok(text)
 }
 
-fn series(registry: &mut Registry, name: &str, help: &str) -> Series {
-    let series = Series::default();
+fn series(registry: &mut Registry, name: &str, help: &str) -> GaugeFamily {
+    let series = GaugeFamily::default();
     registry.register(name, help, series.clone());
     series
 }
 
-fn seconds(registry: &mut Registry, name: &str, help: &str) -> Series {
-    let series = Series::default();
+fn seconds(registry: &mut Registry, name: &str, help: &str) -> GaugeFamily {
+    let series = GaugeFamily::default();
     registry.register_with_unit(name, help, Unit::Seconds, series.clone());
     series
 }
 
-fn set<const N: usize>(series: &Series, labels: [(&'static str, &str); N], value: f64) {
+fn set<const N: usize>(series: &GaugeFamily, labels: [(&'static str, &str); N], value: f64) {
     let labels = labels.map(|(name, value)| (name, value.to_owned()));
     series.get_or_create(&labels.into()).set(value);
 }
@@ -138,7 +138,7 @@ fn latencies(registry: &mut Registry, observed: &MetricsInput<'_>) {
 
 /// Registers the `NodeDelays` metrics. Expired and suspended objects have no series, as they are
 /// not expected to be effective.
-fn delays(registry: &mut Registry, all: &[DelaysObject], now: SystemTime) {
+fn delays(registry: &mut Registry, all: &[NodeDelaysObject], now: SystemTime) {
     let help = "1 if pings confirm the node's delays, otherwise 0";
     let effective = series(registry, "delays_effective", help);
     let expires = seconds(
@@ -224,7 +224,7 @@ fn pod_delays(registry: &mut Registry, all: &[Value], now: SystemTime) {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use crate::matrix::latencies;
+    use crate::latency_matrix::latencies;
     use serde_json::json;
 
     #[test]

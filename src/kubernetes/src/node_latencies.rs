@@ -113,7 +113,7 @@ pub struct Condition {
 
 /// An object as `kubectl get --output json` prints it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Object<S, T> {
+pub struct KubernetesObject<S, T> {
     pub metadata: Metadata,
     pub spec: S,
     /// The status, once it has been written.
@@ -121,7 +121,7 @@ pub struct Object<S, T> {
     pub status: Option<T>,
 }
 
-pub type LatenciesObject = Object<NodeLatenciesSpec, NodeLatenciesStatus>;
+pub type LatenciesObject = KubernetesObject<NodeLatenciesSpec, NodeLatenciesStatus>;
 
 /// Parses a `NodeLatencies` object leniently, since the API server may store objects that longhaul
 /// cannot read.

@@ -7,15 +7,15 @@ use std::time::SystemTime;
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
-use super::delays::{is_default, path_impairment};
-use super::lifetime::end;
+use super::delay_lifetime::end;
+use super::node_delays::{is_default, path_impairment};
 use super::region_pod::{RegionPod, region_of};
 use super::serde_units;
 use super::spec_parsing::SpecError;
 use longhaul_core::topology::{Node, NodeName};
 use longhaul_core::units::{Delay, Probability, Rate, Span};
 use longhaul_network::intended::IntendedNetwork;
-use longhaul_shaping::{BackendChoice, Impairment, NetworkIntent, PathIntent, Row};
+use longhaul_shaping::{BackendChoice, Impairment, NetworkImpairments, PathImpairments, Row};
 
 /// Kind of the objects that declare delays between pods.
 pub const POD_DELAYS_KIND: &str = "PodDelays";
@@ -124,7 +124,7 @@ impl PodDelaysSpec {
             for (to, receiver) in regions.iter().enumerate() {
                 let intent = if from == to {
                     let delay = between.within(from).unwrap_or(within);
-                    PathIntent::all(Impairment::delay(delay))
+                    PathImpairments::all(Impairment::delay(delay))
                 } else {
                     between.path_intent(from, to).map(|path| path.collapsed())
                 };
@@ -218,7 +218,7 @@ impl RegionDelays {
     }
 
     /// Returns the impairments of all paths between `pods`.
-    pub(crate) fn network(&self, pods: &[RegionPod]) -> NetworkIntent {
+    pub(crate) fn network(&self, pods: &[RegionPod]) -> NetworkImpairments {
         let homes: Vec<Option<usize>> = pods
             .iter()
             .map(|pod| region_of(&self.regions, &pod.region))
@@ -227,11 +227,11 @@ impl RegionDelays {
             let [from, to] = [index / pods.len(), index % pods.len()];
             let ends = homes[from].zip(homes[to]).filter(|_| from != to);
             let impairment = ends.and_then(|ends| self.paths.get(&<[usize; 2]>::from(ends)));
-            PathIntent::all(impairment.cloned().unwrap_or_default())
+            PathImpairments::all(impairment.cloned().unwrap_or_default())
         });
-        NetworkIntent {
+        NetworkImpairments {
             paths: paths.collect(),
-            ..NetworkIntent::default()
+            ..NetworkImpairments::default()
         }
     }
 
@@ -267,7 +267,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::pod_spec::tests::pod;
+    use crate::pod_delays_validation::tests::pod;
     use crate::spec_parsing::parse_spec;
 
     fn impairment_to(row: &Row, host: u8) -> String {
@@ -305,7 +305,7 @@ mod tests {
         let names = ["eu", "us"].map(|name| name.parse().unwrap());
         let delays = [0, 20, 30, 0].map(Delay::from_millis);
         let matrix = longhaul_matrix::DelayMatrix::new(names.to_vec(), delays.to_vec()).unwrap();
-        let lossy = Impairment::default().with_loss(longhaul_shaping::Loss::Random(
+        let lossy = Impairment::default().with_loss(longhaul_shaping::LossModel::Random(
             longhaul_shaping::CorrelatedProbability::new("1%".parse().unwrap()),
         ));
         let between = IntendedNetwork::uniform(matrix, &lossy).unwrap();

@@ -55,7 +55,7 @@ impl PodDelaysStatus {
 mod tests {
     use super::*;
     use crate::pod_delays::NodeState;
-    use crate::pod_spec::tests::pod;
+    use crate::pod_delays_validation::tests::pod;
 
     fn state(generation: i64, pods: &[RegionPod]) -> NodeState {
         NodeState {

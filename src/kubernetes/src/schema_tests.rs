@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use regex::Regex;
 use serde_json::{Value, json};
 
-use crate::delays::NodeDelaysSpec;
+use crate::node_delays::NodeDelaysSpec;
 use crate::spec_parsing::parse_spec;
 
 const SCHEMA: &str = include_str!("../../../manifests/testbed/nodedelays.yaml");

@@ -113,7 +113,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::delays::NodeDelaysSpec;
+    use crate::node_delays::NodeDelaysSpec;
 
     /// Test cases, one per line: a JSON pointer into a valid spec, the invalid value to put there,
     /// the field that the error must name, and text that the error must contain.

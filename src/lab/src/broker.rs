@@ -23,7 +23,7 @@ use nix::sys::socket::MsgFlags;
 use nix::unistd::Pid;
 use socket2::{Domain, Socket, Type};
 
-use longhaul_agent::process::{Process, close_all_but, receive_files, send_files};
+use longhaul_agent::process_control::{ProcessHandle, close_all_but, receive_files, send_files};
 use longhaul_core::processes;
 
 pub(crate) const COMMAND: &str = "broker";
@@ -178,7 +178,7 @@ fn kill_programs(watched: &WatchedNamespaces) -> bool {
         // Open the pidfd before the check, so that a process that reuses the PID cannot get the
         // signal.
         if pid != Pid::this()
-            && let Ok(process) = Process::open(pid)
+            && let Ok(process) = ProcessHandle::open(pid)
             && let Ok(network) = fs::metadata(format!("/proc/{pid}/ns/net"))
             && watched.contains_key(&(network.dev(), network.ino()))
         {

@@ -9,7 +9,7 @@ use crate::network::{self, NetworkState};
 use crate::verification::{self, VerificationSettings};
 use crate::{Builder, Error, Impairment, Node, Verification, reexec};
 use longhaul_core::topology::{self, NodeIndex};
-use longhaul_network::intended::{Change, IntendedNetwork};
+use longhaul_network::intended::{IntendedNetwork, RuleChange};
 use longhaul_testbed::Testbed;
 use longhaul_testbed::lab::{Lab as Connection, LabOptions, NodeNamespaces, addressing};
 use longhaul_testbed::verification::apply_intended;
@@ -114,7 +114,7 @@ impl Lab {
     /// or several of these separated by commas. On error, the network is left unchanged.
     pub fn impair(&self, a: &str, b: &str, impairment: &Impairment) -> Result<(), Error> {
         let rule = impairment.rule([a, b], true)?;
-        self.change(Some(&Change::Set(rule)))
+        self.change(Some(&RuleChange::Set(rule)))
     }
 
     /// Changes the paths from `from` to `to` only. A loss of 100 % cuts that direction.
@@ -125,7 +125,7 @@ impl Lab {
         impairment: &Impairment,
     ) -> Result<(), Error> {
         let rule = impairment.rule([from, to], false)?;
-        self.change(Some(&Change::Set(rule)))
+        self.change(Some(&RuleChange::Set(rule)))
     }
 
     /// Silently drops all packets between two groups of nodes, until [`heal`](Self::heal).
@@ -140,13 +140,13 @@ impl Lab {
         let left = self.find_all(left)?;
         let right = self.find_all(right)?;
         let partition = network::partition(&self.nodes, &left, &right)?;
-        self.change(Some(&Change::Partition(partition)))
+        self.change(Some(&RuleChange::Partition(partition)))
     }
 
     /// Removes all partitions. Impairments are kept, including those that were set during a
     /// partition.
     pub fn heal(&self) -> Result<(), Error> {
-        self.change(Some(&Change::Heal(None)))
+        self.change(Some(&RuleChange::Heal(None)))
     }
 
     /// Restores the network to its state when the lab started.
@@ -165,7 +165,7 @@ impl Lab {
         verification::run(&mut control.connection, &intended, self.settings)
     }
 
-    fn change(&self, change: Option<&Change>) -> Result<(), Error> {
+    fn change(&self, change: Option<&RuleChange>) -> Result<(), Error> {
         let control = &mut *lock(&self.control);
         control.network.change(&mut control.connection, change)
     }

@@ -5,7 +5,7 @@ use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_core::yaml::YamlLocation;
 use longhaul_formats::read_bytes;
 use longhaul_network::intended::{
-    Change, IntendedError, IntendedNetwork, Partition, PathRule, Rules, Scope,
+    IntendedNetwork, NameScope, NetworkLoadError, Partition, PathRule, RuleChange, Rules,
 };
 use longhaul_testbed::port::mismatch;
 use longhaul_testbed::{ErrorKind, Testbed, TestbedError};
@@ -13,13 +13,13 @@ use longhaul_testbed::{ErrorKind, Testbed, TestbedError};
 #[derive(Debug)]
 pub(crate) struct NetworkState {
     initial: IntendedNetwork,
-    scope: Scope,
+    scope: NameScope,
     rules: Rules,
 }
 
 impl NetworkState {
     pub(crate) fn new(initial: IntendedNetwork, nodes: &[Node]) -> Self {
-        let scope = Scope::new(&initial.to_network().nodes(nodes), initial.regions());
+        let scope = NameScope::new(&initial.to_network().nodes(nodes), initial.regions());
         Self {
             rules: Rules::for_file(&initial, &scope),
             initial,
@@ -31,7 +31,7 @@ impl NetworkState {
     pub(crate) fn change(
         &mut self,
         lab: &mut dyn Testbed,
-        change: Option<&Change>,
+        change: Option<&RuleChange>,
     ) -> Result<(), Error> {
         let changed = lab.change(|nodes, statuses| {
             let base = self.initial.to_rows(nodes);
@@ -100,7 +100,7 @@ pub(crate) fn apply_rule(intended: &mut IntendedNetwork, rule: &PathRule) -> Res
             "{rule}: the rule matches no path; name two different nodes"
         ))),
         Ok(_) => Ok(()),
-        Err(IntendedError::File { problem, .. }) => Err(Error::invalid(problem)),
+        Err(NetworkLoadError::File { problem, .. }) => Err(Error::invalid(problem)),
         Err(error) => Err(Error::invalid(error)),
     }
 }
@@ -121,12 +121,12 @@ mod tests {
         let mut network = NetworkState::new(IntendedNetwork::plain(matrix), &nodes);
         let base = network.initial.to_rows(&nodes);
         let [first, second] = [0, 2].map(|node| {
-            Change::Partition(partition(&nodes, &[node], &[1]).expect("disjoint groups"))
+            RuleChange::Partition(partition(&nodes, &[node], &[1]).expect("disjoint groups"))
         });
         for (change, expected) in [
             (first, vec![(0, 1), (1, 0)]),
             (second, vec![(0, 1), (1, 0), (1, 2), (2, 1)]),
-            (Change::Heal(None), vec![]),
+            (RuleChange::Heal(None), vec![]),
         ] {
             network
                 .rules

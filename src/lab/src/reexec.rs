@@ -13,8 +13,8 @@ use nix::sys::signal::{SigHandler, Signal, signal};
 
 use crate::{Error, broker};
 use longhaul_agent::awake;
-use longhaul_agent::command::{lab_environment, rescue, serve_lab_node};
-use longhaul_agent::process::keep_freed_memory;
+use longhaul_agent::entry_points::{lab_environment, rescue, serve_lab_node};
+use longhaul_agent::process_control::keep_freed_memory;
 use longhaul_testbed::lab::{self, AGENT_COMMAND, HOLDER_COMMAND};
 
 /// The `argv[0]` that identifies a lab's helper processes.
@@ -83,7 +83,7 @@ type AgentEnvironment = Vec<(String, String)>;
 /// separate process. The result is cached.
 pub(crate) fn agent_environment(nodes: usize) -> Result<AgentEnvironment, Error> {
     static CACHE: [OnceLock<AgentEnvironment>; 2] = [OnceLock::new(), OnceLock::new()];
-    let is_large = nodes > longhaul_agent::command::MAX_NODES_WITH_PROGRAMS;
+    let is_large = nodes > longhaul_agent::entry_points::MAX_NODES_WITH_PROGRAMS;
     let cached = &CACHE[usize::from(is_large)];
     if let Some(environment) = cached.get() {
         return Ok(environment.clone());

@@ -8,7 +8,8 @@ use crate::Error;
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::Span;
 use longhaul_measure::{
-    self as measure, Cause, ImpairmentCheck, Judgement, PathResult, Tolerance, UnjudgedImpairment,
+    self as measure, ImpairmentCheck, PathResult, RangeVerdict, Tolerance, UndersampledImpairment,
+    VerdictReason,
 };
 use longhaul_network::intended::IntendedNetwork;
 use longhaul_testbed::judgement::caveats;
@@ -147,16 +148,16 @@ impl fmt::Display for PathReport {
     }
 }
 
-fn describe(cause: Cause) -> &'static str {
+fn describe(cause: VerdictReason) -> &'static str {
     match cause {
-        Cause::Delay => "the median delay is outside the tolerance",
-        Cause::NotHeld => "packets that should be delayed or dropped got through",
-        Cause::Lost => "too many probes were lost",
-        Cause::ProbesLate | Cause::ArrivalsUnrecorded | Cause::LineLate => {
+        VerdictReason::Delay => "the median delay is outside the tolerance",
+        VerdictReason::NotHeld => "packets that should be delayed or dropped got through",
+        VerdictReason::Lost => "too many probes were lost",
+        VerdictReason::ProbesLate | VerdictReason::ArrivalsUnrecorded | VerdictReason::LineLate => {
             "the machine was too busy; run fewer tests at once, or raise `Builder::tolerance`"
         }
-        Cause::TooFewProbes => "too few probes; raise `Builder::probes`",
-        Cause::Interrupted => "the measurement was interrupted",
+        VerdictReason::TooFewProbes => "too few probes; raise `Builder::probes`",
+        VerdictReason::Interrupted => "the measurement was interrupted",
     }
 }
 
@@ -199,7 +200,7 @@ fn fault_beyond_delay(path: &PathResult, beyond: &ImpairmentCheck) -> Option<&'s
         ),
     ]
     .into_iter()
-    .find_map(|(judgement, reason)| (judgement == Some(Judgement::Outside)).then_some(reason))
+    .find_map(|(judgement, reason)| (judgement == Some(RangeVerdict::Outside)).then_some(reason))
 }
 
 /// The result of [`Lab::verify`](crate::Lab::verify). Its `Display` output shows the worst paths
@@ -270,7 +271,7 @@ impl Verification {
                 _ => {}
             }
         }
-        for UnjudgedImpairment { what, probes } in beyond.not_judged() {
+        for UndersampledImpairment { what, probes } in beyond.not_judged() {
             notes.push(format!(
                 "not judged: {what}; raise `Builder::probes` to {probes}"
             ));
@@ -335,7 +336,7 @@ pub(crate) fn run(
         verify_applied(testbed, &verification, options, &|_| ()).map_err(Error::testbed)?;
     outcome.expectation.confirm_lab(intended, &outcome.beyond);
     let mut verification = Verification::new(intended.matrix().names(), &outcome);
-    let tcp = lab::TcpState::from_lab(&testbed.info().name);
+    let tcp = lab::EffectiveTcpSettings::from_lab(&testbed.info().name);
     verification.notes.extend(
         tcp.filter(|_| !intended.tcp().is_empty())
             .map(|tcp| format!("TCP: {tcp}")),

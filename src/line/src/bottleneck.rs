@@ -5,12 +5,12 @@
 //! caller must remove all packets that depart up to that time.
 
 use longhaul_core::units::{Rate, Span};
-use longhaul_shaping::{DeliveryTimes, Impairment, Link, Queue, QueueLimit};
+use longhaul_shaping::{AccessLink, DeliveryTimes, Impairment, QueueConfig, QueueLimit};
 
-use super::frame::Framing;
+use super::frame_parser::LinkFraming;
 use super::monotonic_time::MonotonicTime;
-use super::queues::{self, Discipline, QueueEntry, QueueablePacket};
-use super::transmitter::{Transmission, Transmitter};
+use super::queues::{self, QueueDiscipline, QueueEntry, QueueablePacket};
+use super::transmission_timing::{Transmission, Transmitter};
 
 /// Capacity in packets of a queue with a time limit that has only ever had a rate of 0.
 const PACKETS_WITHOUT_RATE: usize = 1_000;
@@ -19,7 +19,7 @@ const PACKETS_WITHOUT_RATE: usize = 1_000;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct BottleneckConfig {
     pub(crate) rate: Rate,
-    pub(crate) queue: Queue,
+    pub(crate) queue: QueueConfig,
     pub(crate) deliveries: Option<DeliveryTimes>,
 }
 
@@ -33,8 +33,8 @@ impl BottleneckConfig {
     }
 }
 
-impl From<Link> for BottleneckConfig {
-    fn from(link: Link) -> Self {
+impl From<AccessLink> for BottleneckConfig {
+    fn from(link: AccessLink) -> Self {
         Self {
             rate: link.rate,
             queue: link.queue,
@@ -62,10 +62,10 @@ impl<T> Default for DropCounts<T> {
 
 #[derive(Debug)]
 pub(crate) struct Bottleneck<T> {
-    settings: Queue,
+    settings: QueueConfig,
     seed: u64,
     full_frame: usize,
-    queue: Box<dyn Discipline<T>>,
+    queue: Box<dyn QueueDiscipline<T>>,
     server: Transmitter,
     /// The packet that is being sent. If this is `None`, the queue is empty.
     current: Option<(Transmission, T)>,
@@ -77,7 +77,7 @@ impl<T: QueueablePacket> Bottleneck<T> {
     pub(crate) fn new(
         now: MonotonicTime,
         limit: BottleneckConfig,
-        framing: Framing,
+        framing: LinkFraming,
         seed: u64,
     ) -> Self {
         let mut server = Transmitter::new(limit.rate, framing.medium);

@@ -13,12 +13,12 @@ use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::ptr;
 use std::thread;
 
-use super::buffer::{BufferPool, Packet, ReceiveBuffer, SLOT};
-use super::clock::WallTimestamp;
 use super::error::LineError;
-use super::frame::Medium;
-use super::offload;
+use super::frame_parser::LinkLayer;
+use super::offload_header;
+use super::packet_buffer::{BufferPool, Packet, ReceiveBuffer, SLOT};
 use super::packet_socket as socket;
+use super::timestamp_conversion::WallTimestamp;
 
 pub(crate) const BATCH: usize = 32;
 /// The buffer size to request if the process may exceed the system limit. The kernel doubles it for
@@ -122,7 +122,7 @@ impl CaptureSockets {
     pub(crate) fn receive(
         &self,
         position: usize,
-        medium: Medium,
+        medium: LinkLayer,
         ReceiveBuffers(slots): &mut ReceiveBuffers,
         pool: &mut BufferPool,
         mut sink: impl FnMut(WallTimestamp, Packet),
@@ -168,8 +168,8 @@ impl CaptureSockets {
             // SAFETY: the kernel has filled in this header, and its control buffer is still alive.
             let stamp = unsafe { stamp(&header.msg_hdr) };
             let end = header.msg_len as usize;
-            let start = if medium == Medium::Bare {
-                offload::unframe(slot.bytes_mut(end))
+            let start = if medium == LinkLayer::Bare {
+                offload_header::unframe(slot.bytes_mut(end))
             } else {
                 0
             };

@@ -10,35 +10,35 @@ use nix::sys::eventfd::{EfdFlags, EventFd};
 use crate::capture::CaptureSockets;
 use crate::counters::{LineCounters, SenderStatus, lock};
 use crate::error::LineError;
-use crate::links::LinkUsage;
-use crate::paths::PathTable;
-use crate::sender::{InterfaceSender, SenderId};
+use crate::interface_sender::{InterfaceSender, SenderId};
+use crate::path_table::PathTable;
+use crate::shared_links::LinkUsage;
 use longhaul_core::units::Span;
-use longhaul_shaping::{Hop, Impairment, Selector};
+use longhaul_shaping::{Hop, Impairment, PacketSelector};
 
-/// A change of the line. The thread drops `Reply` without a value if it cannot carry it out.
+/// A change of the line. The thread drops `ReplySender` without a value if it cannot carry it out.
 #[derive(Debug)]
-pub(crate) enum Command {
-    Attach(Box<InterfaceSender>, PathTable, Reply<()>),
-    Replace(SenderId, PathTable, Reply<()>),
-    SetLinks(SenderId, Vec<Arc<Hop>>, Reply<()>),
+pub(crate) enum DelayLineCommand {
+    Attach(Box<InterfaceSender>, PathTable, ReplySender<()>),
+    Replace(SenderId, PathTable, ReplySender<()>),
+    SetLinks(SenderId, Vec<Arc<Hop>>, ReplySender<()>),
     /// Stop capturing for a sender, and remove it once its packets have left on time.
-    Retire(SenderId, Reply<()>),
+    Retire(SenderId, ReplySender<()>),
     /// Send a sender's packets at once, and retire it.
-    Flush(SenderId, Reply<()>),
+    Flush(SenderId, ReplySender<()>),
     ReadLinks {
         with_history: bool,
-        reply: Reply<Vec<LinkUsage>>,
+        reply: ReplySender<Vec<LinkUsage>>,
     },
-    RecordLinks(Span, Reply<()>),
+    RecordLinks(Span, ReplySender<()>),
 }
 
-pub(crate) type Reply<T> = mpsc::Sender<T>;
+pub(crate) type ReplySender<T> = mpsc::Sender<T>;
 
 #[derive(Debug)]
 pub(crate) struct CommandQueue {
     /// The pending commands, or the reason why the thread has ended.
-    commands: Mutex<Result<VecDeque<Command>, String>>,
+    commands: Mutex<Result<VecDeque<DelayLineCommand>, String>>,
     wake: EventFd,
     next_id: AtomicU64,
 }
@@ -62,7 +62,10 @@ impl CommandQueue {
     }
 
     /// Passes a command to the thread, and waits until it has been carried out.
-    pub(crate) fn ask<T>(&self, command: impl FnOnce(Reply<T>) -> Command) -> Result<T, LineError> {
+    pub(crate) fn ask<T>(
+        &self,
+        command: impl FnOnce(ReplySender<T>) -> DelayLineCommand,
+    ) -> Result<T, LineError> {
         let (reply, answer) = mpsc::channel();
         let command = command(reply);
         if let Ok(commands) = &mut *lock(&self.commands) {
@@ -90,7 +93,7 @@ impl CommandQueue {
     }
 
     /// Removes the next command. The event stays readable until the queue is empty.
-    pub(crate) fn pop(&self) -> Option<Command> {
+    pub(crate) fn pop(&self) -> Option<DelayLineCommand> {
         let mut commands = lock(&self.commands);
         let commands = commands.as_mut().ok()?;
         let command = commands.pop_front();
@@ -119,7 +122,7 @@ impl SenderHandle {
     pub(crate) fn attach(
         inbox: &Arc<CommandQueue>,
         sender: InterfaceSender,
-        paths: &BTreeMap<Selector, Impairment>,
+        paths: &BTreeMap<PacketSelector, Impairment>,
     ) -> Result<Self, LineError> {
         let handle = Self {
             inbox: Arc::clone(inbox),
@@ -127,11 +130,16 @@ impl SenderHandle {
             shared: Arc::clone(&sender.shared),
             capture: Arc::clone(&sender.capture),
         };
-        handle.ask(|reply| Command::Attach(Box::new(sender), PathTable::new(paths), reply))?;
+        handle.ask(|reply| {
+            DelayLineCommand::Attach(Box::new(sender), PathTable::new(paths), reply)
+        })?;
         Ok(handle)
     }
 
-    fn ask(&self, command: impl FnOnce(Reply<()>) -> Command) -> Result<(), LineError> {
+    fn ask(
+        &self,
+        command: impl FnOnce(ReplySender<()>) -> DelayLineCommand,
+    ) -> Result<(), LineError> {
         self.inbox.ask(command).map_err(|error| {
             let failure = self.shared.failure();
             failure.map_or(error, |reason| LineError::Stopped { reason })
@@ -140,18 +148,18 @@ impl SenderHandle {
 
     pub(crate) fn set_paths(
         &self,
-        paths: &BTreeMap<Selector, Impairment>,
+        paths: &BTreeMap<PacketSelector, Impairment>,
     ) -> Result<(), LineError> {
-        self.ask(|reply| Command::Replace(self.id, PathTable::new(paths), reply))
+        self.ask(|reply| DelayLineCommand::Replace(self.id, PathTable::new(paths), reply))
     }
 
     pub(crate) fn set_links(&self, hops: Vec<Arc<Hop>>) -> Result<(), LineError> {
-        self.ask(|reply| Command::SetLinks(self.id, hops, reply))
+        self.ask(|reply| DelayLineCommand::SetLinks(self.id, hops, reply))
     }
 
     /// Leaves the capture sockets to another line. Held packets leave when they are due.
     pub(crate) fn retire(&self) -> Result<(), LineError> {
-        self.ask(|reply| Command::Retire(self.id, reply))
+        self.ask(|reply| DelayLineCommand::Retire(self.id, reply))
     }
 
     pub(crate) fn counters(&self) -> LineCounters {
@@ -162,6 +170,6 @@ impl SenderHandle {
 impl Drop for SenderHandle {
     fn drop(&mut self) {
         // A sender that has ended holds no packets.
-        let _ = self.ask(|reply| Command::Flush(self.id, reply));
+        let _ = self.ask(|reply| DelayLineCommand::Flush(self.id, reply));
     }
 }

@@ -6,8 +6,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use serde::{Deserialize, Serialize};
 
 use super::capture::CaptureSockets;
-use super::clock;
 use super::monotonic_time::MonotonicTime;
+use super::timestamp_conversion;
 use longhaul_core::units::Span;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -125,8 +125,10 @@ impl SenderStatus {
             dropped_queue: read(&numbers.dropped_queue),
             dropped_early: read(&numbers.dropped_early),
             marked: read(&numbers.marked),
-            uplink_wait: (free > 0).then(|| MonotonicTime::from_nanos(free).since(clock::now())),
-            cut_wait: (cut_due > 0).then(|| MonotonicTime::from_nanos(cut_due).since(clock::now())),
+            uplink_wait: (free > 0)
+                .then(|| MonotonicTime::from_nanos(free).since(timestamp_conversion::now())),
+            cut_wait: (cut_due > 0)
+                .then(|| MonotonicTime::from_nanos(cut_due).since(timestamp_conversion::now())),
             dropped_memory: read(&numbers.dropped_memory),
             dropped_emit: read(&numbers.dropped_emit),
             dropped_capture: read(&numbers.dropped_capture),

@@ -3,10 +3,10 @@
 //! Each effect has its own random sequence, from which every packet draws when it enters its path.
 //! With a seed, a change of one effect therefore leaves the others' decisions as they were.
 
-use longhaul_shaping::{Corruption, Impairment, Netem, PathRandomState};
+use longhaul_shaping::{Corruption, Impairment, NetemOptions, PathRandomState};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum RandomEffect {
+pub(crate) enum RandomImpairment {
     Loss,
     Jitter,
     Duplicate,
@@ -14,7 +14,7 @@ pub(crate) enum RandomEffect {
     Reorder,
 }
 
-impl RandomEffect {
+impl RandomImpairment {
     pub(crate) const ALL: [Self; 5] = [
         Self::Loss,
         Self::Jitter,
@@ -39,10 +39,10 @@ impl RandomEffect {
 #[derive(Debug, Default)]
 pub(crate) struct RandomState {
     seed: u64,
-    netem: Netem,
+    netem: NetemOptions,
     /// The generators of each effect, for original packets and for duplicates. They are created on
     /// first use.
-    generators: [[Option<Box<PathRandomState>>; 2]; RandomEffect::ALL.len()],
+    generators: [[Option<Box<PathRandomState>>; 2]; RandomImpairment::ALL.len()],
     /// Number of packets since the last reordered one.
     in_order: u32,
 }
@@ -72,9 +72,9 @@ impl RandomState {
 
     fn draw<R>(
         &mut self,
-        effect: RandomEffect,
+        effect: RandomImpairment,
         of: PacketCopy,
-        draw: fn(&mut PathRandomState, &Netem) -> R,
+        draw: fn(&mut PathRandomState, &NetemOptions) -> R,
     ) -> R {
         let generator = self.generators[effect as usize][of as usize].get_or_insert_with(|| {
             let sequence = (effect as u64) << 1 | of as u64;
@@ -89,7 +89,7 @@ impl RandomState {
     fn overtakes(&mut self, of: PacketCopy) -> bool {
         self.in_order = self.in_order.saturating_add(1);
         let overtakes = self.in_order >= self.netem.gap
-            && self.draw(RandomEffect::Reorder, of, PathRandomState::sends_ahead);
+            && self.draw(RandomImpairment::Reorder, of, PathRandomState::sends_ahead);
         if overtakes {
             self.in_order = 0;
         }
@@ -116,15 +116,15 @@ pub(crate) struct PacketTiming {
 pub(crate) struct ImpairmentSampler<'a> {
     pub(crate) states: &'a mut [RandomState],
     /// For each effect that is in use, the index of its state.
-    pub(crate) owners: [Option<usize>; RandomEffect::ALL.len()],
+    pub(crate) owners: [Option<usize>; RandomImpairment::ALL.len()],
 }
 
 impl ImpairmentSampler<'_> {
     fn draw<R: Default>(
         &mut self,
-        effect: RandomEffect,
+        effect: RandomImpairment,
         of: PacketCopy,
-        draw: fn(&mut PathRandomState, &Netem) -> R,
+        draw: fn(&mut PathRandomState, &NetemOptions) -> R,
     ) -> R {
         self.owners[effect as usize].map_or_else(R::default, |owner| {
             self.states[owner].draw(effect, of, draw)
@@ -134,12 +134,12 @@ impl ImpairmentSampler<'_> {
     /// Returns how many instances of the next packet survive: 0, 1 or 2.
     pub(crate) fn survivors(&mut self) -> u8 {
         let is_duplicated = self.draw(
-            RandomEffect::Duplicate,
+            RandomImpairment::Duplicate,
             PacketCopy::Original,
             PathRandomState::doubles,
         );
         let is_lost = self.draw(
-            RandomEffect::Loss,
+            RandomImpairment::Loss,
             PacketCopy::Original,
             PathRandomState::loses,
         );
@@ -147,7 +147,7 @@ impl ImpairmentSampler<'_> {
             (false, true) => 0,
             (true, false)
                 if !self.draw(
-                    RandomEffect::Loss,
+                    RandomImpairment::Loss,
                     PacketCopy::Duplicate,
                     PathRandomState::loses,
                 ) =>
@@ -160,17 +160,19 @@ impl ImpairmentSampler<'_> {
     }
 
     pub(crate) fn damage(&mut self, of: PacketCopy) -> Option<Corruption> {
-        self.draw(RandomEffect::Corrupt, of, PathRandomState::damages)
+        self.draw(RandomImpairment::Corrupt, of, PathRandomState::damages)
     }
 
     pub(crate) fn jitter(&mut self, of: PacketCopy) -> Option<u32> {
-        self.draw(RandomEffect::Jitter, of, |dice, _| Some(dice.draw_jitter()))
+        self.draw(RandomImpairment::Jitter, of, |dice, _| {
+            Some(dice.draw_jitter())
+        })
     }
 
     pub(crate) fn timing(&mut self, of: PacketCopy) -> PacketTiming {
         PacketTiming {
             jitter: self.jitter(of),
-            overtakes: self.owners[RandomEffect::Reorder as usize]
+            overtakes: self.owners[RandomImpairment::Reorder as usize]
                 .is_some_and(|owner| self.states[owner].overtakes(of)),
         }
     }

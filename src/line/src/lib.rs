@@ -17,39 +17,39 @@
 //! lost until the filters are removed.
 
 mod bottleneck;
-mod buffer;
 mod capture;
 #[doc(hidden)]
 pub mod central;
 mod checksum;
-mod clock;
 mod command_queue;
 mod counters;
 mod deadline_timer;
-mod emitter;
 mod error;
-mod fragments;
-mod frame;
+mod event_loop;
+mod fragment_cache;
+mod frame_emitter;
+mod frame_parser;
 mod impairment_sampler;
-mod ingress;
-mod links;
+mod ingress_framing;
+mod interface_sender;
 mod monotonic_time;
 mod neighbours;
 #[doc(hidden)]
-pub mod offline;
-mod offload;
+pub mod offline_delay_line;
+mod offload_header;
+mod packet_buffer;
+mod packet_preprocessor;
+mod packet_scheduler;
 mod packet_socket;
-mod paths;
-mod preprocess;
+mod path_table;
 mod queues;
 mod schedulable_packet;
-mod schedule;
-mod segments;
-mod sender;
+mod segmentation;
+mod shared_links;
 #[doc(hidden)]
 pub mod test_hooks;
-mod thread;
-mod transmitter;
+mod timestamp_conversion;
+mod transmission_timing;
 mod wakeup;
 
 use std::collections::BTreeMap;
@@ -60,28 +60,28 @@ use std::thread::JoinHandle;
 
 use serde::{Deserialize, Serialize};
 
-use longhaul_shaping::{Hop, Impairment, Link, Selector};
+use longhaul_shaping::{AccessLink, Hop, Impairment, PacketSelector};
 
-use self::buffer::Packet;
 use self::capture::{CaptureSockets, MAX_SOCKETS};
 use self::central::Client;
 use self::command_queue::SenderHandle;
 pub use self::counters::LineCounters;
 use self::counters::lock;
 pub use self::deadline_timer::raise_priority;
-use self::emitter::Emitter;
 pub use self::error::LineError;
-use self::frame::Framing;
+use self::event_loop::{EventLoop, LineMode};
+use self::frame_emitter::FrameEmitter;
+use self::frame_parser::LinkFraming;
 #[doc(hidden)]
-pub use self::ingress::BARE_RETURN_ADDRESS;
-#[doc(hidden)]
-pub use self::links::{LinkLoad, LinkUsage};
+pub use self::ingress_framing::BARE_RETURN_ADDRESS;
+use self::interface_sender::InterfaceSender;
 #[doc(hidden)]
 pub use self::neighbours::Neighbour;
-use self::paths::PathTable;
-use self::schedule::PacketScheduler;
-use self::sender::InterfaceSender;
-use self::thread::{EventLoop, LineMode};
+use self::packet_buffer::Packet;
+use self::packet_scheduler::PacketScheduler;
+use self::path_table::PathTable;
+#[doc(hidden)]
+pub use self::shared_links::{LinkLoad, LinkUsage};
 
 /// Maximum number of capture sockets of all nodes together, which a central line has open.
 const MAX_CENTRAL_SOCKETS: usize = 2_000;
@@ -90,7 +90,7 @@ const MAX_CENTRAL_SOCKETS: usize = 2_000;
 pub const THREAD_NAME: &str = "longhaul-line";
 
 /// Priority (`SO_PRIORITY`) of the packets that the line sends through the interface's egress: see
-/// [`Line::let_kernel_segment`].
+/// [`DelayLine::let_kernel_segment`].
 pub const EMITTED_PRIORITY: u32 = 0x6c68_0000;
 
 #[doc(hidden)]
@@ -125,14 +125,14 @@ impl Default for LineConfig {
 
 /// A running delay line. Dropping it emits all held packets immediately and stops it.
 #[derive(Debug)]
-pub struct Line {
+pub struct DelayLine {
     // Declared first, so that the line has sent its packets when the sockets close.
     central: Option<Client>,
     /// The line's own thread. After a move to a central line, it only sends what it still holds.
     own: Option<DedicatedThread>,
     capture: Arc<CaptureSockets>,
     config: LineConfig,
-    paths: Mutex<BTreeMap<Selector, Impairment>>,
+    paths: Mutex<BTreeMap<PacketSelector, Impairment>>,
 }
 
 #[derive(Debug)]
@@ -154,7 +154,7 @@ impl Drop for JoinOnDrop {
     }
 }
 
-impl Line {
+impl DelayLine {
     /// Opens the sockets in the network namespace of the calling thread and starts the line's
     /// thread. Until paths are set, all packets are forwarded immediately.
     pub fn start(config: &LineConfig) -> Result<Self, LineError> {
@@ -167,7 +167,7 @@ impl Line {
     #[doc(hidden)]
     pub fn start_among(config: &LineConfig, neighbours: &[Neighbour]) -> Result<Self, LineError> {
         let capture = CaptureSockets::open(&config.capture, config.receive_buffer, MAX_SOCKETS)?;
-        let emit = Emitter::open(&config.emit)?;
+        let emit = FrameEmitter::open(&config.emit)?;
         let schedule = schedule(config, emit.framing()?, neighbours);
         Self::spawn(config, capture, emit, schedule)
     }
@@ -202,7 +202,7 @@ impl Line {
         mut central: Client,
         neighbours: &[Neighbour],
     ) -> Result<(), LineError> {
-        let emit = Emitter::open(&self.config.emit)?;
+        let emit = FrameEmitter::open(&self.config.emit)?;
         if let Some(own) = &self.own {
             own.handle.retire()?;
         }
@@ -226,8 +226,8 @@ impl Line {
     #[doc(hidden)]
     pub fn start_downlink(config: &LineConfig) -> Result<Self, LineError> {
         let capture = CaptureSockets::open(&config.capture, config.receive_buffer, MAX_SOCKETS)?;
-        let framing = Emitter::open(&config.emit)?.framing()?;
-        let mut emit = Emitter::open(&config.capture)?;
+        let framing = FrameEmitter::open(&config.emit)?.framing()?;
+        let mut emit = FrameEmitter::open(&config.capture)?;
         emit.returns_to = Some(framing.medium);
         Self::spawn(config, capture, emit, schedule(config, framing, &[]))
     }
@@ -237,8 +237,8 @@ impl Line {
     #[doc(hidden)]
     pub fn set_incoming(
         &self,
-        link: Option<Link>,
-        by_sender: &BTreeMap<Selector, Impairment>,
+        link: Option<AccessLink>,
+        by_sender: &BTreeMap<PacketSelector, Impairment>,
     ) -> Result<(), LineError> {
         let mut paths = link.map(PathTable::downlink).unwrap_or_default();
         paths.extend(
@@ -252,7 +252,7 @@ impl Line {
     fn spawn(
         config: &LineConfig,
         capture: CaptureSockets,
-        emit: Emitter,
+        emit: FrameEmitter,
         schedule: PacketScheduler<Packet>,
     ) -> Result<Self, LineError> {
         let capture = Arc::new(capture);
@@ -275,7 +275,7 @@ impl Line {
     /// Packets that are waiting for a rate leave at the new rate, and others keep their due time.
     /// Later packets of the same path do not overtake them. The most specific selector wins, and
     /// one with an empty impairment exempts its packets.
-    pub fn set_paths(&self, paths: &BTreeMap<Selector, Impairment>) -> Result<(), LineError> {
+    pub fn set_paths(&self, paths: &BTreeMap<PacketSelector, Impairment>) -> Result<(), LineError> {
         let mut current = lock(&self.paths);
         if let Some(central) = &self.central {
             central.set_paths(paths)?;
@@ -312,7 +312,7 @@ impl Line {
         }
     }
 
-    pub fn paths(&self) -> BTreeMap<Selector, Impairment> {
+    pub fn paths(&self) -> BTreeMap<PacketSelector, Impairment> {
         lock(&self.paths).clone()
     }
 
@@ -342,7 +342,7 @@ fn random_seed() -> u64 {
 
 fn schedule(
     config: &LineConfig,
-    framing: Framing,
+    framing: LinkFraming,
     neighbours: &[Neighbour],
 ) -> PacketScheduler<Packet> {
     PacketScheduler::new(config.memory, random_seed(), framing, neighbours)

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::frame::Flow;
+use crate::frame_parser::Flow;
 
 /// Length of an Ethernet address. A frame begins with the destination address.
 const ADDRESS_LEN: usize = 6;
@@ -47,7 +47,7 @@ impl Neighbour {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Receivers<'a> {
+pub(crate) enum FrameReceivers<'a> {
     Unknown,
     One(&'a Neighbour),
     All,
@@ -68,14 +68,18 @@ impl Neighbours {
         self.0.iter()
     }
 
-    pub(crate) fn receivers(&self, frame: &[u8]) -> Receivers<'_> {
+    pub(crate) fn receivers(&self, frame: &[u8]) -> FrameReceivers<'_> {
         match frame.first_chunk::<ADDRESS_LEN>() {
-            Some(destination) if destination[0] & 1 == 1 && !self.0.is_empty() => Receivers::All,
+            Some(destination) if destination[0] & 1 == 1 && !self.0.is_empty() => {
+                FrameReceivers::All
+            }
             Some(destination) => self
                 .0
                 .binary_search_by_key(destination, |neighbour| neighbour.hardware)
-                .map_or(Receivers::Unknown, |index| Receivers::One(&self.0[index])),
-            None => Receivers::Unknown,
+                .map_or(FrameReceivers::Unknown, |index| {
+                    FrameReceivers::One(&self.0[index])
+                }),
+            None => FrameReceivers::Unknown,
         }
     }
 }
@@ -97,12 +101,12 @@ mod tests {
         let sorted = [neighbour(1), neighbour(3)];
         let neighbours = Neighbours::new(&[sorted[1], sorted[0]]);
         let cases: [(&[u8], _); 6] = [
-            (&[2, 0, 0, 0, 0, 3, 9], Receivers::One(&sorted[1])),
-            (&[2, 0, 0, 0, 0, 2], Receivers::Unknown),
-            (&[0xff; 6], Receivers::All),
-            (&[0x01, 0, 0x5e, 1, 1, 1], Receivers::All),
-            (&[0x33, 0x33, 0, 0, 0, 1], Receivers::All),
-            (&[0xff; 5], Receivers::Unknown),
+            (&[2, 0, 0, 0, 0, 3, 9], FrameReceivers::One(&sorted[1])),
+            (&[2, 0, 0, 0, 0, 2], FrameReceivers::Unknown),
+            (&[0xff; 6], FrameReceivers::All),
+            (&[0x01, 0, 0x5e, 1, 1, 1], FrameReceivers::All),
+            (&[0x33, 0x33, 0, 0, 0, 1], FrameReceivers::All),
+            (&[0xff; 5], FrameReceivers::Unknown),
         ];
         for (frame, expected) in cases {
             assert_eq!(neighbours.receivers(frame), expected, "{frame:x?}");
@@ -113,7 +117,7 @@ mod tests {
     fn broadcast_is_unchanged_without_neighbours() {
         assert_eq!(
             Neighbours::default().receivers(&[0xff; 6]),
-            Receivers::Unknown
+            FrameReceivers::Unknown
         );
     }
 }

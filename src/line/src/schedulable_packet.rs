@@ -1,12 +1,12 @@
 //! Implements [`SchedulablePacket`] for packets: length on the wire, duplication and corruption.
 //! Performs no I/O.
 
-use super::buffer::{OFFLOAD_HEADER, Packet};
 use super::checksum::fold;
-use super::frame::{self, Medium};
+use super::frame_parser::{self, LinkLayer};
 use super::neighbours::Neighbour;
-use super::offload::{self, OffloadHeader};
-use super::schedule::SchedulablePacket;
+use super::offload_header::{self, OffloadHeader};
+use super::packet_buffer::{OFFLOAD_HEADER, Packet};
+use super::packet_scheduler::SchedulablePacket;
 use longhaul_shaping::Corruption;
 
 /// Offset of the checksum in a TCP header. It distinguishes TCP from UDP in the offload header.
@@ -64,7 +64,7 @@ pub(crate) fn damaged(mut bytes: Vec<u8>, damage: Corruption) -> Option<Vec<u8>>
 
 /// Completes the pending checksum of a packet inside a tunnel. A network card might not find it
 /// behind the outer headers, and a packet socket cannot tell the card where it is.
-pub(crate) fn complete_inner(bytes: &mut [u8], medium: Medium) {
+pub(crate) fn complete_inner(bytes: &mut [u8], medium: LinkLayer) {
     if has_inner_checksum(bytes, medium) == Some(true) {
         let _ = complete(bytes);
     }
@@ -72,11 +72,11 @@ pub(crate) fn complete_inner(bytes: &mut [u8], medium: Medium) {
 
 /// Returns `Some(true)` if a pending checksum does not start directly after the first IP header.
 /// Returns `None` unless the bytes are a single IP frame with a pending checksum.
-fn has_inner_checksum(bytes: &[u8], medium: Medium) -> Option<bool> {
+fn has_inner_checksum(bytes: &[u8], medium: LinkLayer) -> Option<bool> {
     let offload = OffloadHeader::parse(bytes)
         .filter(|offload| offload.needs_checksum && offload.large.is_none())?;
     let frame = bytes.get(OFFLOAD_HEADER..)?;
-    let network = frame::network(frame, medium)?;
+    let network = frame_parser::network(frame, medium)?;
     let first = *frame.get(network)?;
     let header = if first >> 4 == 4 {
         usize::from(first & 0x0f) * 4
@@ -93,7 +93,7 @@ fn complete(bytes: &mut [u8]) -> Option<()> {
     *bytes
         .get_mut(OFFLOAD_HEADER + start + offset..)?
         .first_chunk_mut()? = sum.to_be_bytes();
-    offload::complete(bytes);
+    offload_header::complete(bytes);
     Some(())
 }
 
@@ -119,9 +119,9 @@ impl SchedulablePacket for Packet {
         Self::Copied(self.bytes().into())
     }
 
-    fn mark(&mut self, medium: Medium) -> bool {
+    fn mark(&mut self, medium: LinkLayer) -> bool {
         let frame = self.bytes_mut().get_mut(OFFLOAD_HEADER..);
-        frame.is_some_and(|frame| frame::mark_congestion(frame, medium))
+        frame.is_some_and(|frame| frame_parser::mark_congestion(frame, medium))
     }
 
     fn copy_for(&self, receiver: &Neighbour) -> Self {
@@ -178,7 +178,7 @@ mod tests {
         (frame[12], frame[14]) = (8, 0x45);
         for (start, flags) in [(34, 1), (84, 0)] {
             let mut bytes = packet([1, 0], 0, start, 16, &frame);
-            complete_inner(&mut bytes, Medium::Ethernet);
+            complete_inner(&mut bytes, LinkLayer::Ethernet);
             let index = OFFLOAD_HEADER + usize::from(start) + 16;
             let found = (bytes[0], bytes[index] == 0xff);
             assert_eq!(found, (flags, flags == 0), "{start}");

@@ -2,18 +2,21 @@
 
 use std::collections::BTreeMap;
 
-use longhaul_shaping::{Corruption, Impairment, Selector};
+use longhaul_shaping::{Corruption, Impairment, PacketSelector};
 
-use super::buffer::OFFLOAD_HEADER;
-use super::frame::{self, Medium};
-use super::paths::PathTable;
+use super::frame_parser::{self, LinkLayer};
+use super::packet_buffer::OFFLOAD_HEADER;
+use super::path_table::PathTable;
 use super::schedulable_packet::{damaged, length};
-use super::segments;
+use super::segmentation;
 
 /// Returns the impairment that applies to an Ethernet frame, if any.
-pub fn impairment_of(frame: &[u8], paths: &BTreeMap<Selector, Impairment>) -> Option<Impairment> {
+pub fn impairment_of(
+    frame: &[u8],
+    paths: &BTreeMap<PacketSelector, Impairment>,
+) -> Option<Impairment> {
     let paths = PathTable::new(paths);
-    let path = paths.lookup(&frame::flow(frame, Medium::Ethernet)?)?;
+    let path = paths.lookup(&frame_parser::flow(frame, LinkLayer::Ethernet)?)?;
     Some(paths.impairment(path).clone())
 }
 
@@ -21,9 +24,9 @@ pub fn impairment_of(frame: &[u8], paths: &BTreeMap<Selector, Impairment>) -> Op
 /// on the wire is plausible, and corruption changes only one byte and the checksum.
 pub fn frame(bytes: &[u8]) -> Result<(), String> {
     let frame = bytes.get(OFFLOAD_HEADER..).unwrap_or_default();
-    for medium in [Medium::Ethernet, Medium::Bare] {
-        let _ = frame::flow(frame, medium);
-        let _ = segments::split(bytes, medium);
+    for medium in [LinkLayer::Ethernet, LinkLayer::Bare] {
+        let _ = frame_parser::flow(frame, medium);
+        let _ = segmentation::split(bytes, medium);
     }
     let on_wire = length(bytes);
     if on_wire < frame.len() || on_wire > frame.len().saturating_mul(frame.len() + 1) {

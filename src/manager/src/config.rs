@@ -7,18 +7,18 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use serde::Deserialize;
 
-use longhaul_consensus::Domains;
-use longhaul_consensus::manager::Settings;
+use longhaul_consensus::DomainModel;
+use longhaul_consensus::manager::ManagerSettings;
 use longhaul_consensus::simulated_voting::LeaderRotation;
-use longhaul_consensus::voting_rules::{MajorityBase, VotingRules};
-use longhaul_core::input;
+use longhaul_consensus::voting_rules::{VoterSet, VotingRules};
+use longhaul_core::limited_reader;
 use longhaul_core::sanitize::excerpt;
 use longhaul_core::units::{Rtt, Span};
 use longhaul_core::yaml::{self, FromStrValue, Located, YamlLocation};
 
 use crate::execute::ExecuteConfig;
 use crate::hmac_key::HmacKey;
-use crate::traffic_affinity::ObserveConfig;
+use crate::traffic_affinity::TrafficObservationConfig;
 
 /// The version of the file's format.
 const VERSION: &str = "longhaul/v1";
@@ -33,7 +33,7 @@ const SCALES: RangeInclusive<f64> = 0.001..=1e6;
 #[derive(Debug, Clone)]
 pub struct Config {
     /// Settings of the consensus state machine.
-    pub settings: Settings,
+    pub settings: ManagerSettings,
     /// File for the persistent state.
     pub state: PathBuf,
     /// True if the state is synced with fsync, so that it survives a power loss. It survives a
@@ -46,7 +46,7 @@ pub struct Config {
     /// Seed for the election timeouts.
     pub seed: u64,
     pub(crate) key: Option<HmacKey>,
-    pub(crate) observe: Option<ObserveConfig>,
+    pub(crate) observe: Option<TrafficObservationConfig>,
     pub(crate) execute: Option<ExecuteConfig>,
 }
 
@@ -71,7 +71,7 @@ struct ConfigDocument {
     #[serde(default)]
     seed: u64,
     key: Option<Located<PathBuf>>,
-    observe: Option<Located<ObserveConfig>>,
+    observe: Option<Located<TrafficObservationConfig>>,
     execute: Option<Located<ExecuteConfig>>,
 }
 
@@ -96,7 +96,7 @@ struct MigrationRuleSettings {
     least: usize,
     longest: Option<Located<FromStrValue<Rtt>>>,
     proposal_scale: Option<Located<f64>>,
-    voters: MajorityBase,
+    voters: VoterSet,
 }
 
 impl ConfigDocument {
@@ -206,10 +206,11 @@ fn section<T, U>(
 impl Config {
     /// Reads a configuration file. Paths in it are relative to its folder.
     pub fn read(path: &Path) -> anyhow::Result<Self> {
-        let bytes = input::read(path).with_context(|| format!("cannot read {}", path.display()))?;
+        let bytes = limited_reader::read(path)
+            .with_context(|| format!("cannot read {}", path.display()))?;
         let folder = path.parent().map_or_else(PathBuf::new, Path::to_path_buf);
         let text = |file: &Path| {
-            input::read(&folder.join(file))
+            limited_reader::read(&folder.join(file))
                 .with_context(|| format!("cannot read {}", folder.join(file).display()))
         };
         let config = Self::parse(&path.display().to_string(), &bytes, &text)?;
@@ -256,7 +257,7 @@ impl Config {
                 })
         };
         let application = document.application.display().to_string();
-        let domains = Domains::parse(&application, &read(&document.application)?, &names)?;
+        let domains = DomainModel::parse(&application, &read(&document.application)?, &names)?;
         let own = index_of(&document.domain)?;
         let address = managers[own].address.ok_or_else(|| {
             let message = format!("domain `{}` has no address in `managers`", names[own]);
@@ -283,7 +284,7 @@ impl Config {
             execute: section(file, document.execute.as_ref(), |execute| {
                 execute.clone().resolve(folder)
             })?,
-            settings: Settings {
+            settings: ManagerSettings {
                 own,
                 domains,
                 address,

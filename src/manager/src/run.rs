@@ -12,11 +12,13 @@ use std::time::{Duration, SystemTime};
 use anyhow::Context;
 use serde_json::json;
 
-use longhaul_consensus::manager::{Input, MAX_PACKET_BYTES, Manager, Output, election_rng};
+use longhaul_consensus::manager::{
+    DomainManager, MAX_PACKET_BYTES, ManagerInput, ManagerOutput, election_rng,
+};
 use longhaul_consensus::raft::StateRecord;
-use longhaul_consensus::{DomainIndex, Domains, EventRecord, NamedEvent, NamedMigration};
-use longhaul_core::host::monotonic_ns;
-use longhaul_core::storage::overwrite::OutputKind;
+use longhaul_consensus::{DomainIndex, DomainModel, EventRecord, NamedEvent, NamedMigration};
+use longhaul_core::host_info::monotonic_ns;
+use longhaul_core::storage::overwrite_policy::OutputKind;
 use longhaul_core::units::Moment;
 use longhaul_core::{formats, storage, terminal};
 
@@ -37,8 +39,8 @@ const MAX_LISTED_MIGRATIONS: usize = 20;
 
 struct Daemon<'a> {
     config: &'a Config,
-    domains: &'a Domains,
-    manager: Manager,
+    domains: &'a DomainModel,
+    manager: DomainManager,
     socket: UdpSocket,
     disk: StateFile,
     /// Records that are not persisted yet.
@@ -93,7 +95,7 @@ pub fn run(config: &Config, out: &mut dyn Write) -> anyhow::Result<()> {
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
     let life = since.map_or(0, |since| since.as_millis());
     settings.life = u64::try_from(life).unwrap_or(u64::MAX);
-    let mut manager = Manager::start(settings, &kept, rng, now()?).with_context(|| {
+    let mut manager = DomainManager::start(settings, &kept, rng, now()?).with_context(|| {
         format!(
             "cannot start from the state file {}",
             config.state.display()
@@ -175,7 +177,7 @@ impl Daemon<'_> {
                 wait.min(WRITE_RETRY_INTERVAL)
             };
             let input = if wait.is_zero() {
-                Input::Time
+                ManagerInput::Time
             } else {
                 self.socket
                     .set_read_timeout(Some(wait.max(MIN_READ_TIMEOUT)))?;
@@ -185,7 +187,7 @@ impl Daemon<'_> {
                         None => continue,
                     },
                     // A peer that is not running causes `ConnectionRefused`.
-                    Err(error) if is_transient(&error) => Input::Time,
+                    Err(error) if is_transient(&error) => ManagerInput::Time,
                     Err(error) => {
                         return Err(error).context("cannot receive packets from other managers");
                     }
@@ -200,10 +202,10 @@ impl Daemon<'_> {
 
     /// Converts a packet to an input for the manager. Returns `None` if the sender is unknown or
     /// the authentication tag is wrong.
-    fn open(&mut self, from: SocketAddr, bytes: &[u8]) -> anyhow::Result<Option<Input>> {
+    fn open(&mut self, from: SocketAddr, bytes: &[u8]) -> anyhow::Result<Option<ManagerInput>> {
         let Some(key) = &self.config.key else {
             let sender = self.manager.sender(from, bytes);
-            return Ok(sender.map(|domain| Input::Packet(domain, bytes.to_vec())));
+            return Ok(sender.map(|domain| ManagerInput::Packet(domain, bytes.to_vec())));
         };
         let (packet, tag) = bytes.split_at(bytes.len().saturating_sub(TAG_BYTES));
         let Some(domain) = self.manager.sender(from, packet) else {
@@ -216,7 +218,7 @@ impl Daemon<'_> {
             packet,
             tag,
         ) {
-            return Ok(Some(Input::Packet(domain, packet.to_vec())));
+            return Ok(Some(ManagerInput::Packet(domain, packet.to_vec())));
         }
         self.unauthenticated += 1;
         if self.suspects.insert(domain) {
@@ -325,20 +327,20 @@ impl Daemon<'_> {
             .map_or(Ok(()), |path| self.write_view(path))
     }
 
-    fn take(&mut self, input: Input) -> anyhow::Result<()> {
+    fn take(&mut self, input: ManagerInput) -> anyhow::Result<()> {
         let mut outputs = Vec::new();
         let at = now()?;
         self.manager.take(at, input, &mut outputs);
         let mut has_changed = false;
         for output in outputs {
             match output {
-                Output::Send(to, bytes) => self.send(to, bytes),
-                Output::Keep(number, record) => self.records.push_back((number, record)),
-                Output::Event(event) => {
+                ManagerOutput::Send(to, bytes) => self.send(to, bytes),
+                ManagerOutput::Keep(number, record) => self.records.push_back((number, record)),
+                ManagerOutput::Event(event) => {
                     self.log(at, NamedEvent::new(self.domains, event))?;
                     has_changed = true;
                 }
-                Output::Warning(text) => {
+                ManagerOutput::Warning(text) => {
                     self.log(at, NamedEvent::Warning { text })?;
                     has_changed = true;
                 }
@@ -380,7 +382,7 @@ impl Daemon<'_> {
                 return Ok(());
             }
             self.write_error_logged = false;
-            self.take(Input::Kept(number))?;
+            self.take(ManagerInput::Kept(number))?;
         }
         Ok(())
     }

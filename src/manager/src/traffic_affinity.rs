@@ -8,17 +8,17 @@ use std::thread;
 use anyhow::{Context, bail, ensure};
 use serde::Deserialize;
 
-use longhaul_consensus::{Domains, ServiceIndex};
-use longhaul_core::input;
+use longhaul_consensus::{DomainModel, ServiceIndex};
+use longhaul_core::limited_reader;
 use longhaul_core::units::Span;
 use longhaul_core::yaml::FromStrValue;
 use longhaul_dataplane::workload::RequestRate;
 use longhaul_kubernetes::kubectl::Kubectl;
 use longhaul_rescheduler::api::parse_name;
-use longhaul_rescheduler::cluster::Snapshot;
-use longhaul_rescheduler::moves::zones;
-use longhaul_rescheduler::traffic::prometheus::{ClusterSelector, Endpoint, Prometheus};
-use longhaul_rescheduler::traffic::{Queries, Traffic, sockets};
+use longhaul_rescheduler::cluster::ClusterSnapshot;
+use longhaul_rescheduler::moves::zone_migration;
+use longhaul_rescheduler::traffic::prometheus::{ClusterSelector, Endpoint, PrometheusClient};
+use longhaul_rescheduler::traffic::{MetricSourceQueries, TrafficGraph, sockets};
 
 /// Maximum affinity, given to two services whose call rate is at least the `full` setting.
 const FULL_AFFINITY: f64 = 100.0;
@@ -26,7 +26,7 @@ const FULL_AFFINITY: f64 = 100.0;
 /// The `observe` section of the configuration.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct ObserveConfig {
+pub(crate) struct TrafficObservationConfig {
     file: Option<PathBuf>,
     namespace: Option<String>,
     context: Option<String>,
@@ -47,7 +47,7 @@ pub(crate) struct TrafficObservation {
     pub(crate) immovable: Vec<Option<String>>,
 }
 
-impl ObserveConfig {
+impl TrafficObservationConfig {
     fn every(&self) -> Span {
         self.every.map_or(Span::from_secs(30), |every| every.0)
     }
@@ -84,7 +84,7 @@ impl ObserveConfig {
     /// manager's domain.
     pub(crate) fn start(
         self,
-        domains: Domains,
+        domains: DomainModel,
         zone: Option<String>,
     ) -> Receiver<anyhow::Result<TrafficObservation>> {
         let (sender, observations) = mpsc::sync_channel(1);
@@ -96,30 +96,35 @@ impl ObserveConfig {
         observations
     }
 
-    fn observe(&self, domains: &Domains, zone: Option<&str>) -> anyhow::Result<TrafficObservation> {
+    fn observe(
+        &self,
+        domains: &DomainModel,
+        zone: Option<&str>,
+    ) -> anyhow::Result<TrafficObservation> {
         let window = self.window().as_duration();
         let mut immovable = vec![None; domains.services.len()];
         let traffic = if let Some(file) = &self.file {
-            let bytes =
-                input::read(file).with_context(|| format!("cannot read {}", file.display()))?;
-            Traffic::from_csv(&file.display().to_string(), &bytes, window)?
+            let bytes = limited_reader::read(file)
+                .with_context(|| format!("cannot read {}", file.display()))?;
+            TrafficGraph::from_csv(&file.display().to_string(), &bytes, window)?
         } else {
             let namespace = self.namespace.as_deref().unwrap_or_default();
             let kubectl = Kubectl::from_environment(self.context.as_deref(), None)?;
             let needs_cluster = zone.is_some() || self.prometheus.is_none();
             let snapshot = if needs_cluster {
-                Snapshot::read(&kubectl, namespace)?
+                ClusterSnapshot::read(&kubectl, namespace)?
             } else {
-                Snapshot::default()
+                ClusterSnapshot::default()
             };
             if let Some(zone) = zone {
-                immovable = zones::obstacles_to_leaving(&snapshot, &domains.services, zone);
+                immovable =
+                    zone_migration::obstacles_to_leaving(&snapshot, &domains.services, zone);
             }
             match &self.prometheus {
-                Some(FromStrValue(endpoint)) => Prometheus {
+                Some(FromStrValue(endpoint)) => PrometheusClient {
                     credentials: self.credentials.clone(),
                     cluster: self.cluster.clone().map(|FromStrValue(cluster)| cluster),
-                    ..Prometheus::new(endpoint.clone(), Queries::built_in(None)?)
+                    ..PrometheusClient::new(endpoint.clone(), MetricSourceQueries::built_in(None)?)
                 }
                 .observe(&kubectl, namespace, window)?,
                 None => sockets::observe(&kubectl, &snapshot, window)?,
@@ -140,8 +145,8 @@ impl ObserveConfig {
 /// Converts the call rates between the application's services, counting both directions, to
 /// affinities.
 fn links(
-    traffic: &Traffic,
-    domains: &Domains,
+    traffic: &TrafficGraph,
+    domains: &DomainModel,
     full: Option<RequestRate>,
 ) -> anyhow::Result<Vec<Vec<(ServiceIndex, u32)>>> {
     let services: BTreeMap<&str, ServiceIndex> = domains
@@ -184,12 +189,12 @@ mod tests {
 
     #[test]
     fn affinity_scales_with_call_rate() {
-        let domains = Domains {
+        let domains = DomainModel {
             services: ["a", "b", "c"].map(str::to_owned).into(),
-            ..Domains::default()
+            ..DomainModel::default()
         };
         let text = b"from,to,calls\na,b,300\nb,a,200\nb,c,5000\nx,a,9999\n";
-        let traffic = Traffic::from_csv("e", text, Duration::from_secs(10)).unwrap();
+        let traffic = TrafficGraph::from_csv("e", text, Duration::from_secs(10)).unwrap();
         let links_of_b = |full: Option<&str>| {
             links(&traffic, &domains, full.map(|full| full.parse().unwrap()))
                 .unwrap()

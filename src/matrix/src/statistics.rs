@@ -1,7 +1,7 @@
 //! [`Statistics`]: summary statistics of a delay matrix.
 
 use super::delay_matrix::DelayMatrix;
-use longhaul_core::statistics::nearest_rank;
+use longhaul_core::percentiles::nearest_rank;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Delay, Span};
 

@@ -5,15 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Delay, Rtt, Span};
 
-use super::clock::{ClockBasis, Clocks, shifted};
+use super::clock_offset::{ComparisonBasis, NodeClocks, shifted};
 use super::probe::{ProbeReport, ReceivedProbe, SentProbe};
-use super::sample::Sample;
+use super::results::ProbeSample;
 
 /// The samples of a measurement, with counts of inconsistent records.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CollectedSamples {
     /// One sample per probe with a known outcome, ordered by sender, receiver and sequence number.
-    pub samples: Vec<Sample>,
+    pub samples: Vec<ProbeSample>,
     /// Number of duplicate arrivals. Only a probe's first arrival is used.
     pub duplicates: u64,
     pub copies: BTreeMap<(NodeIndex, NodeIndex), u64>,
@@ -34,11 +34,11 @@ pub struct CollectedSamples {
 /// Like [`collect`], but corrects timestamps for differing clocks. Negative delays within the clock
 /// error become zero.
 pub fn collect_by(
-    clocks: &Clocks,
+    clocks: &NodeClocks,
     reports: &[Option<ProbeReport>],
     probes: u32,
 ) -> CollectedSamples {
-    if clocks.basis() == ClockBasis::OneWay {
+    if clocks.basis() == ComparisonBasis::OneWay {
         return collect(reports, probes);
     }
     let corrected: Vec<Option<ProbeReport>> = reports
@@ -52,7 +52,7 @@ pub fn collect_by(
 }
 
 /// Converts a report's timestamps to the common clock, preserving round-trip times.
-fn correct_clock(clocks: &Clocks, node: NodeIndex, report: &ProbeReport) -> ProbeReport {
+fn correct_clock(clocks: &NodeClocks, node: NodeIndex, report: &ProbeReport) -> ProbeReport {
     let sent = report.sent.iter().map(|probe| {
         let by = clocks.correction(node, probe.tx_ns);
         let rx_ns = probe.rx_ns.map(|rx_ns| shifted(rx_ns, by));
@@ -116,12 +116,12 @@ fn merge(
 }
 
 /// Arrival of a probe: receiver, sequence number and time.
-type Arrival = (NodeIndex, u32, u64);
+type ProbeArrival = (NodeIndex, u32, u64);
 
 fn arrivals_by_sender(
     reports: &[Option<ProbeReport>],
     collected: &mut CollectedSamples,
-) -> Vec<Vec<Arrival>> {
+) -> Vec<Vec<ProbeArrival>> {
     let mut arrivals = vec![Vec::new(); reports.len()];
     for (to, report) in reports.iter().enumerate() {
         for probe in report.iter().flat_map(|report| &report.received) {
@@ -209,7 +209,7 @@ impl ProbeTable {
         }
     }
 
-    fn take_arrivals(&mut self, arrivals: &[Arrival], collected: &mut CollectedSamples) {
+    fn take_arrivals(&mut self, arrivals: &[ProbeArrival], collected: &mut CollectedSamples) {
         for (to, seq, rx_ns) in arrivals {
             match self.entry(*to, *seq) {
                 None | Some(ProbeTimestamps { sent: None, .. }) => collected.unexpected += 1,
@@ -278,7 +278,7 @@ impl ProbeTable {
                     since_sent(entry.arrived, slack(self.from, to)).map(Delay::from_nanos);
                 let rtt = since_sent(entry.answered, 0).map(Rtt::from_nanos);
                 let sent_ns = entry.sent.unwrap_or_default();
-                collected.samples.push(Sample {
+                collected.samples.push(ProbeSample {
                     from: self.from,
                     to,
                     seq,

@@ -4,13 +4,13 @@ use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Delay, Deviation, Rtt, Span};
 use longhaul_matrix::DelayMatrix;
 
-use super::clock::{ClockBasis, Clocks};
-use super::delay_check::{DelayErrorBudget, DelayFinding, DelayJudgement, PathExpectation};
+use super::clock_offset::{ComparisonBasis, NodeClocks};
+use super::delay_check::{DelayCheckResult, DelayErrorBudget, DelayFinding, PathExpectation};
 use super::median_interval::{median_interval, percentile};
 use super::missing_nodes::MissingNodes;
-use super::sample::{
-    Cause, Comparison, ErrorSummary, PathResult, Sample, Summary, Tolerance, Verdict,
-    overall_verdict,
+use super::results::{
+    DelayComparison, DelayErrorSummary, DelayStatistics, PathResult, ProbeSample, Tolerance,
+    Verdict, VerdictReason, overall_verdict,
 };
 
 /// Acceptable probability that a correct path fails, or still cannot be judged with the suggested
@@ -20,18 +20,22 @@ const CHANCE: f64 = 1e-3;
 const TESTS_PER_PATH: f64 = 3.0;
 
 /// Judges `samples` against the constant delays in `intended`.
-pub fn compare(intended: &DelayMatrix, samples: &[Sample], tolerance: Tolerance) -> Comparison {
-    compare_by(&Clocks::One, intended, samples, tolerance)
+pub fn compare(
+    intended: &DelayMatrix,
+    samples: &[ProbeSample],
+    tolerance: Tolerance,
+) -> DelayComparison {
+    compare_by(&NodeClocks::One, intended, samples, tolerance)
 }
 
 /// Like [`compare`], but takes the nodes' clocks into account. If they differ, round-trip medians
 /// are judged against the sum of the intended delays in both directions.
 pub fn compare_by(
-    clocks: &Clocks,
+    clocks: &NodeClocks,
     intended: &DelayMatrix,
-    samples: &[Sample],
+    samples: &[ProbeSample],
     tolerance: Tolerance,
-) -> Comparison {
+) -> DelayComparison {
     compare_expected(
         clocks,
         intended,
@@ -52,14 +56,14 @@ pub fn compare_by(
 /// samples, or has replies whose requests were not recorded. Samples of paths outside the matrix
 /// are ignored.
 pub fn compare_expected(
-    clocks: &Clocks,
+    clocks: &NodeClocks,
     intended: &DelayMatrix,
     expected: impl Fn(NodeIndex, NodeIndex) -> PathExpectation,
-    samples: &[Sample],
+    samples: &[ProbeSample],
     tolerance: Tolerance,
-) -> Comparison {
+) -> DelayComparison {
     let n = intended.len();
-    let mut by_path: Vec<Vec<&Sample>> = vec![Vec::new(); n * n];
+    let mut by_path: Vec<Vec<&ProbeSample>> = vec![Vec::new(); n * n];
     for sample in samples
         .iter()
         .filter(|sample| sample.from < n && sample.to < n && sample.from != sample.to)
@@ -85,7 +89,7 @@ pub fn compare_expected(
         })
         .collect();
     let basis = clocks.basis();
-    Comparison {
+    DelayComparison {
         basis,
         error: error_summary(basis, n, &paths, by_path.iter().flatten().copied()),
         sent: paths.iter().map(|path| u64::from(path.sent)).sum(),
@@ -102,15 +106,15 @@ pub fn compare_expected(
 
 /// Returns a path's expected and measured delays, either one-way or round-trip.
 fn judged_by(
-    basis: ClockBasis,
+    basis: ComparisonBasis,
     there: &PathExpectation,
     back: impl FnOnce() -> PathExpectation,
     one_way: &[Delay],
     rtt: &[Rtt],
 ) -> (PathExpectation, Vec<Delay>) {
     match basis {
-        ClockBasis::OneWay => (there.clone(), one_way.to_vec()),
-        ClockBasis::RoundTrip => {
+        ComparisonBasis::OneWay => (there.clone(), one_way.to_vec()),
+        ComparisonBasis::RoundTrip => {
             let delays = rtt.iter().map(|rtt| Delay::from_nanos(rtt.as_nanos()));
             (there.and_back(&back()), delays.collect())
         }
@@ -119,11 +123,11 @@ fn judged_by(
 
 /// Judges one path, using the return path's expectation for round trips.
 fn judge(
-    clocks: &Clocks,
+    clocks: &NodeClocks,
     matrix: &DelayMatrix,
     (from, to): (NodeIndex, NodeIndex),
     expected: &dyn Fn(NodeIndex, NodeIndex) -> PathExpectation,
-    samples: &[&Sample],
+    samples: &[&ProbeSample],
     allowance: DelayErrorBudget,
 ) -> PathResult {
     let one_way = ascending(samples.iter().filter_map(|sample| sample.one_way));
@@ -137,21 +141,22 @@ fn judge(
         .filter(|sample| sample.one_way.is_none() && sample.rtt.is_none())
         .count();
     let (cause, probes_needed) = if samples.is_empty() {
-        (Some(Cause::ProbesLate), None)
+        (Some(VerdictReason::ProbesLate), None)
     } else if expected.is_cut() && !arrived.is_empty() {
-        (Some(Cause::NotHeld), None)
+        (Some(VerdictReason::NotHeld), None)
     } else if expected.enough(arrived.len(), samples.len()) {
         cause_of(judged)
-    } else if basis == ClockBasis::OneWay && there.enough(samples.len() - lost, samples.len()) {
-        (Some(Cause::ArrivalsUnrecorded), None)
+    } else if basis == ComparisonBasis::OneWay && there.enough(samples.len() - lost, samples.len())
+    {
+        (Some(VerdictReason::ArrivalsUnrecorded), None)
     } else {
-        (Some(Cause::Lost), None)
+        (Some(VerdictReason::Lost), None)
     };
     let intended = matrix.delay(from, to);
     let intended_rtt = matrix.round_trip(from, to);
     let (intended_median, intended_rtt_median) = match basis {
-        ClockBasis::OneWay => (judged.expected, intended_rtt),
-        ClockBasis::RoundTrip => (intended, Rtt::from_nanos(judged.expected.as_nanos())),
+        ComparisonBasis::OneWay => (judged.expected, intended_rtt),
+        ComparisonBasis::RoundTrip => (intended, Rtt::from_nanos(judged.expected.as_nanos())),
     };
     PathResult {
         from,
@@ -168,28 +173,28 @@ fn judge(
         lost: count(lost),
         chance: judged.chance,
         error: judged.error,
-        verdict: cause.map_or(Verdict::Pass, Cause::verdict),
+        verdict: cause.map_or(Verdict::Pass, VerdictReason::verdict),
         cause,
         probes_needed,
     }
 }
 
 /// Returns why a path does not pass and, if it has too few probes, how many it needs.
-fn cause_of(judged: DelayJudgement) -> (Option<Cause>, Option<u64>) {
+fn cause_of(judged: DelayCheckResult) -> (Option<VerdictReason>, Option<u64>) {
     match judged.finding {
         DelayFinding::Right => (None, None),
-        DelayFinding::Outside => (Some(Cause::Delay), None),
-        DelayFinding::NotHeld => (Some(Cause::NotHeld), None),
-        DelayFinding::TooFew { needed } => (Some(Cause::TooFewProbes), Some(needed)),
+        DelayFinding::Outside => (Some(VerdictReason::Delay), None),
+        DelayFinding::NotHeld => (Some(VerdictReason::NotHeld), None),
+        DelayFinding::TooFew { needed } => (Some(VerdictReason::TooFewProbes), Some(needed)),
     }
 }
 
 fn error_summary<'a>(
-    basis: ClockBasis,
+    basis: ComparisonBasis,
     nodes: usize,
     paths: &[PathResult],
-    samples: impl Iterator<Item = &'a Sample>,
-) -> Option<ErrorSummary> {
+    samples: impl Iterator<Item = &'a ProbeSample>,
+) -> Option<DelayErrorSummary> {
     let mut medians = vec![(Delay::ZERO, Rtt::ZERO); nodes * nodes];
     for path in paths {
         medians[path.from * nodes + path.to] = (path.intended_median, path.intended_rtt_median);
@@ -197,20 +202,20 @@ fn error_summary<'a>(
     let errors = samples.filter_map(|sample| {
         let (one_way, rtt) = medians[sample.from * nodes + sample.to];
         match basis {
-            ClockBasis::OneWay => Some(sample.one_way?.deviation(one_way)),
-            ClockBasis::RoundTrip => Some(sample.rtt?.deviation(rtt)),
+            ComparisonBasis::OneWay => Some(sample.one_way?.deviation(one_way)),
+            ComparisonBasis::RoundTrip => Some(sample.rtt?.deviation(rtt)),
         }
     });
     let magnitudes = ascending(errors.map(Deviation::magnitude));
-    Some(ErrorSummary {
+    Some(DelayErrorSummary {
         p50: percentile(&magnitudes, 50)?,
         p99: percentile(&magnitudes, 99)?,
         max: *magnitudes.last()?,
     })
 }
 
-fn summary<T: Copy>(ascending: &[T]) -> Option<Summary<T>> {
-    Some(Summary {
+fn summary<T: Copy>(ascending: &[T]) -> Option<DelayStatistics<T>> {
+    Some(DelayStatistics {
         min: *ascending.first()?,
         p50: percentile(ascending, 50)?,
         p90: percentile(ascending, 90)?,
@@ -231,15 +236,15 @@ fn count(length: usize) -> u32 {
 
 /// Baseline delays: the medians of a measurement without impairments.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct BaseMatrix {
+pub struct BaselineMatrix {
     nodes: usize,
     medians: Vec<(Option<Delay>, Option<Rtt>)>,
 }
 
-impl BaseMatrix {
+impl BaselineMatrix {
     /// Computes the baseline for `nodes` nodes from unimpaired samples. Paths without samples get
     /// no baseline.
-    pub fn from_samples(nodes: usize, samples: &[Sample]) -> Self {
+    pub fn from_samples(nodes: usize, samples: &[ProbeSample]) -> Self {
         let mut by_path: Vec<(Vec<Delay>, Vec<Rtt>)> =
             vec![(Vec::new(), Vec::new()); nodes * nodes];
         for sample in samples
@@ -264,7 +269,7 @@ impl BaseMatrix {
 
     #[doc(hidden)]
     #[deprecated(since = "0.3.0", note = "renamed to `from_samples`")]
-    pub fn of(nodes: usize, samples: &[Sample]) -> Self {
+    pub fn of(nodes: usize, samples: &[ProbeSample]) -> Self {
         Self::from_samples(nodes, samples)
     }
 
@@ -290,7 +295,7 @@ impl BaseMatrix {
 
 /// Subtracts each path's baseline from its samples, saturating at zero. Paths without a baseline
 /// are unchanged.
-pub fn subtract_base(samples: &[Sample], base: &BaseMatrix) -> Vec<Sample> {
+pub fn subtract_base(samples: &[ProbeSample], base: &BaselineMatrix) -> Vec<ProbeSample> {
     samples
         .iter()
         .map(|sample| {
@@ -302,7 +307,7 @@ pub fn subtract_base(samples: &[Sample], base: &BaseMatrix) -> Vec<Sample> {
                 .rtt(sample.from, sample.to)
                 .unwrap_or_default()
                 .as_nanos();
-            Sample {
+            ProbeSample {
                 one_way: sample
                     .one_way
                     .map(|delay| Delay::from_nanos(delay.as_nanos().saturating_sub(one_way_base))),
@@ -322,7 +327,7 @@ mod tests {
     use crate::fixtures::{TOLERANCE, matrix, sample};
     use proptest::prelude::*;
 
-    fn both_ways(one_way: &[u64]) -> Vec<Sample> {
+    fn both_ways(one_way: &[u64]) -> Vec<ProbeSample> {
         [(0, 1), (1, 0)]
             .into_iter()
             .flat_map(|path| {
@@ -397,7 +402,7 @@ mod tests {
 
     #[test]
     fn expected_total_loss_does_not_fail() {
-        let lost: Vec<Sample> = (0..20)
+        let lost: Vec<ProbeSample> = (0..20)
             .map(|seq| {
                 sample(
                     (seq as usize % 2, 1 - seq as usize % 2),
@@ -409,7 +414,7 @@ mod tests {
             .collect();
         let none = |arriving| {
             let found = compare_expected(
-                &Clocks::One,
+                &NodeClocks::One,
                 &matrix(2, |_, _| 0),
                 |_, _| expectation(arriving),
                 &lost,
@@ -471,7 +476,7 @@ mod tests {
 
     #[test]
     fn subtracts_baseline_where_known() {
-        let base = BaseMatrix::from_samples(
+        let base = BaselineMatrix::from_samples(
             2,
             &[
                 sample((0, 1), 0, Some(10), Some(30)),
@@ -498,7 +503,7 @@ mod tests {
             raw in prop::collection::vec((0usize..3, 0usize..3, prop::option::of(0u64..40_000_000), prop::option::of(0u64..80_000_000)), 0..80)
         ) {
             let matrix = matrix(3, |from, to| (from * 10 + to) as u64 * 1_000_000);
-            let samples: Vec<Sample> = raw.iter().map(|(from, to, one_way, rtt)| sample((*from, *to), 0, *one_way, *rtt)).collect();
+            let samples: Vec<ProbeSample> = raw.iter().map(|(from, to, one_way, rtt)| sample((*from, *to), 0, *one_way, *rtt)).collect();
             let result = compare(&matrix, &samples, TOLERANCE);
             prop_assert_eq!(result.paths.len(), 6);
             for path in &result.paths {

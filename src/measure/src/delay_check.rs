@@ -10,12 +10,12 @@
 //!    only held arrivals count.
 
 use longhaul_core::units::{Delay, Deviation, Span};
-use longhaul_shaping::{Delays, FractionRange, Impairment};
+use longhaul_shaping::{DelayDistribution, FractionRange, Impairment};
 
-use super::chernoff::{divergence, least_probability, probes_for_half};
-use super::echo::FRAME;
+use super::chernoff_bounds::{divergence, least_probability, probes_for_half};
+use super::icmp_echo::FRAME;
 use super::median_interval::percentile;
-use super::sample::Tolerance;
+use super::results::Tolerance;
 
 /// The z-score that is exceeded by chance once in 16,000 times.
 const DEVIATIONS: f64 = 4.0;
@@ -28,7 +28,7 @@ pub const fn probe_length(ipv6: bool) -> usize {
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct PathExpectation {
-    pub delays: Delays,
+    pub delays: DelayDistribution,
     /// Fraction of packets that skip the delay because of reordering.
     pub ahead: FractionRange,
     pub arriving: f64,
@@ -48,7 +48,7 @@ pub(crate) struct DelayErrorBudget {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct DelayJudgement {
+pub(crate) struct DelayCheckResult {
     /// Expected median delay of the probes that are evaluated.
     pub(crate) expected: Delay,
     /// Deviation of the measured median from `expected`, or `None` if nothing arrived.
@@ -74,7 +74,7 @@ pub(crate) enum DelayFinding {
 impl PathExpectation {
     pub fn constant(delay: Delay) -> Self {
         Self {
-            delays: Delays::constant(delay),
+            delays: DelayDistribution::constant(delay),
             ahead: FractionRange::default(),
             arriving: 1.0,
             bursts: 1.0,
@@ -141,7 +141,7 @@ impl PathExpectation {
         arrived: &[Delay],
         sent: usize,
         allowance: DelayErrorBudget,
-    ) -> DelayJudgement {
+    ) -> DelayCheckResult {
         let held_from = self.delays.held_from();
         let goes_ahead = self.ahead.most > 0.0;
         let short = arrived.partition_point(|delay| *delay < held_from);
@@ -171,7 +171,7 @@ impl PathExpectation {
             }
             other => other,
         };
-        DelayJudgement {
+        DelayCheckResult {
             expected: median.value,
             error,
             chance: (median.below, median.above),
@@ -250,7 +250,12 @@ struct ExpectedMedian {
 impl ExpectedMedian {
     /// Computes the expected median delay of `arrivals` probes. If `held_from` is given, shorter
     /// delays are excluded.
-    fn new(delays: &Delays, held_from: Option<Delay>, arrivals: usize, chance: f64) -> Self {
+    fn new(
+        delays: &DelayDistribution,
+        held_from: Option<Delay>,
+        arrivals: usize,
+        chance: f64,
+    ) -> Self {
         let quantile = |rank| {
             held_from.map_or_else(
                 || delays.quantile(rank),

@@ -6,9 +6,9 @@ use longhaul_core::topology::NodeIndex;
 use longhaul_matrix::DelayMatrix;
 
 use super::probe::{
-    Lateness, ProbeError, ProbeReport, ProbeRequest, Prober, ReceivedProbe, SentProbe,
+    ProbeError, ProbeReport, ProbeRequest, Prober, ReceivedProbe, SendLateness, SentProbe,
 };
-use super::schedule::{ScheduledProbe, Sequence};
+use super::probe_schedule::{ProbeSequenceNumber, ScheduledProbe};
 
 /// A prober without a network, for tests of higher layers.
 #[derive(Debug, Clone)]
@@ -35,7 +35,7 @@ impl FakeProber {
             .plan()
             .slots_of(from)
             .filter_map(move |ScheduledProbe { at, peer, seq }| {
-                let Sequence::Probe(seq) = seq else {
+                let ProbeSequenceNumber::Probe(seq) = seq else {
                     return None;
                 };
                 Some((
@@ -78,7 +78,7 @@ impl Prober for FakeProber {
         }
         received.sort_unstable_by_key(|probe| probe.rx_ns);
         Ok(ProbeReport {
-            lateness: (!sent.is_empty()).then(Lateness::default),
+            lateness: (!sent.is_empty()).then(SendLateness::default),
             sent,
             received,
             ..ProbeReport::default()
@@ -89,7 +89,7 @@ impl Prober for FakeProber {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use super::super::schedule::Pattern;
+    use super::super::probe_schedule::ProbePattern;
     use super::*;
     use crate::fixtures::matrix;
     use crate::{Tolerance, Verdict, collect, compare};
@@ -108,7 +108,7 @@ mod tests {
                 probes: 3,
                 warm_up: 1,
                 interval: Span::from_millis(10),
-                pattern: Pattern::Rounds,
+                pattern: ProbePattern::Rounds,
                 start_realtime_ns: 5,
                 grace: Span::from_millis(100),
             };

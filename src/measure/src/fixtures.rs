@@ -4,7 +4,7 @@ use longhaul_core::topology::NodeName;
 use longhaul_core::units::{Delay, Rtt, Span};
 use longhaul_matrix::DelayMatrix;
 
-use super::{Sample, Tolerance};
+use super::{ProbeSample, Tolerance};
 
 pub(crate) const TOLERANCE: Tolerance = Tolerance {
     relative: 0.05,
@@ -25,8 +25,8 @@ pub(crate) fn sample(
     seq: u32,
     one_way: Option<u64>,
     rtt: Option<u64>,
-) -> Sample {
-    Sample {
+) -> ProbeSample {
+    ProbeSample {
         from,
         to,
         seq,

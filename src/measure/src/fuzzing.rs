@@ -2,23 +2,23 @@
 
 use std::collections::BTreeMap;
 
-use super::echo::{EchoKind, Family, ProbeId, parse, request, trailing_probe};
-use super::icmp::record;
+use super::icmp_echo::{EchoKind, IpFamily, ProbeId, parse, request, trailing_probe};
+use super::icmp_prober::record;
 use super::probe::{ReceivedProbe, SentProbe};
 use super::probe_log::ProbeLog;
+use super::probe_schedule::ProbeSequenceNumber;
 use super::raw_socket::SocketEvent;
-use super::schedule::Sequence;
 
 const RUN: u64 = 7;
 
 /// Checks that any packet that parses as a probe gives the same probe when encoded and parsed
 /// again.
 pub fn packet(bytes: &[u8]) -> Result<(), String> {
-    for family in [Family::V4, Family::V6] {
+    for family in [IpFamily::V4, IpFamily::V6] {
         if let Some((direction, probe)) = parse(family, bytes) {
             let message = request(family, &probe);
             // IPv4 raw sockets deliver a five-word IP header before the message.
-            let whole = if family == Family::V4 {
+            let whole = if family == IpFamily::V4 {
                 [&[0x45; 20], &message[..]].concat()
             } else {
                 message.to_vec()
@@ -50,9 +50,9 @@ pub fn books(bytes: &[u8]) -> Result<(), String> {
     for (event, time) in events.as_chunks::<6>().0.iter().zip(1u64..) {
         let [kind, run, from, to, seq, counted] = *event;
         let seq = if counted == 0 {
-            Sequence::WarmUp(seq.into())
+            ProbeSequenceNumber::WarmUp(seq.into())
         } else {
-            Sequence::Probe(seq.into())
+            ProbeSequenceNumber::Probe(seq.into())
         };
         let probe = ProbeId {
             run: u64::from(run % 8),
@@ -94,7 +94,7 @@ impl ReferenceProbeLog {
         probe: ProbeId,
         at: u64,
     ) {
-        let (to, Sequence::Probe(seq)) = (probe.to as usize, probe.seq) else {
+        let (to, ProbeSequenceNumber::Probe(seq)) = (probe.to as usize, probe.seq) else {
             return;
         };
         // A schedule contains each probe only once.
@@ -106,7 +106,7 @@ impl ReferenceProbeLog {
 
     fn take(&mut self, (me, nodes, probes): (usize, usize, u32), event: SocketEvent) {
         let (SocketEvent::Arrived(_, probe, at) | SocketEvent::Stamped(probe, at)) = event;
-        let (Sequence::Probe(seq), RUN) = (probe.seq, probe.run) else {
+        let (ProbeSequenceNumber::Probe(seq), RUN) = (probe.seq, probe.run) else {
             return;
         };
         let from = probe.from as usize;

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use longhaul_core::topology::NodeIndex;
 
-use super::clock::ClockBasis;
-use super::sample::{Cause, Comparison, PathResult, Verdict, overall_verdict};
+use super::clock_offset::ComparisonBasis;
+use super::results::{DelayComparison, PathResult, Verdict, VerdictReason, overall_verdict};
 
-impl Cause {
+impl VerdictReason {
     pub const fn verdict(self) -> Verdict {
         match self {
             Self::Delay | Self::NotHeld | Self::Lost => Verdict::Fail,
@@ -30,11 +30,11 @@ impl Cause {
 
 impl PathResult {
     pub fn met_busy_machine(&self) -> bool {
-        self.cause.is_some_and(Cause::is_busy_machine)
+        self.cause.is_some_and(VerdictReason::is_busy_machine)
     }
 }
 
-impl Comparison {
+impl DelayComparison {
     /// Accounts for packets that delay lines sent more than a millisecond late; `late` holds their
     /// number per node.
     ///
@@ -49,7 +49,7 @@ impl Comparison {
             if senders(basis, path, late.len())
                 .all(|node| late[node] > 0 && late[node] >= needed[node])
             {
-                path.cause = Some(Cause::LineLate);
+                path.cause = Some(VerdictReason::LineLate);
                 path.verdict = Verdict::NotMeasured;
             }
         }
@@ -75,8 +75,8 @@ impl Comparison {
     #[must_use]
     pub fn cut_short(mut self) -> Self {
         for path in &mut self.paths {
-            if path.cause == Some(Cause::ProbesLate) {
-                path.cause = Some(Cause::Interrupted);
+            if path.cause == Some(VerdictReason::ProbesLate) {
+                path.cause = Some(VerdictReason::Interrupted);
             }
         }
         self.interrupted = true;
@@ -90,7 +90,7 @@ impl Comparison {
     pub fn with_unread(mut self, unread: &BTreeSet<(NodeIndex, NodeIndex)>) -> Self {
         for path in &mut self.paths {
             if path.verdict == Verdict::Pass && unread.contains(&(path.from, path.to)) {
-                path.cause = Some(Cause::ArrivalsUnrecorded);
+                path.cause = Some(VerdictReason::ArrivalsUnrecorded);
                 path.verdict = Verdict::NotMeasured;
             }
         }
@@ -102,11 +102,15 @@ impl Comparison {
 /// Returns the nodes whose delay lines a path's probes pass: the sender, and for round trips the
 /// receiver too.
 fn senders(
-    basis: ClockBasis,
+    basis: ComparisonBasis,
     path: &PathResult,
     nodes: usize,
 ) -> impl Iterator<Item = NodeIndex> + use<> {
-    let count = if basis == ClockBasis::OneWay { 1 } else { 2 };
+    let count = if basis == ComparisonBasis::OneWay {
+        1
+    } else {
+        2
+    };
     [path.from, path.to]
         .into_iter()
         .take(count)
@@ -114,7 +118,7 @@ fn senders(
 }
 
 fn is_too_high(path: &PathResult) -> bool {
-    path.cause == Some(Cause::Delay) && path.error.is_some_and(|error| error.as_nanos() > 0)
+    path.cause == Some(VerdictReason::Delay) && path.error.is_some_and(|error| error.as_nanos() > 0)
 }
 
 #[cfg(test)]
@@ -125,7 +129,7 @@ mod tests {
 
     #[test]
     fn verdicts_report_their_cause() {
-        use Cause::{ArrivalsUnrecorded as Unrecorded, Delay, LineLate, Lost, ProbesLate};
+        use VerdictReason::{ArrivalsUnrecorded as Unrecorded, Delay, LineLate, Lost, ProbesLate};
         let matrix = matrix(2, |_, _| 20_000_000);
         // Each case lists the numbers of probes that arrived, were answered and were sent in time,
         // the delay error in µs, and the number of late packets.
@@ -161,7 +165,7 @@ mod tests {
         }
     }
 
-    fn causes(comparison: &Comparison) -> [Option<Cause>; 2] {
+    fn causes(comparison: &DelayComparison) -> [Option<VerdictReason>; 2] {
         [0, 1].map(|path| comparison.paths[path].cause)
     }
 
@@ -170,13 +174,16 @@ mod tests {
         let matrix = matrix(2, |_, _| 0);
         let samples = [(0, 1), (1, 0)].map(|path| sample(path, 0, Some(0), None));
         let part = compare(&matrix, &samples[..1], TOLERANCE).cut_short();
-        assert_eq!(causes(&part), [None, Some(Cause::Interrupted)]);
+        assert_eq!(causes(&part), [None, Some(VerdictReason::Interrupted)]);
         let whole = compare(&matrix, &samples, TOLERANCE);
         assert_eq!(whole.verdict, Verdict::Pass);
         assert_eq!(whole.clone().cut_short().verdict, Verdict::NotMeasured);
         assert_eq!(whole.clone().with_unread(&BTreeSet::new()), whole);
         let found = whole.with_unread(&BTreeSet::from([(1, 0)]));
         assert_eq!(found.verdict, Verdict::NotMeasured);
-        assert_eq!(causes(&found), [None, Some(Cause::ArrivalsUnrecorded)]);
+        assert_eq!(
+            causes(&found),
+            [None, Some(VerdictReason::ArrivalsUnrecorded)]
+        );
     }
 }

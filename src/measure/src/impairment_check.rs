@@ -9,9 +9,9 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use super::chernoff::{divergence, least_probability, probes_for_half};
+use super::chernoff_bounds::{divergence, least_probability, probes_for_half};
 use super::large::{LargePacketResult, PathRateResult};
-use super::sample::{Sample, Verdict};
+use super::results::{ProbeSample, Verdict};
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Delay, Span};
 use longhaul_shaping::{ExpectedStats, FractionRange};
@@ -41,7 +41,7 @@ pub struct MeasuredFraction {
     pub intended_most: f64,
     pub low: f64,
     pub high: f64,
-    pub judgement: Judgement,
+    pub judgement: RangeVerdict,
 }
 
 /// Measured and intended jitter, both as standard deviations of packet delays.
@@ -59,14 +59,14 @@ pub struct MeasuredJitter {
     pub high: Span,
     /// Verdict on the jitter. Too little jitter fails. Excess jitter may come from the machine, so
     /// it is only reported.
-    pub judgement: Judgement,
+    pub judgement: RangeVerdict,
 }
 
 impl MeasuredFraction {
     /// Returns `true` if the measured fraction passes although its 95 % confidence interval
     /// excludes the intended value.
     pub fn is_inside_by_chance(&self) -> bool {
-        self.judgement == Judgement::Inside
+        self.judgement == RangeVerdict::Inside
             && (self.high + ROUNDING < self.intended || self.low > self.intended_most + ROUNDING)
     }
 
@@ -85,7 +85,7 @@ impl MeasuredFraction {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Judgement {
+pub enum RangeVerdict {
     /// Consistent with the intended value, given the number of probes.
     Inside,
     Outside,
@@ -128,8 +128,8 @@ impl ImpairmentCheck {
             .chain([self.lost, self.doubled, self.ahead])
             .flatten();
         let mut jitters = self.paths.iter().filter_map(|path| path.jitter);
-        let outside = shares.any(|share| share.judgement == Judgement::Outside)
-            || jitters.any(|jitter| jitter.judgement == Judgement::Outside);
+        let outside = shares.any(|share| share.judgement == RangeVerdict::Outside)
+            || jitters.any(|jitter| jitter.judgement == RangeVerdict::Outside);
         if outside || self.drops_large() || self.misses_rates() {
             Verdict::Fail
         } else {
@@ -148,7 +148,7 @@ impl ImpairmentCheck {
     }
 
     /// Returns the impairments that had too few probes to be judged on at least one path.
-    pub fn not_judged(&self) -> Vec<UnjudgedImpairment> {
+    pub fn not_judged(&self) -> Vec<UndersampledImpairment> {
         // The total may have enough probes even if single paths do not.
         let together = [self.lost, self.doubled, self.ahead].map(|all| needed(all?.judgement));
         let whole = ["loss", "duplicates", "reordering"];
@@ -167,7 +167,7 @@ impl ImpairmentCheck {
             {
                 let names = if together.is_some() { whole } else { single };
                 let what = names[index];
-                found.push(UnjudgedImpairment { what, probes });
+                found.push(UndersampledImpairment { what, probes });
             }
         }
         // Only probes that arrive count towards jitter, so allow for the intended loss.
@@ -179,7 +179,7 @@ impl ImpairmentCheck {
                 Some(probes_to_send(needed(path.jitter?.judgement)?, lost))
             })
             .max();
-        found.extend(jitter.map(|probes| UnjudgedImpairment {
+        found.extend(jitter.map(|probes| UndersampledImpairment {
             what: "jitter",
             probes,
         }));
@@ -189,15 +189,15 @@ impl ImpairmentCheck {
 
 /// A configured impairment that had too few probes to be judged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-pub struct UnjudgedImpairment {
+pub struct UndersampledImpairment {
     /// Name of the property: `loss`, `duplicates`, `reordering` or `jitter`. The first three get
     /// the suffix `of single paths` if their total was judged.
     pub what: &'static str,
     pub probes: u64,
 }
 
-fn needed(judgement: Judgement) -> Option<u64> {
-    if let Judgement::NotJudged { needed } = judgement {
+fn needed(judgement: RangeVerdict) -> Option<u64> {
+    if let RangeVerdict::NotJudged { needed } = judgement {
         Some(needed)
     } else {
         None
@@ -216,10 +216,10 @@ fn probes_to_send(arriving: u64, lost: f64) -> u64 {
 /// of duplicated probes.
 pub fn beyond(
     expected: &BTreeMap<(NodeIndex, NodeIndex), ExpectedStats>,
-    samples: &[Sample],
+    samples: &[ProbeSample],
     copies: &BTreeMap<(NodeIndex, NodeIndex), u64>,
 ) -> ImpairmentCheck {
-    let mut by_path: BTreeMap<(NodeIndex, NodeIndex), Vec<&Sample>> = BTreeMap::new();
+    let mut by_path: BTreeMap<(NodeIndex, NodeIndex), Vec<&ProbeSample>> = BTreeMap::new();
     for sample in samples {
         by_path
             .entry((sample.from, sample.to))
@@ -268,7 +268,7 @@ pub fn beyond(
     }
 }
 
-fn count(samples: &[&Sample], predicate: impl Fn(&Sample) -> bool) -> u64 {
+fn count(samples: &[&ProbeSample], predicate: impl Fn(&ProbeSample) -> bool) -> u64 {
     samples.iter().filter(|sample| predicate(sample)).count() as u64
 }
 
@@ -312,11 +312,11 @@ fn share(count: u64, total: u64, intended: FractionRange) -> MeasuredFraction {
     let (low, high) = wilson(count, total, intended.inflation, SHOWN_Z);
     let needed = probes_needed(intended);
     let judgement = if is_beyond_chance(count, total, intended) {
-        Judgement::Outside
+        RangeVerdict::Outside
     } else if total < needed {
-        Judgement::NotJudged { needed }
+        RangeVerdict::NotJudged { needed }
     } else {
-        Judgement::Inside
+        RangeVerdict::Inside
     };
     MeasuredFraction {
         count,
@@ -365,7 +365,7 @@ fn probes_needed(intended: FractionRange) -> u64 {
     (needed.ceil() as u64).max(MIN_PROBES)
 }
 
-fn jitter(samples: &[&Sample], expected: &ExpectedStats) -> Option<MeasuredJitter> {
+fn jitter(samples: &[&ProbeSample], expected: &ExpectedStats) -> Option<MeasuredJitter> {
     let least = if expected.ahead.most > 0.0 {
         expected.held_from
     } else {
@@ -391,11 +391,11 @@ fn jitter(samples: &[&Sample], expected: &ExpectedStats) -> Option<MeasuredJitte
     let spread = ((expected.kurtosis - 1.0).max(0.1) / (4.0 * count)).sqrt();
     let needed = jitter_needed(expected.kurtosis);
     let judgement = if is_too_narrow(measured, expected, count) {
-        Judgement::Outside
+        RangeVerdict::Outside
     } else if (delays.len() as u64) < needed {
-        Judgement::NotJudged { needed }
+        RangeVerdict::NotJudged { needed }
     } else {
-        Judgement::Inside
+        RangeVerdict::Inside
     };
     Some(MeasuredJitter {
         of: delays.len() as u64,
@@ -438,7 +438,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use longhaul_shaping::{
-        CorrelatedProbability, Distribution, GilbertElliott, Impairment, Jitter, Loss,
+        CorrelatedProbability, Distribution, GilbertElliott, Impairment, Jitter, LossModel,
     };
     use rand::{RngExt, SeedableRng};
     use rand_chacha::ChaCha8Rng;
@@ -520,7 +520,7 @@ mod tests {
 
     #[test]
     fn judgement_depends_on_probe_count() {
-        use Judgement::{Inside, NotJudged, Outside};
+        use RangeVerdict::{Inside, NotJudged, Outside};
         let damaged = FractionRange {
             least: 0.0,
             ..independent(0.1)
@@ -548,16 +548,16 @@ mod tests {
     #[test]
     fn passing_range_agrees_with_verdict() {
         let found = share(179, 360, independent(0.6));
-        assert_eq!(found.judgement, Judgement::Inside);
+        assert_eq!(found.judgement, RangeVerdict::Inside);
         assert!(found.high < 0.6 && found.is_inside_by_chance(), "{found:?}");
         assert!(!share(200, 360, independent(0.6)).is_inside_by_chance());
         assert!(!share(360, 360, independent(1.0)).is_inside_by_chance());
         let (low, high) = found.judged_bounds(1.0);
         for (intended, expected) in [
-            (low - 0.001, Judgement::Outside),
-            (low + 0.001, Judgement::Inside),
-            (high - 0.001, Judgement::Inside),
-            (high + 0.001, Judgement::Outside),
+            (low - 0.001, RangeVerdict::Outside),
+            (low + 0.001, RangeVerdict::Inside),
+            (high - 0.001, RangeVerdict::Inside),
+            (high + 0.001, RangeVerdict::Outside),
         ] {
             let found = share(179, 360, independent(intended));
             assert_eq!(found.judgement, expected, "{intended}");
@@ -566,7 +566,7 @@ mod tests {
 
     /// Generates a path's samples; `delay` returns each delay in milliseconds, or `None` for a
     /// loss.
-    fn samples(count: u32, mut delay: impl FnMut() -> Option<f64>) -> Vec<Sample> {
+    fn samples(count: u32, mut delay: impl FnMut() -> Option<f64>) -> Vec<ProbeSample> {
         (0..count)
             .map(|seq| {
                 let one_way = delay().map(|ms| Delay::from_millis_f64(ms).unwrap().as_nanos());
@@ -575,7 +575,7 @@ mod tests {
             .collect()
     }
 
-    fn judged(impairment: &Impairment, samples: &[Sample]) -> ImpairmentCheck {
+    fn judged(impairment: &Impairment, samples: &[ProbeSample]) -> ImpairmentCheck {
         let expected = [((0, 1), impairment.expected(74))].into();
         beyond(&expected, samples, &BTreeMap::new())
     }
@@ -589,7 +589,7 @@ mod tests {
             ..Jitter::default()
         };
         let lossy = Impairment::delay(Delay::from_millis(50))
-            .with_loss(Loss::Random(CorrelatedProbability::new(
+            .with_loss(LossModel::Random(CorrelatedProbability::new(
                 "20%".parse().unwrap(),
             )))
             .with_jitter(uniform);
@@ -601,8 +601,11 @@ mod tests {
         };
         let good = run(0.2, 10.0);
         assert_eq!(good.verdict(), Verdict::Pass, "{good:?}");
-        assert_eq!(good.lost.unwrap().judgement, Judgement::Inside);
-        assert_eq!(good.paths[0].jitter.unwrap().judgement, Judgement::Inside);
+        assert_eq!(good.lost.unwrap().judgement, RangeVerdict::Inside);
+        assert_eq!(
+            good.paths[0].jitter.unwrap().judgement,
+            RangeVerdict::Inside
+        );
         for (what, loss, width, expected) in [
             ("no loss at all", 0.0, 10.0, Verdict::Fail),
             ("no jitter at all", 0.2, 0.1, Verdict::Fail),
@@ -657,7 +660,7 @@ mod tests {
             bad_loss,
             good_loss,
         };
-        let bursty = Impairment::delay(Delay::from_millis(1)).with_loss(Loss::Gilbert(chain));
+        let bursty = Impairment::delay(Delay::from_millis(1)).with_loss(LossModel::Gilbert(chain));
         let share = bursty.expected_loss();
         let mut rng = ChaCha8Rng::seed_from_u64(5);
         let mut missed = 0;
@@ -673,7 +676,7 @@ mod tests {
                 (!lost).then_some(1.0)
             });
             let found = judged(&bursty, &all).lost.unwrap();
-            assert_ne!(found.judgement, Judgement::Outside);
+            assert_ne!(found.judgement, RangeVerdict::Outside);
             missed += u32::from(found.low > share || found.high < share);
         }
         // The limit is 5 % of 400 plus five standard deviations.

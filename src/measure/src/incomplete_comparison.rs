@@ -6,15 +6,15 @@ use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Span;
 
 use super::missing_nodes::MissingNodes;
-use super::sample::{Cause, Comparison, PathResult, Verdict, overall_verdict};
+use super::results::{DelayComparison, PathResult, Verdict, VerdictReason, overall_verdict};
 
-impl Comparison {
+impl DelayComparison {
     /// Passes the paths that are too slow by no more than the `wait` of probes behind each other.
     #[doc(hidden)]
     #[must_use]
     pub fn allowing_contention(mut self, wait: impl Fn(NodeIndex, NodeIndex) -> Span) -> Self {
         for path in &mut self.paths {
-            let (Some(Cause::Delay), Some(error)) = (path.cause, path.error) else {
+            let (Some(VerdictReason::Delay), Some(error)) = (path.cause, path.error) else {
                 continue;
             };
             let wait = wait(path.from, path.to);

@@ -1,6 +1,6 @@
 //! The exact confidence interval of a median. Performs no I/O.
 
-pub use longhaul_core::statistics::nearest_rank as percentile;
+pub use longhaul_core::percentiles::nearest_rank as percentile;
 
 /// Probability in each tail of a 95 % interval.
 const TAIL: f64 = 0.025;

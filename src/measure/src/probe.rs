@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Delay, Span};
 
-use super::schedule::{Pattern, Plan};
+use super::probe_schedule::{ProbePattern, ProbePlan};
 
 pub const MAX_RUN: Span = Span::from_millis(24 * 3_600_000);
 
@@ -34,7 +34,7 @@ pub struct ProbeRequest {
     /// Time between two probes of a path.
     pub interval: Span,
     #[serde(default)]
-    pub pattern: Pattern,
+    pub pattern: ProbePattern,
     /// Start of the schedule, in nanoseconds since 1970. It must leave every node time to open its
     /// sockets.
     pub start_realtime_ns: u64,
@@ -44,8 +44,8 @@ pub struct ProbeRequest {
 }
 
 impl ProbeRequest {
-    pub fn plan(&self) -> Plan {
-        Plan {
+    pub fn plan(&self) -> ProbePlan {
+        ProbePlan {
             nodes: self.addresses.len(),
             probes: self.probes,
             warm_up: self.warm_up,
@@ -58,7 +58,7 @@ impl ProbeRequest {
     /// no replies. Such a run ends with its schedule, and may overlap with a measurement.
     #[doc(hidden)]
     pub fn is_spot_check(&self) -> bool {
-        self.pattern == Pattern::Steady && self.warm_up == 0 && self.grace == Span::ZERO
+        self.pattern == ProbePattern::Steady && self.warm_up == 0 && self.grace == Span::ZERO
     }
 
     /// Returns a grace period for paths of at most `longest`: a round trip plus half a second.
@@ -140,7 +140,7 @@ pub enum TimestampSource {
 
 /// Lateness of sends relative to the schedule. It affects the pacing, not the measured delays.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Lateness {
+pub struct SendLateness {
     pub p50: Span,
     pub p99: Span,
     pub max: Span,
@@ -161,7 +161,7 @@ pub struct ProbeReport {
     pub duplicates: u32,
     pub refused: u32,
     pub first_refusal: Option<String>,
-    pub lateness: Option<Lateness>,
+    pub lateness: Option<SendLateness>,
     /// Cutoff time on this node's real-time clock. Probes that peers sent before it and that were
     /// not received are lost; the outcome of later ones is unknown. `None` if the agent does not
     /// report it.

@@ -5,7 +5,7 @@ use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Span;
 
 use super::median_interval::percentile;
-use super::probe::{Lateness, ProbeReport, ReceivedProbe, SentProbe, TimestampSource};
+use super::probe::{ProbeReport, ReceivedProbe, SendLateness, SentProbe, TimestampSource};
 
 #[derive(Clone, Copy)]
 struct OutgoingProbe {
@@ -32,14 +32,14 @@ pub(super) struct ProbeLog {
     answered: usize,
     duplicates: u32,
     first_refusal: Option<String>,
-    peers: Vec<Peer>,
+    peers: Vec<PeerProgress>,
     /// Number of nodes that probes are exchanged with.
     partners: usize,
     answers_only: bool,
 }
 
 #[derive(Clone, Copy, Default)]
-struct Peer {
+struct PeerProgress {
     arrived: u32,
     answered: u32,
     finished: bool,
@@ -63,7 +63,7 @@ impl ProbeLog {
             answered: 0,
             duplicates: 0,
             first_refusal: None,
-            peers: vec![Peer::default(); nodes],
+            peers: vec![PeerProgress::default(); nodes],
             partners: nodes.saturating_sub(1),
             answers_only: false,
         }
@@ -279,9 +279,9 @@ impl OutgoingProbe {
     }
 }
 
-fn lateness(mut late: Vec<Span>) -> Option<Lateness> {
+fn lateness(mut late: Vec<Span>) -> Option<SendLateness> {
     late.sort_unstable();
-    Some(Lateness {
+    Some(SendLateness {
         p50: percentile(&late, 50)?,
         p99: percentile(&late, 99)?,
         max: *late.last()?,

@@ -4,7 +4,8 @@ use super::delay_check::probe_length;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Rate, Span};
 use longhaul_shaping::{
-    Impairment, Link, NetworkIntent, PathIntent, Protocol, Queue, Service, in_series,
+    AccessLink, Impairment, NetworkImpairments, PathImpairments, Protocol, ProtocolPorts,
+    QueueConfig, in_series,
 };
 
 /// The impairment of a path's probes, and all rate limiters that they pass.
@@ -13,13 +14,13 @@ pub struct ProbedPath {
     pings: Impairment,
     /// The path's rate, if a rule for ICMP puts a limiter of its own before it.
     path_rate: Option<Rate>,
-    downlink: Option<Link>,
+    downlink: Option<AccessLink>,
     /// The rates of the shared links on the route.
     links: Vec<Rate>,
 }
 
 impl ProbedPath {
-    pub fn new(intent: &PathIntent, downlink: Option<Link>) -> Self {
+    pub fn new(intent: &PathImpairments, downlink: Option<AccessLink>) -> Self {
         let intent = &intent.clone().map(|impairment| impairment.effective());
         let routed = intent.pings();
         let hops = routed.route.iter().flat_map(|route| route.hops.iter());
@@ -28,7 +29,9 @@ impl ProbedPath {
             .collapsed()
             .with_rate(routed.rate)
             .with_queue(routed.queue);
-        let is_exempt = intent.except.contains(&Service::Protocol(Protocol::Icmp));
+        let is_exempt = intent
+            .except
+            .contains(&ProtocolPorts::Protocol(Protocol::Icmp));
         let is_separate = (pings.rate, pings.queue) != (intent.all.rate, intent.all.queue);
         Self {
             path_rate: intent.all.rate.filter(|_| is_separate && !is_exempt),
@@ -38,7 +41,7 @@ impl ProbedPath {
         }
     }
 
-    pub fn from_network(network: &NetworkIntent, from: NodeIndex, to: NodeIndex) -> Self {
+    pub fn from_network(network: &NetworkImpairments, from: NodeIndex, to: NodeIndex) -> Self {
         let nodes = network.paths.len().isqrt();
         Self::new(
             &network.paths[from * nodes + to],
@@ -53,9 +56,9 @@ impl ProbedPath {
             .shared_rates()
             .chain(self.path_rate)
             .reduce(in_series)
-            .map(|rate| Link {
+            .map(|rate| AccessLink {
                 rate,
-                queue: Queue::DEFAULT,
+                queue: QueueConfig::DEFAULT,
             });
         impairment
     }
@@ -126,14 +129,14 @@ mod tests {
     use longhaul_core::units::Delay;
 
     /// Returns a link that sends this many probes per second.
-    fn link(probes: u64) -> Link {
-        Link {
+    fn link(probes: u64) -> AccessLink {
+        AccessLink {
             rate: Rate::from_bits_per_second(probes * 8 * probe_length(false) as u64),
-            queue: Queue::DEFAULT,
+            queue: QueueConfig::DEFAULT,
         }
     }
 
-    fn median(intent: &PathIntent, downlink: Option<Link>) -> Delay {
+    fn median(intent: &PathImpairments, downlink: Option<AccessLink>) -> Delay {
         let impairment = ProbedPath::new(intent, downlink).impairment();
         PathExpectation::impaired(&impairment, false)
             .delays
@@ -142,9 +145,9 @@ mod tests {
 
     #[test]
     fn every_limiter_adds_its_transmission_time() {
-        let icmp = Service::Protocol(Protocol::Icmp);
+        let icmp = ProtocolPorts::Protocol(Protocol::Icmp);
         let down = Some(link(250));
-        let mut intent = PathIntent::all(Impairment::delay(Delay::from_millis(20)));
+        let mut intent = PathImpairments::all(Impairment::delay(Delay::from_millis(20)));
         assert_eq!(median(&intent, down), Delay::from_millis(24));
         intent.all.uplink = Some(link(1_000));
         assert_eq!(median(&intent, None), Delay::from_millis(21));
@@ -160,11 +163,11 @@ mod tests {
     #[test]
     fn outages_and_many_peers_saturate_a_link() {
         let interval = Span::from_millis(20);
-        let slow = ProbedPath::new(&PathIntent::default(), Some(link(250)));
+        let slow = ProbedPath::new(&PathImpairments::default(), Some(link(250)));
         assert!(!slow.is_saturated(interval, 2, false));
         assert!(slow.is_saturated(interval, 3, false));
         assert_eq!(slow.contention(2, false), Span::from_millis(12));
-        let outage = ProbedPath::new(&PathIntent::default(), Some(link(0)));
+        let outage = ProbedPath::new(&PathImpairments::default(), Some(link(0)));
         assert!(outage.is_saturated(interval, 1, false));
         assert_eq!(outage.transmission(false), None);
         assert!(outage.stalls() && !slow.stalls());

@@ -15,7 +15,9 @@ use nix::sys::socket::{
     socket, sockopt,
 };
 
-use super::echo::{EchoKind, Family, MESSAGE, ProbeId, parse, parse_message, trailing_probe};
+use super::icmp_echo::{
+    EchoKind, IpFamily, MESSAGE, ProbeId, parse, parse_message, trailing_probe,
+};
 use super::probe::ProbeError;
 
 /// `SOF_TIMESTAMPING_TX_SCHED`: stamp a packet before it enters the queueing discipline, and before
@@ -49,7 +51,7 @@ pub(super) enum SocketKind {
 /// A socket that receives timestamped echo messages of one address family.
 pub(super) struct RawSocket {
     fd: OwnedFd,
-    pub(super) family: Family,
+    pub(super) family: IpFamily,
     access: SocketKind,
     control: Vec<u8>,
 }
@@ -71,7 +73,7 @@ pub(super) fn realtime_ns() -> u64 {
         })
 }
 
-fn socket_error(family: Family, operation: &'static str) -> impl Fn(Errno) -> ProbeError {
+fn socket_error(family: IpFamily, operation: &'static str) -> impl Fn(Errno) -> ProbeError {
     move |errno: Errno| ProbeError::Socket {
         operation,
         family: family.name(),
@@ -81,10 +83,10 @@ fn socket_error(family: Family, operation: &'static str) -> impl Fn(Errno) -> Pr
 
 impl RawSocket {
     /// Opens and sets up the socket in the network namespace of the calling thread.
-    pub(super) fn open(family: Family, access: SocketKind) -> Result<Self, ProbeError> {
+    pub(super) fn open(family: IpFamily, access: SocketKind) -> Result<Self, ProbeError> {
         let (domain, protocol) = match family {
-            Family::V4 => (AddressFamily::Inet, SockProtocol::Icmp),
-            Family::V6 => (AddressFamily::Inet6, SockProtocol::IcmpV6),
+            IpFamily::V4 => (AddressFamily::Inet, SockProtocol::Icmp),
+            IpFamily::V6 => (AddressFamily::Inet6, SockProtocol::IcmpV6),
         };
         let flags = SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK;
         let fd = match access {
@@ -238,15 +240,15 @@ fn enlarge_buffers(fd: &OwnedFd) {
 }
 
 /// Installs a filter that only passes echo requests and replies. A set bit blocks its type.
-fn set_filter(fd: &OwnedFd, family: Family) -> nix::Result<()> {
+fn set_filter(fd: &OwnedFd, family: IpFamily) -> nix::Result<()> {
     let (request, reply) = family.echo_types();
     let mut blocked = [u32::MAX; 8];
     for kind in [request, reply] {
         blocked[usize::from(kind / 32)] &= !(1 << (kind % 32));
     }
     let (level, name, words) = match family {
-        Family::V4 => (libc::SOL_RAW, ICMP_FILTER, 1),
-        Family::V6 => (libc::IPPROTO_ICMPV6, ICMP6_FILTER, 8),
+        IpFamily::V4 => (libc::SOL_RAW, ICMP_FILTER, 1),
+        IpFamily::V6 => (libc::IPPROTO_ICMPV6, ICMP6_FILTER, 8),
     };
     let words: &[u32] = &blocked[..words];
     let length = libc::socklen_t::try_from(size_of_val(words)).map_err(|_| Errno::EINVAL)?;
@@ -265,8 +267,8 @@ mod tests {
 
     use longhaul_harness::namespaces;
 
-    use super::super::echo::request;
-    use super::super::schedule::Sequence;
+    use super::super::icmp_echo::request;
+    use super::super::probe_schedule::ProbeSequenceNumber;
     use super::*;
 
     #[test]
@@ -282,16 +284,16 @@ mod tests {
                 .unwrap()
                 .success()
         );
-        let mut socket = RawSocket::open(Family::V4, SocketKind::Raw).unwrap();
+        let mut socket = RawSocket::open(IpFamily::V4, SocketKind::Raw).unwrap();
         let probe = ProbeId {
             run: 1,
             from: 0,
             to: 1,
-            seq: Sequence::Probe(0),
+            seq: ProbeSequenceNumber::Probe(0),
         };
         let send = |_: &usize| {
             socket
-                .send(&request(Family::V4, &probe), Ipv4Addr::LOCALHOST.into())
+                .send(&request(IpFamily::V4, &probe), Ipv4Addr::LOCALHOST.into())
                 .is_ok()
         };
         assert_eq!((1..=10).filter(send).count(), 10);

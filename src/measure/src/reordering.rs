@@ -3,16 +3,16 @@
 
 use std::collections::BTreeMap;
 
-use super::sample::Sample;
+use super::results::ProbeSample;
 use longhaul_core::topology::NodeIndex;
 
 /// Arrival time of a probe, its sequence number, and its index in the samples.
-type Arrival = (u64, u32, usize);
+type ProbeArrival = (u64, u32, usize);
 
 /// Returns the ascending indices of the samples that arrived after a later probe of their path
 /// (reordered, as defined by RFC 4737).
-pub fn overtaken(samples: &[Sample]) -> Vec<usize> {
-    let mut arrivals: BTreeMap<(NodeIndex, NodeIndex), Vec<Arrival>> = BTreeMap::new();
+pub fn overtaken(samples: &[ProbeSample]) -> Vec<usize> {
+    let mut arrivals: BTreeMap<(NodeIndex, NodeIndex), Vec<ProbeArrival>> = BTreeMap::new();
     for (index, sample) in samples.iter().enumerate() {
         if let Some(one_way) = sample.one_way {
             let arrived = sample.sent_ns.saturating_add(one_way.as_nanos());
@@ -44,8 +44,8 @@ mod tests {
     use longhaul_core::units::Delay;
     use proptest::prelude::*;
 
-    fn sample(to: usize, seq: u32, sent_ns: u64, one_way: Option<u64>) -> Sample {
-        Sample {
+    fn sample(to: usize, seq: u32, sent_ns: u64, one_way: Option<u64>) -> ProbeSample {
+        ProbeSample {
             from: 0,
             to,
             seq,
@@ -69,7 +69,7 @@ mod tests {
         assert_eq!(overtaken(&[]), Vec::<usize>::new());
     }
 
-    fn arrival(probe: &Sample) -> Option<(u64, u32)> {
+    fn arrival(probe: &ProbeSample) -> Option<(u64, u32)> {
         probe
             .one_way
             .map(|delay| (probe.sent_ns + delay.as_nanos(), probe.seq))
@@ -78,9 +78,9 @@ mod tests {
     proptest! {
         #[test]
         fn reordering_matches_brute_force(delays in prop::collection::vec(prop::option::of(0u64..60), 0..30)) {
-            let samples: Vec<Sample> =
+            let samples: Vec<ProbeSample> =
                 (0u32..).zip(&delays).map(|(seq, delay)| sample(1, seq, u64::from(seq) * 10, *delay)).collect();
-            let passed = |probe: &Sample| {
+            let passed = |probe: &ProbeSample| {
                 samples.iter().any(|other| other.seq > probe.seq && arrival(other).zip(arrival(probe)).is_some_and(|(a, b)| a < b))
             };
             let wanted: Vec<usize> = (0..samples.len()).filter(|index| passed(&samples[*index])).collect();

@@ -6,8 +6,8 @@
 
 pub mod balance;
 pub mod chains;
+mod custom_policy_registry;
 pub mod parameters;
 pub mod placement;
-mod registry;
 
-pub use registry::RegistrationError;
+pub use custom_policy_registry::RegistrationError;

@@ -2,7 +2,7 @@
 
 use crate::measurement::MAX_PROBES;
 use longhaul_core::storage::WriteError;
-use longhaul_core::storage::folder::FolderError;
+use longhaul_core::storage::output_directory::OutputDirectoryError;
 use longhaul_core::units::Span;
 use longhaul_matrix::MatrixError;
 use longhaul_report::plot::PlotError;
@@ -32,7 +32,7 @@ pub enum ReplayError {
     #[error(transparent)]
     Matrix(#[from] MatrixError),
     #[error(transparent)]
-    Folder(#[from] FolderError),
+    Folder(#[from] OutputDirectoryError),
     #[error(transparent)]
     Plot(#[from] PlotError),
     #[error(transparent)]

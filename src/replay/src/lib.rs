@@ -2,12 +2,12 @@
 
 mod error;
 mod measurement;
+mod network_file_settings;
+mod progress_tracker;
 mod results;
-mod settings;
-mod tracker;
 
 pub use error::ReplayError;
 pub use measurement::BackgroundMeasurement;
+pub use network_file_settings::NetworkFileSettings;
+pub use progress_tracker::{ReplayEndReason, ReplayFrontend, ReplayTracker};
 pub use results::MeasuredReplay;
-pub use settings::NetworkFileSettings;
-pub use tracker::{ReplayEndReason, ReplayFrontend, ReplayTracker};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::ReplayError;
 use longhaul_core::units::Span;
-use longhaul_measure::{ClockBasis, Pattern, Plan};
+use longhaul_measure::{ComparisonBasis, ProbePattern, ProbePlan};
 use longhaul_network::timeline::Timeline;
 use longhaul_shaping::Impairment;
 use longhaul_testbed::{MeasureOptions, MeasurementData, OperationError, Testbed};
@@ -67,14 +67,15 @@ impl BackgroundMeasurement {
             run: longhaul_agent::replay::now_ns() | 2,
         };
         let start_ns = testbed.common_start()?;
-        let thread =
-            std::thread::spawn(move || second.measure_from(options, Pattern::Steady, start_ns));
-        let warm_up = Plan {
+        let thread = std::thread::spawn(move || {
+            second.measure_from(options, ProbePattern::Steady, start_ns)
+        });
+        let warm_up = ProbePlan {
             nodes,
             probes: 0,
             warm_up: 1,
             interval,
-            pattern: Pattern::Steady,
+            pattern: ProbePattern::Steady,
         }
         .duration();
         Ok(Self {
@@ -105,8 +106,8 @@ impl BackgroundMeasurement {
         let (options, mut measured) = self.finish()?;
         let cut_ns = match measured.clocks.basis() {
             // Convert to the clock that the nodes share, which may differ from the local one.
-            ClockBasis::OneWay => measured.clocks.theirs(0, cut_ns),
-            ClockBasis::RoundTrip => cut_ns,
+            ComparisonBasis::OneWay => measured.clocks.theirs(0, cut_ns),
+            ComparisonBasis::RoundTrip => cut_ns,
         };
         let samples = &mut measured.collected.samples;
         samples.retain(|sample| (1..cut_ns).contains(&sample.sent_ns));

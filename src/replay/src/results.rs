@@ -10,25 +10,25 @@ use serde_json::{Value, json};
 
 use crate::{NetworkFileSettings, ReplayError, ReplayTracker};
 use longhaul_core::formats::{self, WithFormat};
-use longhaul_core::storage::folder::{self, OutputCommand};
+use longhaul_core::storage::output_directory::{self, OutputCommand};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::{Delay, Span};
-use longhaul_core::{host, program, storage};
+use longhaul_core::{host_info, program, storage};
 use longhaul_measure::{MissingNodes, ProbeReport, Tolerance, Verdict};
 use longhaul_network::timeline::{Timeline, write_moment};
+use longhaul_report::path_tables::missing_lines;
 use longhaul_report::plot::{DelayTimeSeries, ENDINGS, PathSeries, ProbePoint, converted, course};
 use longhaul_report::replay::{
     LabelledProbe, MeasurementConditions, StepResult, exclude_queued, judge, label, results_json,
     results_lines, results_table, samples_csv,
 };
 use longhaul_report::result_files::missing_words;
-use longhaul_report::table::missing_lines;
 use longhaul_report::unverified_properties::with_unjudged;
 use longhaul_testbed::judgement::{
-    EmulationFaults, NetworkProperty, UnjudgedProperty, VerificationCoverage, caveats,
+    EmulationFaults, NetworkProperty, UnverifiedProperty, VerificationCoverage, caveats,
     lost_as_intended_note,
 };
-use longhaul_testbed::lab::TcpState;
+use longhaul_testbed::lab::EffectiveTcpSettings;
 use longhaul_testbed::{MeasureOptions, MeasurementData};
 
 /// The machine counts as busy if a probe is sent more than this long after the end of the replay.
@@ -61,7 +61,7 @@ pub struct MeasuredReplay<'a> {
     pub backends: String,
     pub settings: &'a NetworkFileSettings,
     /// The TCP settings in force, if the nodes are a lab.
-    pub tcp: Option<TcpState>,
+    pub tcp: Option<EffectiveTcpSettings>,
 }
 
 impl MeasuredReplay<'_> {
@@ -110,7 +110,7 @@ impl MeasuredReplay<'_> {
             .map(|result| result.comparison.lost_as_intended());
         lines.extend(lost_as_intended_note(silent.max().unwrap_or_default()));
         let unjudged = self.unjudged(&results, &queued);
-        lines.extend(UnjudgedProperty::line(&unjudged));
+        lines.extend(UnverifiedProperty::line(&unjudged));
         if !queued.is_empty() {
             lines.push("note: probes held up by an outage or a very low rate are excluded from the results; for low rates, raise --interval".to_owned());
         }
@@ -131,7 +131,7 @@ impl MeasuredReplay<'_> {
             writeln!(out, "{line}")?;
         }
         let moved = self.write(folder, &all, &labelled, &results, &unjudged)?;
-        write!(out, "{}", folder::moved_line(moved.as_deref()))?;
+        write!(out, "{}", output_directory::moved_line(moved.as_deref()))?;
         writeln!(out, "files: {}", folder.display())?;
         Ok(verdict)
     }
@@ -141,7 +141,7 @@ impl MeasuredReplay<'_> {
         &self,
         results: &[StepResult],
         queued: &BTreeSet<(NodeIndex, NodeIndex)>,
-    ) -> Vec<UnjudgedProperty> {
+    ) -> Vec<UnverifiedProperty> {
         let mut coverage = VerificationCoverage::default();
         for network in self.timeline.intents() {
             coverage.ask_network(&network);
@@ -178,9 +178,9 @@ impl MeasuredReplay<'_> {
         all: &[LabelledProbe],
         judged: &[LabelledProbe],
         results: &[StepResult],
-        unjudged: &[UnjudgedProperty],
+        unjudged: &[UnverifiedProperty],
     ) -> Result<Option<PathBuf>, ReplayError> {
-        let moved = folder::begin(folder, OutputCommand::Replay)?;
+        let moved = output_directory::begin(folder, OutputCommand::Replay)?;
         // Write this first: it marks the folder as longhaul's even if the disk fills up afterwards.
         let record = WithFormat {
             format: formats::REPLAY_RUN,
@@ -208,8 +208,8 @@ impl MeasuredReplay<'_> {
             "version": program::version(),
             "command": std::env::args().collect::<Vec<_>>(),
             "started": humantime::format_rfc3339_seconds(self.started).to_string(),
-            "kernel": host::kernel(),
-            "machine": host::machine(),
+            "kernel": host_info::kernel(),
+            "machine": host_info::machine(),
             "timeline": self.source,
             "backends": self.backends,
             "tcp": self.tcp,

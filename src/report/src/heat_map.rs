@@ -6,7 +6,7 @@ use super::palette::{Rgb, diverging, sequential};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::Span;
 use longhaul_matrix::{DelayMatrix, MAX_NODES};
-use longhaul_measure::{Comparison, PathResult};
+use longhaul_measure::{DelayComparison, PathResult};
 
 /// The type of colour scale.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -145,7 +145,7 @@ impl HeatMap {
         title: &str,
         subtitle: &str,
         names: &[NodeName],
-        comparison: &Comparison,
+        comparison: &DelayComparison,
     ) -> Self {
         let values = scatter(names.len(), comparison, |path| comparison.judged_ms(path).1);
         Self::unchecked((title, subtitle), names, values, DELAYS)
@@ -157,7 +157,7 @@ impl HeatMap {
         title: &str,
         subtitle: &str,
         names: &[NodeName],
-        comparison: &Comparison,
+        comparison: &DelayComparison,
     ) -> Self {
         Self::from_measured(title, subtitle, names, comparison)
     }
@@ -168,7 +168,7 @@ impl HeatMap {
         title: &str,
         subtitle: &str,
         names: &[NodeName],
-        comparison: &Comparison,
+        comparison: &DelayComparison,
     ) -> Self {
         let mut errors = comparison.paths.iter().filter_map(|path| path.error);
         let is_small = errors.all(|error| error.magnitude() < Span::from_millis(1));
@@ -190,7 +190,7 @@ impl HeatMap {
         title: &str,
         subtitle: &str,
         names: &[NodeName],
-        comparison: &Comparison,
+        comparison: &DelayComparison,
     ) -> Self {
         Self::from_errors(title, subtitle, names, comparison)
     }
@@ -356,7 +356,7 @@ impl HeatMap {
 /// Collects `value` of each path into a row-major n×n array.
 fn scatter(
     n: usize,
-    comparison: &Comparison,
+    comparison: &DelayComparison,
     value: impl Fn(&PathResult) -> Option<f64>,
 ) -> Vec<Option<f64>> {
     let mut values = vec![None; n * n];

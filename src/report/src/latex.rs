@@ -1,10 +1,10 @@
 //! Renders tables as LaTeX. They need the package `booktabs`, and use `graphicx` if it is loaded.
 
-mod text;
+mod escaping;
 
 use std::fmt::Write;
 
-use self::text::escape;
+use self::escaping::escape;
 use crate::page::{Cell, CellStyle, PageTable};
 
 /// The number of characters that fit into a column of a two-column page at `\footnotesize`.
@@ -76,13 +76,13 @@ pub fn latex(table: &PageTable) -> String {
 }
 
 /// The alignment and content widths of a column, in characters.
-struct Column {
+struct ColumnLayout {
     is_numeric: bool,
     longest_word: usize,
     longest_cell: usize,
 }
 
-fn columns(table: &PageTable) -> Vec<Column> {
+fn columns(table: &PageTable) -> Vec<ColumnLayout> {
     let count = table
         .rows
         .iter()
@@ -99,7 +99,7 @@ fn columns(table: &PageTable) -> Vec<Column> {
                 .chain(table.head.get(index));
             let words = texts.clone().flat_map(|text| text.split_whitespace());
             let longest_word = words.map(word_length).max().unwrap_or(0);
-            Column {
+            ColumnLayout {
                 is_numeric: matches!(
                     cells.map(|cell| cell.tone).next(),
                     Some(CellStyle::Number | CellStyle::Best | CellStyle::Alarm)
@@ -114,7 +114,7 @@ fn columns(table: &PageTable) -> Vec<Column> {
 fn word_length(word: &str) -> usize {
     /// The width, in characters, of an unsupported character that is printed as its code point.
     const CODE_POINT: usize = 6;
-    length(word.chars().take(text::MAX_WORD)).max(if word.is_ascii() { 0 } else { CODE_POINT })
+    length(word.chars().take(escaping::MAX_WORD)).max(if word.is_ascii() { 0 } else { CODE_POINT })
 }
 
 /// Estimates the width of text in average characters.
@@ -132,7 +132,7 @@ fn length(text: impl Iterator<Item = char>) -> usize {
 
 /// Returns the column widths. Each column gets room for its longest word, and the remaining space
 /// goes to the columns that wrap into the most lines.
-fn widths(columns: &[Column], available: usize) -> Vec<usize> {
+fn widths(columns: &[ColumnLayout], available: usize) -> Vec<usize> {
     let mut widths: Vec<usize> = columns.iter().map(|column| column.longest_word).collect();
     for _ in widths.iter().sum()..available {
         let fullest = (0..columns.len())
@@ -144,7 +144,7 @@ fn widths(columns: &[Column], available: usize) -> Vec<usize> {
     widths
 }
 
-fn row(cells: &[Cell], columns: &[Column], is_narrow: bool) -> String {
+fn row(cells: &[Cell], columns: &[ColumnLayout], is_narrow: bool) -> String {
     let cells: Vec<String> = cells
         .iter()
         .zip(columns)

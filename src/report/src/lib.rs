@@ -2,31 +2,31 @@
 //! access.
 
 mod heat_map;
-pub mod impairments;
-pub mod large_packets;
+pub mod impairment_table;
+pub mod large_packet_results;
 mod latex;
 #[doc(hidden)]
-pub mod links;
+pub mod link_results;
+pub mod matrix_tiles;
 pub mod measurement_rounds;
 pub mod page;
 mod palette;
+pub mod path_tables;
 pub mod plot;
-pub mod rates;
+pub mod rate_check_results;
 pub mod replay;
 pub mod result_files;
 mod run_record;
 pub mod statistics;
-pub mod table;
 pub mod terminal_heat_map;
 #[cfg(test)]
 mod test_fixtures;
-pub mod tiles;
 pub mod unverified_properties;
-pub mod verdict;
+pub mod verdict_text;
 
 pub use heat_map::number;
 pub use heat_map::{HeatMap, HeatMapError, HeatMapKind};
 pub use latex::latex;
-pub use longhaul_core::host::{HostNoise, MachineInfo};
+pub use longhaul_core::host_info::{HostNoise, MachineInfo};
 pub use palette::Rgb;
-pub use run_record::{MatrixSource, NodeBackend, ProbeQuality, RunRecord};
+pub use run_record::{MatrixProvenance, NodeBackend, ProbeQuality, RunRecord};

@@ -7,12 +7,12 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use super::heat_map::{counted, node_name, number, thousands};
+use super::path_tables::{is_known, missing_lines};
 use super::result_files::{DelayErrorStatistics, missing_words};
-use super::table::{is_known, missing_lines};
 use longhaul_core::sanitize::OneLine;
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::Deviation;
-use longhaul_measure::{ClockBasis, Comparison, PathResult, Verdict};
+use longhaul_measure::{ComparisonBasis, DelayComparison, PathResult, Verdict};
 
 /// Maximum number of failing paths listed per round.
 const MAX_LISTED: usize = 20;
@@ -24,7 +24,7 @@ pub struct MeasurementRound {
     pub number: u32,
     /// End of the round, such as `2026-11-21T23:00:00Z`.
     pub at: String,
-    pub comparison: Comparison,
+    pub comparison: DelayComparison,
     /// Number of packets dropped by the delay backends during the round.
     pub dropped: u64,
     /// Warnings that qualify the round's measurements.
@@ -40,7 +40,7 @@ impl MeasurementRound {
 
 /// Returns the `count` worst paths: failing ones first, then by error relative to the tolerance,
 /// with unmeasured paths counting as worst unless they are cut as intended.
-pub fn worst_paths(comparison: &Comparison, count: usize) -> Vec<&PathResult> {
+pub fn worst_paths(comparison: &DelayComparison, count: usize) -> Vec<&PathResult> {
     let mut paths: Vec<&PathResult> = comparison.paths.iter().collect();
     if count == 0 || paths.is_empty() {
         return vec![];
@@ -53,7 +53,7 @@ pub fn worst_paths(comparison: &Comparison, count: usize) -> Vec<&PathResult> {
 }
 
 /// Returns a key that sorts the worst paths first.
-fn sort_key(comparison: &Comparison, path: &PathResult) -> impl Ord + use<> {
+fn sort_key(comparison: &DelayComparison, path: &PathResult) -> impl Ord + use<> {
     let unmeasured = if path.is_cut() { 0.0 } else { f64::INFINITY };
     let share = comparison.share_of_allowed(path).unwrap_or(unmeasured);
     // Non-negative floats are ordered like their bits.
@@ -95,7 +95,7 @@ pub fn round_lines(names: &[NodeName], round: &MeasurementRound) -> String {
 /// Formats a round's totals, such as `72 paths, |error| p50 0.07 ms, max 1.4 ms, 0 of 216 lost, 1
 /// outside`.
 pub fn round_totals(round: &MeasurementRound) -> String {
-    let Comparison {
+    let DelayComparison {
         paths,
         error,
         sent,
@@ -104,7 +104,7 @@ pub fn round_totals(round: &MeasurementRound) -> String {
         ..
     } = &round.comparison;
     let error = error.map_or("no probe arrived".to_owned(), |error| {
-        let what = if *basis == ClockBasis::RoundTrip {
+        let what = if *basis == ComparisonBasis::RoundTrip {
             "rtt error"
         } else {
             "error"
@@ -140,7 +140,7 @@ fn worst_of(names: &[NodeName], round: &MeasurementRound) -> String {
     })
 }
 
-fn path_sentence(names: &[NodeName], comparison: &Comparison, path: &PathResult) -> String {
+fn path_sentence(names: &[NodeName], comparison: &DelayComparison, path: &PathResult) -> String {
     let name = path_name(names, path);
     if comparison.lacks(path) {
         return format!("{name} not measured: one of the nodes is missing");
@@ -210,7 +210,7 @@ struct RoundJsonLine<'a> {
     round: u32,
     verdict: Verdict,
     /// Whether `applied_ms`, `measured_ms` and `error_ms` refer to one-way delays or round trips.
-    basis: ClockBasis,
+    basis: ComparisonBasis,
     paths: usize,
     sent: u64,
     lost: u64,
@@ -237,7 +237,7 @@ struct PathJsonEntry {
 }
 
 impl PathJsonEntry {
-    fn new(names: &[NodeName], comparison: &Comparison, path: &PathResult) -> Self {
+    fn new(names: &[NodeName], comparison: &DelayComparison, path: &PathResult) -> Self {
         let (applied_ms, measured_ms) = comparison.judged_ms(path);
         Self {
             from: node_name(names, path.from),
@@ -260,7 +260,7 @@ mod tests {
     use longhaul_core::units::{Delay, Span};
     use proptest::prelude::*;
 
-    fn round(comparison: Comparison) -> MeasurementRound {
+    fn round(comparison: DelayComparison) -> MeasurementRound {
         let notes = vec!["note: 2 packets were dropped".to_owned()];
         MeasurementRound {
             number: 3,

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use super::heat_map::name_or_empty;
-use super::large_packets::LargePacketEntry;
-use super::rates::RateEntry;
-use super::table::tolerance_text;
-use super::verdict::cause_text;
+use super::large_packet_results::LargePacketEntry;
+use super::path_tables::tolerance_text;
+use super::rate_check_results::RateEntry;
+use super::verdict_text::cause_text;
 use longhaul_core::csv_escape::escape_formula;
 use longhaul_core::sanitize::OneLine;
 use longhaul_core::topology::{NodeIndex, NodeName};
@@ -16,8 +16,9 @@ use longhaul_core::units::{Delay, Deviation, Rtt, Span};
 use longhaul_formats::csv::{CsvOptions, to_csv};
 use longhaul_matrix::{DelayMatrix, MatrixError};
 use longhaul_measure::{
-    Cause, ClockBasis, Comparison, DelaySummary, ErrorSummary, ImpairmentCheck, MeasuredFraction,
-    MeasuredJitter, MissingNodes, PathResult, RttSummary, Sample, UnjudgedImpairment, Verdict,
+    ComparisonBasis, DelayComparison, DelayErrorSummary, DelaySummary, ImpairmentCheck,
+    MeasuredFraction, MeasuredJitter, MissingNodes, PathResult, ProbeSample, RttSummary,
+    UndersampledImpairment, Verdict, VerdictReason,
 };
 
 /// An error from converting measurements into a delay matrix.
@@ -34,7 +35,7 @@ pub enum MeasuredMatrixError {
 /// Formats the raw samples as long-form CSV: `from,to,seq,sent_unix_ns,one_way_ms,rtt_ms`.
 ///
 /// A lost probe has empty delay fields. Milliseconds are exact to the nanosecond.
-pub fn samples_csv(names: &[NodeName], samples: &[Sample]) -> String {
+pub fn samples_csv(names: &[NodeName], samples: &[ProbeSample]) -> String {
     let names: Vec<String> = names.iter().map(|name| csv_field(name.as_str())).collect();
     let mut text = String::from("from,to,seq,sent_unix_ns,one_way_ms,rtt_ms\n");
     for sample in samples {
@@ -45,7 +46,7 @@ pub fn samples_csv(names: &[NodeName], samples: &[Sample]) -> String {
 }
 
 /// Formats a sample as CSV fields. `names` must already be escaped.
-pub(super) fn sample_fields(names: &[String], sample: &Sample) -> String {
+pub(super) fn sample_fields(names: &[String], sample: &ProbeSample) -> String {
     let [from, to] =
         [sample.from, sample.to].map(|node| names.get(node).map_or("", String::as_str));
     [
@@ -87,7 +88,7 @@ struct ResultFile<'a> {
     /// The nodes that were not measured, or only partly, each with the reason.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     missing: BTreeMap<String, String>,
-    paths: Vec<PathEntry<'a>>,
+    paths: Vec<PathResultEntry<'a>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     beyond: Option<ImpairmentsEntry<'a>>,
     /// Per-path results of checking whether large packets get through.
@@ -152,7 +153,7 @@ struct ToleranceEntry {
 #[derive(Serialize)]
 struct ResultSummary {
     /// Whether errors and verdicts refer to one-way delays or round trips.
-    basis: ClockBasis,
+    basis: ComparisonBasis,
     error_ms: Option<DelayErrorStatistics>,
     sent: u64,
     lost: u64,
@@ -165,7 +166,7 @@ struct ResultSummary {
     not_measured: usize,
     /// Impairments that had too few probes for a verdict, each with the number of probes needed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    not_judged: Vec<UnjudgedImpairment>,
+    not_judged: Vec<UndersampledImpairment>,
 }
 
 #[allow(clippy::trivially_copy_pass_by_ref)] // as serde calls it
@@ -181,8 +182,8 @@ pub(super) struct DelayErrorStatistics {
     max: f64,
 }
 
-impl From<ErrorSummary> for DelayErrorStatistics {
-    fn from(error: ErrorSummary) -> Self {
+impl From<DelayErrorSummary> for DelayErrorStatistics {
+    fn from(error: DelayErrorSummary) -> Self {
         Self {
             p50: error.p50.as_millis_f64(),
             p99: error.p99.as_millis_f64(),
@@ -192,7 +193,7 @@ impl From<ErrorSummary> for DelayErrorStatistics {
 }
 
 #[derive(Serialize)]
-struct PathEntry<'a> {
+struct PathResultEntry<'a> {
     from: &'a str,
     to: &'a str,
     intended_ms: Option<f64>,
@@ -210,7 +211,7 @@ struct PathEntry<'a> {
     verdict: Verdict,
     /// The reason why the path does not pass.
     #[serde(skip_serializing_if = "Option::is_none")]
-    cause: Option<Cause>,
+    cause: Option<VerdictReason>,
     /// Number of probes needed for a verdict, if there were too few.
     #[serde(skip_serializing_if = "Option::is_none")]
     probes_needed: Option<u64>,
@@ -245,8 +246,8 @@ impl Quantiles {
     }
 }
 
-impl<'a> PathEntry<'a> {
-    fn new(names: &'a [NodeName], comparison: &Comparison, path: &PathResult) -> Self {
+impl<'a> PathResultEntry<'a> {
+    fn new(names: &'a [NodeName], comparison: &DelayComparison, path: &PathResult) -> Self {
         let (there, both) = comparison.intention_known(path);
         Self {
             from: name_or_empty(names, path.from),
@@ -279,14 +280,14 @@ pub fn result_json(
     format: &str,
     backend: &str,
     names: &[NodeName],
-    comparison: &Comparison,
+    comparison: &DelayComparison,
     beyond: &ImpairmentCheck,
 ) -> String {
     let tolerance = comparison.tolerance;
     let paths = comparison
         .paths
         .iter()
-        .map(|path| PathEntry::new(names, comparison, path));
+        .map(|path| PathResultEntry::new(names, comparison, path));
     let large = beyond
         .large
         .iter()
@@ -346,7 +347,7 @@ const UNMEASURED: &str = "NA";
 /// Formats the measured median one-way delays as CSV, with `NA` for unmeasured paths.
 pub fn measured_csv(
     names: &[NodeName],
-    comparison: &Comparison,
+    comparison: &DelayComparison,
     source: String,
     date: String,
 ) -> Result<String, MatrixError> {
@@ -378,7 +379,7 @@ pub fn measured_csv(
 /// remaining path is unmeasured.
 pub fn measured_matrix(
     names: &[NodeName],
-    comparison: &Comparison,
+    comparison: &DelayComparison,
 ) -> Result<DelayMatrix, MeasuredMatrixError> {
     let (matrix, unmeasured) = measured_medians(names, comparison)?;
     if unmeasured.is_empty() {
@@ -394,7 +395,7 @@ pub fn measured_matrix(
 /// which are 0 in the matrix.
 fn measured_medians(
     names: &[NodeName],
-    comparison: &Comparison,
+    comparison: &DelayComparison,
 ) -> Result<(DelayMatrix, Vec<(NodeIndex, NodeIndex)>), MatrixError> {
     // Maps matrix indices to the comparison's node indices.
     let present: Vec<NodeIndex> = (0..names.len())

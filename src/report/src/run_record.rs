@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use longhaul_core::host::{HostNoise, MachineInfo};
+use longhaul_core::host_info::{HostNoise, MachineInfo};
 use serde::{Deserialize, Serialize};
 
 use super::result_files::json;
@@ -34,7 +34,7 @@ pub struct RunRecord {
     /// Time between two probes of a path, as text with its unit.
     pub interval: String,
     /// Source of the intended matrix.
-    pub matrix: MatrixSource,
+    pub matrix: MatrixProvenance,
     pub tolerance: String,
     /// The network's own delays without impairments, as text, if they were measured.
     pub base_path: Option<String>,
@@ -84,7 +84,7 @@ pub struct NodeBackend {
 
 /// The origin of a delay matrix and a digest of its content.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MatrixSource {
+pub struct MatrixProvenance {
     /// The file name or generator expression, as the user gave it.
     pub source: String,
     /// A content digest prefixed with its algorithm, such as `sha256:…`.
@@ -125,7 +125,7 @@ mod tests {
             seed: u64::MAX,
             probes: 10,
             interval: "20ms".to_owned(),
-            matrix: MatrixSource {
+            matrix: MatrixProvenance {
                 source: "matrices/trade.csv".to_owned(),
                 digest: "sha256:00".to_owned(),
             },

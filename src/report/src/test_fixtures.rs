@@ -5,8 +5,8 @@ use longhaul_core::topology::NodeName;
 use longhaul_core::units::{Delay, Rtt, Span};
 use longhaul_matrix::DelayMatrix;
 use longhaul_measure::{
-    Cause, Comparison, DelaySummary, ErrorSummary, PathResult, RttSummary, Sample, Tolerance,
-    Verdict,
+    DelayComparison, DelayErrorSummary, DelaySummary, PathResult, ProbeSample, RttSummary,
+    Tolerance, Verdict, VerdictReason,
 };
 
 /// Returns the nearest-rank percentile of the ascending `values`.
@@ -15,7 +15,7 @@ fn rank<T: Copy>(values: &[T], percent: usize) -> T {
 }
 
 /// Compares `samples` with `matrix`, using a tolerance of 5 % or 1 ms, whichever is larger.
-pub(super) fn comparison(matrix: &DelayMatrix, samples: &[Sample]) -> Comparison {
+pub(super) fn comparison(matrix: &DelayMatrix, samples: &[ProbeSample]) -> DelayComparison {
     let tolerance = Tolerance {
         relative: 0.05,
         absolute: Span::from_millis(1),
@@ -24,15 +24,15 @@ pub(super) fn comparison(matrix: &DelayMatrix, samples: &[Sample]) -> Comparison
         .paths()
         .map(|path| path_result(matrix, samples, path))
         .collect();
-    let intended = |sample: &Sample| matrix.delay(sample.from, sample.to);
+    let intended = |sample: &ProbeSample| matrix.delay(sample.from, sample.to);
     let arrived = samples
         .iter()
         .filter_map(|sample| Some(sample.one_way?.deviation(intended(sample)).magnitude()));
     let mut errors: Vec<Span> = arrived.collect();
     errors.sort();
-    Comparison {
-        basis: longhaul_measure::ClockBasis::OneWay,
-        error: (!errors.is_empty()).then(|| ErrorSummary {
+    DelayComparison {
+        basis: longhaul_measure::ComparisonBasis::OneWay,
+        error: (!errors.is_empty()).then(|| DelayErrorSummary {
             p50: rank(&errors, 50),
             p99: rank(&errors, 99),
             max: rank(&errors, 100),
@@ -53,7 +53,11 @@ pub(super) fn comparison(matrix: &DelayMatrix, samples: &[Sample]) -> Comparison
     }
 }
 
-fn path_result(matrix: &DelayMatrix, samples: &[Sample], (from, to): (usize, usize)) -> PathResult {
+fn path_result(
+    matrix: &DelayMatrix,
+    samples: &[ProbeSample],
+    (from, to): (usize, usize),
+) -> PathResult {
     let own: Vec<_> = samples
         .iter()
         .filter(|sample| (sample.from, sample.to) == (from, to))
@@ -99,9 +103,9 @@ fn path_result(matrix: &DelayMatrix, samples: &[Sample], (from, to): (usize, usi
         probes_needed: None,
         cause: (!good).then(|| {
             if own.iter().any(|sample| sample.one_way.is_some()) {
-                Cause::Delay
+                VerdictReason::Delay
             } else {
-                Cause::Lost
+                VerdictReason::Lost
             }
         }),
     }
@@ -127,9 +131,9 @@ pub(super) fn sample(
     seq: u32,
     one_way: Option<u64>,
     rtt: Option<u64>,
-) -> Sample {
+) -> ProbeSample {
     let sent_ns = 1_700_000_000_000_000_000 + 1_000_000 * u64::from(seq);
-    Sample {
+    ProbeSample {
         from,
         to,
         seq,
@@ -141,7 +145,7 @@ pub(super) fn sample(
 
 /// Builds a run of three nodes with two probes per path: one probe is lost on n1→n3, all are lost
 /// on n3→n2, and n3→n1 is too slow.
-pub(super) fn three_nodes() -> (Vec<NodeName>, Vec<Sample>, Comparison) {
+pub(super) fn three_nodes() -> (Vec<NodeName>, Vec<ProbeSample>, DelayComparison) {
     let names: Vec<NodeName> = ["Paris", "Oslo", "Rome, \"IT\""]
         .map(|name| name.parse().unwrap())
         .into();

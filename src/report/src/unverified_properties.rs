@@ -3,7 +3,7 @@
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::links::links_json;
+use crate::link_results::links_json;
 use longhaul_core::formats::WithFormat;
 use longhaul_measure::LinkVerdict;
 

@@ -1,7 +1,7 @@
 //! The interface to a cluster's API server.
 
-mod mirror;
-mod pages;
+mod collection_mirror;
+mod pagination;
 #[cfg(test)]
 mod tests;
 mod watch;
@@ -12,8 +12,8 @@ use std::thread::Scope;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-pub(crate) use self::mirror::{CollectionMirror, MirroredResource};
-pub use self::pages::{list, list_map};
+pub(crate) use self::collection_mirror::{CollectionMirror, MirroredResource};
+pub use self::pagination::{list, list_map};
 pub use self::watch::{ChangeNotifier, ResponseChunks, StreamingApi};
 use crate::cluster::{ClusterCache, Metadata};
 
@@ -99,7 +99,7 @@ impl ObjectAddress<'_> {
 
 /// The format and the target of a patch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Patch {
+pub enum PatchKind {
     /// A strategic merge patch of the object.
     Strategic,
     /// A JSON merge patch. Custom resources accept no strategic one.
@@ -145,10 +145,15 @@ impl ApiError {
 }
 
 /// Blocking requests to an API server. Each one has a timeout.
-pub trait Api: Send + Sync {
+pub trait ApiClient: Send + Sync {
     fn get(&self, path: &str) -> Result<Vec<u8>, ApiError>;
     fn create(&self, path: &str, object: &Value) -> Result<Vec<u8>, ApiError>;
-    fn patch(&self, object: ObjectAddress<'_>, patch: Patch, body: &Value) -> Result<(), ApiError>;
+    fn patch(
+        &self,
+        object: ObjectAddress<'_>,
+        patch: PatchKind,
+        body: &Value,
+    ) -> Result<(), ApiError>;
     fn delete(&self, path: &str) -> Result<(), ApiError>;
 
     /// Returns `true` if requests must come from the calling thread, in a fixed order.
@@ -177,7 +182,7 @@ pub(crate) fn decode<T: DeserializeOwned>(path: &str, bytes: &[u8]) -> Result<T,
 
 /// Reads an object. Returns `None` if it does not exist.
 pub fn find<T: DeserializeOwned>(
-    api: &dyn Api,
+    api: &dyn ApiClient,
     object: ObjectAddress<'_>,
 ) -> Result<Option<T>, ApiError> {
     let path = object.path();
@@ -200,7 +205,7 @@ pub(crate) fn status_patch(metadata: &Metadata, status: &impl serde::Serialize) 
 /// Starts `request` on a thread, and returns a function that waits for its result. For a sequential
 /// `api`, that function makes the request itself.
 pub(crate) fn start<'scope, T: Send + 'scope>(
-    api: &dyn Api,
+    api: &dyn ApiClient,
     scope: &'scope Scope<'scope, '_>,
     request: impl FnOnce() -> T + Send + 'scope,
 ) -> Box<dyn FnOnce() -> T + 'scope> {

@@ -12,17 +12,17 @@
 pub mod api;
 pub mod cluster;
 pub mod controller;
-mod events;
-#[cfg(test)]
-mod fixtures;
-pub mod http;
-pub mod locations;
+pub mod http_client;
+mod kubernetes_events;
 pub mod moves;
 pub mod recommend;
 #[cfg(test)]
 mod simulation;
+#[cfg(test)]
+mod test_fixtures;
 pub mod time;
 pub mod traffic;
+pub mod workload_locations;
 
 /// The namespace in which experiment trials run. Every rescheduler manages it, but has permissions
 /// there only while a trial grants them.

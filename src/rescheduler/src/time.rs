@@ -66,9 +66,9 @@ impl<'de> Deserialize<'de> for Timestamp {
 
 /// A duration with a unit, such as `30s`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Period(pub Duration);
+pub struct DurationWithUnit(pub Duration);
 
-impl Period {
+impl DurationWithUnit {
     pub(crate) const fn seconds(seconds: u64) -> Self {
         Self(Duration::from_secs(seconds))
     }
@@ -78,7 +78,7 @@ impl Period {
     }
 }
 
-impl fmt::Display for Period {
+impl fmt::Display for DurationWithUnit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0.as_millis() {
             0 => write!(f, "0s"),
@@ -90,13 +90,13 @@ impl fmt::Display for Period {
     }
 }
 
-impl Serialize for Period {
+impl Serialize for DurationWithUnit {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(self)
     }
 }
 
-impl<'de> Deserialize<'de> for Period {
+impl<'de> Deserialize<'de> for DurationWithUnit {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let span: Span = String::deserialize(deserializer)?
             .parse()

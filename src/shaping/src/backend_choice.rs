@@ -1,9 +1,9 @@
 //! Chooses the backend for a node's impairments.
 
-use crate::classes::MAX_CLASSES;
+use crate::htb_classes::MAX_CLASSES;
 use crate::{
-    Backend, BackendChoice, BackendChoiceError, Capabilities, NetemDeviation, Row, ShapingError,
-    State, choose, desired,
+    Backend, BackendChoice, BackendChoiceError, KernelCapabilities, KernelState, NetemDeviation,
+    Row, ShapingError, choose, desired,
 };
 
 /// Warning for seeded impairments that netem cannot reproduce exactly.
@@ -14,7 +14,7 @@ const SEED_CAVEAT: &str = "with netem, a seed does not make correlated random va
 /// Like [`choose`], but `auto` falls back to user space if netem cannot implement the impairments.
 pub fn choose_for(
     choice: BackendChoice,
-    abilities: &Capabilities,
+    abilities: &KernelCapabilities,
     row: &Row,
 ) -> Result<(Backend, String), BackendChoiceError> {
     choose_with(choice, abilities, row, None)
@@ -24,7 +24,7 @@ pub fn choose_for(
 /// used despite deviations, the reason lists them.
 pub fn choose_with(
     choice: BackendChoice,
-    abilities: &Capabilities,
+    abilities: &KernelCapabilities,
     row: &Row,
     change: Option<NetemDeviation>,
 ) -> Result<(Backend, String), BackendChoiceError> {
@@ -37,7 +37,7 @@ pub fn choose_with(
         .chain(NetemDeviation::in_row(row))
         .collect();
     if choice == BackendChoice::Auto && abilities.lacks(Backend::Userspace).is_empty() {
-        let refusal = desired(row, backend, abilities, &State::default()).err();
+        let refusal = desired(row, backend, abilities, &KernelState::default()).err();
         if let Some(why) = refusal.and_then(|error| error.netem_limitation()) {
             let reason = format!("netem cannot apply these impairments: {why}");
             return Ok((Backend::Userspace, reason));

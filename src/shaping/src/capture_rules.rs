@@ -12,7 +12,8 @@ use std::fmt;
 use ipnet::IpNet;
 
 use super::{
-    Family, Key, PortBlock, PortRange, PortSide, Selector, Service, Setting, State, Transport,
+    IpFamily, KernelObjectConfig, KernelObjectKey, KernelState, PacketSelector, PortBlock,
+    PortRange, PortSide, ProtocolPorts, TransportProtocol,
 };
 
 /// Action of the capture program for packets to a prefix.
@@ -81,7 +82,7 @@ impl CapturePrefix {
     pub fn new(prefix: &IpNet) -> Self {
         let prefix = prefix.trunc();
         Self {
-            free_bits: Family::from_prefix(&prefix).address_bits() - prefix.prefix_len(),
+            free_bits: IpFamily::from_prefix(&prefix).address_bits() - prefix.prefix_len(),
             prefix,
         }
     }
@@ -121,8 +122,11 @@ type CaptureRules = BTreeMap<CaptureRuleKey, PortDecisions>;
 
 /// Builds the capture program's table entries. `taken` maps each selector to whether its packets
 /// are captured. Rule sets that already exist in `current` keep their IDs.
-pub(super) fn catches(taken: &BTreeMap<Selector, bool>, current: &State) -> Vec<(Key, Setting)> {
-    let mut services: BTreeMap<IpNet, Vec<(Service, bool)>> = BTreeMap::new();
+pub(super) fn catches(
+    taken: &BTreeMap<PacketSelector, bool>,
+    current: &KernelState,
+) -> Vec<(KernelObjectKey, KernelObjectConfig)> {
+    let mut services: BTreeMap<IpNet, Vec<(ProtocolPorts, bool)>> = BTreeMap::new();
     let mut lengths = BTreeSet::new();
     for (selector, taken) in taken {
         let prefix = selector.prefix;
@@ -130,7 +134,7 @@ pub(super) fn catches(taken: &BTreeMap<Selector, bool>, current: &State) -> Vec<
             .entry(prefix)
             .or_default()
             .push((selector.service, *taken));
-        lengths.insert((Family::from_prefix(&prefix), Reverse(prefix.prefix_len())));
+        lengths.insert((IpFamily::from_prefix(&prefix), Reverse(prefix.prefix_len())));
     }
     let mut numbers = RuleSetIdAllocator::from_state(current);
     let mut entries = Vec::new();
@@ -147,13 +151,16 @@ pub(super) fn catches(taken: &BTreeMap<Selector, bool>, current: &State) -> Vec<
             (true, true) => CaptureAction::Ask(numbers.number(rules)),
         };
         entries.push((
-            Key::Caught(CapturePrefix::new(prefix)),
-            Setting::Caught(catch),
+            KernelObjectKey::Caught(CapturePrefix::new(prefix)),
+            KernelObjectConfig::Caught(catch),
         ));
     }
     for (rules, profile) in numbers.used {
         for (block, verdicts) in rules {
-            entries.push((Key::Service(profile, block), Setting::Service(verdicts)));
+            entries.push((
+                KernelObjectKey::Service(profile, block),
+                KernelObjectConfig::Service(verdicts),
+            ));
         }
     }
     entries
@@ -168,10 +175,14 @@ struct RuleSetIdAllocator {
 }
 
 impl RuleSetIdAllocator {
-    fn from_state(current: &State) -> Self {
+    fn from_state(current: &KernelState) -> Self {
         let mut known: BTreeMap<RuleSetId, CaptureRules> = BTreeMap::new();
         for (key, setting) in current.iter() {
-            if let (Key::Service(profile, block), Setting::Service(verdicts)) = (key, setting) {
+            if let (
+                KernelObjectKey::Service(profile, block),
+                KernelObjectConfig::Service(verdicts),
+            ) = (key, setting)
+            {
                 known.entry(*profile).or_default().insert(*block, *verdicts);
             }
         }
@@ -210,10 +221,10 @@ impl RuleSetIdAllocator {
 /// prefix first. Stops at the first prefix with a selector that matches all packets.
 fn chain<'a>(
     prefix: &IpNet,
-    services: &'a BTreeMap<IpNet, Vec<(Service, bool)>>,
-    lengths: &BTreeSet<(Family, Reverse<u8>)>,
-) -> Vec<&'a [(Service, bool)]> {
-    let family = Family::from_prefix(prefix);
+    services: &'a BTreeMap<IpNet, Vec<(ProtocolPorts, bool)>>,
+    lengths: &BTreeSet<(IpFamily, Reverse<u8>)>,
+) -> Vec<&'a [(ProtocolPorts, bool)]> {
+    let family = IpFamily::from_prefix(prefix);
     let shorter = lengths.range((family, Reverse(prefix.prefix_len()))..=(family, Reverse(0)));
     let enclosing = shorter.filter_map(|(_, Reverse(length))| {
         let wider = IpNet::new(prefix.addr(), *length).ok()?.trunc();
@@ -222,7 +233,10 @@ fn chain<'a>(
     let mut chain = Vec::new();
     for services in enclosing {
         chain.push(services);
-        if services.iter().any(|(service, _)| *service == Service::All) {
+        if services
+            .iter()
+            .any(|(service, _)| *service == ProtocolPorts::All)
+        {
             break;
         }
     }
@@ -231,7 +245,7 @@ fn chain<'a>(
 
 /// Specificity of a selector, compared by prefix length (as an index into the enclosing prefixes,
 /// longest first), then by kind of match, then by width of the port range.
-type Specificity = (Reverse<usize>, MatchKind, Reverse<u16>);
+type SelectorSpecificity = (Reverse<usize>, MatchKind, Reverse<u16>);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum MatchKind {
@@ -245,34 +259,34 @@ enum MatchKind {
 
 /// Packets that a rule matches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Match {
+enum PacketMatch {
     All,
     Protocol(u8),
     To(u8, PortRange),
     From(u8, PortRange),
 }
 
-type RankedMatch = (Match, CaptureDecision);
+type RankedMatch = (PacketMatch, CaptureDecision);
 
 /// Ranks the protocol and port selectors in `chain`, which come from `prefix` and its enclosing
 /// prefixes, by specificity.
-fn ranked_matches(chain: &[&[(Service, bool)]], prefix: &IpNet) -> Vec<RankedMatch> {
-    let mut ranked: Vec<(Specificity, Match, bool)> = Vec::new();
+fn ranked_matches(chain: &[&[(ProtocolPorts, bool)]], prefix: &IpNet) -> Vec<RankedMatch> {
+    let mut ranked: Vec<(SelectorSpecificity, PacketMatch, bool)> = Vec::new();
     for (index, services) in chain.iter().enumerate() {
         for (service, taken) in *services {
             let mut add = |kind, narrow, matched| {
                 ranked.push(((Reverse(index), kind, Reverse(narrow)), matched, *taken));
             };
             match service {
-                Service::All => add(MatchKind::All, 0, Match::All),
-                Service::Protocol(protocol) => {
+                ProtocolPorts::All => add(MatchKind::All, 0, PacketMatch::All),
+                ProtocolPorts::Protocol(protocol) => {
                     add(
                         MatchKind::Protocol,
                         0,
-                        Match::Protocol(protocol.number(prefix)),
+                        PacketMatch::Protocol(protocol.number(prefix)),
                     );
                 }
-                Service::Port(transport, ports) => {
+                ProtocolPorts::Port(transport, ports) => {
                     let [to, from] = if ports.is_single() {
                         [MatchKind::Destination, MatchKind::Source]
                     } else {
@@ -280,21 +294,21 @@ fn ranked_matches(chain: &[&[(Service, bool)]], prefix: &IpNet) -> Vec<RankedMat
                     };
                     let protocol = transport.number();
                     if ports.matches_on(PortSide::Destination) {
-                        add(to, ports.width(), Match::To(protocol, *ports));
+                        add(to, ports.width(), PacketMatch::To(protocol, *ports));
                     }
                     if ports.matches_on(PortSide::Source) {
-                        add(from, ports.width(), Match::From(protocol, *ports));
+                        add(from, ports.width(), PacketMatch::From(protocol, *ports));
                     }
                 }
             }
         }
     }
-    let order: BTreeSet<Specificity> = ranked
+    let order: BTreeSet<SelectorSpecificity> = ranked
         .iter()
         .map(|(specificity, ..)| *specificity)
         .collect();
     // Rank 0 is reserved for packets that match nothing.
-    let ranks: BTreeMap<Specificity, u32> = order.into_iter().zip(1..).collect();
+    let ranks: BTreeMap<SelectorSpecificity, u32> = order.into_iter().zip(1..).collect();
     ranked
         .into_iter()
         .map(|(specificity, matched, taken)| {
@@ -305,7 +319,10 @@ fn ranked_matches(chain: &[&[(Service, bool)]], prefix: &IpNet) -> Vec<RankedMat
 }
 
 /// Returns the capture decision of the most specific match that satisfies `predicate`.
-fn best_verdict(ranked: &[RankedMatch], predicate: impl Fn(Match) -> bool) -> CaptureDecision {
+fn best_verdict(
+    ranked: &[RankedMatch],
+    predicate: impl Fn(PacketMatch) -> bool,
+) -> CaptureDecision {
     ranked
         .iter()
         .filter(|(matched, _)| predicate(*matched))
@@ -317,18 +334,18 @@ fn best_verdict(ranked: &[RankedMatch], predicate: impl Fn(Match) -> bool) -> Ca
 /// Returns the capture decision for packets of `protocol` whose ports match no rule.
 fn protocol_verdict(ranked: &[RankedMatch], protocol: u8) -> CaptureDecision {
     best_verdict(ranked, |matched| {
-        matched == Match::All || matched == Match::Protocol(protocol)
+        matched == PacketMatch::All || matched == PacketMatch::Protocol(protocol)
     })
 }
 
 /// Compiles the protocol and port selectors of `prefix` and its enclosing prefixes into one
 /// equivalent rule set.
-fn rules(chain: &[&[(Service, bool)]], prefix: &IpNet) -> CaptureRules {
+fn rules(chain: &[&[(ProtocolPorts, bool)]], prefix: &IpNet) -> CaptureRules {
     let ranked = ranked_matches(chain, prefix);
-    let any = best_verdict(&ranked, |matched| matched == Match::All);
+    let any = best_verdict(&ranked, |matched| matched == PacketMatch::All);
     let mut rules = CaptureRules::from([(CaptureRuleKey::Any, PortDecisions::both(any))]);
     for (matched, _) in &ranked {
-        if let Match::Protocol(number) = matched {
+        if let PacketMatch::Protocol(number) = matched {
             let verdict = protocol_verdict(&ranked, *number);
             rules.insert(
                 CaptureRuleKey::Protocol(*number),
@@ -336,21 +353,24 @@ fn rules(chain: &[&[(Service, bool)]], prefix: &IpNet) -> CaptureRules {
             );
         }
     }
-    for protocol in [Transport::Tcp, Transport::Udp].map(Transport::number) {
+    for protocol in [TransportProtocol::Tcp, TransportProtocol::Udp].map(TransportProtocol::number)
+    {
         let without_ports = protocol_verdict(&ranked, protocol);
         let ranges = ranked.iter().filter_map(|(matched, _)| match matched {
-            Match::To(number, ports) | Match::From(number, ports) if *number == protocol => {
+            PacketMatch::To(number, ports) | PacketMatch::From(number, ports)
+                if *number == protocol =>
+            {
                 Some(*ports)
             }
             _ => None,
         });
         for (first, last) in PortRange::pieces(ranges) {
             let to = best_verdict(&ranked, |matched| match matched {
-                Match::To(number, ports) => number == protocol && ports.contains(first),
+                PacketMatch::To(number, ports) => number == protocol && ports.contains(first),
                 _ => false,
             });
             let from = best_verdict(&ranked, |matched| match matched {
-                Match::From(number, ports) => number == protocol && ports.contains(first),
+                PacketMatch::From(number, ports) => number == protocol && ports.contains(first),
                 _ => false,
             });
             let verdicts = PortDecisions {

@@ -18,10 +18,10 @@ const DELIVERY_BYTES: u64 = 1_500;
 /// A packet-delivery trace. It starts when its queue is installed, and repeats.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "SerializedDeliveries", into = "SerializedDeliveries")]
-pub struct DeliveryTimes(Arc<Times>);
+pub struct DeliveryTimes(Arc<DeliveryTimesData>);
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Times {
+struct DeliveryTimesData {
     run: u64,
     millis: Box<[u32]>,
 }
@@ -46,7 +46,7 @@ impl DeliveryTimes {
             .iter()
             .map(|instant| u32::try_from(*instant))
             .collect::<Result<_, _>>();
-        Ok(Self(Arc::new(Times {
+        Ok(Self(Arc::new(DeliveryTimesData {
             run,
             millis: millis.map_err(|_| QueueSettingsError::InvalidDeliveries)?,
         })))

@@ -7,14 +7,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
 use super::capture_rules::catches;
-use super::classes::number;
-use super::filters::{PatternTargets, capture_list, list};
-use super::fragments::capture_fragments;
-use super::pattern::patterns;
+use super::filter_pattern::patterns;
+use super::fragment_capture::capture_fragments;
+use super::htb_classes::number;
+use super::u32_filter_layout::{PatternTargets, capture_list, list};
 use super::{
-    Backend, Capabilities, Capability, CaptureKind, CorrelatedProbability, DeviceKind,
-    HtbClassParams, Impairment, IncomingPath, Key, Pattern, PortRange, PortSide, Row, Selector,
-    Service, Setting, State, Target, Transport,
+    Backend, CapabilityStatus, CaptureKind, CorrelatedProbability, DeviceKind, FilterPattern,
+    FilterTarget, HtbClassParams, Impairment, IncomingPath, KernelCapabilities, KernelObjectConfig,
+    KernelObjectKey, KernelState, PacketSelector, PortRange, PortSide, ProtocolPorts, Row,
+    TransportProtocol,
 };
 pub use error::ShapingError;
 
@@ -29,9 +30,9 @@ const SEEDED_SINCE: (u32, u32) = (6, 6);
 pub fn desired(
     row: &Row,
     backend: Backend,
-    abilities: &Capabilities,
-    current: &State,
-) -> Result<State, ShapingError> {
+    abilities: &KernelCapabilities,
+    current: &KernelState,
+) -> Result<KernelState, ShapingError> {
     let mut outcomes = outcomes(row)?;
     let inbound = inbound(row)?;
     if let Some(incoming) = &row.incoming {
@@ -43,7 +44,7 @@ pub fn desired(
     }
     if outcomes.values().all(Option::is_none) {
         if inbound.is_empty() && !row.local.keeps_line {
-            return Ok(State::default());
+            return Ok(KernelState::default());
         }
         outcomes.clear();
     }
@@ -72,9 +73,9 @@ pub fn desired(
 }
 
 /// Returns the objects that impair received packets, which are the same for both backends.
-fn inbound(row: &Row) -> Result<Vec<(Key, Setting)>, ShapingError> {
+fn inbound(row: &Row) -> Result<Vec<(KernelObjectKey, KernelObjectConfig)>, ShapingError> {
     let link = row.downlink.as_ref().map(|downlink| downlink.link);
-    let mut setting = link.map(Setting::Downlink);
+    let mut setting = link.map(KernelObjectConfig::Downlink);
     let mut senders: Vec<&IpNet> = row
         .downlink
         .iter()
@@ -83,24 +84,30 @@ fn inbound(row: &Row) -> Result<Vec<(Key, Setting)>, ShapingError> {
     if let Some(incoming) = &row.incoming {
         let paths = by_sender(incoming)?;
         if !paths.values().all(Impairment::is_nothing) {
-            setting = Some(Setting::Incoming(link, paths));
+            setting = Some(KernelObjectConfig::Incoming(link, paths));
             senders.extend(&incoming.senders);
         }
     }
     let Some(setting) = setting else {
         return Ok(Vec::new());
     };
-    let mut objects = vec![(Key::Clsact, Setting::Present), (Key::Inbound, setting)];
-    objects.extend(
-        senders
-            .iter()
-            .map(|sender| (Key::Sender(sender.trunc()), Setting::Present)),
-    );
+    let mut objects = vec![
+        (KernelObjectKey::Clsact, KernelObjectConfig::Present),
+        (KernelObjectKey::Inbound, setting),
+    ];
+    objects.extend(senders.iter().map(|sender| {
+        (
+            KernelObjectKey::Sender(sender.trunc()),
+            KernelObjectConfig::Present,
+        )
+    }));
     Ok(objects)
 }
 
 /// Returns the impairments of a received path, with the sender's addresses as prefixes.
-fn by_sender(incoming: &IncomingPath) -> Result<BTreeMap<Selector, Impairment>, ShapingError> {
+fn by_sender(
+    incoming: &IncomingPath,
+) -> Result<BTreeMap<PacketSelector, Impairment>, ShapingError> {
     let mut paths = BTreeMap::new();
     for (selector, outcome) in outcomes(&incoming.row)? {
         if selector.prefix == incoming.receiver {
@@ -121,7 +128,7 @@ fn by_sender(incoming: &IncomingPath) -> Result<BTreeMap<Selector, Impairment>, 
 }
 
 /// The impairment of each selector, or `None` for excluded packets.
-type SelectorImpairments = BTreeMap<Selector, Option<Impairment>>;
+type SelectorImpairments = BTreeMap<PacketSelector, Option<Impairment>>;
 
 fn outcomes(row: &Row) -> Result<SelectorImpairments, ShapingError> {
     let mut outcomes = SelectorImpairments::new();
@@ -163,9 +170,10 @@ fn outcomes(row: &Row) -> Result<SelectorImpairments, ShapingError> {
 /// Rejects overlapping port ranges of equal width that would treat packets differently.
 fn check_overlaps(outcomes: &SelectorImpairments) -> Result<(), ShapingError> {
     // The last range seen for each width; selectors are sorted by port.
-    let mut lower: BTreeMap<(IpNet, Transport, u16), (PortRange, Selector)> = BTreeMap::new();
+    let mut lower: BTreeMap<(IpNet, TransportProtocol, u16), (PortRange, PacketSelector)> =
+        BTreeMap::new();
     for selector in outcomes.keys() {
-        let Service::Port(transport, ports) = selector.service else {
+        let ProtocolPorts::Port(transport, ports) = selector.service else {
             continue;
         };
         let group = (selector.prefix, transport, ports.width());
@@ -211,15 +219,15 @@ fn check_single_uplink(outcomes: &SelectorImpairments) -> Result<(), ShapingErro
 /// ignore.
 fn check_supported(
     outcomes: &SelectorImpairments,
-    state: &State,
-    abilities: &Capabilities,
+    state: &KernelState,
+    abilities: &KernelCapabilities,
 ) -> Result<(), ShapingError> {
     let several = state
         .iter()
-        .filter(|(key, _)| matches!(key, Key::Leaf(_)))
+        .filter(|(key, _)| matches!(key, KernelObjectKey::Leaf(_)))
         .count()
         > 1;
-    if let Capability::Missing { why, .. } = &abilities.netem_duplicate
+    if let CapabilityStatus::Missing { why, .. } = &abilities.netem_duplicate
         && several
         && let Some(selector) = find_selector(outcomes, |impairment| {
             impairment.duplicate != CorrelatedProbability::default()
@@ -271,7 +279,7 @@ fn check_supported(
 fn find_selector(
     outcomes: &SelectorImpairments,
     predicate: fn(&Impairment) -> bool,
-) -> Option<Selector> {
+) -> Option<PacketSelector> {
     outcomes
         .iter()
         .find(|(_, outcome)| outcome.as_ref().is_some_and(predicate))
@@ -287,18 +295,18 @@ fn kernel_version(kernel: &str) -> Option<(u32, u32)> {
 
 fn netem(
     outcomes: &SelectorImpairments,
-    by_receiver: &[Selector],
-    current: &State,
-) -> Result<State, ShapingError> {
+    by_receiver: &[PacketSelector],
+    current: &KernelState,
+) -> Result<KernelState, ShapingError> {
     let patterns = patterns(outcomes.keys());
-    let mut wanted: BTreeMap<Pattern, Impairment> = BTreeMap::new();
+    let mut wanted: BTreeMap<FilterPattern, Impairment> = BTreeMap::new();
     // An HTB class cannot copy a packet for each receiver, so such packets are sent to a delay line
     // that runs alongside netem.
     let mut rules = PatternTargets::new();
     for (pattern, selector) in &patterns {
         match outcomes.get(selector).cloned().flatten() {
             Some(_) if by_receiver.contains(selector) => {
-                rules.insert(*pattern, Some(Target::Detour(None)));
+                rules.insert(*pattern, Some(FilterTarget::Detour(None)));
             }
             Some(impairment) => _ = wanted.insert(*pattern, impairment),
             None => {}
@@ -309,9 +317,12 @@ fn netem(
         let count = distinct.len();
         ShapingError::TooMany { count }
     })?;
-    let mut state = State::default();
-    state.insert(Key::Device(DeviceKind::Ifb), Setting::Present);
-    state.insert(Key::Root, Setting::Present);
+    let mut state = KernelState::default();
+    state.insert(
+        KernelObjectKey::Device(DeviceKind::Ifb),
+        KernelObjectConfig::Present,
+    );
+    state.insert(KernelObjectKey::Root, KernelObjectConfig::Present);
     if !rules.is_empty() {
         line(&mut state, outcomes);
     }
@@ -320,14 +331,17 @@ fn netem(
     // mistake it for one of its classes. Excluded packets never reach the device.
     for (pattern, impairment) in &wanted {
         let class = numbering.classes.get(impairment).copied();
-        rules.insert(*pattern, class.map(Target::Class));
+        rules.insert(*pattern, class.map(FilterTarget::Class));
     }
     for (class, leaf) in numbering.leaves {
-        state.insert(Key::Class(class), Setting::Class(HtbClassParams::UNLIMITED));
-        state.insert(Key::Leaf(class), Setting::Leaf(leaf));
+        state.insert(
+            KernelObjectKey::Class(class),
+            KernelObjectConfig::Class(HtbClassParams::UNLIMITED),
+        );
+        state.insert(KernelObjectKey::Leaf(class), KernelObjectConfig::Leaf(leaf));
     }
     for (key, setting) in list(&rules)? {
-        state.insert(Key::Classify(key), setting);
+        state.insert(KernelObjectKey::Classify(key), setting);
     }
     capture(&mut state, &patterns, &captured(outcomes))?;
     Ok(state)
@@ -337,14 +351,19 @@ fn netem(
 /// and send the packets that they still hold.
 fn line_behind_netem(
     outcomes: &SelectorImpairments,
-    current: &State,
-) -> Result<State, ShapingError> {
-    let mut state: State = current
+    current: &KernelState,
+) -> Result<KernelState, ShapingError> {
+    let mut state: KernelState = current
         .iter()
-        .filter(|(key, _)| matches!(key, Key::Device(_) | Key::Class(_) | Key::Leaf(_)))
+        .filter(|(key, _)| {
+            matches!(
+                key,
+                KernelObjectKey::Device(_) | KernelObjectKey::Class(_) | KernelObjectKey::Leaf(_)
+            )
+        })
         .map(|(key, setting)| (*key, setting.clone()))
         .collect();
-    state.insert(Key::Root, Setting::Present);
+    state.insert(KernelObjectKey::Root, KernelObjectConfig::Present);
     line(&mut state, outcomes);
     let mut captured = captured(outcomes);
     capture_fragments(&mut captured);
@@ -352,17 +371,17 @@ fn line_behind_netem(
     let rules: PatternTargets = patterns
         .iter()
         .filter(|(_, selector)| captured[selector])
-        .map(|(pattern, _)| (*pattern, Some(Target::Detour(None))))
+        .map(|(pattern, _)| (*pattern, Some(FilterTarget::Detour(None))))
         .collect();
     for (key, setting) in list(&rules)? {
-        state.insert(Key::Classify(key), setting);
+        state.insert(KernelObjectKey::Classify(key), setting);
     }
     capture(&mut state, &patterns, &captured)?;
     Ok(state)
 }
 
 /// Returns for each selector whether its packets are impaired.
-fn captured(outcomes: &SelectorImpairments) -> BTreeMap<Selector, bool> {
+fn captured(outcomes: &SelectorImpairments) -> BTreeMap<PacketSelector, bool> {
     outcomes
         .iter()
         .map(|(selector, outcome)| (*selector, outcome.is_some()))
@@ -372,17 +391,23 @@ fn captured(outcomes: &SelectorImpairments) -> BTreeMap<Selector, bool> {
 fn userspace(
     outcomes: &SelectorImpairments,
     by: CaptureKind,
-    current: &State,
-) -> Result<State, ShapingError> {
-    let mut state = State::default();
-    state.insert(Key::Device(DeviceKind::Veth), Setting::Present);
+    current: &KernelState,
+) -> Result<KernelState, ShapingError> {
+    let mut state = KernelState::default();
+    state.insert(
+        KernelObjectKey::Device(DeviceKind::Veth),
+        KernelObjectConfig::Present,
+    );
     line(&mut state, outcomes);
     let mut captured = captured(outcomes);
     capture_fragments(&mut captured);
     match by {
         CaptureKind::Program => {
             state.extend(catches(&captured, current));
-            state.insert(Key::Program, Setting::Rule(Target::Detour(None)));
+            state.insert(
+                KernelObjectKey::Program,
+                KernelObjectConfig::Rule(FilterTarget::Detour(None)),
+            );
         }
         CaptureKind::Filters => {
             remove_covered(&mut captured);
@@ -394,16 +419,16 @@ fn userspace(
 
 /// Removes the single addresses that a rule for all addresses captures anyway. Each filter takes
 /// kilobytes, and removing a device takes time for each filter on the whole machine.
-fn remove_covered(captured: &mut BTreeMap<Selector, bool>) {
+fn remove_covered(captured: &mut BTreeMap<PacketSelector, bool>) {
     for everything in [IpNet::V4(Ipv4Net::default()), IpNet::V6(Ipv6Net::default())] {
-        if captured.get(&Selector::all(everything)) != Some(&true) {
+        if captured.get(&PacketSelector::all(everything)) != Some(&true) {
             continue;
         }
         let exceptions = captured.iter().filter(|(_, is_captured)| !**is_captured);
         let (addresses, networks): (BTreeSet<IpNet>, BTreeSet<IpNet>) = exceptions
             .map(|(selector, _)| selector.prefix)
             .partition(|prefix| prefix.prefix_len() == prefix.max_prefix_len());
-        captured.retain(|Selector { prefix, .. }, _| {
+        captured.retain(|PacketSelector { prefix, .. }, _| {
             prefix.prefix_len() < prefix.max_prefix_len()
                 || !everything.contains(prefix)
                 || addresses.contains(prefix)
@@ -414,28 +439,31 @@ fn remove_covered(captured: &mut BTreeMap<Selector, bool>) {
 
 /// Adds the user-space delay line's table of impairments by selector. It also lists the excluded
 /// selectors, since their packets may still reach the delay line.
-fn line(state: &mut State, outcomes: &SelectorImpairments) {
+fn line(state: &mut KernelState, outcomes: &SelectorImpairments) {
     for (selector, outcome) in outcomes {
         state.insert(
-            Key::Line(*selector),
-            Setting::Line(outcome.clone().unwrap_or_default()),
+            KernelObjectKey::Line(*selector),
+            KernelObjectConfig::Line(outcome.clone().unwrap_or_default()),
         );
     }
 }
 
 /// Adds the tc filters that redirect packets to longhaul's device for impairment.
 fn capture(
-    state: &mut State,
-    patterns: &BTreeMap<Pattern, Selector>,
-    captured: &BTreeMap<Selector, bool>,
+    state: &mut KernelState,
+    patterns: &BTreeMap<FilterPattern, PacketSelector>,
+    captured: &BTreeMap<PacketSelector, bool>,
 ) -> Result<(), ShapingError> {
     let mut rules = PatternTargets::new();
     for (pattern, selector) in patterns {
-        rules.insert(*pattern, captured[selector].then_some(Target::Detour(None)));
+        rules.insert(
+            *pattern,
+            captured[selector].then_some(FilterTarget::Detour(None)),
+        );
     }
-    state.insert(Key::Clsact, Setting::Present);
+    state.insert(KernelObjectKey::Clsact, KernelObjectConfig::Present);
     for (key, setting) in capture_list(&rules)? {
-        state.insert(Key::Capture(key), setting);
+        state.insert(KernelObjectKey::Capture(key), setting);
     }
     Ok(())
 }
@@ -444,8 +472,8 @@ fn capture(
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use crate::Link;
-    use crate::{BackendChoice, Loss, Reorder, RowPath, choose_for};
+    use crate::AccessLink;
+    use crate::{BackendChoice, LossModel, ReorderSettings, RowPath, choose_for};
     use longhaul_core::units::{Delay, Span};
 
     fn row(impairments: &[Impairment]) -> Row {
@@ -460,12 +488,12 @@ mod tests {
             .collect()
     }
 
-    fn refusal(impairments: &[Impairment], abilities: &Capabilities) -> Option<String> {
+    fn refusal(impairments: &[Impairment], abilities: &KernelCapabilities) -> Option<String> {
         let state = desired(
             &row(impairments),
             Backend::Netem,
             abilities,
-            &State::default(),
+            &KernelState::default(),
         );
         state.err().map(|error| error.to_string())
     }
@@ -490,24 +518,24 @@ mod tests {
 
     /// Returns the abilities of a kernel whose netem supports duplication only on nodes with a
     /// single path.
-    fn refusing() -> Capabilities {
-        Capabilities {
-            netem_duplicate: Capability::missing("it said no", "none"),
-            ..Capabilities::all()
+    fn refusing() -> KernelCapabilities {
+        KernelCapabilities {
+            netem_duplicate: CapabilityStatus::missing("it said no", "none"),
+            ..KernelCapabilities::all()
         }
     }
 
-    fn on_kernel(kernel: &str) -> Capabilities {
-        Capabilities {
+    fn on_kernel(kernel: &str) -> KernelCapabilities {
+        KernelCapabilities {
             kernel: kernel.to_owned(),
-            ..Capabilities::all()
+            ..KernelCapabilities::all()
         }
     }
 
     #[test]
     fn rejects_unsupported_netem_features() {
         assert_eq!(
-            refusal(&[duplicating(), plain()], &Capabilities::all()),
+            refusal(&[duplicating(), plain()], &KernelCapabilities::all()),
             None
         );
         assert_eq!(refusal(&[duplicating()], &refusing()), None);
@@ -539,7 +567,11 @@ mod tests {
             impairment.seed = Some(7);
             change(&mut impairment);
             let reason = |choice| {
-                let chosen = choose_for(choice, &Capabilities::all(), &row(&[impairment.clone()]));
+                let chosen = choose_for(
+                    choice,
+                    &KernelCapabilities::all(),
+                    &row(&[impairment.clone()]),
+                );
                 chosen.unwrap().1
             };
             assert_eq!(reason(BackendChoice::Userspace), "asked for");
@@ -549,19 +581,19 @@ mod tests {
             warns[0]
         };
         assert!(!warns(
-            |impairment| impairment.loss = Loss::Random(share("1%", "0%"))
+            |impairment| impairment.loss = LossModel::Random(share("1%", "0%"))
         ));
         assert!(warns(
-            |impairment| impairment.loss = Loss::Random(share("1%", "25%"))
+            |impairment| impairment.loss = LossModel::Random(share("1%", "25%"))
         ));
         assert!(!warns(|impairment| {
-            impairment.loss = Loss::Random(share("1%", "25%"));
+            impairment.loss = LossModel::Random(share("1%", "25%"));
             impairment.seed = None;
         }));
         assert!(warns(|impairment| impairment.duplicate = share("1%", "25%")));
         assert!(warns(|impairment| {
             let share = share("1%", "25%");
-            impairment.reorder = Some(Reorder { share, gap: 1 });
+            impairment.reorder = Some(ReorderSettings { share, gap: 1 });
         }));
         assert!(warns(|impairment| impairment.corrupt = share("1%", "0%")));
         assert!(warns(|impairment| {
@@ -574,7 +606,7 @@ mod tests {
     fn auto_falls_back_to_userspace() {
         let row = row(&[duplicating(), plain()]);
         let chosen =
-            |choice, abilities: &Capabilities| choose_for(choice, abilities, &row).unwrap();
+            |choice, abilities: &KernelCapabilities| choose_for(choice, abilities, &row).unwrap();
         let (backend, reason) = chosen(BackendChoice::Auto, &refusing());
         assert_eq!(backend, Backend::Userspace);
         assert_eq!(
@@ -583,19 +615,19 @@ mod tests {
         );
         // An explicit choice is kept; the row is rejected later.
         assert_eq!(chosen(BackendChoice::Netem, &refusing()).0, Backend::Netem);
-        let able = chosen(BackendChoice::Auto, &Capabilities::all());
+        let able = chosen(BackendChoice::Auto, &KernelCapabilities::all());
         assert_eq!(able, (Backend::Netem, "this kernel has netem".into()));
-        let alone = Capabilities {
-            packet_socket: Capability::missing("no", "none"),
+        let alone = KernelCapabilities {
+            packet_socket: CapabilityStatus::missing("no", "none"),
             ..refusing()
         };
         assert_eq!(chosen(BackendChoice::Auto, &alone).0, Backend::Netem);
     }
 
-    fn link(rate: &str) -> Link {
-        Link {
+    fn link(rate: &str) -> AccessLink {
+        AccessLink {
             rate: rate.parse().unwrap(),
-            queue: crate::Queue::DEFAULT,
+            queue: crate::QueueConfig::DEFAULT,
         }
     }
 
@@ -610,15 +642,15 @@ mod tests {
     fn uplinks_and_rate_limit_queues_need_userspace_backend() {
         let queued = Impairment {
             rate: Some("1mbit".parse().unwrap()),
-            queue: Some(crate::Queue::DEFAULT),
+            queue: Some(crate::QueueConfig::DEFAULT),
             ..plain()
         };
         for (impairment, what) in [(with_uplink("1mbit"), "an uplink"), (queued, "a queue")] {
             let row = row(&[impairment.clone(), plain()]);
-            let chosen = choose_for(BackendChoice::Auto, &Capabilities::all(), &row).unwrap();
+            let chosen = choose_for(BackendChoice::Auto, &KernelCapabilities::all(), &row).unwrap();
             let reason = format!("netem cannot apply these impairments: they include {what}");
             assert_eq!(chosen, (Backend::Userspace, reason));
-            let refused = refusal(&[impairment], &Capabilities::all()).unwrap();
+            let refused = refusal(&[impairment], &KernelCapabilities::all()).unwrap();
             assert!(
                 refused.starts_with(&format!("the path to 10.0.0.1/32 has {what}, which")),
                 "{refused}"
@@ -626,7 +658,7 @@ mod tests {
         }
         let several = refusal(
             &[with_uplink("1mbit"), with_uplink("2mbit")],
-            &Capabilities::all(),
+            &KernelCapabilities::all(),
         )
         .unwrap();
         assert!(
@@ -639,7 +671,7 @@ mod tests {
     fn error_for_invalid_impairment_names_the_path() {
         let mut jittered = Impairment::default();
         jittered.jitter.span = Span::from_millis(1);
-        let error = refusal(&[jittered], &Capabilities::all()).unwrap();
+        let error = refusal(&[jittered], &KernelCapabilities::all()).unwrap();
         assert!(
             error.starts_with("the path to 10.0.0.1/32: a jitter of 1ms"),
             "{error}"
@@ -656,7 +688,7 @@ mod tests {
             "10.1.0.1/32",
             "fd00::1/128",
         ]
-        .map(|prefix| Selector::all(prefix.parse().unwrap()));
+        .map(|prefix| PacketSelector::all(prefix.parse().unwrap()));
         let all = selectors
             .into_iter()
             .zip([true, true, false, false, true, true]);
@@ -682,13 +714,13 @@ mod tests {
             let state = desired(
                 &row,
                 Backend::Netem,
-                &Capabilities::all(),
-                &State::default(),
+                &KernelCapabilities::all(),
+                &KernelState::default(),
             )
             .unwrap();
             state
                 .iter()
-                .filter(|(key, _)| matches!(key, Key::Leaf(_)))
+                .filter(|(key, _)| matches!(key, KernelObjectKey::Leaf(_)))
                 .count()
         };
         assert_eq!((leaves([1, 2, 3]), leaves([1, 1, 2])), (3, 2));

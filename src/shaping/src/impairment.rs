@@ -15,8 +15,9 @@ use serde::{Deserialize, Serialize};
 
 use super::netem::{default_queue_length, limit_with_rate};
 use super::{
-    CustomTable, DeliveryTimes, Distribution, Link, Loss, LossChain, Netem, NetemProbability,
-    NetemRate, Queue, Route, Spread, TABLE_SCALE, limit_for,
+    AccessLink, CustomQuantileTable, DeliveryTimes, Distribution, FlowDelaySpread, LossChain,
+    LossModel, NetemOptions, NetemProbability, NetemRate, QueueConfig, Route, TABLE_SCALE,
+    limit_for,
 };
 use longhaul_core::units::{Delay, Probability, Rate, Span};
 
@@ -39,15 +40,15 @@ pub struct Impairment {
     pub delay: Delay,
     pub jitter: Jitter,
     /// An offset to the delay for each flow that has ports.
-    pub spread: Option<Spread>,
-    pub loss: Loss,
+    pub spread: Option<FlowDelaySpread>,
+    pub loss: LossModel,
     /// Fraction of packets that are duplicated. Each copy is lost, corrupted and delayed
     /// independently.
     pub duplicate: CorrelatedProbability,
     /// Fraction of packets in which one bit is flipped.
     pub corrupt: CorrelatedProbability,
     /// Reordering: some packets skip the delay and thus overtake others.
-    pub reorder: Option<Reorder>,
+    pub reorder: Option<ReorderSettings>,
     /// True if packets keep their order despite jitter, even without a rate. Excludes `reorder`.
     pub keep_order: bool,
     /// True if offloaded segments are split into wire packets even without a queue or an uplink.
@@ -56,12 +57,12 @@ pub struct Impairment {
     /// of 0 is an outage, during which packets wait.
     pub rate: Option<Rate>,
     /// Queue of the rate limit, or `None` for [the default](Self::effective_queue).
-    pub queue: Option<Queue>,
+    pub queue: Option<QueueConfig>,
     /// The times at which packets leave the queue. If set, `rate` is only their mean rate.
     pub deliveries: Option<DeliveryTimes>,
     /// The sender's uplink, which all its paths share. Packets pass it before the path's other
     /// impairments.
-    pub uplink: Option<Link>,
+    pub uplink: Option<AccessLink>,
     /// The links that packets cross after the path's other impairments.
     pub route: Option<Route>,
     /// Seed for reproducible random decisions, or `None` for a random seed. netem honours it only
@@ -97,7 +98,7 @@ pub struct CorrelatedProbability {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Reorder {
+pub struct ReorderSettings {
     pub share: CorrelatedProbability,
     /// Every `gap`th packet is a candidate for reordering; 1 means every packet.
     pub gap: u32,
@@ -264,7 +265,7 @@ impl Impairment {
         if self.queue.is_some() && self.rate.is_none() {
             return Err(needs(ImpairmentField::Rate, "a queue", "a rate limit"));
         }
-        if let Loss::States(states) = self.loss {
+        if let LossModel::States(states) = self.loss {
             states.check()?;
         }
         if span == Span::ZERO {
@@ -306,7 +307,7 @@ impl Impairment {
     }
 
     /// Returns the custom jitter table, if there is one.
-    pub fn own_table(&self) -> Option<&CustomTable> {
+    pub fn own_table(&self) -> Option<&CustomQuantileTable> {
         if let Distribution::Own(table) = &self.jitter.distribution {
             Some(table)
         } else {
@@ -314,17 +315,17 @@ impl Impairment {
         }
     }
 
-    pub fn netem(&self) -> Netem {
+    pub fn netem(&self) -> NetemOptions {
         let chain = match self.loss {
-            Loss::None | Loss::Random(_) => None,
-            Loss::Gilbert(model) => Some(LossChain::Gilbert(model.in_kernel())),
-            Loss::States(model) => Some(LossChain::FourState(model.in_kernel())),
+            LossModel::None | LossModel::Random(_) => None,
+            LossModel::Gilbert(model) => Some(LossChain::Gilbert(model.in_kernel())),
+            LossModel::States(model) => Some(LossChain::FourState(model.in_kernel())),
         };
         let (reorder, gap) = self
             .reorder
             .map(|reorder| (reorder.share.in_kernel(), reorder.gap))
             .unwrap_or_default();
-        Netem {
+        NetemOptions {
             delay: self.delay,
             jitter: self.jitter.span,
             distribution: self.jitter.distribution.clone(),
@@ -347,9 +348,9 @@ impl Impairment {
 
     /// Returns the queue of the rate limit. The default holds 1,000 packets, or a quarter of the
     /// full packets in flight if that is more.
-    pub fn effective_queue(&self) -> Queue {
+    pub fn effective_queue(&self) -> QueueConfig {
         self.queue
-            .unwrap_or_else(|| Queue::packets(default_queue_length(self.rate, self.delay)))
+            .unwrap_or_else(|| QueueConfig::packets(default_queue_length(self.rate, self.delay)))
     }
 
     /// Returns the number of packets that netem may hold, queued or in flight; further ones are
@@ -365,7 +366,10 @@ impl Impairment {
     /// jitter.
     pub fn longest_delay(&self) -> Delay {
         let jitter = self.jitter.span.as_nanos().saturating_mul(4);
-        let offset = self.spread.as_ref().map_or(Span::ZERO, Spread::above);
+        let offset = self
+            .spread
+            .as_ref()
+            .map_or(Span::ZERO, FlowDelaySpread::above);
         Delay::from_nanos(
             self.delay
                 .as_nanos()
@@ -383,7 +387,10 @@ impl Impairment {
             .chain([self])
             .map(|part| 4 * part.jitter.span.as_nanos())
             .sum();
-        let offset = self.spread.as_ref().map_or(Span::ZERO, Spread::below);
+        let offset = self
+            .spread
+            .as_ref()
+            .map_or(Span::ZERO, FlowDelaySpread::below);
         Delay::from_nanos(
             self.delay
                 .as_nanos()
@@ -495,7 +502,7 @@ mod tests {
         let text = r#"{"delay":10000000}"#;
         assert_eq!(serde_json::to_string(&ten()).unwrap(), text);
         assert_eq!(serde_json::from_str::<Impairment>(text).unwrap(), ten());
-        assert_eq!(ten().netem(), Netem::delay(Delay::from_millis(10)));
+        assert_eq!(ten().netem(), NetemOptions::delay(Delay::from_millis(10)));
         assert!(!ten().has_memory() && !ten().is_nothing() && Impairment::default().is_nothing());
     }
 
@@ -507,7 +514,7 @@ mod tests {
                 distribution: Distribution::ParetoNormal,
                 correlation: percent("25%"),
             },
-            loss: Loss::Gilbert(GilbertElliott {
+            loss: LossModel::Gilbert(GilbertElliott {
                 to_bad: percent("1%"),
                 to_good: percent("10%"),
                 bad_loss: percent("50%"),
@@ -518,7 +525,7 @@ mod tests {
                 correlation: percent("5%"),
             },
             corrupt: CorrelatedProbability::new(percent("0.1%")),
-            reorder: Some(Reorder {
+            reorder: Some(ReorderSettings {
                 share: CorrelatedProbability::new(percent("3%")),
                 gap: 5,
             }),

@@ -3,7 +3,7 @@
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
-use super::{PortRange, PortSide, Row, Selector, Service, Transport};
+use super::{PacketSelector, PortRange, PortSide, ProtocolPorts, Row, TransportProtocol};
 
 const DNS_PORT: u16 = 53;
 
@@ -21,17 +21,17 @@ pub struct IncomingPath {
 
 impl IncomingPath {
     /// Returns a selector of `service` for each address of the machine.
-    pub(super) fn selectors(&self, service: Service) -> impl Iterator<Item = Selector> {
+    pub(super) fn selectors(&self, service: ProtocolPorts) -> impl Iterator<Item = PacketSelector> {
         self.senders
             .iter()
-            .map(move |&prefix| Selector { prefix, service }.canonical())
+            .map(move |&prefix| PacketSelector { prefix, service }.canonical())
     }
 
     /// Returns the selectors of DNS queries to the machine, or of their answers. Podman resolves
     /// the names of containers there, which must work while the machine is cut off.
-    pub(super) fn name_lookups(&self, server: PortSide) -> impl Iterator<Item = Selector> {
+    pub(super) fn name_lookups(&self, server: PortSide) -> impl Iterator<Item = PacketSelector> {
         PortRange::one_sided(DNS_PORT, server)
             .into_iter()
-            .flat_map(|port| self.selectors(Service::Port(Transport::Udp, port)))
+            .flat_map(|port| self.selectors(ProtocolPorts::Port(TransportProtocol::Udp, port)))
     }
 }

@@ -6,79 +6,88 @@
 //! ```
 
 mod backend_choice;
-mod capability;
 mod capture_rules;
-mod classes;
 mod delivery_times;
 mod desired;
-mod deviation;
 mod diff;
-mod distribution;
-mod expected;
-mod filters;
-mod fragments;
+mod expected_stats;
+mod fragment_capture;
+mod htb_classes;
 mod impairment;
 mod incoming_path;
+mod jitter_distribution;
+mod kernel_capabilities;
 mod markov_chain;
+mod netem_deviation;
+mod u32_filter_layout;
 
-mod custom_table;
-mod hash_table;
-mod key;
-mod link;
-mod loss;
+mod access_link;
+mod custom_distribution;
+mod filter_pattern;
+mod flow_delay_spread;
+mod impairment_summary;
+mod kernel_object_key;
+mod kernel_state;
+mod loss_model;
 mod netem;
-mod pattern;
+mod packet_randomness;
+mod packet_selector;
+mod path_edits;
 mod queue;
-mod random;
 mod round_trip;
 mod route;
 mod row;
 mod row_change;
-mod row_edit;
-mod selector;
-mod spread;
-mod state;
 mod stream_ids;
-mod summary;
 pub mod timeline;
 mod topology;
+mod u32_hash_table;
 
+pub use access_link::{AccessLink, Downlink};
 pub use backend_choice::{choose_for, choose_with};
-pub use capability::{
-    Backend, BackendChoice, BackendChoiceError, Capabilities, Capability, CaptureKind, choose,
-};
 pub use capture_rules::{
     CaptureAction, CaptureDecision, CapturePrefix, CaptureRuleKey, PortDecisions, RuleSetId,
 };
-pub use classes::{ClassId, HtbClassParams};
-pub use custom_table::{CustomTable, TableError, Tables};
+pub use custom_distribution::{CustomQuantileTable, QuantileTableError, QuantileTables};
 pub use delivery_times::{DeliveryTimes, MAX_DELIVERIES};
 pub use desired::{ShapingError, desired};
-pub use deviation::NetemDeviation;
-pub use diff::{Operation, diff};
-pub use distribution::{Distribution, TABLE_SCALE, UnknownDistribution};
-pub use expected::{Delays, ExpectedStats, FractionRange};
-pub use filters::{MAX_IN_BUCKET, RulePriority};
-pub use hash_table::{HashField, Table};
+pub use diff::{KernelOperation, diff};
+pub use expected_stats::{DelayDistribution, ExpectedStats, FractionRange};
+pub use filter_pattern::{FilterPattern, PortBlock, PortSide, ProtocolMatch};
+pub use flow_delay_spread::{FlowDelaySpread, FlowDelaySpreadError};
+pub use htb_classes::{ClassId, HtbClassParams};
 pub use impairment::{
-    CorrelatedProbability, Impairment, ImpairmentError, ImpairmentField, Jitter, Reorder,
+    CorrelatedProbability, Impairment, ImpairmentError, ImpairmentField, Jitter, ReorderSettings,
 };
+pub use impairment_summary::beyond_delay;
 #[doc(hidden)]
 pub use incoming_path::IncomingPath;
-pub use key::{DeviceKind, Family, FilterAction, FilterKey, Key, NdpExemption};
-pub use link::{Downlink, Link};
-pub use loss::{FourState, GilbertElliott, Loss};
-pub use netem::{LossChain, Netem, NetemProbability, NetemRate, limit_at, limit_for};
-pub use pattern::{Pattern, PortBlock, PortSide, ProtocolMatch};
-pub use queue::{
-    AqmSettings, Queue, QueueDocument, QueueError, QueueLimit, QueueSettingsError, is_discipline,
+pub use jitter_distribution::{Distribution, TABLE_SCALE, UnknownDistribution};
+pub use kernel_capabilities::{
+    Backend, BackendChoice, BackendChoiceError, CapabilityStatus, CaptureKind, KernelCapabilities,
+    choose,
 };
-pub use random::{Corruption, PathRandomState};
+pub use kernel_object_key::{
+    DeviceKind, FilterAction, FilterKey, IpFamily, KernelObjectKey, NdpExemption,
+};
+pub use kernel_state::{FilterTarget, KernelObjectConfig, KernelState};
+pub use loss_model::{FourStateLoss, GilbertElliott, LossModel};
+pub use netem::{LossChain, NetemOptions, NetemProbability, NetemRate, limit_at, limit_for};
+pub use netem_deviation::NetemDeviation;
+pub use packet_randomness::{Corruption, PathRandomState};
+pub use packet_selector::{
+    PacketSelector, PortRange, Protocol, ProtocolPorts, SelectorError, TransportProtocol,
+};
+pub use queue::{
+    AqmSettings, QueueConfig, QueueDocument, QueueError, QueueLimit, QueueSettingsError,
+    is_discipline,
+};
 pub use route::{Hop, Route, in_series};
-pub use row::{LocalRules, NetworkIntent, PathIntent, PathOverride, Row, RowPath, StoredRules};
+pub use row::{
+    AgentLocalSettings, NetworkImpairments, PathImpairments, PathOverride, Row, RowPath,
+    StoredRules,
+};
 pub use row_change::RowChange;
-pub use selector::{PortRange, Protocol, Selector, SelectorError, Service, Transport};
-pub use spread::{Spread, SpreadError};
-pub use state::{Setting, State, Target};
-pub use summary::beyond_delay;
-pub use topology::{Attachment, Router, Topology};
+pub use topology::{NodeAttachment, RouteFinder, Topology};
+pub use u32_filter_layout::{MAX_IN_BUCKET, RulePriority};
+pub use u32_hash_table::{BucketAddressBits, U32HashTable};

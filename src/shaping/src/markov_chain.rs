@@ -86,12 +86,12 @@ pub(super) fn inflation(share: f64, later: impl Iterator<Item = f64>) -> f64 {
 
 /// Distribution of netem's correlated draws, each a weighted mean of the previous draw and a fresh
 /// random number.
-pub(super) struct DrawDistribution {
+pub(super) struct CorrelatedRandomDistribution {
     /// Cumulative probability at `i / CELLS`, for each index `i`.
     below: Vec<f64>,
 }
 
-impl DrawDistribution {
+impl CorrelatedRandomDistribution {
     pub(super) fn stationary(correlation: f64) -> Self {
         let mut draws = Self {
             below: (0..=CELLS).map(|cell| cell as f64 / CELLS as f64).collect(),

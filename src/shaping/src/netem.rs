@@ -1,7 +1,7 @@
-//! [`Netem`]: the options of a netem qdisc, and the queue length that a delay needs.
+//! [`NetemOptions`]: the options of a netem qdisc, and the queue length that a delay needs.
 
 use super::Distribution;
-use super::custom_table::CustomTable;
+use super::custom_distribution::CustomQuantileTable;
 use longhaul_core::units::{Delay, Rate, Span};
 
 /// Rate that a queue must sustain for the whole delay without drops: 10 Gbit/s.
@@ -23,7 +23,7 @@ const MIN_LIMIT_AT_RATE: u128 = 1_000;
 ///
 /// As in the kernel, probabilities and correlations are fractions of 2^32 − 1.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
-pub struct Netem {
+pub struct NetemOptions {
     pub delay: Delay,
     pub jitter: Span,
     /// Distribution of the jitter. The kernel does not report it, so it is stored in the
@@ -80,7 +80,7 @@ pub struct NetemRate {
     pub cell_overhead: i32,
 }
 
-impl Netem {
+impl NetemOptions {
     /// Creates a plain delay with a queue large enough for 10 Gbit/s.
     pub fn delay(delay: Delay) -> Self {
         Self {
@@ -111,7 +111,7 @@ impl Netem {
     pub fn marked(self, mark: u32) -> Self {
         let distribution = match (mark >> 19) as u16 {
             0 => Distribution::ALL[(mark & 3) as usize].clone(),
-            tag => Distribution::Own(CustomTable::from_tag(tag)),
+            tag => Distribution::Own(CustomQuantileTable::from_tag(tag)),
         };
         Self {
             distribution,

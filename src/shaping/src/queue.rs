@@ -1,4 +1,4 @@
-//! [`Queue`]: the size and the discipline of the queue in front of a rate limit.
+//! [`QueueConfig`]: the size and the discipline of the queue in front of a rate limit.
 
 mod serialized;
 mod syntax;
@@ -11,7 +11,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 
 use crate::MAX_DELIVERIES;
-use longhaul_core::units::{Span, Unit, scaled_decimal};
+use longhaul_core::units::{DeclaredUnit, Span, scaled_decimal};
 pub(crate) use serialized::SerializedQueue;
 pub use syntax::{QueueDocument, is_discipline};
 
@@ -19,7 +19,7 @@ pub use syntax::{QueueDocument, is_discipline};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "SerializedQueue", into = "SerializedQueue")]
 #[non_exhaustive]
-pub enum Queue {
+pub enum QueueConfig {
     /// First in, first out; drops only when it is full.
     TailDrop(QueueLimit),
     /// Controlled Delay, RFC 8289.
@@ -101,7 +101,7 @@ pub enum QueueError {
     Settings(QueueSettingsError),
 }
 
-impl Queue {
+impl QueueConfig {
     /// Default queue of an access link.
     pub const DEFAULT: Self = Self::time(Span::from_millis(100));
 
@@ -170,8 +170,8 @@ impl QueueLimit {
         let Some(end) = text.find(char::is_alphabetic) else {
             return text.parse().ok().map(Self::Packets);
         };
-        match Unit::from_name(&text[end..]) {
-            Some(Unit::Bytes(scale)) => scaled_decimal(text[..end].trim_end(), scale)
+        match DeclaredUnit::from_name(&text[end..]) {
+            Some(DeclaredUnit::Bytes(scale)) => scaled_decimal(text[..end].trim_end(), scale)
                 .and_then(|bytes| u64::try_from(bytes).ok())
                 .map(Self::Bytes),
             _ => text.parse().ok().map(Self::Time),
@@ -190,7 +190,7 @@ impl fmt::Display for QueueLimit {
     }
 }
 
-impl fmt::Display for Queue {
+impl fmt::Display for QueueConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::TailDrop(limit) => write!(f, "{limit}"),
@@ -199,7 +199,7 @@ impl fmt::Display for Queue {
     }
 }
 
-impl FromStr for Queue {
+impl FromStr for QueueConfig {
     type Err = QueueError;
 
     fn from_str(text: &str) -> Result<Self, QueueError> {

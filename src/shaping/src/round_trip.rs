@@ -1,7 +1,7 @@
 //! Merges both directions of a path into one impairment, for traffic that can only be captured in
 //! one direction.
 
-use super::{CorrelatedProbability, Impairment, Jitter, Loss};
+use super::{CorrelatedProbability, Impairment, Jitter, LossModel};
 use longhaul_core::units::{Delay, Probability, Span};
 
 impl Impairment {
@@ -26,7 +26,7 @@ impl Impairment {
         };
         if let Some(loss) = combined_loss(self.loss, opposite.loss) {
             both.loss = loss;
-            rest.loss = Loss::None;
+            rest.loss = LossModel::None;
         }
         if !rest.has_memory() {
             rest.seed = None;
@@ -45,13 +45,13 @@ fn combined_jitter(a: Jitter, b: Jitter) -> Jitter {
 }
 
 /// Combines two losses. Returns `None` if both are set and either is bursty.
-fn combined_loss(a: Loss, b: Loss) -> Option<Loss> {
+fn combined_loss(a: LossModel, b: LossModel) -> Option<LossModel> {
     match (a, b) {
-        (loss, Loss::None) | (Loss::None, loss) => Some(loss),
-        (Loss::Random(a), Loss::Random(b)) => {
+        (loss, LossModel::None) | (LossModel::None, loss) => Some(loss),
+        (LossModel::Random(a), LossModel::Random(b)) => {
             let [a, b] = [a, b].map(|share| u64::from(share.probability.complement().billionths()));
             let arriving = u32::try_from(a * b / u64::from(Probability::ONE.billionths())).ok()?;
-            Some(Loss::Random(CorrelatedProbability::new(
+            Some(LossModel::Random(CorrelatedProbability::new(
                 Probability::from_billionths(arriving)?.complement(),
             )))
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{CorrelatedProbability, Impairment, Jitter, Link, Loss, TABLE_SCALE};
+use crate::{AccessLink, CorrelatedProbability, Impairment, Jitter, LossModel, TABLE_SCALE};
 use longhaul_core::units::{Delay, Probability, Rate, Span};
 
 /// One direction of a link.
@@ -43,8 +43,8 @@ impl Hop {
     }
 
     /// Returns the rate and queue, if the link has a rate.
-    pub fn limit(&self) -> Option<Link> {
-        Some(Link {
+    pub fn limit(&self) -> Option<AccessLink> {
+        Some(AccessLink {
             rate: self.impairment.rate?,
             queue: self.impairment.effective_queue(),
         })
@@ -236,9 +236,9 @@ fn deviation(jitter: &Jitter) -> f64 {
 /// Returns the loss of two elements in a row. It keeps its bursts only if one of them loses
 /// nothing.
 #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // Shares are between 0 and 1.
-fn add_losses(a: Loss, b: Loss) -> Loss {
+fn add_losses(a: LossModel, b: LossModel) -> LossModel {
     match (a, b) {
-        (only, Loss::None) | (Loss::None, only) => only,
+        (only, LossModel::None) | (LossModel::None, only) => only,
         _ => {
             let [a, b] = [a, b].map(|loss| {
                 let share = Impairment::default().with_loss(loss).expected_loss();

@@ -8,14 +8,15 @@ use serde::{Deserialize, Serialize};
 
 use super::stream_ids::{self, with_own_stream};
 use super::{
-    CustomTable, Downlink, Impairment, IncomingPath, Link, Protocol, Selector, Service, Topology,
+    AccessLink, CustomQuantileTable, Downlink, Impairment, IncomingPath, PacketSelector, Protocol,
+    ProtocolPorts, Topology,
 };
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_core::units::Delay;
 use longhaul_matrix::{DelayMatrix, MatrixError};
 
+mod address_update;
 mod overrides;
-mod readdress;
 mod serialized;
 mod stored_rules;
 
@@ -27,7 +28,7 @@ pub use stored_rules::StoredRules;
 pub struct RowPath {
     /// The receiver's addresses and networks, each optionally restricted to one service.
     #[serde(alias = "prefixes")]
-    pub selectors: Vec<Selector>,
+    pub selectors: Vec<PacketSelector>,
     pub impairment: Impairment,
 }
 
@@ -39,7 +40,7 @@ pub struct RowPath {
 pub struct Row {
     pub paths: Vec<RowPath>,
     /// Packets that stay unimpaired although a less specific selector of a path matches them.
-    pub exclusions: Vec<Selector>,
+    pub exclusions: Vec<PacketSelector>,
     /// The path to this container from the machine that runs it.
     pub incoming: Option<Box<IncomingPath>>,
     /// The node's ingress link.
@@ -53,15 +54,15 @@ pub struct Row {
     /// All links of the network, from which the routes of the paths were computed.
     pub topology: Option<Arc<Topology>>,
     /// Additions by the node's agent, which are never serialized.
-    pub local: LocalRules,
+    pub local: AgentLocalSettings,
 }
 
 /// Settings that a node's agent adds to the row that it has received.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 #[non_exhaustive]
-pub struct LocalRules {
+pub struct AgentLocalSettings {
     /// Packets that take the path to the neighbour that their frame is addressed to.
-    pub by_receiver: Vec<Selector>,
+    pub by_receiver: Vec<PacketSelector>,
     /// True if the delay line keeps running without paths, as between the steps of a timeline.
     pub keeps_line: bool,
     /// True if a delay line that replaces netem runs behind netem's device, so that no packet is
@@ -73,19 +74,19 @@ impl RowPath {
     /// Creates a path for all packets to `prefixes`.
     pub fn to(prefixes: &[IpNet], impairment: Impairment) -> Self {
         Self {
-            selectors: prefixes.iter().copied().map(Selector::all).collect(),
+            selectors: prefixes.iter().copied().map(PacketSelector::all).collect(),
             impairment,
         }
     }
 }
 
-fn own_tables(paths: &[RowPath]) -> impl Iterator<Item = &CustomTable> {
+fn own_tables(paths: &[RowPath]) -> impl Iterator<Item = &CustomQuantileTable> {
     paths.iter().filter_map(|path| path.impairment.own_table())
 }
 
 impl Row {
     /// Returns the custom distributions that the row refers to.
-    pub fn own_tables(&self) -> impl Iterator<Item = &CustomTable> {
+    pub fn own_tables(&self) -> impl Iterator<Item = &CustomQuantileTable> {
         own_tables(&self.paths).chain(own_tables(&self.as_applied().paths))
     }
 
@@ -103,7 +104,7 @@ impl Row {
         from: NodeIndex,
         impairment: impl Fn(NodeIndex) -> Impairment,
     ) -> Self {
-        Self::from_intents(nodes, from, |to| PathIntent::all(impairment(to)))
+        Self::from_intents(nodes, from, |to| PathImpairments::all(impairment(to)))
     }
 
     /// Builds the row of node `from`; `intent` returns the impairments, service rules and
@@ -114,7 +115,7 @@ impl Row {
     pub fn from_intents(
         nodes: &[Node],
         from: NodeIndex,
-        intent: impl Fn(NodeIndex) -> PathIntent,
+        intent: impl Fn(NodeIndex) -> PathImpairments,
     ) -> Self {
         let mut row = Self::default();
         let mut unimpaired = Vec::new();
@@ -123,11 +124,11 @@ impl Row {
             row.seed = row.seed.or(intent.all.seed);
             let prefixes = nodes[to].prefixes();
             if intent.all.is_nothing() {
-                unimpaired.extend(selectors_for(&prefixes, Service::All));
+                unimpaired.extend(selectors_for(&prefixes, ProtocolPorts::All));
             } else {
                 row.paths.push(RowPath::to(
                     &prefixes,
-                    with_own_stream(intent.all, [from, to], (0, Service::All), nodes),
+                    with_own_stream(intent.all, [from, to], (0, ProtocolPorts::All), nodes),
                 ));
             }
             for ((service, impairment), number) in intent.services.into_iter().zip(1..) {
@@ -170,11 +171,11 @@ impl Row {
     /// Adds exclusions for the `protected` traffic to other nodes, except for selectors that the
     /// row already has. A row without paths is unchanged.
     #[must_use]
-    pub fn protecting(mut self, protected: &[Vec<Selector>], from: NodeIndex) -> Self {
+    pub fn protecting(mut self, protected: &[Vec<PacketSelector>], from: NodeIndex) -> Self {
         if self.paths.is_empty() {
             return self;
         }
-        let ruled: BTreeSet<Selector> = self
+        let ruled: BTreeSet<PacketSelector> = self
             .paths
             .iter()
             .flat_map(|path| &path.selectors)
@@ -195,8 +196,8 @@ impl Row {
     /// Returns the impairment of ICMP packets to `address`.
     pub fn pings_to(&self, address: std::net::IpAddr) -> Impairment {
         let prefix = IpNet::from(address);
-        let ranked = [Service::Protocol(Protocol::Icmp), Service::All]
-            .map(|service| Selector { prefix, service });
+        let ranked = [ProtocolPorts::Protocol(Protocol::Icmp), ProtocolPorts::All]
+            .map(|service| PacketSelector { prefix, service });
         for selector in ranked {
             if contains_canonical(&self.exclusions, &selector) {
                 return Impairment::default();
@@ -219,7 +220,7 @@ impl Row {
             .iter()
             .flat_map(|path| &path.selectors)
             .any(|selector| {
-                selector.canonical().prefix == prefix && selector.service != Service::All
+                selector.canonical().prefix == prefix && selector.service != ProtocolPorts::All
             })
     }
 
@@ -235,7 +236,7 @@ impl Row {
         for (from, row) in rows.iter().enumerate() {
             for path in &row.paths {
                 for selector in &path.selectors {
-                    if selector.service == Service::All
+                    if selector.service == ProtocolPorts::All
                         && let Some(to) = indices.get(&selector.prefix)
                     {
                         delays[from * n + to] = path.impairment.delay;
@@ -247,14 +248,14 @@ impl Row {
     }
 }
 
-pub(super) fn selectors_for(prefixes: &[IpNet], service: Service) -> Vec<Selector> {
+pub(super) fn selectors_for(prefixes: &[IpNet], service: ProtocolPorts) -> Vec<PacketSelector> {
     prefixes
         .iter()
-        .map(|&prefix| Selector { prefix, service })
+        .map(|&prefix| PacketSelector { prefix, service })
         .collect()
 }
 
-fn contains_canonical(selectors: &[Selector], wanted: &Selector) -> bool {
+fn contains_canonical(selectors: &[PacketSelector], wanted: &PacketSelector) -> bool {
     selectors
         .iter()
         .any(|selector| selector.canonical() == *wanted)
@@ -272,15 +273,15 @@ impl FromIterator<RowPath> for Row {
 
 /// Impairments of one path: the default, per-service overrides, and exceptions.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct PathIntent {
+pub struct PathImpairments {
     /// Impairment of packets without a service rule.
     pub all: Impairment,
-    pub services: Vec<(Service, Impairment)>,
+    pub services: Vec<(ProtocolPorts, Impairment)>,
     /// Services that stay unimpaired.
-    pub except: Vec<Service>,
+    pub except: Vec<ProtocolPorts>,
 }
 
-impl PathIntent {
+impl PathImpairments {
     pub fn all(all: Impairment) -> Self {
         Self {
             all,
@@ -295,11 +296,11 @@ impl PathIntent {
 
     /// Adds a separate entry for a service, starting from the impairment of the narrowest service
     /// that covers it.
-    pub fn set_apart(&mut self, new: Service) {
-        if new == Service::All || self.services.iter().any(|(service, _)| *service == new) {
+    pub fn set_apart(&mut self, new: ProtocolPorts) {
+        if new == ProtocolPorts::All || self.services.iter().any(|(service, _)| *service == new) {
             return;
         }
-        let mut wider = (Service::All, self.all.clone());
+        let mut wider = (ProtocolPorts::All, self.all.clone());
         for (service, impairment) in &self.services {
             if service.covers(&new) && wider.0.covers(service) {
                 wider = (*service, impairment.clone());
@@ -310,7 +311,7 @@ impl PathIntent {
     }
 
     pub fn pings(&self) -> Impairment {
-        let ping = Service::Protocol(Protocol::Icmp);
+        let ping = ProtocolPorts::Protocol(Protocol::Icmp);
         if self.except.contains(&ping) {
             return Impairment::default();
         }
@@ -323,23 +324,26 @@ impl PathIntent {
 
 /// Impairments of all paths between a set of nodes, and the IP networks reached through each node.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct NetworkIntent {
-    pub paths: Vec<PathIntent>,
+pub struct NetworkImpairments {
+    pub paths: Vec<PathImpairments>,
     pub networks: BTreeMap<NodeIndex, Vec<IpNet>>,
     /// Downlink of each node that has one.
-    pub downlinks: BTreeMap<NodeIndex, Link>,
+    pub downlinks: BTreeMap<NodeIndex, AccessLink>,
     /// The links that the paths' routes cross.
     pub topology: Option<Arc<Topology>>,
 }
 
-impl NetworkIntent {
+impl NetworkImpairments {
     /// Returns `true` if there are only per-path impairments: no service rules, exceptions, node
     /// networks, downlinks or links.
     pub fn is_plain(&self) -> bool {
         self.networks.is_empty()
             && self.downlinks.is_empty()
             && self.topology.is_none()
-            && !self.paths.iter().any(PathIntent::has_rules_for_services)
+            && !self
+                .paths
+                .iter()
+                .any(PathImpairments::has_rules_for_services)
     }
 
     pub fn nodes(&self, nodes: &[Node]) -> Vec<Node> {
@@ -380,7 +384,7 @@ mod tests {
     use std::collections::HashSet;
 
     use super::*;
-    use crate::{CorrelatedProbability, Loss};
+    use crate::{CorrelatedProbability, LossModel};
 
     fn nodes(count: usize) -> Vec<Node> {
         (1..=count)
@@ -393,13 +397,13 @@ mod tests {
             .collect()
     }
 
-    fn selectors(texts: &[&str]) -> Vec<Selector> {
+    fn selectors(texts: &[&str]) -> Vec<PacketSelector> {
         texts.iter().map(|text| text.parse().unwrap()).collect()
     }
 
     fn lossy() -> Impairment {
         Impairment {
-            loss: Loss::Random(CorrelatedProbability::new("1%".parse().unwrap())),
+            loss: LossModel::Random(CorrelatedProbability::new("1%".parse().unwrap())),
             ..Impairment::default()
         }
     }
@@ -422,7 +426,7 @@ mod tests {
             rules: None,
             topology: None,
             seed: None,
-            local: crate::LocalRules::default(),
+            local: crate::AgentLocalSettings::default(),
             paths: vec![
                 delayed_path(&["10.0.0.2", "fd00::2"], 2),
                 delayed_path(&["10.0.0.3", "fd00::3"], 3),
@@ -436,7 +440,7 @@ mod tests {
             rules: None,
             topology: None,
             seed: None,
-            local: crate::LocalRules::default(),
+            local: crate::AgentLocalSettings::default(),
             paths: vec![
                 delayed_path(&["10.0.0.3", "fd00::2"], 2),
                 delayed_path(&["10.0.0.2"], 3),
@@ -499,9 +503,9 @@ mod tests {
         };
         let services =
             (1..=40).map(|port| (format!("tcp:{port}").parse().unwrap(), seeded.clone()));
-        let intent = PathIntent {
+        let intent = PathImpairments {
             services: services.collect(),
-            ..PathIntent::all(seeded)
+            ..PathImpairments::all(seeded)
         };
         let row = Row::from_intents(&nodes(4), 0, |_| intent.clone());
         let impairments = row.paths.iter().map(|path| path.impairment.clone());
@@ -514,13 +518,13 @@ mod tests {
     fn streams_stay_distinct_with_many_nodes_and_services() {
         let nodes = nodes(200);
         let services = (1..=1_000).map(|port| (format!("tcp:{port}").parse().unwrap(), lossy()));
-        let intent = PathIntent {
+        let intent = PathImpairments {
             services: services.collect(),
-            ..PathIntent::default()
+            ..PathImpairments::default()
         };
         let built = Row::from_intents(&nodes, 0, |to| match to {
             1 => intent.clone(),
-            _ => PathIntent::all(lossy()),
+            _ => PathImpairments::all(lossy()),
         });
         let mut edited = Row::from_paths(&nodes, 0, |_| lossy());
         edited.set_to_node(&nodes, (0, 1), &intent);
@@ -537,9 +541,9 @@ mod tests {
     #[test]
     fn added_service_does_not_share_stream_with_existing_one() {
         let nodes = nodes(2);
-        let intent = PathIntent {
+        let intent = PathImpairments {
             services: vec![("tcp:443".parse().unwrap(), lossy())],
-            ..PathIntent::default()
+            ..PathImpairments::default()
         };
         let mut row = Row::from_intents(&nodes, 0, |_| intent.clone());
         let mut intent = row.to_node(&nodes[1]);
@@ -556,9 +560,9 @@ mod tests {
     #[test]
     fn service_rules_yield_paths_and_exclusions() {
         let slow = Impairment::delay(Delay::from_millis(5));
-        let [web, ssh, dns, icmp] =
-            ["tcp:443", "tcp:22", "udp:53", "icmp"].map(|text| text.parse::<Service>().unwrap());
-        let intent = PathIntent {
+        let [web, ssh, dns, icmp] = ["tcp:443", "tcp:22", "udp:53", "icmp"]
+            .map(|text| text.parse::<ProtocolPorts>().unwrap());
+        let intent = PathImpairments {
             all: slow.clone(),
             services: vec![(web, lossy()), (dns, Impairment::default())],
             except: vec![ssh],
@@ -580,7 +584,7 @@ mod tests {
         assert_eq!(row.exclusions, selectors(&exclusions));
         assert_eq!(intent.pings(), slow);
         assert_eq!(row.pings_to("10.0.0.2".parse().unwrap()), slow);
-        let pings = PathIntent {
+        let pings = PathImpairments {
             except: vec![icmp],
             ..intent
         };
@@ -590,7 +594,7 @@ mod tests {
     }
     #[test]
     fn custom_tables_serialize_once() {
-        let table = crate::CustomTable::new("travel", (0..64).collect()).unwrap();
+        let table = crate::CustomQuantileTable::new("travel", (0..64).collect()).unwrap();
         let jitter = crate::Jitter {
             span: longhaul_core::units::Span::from_millis(1),
             distribution: crate::Distribution::Own(table),

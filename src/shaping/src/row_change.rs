@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Impairment, Row, RowPath, Selector};
+use super::{Impairment, PacketSelector, Row, RowPath};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -15,7 +15,7 @@ pub enum RowChange {
     Paths(Row),
 }
 
-fn by_selectors(row: &Row) -> BTreeMap<&[Selector], &RowPath> {
+fn by_selectors(row: &Row) -> BTreeMap<&[PacketSelector], &RowPath> {
     row.paths
         .iter()
         .map(|path| (&path.selectors[..], path))

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Impairment, RowPath, Service};
+use super::{Impairment, ProtocolPorts, RowPath};
 use longhaul_core::random::fnv1a;
 use longhaul_core::topology::{Node, NodeIndex};
 
@@ -12,7 +12,7 @@ use longhaul_core::topology::{Node, NodeIndex};
 pub(super) fn with_own_stream(
     impairment: Impairment,
     [from, to]: [NodeIndex; 2],
-    (index, service): (u64, Service),
+    (index, service): (u64, ProtocolPorts),
     nodes: &[Node],
 ) -> Impairment {
     if !impairment.has_memory() {

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::stream_ids::named_seed;
-use crate::{Hop, PathIntent, Route};
-use longhaul_core::routing::{Metric, RoutingEdge, RoutingGraph};
+use crate::{Hop, PathImpairments, Route};
+use longhaul_core::routing::{RoutingEdge, RoutingGraph, RoutingMetric};
 use longhaul_core::topology::{Node, NodeIndex, NodeName};
 use longhaul_core::units::Span;
 
@@ -17,8 +17,8 @@ pub struct Topology {
     /// The directions of all links, in the order of the file.
     pub hops: Vec<Arc<Hop>>,
     /// All nodes of the network, in order.
-    pub nodes: Arc<[Attachment]>,
-    pub metric: Metric,
+    pub nodes: Arc<[NodeAttachment]>,
+    pub metric: RoutingMetric,
     /// Time from a failure or repair until the routes change.
     pub convergence: Span,
     /// True if the links come from the file of another tool.
@@ -29,7 +29,7 @@ pub struct Topology {
 
 /// The place of a node in a topology.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Attachment {
+pub struct NodeAttachment {
     pub node: NodeName,
     /// The end of links that the node is or belongs to. Without one, its paths cross no link.
     pub end: Option<String>,
@@ -76,7 +76,7 @@ impl Topology {
     /// Returns the topology for other nodes, each with the index of the node whose place it takes.
     #[must_use]
     pub fn for_nodes(&self, nodes: impl IntoIterator<Item = (NodeName, NodeIndex)>) -> Self {
-        let nodes = nodes.into_iter().map(|(node, old)| Attachment {
+        let nodes = nodes.into_iter().map(|(node, old)| NodeAttachment {
             node,
             end: self.nodes.get(old).and_then(|old| old.end.clone()),
         });
@@ -95,7 +95,7 @@ impl Topology {
         Arc::new(self.for_nodes(names.cloned().zip(0..)))
     }
 
-    pub fn router(&self) -> Router<'_> {
+    pub fn router(&self) -> RouteFinder<'_> {
         let mut vertices: HashMap<&str, usize> = HashMap::new();
         let ends = self.hops.iter().flat_map(|hop| [&hop.from, &hop.to]);
         for end in ends.chain(self.nodes.iter().flat_map(|node| &node.end)) {
@@ -108,7 +108,7 @@ impl Topology {
             to: vertices[hop.to.as_str()],
             delay: hop.impairment.delay,
         });
-        Router {
+        RouteFinder {
             graph: RoutingGraph::new(vertices.len(), edges.collect(), self.metric),
             usable,
             homes: (self.nodes.iter())
@@ -122,7 +122,7 @@ impl Topology {
 
 /// Computes the routes of a [`Topology`].
 #[derive(Debug)]
-pub struct Router<'a> {
+pub struct RouteFinder<'a> {
     graph: RoutingGraph,
     /// The hop of each edge.
     usable: Vec<&'a Arc<Hop>>,
@@ -132,7 +132,7 @@ pub struct Router<'a> {
     is_imported: bool,
 }
 
-impl Router<'_> {
+impl RouteFinder<'_> {
     /// Returns the route from a node to each node, or `None` where a path crosses no link.
     pub fn routes(&self, from: NodeIndex) -> Vec<Option<Route>> {
         let Some(root) = self.homes[from] else {
@@ -155,7 +155,7 @@ impl Router<'_> {
     }
 }
 
-impl PathIntent {
+impl PathImpairments {
     /// Replaces the route of the path and of its services.
     #[must_use]
     pub fn rerouted(self, route: Option<&Route>) -> Self {

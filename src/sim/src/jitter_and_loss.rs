@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use longhaul_core::topology::NodeIndex;
 use longhaul_shaping::{
-    CorrelatedProbability, Impairment, ImpairmentField, Netem, PathRandomState, Reorder,
+    CorrelatedProbability, Impairment, ImpairmentField, NetemOptions, PathRandomState,
+    ReorderSettings,
 };
 
 use super::RandomStreams;
@@ -14,7 +15,7 @@ use super::RandomStreams;
 #[derive(Debug, Clone, Default)]
 pub struct JitterAndLoss {
     nodes: usize,
-    kinds: Vec<Netem>,
+    kinds: Vec<NetemOptions>,
     /// For each path, its index into `kinds`, or `None` if it has no jitter or loss.
     paths: Vec<Option<usize>>,
     streams: Option<RandomStreams>,
@@ -138,7 +139,7 @@ impl JitterAndLoss {
             (
                 impairment
                     .reorder
-                    .is_some_and(|Reorder { gap, .. }| gap > 0),
+                    .is_some_and(|ReorderSettings { gap, .. }| gap > 0),
                 ImpairmentField::Reorder,
             ),
         ]
@@ -161,7 +162,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use longhaul_core::units::{Delay, Probability, Span};
-    use longhaul_shaping::{Distribution, Jitter, Loss};
+    use longhaul_shaping::{Distribution, Jitter, LossModel};
 
     fn jittery() -> Impairment {
         let jitter = Jitter {
@@ -169,7 +170,7 @@ mod tests {
             distribution: Distribution::Normal,
             ..Jitter::default()
         };
-        let loss = Loss::Random(CorrelatedProbability::new(
+        let loss = LossModel::Random(CorrelatedProbability::new(
             "10%".parse::<Probability>().unwrap(),
         ));
         Impairment::delay(Delay::from_millis(10))
@@ -248,7 +249,7 @@ mod tests {
     fn unsupported_impairments_are_reported() {
         assert_eq!(JitterAndLoss::beyond(&jittery()), None);
         let share = CorrelatedProbability::new("1%".parse().unwrap());
-        let reorder = Some(Reorder { share, gap: 1 });
+        let reorder = Some(ReorderSettings { share, gap: 1 });
         for (asked, aspect) in [
             (
                 jittery().with_rate(Some("1mbit".parse().unwrap())),

@@ -3,18 +3,18 @@
 //! - [`EventQueue`]: events in time order; simultaneous ones in the order of scheduling.
 //! - [`RandomStreams`]: an independent random stream per component, so that an extra draw in one does
 //!   not affect the others.
-//! - [`FifoServer`], [`ProcessorSharing`]: server models.
-//! - [`Network`]: packet delays from a matrix, with jitter and loss from [`JitterAndLoss`].
+//! - [`FifoServer`], [`ProcessorSharingServer`]: server models.
+//! - [`SimulatedNetwork`]: packet delays from a matrix, with jitter and loss from [`JitterAndLoss`].
 
 mod event_queue;
-mod fifo;
+mod fifo_server;
 mod jitter_and_loss;
 mod network;
 mod processor_sharing;
 
 pub use event_queue::EventQueue;
-pub use fifo::FifoServer;
+pub use fifo_server::FifoServer;
 pub use jitter_and_loss::JitterAndLoss;
 pub use longhaul_core::random::{RandomStreams, unit_interval};
-pub use network::{Network, SendOutcome};
-pub use processor_sharing::ProcessorSharing;
+pub use network::{SendOutcome, SimulatedNetwork};
+pub use processor_sharing::ProcessorSharingServer;

@@ -19,7 +19,7 @@ const PROBES: usize = 5;
 
 /// Delays between nodes, including from each node to itself.
 #[derive(Debug, Clone)]
-pub struct Network {
+pub struct SimulatedNetwork {
     nodes: usize,
     delays: Vec<Delay>,
     /// Precomputed round-trip times, so that a load balancer that scans all instances reads
@@ -39,7 +39,7 @@ pub enum SendOutcome {
     Cut,
 }
 
-impl Network {
+impl SimulatedNetwork {
     /// Creates a network with the delays of `matrix`. `local` is the round trip within a node.
     pub fn new(matrix: &DelayMatrix, local: Rtt) -> Self {
         let nodes = matrix.len();
@@ -180,11 +180,11 @@ mod tests {
     use super::*;
     use crate::RandomStreams;
     use longhaul_formats::{ReadOptions, parse};
-    use longhaul_shaping::{CorrelatedProbability, Impairment, Jitter, Loss};
+    use longhaul_shaping::{CorrelatedProbability, Impairment, Jitter, LossModel};
 
-    fn network() -> Network {
+    fn network() -> SimulatedNetwork {
         let matrix = parse("m.csv", b"0,10\n20,0\n", ReadOptions::default()).unwrap();
-        Network::new(&matrix, Rtt::from_micros(500))
+        SimulatedNetwork::new(&matrix, Rtt::from_micros(500))
     }
 
     #[test]
@@ -235,8 +235,8 @@ mod tests {
         assert_eq!(network.retransmit_after(0, 1, 200), MAX_RETRANSMIT_TIMEOUT);
     }
 
-    fn random_loss(percent: &str) -> Loss {
-        Loss::Random(CorrelatedProbability::new(percent.parse().unwrap()))
+    fn random_loss(percent: &str) -> LossModel {
+        LossModel::Random(CorrelatedProbability::new(percent.parse().unwrap()))
     }
 
     #[test]
@@ -247,7 +247,7 @@ mod tests {
         };
         let path = move |from: NodeIndex, _: NodeIndex| {
             let loss = if from == 0 {
-                Loss::None
+                LossModel::None
             } else {
                 random_loss("100%")
             };

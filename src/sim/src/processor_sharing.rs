@@ -10,7 +10,7 @@ use longhaul_core::units::{Moment, Span};
 /// when the counter has grown by its work since its arrival. The unit is 2^-16 ns, which keeps
 /// rounding errors far below a nanosecond.
 #[derive(Debug, Clone)]
-pub struct ProcessorSharing {
+pub struct ProcessorSharingServer {
     cores: u64,
     /// Total service that a job would have received if it had been present from the start.
     attained: u128,
@@ -24,7 +24,7 @@ pub struct ProcessorSharing {
 /// Fixed-point scale of the attained-service counter: units per nanosecond of work.
 const PARTS: u128 = 1 << 16;
 
-impl ProcessorSharing {
+impl ProcessorSharingServer {
     /// Creates an idle server with at least one core.
     pub fn new(cores: usize) -> Self {
         Self {
@@ -107,7 +107,7 @@ mod tests {
     #[test]
     fn jobs_share_the_cores_evenly() {
         let ms = Moment::from_millis;
-        let mut server = ProcessorSharing::new(1);
+        let mut server = ProcessorSharingServer::new(1);
         server.take(ms(0), 1, Span::from_millis(10));
         assert_eq!(server.next(), Some(ms(10)));
         // From 4 ms both share the core. The first has 6 ms left and ends at 16 ms; the second then
@@ -124,7 +124,7 @@ mod tests {
     #[test]
     fn jobs_with_own_core_run_at_full_speed() {
         let ms = Moment::from_millis;
-        let mut server = ProcessorSharing::new(2);
+        let mut server = ProcessorSharingServer::new(2);
         server.take(ms(0), 1, Span::from_millis(10));
         server.take(ms(0), 2, Span::from_millis(10));
         assert_eq!(server.done(ms(10)), [1, 2]);

@@ -2,15 +2,16 @@
 
 use super::TcError;
 use longhaul_shaping::{
-    Backend, Capabilities, Key, Operation, Row, Setting, ShapingError, State, desired, diff,
+    Backend, KernelCapabilities, KernelObjectConfig, KernelObjectKey, KernelOperation, KernelState,
+    Row, ShapingError, desired, diff,
 };
 
 /// Access to a node's traffic control state: a real kernel or a fake.
 pub trait TrafficControl {
-    fn current(&mut self) -> Result<State, TcError>;
+    fn current(&mut self) -> Result<KernelState, TcError>;
 
     /// Executes the operations in order. After an error, any subset of them may have taken effect.
-    fn execute(&mut self, operations: &[Operation]) -> Result<(), TcError>;
+    fn execute(&mut self, operations: &[KernelOperation]) -> Result<(), TcError>;
 
     /// Reads the kernel state for the next [`execute`](Self::execute) in advance, so that it only
     /// has to write.
@@ -43,7 +44,7 @@ pub enum ApplyError {
 
 /// Moves `tc` to `wanted` with the fewest operations. On failure the previous state is restored,
 /// unless the error says otherwise.
-pub fn apply(tc: &mut dyn TrafficControl, wanted: &State) -> Result<ApplyReport, ApplyError> {
+pub fn apply(tc: &mut dyn TrafficControl, wanted: &KernelState) -> Result<ApplyReport, ApplyError> {
     let before = tc.current().map_err(ApplyError::Read)?;
     transition(tc, &before, wanted)
 }
@@ -53,7 +54,7 @@ pub fn impair(
     tc: &mut dyn TrafficControl,
     row: &Row,
     backend: Backend,
-    abilities: &Capabilities,
+    abilities: &KernelCapabilities,
 ) -> Result<ApplyReport, ApplyError> {
     let before = tc.current().map_err(ApplyError::Read)?;
     let wanted = desired(row, backend, abilities, &before)?;
@@ -68,8 +69,8 @@ pub fn prepare_device(
     tc: &mut dyn TrafficControl,
     row: &Row,
     backend: Backend,
-    abilities: &Capabilities,
-) -> Result<State, ApplyError> {
+    abilities: &KernelCapabilities,
+) -> Result<KernelState, ApplyError> {
     let before = tc.current().map_err(ApplyError::Read)?;
     if !before.is_empty() {
         return Ok(before);
@@ -77,9 +78,9 @@ pub fn prepare_device(
     let wanted = desired(row, backend, abilities, &before)?;
     // The `clsact` qdisc is deferred too: it is quick to add, may belong to another program, and is
     // only recognised as longhaul's once longhaul's rules are attached to it.
-    let passive: State = wanted
+    let passive: KernelState = wanted
         .iter()
-        .filter(|(key, _)| !key.takes_packets() && **key != Key::Clsact)
+        .filter(|(key, _)| !key.takes_packets() && **key != KernelObjectKey::Clsact)
         .map(|(key, setting)| (*key, setting.clone()))
         .collect();
     transition(tc, &before, &passive).map(|_| passive)
@@ -88,9 +89,9 @@ pub fn prepare_device(
 /// The precomputed kernel operations that apply a node's impairments, ready to be executed.
 #[derive(Debug, Clone)]
 pub struct PreparedChange {
-    before: State,
-    wanted: State,
-    operations: Vec<Operation>,
+    before: KernelState,
+    wanted: KernelState,
+    operations: Vec<KernelOperation>,
 }
 
 /// Reads the current state and computes the operations for `row`, leaving only the writes for
@@ -99,7 +100,7 @@ pub fn prepare(
     tc: &mut dyn TrafficControl,
     row: &Row,
     backend: Backend,
-    abilities: &Capabilities,
+    abilities: &KernelCapabilities,
 ) -> Result<PreparedChange, ApplyError> {
     let before = tc.current().map_err(ApplyError::Read)?;
     let wanted = desired(row, backend, abilities, &before)?;
@@ -137,13 +138,13 @@ impl PreparedChange {
 }
 
 pub fn clear(tc: &mut dyn TrafficControl) -> Result<ApplyReport, ApplyError> {
-    apply(tc, &State::default())
+    apply(tc, &KernelState::default())
 }
 
 fn transition(
     tc: &mut dyn TrafficControl,
-    before: &State,
-    wanted: &State,
+    before: &KernelState,
+    wanted: &KernelState,
 ) -> Result<ApplyReport, ApplyError> {
     let operations = diff(before, wanted);
     let applied = ApplyReport {
@@ -160,7 +161,7 @@ fn transition(
 }
 
 /// Restores `before` after a failure, and returns the error to report.
-fn roll_back(tc: &mut dyn TrafficControl, before: &State, cause: TcError) -> ApplyError {
+fn roll_back(tc: &mut dyn TrafficControl, before: &KernelState, cause: TcError) -> ApplyError {
     let undo = tc.current().and_then(|now| match diff(&now, before) {
         operations if operations.is_empty() => Ok(()),
         operations => execute_and_verify(tc, &operations, before, &mut || ()),
@@ -176,8 +177,8 @@ fn roll_back(tc: &mut dyn TrafficControl, before: &State, cause: TcError) -> App
 
 fn execute_and_verify(
     tc: &mut dyn TrafficControl,
-    operations: &[Operation],
-    wanted: &State,
+    operations: &[KernelOperation],
+    wanted: &KernelState,
     written: &mut dyn FnMut(),
 ) -> Result<(), TcError> {
     tc.execute(operations)?;
@@ -195,12 +196,12 @@ fn execute_and_verify(
 
 /// Describes a kernel setting in the vocabulary of impairment files. Returns `None` for kernel
 /// details that have no equivalent there.
-fn describe(setting: Option<&Setting>) -> Option<String> {
+fn describe(setting: Option<&KernelObjectConfig>) -> Option<String> {
     match setting {
         None => Some("absent".to_owned()),
-        Some(Setting::Present) => Some("present".to_owned()),
-        Some(Setting::Line(impairment)) => Some(impairment.to_string()),
-        Some(Setting::Downlink(link)) => Some(link.to_string()),
+        Some(KernelObjectConfig::Present) => Some("present".to_owned()),
+        Some(KernelObjectConfig::Line(impairment)) => Some(impairment.to_string()),
+        Some(KernelObjectConfig::Downlink(link)) => Some(link.to_string()),
         Some(_) => None,
     }
 }
@@ -220,7 +221,7 @@ mod tests {
             Impairment::delay(Delay::from_millis(10)),
         );
         let row = Row::from_iter([path]);
-        let abilities = Capabilities::all();
+        let abilities = KernelCapabilities::all();
         for backend in [Backend::Netem, Backend::Userspace] {
             let mut tc = FakeTc::default();
             let passive = prepare_device(&mut tc, &row, backend, &abilities).unwrap();
@@ -233,12 +234,12 @@ mod tests {
                 left.operations
                     .iter()
                     .all(|operation| operation.key().takes_packets()
-                        || *operation.key() == Key::Clsact),
+                        || *operation.key() == KernelObjectKey::Clsact),
                 "{:?}",
                 left.operations
             );
             left.carry_out(&mut tc, &mut || ()).unwrap();
-            let expected = desired(&row, backend, &abilities, &State::default()).unwrap();
+            let expected = desired(&row, backend, &abilities, &KernelState::default()).unwrap();
             assert_eq!(tc.current().unwrap(), expected);
             let found = prepare_device(&mut tc, &Row::default(), backend, &abilities).unwrap();
             assert_eq!(found, tc.current().unwrap());
@@ -247,7 +248,7 @@ mod tests {
 
     #[test]
     fn describes_downlink() {
-        let link = Setting::Downlink(longhaul_shaping::Link {
+        let link = KernelObjectConfig::Downlink(longhaul_shaping::AccessLink {
             rate: "1mbit".parse().unwrap(),
             queue: "pie".parse().unwrap(),
         });

@@ -3,7 +3,7 @@
 use super::BpfError;
 use crate::netlink::NetlinkError;
 use longhaul_line::LineError;
-use longhaul_shaping::{Key, Operation};
+use longhaul_shaping::{KernelObjectKey, KernelOperation};
 
 #[derive(Debug, thiserror::Error)]
 pub enum TcError {
@@ -40,12 +40,15 @@ pub enum TcError {
     #[error(
         "cannot {operation}: the object does not exist, or it depends on {missing}, which is missing"
     )]
-    Missing { operation: String, missing: Key },
+    Missing {
+        operation: String,
+        missing: KernelObjectKey,
+    },
     #[error("cannot {operation}: {why}")]
     Conflict { operation: String, why: String },
     #[error("after the change was applied, {key} is {found} instead of {wanted}")]
     Differs {
-        key: Key,
+        key: KernelObjectKey,
         found: String,
         wanted: String,
     },
@@ -57,12 +60,12 @@ impl TcError {
         Self::NoInterface { interface }
     }
 
-    pub(super) fn missing(operation: &Operation, missing: Key) -> Self {
+    pub(super) fn missing(operation: &KernelOperation, missing: KernelObjectKey) -> Self {
         let operation = operation.to_string();
         Self::Missing { operation, missing }
     }
 
-    pub(super) fn conflict(operation: &Operation, why: &str) -> Self {
+    pub(super) fn conflict(operation: &KernelOperation, why: &str) -> Self {
         Self::Conflict {
             operation: operation.to_string(),
             why: why.to_owned(),

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use super::{TcError, TrafficControl};
-use longhaul_shaping::{Key, Operation, Setting, State};
+use longhaul_shaping::{KernelObjectConfig, KernelObjectKey, KernelOperation, KernelState};
 
 #[derive(Debug, Default)]
 pub struct FakeTc {
-    state: State,
-    children: BTreeMap<Key, usize>,
+    state: KernelState,
+    children: BTreeMap<KernelObjectKey, usize>,
     writes: usize,
     fail_in: Option<usize>,
 }
@@ -26,7 +26,7 @@ impl FakeTc {
         self.fail_in = Some(count);
     }
 
-    fn step(&mut self, operation: &Operation) -> Result<(), TcError> {
+    fn step(&mut self, operation: &KernelOperation) -> Result<(), TcError> {
         match self.fail_in.as_mut() {
             Some(0) => {
                 self.fail_in = None;
@@ -36,24 +36,29 @@ impl FakeTc {
             None => {}
         }
         match operation {
-            Operation::Add(key, setting) => self.add(operation, *key, setting.clone()),
-            Operation::Change(key, setting) => self.change(operation, *key, setting.clone()),
-            Operation::Delete(key) => self.delete(operation, key),
+            KernelOperation::Add(key, setting) => self.add(operation, *key, setting.clone()),
+            KernelOperation::Change(key, setting) => self.change(operation, *key, setting.clone()),
+            KernelOperation::Delete(key) => self.delete(operation, key),
         }?;
         self.writes += 1;
         Ok(())
     }
 
-    fn add(&mut self, operation: &Operation, key: Key, setting: Setting) -> Result<(), TcError> {
+    fn add(
+        &mut self,
+        operation: &KernelOperation,
+        key: KernelObjectKey,
+        setting: KernelObjectConfig,
+    ) -> Result<(), TcError> {
         let parents = key.parents();
         if let Some(missing) = parents.iter().find(|parent| !self.state.contains(parent)) {
             return Err(TcError::missing(operation, *missing));
         }
-        if let Key::Device(_) = key
+        if let KernelObjectKey::Device(_) = key
             && self
                 .state
                 .iter()
-                .any(|(other, _)| matches!(other, Key::Device(_)))
+                .any(|(other, _)| matches!(other, KernelObjectKey::Device(_)))
         {
             return Err(TcError::conflict(operation, "the name is taken"));
         }
@@ -66,18 +71,27 @@ impl FakeTc {
         Ok(())
     }
 
-    fn change(&mut self, operation: &Operation, key: Key, setting: Setting) -> Result<(), TcError> {
+    fn change(
+        &mut self,
+        operation: &KernelOperation,
+        key: KernelObjectKey,
+        setting: KernelObjectConfig,
+    ) -> Result<(), TcError> {
         if !self.state.contains(&key) {
             return Err(TcError::missing(operation, key));
         }
-        if setting == Setting::Present {
+        if setting == KernelObjectConfig::Present {
             return Err(TcError::conflict(operation, "it has no settings"));
         }
         self.state.insert(key, setting);
         Ok(())
     }
 
-    fn delete(&mut self, operation: &Operation, key: &Key) -> Result<(), TcError> {
+    fn delete(
+        &mut self,
+        operation: &KernelOperation,
+        key: &KernelObjectKey,
+    ) -> Result<(), TcError> {
         if self.children.get(key).is_some_and(|count| *count > 0) {
             return Err(TcError::conflict(operation, "other objects depend on it"));
         }
@@ -94,11 +108,11 @@ impl FakeTc {
 }
 
 impl TrafficControl for FakeTc {
-    fn current(&mut self) -> Result<State, TcError> {
+    fn current(&mut self) -> Result<KernelState, TcError> {
         Ok(self.state.clone())
     }
 
-    fn execute(&mut self, operations: &[Operation]) -> Result<(), TcError> {
+    fn execute(&mut self, operations: &[KernelOperation]) -> Result<(), TcError> {
         operations
             .iter()
             .try_for_each(|operation| self.step(operation))

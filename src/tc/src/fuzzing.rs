@@ -2,7 +2,7 @@
 //!
 //! Each function parses the bytes, encodes the result again, and reports any mismatch.
 
-use super::codec::{TcObject, htb, netem, u32};
+use super::codec::{TcObject, htb, netem, u32_filter};
 use super::{kernel, netlink};
 
 pub use longhaul_line::test_hooks::frame;
@@ -41,11 +41,15 @@ pub fn u32_objects(mut bytes: &[u8]) -> Result<(), String> {
     while let Some((&[a, b, c, d, low, high], rest)) = bytes.split_first_chunk() {
         let (options, next) = rest.split_at(rest.len().min(u16::from_le_bytes([low, high]).into()));
         bytes = next;
-        let Ok(read) = u32::Options::parse(options) else {
+        let Ok(read) = u32_filter::U32Options::parse(options) else {
             continue;
         };
-        if !matches!(&read, u32::Options::Rule(rule) if rule.verdict == u32::RuleAction::Other) {
-            same(&Ok(read.clone()), &u32::Options::parse(&read.emit()))?;
+        if !matches!(&read, u32_filter::U32Options::Rule(rule) if rule.verdict == u32_filter::RuleAction::Other)
+        {
+            same(
+                &Ok(read.clone()),
+                &u32_filter::U32Options::parse(&read.emit()),
+            )?;
         }
         objects.push((core::primitive::u32::from_le_bytes([a, b, c, d]), read));
     }

@@ -34,6 +34,6 @@ pub use kernel::{
 pub use longhaul_line as line;
 
 #[cfg(test)]
-mod contract;
+mod contract_tests;
 #[cfg(test)]
-mod oracle;
+mod test_oracle;

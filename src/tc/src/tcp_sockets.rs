@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
 use nix::sys::socket::SockProtocol;
 
-use crate::netlink::raw::{self, DUMP, RawSocket, field};
+use crate::netlink::raw_socket::{self, DUMP, RawSocket, field};
 
 const LIST: u16 = 20;
 const DESTROY: u16 = 21;
@@ -54,7 +54,7 @@ impl TcpSockets {
         for _ in 0..2 {
             for socket in self.list(CONNECTED)?.into_iter().filter(&is_selected) {
                 let request =
-                    raw::message(DESTROY, 0, &query(socket.family, CONNECTED, &socket.id));
+                    raw_socket::message(DESTROY, 0, &query(socket.family, CONNECTED, &socket.id));
                 match self.0.exchange(&request) {
                     Ok(_) => _ = aborted.insert(socket.id),
                     Err(error)
@@ -69,7 +69,7 @@ impl TcpSockets {
     fn list(&self, states: u32) -> io::Result<Vec<TcpSocket>> {
         let mut sockets = Vec::new();
         for family in [IPV4, IPV6] {
-            let request = raw::message(LIST, DUMP, &query(family, states, &[0; 48]));
+            let request = raw_socket::message(LIST, DUMP, &query(family, states, &[0; 48]));
             sockets.extend(
                 self.0
                     .exchange(&request)?

@@ -1,6 +1,6 @@
 //! Applies impairments to a testbed atomically: if one node fails, all nodes are rolled back.
 
-use super::operations::{NodeFailure, OperationError};
+use super::node_operations::{NodeFailure, OperationError};
 use super::{Testbed, TestbedError};
 use longhaul_agent::protocol::{ApplyOutcome, NodeStatus, Request, Response};
 use longhaul_core::topology::Node;

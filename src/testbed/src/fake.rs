@@ -2,14 +2,14 @@
 
 use longhaul_agent::protocol::{Request, Response};
 use longhaul_core::topology::{Node, NodeIndex, NodeName};
-use longhaul_measure::Clocks;
+use longhaul_measure::NodeClocks;
 
 use crate::lab::addressing;
 use crate::{NodeResponses, Testbed, TestbedError};
 
 pub(crate) struct FakeTestbed<F> {
     nodes: Vec<Node>,
-    pub(crate) clocks: Clocks,
+    pub(crate) clocks: NodeClocks,
     answer: F,
 }
 
@@ -21,7 +21,7 @@ where
     let names: Vec<NodeName> = (1..=count).map(NodeName::numbered).collect();
     FakeTestbed {
         nodes: addressing::nodes(&names),
-        clocks: Clocks::One,
+        clocks: NodeClocks::One,
         answer,
     }
 }
@@ -41,7 +41,7 @@ where
             .collect())
     }
 
-    fn clocks(&mut self) -> Result<Clocks, TestbedError> {
+    fn clocks(&mut self) -> Result<NodeClocks, TestbedError> {
         Ok(self.clocks.clone())
     }
 }

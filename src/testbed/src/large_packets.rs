@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use super::operations::{OperationError, failure_of};
+use super::node_operations::{OperationError, failure_of};
 use super::reachability::{addresses, unspecified};
 use super::{NodeResponses, Testbed, TestbedError};
 use longhaul_agent::protocol::{Request, Response};
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Span;
-use longhaul_measure::{LargePacketReport, LargePacketRequest, SinkPorts, StreamRequest};
+use longhaul_measure::{LargePacketReport, LargePacketRequest, RateTestRequest, SinkPorts};
 
 /// Timeout per protocol and node. Only lost packets take more than a few round trips.
 const TIMEOUT: Span = Span::from_millis(10_000);
@@ -21,7 +21,7 @@ impl dyn Testbed + '_ {
         &mut self,
         ipv6: bool,
         paths: &[(NodeIndex, NodeIndex)],
-        streams: &[StreamRequest],
+        streams: &[RateTestRequest],
     ) -> Result<Vec<LargePacketReport>, OperationError> {
         let (reports, _) = self.send_large_beside(ipv6, paths, streams, |_| Vec::new())?;
         Ok(reports)
@@ -33,7 +33,7 @@ impl dyn Testbed + '_ {
         &mut self,
         ipv6: bool,
         paths: &[(NodeIndex, NodeIndex)],
-        streams: &[StreamRequest],
+        streams: &[RateTestRequest],
         others: impl FnOnce(u64) -> Vec<(NodeIndex, Request)>,
     ) -> Result<(Vec<LargePacketReport>, NodeResponses), OperationError> {
         let addresses = addresses(self.nodes(), ipv6)?;

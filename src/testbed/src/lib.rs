@@ -7,12 +7,14 @@
 
 mod apply;
 #[doc(hidden)]
+pub mod bounded_command;
+#[doc(hidden)]
 pub mod ci;
 pub mod containers;
-mod digest;
 mod error;
 #[cfg(test)]
 mod fake;
+mod file_digest;
 #[cfg(test)]
 mod fixtures;
 pub mod hosts;
@@ -20,40 +22,38 @@ pub mod inventory;
 pub mod judgement;
 pub mod lab;
 mod large_packets;
-mod measuring;
-mod operations;
+mod node_operations;
 mod parallel;
+mod path_measurement;
 #[doc(hidden)]
 pub mod port;
-#[doc(hidden)]
-pub mod process;
 mod reachability;
 mod reachable_nodes;
 mod replay;
-mod timeout;
+mod request_timeouts;
 pub mod verification;
 
 pub use apply::backends_in_words;
 pub use error::{ErrorKind, TestbedError};
-pub use measuring::{MeasureOptions, MeasurementData, MeasurementStart};
-pub use operations::{NodeFailure, OperationError};
+pub use node_operations::{NodeFailure, OperationError};
+pub use path_measurement::{MeasureOptions, MeasurementData, MeasurementStart};
 pub use reachability::Reachability;
 pub use reachable_nodes::ReachableNodes;
 pub use replay::{NodeReplayResult, ReplayAcceptance, ReplayStart};
 
 use std::time::Duration;
 
-use longhaul_agent::hold::DelayHolder;
+use longhaul_agent::hold_request::DelayHolder;
 use longhaul_agent::protocol::{Request, Response};
 use longhaul_agent::replay::now_ns;
 use longhaul_core::topology::{Node, NodeIndex};
-use longhaul_measure::Clocks;
+use longhaul_measure::NodeClocks;
 
 /// Responses in request order, with an error message for each node that did not respond.
 pub type NodeResponses = Vec<Result<Response, String>>;
 
 /// A function that blocks until a testbed has ended.
-pub type EndWaiter = Box<dyn FnOnce() + Send>;
+pub type WaitForEndFn = Box<dyn FnOnce() + Send>;
 
 /// A set of nodes between which delays can be applied and measured.
 pub trait Testbed: Send {
@@ -65,8 +65,8 @@ pub trait Testbed: Send {
 
     /// Returns the offsets between the nodes' clocks, measuring them unless all nodes share one
     /// clock.
-    fn clocks(&mut self) -> Result<Clocks, TestbedError> {
-        Ok(Clocks::One)
+    fn clocks(&mut self) -> Result<NodeClocks, TestbedError> {
+        Ok(NodeClocks::One)
     }
 
     /// Returns the controller's time in nanoseconds since the Unix epoch. It is the reference for
@@ -160,7 +160,7 @@ pub trait Testbed: Send {
 
     /// Returns a function that blocks until the testbed shuts down, or `None` for testbeds that
     /// only lose nodes individually.
-    fn end_waiter(&self) -> Result<Option<EndWaiter>, TestbedError> {
+    fn end_waiter(&self) -> Result<Option<WaitForEndFn>, TestbedError> {
         Ok(None)
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 
 use super::Testbed;
-use super::operations::OperationError;
+use super::node_operations::OperationError;
 use longhaul_core::topology::{Node, NodeIndex};
 
 /// How one node reaches another.

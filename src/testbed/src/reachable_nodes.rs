@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::operations::{NodeFailure, failure_of};
+use super::node_operations::{NodeFailure, failure_of};
 use super::{NodeResponses, Reachability, Testbed, TestbedError};
 use longhaul_agent::protocol::{Request, Response};
 use longhaul_core::topology::{Node, NodeIndex};
-use longhaul_measure::Clocks;
+use longhaul_measure::NodeClocks;
 
 /// A subset of a testbed's nodes, renumbered from zero.
 pub struct ReachableNodes<'a> {
@@ -112,12 +112,12 @@ impl Testbed for ReachableNodes<'_> {
         self.whole.ask(translated.collect())
     }
 
-    fn clocks(&mut self) -> Result<Clocks, TestbedError> {
+    fn clocks(&mut self) -> Result<NodeClocks, TestbedError> {
         Ok(match self.whole.clocks()? {
-            Clocks::One => Clocks::One,
-            Clocks::Apart(hosts) => {
+            NodeClocks::One => NodeClocks::One,
+            NodeClocks::Apart(hosts) => {
                 let hosts = self.indices.iter().map(|index| hosts[*index].clone());
-                Clocks::Apart(hosts.collect())
+                NodeClocks::Apart(hosts.collect())
             }
         })
     }

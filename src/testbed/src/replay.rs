@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use super::operations::failure_of;
+use super::node_operations::failure_of;
 use super::{OperationError, Testbed, TestbedError, nanos};
 use longhaul_agent::protocol::{ReplayRequest, ReplayState, ReplayStep, Request, Response};
 use longhaul_core::topology::NodeIndex;
-use longhaul_measure::Clocks;
-use longhaul_network::intended::{Rules, Scope};
+use longhaul_measure::NodeClocks;
+use longhaul_network::intended::{NameScope, Rules};
 use longhaul_network::timeline::Timeline;
 use longhaul_shaping::{Backend, BackendChoice, RowChange};
 
@@ -56,7 +56,7 @@ impl dyn Testbed + '_ {
     ) -> Result<Vec<ReplayAcceptance>, OperationError> {
         self.order_replay_under(
             &Rules::default(),
-            &Scope::default(),
+            &NameScope::default(),
             name,
             timeline,
             backends,
@@ -68,7 +68,7 @@ impl dyn Testbed + '_ {
     pub fn order_replay_under(
         &mut self,
         rules: &Rules,
-        scope: &Scope,
+        scope: &NameScope,
         name: &str,
         timeline: &Timeline,
         backends: &[BackendChoice],
@@ -146,7 +146,7 @@ impl dyn Testbed + '_ {
     /// answer clock requests.
     pub fn begin_replay_at(
         &mut self,
-        clocks: &Clocks,
+        clocks: &NodeClocks,
         start_realtime_ns: u64,
     ) -> Result<ReplayStart, OperationError> {
         let begun = self.try_begin_replay(clocks, start_realtime_ns);
@@ -155,7 +155,7 @@ impl dyn Testbed + '_ {
 
     fn try_begin_replay(
         &mut self,
-        clocks: &Clocks,
+        clocks: &NodeClocks,
         start_ns: u64,
     ) -> Result<ReplayStart, OperationError> {
         let nodes = 0..self.nodes().len();
@@ -223,9 +223,9 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::fake::fake;
-    use longhaul_agent::failure::RequestFailure;
     use longhaul_agent::replay::now_ns;
-    use longhaul_measure::clock::{Clock, ClockReading, HostClock};
+    use longhaul_agent::request_failure::RequestFailure;
+    use longhaul_measure::clock_offset::{ClockReading, HostClock, RemoteClock};
 
     const HOUR: u64 = 3_600_000_000_000;
 
@@ -256,13 +256,13 @@ mod tests {
         let now = now_ns();
         let hosts = [("one", 0), ("two", HOUR)].map(|(boot, ahead)| HostClock {
             boot: boot.to_owned(),
-            clock: Clock::from_readings(&[ClockReading {
+            clock: RemoteClock::from_readings(&[ClockReading {
                 asked_ns: now,
                 answered_ns: now + 10,
                 theirs_ns: now + 5 + ahead,
             }]),
         });
-        let clocks = Clocks::from_hosts(hosts.to_vec());
+        let clocks = NodeClocks::from_hosts(hosts.to_vec());
         testbed.clocks = clocks.clone();
         let testbed: &mut dyn Testbed = &mut testbed;
         let begun = match start {

@@ -84,7 +84,7 @@ fn base_environment() -> BTreeMap<String, String> {
 
 /// One invocation of longhaul in a freshly booted guest kernel.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Job {
+pub struct GuestJob {
     pub arguments: Vec<OsString>,
     /// The working directory. The host's files are visible, and changes to them stay in the guest.
     pub directory: OsString,
@@ -101,7 +101,7 @@ pub struct Job {
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct JobConfig {
-    pub(crate) job: Job,
+    pub(crate) job: GuestJob,
     pub(crate) program: OsString,
     pub(crate) settings: GuestSettings,
 }

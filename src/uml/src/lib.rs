@@ -1,7 +1,7 @@
 //! Runs commands of longhaul in virtual time.
 //!
 //! A [`UmlMachine`] boots a User-Mode Linux kernel whose clock advances only while all its threads
-//! sleep. Its init process is this executable: [`guest::main`] runs one [`Job`] and powers off.
+//! sleep. Its init process is this executable: [`guest_init::main`] runs one [`GuestJob`] and powers off.
 //!
 //! ```text
 //! host: Machine::run ── a temporary folder ── guest: init ─► longhaul …
@@ -9,19 +9,19 @@
 //!        stdout, stderr, exit.json, out/ ◄──   /run/job/out
 //! ```
 
-pub mod clocks;
-mod copy;
-mod disk;
+mod clock_watchdog;
 mod error;
-pub mod guest;
+mod folder_copy;
+mod guest_disk;
+pub mod guest_init;
 mod job;
 mod kernel;
 mod machine;
-mod watchdog;
+pub mod skewed_clocks;
 
-pub use copy::copy_tree;
-pub use disk::{Disk, DiskImage};
 pub use error::UmlError;
-pub use job::{GuestSettings, Job, OUT, WORK, is_inside};
+pub use folder_copy::copy_tree;
+pub use guest_disk::{DiskImage, GuestDisk};
+pub use job::{GuestJob, GuestSettings, OUT, WORK, is_inside};
 pub use kernel::{Kernel, can_hide_rdrand};
 pub use machine::{FinishedJob, OutputStreams, UmlMachine};

@@ -21,10 +21,10 @@ use nix::sys::statvfs::{FsFlags, statvfs};
 use nix::unistd::{AccessFlags, Pid, access};
 use tempfile::TempDir;
 
+use crate::clock_watchdog::ClockWatchdog;
 use crate::error::{UmlError, at, system};
 use crate::job::{JobConfig, JobExit, shared};
-use crate::watchdog::Watchdog;
-use crate::{GuestSettings, Job, Kernel, copy_tree, guest};
+use crate::{GuestJob, GuestSettings, Kernel, copy_tree, guest_init};
 use longhaul_core::units::Span;
 
 const TICK: Duration = Duration::from_millis(20);
@@ -103,7 +103,7 @@ impl UmlMachine {
     /// Runs a job in a new kernel, which is killed as soon as `stop` is set.
     pub fn run(
         &self,
-        job: &Job,
+        job: &GuestJob,
         streams: OutputStreams<'_>,
         stop: &AtomicBool,
     ) -> Result<FinishedJob, UmlError> {
@@ -114,7 +114,7 @@ impl UmlMachine {
     pub fn run_with(
         &self,
         settings: &GuestSettings,
-        job: &Job,
+        job: &GuestJob,
         streams: OutputStreams<'_>,
         stop: &AtomicBool,
     ) -> Result<FinishedJob, UmlError> {
@@ -218,7 +218,7 @@ impl UmlMachine {
                 "umid=guest",
             ])
             .args([
-                format!("time-travel-start={}", guest::BOOT_TIME.as_nanos()),
+                format!("time-travel-start={}", guest_init::BOOT_TIME.as_nanos()),
                 format!("mem={memory_mib}M"),
                 format!("vt.seed={seed}"),
                 format!("vt.syscall={}", syscall_cost.as_nanos()),
@@ -227,7 +227,7 @@ impl UmlMachine {
             .args([
                 quoted("init=", program)?,
                 "--".into(),
-                guest::COMMAND.into(),
+                guest_init::COMMAND.into(),
                 quoted("", shared)?,
             ])
             .env_clear()
@@ -319,7 +319,7 @@ fn supervise(
             .spawn()
             .map_err(system("cannot start the virtual-time kernel"))?,
     );
-    let mut watchdog = Watchdog::new(Pid::from_raw(kernel.0.id().cast_signed()));
+    let mut watchdog = ClockWatchdog::new(Pid::from_raw(kernel.0.id().cast_signed()));
     let mut printed = 0;
     loop {
         let status = kernel

@@ -2,10 +2,10 @@
 
 use std::net::SocketAddr;
 
-use longhaul_consensus::manager::{Input, Manager, Output, Settings};
+use longhaul_consensus::manager::{DomainManager, ManagerInput, ManagerOutput, ManagerSettings};
 use longhaul_consensus::simulated_voting::LeaderRotation;
 use longhaul_consensus::voting_rules::VotingRules;
-use longhaul_consensus::{Domains, ServiceLocations};
+use longhaul_consensus::{DomainModel, ServiceLocations};
 use longhaul_core::units::{Moment, Span};
 use longhaul_sim::{EventQueue, RandomStreams};
 
@@ -28,7 +28,7 @@ pub(crate) const DOMAINS: &[&str] = &[
 /// at most the total affinity.
 pub(crate) fn domains(bytes: &[u8]) {
     let names = ["x", "y"].map(str::to_owned);
-    match Domains::parse("d.yaml", bytes, &names) {
+    match DomainModel::parse("d.yaml", bytes, &names) {
         Err(error) => claims::message(&error),
         Ok(domains) => {
             let total: u64 = domains
@@ -50,14 +50,14 @@ enum Next {
 
 /// Three simulated managers that replicate one log.
 struct Trio {
-    managers: Vec<Manager>,
+    managers: Vec<DomainManager>,
     queue: EventQueue<Next>,
 }
 
 impl Trio {
     fn new() -> Self {
         let links = vec![vec![(1, 9)], vec![(0, 9), (2, 5)], vec![(1, 5)]];
-        let domains = Domains {
+        let domains = DomainModel {
             names: ["x", "y", "z"].map(str::to_owned).to_vec(),
             services: ["a", "b", "c"].map(str::to_owned).to_vec(),
             fixed: vec![false; 3],
@@ -75,7 +75,7 @@ impl Trio {
                 );
                 let (domains, order) = (domains.clone(), vec![0, 1, 2]);
                 let own = usize::from(own);
-                let settings = Settings {
+                let settings = ManagerSettings {
                     own,
                     domains,
                     address,
@@ -87,7 +87,7 @@ impl Trio {
                     every,
                     timeout,
                 };
-                Manager::start(
+                DomainManager::start(
                     settings,
                     &[],
                     RandomStreams::new(1).stream("manager", own as u64),
@@ -108,27 +108,29 @@ impl Trio {
         while let Some((now, next)) = self.queue.next_until(until) {
             match next {
                 Next::Wake(node) => {
-                    self.take(now, node, Input::Time);
+                    self.take(now, node, ManagerInput::Time);
                     self.queue
                         .at(self.managers[node].wake_at(), Next::Wake(node));
                 }
-                Next::Packet(from, to, bytes) => self.take(now, to, Input::Packet(from, bytes)),
-                Next::Kept(node, number) => self.take(now, node, Input::Kept(number)),
+                Next::Packet(from, to, bytes) => {
+                    self.take(now, to, ManagerInput::Packet(from, bytes))
+                }
+                Next::Kept(node, number) => self.take(now, node, ManagerInput::Kept(number)),
             }
         }
     }
 
-    fn take(&mut self, now: Moment, node: usize, input: Input) {
+    fn take(&mut self, now: Moment, node: usize, input: ManagerInput) {
         let mut outputs = Vec::new();
         self.managers[node].take(now, input, &mut outputs);
         for output in outputs {
             match output {
-                Output::Send(to, bytes) => {
+                ManagerOutput::Send(to, bytes) => {
                     self.queue
                         .at(now + Span::from_millis(1), Next::Packet(node, to, bytes));
                 }
-                Output::Keep(number, _) => self.queue.at(now, Next::Kept(node, number)),
-                Output::Event(_) | Output::Warning(_) => {}
+                ManagerOutput::Keep(number, _) => self.queue.at(now, Next::Kept(node, number)),
+                ManagerOutput::Event(_) | ManagerOutput::Warning(_) => {}
             }
         }
     }
@@ -147,7 +149,7 @@ pub(crate) fn packet(bytes: &[u8]) {
     trio.take(
         Moment::from_millis(800),
         to,
-        Input::Packet(from, packet.to_vec()),
+        ManagerInput::Packet(from, packet.to_vec()),
     );
     let refused = trio.managers[to].refused() - before;
     assert!(

@@ -2,13 +2,13 @@
 
 use std::io::Cursor;
 
-use longhaul_agent::failure::RequestFailure;
 use longhaul_agent::protocol::{
-    CancelLine, HeartbeatLine, Request, RequestLine, Response, ResponseLine,
+    CancelMessage, HeartbeatMessage, Request, RequestMessage, Response, ResponseMessage,
 };
+use longhaul_agent::request_failure::RequestFailure;
 use longhaul_agent::session::{MeasurementRunner, serve};
 use longhaul_measure::{ProbeReport, ProbeRequest};
-use longhaul_shaping::{Backend, Capabilities, State, desired};
+use longhaul_shaping::{Backend, KernelCapabilities, KernelState, desired};
 
 use crate::claims;
 use crate::idle_node::{IdleNode, SharedOutput};
@@ -54,7 +54,12 @@ fn carry_out(request: &Request) {
         return;
     };
     for backend in [Backend::Netem, Backend::Userspace] {
-        if let Err(error) = desired(row, backend, &Capabilities::all(), &State::default()) {
+        if let Err(error) = desired(
+            row,
+            backend,
+            &KernelCapabilities::all(),
+            &KernelState::default(),
+        ) {
             claims::message(&error);
         }
     }
@@ -62,11 +67,11 @@ fn carry_out(request: &Request) {
 
 /// Checks that a parsed request line survives a round trip.
 pub(crate) fn request(bytes: &[u8]) {
-    match serde_json::from_slice::<RequestLine<Request>>(bytes) {
+    match serde_json::from_slice::<RequestMessage<Request>>(bytes) {
         Err(error) => drop(error.to_string()),
         Ok(line) => {
             let text = serde_json::to_string(&line).unwrap();
-            let again: RequestLine<Request> = serde_json::from_str(&text).unwrap();
+            let again: RequestMessage<Request> = serde_json::from_str(&text).unwrap();
             assert_eq!(
                 (again.id, &again.request),
                 (line.id, &line.request),
@@ -75,11 +80,13 @@ pub(crate) fn request(bytes: &[u8]) {
             carry_out(&line.request);
         }
     }
-    if let Some(CancelLine { cancel }) = std::str::from_utf8(bytes).ok().and_then(CancelLine::read)
+    if let Some(CancelMessage { cancel }) = std::str::from_utf8(bytes)
+        .ok()
+        .and_then(CancelMessage::read)
     {
-        let line = serde_json::to_string(&CancelLine { cancel }).unwrap();
+        let line = serde_json::to_string(&CancelMessage { cancel }).unwrap();
         assert_eq!(
-            CancelLine::read(&line).map(|line| line.cancel),
+            CancelMessage::read(&line).map(|line| line.cancel),
             Some(cancel)
         );
     }
@@ -87,9 +94,9 @@ pub(crate) fn request(bytes: &[u8]) {
 
 /// Checks that a parsed response line survives a round trip.
 pub(crate) fn response(bytes: &[u8]) {
-    if let Ok(line) = serde_json::from_slice::<ResponseLine<Response>>(bytes) {
+    if let Ok(line) = serde_json::from_slice::<ResponseMessage<Response>>(bytes) {
         let text = serde_json::to_string(&line).unwrap();
-        let again: ResponseLine<Response> = serde_json::from_str(&text).unwrap();
+        let again: ResponseMessage<Response> = serde_json::from_str(&text).unwrap();
         assert_eq!(
             (again.id, again.response),
             (line.id, line.response),
@@ -124,9 +131,9 @@ pub(crate) fn whole(bytes: &[u8]) {
     let responses = output.text();
     for line in responses
         .lines()
-        .filter(|line| HeartbeatLine::read(line).is_none())
+        .filter(|line| HeartbeatMessage::read(line).is_none())
     {
-        let answer: ResponseLine<Response> = serde_json::from_str(line).unwrap();
+        let answer: ResponseMessage<Response> = serde_json::from_str(line).unwrap();
         if let Response::Failed(failure) = answer.response {
             claims::message(&failure.message);
         }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use longhaul_rescheduler::moves::client::{ProbeTarget, SavedRecommendation};
 use longhaul_rescheduler::traffic::prometheus::{ClusterSelector, Endpoint, parse_headers};
-use longhaul_rescheduler::traffic::{Queries, Traffic, WorkloadNameMap};
+use longhaul_rescheduler::traffic::{MetricSourceQueries, TrafficGraph, WorkloadNameMap};
 
 use crate::claims;
 
@@ -38,7 +38,7 @@ pub(crate) const QUERIES: &[&str] = &[
 ];
 
 pub(crate) fn edges(bytes: &[u8]) {
-    match Traffic::from_csv("edges.csv", bytes, Duration::from_secs(60)) {
+    match TrafficGraph::from_csv("edges.csv", bytes, Duration::from_secs(60)) {
         Ok(traffic) => assert!((0.0..=1.0).contains(&traffic.unassigned_share(&[]))),
         Err(error) => claims::message(&error),
     }
@@ -54,7 +54,7 @@ pub(crate) fn edges(bytes: &[u8]) {
 }
 
 pub(crate) fn queries(bytes: &[u8]) {
-    if let Err(error) = Queries::parse("queries.yaml", bytes) {
+    if let Err(error) = MetricSourceQueries::parse("queries.yaml", bytes) {
         claims::message(&error);
     }
 }

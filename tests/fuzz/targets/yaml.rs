@@ -6,7 +6,7 @@ use std::path::Path;
 use longhaul_formats::ReadOptions;
 use longhaul_network::intended::IntendedNetwork;
 use longhaul_network::timeline::parse_schedule;
-use longhaul_shaping::{Impairment, Selector};
+use longhaul_shaping::{Impairment, PacketSelector};
 use longhaul_testbed::inventory;
 
 use crate::claims;
@@ -81,7 +81,7 @@ pub(crate) fn selector(bytes: &[u8]) {
     let Ok(text) = std::str::from_utf8(bytes) else {
         return;
     };
-    match text.parse::<Selector>() {
+    match text.parse::<PacketSelector>() {
         Err(error) => claims::message(&error),
         Ok(selector) => {
             assert_eq!(selector.to_string().parse(), Ok(selector));
@@ -89,7 +89,10 @@ pub(crate) fn selector(bytes: &[u8]) {
             assert_eq!(canonical.canonical(), canonical);
             assert_eq!(canonical.to_string().parse(), Ok(canonical));
             let json = serde_json::to_string(&selector).unwrap();
-            assert_eq!(serde_json::from_str::<Selector>(&json).unwrap(), selector);
+            assert_eq!(
+                serde_json::from_str::<PacketSelector>(&json).unwrap(),
+                selector
+            );
         }
     }
 }

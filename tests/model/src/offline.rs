@@ -7,13 +7,13 @@ use std::path::Path;
 use longhaul_core::topology::Node;
 use longhaul_core::units::Span;
 use longhaul_formats::ReadOptions;
-use longhaul_line::offline::{OfflineCentralLine, OfflineLine};
+use longhaul_line::offline_delay_line::{OfflineCentralLine, OfflineDelayLine};
 use longhaul_network::intended::{
-    Change, IntendedNetwork, LinkChange, LinkState, PathChanges, PathRule, RULE_FIELDS, Rules,
-    Scope,
+    IntendedNetwork, LinkChange, LinkState, NameScope, PathChanges, PathRule, RULE_FIELDS,
+    RuleChange, Rules,
 };
 use longhaul_network::timeline::{
-    Timeline, TimelineBuilder, TraceBase, parse_schedule, parse_trace,
+    Timeline, TimelineBuilder, TraceBaseline, parse_schedule, parse_trace,
 };
 use longhaul_shaping::Row;
 
@@ -36,7 +36,7 @@ pub(crate) fn run(scenario: &Scenario, mut run: Run) -> Result<Run, String> {
     let entropy = run.frames.first().map_or(0, |frame| frame.sent.to_bits());
     let lines = scenario.order.map(|from| {
         let neighbours: Vec<_> = others(from).map(|node| addresses.0[node]).collect();
-        OfflineLine::new(mtu, entropy + from as u64, &neighbours)
+        OfflineDelayLine::new(mtu, entropy + from as u64, &neighbours)
     });
     let mut sent = BTreeMap::new();
     let mut output = Vec::new();
@@ -53,7 +53,8 @@ pub(crate) fn run(scenario: &Scenario, mut run: Run) -> Result<Run, String> {
             let frames =
                 own.map(|(index, frame)| (frame.sent, addresses.encode(&run.frames, index, false)));
             let switches = &run.nodes[from].switches;
-            let (mut own, counters) = drive(line, frames, switches, rows, OfflineLine::set_row);
+            let (mut own, counters) =
+                drive(line, frames, switches, rows, OfflineDelayLine::set_row);
             output.append(&mut own);
             sent.insert(from, counters);
         }
@@ -82,7 +83,7 @@ pub(crate) fn run(scenario: &Scenario, mut run: Run) -> Result<Run, String> {
                 addresses.encode(&run.frames, arrival.frame, arrival.marked),
             )
         });
-        let line = OfflineLine::new(mtu, entropy, &[]);
+        let line = OfflineDelayLine::new(mtu, entropy, &[]);
         let (output, counters) = drive(line, frames, &node.switches, rows, |line, now, row| {
             line.set_downlink(now, row.downlink.as_ref().map(|downlink| downlink.link));
         });
@@ -102,11 +103,11 @@ fn span(millis: f64) -> Span {
 
 /// Passes `frames` through a line, to which `configure` applies each of `rows` in turn.
 fn drive(
-    mut line: OfflineLine,
+    mut line: OfflineDelayLine,
     frames: impl Iterator<Item = (f64, Vec<u8>)>,
     switches: &[Switch],
     rows: &[Row],
-    configure: impl Fn(&mut OfflineLine, Span, &Row),
+    configure: impl Fn(&mut OfflineDelayLine, Span, &Row),
 ) -> (Vec<(Span, Vec<u8>)>, Counters) {
     let mut frames = frames.peekable();
     let mut output = Vec::new();
@@ -184,13 +185,13 @@ fn read(scenario: &Scenario, addresses: &Addresses) -> Result<(usize, Rows), Box
     }
     let base = first.to_rows(&nodes);
     let mut rows: Vec<_> = base.iter().map(|row| vec![row.clone()]).collect();
-    let scope = Scope::new(&nodes, first.regions());
+    let scope = NameScope::new(&nodes, first.regions());
     let mut current = base.clone();
     let mut rules = Rules::default();
     for arguments in &input.sets {
         let change = match &arguments[..] {
-            [] => Change::Converge(rules.converging()),
-            _ => Change::Set(set_rule(arguments)?),
+            [] => RuleChange::Converge(rules.converging()),
+            _ => RuleChange::Set(set_rule(arguments)?),
         };
         rules.record(&change, &scope, first.regions(), &base)?;
         current = rules.rows(&scope, &base);
@@ -236,7 +237,7 @@ fn timeline(input: &Input, file: &str, base: &IntendedNetwork) -> Result<Timelin
         return Ok(Timeline::from_trace_over(
             names,
             &trace,
-            &TraceBase::from_intended(base),
+            &TraceBaseline::from_intended(base),
         )?);
     }
     let mut builder = TimelineBuilder::new(names);

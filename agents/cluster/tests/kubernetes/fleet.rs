@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
-use longhaul_kubernetes::cluster::agent::run_with;
+use longhaul_kubernetes::cluster::measuring_agent::run_with;
 use longhaul_measure::{ProbeReport, ProbeRequest, SentProbe};
 use nix::sched::{CloneFlags, setns};
 use serde_json::{Value, json};

@@ -5,7 +5,7 @@
 //! effect without a `cpuidle` driver, which most guests lack. A separate process therefore spins on
 //! each CPU, at the lowest priority.
 
-mod detection;
+mod keep_awake_decision;
 mod spinner;
 
 use std::io;
@@ -22,9 +22,13 @@ use nix::sys::socket::{
 use nix::sys::wait::waitpid;
 use nix::unistd::{Pid, setsid};
 
-pub use self::detection::{InvalidKeepAwakeValue, VARIABLE, has_quota, is_wanted, setting};
+pub use self::keep_awake_decision::{
+    InvalidKeepAwakeValue, VARIABLE, has_quota, is_wanted, setting,
+};
 use self::spinner::SpinnerThreads;
-use crate::process::{Process, close_all_but, fork_off, leave_starter, ready, set_name};
+use crate::process_control::{
+    ProcessHandle, close_all_but, fork_off, leave_starter, ready, set_name,
+};
 
 /// The hidden subcommand that runs [`main`].
 pub const COMMAND: &str = "keep-awake";
@@ -100,7 +104,7 @@ pub(crate) fn start_beside(keeper: Pid) -> io::Result<()> {
         Err(error) if error.kind() == io::ErrorKind::AddrInUse => return Ok(()),
         lock => lock?,
     };
-    let keeper = Process::open(keeper)?;
+    let keeper = ProcessHandle::open(keeper)?;
     // Fork twice, so that init adopts the process.
     let parent = fork_off(|| {
         i32::from(fork_off(|| i32::from(run_beside(&lock, &keeper).is_err())).is_err())
@@ -110,7 +114,7 @@ pub(crate) fn start_beside(keeper: Pid) -> io::Result<()> {
 }
 
 /// Main function of the process forked by [`start_beside`]. Keeps `lock` open while it runs.
-fn run_beside(lock: &UnixListener, keeper: &Process) -> io::Result<()> {
+fn run_beside(lock: &UnixListener, keeper: &ProcessHandle) -> io::Result<()> {
     close_all_but(&[lock.as_raw_fd(), keeper.as_fd().as_raw_fd()]);
     leave_starter()?;
     crate::privilege::reduce().map_err(io::Error::other)?;

@@ -15,7 +15,7 @@ use nix::sched::{CpuSet, sched_getaffinity, sched_setaffinity};
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::unistd::Pid;
 
-use super::detection::has_quota;
+use super::keep_awake_decision::has_quota;
 
 /// Interval between checks for a CPU quota. One above the cgroup namespace shows only once it has
 /// throttled this process.

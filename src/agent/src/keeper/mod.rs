@@ -12,13 +12,13 @@
 //! Keeper, guardian and worker all hold the lock on the interface. Whichever of them has to clear
 //! the node, no other keeper can start before it is done.
 
-mod lock;
+mod change_lock;
 mod reconciler;
-mod requests;
+mod request_forwarding;
 mod saved_replay;
 mod sessions;
 mod watchdog;
-mod worker;
+mod worker_supervision;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -29,14 +29,14 @@ use std::time::{Duration, Instant, SystemTime};
 use anyhow::Context;
 use nix::poll::{PollFd, PollFlags};
 
-use self::lock::ChangeLock;
+use self::change_lock::NodeChangeLock;
 use self::reconciler::Reconciler;
-use self::requests::PendingRequest;
+use self::request_forwarding::PendingRequest;
 use self::sessions::Session;
 use self::watchdog::WatchdogProcess;
-use super::hold::DelayHolder;
-use super::lease::{LeaseTable, Moment};
-use super::process::ready;
+use super::hold_request::DelayHolder;
+use super::lease::{LeaseTable, LeaseTime};
+use super::process_control::ready;
 use super::supervised_process::SupervisedProcess;
 use longhaul_core::units::Delay;
 use longhaul_shaping::Row;
@@ -101,7 +101,7 @@ pub(crate) struct AgentDaemon<'a> {
     next_session: u64,
     leases: LeaseTable,
     /// The session that has the exclusive right to change the node, if any.
-    lock: Option<ChangeLock>,
+    lock: Option<NodeChangeLock>,
     /// The sessions that have marked the node as in use, and since when. All have the same token.
     holds: BTreeMap<u64, (DelayHolder, SystemTime)>,
     /// Timeout for detecting a hung process: the shortest lease of any open session.
@@ -211,7 +211,7 @@ impl<'a> AgentDaemon<'a> {
         }
     }
 
-    fn now(&self) -> Moment {
+    fn now(&self) -> LeaseTime {
         self.clock.elapsed()
     }
 
@@ -245,7 +245,7 @@ impl<'a> AgentDaemon<'a> {
     }
 
     /// Returns the time at which the event loop must wake up if no event occurs earlier.
-    fn next(&mut self, now: Moment) -> Moment {
+    fn next(&mut self, now: LeaseTime) -> LeaseTime {
         let watched = self
             .worker
             .as_mut()

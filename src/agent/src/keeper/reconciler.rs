@@ -5,14 +5,14 @@ use std::time::{Duration, SystemTime};
 
 use serde_json::{Value, json};
 
-use super::requests::{PendingRequest, failure};
+use super::request_forwarding::{PendingRequest, failure};
 use super::saved_replay::{SavedReplay, continues_replay, last_switch_ns};
-use super::{AgentDaemon, Moment};
+use super::{AgentDaemon, LeaseTime};
 use crate::heartbeat::HeartbeatStatus;
 use crate::keeper::watchdog::WatchdogProcess;
 use crate::protocol::ALL_INTERFACES;
 use crate::replay::now_ns;
-use crate::restarts;
+use crate::worker_restarts;
 
 /// Maximum number of attempts to apply impairments that crash the worker process.
 const ATTEMPTS: u32 = 3;
@@ -27,7 +27,7 @@ pub(super) struct Reconciler {
     /// The interface's index at the last check.
     pub(super) index: Option<u32>,
     pub(super) needs_check: bool,
-    pub(super) retry_at: Option<Moment>,
+    pub(super) retry_at: Option<LeaseTime>,
     /// The reasons for the latest worker restarts, oldest first.
     restarts: Vec<String>,
     /// Progress of clearing the node before the keeper exits.
@@ -136,7 +136,7 @@ impl Reconciler {
 
     /// Records the result of reapplying the desired state. After a failure, the next attempt is at
     /// `next`.
-    pub(super) fn reapplied(&mut self, response: &Value, next: Moment) {
+    pub(super) fn reapplied(&mut self, response: &Value, next: LeaseTime) {
         let Some(wanted) = &mut self.wanted else {
             return;
         };
@@ -182,14 +182,14 @@ impl Reconciler {
             }
             wanted.attempts += u32::from(was_reapplying);
             wanted.missing = Some(why);
-            self.retry_at = Some(Moment::ZERO);
+            self.retry_at = Some(LeaseTime::ZERO);
             if wanted.attempts >= ATTEMPTS {
                 note = format!("{note}; gave up reapplying the delays after {ATTEMPTS} attempts");
                 self.wanted = None;
                 self.retry_at = None;
             }
         }
-        restarts::record(&mut self.restarts, note);
+        worker_restarts::record(&mut self.restarts, note);
     }
 
     /// Records that the replay was interrupted because the worker has been hung for the duration
@@ -236,7 +236,7 @@ impl Reconciler {
 
 impl AgentDaemon<'_> {
     /// Sends heartbeats to the guardian, and replaces it if it is gone or hangs.
-    pub(super) fn watch_guardian(&mut self, now: Moment) -> std::io::Result<()> {
+    pub(super) fn watch_guardian(&mut self, now: LeaseTime) -> std::io::Result<()> {
         if let Some(guardian) = &mut self.guardian {
             let answers = guardian.read_beats(now);
             let finding = guardian.heartbeat.check(now);
@@ -263,7 +263,7 @@ impl AgentDaemon<'_> {
     }
 
     /// Checks for changes to the interface, and reapplies the desired state if it is due.
-    pub(super) fn reconcile(&mut self, now: Moment) {
+    pub(super) fn reconcile(&mut self, now: LeaseTime) {
         if std::mem::take(&mut self.upkeep.needs_check) {
             let index = self.host.index();
             let before = std::mem::replace(&mut self.upkeep.index, index);
@@ -325,7 +325,7 @@ impl AgentDaemon<'_> {
     }
 
     /// Clears the node once no session needs its delays. Returns `true` when the node is clear.
-    pub(super) fn settle(&mut self, now: Moment) -> bool {
+    pub(super) fn settle(&mut self, now: LeaseTime) -> bool {
         let is_gone = self.config.ends_with_interface && self.upkeep.index.is_none();
         // A session may still ask for the delays, to move them to the container's next network.
         if is_gone && self.sessions.is_empty() {

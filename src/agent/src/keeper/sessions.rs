@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use super::{AgentDaemon, FIRST_SESSION, Moment};
+use super::{AgentDaemon, FIRST_SESSION, LeaseTime};
 use crate::handshake::{CloseMessage, HandshakeReply, HandshakeRequest, InterfaceOwner, SUPPORTED};
 use crate::interface_lock::SocketPeer;
-use crate::lines::LineStream;
-use crate::protocol::{Response, ResponseLine};
+use crate::line_io::LineStream;
+use crate::protocol::{Response, ResponseMessage};
 
 /// Minimum lease duration. With a shorter lease, a session on a busy machine could be mistaken for
 /// a dead one.
@@ -86,7 +86,7 @@ impl AgentDaemon<'_> {
         }
     }
 
-    fn greet(&mut self, number: u64, line: &[u8], now: Moment) {
+    fn greet(&mut self, number: u64, line: &[u8], now: LeaseTime) {
         let Some(peer) = self.sessions.get(&number).map(|session| session.peer) else {
             return;
         };
@@ -133,7 +133,7 @@ impl AgentDaemon<'_> {
         protocol: u32,
         testbed: &str,
         lease_ms: u64,
-        now: Moment,
+        now: LeaseTime,
     ) -> HandshakeReply {
         let mut refusal = None;
         if !(SUPPORTED.oldest..=SUPPORTED.newest).contains(&protocol) {
@@ -232,7 +232,7 @@ impl AgentDaemon<'_> {
         }
     }
 
-    pub(super) fn expire(&mut self, now: Moment) {
+    pub(super) fn expire(&mut self, now: LeaseTime) {
         for number in self.leases.expired(now) {
             self.leases.leave(number, now);
             if self.sessions.contains_key(&number) {
@@ -262,7 +262,7 @@ impl AgentDaemon<'_> {
 
     /// Sends a response that comes from the keeper itself rather than from the worker.
     pub(super) fn answer(&mut self, number: u64, id: u64, response: Response) {
-        self.send_line(number, &ResponseLine { id, response });
+        self.send_line(number, &ResponseMessage { id, response });
     }
 
     pub(super) fn send_line(&mut self, number: u64, line: &impl Serialize) {

@@ -13,8 +13,9 @@ use nix::unistd::Pid;
 
 use super::HostKernel;
 use crate::heartbeat::{Heartbeat, HeartbeatStatus};
-use crate::process::{
-    Process, close_all_but, fork_off, outlast_signals, ready, receive_files, send_files, set_name,
+use crate::process_control::{
+    ProcessHandle, close_all_but, fork_off, outlast_signals, ready, receive_files, send_files,
+    set_name,
 };
 
 /// Message type of a keeper's heartbeat. It is followed by the maximum time until the next
@@ -29,7 +30,7 @@ const SHUT_DOWN: u8 = b'x';
 const WORKER_EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) struct WatchdogProcess {
-    pub(super) process: Process,
+    pub(super) process: ProcessHandle,
     pub(super) heartbeat: Heartbeat,
     socket: OwnedFd,
 }
@@ -49,7 +50,7 @@ impl WatchdogProcess {
             None,
             SockFlag::SOCK_CLOEXEC,
         )?;
-        let keeper = Process::open(Pid::this())?;
+        let keeper = ProcessHandle::open(Pid::this())?;
         let kept = [
             remote.as_raw_fd(),
             listener.as_raw_fd(),
@@ -64,7 +65,7 @@ impl WatchdogProcess {
             0
         })?;
         Ok(Self {
-            process: Process::open(pid)?,
+            process: ProcessHandle::open(pid)?,
             heartbeat: Heartbeat::new(limit, now),
             socket: local,
         })
@@ -84,7 +85,7 @@ impl WatchdogProcess {
     }
 
     /// Registers the worker with the guardian, which kills the worker if the keeper cannot.
-    pub(super) fn watch(&self, worker: &Process) {
+    pub(super) fn watch(&self, worker: &ProcessHandle) {
         let pid = worker.pid().as_raw().to_le_bytes();
         let file = worker.as_fd().as_raw_fd();
         send(&self.socket, &[&[WORKER][..], &pid].concat(), &[file]);
@@ -114,7 +115,7 @@ fn send(socket: &OwnedFd, bytes: &[u8], files: &[RawFd]) {
 }
 
 /// Main loop of the guardian. Returns when the keeper exits normally, or after clearing the node.
-fn guard(socket: &OwnedFd, keeper: &Process, limit: Duration, host: &mut dyn HostKernel) {
+fn guard(socket: &OwnedFd, keeper: &ProcessHandle, limit: Duration, host: &mut dyn HostKernel) {
     let start = Instant::now();
     let mut heartbeat = Heartbeat::new(limit, Duration::ZERO);
     let mut worker = None;
@@ -169,7 +170,7 @@ enum WatchdogMessage {
 
 fn receive_messages(
     socket: &OwnedFd,
-    worker: &mut Option<Process>,
+    worker: &mut Option<ProcessHandle>,
     heartbeat: &mut Heartbeat,
     start: Instant,
 ) -> WatchdogMessage {
@@ -190,7 +191,7 @@ fn receive_messages(
                 send(socket, &[BEAT], &[]);
             }
             (WORKER, Some(file)) => {
-                *worker = Some(Process::from_file(
+                *worker = Some(ProcessHandle::from_file(
                     Pid::from_raw(i32::from_le_bytes(number)),
                     file,
                 ));

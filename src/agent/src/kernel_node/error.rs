@@ -1,6 +1,6 @@
 //! Errors of reading or changing a node's impairments.
 
-use crate::failure::{NO_INTERFACE, RequestFailure};
+use crate::request_failure::{NO_INTERFACE, RequestFailure};
 use longhaul_core::units::Span;
 use longhaul_shaping::timeline::write_moment;
 use longhaul_shaping::{BackendChoiceError, ShapingError};

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use std::sync::atomic::Ordering;
 
-use super::backend::{BackendDecision, BackendSelector};
+use super::backend_selection::{BackendDecision, BackendSelector};
 use super::error::NodeError;
 use crate::central_line::DelayLineMode;
 use crate::lab_link::LabLink;
@@ -18,40 +18,40 @@ use crate::protocol::{
 use crate::replay::now_ns;
 use longhaul_core::units::Span;
 use longhaul_network::intended::ReplayRules;
-use longhaul_shaping::timeline::Repeat;
+use longhaul_shaping::timeline::RepeatCount;
 use longhaul_shaping::{
-    Backend, BackendChoice, BackendChoiceError, Capabilities, Impairment, Row, Selector, State,
-    desired, diff,
+    Backend, BackendChoice, BackendChoiceError, Impairment, KernelCapabilities, KernelState,
+    PacketSelector, Row, desired, diff,
 };
 use longhaul_tc::netlink::{Connection, link};
 use longhaul_tc::{self as tc, KernelTc, PreparedChange, TcError, TrafficControl};
 
 struct AppliedImpairments {
     row: Row,
-    mode: InstallMode,
+    mode: ImpairmentInstallMode,
 }
 
 /// How rows are installed.
 #[derive(Clone)]
-struct InstallMode {
+struct ImpairmentInstallMode {
     chosen: BackendDecision,
     /// True for the steps of a timeline.
     is_replayed: bool,
 }
 
-pub(super) type TcOpener = fn(&str) -> Result<KernelTc, TcError>;
+pub(super) type OpenTcFn = fn(&str) -> Result<KernelTc, TcError>;
 
 pub(super) struct ShapedInterface {
     pub(super) name: String,
     /// The network link shared by all lab nodes, or `None` outside a lab.
     pub(super) link: Option<LabLink>,
-    open: TcOpener,
+    open: OpenTcFn,
     tc: Option<KernelTc>,
-    abilities: Option<Capabilities>,
+    abilities: Option<KernelCapabilities>,
     applied: Option<AppliedImpairments>,
     /// Kernel objects prepared for a replay whose first step is not due yet.
-    device: State,
-    replay_mode: Option<InstallMode>,
+    device: KernelState,
+    replay_mode: Option<ImpairmentInstallMode>,
     /// True if netem's drop counters include intended losses of any row since the last clear.
     drops_unknown: bool,
     prepared: Option<(Row, PreparedChange)>,
@@ -73,7 +73,7 @@ fn destinations(before: &Row, after: &Row) -> DestinationChanges {
     }
 }
 
-fn by_selector(row: &Row) -> BTreeMap<Selector, Impairment> {
+fn by_selector(row: &Row) -> BTreeMap<PacketSelector, Impairment> {
     let mut impairments = BTreeMap::new();
     for path in &row.paths {
         impairments.extend(
@@ -107,7 +107,7 @@ fn unknown_hardware(interface: &str, lab: &LabLink) -> Result<Vec<String>, NodeE
 }
 
 /// Describes the operations that turn `current` into `wanted`.
-fn describe_diff(current: &State, wanted: &State) -> Vec<String> {
+fn describe_diff(current: &KernelState, wanted: &KernelState) -> Vec<String> {
     diff(current, wanted)
         .iter()
         .map(ToString::to_string)
@@ -116,7 +116,7 @@ fn describe_diff(current: &State, wanted: &State) -> Vec<String> {
 
 impl ShapedInterface {
     /// Creates the interface. If `abilities` is `None`, the kernel is probed on first use.
-    pub(super) fn new(name: String, open: TcOpener, abilities: Option<Capabilities>) -> Self {
+    pub(super) fn new(name: String, open: OpenTcFn, abilities: Option<KernelCapabilities>) -> Self {
         Self {
             name,
             link: None,
@@ -124,7 +124,7 @@ impl ShapedInterface {
             tc: None,
             abilities,
             applied: None,
-            device: State::default(),
+            device: KernelState::default(),
             replay_mode: None,
             drops_unknown: false,
             prepared: None,
@@ -136,13 +136,13 @@ impl ShapedInterface {
         self.applied.is_none() && self.device.is_empty()
     }
 
-    pub(super) fn abilities(&mut self) -> Capabilities {
+    pub(super) fn abilities(&mut self) -> KernelCapabilities {
         self.abilities
             .get_or_insert_with(tc::abilities::probe)
             .clone()
     }
 
-    fn set_applied(&mut self, row: Row, mode: InstallMode) {
+    fn set_applied(&mut self, row: Row, mode: ImpairmentInstallMode) {
         if row.has_common_queue() {
             MAY_BATCH.store(false, Ordering::Relaxed);
         }
@@ -159,7 +159,7 @@ impl ShapedInterface {
 
     /// Returns the impairments to install in the kernel. In a lab, `row` is extended to cover all
     /// addresses.
-    fn extend(&self, row: &Row, mode: &InstallMode) -> Row {
+    fn extend(&self, row: &Row, mode: &ImpairmentInstallMode) -> Row {
         let mut row = self
             .link
             .as_ref()
@@ -202,21 +202,28 @@ impl ShapedInterface {
         Ok(chosen)
     }
 
-    fn mode_for_row(&mut self, row: &Row, choice: BackendChoice) -> Result<InstallMode, NodeError> {
-        Ok(InstallMode {
+    fn mode_for_row(
+        &mut self,
+        row: &Row,
+        choice: BackendChoice,
+    ) -> Result<ImpairmentInstallMode, NodeError> {
+        Ok(ImpairmentInstallMode {
             chosen: self.choose(choice, |chooser| chooser.for_row(row))?,
             is_replayed: false,
         })
     }
 
-    fn mode_for_timeline(&mut self, order: &ReplayRequest) -> Result<InstallMode, NodeError> {
-        Ok(InstallMode {
+    fn mode_for_timeline(
+        &mut self,
+        order: &ReplayRequest,
+    ) -> Result<ImpairmentInstallMode, NodeError> {
+        Ok(ImpairmentInstallMode {
             chosen: self.choose(order.backend, |chooser| chooser.for_timeline(order))?,
             is_replayed: true,
         })
     }
 
-    fn replay_mode(&self) -> Result<InstallMode, NodeError> {
+    fn replay_mode(&self) -> Result<ImpairmentInstallMode, NodeError> {
         self.replay_mode.clone().ok_or(NodeError::NotPrepared)
     }
 
@@ -260,7 +267,7 @@ impl ShapedInterface {
 
     /// Returns the kernel state that the last applied impairments require, given the `current`
     /// kernel state.
-    fn wanted(&mut self, current: &State) -> Result<State, NodeError> {
+    fn wanted(&mut self, current: &KernelState) -> Result<KernelState, NodeError> {
         let abilities = self.abilities();
         match &self.applied {
             Some(last) => {
@@ -362,7 +369,7 @@ impl ShapedInterface {
     pub(super) fn clear(&mut self) -> Result<usize, NodeError> {
         self.applied = None;
         self.drops_unknown = false;
-        self.device = State::default();
+        self.device = KernelState::default();
         Ok(tc::clear(self.tc()?)?.operations)
     }
 
@@ -423,7 +430,7 @@ impl ShapedInterface {
     fn dry_run(
         &mut self,
         order: &ReplayRequest,
-        mode: &InstallMode,
+        mode: &ImpairmentInstallMode,
     ) -> Result<Vec<usize>, NodeError> {
         let abilities = self.abilities();
         if order.steps.is_empty() {
@@ -433,7 +440,7 @@ impl ShapedInterface {
         self.check_backend(backend)?;
         let mut state = self.tc()?.current()?;
         let mut row = Row::default();
-        let passes = 1 + usize::from(order.pace.repeat != Repeat::Times(1));
+        let passes = 1 + usize::from(order.pace.repeat != RepeatCount::Times(1));
         let mut operations = Vec::with_capacity(order.steps.len());
         for (index, step) in (0..passes).flat_map(|_| order.steps.iter().enumerate()) {
             // Most lines of a trace are about other nodes.

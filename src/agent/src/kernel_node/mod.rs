@@ -1,25 +1,25 @@
 //! Implements [`NodeControl`] on the local kernel.
 
-mod backend;
+mod backend_selection;
 mod error;
 mod interface;
-mod interfaces;
+mod node_interfaces;
 
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use self::error::NodeError;
-use self::interfaces::NodeInterfaces;
-pub(crate) use self::interfaces::links;
-use crate::failure::RequestFailure;
+use self::node_interfaces::NodeInterfaces;
+pub(crate) use self::node_interfaces::links;
 use crate::lab_link::LabLink;
 use crate::protocol::{
     ApplyOutcome, InterfaceInfo, NodeStatus, ReplayPhase, ReplayRequest, ReplayResumption,
     ReplayState, Response, RowDiff,
 };
 use crate::replay::{Replay, lock};
+use crate::request_failure::RequestFailure;
 use crate::session::NodeControl;
 use longhaul_network::intended::ReplayRules;
-use longhaul_shaping::{BackendChoice, Capabilities, Row};
+use longhaul_shaping::{BackendChoice, KernelCapabilities, Row};
 use longhaul_tc as tc;
 use longhaul_tc::netlink::{Connection, link};
 
@@ -53,7 +53,7 @@ fn find_place(interface: String) -> Result<InterfaceInfo, NodeError> {
 impl KernelNode {
     /// Creates the node for this interface. If `abilities` is `None`, the kernel is probed on first
     /// use.
-    pub(crate) fn new(interface: String, abilities: Option<Capabilities>) -> Self {
+    pub(crate) fn new(interface: String, abilities: Option<KernelCapabilities>) -> Self {
         Self {
             kernel: Arc::new(Mutex::new(NodeInterfaces::new(interface, abilities))),
             replay: Replay::default(),
@@ -84,7 +84,7 @@ impl KernelNode {
 }
 
 impl NodeControl for KernelNode {
-    fn abilities(&mut self) -> Capabilities {
+    fn abilities(&mut self) -> KernelCapabilities {
         self.kernel().abilities()
     }
 

@@ -1,19 +1,19 @@
 //! `longhaul bench files`: measures how CPU time and memory grow with the input size.
 
-mod growth;
-mod inputs;
-mod usage;
+mod input_generation;
+mod resource_usage;
+mod usage_growth;
 
 use std::io::Write;
 use std::process::ExitCode;
 
 use clap::Args;
 
-use super::run::{BenchOptions, BenchRun, selected};
-use growth::{UsageAtSize, UsageGrowth};
-use inputs::{InputDir, InputKind};
+use super::runner::{BenchOptions, BenchRun, selected};
+use input_generation::{InputDir, InputKind};
 use longhaul_console::progress::Progress;
-pub(super) use usage::{UsageArgs, run as run_usage};
+pub(super) use resource_usage::{MeasuredCommandArgs, run as run_usage};
+use usage_growth::{UsageAtSize, UsageGrowth};
 
 /// Measure how CPU time and memory grow with the size of input files
 #[derive(Debug, Args)]
@@ -40,7 +40,7 @@ pub(super) struct FilesBenchArgs {
 pub(super) fn run(args: &FilesBenchArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let mut run = BenchRun::start(&args.options, 1)?;
     let progress = Progress::new();
-    let idle = usage::measure(&["--version".to_owned()])?;
+    let idle = resource_usage::measure(&["--version".to_owned()])?;
     let mut lines = Vec::new();
     for (name, input) in selected(&args.only) {
         let growth = measure(&name, *input, run.effort.repeat, idle, &progress);
@@ -54,7 +54,7 @@ pub(super) fn run(args: &FilesBenchArgs, out: &mut dyn Write) -> anyhow::Result<
         run.add(&name, growth.map(|growth| growth.rows(&name)));
     }
     progress.finish();
-    let table = growth::table(&lines);
+    let table = usage_growth::table(&lines);
     run.finish_with(
         |_| table,
         "none (this benchmark only reads files)".to_owned(),
@@ -67,7 +67,7 @@ fn measure(
     name: &str,
     input: InputKind,
     repeat: u32,
-    idle: usage::ResourceUsage,
+    idle: resource_usage::ResourceUsage,
     progress: &Progress,
 ) -> anyhow::Result<UsageGrowth> {
     let mut readings = Vec::new();
@@ -75,7 +75,7 @@ fn measure(
         progress.set_step(&format!("{name}: {size} {}", input.size_unit()));
         let folder = InputDir::new()?;
         let command = input.write(&folder, size)?;
-        let used = (0..repeat).map(|_| usage::measure(&command));
+        let used = (0..repeat).map(|_| resource_usage::measure(&command));
         readings.push(UsageAtSize {
             size,
             used: used.collect::<anyhow::Result<_>>()?,

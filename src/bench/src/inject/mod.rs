@@ -1,15 +1,15 @@
 //! `longhaul bench inject`: setup time and overhead of delays to many destinations, compared with
 //! tc and tcconfig.
 
-mod apply;
+mod apply_time;
+mod delay_accuracy;
+mod delay_updates;
 mod destinations;
-mod overhead;
-mod precision;
-mod tc;
+mod packet_overhead;
 mod tc_batch;
+mod tc_runner;
 mod tcconfig;
 mod tcp_time_slices;
-mod update;
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -17,9 +17,9 @@ use std::process::ExitCode;
 
 use clap::{Args, ValueEnum};
 
-use super::run::{BenchOptions, BenchRun, selected};
+use super::runner::{BenchOptions, BenchRun, selected};
 use super::setup::BenchContext;
-use longhaul_console::backend::BackendArgs;
+use longhaul_console::backend_option::BackendArgs;
 use longhaul_console::progress::Progress;
 use tcconfig::Tcset;
 
@@ -42,7 +42,7 @@ pub(super) struct InjectBenchArgs {
     options: BenchOptions,
     /// Measurements to run [default: all]
     #[arg(long, value_name = "NAME", value_enum, num_args = 1.., value_delimiter = ',')]
-    only: Vec<Measurement>,
+    only: Vec<InjectBenchmark>,
     /// Path of tcconfig's `tcset` program or its folder [default: search PATH]
     #[arg(long, value_name = "PATH")]
     tcconfig: Option<PathBuf>,
@@ -51,7 +51,7 @@ pub(super) struct InjectBenchArgs {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Measurement {
+enum InjectBenchmark {
     /// Time to apply delays to 10, 100 and 1,000 destinations, compared with tc -batch and tcconfig
     Apply,
     /// Added RTT and TCP throughput with 1 and 1,000 delayed destinations, compared with tc (needs
@@ -70,10 +70,10 @@ pub(super) fn run(args: &InjectBenchArgs, out: &mut dyn Write) -> anyhow::Result
     let setup = BenchContext::survey(run.effort, args.backend.choice(), &progress)?;
     for (name, measurement) in selected(&args.only) {
         let rows = match measurement {
-            Measurement::Apply => apply::measure(&setup, tcset.as_ref()),
-            Measurement::Cost => overhead::measure(&setup),
-            Measurement::Update => update::measure(&setup),
-            Measurement::Precision => precision::measure(&setup),
+            InjectBenchmark::Apply => apply_time::measure(&setup, tcset.as_ref()),
+            InjectBenchmark::Cost => packet_overhead::measure(&setup),
+            InjectBenchmark::Update => delay_updates::measure(&setup),
+            InjectBenchmark::Precision => delay_accuracy::measure(&setup),
         };
         run.add(&name, rows);
     }

@@ -149,7 +149,7 @@ mod tests {
     use super::*;
     use crate::inject::destinations::{self, destinations};
     use longhaul_core::units::Span;
-    use longhaul_shaping::Capability;
+    use longhaul_shaping::CapabilityStatus;
     use longhaul_tc::{KernelTc, abilities, impair};
 
     fn few() -> Vec<DelayedDestination> {
@@ -311,7 +311,7 @@ mod tests {
                     "no netem under User-Mode Linux"
                 );
                 // Force capturing by filters, even if this kernel supports tcx.
-                abilities.tcx = Capability::missing("rules are compared", "");
+                abilities.tcx = CapabilityStatus::missing("rules are compared", "");
                 let mut backends = vec![Backend::Userspace];
                 if netem {
                     backends.push(Backend::Netem);

@@ -9,10 +9,10 @@ use anyhow::{Context, bail, ensure};
 use serde_json::{Map, json};
 
 use super::destinations::DelayedDestination;
-use super::tc;
 use super::tc_batch::INTERFACE;
+use super::tc_runner;
 use crate::setup::BenchLab;
-use crate::setup::programs::find_program;
+use crate::setup::node_commands::find_program;
 use crate::stopwatch::StopwatchReport;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,7 +60,7 @@ impl Tcset {
     pub(super) fn warm_up(&self, lab: &BenchLab) -> anyhow::Result<()> {
         let program = self.program.to_string_lossy();
         let args = ["--", &program, INTERFACE, "--tc-command", "--delay", "1ms"];
-        tc::stopwatch(lab, &args, "", Duration::from_secs(300))?;
+        tc_runner::stopwatch(lab, &args, "", Duration::from_secs(300))?;
         Ok(())
     }
 
@@ -76,10 +76,10 @@ impl Tcset {
         let program = self.program.to_string_lossy();
         let args = ["--each", "--limit", &seconds, "--", &program];
         let timeout = 2 * limit + Duration::from_secs(60);
-        let timed = tc::stopwatch(lab, &args, &calls(row, mode), timeout)?;
+        let timed = tc_runner::stopwatch(lab, &args, &calls(row, mode), timeout)?;
         if mode == TcsetMode::Set {
-            let checked = tc::expect_netems(lab, timed.calls);
-            tc::remove_root(lab)?;
+            let checked = tc_runner::expect_netems(lab, timed.calls);
+            tc_runner::remove_root(lab)?;
             checked?;
         }
         estimate(timed, row.len(), mode)
@@ -101,11 +101,11 @@ impl Tcset {
         let path = format!("PATH={}:{path}", folder.display());
         let name = file.to_string_lossy();
         let args = ["--", "env", &path, "tcset", "--import-setting", &name];
-        let imported = tc::stopwatch(lab, &args, "", limit);
+        let imported = tc_runner::stopwatch(lab, &args, "", limit);
         let _ = std::fs::remove_file(&file);
-        let checked = tc::expect_netems(lab, row.len());
+        let checked = tc_runner::expect_netems(lab, row.len());
         // A failed call may have left a partial layout, or nothing to remove.
-        let removed = tc::remove_root(lab);
+        let removed = tc_runner::remove_root(lab);
         let timed = imported?;
         checked?;
         removed?;

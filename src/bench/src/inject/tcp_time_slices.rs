@@ -11,9 +11,9 @@ use anyhow::Context;
 
 use crate::results::ResultRow;
 use crate::setup::iperf::RunningTransfer;
-use crate::setup::processes::{agents_of, busy_nanos, descendants_running};
-use crate::setup::programs::ChildProcess;
-use crate::setup::{BenchContext, BenchLab, Endpoints};
+use crate::setup::node_commands::ChildProcess;
+use crate::setup::process_stats::{agents_of, busy_nanos, descendants_running};
+use crate::setup::{BenchContext, BenchLab, BenchNodes};
 
 /// Duration for which each destination list is measured before switching to the other.
 const SLICE_LENGTH: Duration = Duration::from_millis(400);

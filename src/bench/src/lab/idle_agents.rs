@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use anyhow::ensure;
 
-use super::accuracy::trade;
-use crate::results::{BaselineComparison, ResultRow, Unit};
-use crate::setup::processes::{agents_of, cpu_time, memory};
+use super::delay_accuracy::trade;
+use crate::results::{BaselineComparison, ResultRow, ResultUnit};
+use crate::setup::process_stats::{agents_of, cpu_time, memory};
 use crate::setup::{BenchContext, BenchLab};
 
 const NAME: &str = "rest";
@@ -18,13 +18,16 @@ pub(super) fn measure(setup: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>
     let mut rows = [
         difference_row(
             "largest agent, resident (plain: no delays)",
-            Unit::Megabytes,
+            ResultUnit::Megabytes,
         )
         .with_label("memory (RSS) of the largest idle agent")
         .at_most(10.0),
-        difference_row("largest agent, proportional share (PSS)", Unit::Megabytes)
-            .with_label("memory (PSS) of the largest idle agent"),
-        difference_row("processor, 9 agents together", Unit::CpuPercent)
+        difference_row(
+            "largest agent, proportional share (PSS)",
+            ResultUnit::Megabytes,
+        )
+        .with_label("memory (PSS) of the largest idle agent"),
+        difference_row("processor, 9 agents together", ResultUnit::CpuPercent)
             .with_label("total CPU use of 9 idle agents")
             .at_most(0.0),
     ];
@@ -43,7 +46,7 @@ pub(super) fn measure(setup: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>
     Ok(rows.into())
 }
 
-fn difference_row(what: &str, unit: Unit) -> ResultRow {
+fn difference_row(what: &str, unit: ResultUnit) -> ResultRow {
     ResultRow::new(NAME, what, unit).beside(BaselineComparison::Difference, [])
 }
 

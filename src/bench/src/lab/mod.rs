@@ -1,27 +1,27 @@
 //! `longhaul bench lab`: measures a lab's documented performance figures, using undelayed kernel
 //! networking as the baseline.
 
-mod accuracy;
+mod delay_accuracy;
 mod idle_agents;
-mod links;
-mod mesh;
-mod packets;
-mod rattan;
-mod scale;
+mod mesh_measurement;
+mod packet_rate;
+mod rattan_comparison;
+mod shared_link_throughput;
 mod startup;
-mod tcp;
-mod undelayed;
+mod tcp_throughput;
+mod undelayed_overhead;
+mod verify_scaling;
 
 use std::io::Write;
 use std::process::ExitCode;
 
 use clap::{Args, ValueEnum};
 
-use super::print;
+use super::result_output;
 use super::results::ResultRow;
-use super::run::{BenchOptions, BenchRun, selected};
+use super::runner::{BenchOptions, BenchRun, selected};
 use super::setup::BenchContext;
-use longhaul_console::backend::BackendArgs;
+use longhaul_console::backend_option::BackendArgs;
 use longhaul_console::progress::Progress;
 
 /// Benchmark a lab's delay accuracy, throughput and startup time on this machine.
@@ -43,13 +43,13 @@ pub(super) struct LabBenchArgs {
     options: BenchOptions,
     /// Measurements to run [default: all]
     #[arg(long, value_name = "NAME", value_enum, num_args = 1.., value_delimiter = ',')]
-    only: Vec<Measurement>,
+    only: Vec<LabBenchmark>,
     #[command(flatten)]
     backend: BackendArgs,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Measurement {
+enum LabBenchmark {
     /// Delay error on all paths of an idle lab of 9 nodes, with every available backend
     Accuracy,
     /// Time to start and stop a lab of 50 nodes
@@ -78,16 +78,16 @@ pub(super) fn run(args: &LabBenchArgs, out: &mut dyn Write) -> anyhow::Result<Ex
     let setup = BenchContext::survey(run.effort, args.backend.choice(), &progress)?;
     for (name, measurement) in selected(&args.only) {
         let measure = match measurement {
-            Measurement::Accuracy => accuracy::measure,
-            Measurement::Life => startup::measure,
-            Measurement::Mesh => mesh::measure,
-            Measurement::Scale => scale::measure,
-            Measurement::Links => links::measure,
-            Measurement::Rest => idle_agents::measure,
-            Measurement::Tcp => tcp::measure,
-            Measurement::Packets => packets::measure,
-            Measurement::Unmatched => undelayed::measure,
-            Measurement::Rattan => rattan::measure,
+            LabBenchmark::Accuracy => delay_accuracy::measure,
+            LabBenchmark::Life => startup::measure,
+            LabBenchmark::Mesh => mesh_measurement::measure,
+            LabBenchmark::Scale => verify_scaling::measure,
+            LabBenchmark::Links => shared_link_throughput::measure,
+            LabBenchmark::Rest => idle_agents::measure,
+            LabBenchmark::Tcp => tcp_throughput::measure,
+            LabBenchmark::Packets => packet_rate::measure,
+            LabBenchmark::Unmatched => undelayed_overhead::measure,
+            LabBenchmark::Rattan => rattan_comparison::measure,
         };
         run.add(&name, measure(&setup));
     }
@@ -99,11 +99,11 @@ pub(super) fn run(args: &LabBenchArgs, out: &mut dyn Write) -> anyhow::Result<Ex
 /// Rattan emulator.
 fn table(rows: &[ResultRow]) -> String {
     let (kernel, rattan) =
-        rows.split_at(rows.partition_point(|row| row.measurement != rattan::NAME));
+        rows.split_at(rows.partition_point(|row| row.measurement != rattan_comparison::NAME));
     let tables: Vec<String> = [(kernel, "PLAIN KERNEL PATH"), (rattan, "RATTAN")]
         .into_iter()
         .filter(|(rows, _)| !rows.is_empty())
-        .map(|(rows, peer)| print::table(rows, peer))
+        .map(|(rows, peer)| result_output::table(rows, peer))
         .collect();
     tables.join("\n")
 }

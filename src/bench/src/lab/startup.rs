@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use crate::results::{BaselineComparison, ResultRow, Unit};
+use crate::results::{BaselineComparison, ResultRow, ResultUnit};
 use crate::setup::{BenchContext, uniform, varied};
 use longhaul_core::units::Delay;
 
@@ -46,5 +46,5 @@ pub(super) fn measure(setup: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRow>
 }
 
 fn seconds_row(what: String) -> ResultRow {
-    ResultRow::new(NAME, what, Unit::Seconds)
+    ResultRow::new(NAME, what, ResultUnit::Seconds)
 }

@@ -1,12 +1,12 @@
 //! `longhaul bench proxy`: per-request cost of the proxy, compared with nginx and HAProxy in the
 //! same run.
 
-mod decisions;
-mod footprint;
-mod interleave;
-mod processes;
-mod proxies;
+mod balancer_decision_time;
+mod interleaved_load;
 mod proxy_kind;
+mod proxy_testbed;
+mod resource_usage;
+mod server_process;
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -14,15 +14,15 @@ use std::process::ExitCode;
 
 use clap::{Args, ValueEnum};
 
-use super::results::{BaselineComparison, ResultRow, Unit};
-use super::run::{BenchOptions, BenchRun, selected};
+use super::results::{BaselineComparison, ResultRow, ResultUnit};
+use super::runner::{BenchOptions, BenchRun, selected};
 use longhaul_console::progress::Progress;
 use longhaul_core::sanitize::excerpt;
-use longhaul_core::storage::folder::{self, OutputCommand};
+use longhaul_core::storage::output_directory::{self, OutputCommand};
 use longhaul_core::units::Span;
 use longhaul_policies::balance::{Policy, find};
-use proxies::{LoadSettings, ProxyMeasurement, ProxyMeasurements, ProxyTestbed};
 use proxy_kind::ProxyKind;
+use proxy_testbed::{LoadSettings, ProxyMeasurement, ProxyMeasurements, ProxyTestbed};
 
 /// Benchmark longhaul's load-balancing proxy, compared with nginx and HAProxy.
 #[derive(Debug, Args)]
@@ -52,7 +52,7 @@ pub(super) struct ProxyBenchArgs {
     policy: String,
     /// Measurements to run [default: all]
     #[arg(long, value_name = "NAME", value_enum, num_args = 1..)]
-    only: Vec<Measurement>,
+    only: Vec<ProxyBenchmark>,
     /// How long to load each proxy per repetition, in seconds [default: 6, or 1 to 2 with --quick]
     #[arg(long, value_name = "S", value_parser = clap::value_parser!(u32).range(1..=3_600))]
     seconds: Option<u32>,
@@ -62,7 +62,7 @@ pub(super) struct ProxyBenchArgs {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Measurement {
+enum ProxyBenchmark {
     /// Time that the policy takes to choose one of 10 or 1,000 service instances
     Decisions,
     /// Memory and CPU use at 40 requests/s
@@ -83,7 +83,7 @@ pub(super) fn run(args: &ProxyBenchArgs, out: &mut dyn Write) -> anyhow::Result<
     let policy = find(&args.policy)
         .ok_or_else(|| anyhow::anyhow!("unknown policy `{}`", excerpt(&args.policy)))?;
     if let Some(folder) = &args.out {
-        folder::check(folder, OutputCommand::Bench)?;
+        output_directory::check(folder, OutputCommand::Bench)?;
     }
     let mut run = BenchRun::start(&args.options, 7)?;
     let repeat = run.effort.repeat;
@@ -91,13 +91,15 @@ pub(super) fn run(args: &ProxyBenchArgs, out: &mut dyn Write) -> anyhow::Result<
     let mut footprint = None;
     for (name, measurement) in selected(&args.only) {
         match measurement {
-            Measurement::Decisions => run.add(&name, decisions::measure(policy, repeat)),
-            Measurement::Footprint => {
+            ProxyBenchmark::Decisions => {
+                run.add(&name, balancer_decision_time::measure(policy, repeat))
+            }
+            ProxyBenchmark::Footprint => {
                 let slices = measure_footprint(args, policy, repeat, &progress);
-                let rows = slices.map(|slices| footprint::rows(footprint.insert(slices)));
+                let rows = slices.map(|slices| resource_usage::rows(footprint.insert(slices)));
                 run.add(&name, rows);
             }
-            Measurement::Costs => {
+            ProxyBenchmark::Costs => {
                 let setting = LoadSettings {
                     services: SERVICES,
                     clients: CLIENTS,
@@ -130,9 +132,9 @@ pub(super) fn run(args: &ProxyBenchArgs, out: &mut dyn Write) -> anyhow::Result<
     let code = run.finish("BASELINE", backend, out);
     // Write the footprint even if the JSON file could not be written.
     if let (Some(folder), Some(slices)) = (&args.out, &footprint) {
-        let moved = footprint::write(folder, slices, policy.name)?;
+        let moved = resource_usage::write(folder, slices, policy.name)?;
         let mut text = args.options.json.text(out);
-        write!(text, "{}", folder::moved_line(moved.as_deref()))?;
+        write!(text, "{}", output_directory::moved_line(moved.as_deref()))?;
     }
     code
 }
@@ -152,11 +154,11 @@ fn measure_footprint(
     progress: &Progress,
 ) -> anyhow::Result<ProxyMeasurements> {
     let setting = LoadSettings {
-        services: footprint::INSTANCES,
-        clients: footprint::CLIENTS,
+        services: resource_usage::INSTANCES,
+        clients: resource_usage::CLIENTS,
         length: length(args, 2),
     };
-    ProxyTestbed::start(policy.name, setting)?.slices(repeat, footprint::RATE, progress)
+    ProxyTestbed::start(policy.name, setting)?.slices(repeat, resource_usage::RATE, progress)
 }
 
 /// Returns the rows for CPU time and added latency at one rate.
@@ -173,7 +175,7 @@ fn cost_rows(name: &str, slices: &ProxyMeasurements) -> Vec<ResultRow> {
                 .with_label(format!("{label}, vs. {}", peer.name()))
         };
         let latency = |what: &str, label: &str, latency: fn(&ProxyMeasurement) -> f64| {
-            row(what, label, Unit::Micros)
+            row(what, label, ResultUnit::Micros)
                 .with_values(added_latency(direct, longhaul, latency))
                 .beside(
                     BaselineComparison::Difference,
@@ -183,7 +185,7 @@ fn cost_rows(name: &str, slices: &ProxyMeasurements) -> Vec<ResultRow> {
         let requests = row(
             "requests/s per core",
             "requests/s per CPU core",
-            Unit::KiloRequests,
+            ResultUnit::KiloRequests,
         )
         .with_values(kilo_requests_per_core(longhaul))
         .beside(BaselineComparison::Ratio, kilo_requests_per_core(theirs));
@@ -199,7 +201,7 @@ fn cost_rows(name: &str, slices: &ProxyMeasurements) -> Vec<ResultRow> {
         });
     }
     let alone = |what, value: fn(&ProxyMeasurement) -> f64| {
-        ResultRow::new(name, what, Unit::Micros)
+        ResultRow::new(name, what, ResultUnit::Micros)
             .beside(BaselineComparison::Ratio, direct.iter().map(value))
     };
     rows.extend([
@@ -209,7 +211,7 @@ fn cost_rows(name: &str, slices: &ProxyMeasurements) -> Vec<ResultRow> {
             .with_label("latency p99 without a proxy"),
         alone("p99 lateness of the load", |slice| slice.lateness_us)
             .with_label("p99 lag of the load generator behind its schedule"),
-        ResultRow::new(name, "resident", Unit::Megabytes)
+        ResultRow::new(name, "resident", ResultUnit::Megabytes)
             .with_label("memory (RSS) of the proxy")
             .with_values(longhaul.iter().map(|slice| slice.resident_mb)),
     ]);

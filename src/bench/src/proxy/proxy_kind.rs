@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::processes::{ServerProcess, free_address};
-use crate::setup::programs::find_program;
+use super::server_process::{ServerProcess, free_address};
+use crate::setup::node_commands::find_program;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum ProxyKind {

@@ -6,8 +6,8 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use serde_json::Value;
 
-use super::programs::{ChildProcess, find_program, output};
-use super::{BenchLab, Endpoints};
+use super::node_commands::{ChildProcess, find_program, output};
+use super::{BenchLab, BenchNodes};
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Rate;
 
@@ -42,7 +42,7 @@ pub(crate) fn raise_buffers(lab: &BenchLab) -> anyhow::Result<()> {
 
 /// Measures one TCP stream for `length`, after a warm-up of `settle`. Both must be whole seconds.
 pub(crate) fn transfer(
-    lab: &dyn Endpoints,
+    lab: &dyn BenchNodes,
     from: NodeIndex,
     to: NodeIndex,
     length: Duration,
@@ -60,7 +60,7 @@ pub(crate) struct RunningTransfer {
 impl RunningTransfer {
     /// Starts a stream like [`transfer`] without waiting, limited to `max_rate` if given.
     pub(crate) fn start(
-        lab: &dyn Endpoints,
+        lab: &dyn BenchNodes,
         (from, to): (NodeIndex, NodeIndex),
         length: Duration,
         settle: Duration,

@@ -2,9 +2,9 @@
 //! that stop when the program exits.
 
 pub(super) mod iperf;
-pub(super) mod processes;
-pub(super) mod programs;
-pub(super) mod stream;
+pub(super) mod node_commands;
+pub(super) mod packet_stream;
+pub(super) mod process_stats;
 pub(super) mod timer_lateness;
 
 use std::net::Ipv4Addr;
@@ -18,8 +18,8 @@ use longhaul_console::progress::Progress;
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::{Delay, Span};
 use longhaul_matrix::DelayMatrix;
-use longhaul_measure::{Sample, percentile};
-use longhaul_shaping::{Backend, BackendChoice, Capabilities, Row, choose};
+use longhaul_measure::{ProbeSample, percentile};
+use longhaul_shaping::{Backend, BackendChoice, KernelCapabilities, Row, choose};
 use longhaul_testbed::lab::Lab;
 use longhaul_testbed::{MeasureOptions, Testbed};
 
@@ -28,7 +28,7 @@ pub(super) const PERCENTILES: [(&str, u32); 3] = [("p50", 50), ("p99", 99), ("ma
 
 /// Repetition counts and durations of the measurements.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct RunLengths {
+pub(super) struct BenchDurations {
     /// True if `--quick` was given.
     pub(super) quick: bool,
     pub(super) repeat: u32,
@@ -47,7 +47,7 @@ pub(super) struct RunLengths {
     pub(super) trial: Duration,
 }
 
-impl RunLengths {
+impl BenchDurations {
     pub(super) fn new(quick: bool, repeat: u32) -> Self {
         let full = Self {
             quick,
@@ -73,9 +73,9 @@ impl RunLengths {
 }
 
 pub(super) struct BenchContext<'a> {
-    pub(super) effort: RunLengths,
+    pub(super) effort: BenchDurations,
     choice: BackendChoice,
-    abilities: Capabilities,
+    abilities: KernelCapabilities,
     /// The default backend, and the reason for choosing it.
     chosen: (Backend, String),
     /// The requested backends that work on this kernel.
@@ -86,7 +86,7 @@ pub(super) struct BenchContext<'a> {
 impl<'a> BenchContext<'a> {
     /// Probes which backends work here. Fails if the requested one does not.
     pub(super) fn survey(
-        effort: RunLengths,
+        effort: BenchDurations,
         choice: BackendChoice,
         progress: &'a Progress,
     ) -> anyhow::Result<Self> {
@@ -157,13 +157,13 @@ fn start(label: &str, matrix: &DelayMatrix) -> anyhow::Result<Lab> {
         &name,
         matrix.names(),
         "longhaul bench",
-        longhaul_agent::command::lab_environment(matrix.len()),
+        longhaul_agent::entry_points::lab_environment(matrix.len()),
     )
     .with_context(|| format!("cannot start the lab `{name}`"))
 }
 
 /// A set of connected network nodes in which programs can be run.
-pub(super) trait Endpoints {
+pub(super) trait BenchNodes {
     /// Returns the IPv4 address of a node.
     fn address(&self, node: NodeIndex) -> Ipv4Addr;
 
@@ -213,7 +213,11 @@ impl BenchLab {
             .sum::<u64>() as f64)
     }
 
-    pub(super) fn probe(&mut self, probes: u32, interval: Span) -> anyhow::Result<Vec<Sample>> {
+    pub(super) fn probe(
+        &mut self,
+        probes: u32,
+        interval: Span,
+    ) -> anyhow::Result<Vec<ProbeSample>> {
         let grace = MeasureOptions::grace_for(&self.matrix);
         let options = MeasureOptions {
             probes,
@@ -247,7 +251,7 @@ impl BenchLab {
     }
 }
 
-impl Endpoints for BenchLab {
+impl BenchNodes for BenchLab {
     fn address(&self, node: NodeIndex) -> Ipv4Addr {
         // Lab nodes always have an IPv4 address.
         self.lab.nodes()[node].ipv4.unwrap_or(Ipv4Addr::UNSPECIFIED)
@@ -313,7 +317,10 @@ pub(super) fn near_last(nodes: usize, delay: Delay) -> anyhow::Result<DelayMatri
 }
 
 /// Returns the absolute errors of all one-way delays in microseconds, in ascending order.
-pub(super) fn errors(samples: &[Sample], intended: impl Fn(&Sample) -> Delay) -> Vec<f64> {
+pub(super) fn errors(
+    samples: &[ProbeSample],
+    intended: impl Fn(&ProbeSample) -> Delay,
+) -> Vec<f64> {
     let mut errors: Vec<Span> = samples
         .iter()
         .filter_map(|sample| Some(sample.one_way?.deviation(intended(sample)).magnitude()))
@@ -326,7 +333,7 @@ pub(super) fn errors(samples: &[Sample], intended: impl Fn(&Sample) -> Delay) ->
 }
 
 /// Returns the median RTT between two nodes in microseconds.
-pub(super) fn round_trip(samples: &[Sample], from: NodeIndex, to: NodeIndex) -> Option<f64> {
+pub(super) fn round_trip(samples: &[ProbeSample], from: NodeIndex, to: NodeIndex) -> Option<f64> {
     let mut trips: Vec<_> = samples
         .iter()
         .filter(|sample| (sample.from, sample.to) == (from, to))
@@ -340,8 +347,8 @@ pub(super) fn round_trip(samples: &[Sample], from: NodeIndex, to: NodeIndex) -> 
 mod tests {
     use super::*;
 
-    fn sample(from: usize, micros: Option<u64>) -> Sample {
-        Sample {
+    fn sample(from: usize, micros: Option<u64>) -> ProbeSample {
+        ProbeSample {
             from,
             to: 1 - from,
             seq: 0,
@@ -351,7 +358,7 @@ mod tests {
         }
     }
 
-    fn intended_delay(sample: &Sample) -> Delay {
+    fn intended_delay(sample: &ProbeSample) -> Delay {
         Delay::from_micros([1_000, 0][sample.from])
     }
 

@@ -6,7 +6,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use super::PERCENTILES;
-use crate::results::{BaselineComparison, ResultRow, Unit, sorted};
+use crate::results::{BaselineComparison, ResultRow, ResultUnit, sorted};
 use longhaul_measure::percentile;
 use longhaul_tc::line::raise_priority;
 
@@ -23,7 +23,7 @@ impl LatenessMeter {
     pub(crate) fn rows(measurement: &str) -> [ResultRow; 3] {
         PERCENTILES.map(|(name, _)| {
             let what = format!("  meanwhile, a bare timer's lateness {name}");
-            ResultRow::new(measurement, what, Unit::Micros)
+            ResultRow::new(measurement, what, ResultUnit::Micros)
                 .with_label(format!("  wake-up latency of a plain timer, {name}"))
                 .beside(BaselineComparison::Ratio, [])
         })

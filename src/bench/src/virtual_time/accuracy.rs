@@ -4,9 +4,9 @@
 use anyhow::Context;
 use serde_json::Value;
 
-use super::workspace::Workspace;
-use crate::results::{BaselineComparison, ResultRow, Unit};
-use crate::setup::RunLengths;
+use super::workspace::BenchWorkDir;
+use crate::results::{BaselineComparison, ResultRow, ResultUnit};
+use crate::setup::BenchDurations;
 
 /// Payload size of a full TCP segment with timestamps, in bytes.
 const SEGMENT: f64 = 1_448.0;
@@ -14,9 +14,9 @@ const FRAME: f64 = 1_514.0;
 
 const ROUND_TRIP_SECONDS: f64 = 0.1;
 
-pub(super) fn mesh(name: &str, effort: RunLengths) -> anyhow::Result<Vec<ResultRow>> {
+pub(super) fn mesh(name: &str, effort: BenchDurations) -> anyhow::Result<Vec<ResultRow>> {
     let nodes = if effort.quick { 20 } else { 200 };
-    let workspace = Workspace::new(&[("net.csv", &matrix(nodes))])?;
+    let workspace = BenchWorkDir::new(&[("net.csv", &matrix(nodes))])?;
     // With this wide tolerance, a wrong delay is only reported as a result. The command fails only
     // if a path does not answer.
     let command = "verify net.csv --virtual --memory 4096 --probes 3 --tolerance 0%,1s --json";
@@ -34,7 +34,7 @@ pub(super) fn mesh(name: &str, effort: RunLengths) -> anyhow::Result<Vec<ResultR
     }
     let what = format!("largest error of {} paths", paths.len());
     Ok(vec![
-        ResultRow::new(name, what, Unit::Micros)
+        ResultRow::new(name, what, ResultUnit::Micros)
             .with_label(format!("largest delay error among {} paths", paths.len()))
             .with_values([largest])
             .at_most(2.0),
@@ -56,7 +56,7 @@ fn matrix(nodes: usize) -> String {
     csv
 }
 
-pub(super) fn tcp(name: &str, effort: RunLengths) -> anyhow::Result<Vec<ResultRow>> {
+pub(super) fn tcp(name: &str, effort: BenchDurations) -> anyhow::Result<Vec<ResultRow>> {
     let (fast, lossy) = if effort.quick { (1, 30) } else { (4, 600) };
     let full = 10e9 * SEGMENT / FRAME;
     // The throughput model of Mathis, Semke, Mahdavi and Ott (1997), assuming that every segment is
@@ -88,7 +88,7 @@ pub(super) fn tcp(name: &str, effort: RunLengths) -> anyhow::Result<Vec<ResultRo
             .map(|seed| transfer(impairment, &options, seed))
             .collect::<anyhow::Result<Vec<_>>>()?;
         rows.push(
-            ResultRow::new(name, what, Unit::Megabits)
+            ResultRow::new(name, what, ResultUnit::Megabits)
                 .with_label(label)
                 .with_values(rates.iter().map(|rate| rate / 1e6))
                 .beside(
@@ -100,7 +100,7 @@ pub(super) fn tcp(name: &str, effort: RunLengths) -> anyhow::Result<Vec<ResultRo
             .iter()
             .map(|rate| (rate / expected - 1.0).abs() * 100.0);
         rows.push(
-            ResultRow::new(name, "distance from the formula", Unit::Percent)
+            ResultRow::new(name, "distance from the formula", ResultUnit::Percent)
                 .with_label("  deviation from the theoretical throughput")
                 .with_values(deviations)
                 .at_most(tolerance),
@@ -113,7 +113,7 @@ pub(super) fn tcp(name: &str, effort: RunLengths) -> anyhow::Result<Vec<ResultRo
 fn transfer(impairment: &str, options: &str, seed: u32) -> anyhow::Result<f64> {
     let network =
         format!("apiVersion: longhaul/v1\nmatrix: net.csv\npaths: [{{from: a, {impairment}}}]\n");
-    let workspace = Workspace::new(&[("net.csv", "a,b\n0,50\n50,0\n"), ("net.yaml", &network)])?;
+    let workspace = BenchWorkDir::new(&[("net.csv", "a,b\n0,50\n50,0\n"), ("net.yaml", &network)])?;
     let script = format!(
         "for node in a b; do for side in rmem wmem; do
            longhaul lab exec $node -- sh -c \"echo 4096 131072 536870912 > /proc/sys/net/ipv4/tcp_$side\"

@@ -11,9 +11,9 @@ use std::process::ExitCode;
 use clap::{Args, ValueEnum};
 
 use super::results::ResultRow;
-use super::run::{BenchOptions, BenchRun, selected};
-use super::setup::RunLengths;
-use super::setup::programs::find_program;
+use super::runner::{BenchOptions, BenchRun, selected};
+use super::setup::BenchDurations;
+use super::setup::node_commands::find_program;
 use longhaul_console::progress::Progress;
 use longhaul_uml::Kernel;
 
@@ -29,13 +29,13 @@ Exit code: 0 even if a target is missed; 2 if something could not be measured.")
 pub(super) struct VirtualBenchArgs {
     /// Measurements to run [default: all]
     #[arg(long, value_name = "WHAT", num_args = 1..)]
-    only: Vec<Measurement>,
+    only: Vec<VirtualTimeBenchmark>,
     #[command(flatten)]
     options: BenchOptions,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Measurement {
+enum VirtualTimeBenchmark {
     /// Check that 20 runs of etcd with the same seed send identical packets, even under CPU load
     Etcd,
     /// Check that runs of Redis with the same seed send identical packets
@@ -52,7 +52,7 @@ enum Measurement {
     Idle,
 }
 
-impl Measurement {
+impl VirtualTimeBenchmark {
     fn programs(self) -> &'static [&'static str] {
         match self {
             Self::Etcd => &["etcd", "etcdctl"],
@@ -65,7 +65,7 @@ impl Measurement {
         }
     }
 
-    fn measure(self, name: &str, effort: RunLengths) -> anyhow::Result<Vec<ResultRow>> {
+    fn measure(self, name: &str, effort: BenchDurations) -> anyhow::Result<Vec<ResultRow>> {
         if let Some(missing) = self
             .programs()
             .iter()

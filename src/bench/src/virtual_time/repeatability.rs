@@ -6,23 +6,23 @@ use std::thread;
 
 use anyhow::{anyhow, ensure};
 
-use super::workspace::Workspace;
-use crate::results::{ResultRow, Unit};
-use crate::setup::RunLengths;
+use super::workspace::BenchWorkDir;
+use crate::results::{ResultRow, ResultUnit};
+use crate::setup::BenchDurations;
 
 /// Size of the pcap file header, which is the length of an empty capture.
 const PCAP_HEADER: usize = 24;
 
 /// The packet capture of a run, and the run's working directory.
 struct CapturedRun {
-    workspace: Workspace,
+    workspace: BenchWorkDir,
     packets: Vec<u8>,
 }
 
 pub(super) fn measure(
     name: &str,
     plan: &str,
-    effort: RunLengths,
+    effort: BenchDurations,
 ) -> anyhow::Result<Vec<ResultRow>> {
     let runs: u32 = if effort.quick { 2 } else { 20 };
     let reference = capture(plan, 0)?;
@@ -53,7 +53,7 @@ pub(super) fn measure(
         );
     }
     let row = |what: &str, count: u32| {
-        ResultRow::new(name, what, Unit::Runs).with_values([f64::from(count)])
+        ResultRow::new(name, what, ResultUnit::Runs).with_values([f64::from(count)])
     };
     Ok(vec![
         row(&format!("identical captures of {runs}"), equal)
@@ -72,7 +72,7 @@ fn find_differing(
     reference: &CapturedRun,
     started: &AtomicU32,
     runs: u32,
-) -> anyhow::Result<Vec<Workspace>> {
+) -> anyhow::Result<Vec<BenchWorkDir>> {
     let mut differing = Vec::new();
     while started.fetch_add(1, Ordering::Relaxed) < runs {
         let other = capture(plan, 0)?;
@@ -86,7 +86,7 @@ fn find_differing(
 /// Runs one repetition of `plan` and returns its packet capture. The repetition number determines
 /// the seed.
 fn capture(plan: &str, repetition: u32) -> anyhow::Result<CapturedRun> {
-    let workspace = Workspace::new(&[("plan.yaml", plan)])?;
+    let workspace = BenchWorkDir::new(&[("plan.yaml", plan)])?;
     let trial = format!("p0-t0-r{repetition}-s0");
     let command = format!("run plan.yaml --record --output run --trial {trial}");
     workspace.longhaul(&command.split(' ').collect::<Vec<_>>())?;

@@ -3,14 +3,14 @@
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeValLike;
 
-use super::workspace::Workspace;
-use crate::results::{ResultRow, Unit};
-use crate::setup::RunLengths;
+use super::workspace::BenchWorkDir;
+use crate::results::{ResultRow, ResultUnit};
+use crate::setup::BenchDurations;
 
 /// Measures three etcd nodes without clients, including the start of the kernel and the lab.
-pub(super) fn idle_etcd(name: &str, effort: RunLengths) -> anyhow::Result<Vec<ResultRow>> {
+pub(super) fn idle_etcd(name: &str, effort: BenchDurations) -> anyhow::Result<Vec<ResultRow>> {
     let seconds: u32 = if effort.quick { 30 } else { 600 };
-    let workspace = Workspace::new(&[("net.csv", "a,b,c\n0,10,10\n10,0,10\n10,10,0\n")])?;
+    let workspace = BenchWorkDir::new(&[("net.csv", "a,b,c\n0,10,10\n10,0,10\n10,10,0\n")])?;
     let script = format!(
         "for node in a b c; do
            longhaul lab exec $node -- etcd --name $node --data-dir /run/etcd-$node \\
@@ -30,7 +30,7 @@ pub(super) fn idle_etcd(name: &str, effort: RunLengths) -> anyhow::Result<Vec<Re
         ResultRow::new(
             name,
             "three etcd nodes, virtual per processor time",
-            Unit::Times,
+            ResultUnit::Times,
         )
         .with_label("virtual seconds per CPU second, 3 idle etcd nodes")
         .with_values(speeds)

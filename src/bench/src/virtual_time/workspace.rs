@@ -8,14 +8,14 @@ use std::time::Duration;
 use anyhow::Context;
 use tempfile::TempDir;
 
-use crate::setup::programs::output;
+use crate::setup::node_commands::output;
 use longhaul_uml::Kernel;
 
 const TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
-pub(super) struct Workspace(TempDir);
+pub(super) struct BenchWorkDir(TempDir);
 
-impl Workspace {
+impl BenchWorkDir {
     /// Creates the folder with `files`, given as names and contents.
     pub(super) fn new(files: &[(&str, &str)]) -> anyhow::Result<Self> {
         let folder = tempfile::tempdir().context("cannot create a temporary folder")?;

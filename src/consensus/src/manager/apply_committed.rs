@@ -1,8 +1,8 @@
 //! Applies committed migrations to a manager's view of service placement, and takes and restores
 //! Raft snapshots.
 
-use super::{Event, Manager, Output};
-use crate::committed_migrations::{CommittedMigrations, ServiceLookup};
+use super::{DomainManager, ManagerEvent, ManagerOutput};
+use crate::committed_migrations::{CommittedMigrations, ServiceLookupResult};
 use crate::raft::LogEntry;
 use crate::{Migration, NamedMigration};
 use longhaul_core::units::Moment;
@@ -14,19 +14,19 @@ const SNAPSHOT_INTERVAL: u64 = 200;
 /// snapshots.
 const LEGACY_SNAPSHOT_INTERVAL: u64 = 10_000;
 
-impl Manager {
+impl DomainManager {
     /// Returns the services whose committed migrations do not match this manager's application
     /// definition, each with the reason.
     pub fn unmatched(&self) -> impl Iterator<Item = (&String, String)> {
         self.agreed.services().filter_map(|service| {
             match self.agreed.fit(service, &self.settings.domains)? {
-                ServiceLookup::Not(message) => Some((service, message)),
-                ServiceLookup::At(..) => None,
+                ServiceLookupResult::Not(message) => Some((service, message)),
+                ServiceLookupResult::At(..) => None,
             }
         })
     }
 
-    pub(super) fn apply(&mut self, entry: &LogEntry, out: &mut Vec<Output>) {
+    pub(super) fn apply(&mut self, entry: &LogEntry, out: &mut Vec<ManagerOutput>) {
         if entry.data.is_empty() {
             return;
         }
@@ -46,7 +46,7 @@ impl Manager {
 
     /// Restores the replicated state from a snapshot. Returns `false` if the snapshot cannot be
     /// parsed.
-    pub(super) fn restore(&mut self, snapshot: &LogEntry, out: &mut Vec<Output>) -> bool {
+    pub(super) fn restore(&mut self, snapshot: &LogEntry, out: &mut Vec<ManagerOutput>) -> bool {
         let Some((agreed, ledger)) = CommittedMigrations::read(&snapshot.data) else {
             return false;
         };
@@ -61,11 +61,11 @@ impl Manager {
 
     /// Updates the local placement of `service` to its committed domain. Warns if that does not
     /// match this manager's application definition.
-    pub(super) fn settle(&mut self, service: &str, out: &mut Vec<Output>) {
+    pub(super) fn settle(&mut self, service: &str, out: &mut Vec<ManagerOutput>) {
         let domains = &self.settings.domains;
         let contradiction = self.agreed.contradiction(service, domains);
         match self.agreed.fit(service, domains) {
-            Some(ServiceLookup::At(service, to)) if self.homes.real[service] != to => {
+            Some(ServiceLookupResult::At(service, to)) if self.homes.real[service] != to => {
                 let migration = Migration {
                     service,
                     from: self.homes.real[service],
@@ -73,9 +73,9 @@ impl Manager {
                 };
                 self.homes.apply(&domains.links, migration);
                 self.vetoed.clear();
-                out.push(Output::Event(Event::Committed(migration)));
+                out.push(ManagerOutput::Event(ManagerEvent::Committed(migration)));
             }
-            Some(ServiceLookup::Not(message)) => self.warn(message, out),
+            Some(ServiceLookupResult::Not(message)) => self.warn(message, out),
             _ => {}
         }
         if let Some(message) = contradiction {
@@ -84,7 +84,7 @@ impl Manager {
     }
 
     /// Compacts the log if enough entries were applied since the last snapshot.
-    pub(super) fn take_snapshot(&mut self, now: Moment, out: &mut Vec<Output>) {
+    pub(super) fn take_snapshot(&mut self, now: Moment, out: &mut Vec<ManagerOutput>) {
         let is_understood =
             self.codec.all_support_latest(self.settings.own) || self.consensus.snapshot().index > 0;
         let interval = if is_understood {

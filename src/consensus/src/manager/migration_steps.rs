@@ -5,7 +5,7 @@
 //! that step's log entry. It therefore never acts without a quorum, nor on old entries while it
 //! replays its log.
 
-use super::{Manager, ManagerPacket, Output};
+use super::{DomainManager, ManagerOutput, ManagerPacket};
 use crate::migration_ledger::{LedgerEntry, MigrationStage, MigrationStep};
 use crate::{DomainIndex, Migration, ServiceIndex, ServiceLocations};
 use longhaul_core::units::{Moment, Span};
@@ -26,7 +26,7 @@ pub(super) struct StepExecutor {
     epoch: u64,
     job: LocalStepProgress,
     supervision: Option<LeaderStepState>,
-    /// Committed steps that [`Manager::take_steps`] has not returned yet.
+    /// Committed steps that [`DomainManager::take_steps`] has not returned yet.
     committed: Vec<MigrationStep>,
 }
 
@@ -55,7 +55,7 @@ struct LeaderStepState {
     is_proposed: bool,
 }
 
-impl Manager {
+impl DomainManager {
     /// Enables execution: from now on, the managers carry out each accepted migration step by step.
     /// `timeout` limits each step.
     #[doc(hidden)]
@@ -150,7 +150,12 @@ impl Manager {
         })
     }
 
-    pub(super) fn apply_step(&mut self, index: u64, entry: LedgerEntry, out: &mut Vec<Output>) {
+    pub(super) fn apply_step(
+        &mut self,
+        index: u64,
+        entry: LedgerEntry,
+        out: &mut Vec<ManagerOutput>,
+    ) {
         let Some(step) = self.ledger.apply(index, entry) else {
             return;
         };
@@ -164,7 +169,7 @@ impl Manager {
 
     /// On the leader, requests that the current migration step be run, or commits the transition to
     /// the next stage.
-    pub(super) fn drive_migration(&mut self, now: Moment, out: &mut Vec<Output>) {
+    pub(super) fn drive_migration(&mut self, now: Moment, out: &mut Vec<ManagerOutput>) {
         let Some(step) = self.ledger.open.clone().filter(|_| self.consensus.leads()) else {
             return;
         };
@@ -240,7 +245,7 @@ impl Manager {
         from: DomainIndex,
         key: StepKey,
         term: u64,
-        out: &mut Vec<Output>,
+        out: &mut Vec<ManagerOutput>,
     ) {
         let own = self.settings.own;
         let is_current = self.leader == Some(from) && self.consensus.term() == term;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Event, Manager, ManagerPacket, Output, Settings, member};
+use super::{DomainManager, ManagerEvent, ManagerOutput, ManagerPacket, ManagerSettings, member};
 use crate::NamedMigration;
 use crate::migration_ledger::LedgerEntry;
 use crate::simulated_voting::LeaderRotation;
@@ -32,8 +32,8 @@ pub(super) enum LeaderActivity {
     Commit(Migration),
 }
 
-impl Manager {
-    pub(super) fn advance_task(&mut self, now: Moment, out: &mut Vec<Output>) {
+impl DomainManager {
+    pub(super) fn advance_task(&mut self, now: Moment, out: &mut Vec<ManagerOutput>) {
         match &self.task {
             LeaderActivity::Wait(at)
                 if *at <= now && self.execution.is_some() && self.ledger.open.is_some() =>
@@ -50,7 +50,7 @@ impl Manager {
                     self.commit(now, migration, out);
                 } else if round.no.len() + needed >= managers || round.until <= now {
                     self.vetoed.insert(migration);
-                    out.push(Output::Event(Event::Rejected(migration)));
+                    out.push(ManagerOutput::Event(ManagerEvent::Rejected(migration)));
                     self.end_turn(now, true, out);
                 }
             }
@@ -71,8 +71,8 @@ impl Manager {
     }
 
     /// Proposes the best migration out of this domain.
-    fn begin_turn(&mut self, now: Moment, out: &mut Vec<Output>) {
-        let Settings {
+    fn begin_turn(&mut self, now: Moment, out: &mut Vec<ManagerOutput>) {
+        let ManagerSettings {
             own,
             domains,
             rules,
@@ -87,7 +87,7 @@ impl Manager {
             &|migration| self.vetoed.contains(&migration) || self.is_barred(now, migration),
         );
         let Some(best) = best else {
-            out.push(Output::Event(Event::Idle));
+            out.push(ManagerOutput::Event(ManagerEvent::Idle));
             return self.end_turn(now, true, out);
         };
         self.rounds += 1;
@@ -99,7 +99,7 @@ impl Manager {
             no: BTreeSet::new(),
             until: now + self.settings.timeout,
         });
-        out.push(Output::Event(Event::Proposed(migration)));
+        out.push(ManagerOutput::Event(ManagerEvent::Proposed(migration)));
         let proposal = ManagerPacket::Propose {
             round: self.rounds,
             migration: self.named(migration),
@@ -112,9 +112,9 @@ impl Manager {
         &mut self,
         from: DomainIndex,
         moved: &NamedMigration,
-        out: &mut Vec<Output>,
+        out: &mut Vec<ManagerOutput>,
     ) -> bool {
-        let Settings {
+        let ManagerSettings {
             own,
             domains,
             rules,
@@ -152,14 +152,14 @@ impl Manager {
         from: DomainIndex,
         number: u64,
         yes: bool,
-        out: &mut Vec<Output>,
+        out: &mut Vec<ManagerOutput>,
     ) {
         let LeaderActivity::Vote(round) = &mut self.task else {
             return;
         };
         let votes = if yes { &mut round.yes } else { &mut round.no };
         if round.number == number && votes.insert(from) {
-            out.push(Output::Event(Event::Voted { by: from, yes }));
+            out.push(ManagerOutput::Event(ManagerEvent::Voted { by: from, yes }));
         }
     }
 
@@ -175,7 +175,7 @@ impl Manager {
         }
     }
 
-    fn commit(&mut self, now: Moment, migration: Migration, out: &mut Vec<Output>) {
+    fn commit(&mut self, now: Moment, migration: Migration, out: &mut Vec<ManagerOutput>) {
         self.task = LeaderActivity::Commit(migration);
         let mut raft_outputs = Vec::new();
         let moved = self.named(migration);
@@ -191,7 +191,7 @@ impl Manager {
 
     /// Ends this leader's round of proposing and voting. If `hand_over` is set, also transfers
     /// leadership to the next domain.
-    fn end_turn(&mut self, now: Moment, hand_over: bool, out: &mut Vec<Output>) {
+    fn end_turn(&mut self, now: Moment, hand_over: bool, out: &mut Vec<ManagerOutput>) {
         self.task = LeaderActivity::Wait(now + self.settings.every);
         let order = &self.settings.order;
         let Some(position) = order.iter().position(|domain| *domain == self.settings.own) else {

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use super::{Manager, Output};
+use super::{DomainManager, ManagerOutput};
 use crate::DomainIndex;
 use crate::raft::stretch;
 use longhaul_core::units::{Rtt, Span};
@@ -54,9 +54,9 @@ fn ewma(old: Rtt, new: Rtt) -> Rtt {
     .unwrap_or(new)
 }
 
-impl Manager {
+impl DomainManager {
     /// Scales Raft's timeouts to the measured RTTs, and warns if the RTTs are too long.
-    pub(super) fn adapt_to_distances(&mut self, out: &mut Vec<Output>) {
+    pub(super) fn adapt_to_distances(&mut self, out: &mut Vec<ManagerOutput>) {
         let mut known: Vec<Rtt> = self
             .distances
             .iter()

@@ -22,7 +22,7 @@ enum SimEvent {
 /// A group of three managers that take turns as leader.
 struct Trio {
     now: Moment,
-    managers: Vec<Option<Manager>>,
+    managers: Vec<Option<DomainManager>>,
     disks: Vec<Vec<StateRecord>>,
     queue: EventQueue<SimEvent>,
     warnings: Vec<String>,
@@ -48,9 +48,9 @@ impl Trio {
         let names = ["us-east4", "europe-west3", "asia-southeast1"].map(str::to_owned);
         let address_of =
             |domain: usize| SocketAddr::from(([10, 0, 0, u8::try_from(domain).unwrap()], 7_400));
-        let settings = Settings {
+        let settings = ManagerSettings {
             own,
-            domains: Domains::parse("ten", application.as_bytes(), &names).unwrap(),
+            domains: DomainModel::parse("ten", application.as_bytes(), &names).unwrap(),
             address: address_of(own),
             told: (0..3).map(|domain| Some(address_of(domain))).collect(),
             life: self.now.as_nanos() + 1,
@@ -62,7 +62,7 @@ impl Trio {
         };
         let rng = election_rng(1, own, self.now.as_nanos());
         self.managers[own] =
-            Some(Manager::start(settings, &self.disks[own], rng, self.now).unwrap());
+            Some(DomainManager::start(settings, &self.disks[own], rng, self.now).unwrap());
         self.queue.at(self.now, SimEvent::Wake(own));
     }
 
@@ -72,7 +72,7 @@ impl Trio {
             self.now = now;
             match event {
                 SimEvent::Wake(node) => {
-                    self.take(node, Input::Time);
+                    self.take(node, ManagerInput::Time);
                     if let Some(manager) = &self.managers[node] {
                         self.queue.at(
                             manager.wake_at().max(now + Span::from_micros(1)),
@@ -80,14 +80,16 @@ impl Trio {
                         );
                     }
                 }
-                SimEvent::Packet(from, to, bytes) => self.take(to, Input::Packet(from, bytes)),
-                SimEvent::Kept(node, number) => self.take(node, Input::Kept(number)),
+                SimEvent::Packet(from, to, bytes) => {
+                    self.take(to, ManagerInput::Packet(from, bytes))
+                }
+                SimEvent::Kept(node, number) => self.take(node, ManagerInput::Kept(number)),
             }
         }
         self.now = until;
     }
 
-    fn take(&mut self, node: usize, input: Input) {
+    fn take(&mut self, node: usize, input: ManagerInput) {
         let Some(manager) = &mut self.managers[node] else {
             return;
         };
@@ -95,13 +97,13 @@ impl Trio {
         manager.take(self.now, input, &mut outputs);
         for output in outputs {
             match output {
-                Output::Send(to, bytes) => {
+                ManagerOutput::Send(to, bytes) => {
                     self.queue.at(
                         self.now + Span::from_millis(1),
                         SimEvent::Packet(node, to, bytes),
                     );
                 }
-                Output::Keep(number, record) => {
+                ManagerOutput::Keep(number, record) => {
                     record.join(&mut self.disks[node]);
                     let entries = self.disks[node]
                         .iter()
@@ -110,8 +112,8 @@ impl Trio {
                     self.max_entries = self.max_entries.max(entries);
                     self.queue.at(self.now, SimEvent::Kept(node, number));
                 }
-                Output::Event(_) => {}
-                Output::Warning(message) => self.warnings.push(message),
+                ManagerOutput::Event(_) => {}
+                ManagerOutput::Warning(message) => self.warnings.push(message),
             }
         }
     }

@@ -12,7 +12,7 @@ pub(super) fn with_names_quoted(text: &str, separator: Separator) -> Option<Stri
     if !text.lines().any(|line| line.starts_with('#')) {
         return None;
     }
-    let table = TableProfile::scan(text, separator)?;
+    let table = DataRowProfile::scan(text, separator)?;
     let header = table.header(text);
     let mut is_changed = false;
     let mut result = String::with_capacity(text.len() + 64);
@@ -49,7 +49,7 @@ pub fn is_formula_error(cell: &str) -> bool {
 
 /// Properties of the lines that do not start with `#`, used to decide whether the others are data
 /// or comments.
-struct TableProfile<'t> {
+struct DataRowProfile<'t> {
     separator: Separator,
     /// For each cell of the first data row, true if it is a number.
     shape: Vec<bool>,
@@ -64,7 +64,7 @@ struct TableProfile<'t> {
     has_space_after_comma: bool,
 }
 
-impl<'t> TableProfile<'t> {
+impl<'t> DataRowProfile<'t> {
     fn scan(text: &'t str, separator: Separator) -> Option<Self> {
         let mut table = Self {
             separator,

@@ -1,12 +1,12 @@
 //! Parses the lines above and below a table: titles, and directives such as `# unit: us`.
 
-use super::column::{ColumnHeader, is_other_unit};
+use super::column_header::{ColumnHeader, is_other_unit};
 use super::error::SheetErrorKind;
-use super::vocabulary::{self, DelayKind};
+use super::header_keywords::{self, DelayKind};
 use super::words::{is_country, lower, without_brackets, words};
 use super::{ColumnMeaning, trimmed};
 use crate::sanitize::excerpt;
-use crate::units::{DelayUnit, Unit, UnknownUnit};
+use crate::units::{DeclaredUnit, DelayUnit, UnknownUnit};
 
 /// The key of a directive such as `# unit: us`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,11 +50,11 @@ const ROWS: [&str; 2] = ["row", "rows"];
 const COLUMNS: [&str; 4] = ["column", "columns", "col", "cols"];
 
 /// Parses the unit in a directive's value: `us`, `microseconds (us)`, `µs, one-way`.
-pub fn stated_unit(value: &str) -> Option<Unit> {
+pub fn stated_unit(value: &str) -> Option<DeclaredUnit> {
     // `1 unit = 1 us` is equivalent to `unit: us`. Other factors are not supported.
     let value = value.strip_prefix("1 ").unwrap_or(value);
     let has_number = value.contains(|c: char| c.is_ascii_digit());
-    Unit::from_name(value).or_else(|| {
+    DeclaredUnit::from_name(value).or_else(|| {
         ColumnHeader::from_header(value, 0)
             .unit
             .filter(|_| !has_number)
@@ -108,7 +108,7 @@ impl SheetNote {
         let Some((DirectiveKey::Unit, value)) = self.stated() else {
             return Ok(None);
         };
-        let unit = stated_unit(value).and_then(Unit::time);
+        let unit = stated_unit(value).and_then(DeclaredUnit::time);
         unit.map(Some).ok_or_else(|| UnknownUnit(excerpt(value)))
     }
 
@@ -150,23 +150,23 @@ impl SheetNote {
         }
         let words = words(text);
         let lower: Vec<String> = words.iter().map(|word| word.to_lowercase()).collect();
-        let mentions_delay = lower.iter().any(|word| vocabulary::is_delay(word));
+        let mentions_delay = lower.iter().any(|word| header_keywords::is_delay(word));
         let is_plain = is_of_values(&words, text);
-        let way = vocabulary::way(&lower).filter(|way| match way {
+        let way = header_keywords::way(&lower).filter(|way| match way {
             DelayKind::OneWay => !self.is_comment || is_plain,
             // A comment that mentions `ping` may only be naming the measuring tool.
             DelayKind::RoundTrip => {
                 !self.is_comment
                     || mentions_delay
                     || is_plain
-                    || vocabulary::has(&lower, vocabulary::ROUND_TRIP)
+                    || header_keywords::has(&lower, header_keywords::ROUND_TRIP)
             }
         });
         let field = match way {
             Some(DelayKind::RoundTrip) => Some(ColumnMeaning::Rtt),
             _ if mentions_delay => None,
             _ => lower.iter().find_map(|word| {
-                vocabulary::find(word).filter(|field| {
+                header_keywords::find(word).filter(|field| {
                     matches!(
                         field,
                         ColumnMeaning::Jitter
@@ -202,11 +202,11 @@ impl SheetNote {
     pub fn check_subject(&self, wanted: ColumnMeaning) -> Result<(), SheetErrorKind> {
         let lower: Vec<String> = words(&self.text)
             .into_iter()
-            .filter(|word| Unit::from_name(word).is_none())
+            .filter(|word| DeclaredUnit::from_name(word).is_none())
             .map(|word| word.to_lowercase())
             .collect();
         if lower.len() > 6
-            || vocabulary::strange(&lower, false).is_some()
+            || header_keywords::strange(&lower, false).is_some()
             || self.stated().is_some()
         {
             return Ok(());
@@ -301,7 +301,9 @@ fn by_order(corner: &str) -> Option<(ColumnMeaning, bool)> {
     let has_two = lower.len() == 2 && outside.contains(['/', '\\', '|']);
     match ends[..] {
         [first, second] if first != second => Some((first, true)),
-        [only] if vocabulary::end(&lower).is_some() => Some((only, only == ColumnMeaning::From)),
+        [only] if header_keywords::end(&lower).is_some() => {
+            Some((only, only == ColumnMeaning::From))
+        }
         [only] if has_two => Some((only, false)),
         _ => None,
     }
@@ -309,7 +311,8 @@ fn by_order(corner: &str) -> Option<(ColumnMeaning, bool)> {
 
 /// Returns the path endpoint (source or destination) that `word` names, in singular or plural.
 fn end(word: &str) -> Option<ColumnMeaning> {
-    let field = vocabulary::find(word).or_else(|| vocabulary::find(word.strip_suffix('s')?));
+    let field =
+        header_keywords::find(word).or_else(|| header_keywords::find(word.strip_suffix('s')?));
     match word {
         // In other contexts, these words mean byte counts.
         "tx" => Some(ColumnMeaning::From),
@@ -329,7 +332,7 @@ fn other_end(end: ColumnMeaning) -> ColumnMeaning {
 fn key(text: &str) -> Option<DirectiveKey> {
     let mut named = lower(text);
     named.retain(|word| {
-        word != "1" && !vocabulary::phrases(FILLER_WORDS).any(|filler| filler == word)
+        word != "1" && !header_keywords::phrases(FILLER_WORDS).any(|filler| filler == word)
     });
     let named = named.join(" ");
     let key = KEYS.iter().find(|(name, _)| *name == named);
@@ -342,8 +345,9 @@ fn unit_key(text: &str, value: &str) -> Option<DirectiveKey> {
     let mentions_unit = lower(text)
         .iter()
         .any(|word| word == "unit" || word == "units");
-    let is_unit =
-        value.chars().count() > 1 && !is_country(value, text) && Unit::from_name(value).is_some();
+    let is_unit = value.chars().count() > 1
+        && !is_country(value, text)
+        && DeclaredUnit::from_name(value).is_some();
     (mentions_unit && is_unit).then_some(DirectiveKey::Unit)
 }
 
@@ -352,8 +356,8 @@ fn unit_key(text: &str, value: &str) -> Option<DirectiveKey> {
 fn is_value(key: DirectiveKey, value: &str) -> bool {
     let is_word = !value.is_empty() && !value.contains(char::is_whitespace);
     match key {
-        DirectiveKey::Unit => Unit::from_name(value).is_some(),
-        DirectiveKey::Kind => vocabulary::way(&words(&value.to_lowercase())).is_some(),
+        DirectiveKey::Unit => DeclaredUnit::from_name(value).is_some(),
+        DirectiveKey::Kind => header_keywords::way(&words(&value.to_lowercase())).is_some(),
         DirectiveKey::Decimal => ["comma", "point", "dot"].contains(&value.to_lowercase().as_str()),
         DirectiveKey::Base => is_word && value.contains('.'),
         DirectiveKey::Start => false,
@@ -376,17 +380,18 @@ fn trim_trailing_separators(value: &str) -> &str {
 /// one unit. In such a text, the unit may stand anywhere.
 fn is_of_values(words: &[String], text: &str) -> bool {
     let is_unit = |word: &String| {
-        word.chars().count() > 1 && Unit::from_name(word).is_some() || is_country(word, text)
+        word.chars().count() > 1 && DeclaredUnit::from_name(word).is_some()
+            || is_country(word, text)
     };
 
     words.iter().filter(|word| is_unit(word)).count() <= 1
         && words
             .iter()
-            .all(|word| is_unit(word) || vocabulary::is_of_values(&word.to_lowercase()))
+            .all(|word| is_unit(word) || header_keywords::is_of_values(&word.to_lowercase()))
 }
 
 /// Finds the unit that a title or comment mentions outside a directive.
-fn implied_unit(text: &str, words: &[String], is_plain: bool) -> Option<Unit> {
+fn implied_unit(text: &str, words: &[String], is_plain: bool) -> Option<DeclaredUnit> {
     let (outside, brackets) = without_brackets(text);
     brackets
         .iter()
@@ -404,19 +409,19 @@ fn implied_unit(text: &str, words: &[String], is_plain: bool) -> Option<Unit> {
 }
 
 /// Parses `name` as a unit, unless it is the country `US` in `text`.
-fn parse_unit(name: &str, text: &str) -> Option<Unit> {
-    Unit::from_name(name).filter(|_| !is_country(name, text))
+fn parse_unit(name: &str, text: &str) -> Option<DeclaredUnit> {
+    DeclaredUnit::from_name(name).filter(|_| !is_country(name, text))
 }
 
 /// Finds a unit in brackets, as in `(us)`, `(in us)` and `(us, median)`.
-fn unit_in_brackets(inside: &str, text: &str) -> Option<Unit> {
+fn unit_in_brackets(inside: &str, text: &str) -> Option<DeclaredUnit> {
     let inside = trimmed(inside).trim_start_matches("in ");
     let first = inside.split([',', ';']).next().unwrap_or_default();
     parse_unit(inside, text).or_else(|| parse_unit(trimmed(first), text))
 }
 
 /// Finds a unit after the word `in`, as in `delays in us`.
-fn unit_after_in(words: &[String], text: &str) -> Option<Unit> {
+fn unit_after_in(words: &[String], text: &str) -> Option<DeclaredUnit> {
     words
         .iter()
         .enumerate()
@@ -428,8 +433,8 @@ fn unit_after_in(words: &[String], text: &str) -> Option<Unit> {
                 .get(start.wrapping_sub(2))
                 .map(|word| word.to_lowercase())
                 .unwrap_or_default();
-            let mentions_values = vocabulary::is_of_values(&before)
-                || vocabulary::find(&before) == Some(ColumnMeaning::Stress);
+            let mentions_values = header_keywords::is_of_values(&before)
+                || header_keywords::find(&before) == Some(ColumnMeaning::Stress);
             let next = parse_unit(&rest[0], text)
                 .filter(|_| mentions_values && rest[0].chars().count() > 1);
             parse_unit(&rest.join(" "), text).or(next)
@@ -437,18 +442,19 @@ fn unit_after_in(words: &[String], text: &str) -> Option<Unit> {
 }
 
 /// Finds a unit after punctuation, as in `latency, us` and `latency: us`.
-fn unit_after_punctuation(outside: &str, text: &str) -> Option<Unit> {
+fn unit_after_punctuation(outside: &str, text: &str) -> Option<DeclaredUnit> {
     let (before, last) = outside.rsplit_once([',', ';', ':', '–', '—'])?;
     parse_unit(trimmed(last), text).filter(|_| {
         words(before).iter().any(|word| {
             let word = word.to_lowercase();
-            vocabulary::is_delay(&word) || vocabulary::find(&word) == Some(ColumnMeaning::Stress)
+            header_keywords::is_delay(&word)
+                || header_keywords::find(&word) == Some(ColumnMeaning::Stress)
         })
     })
 }
 
 /// Finds a unit after the word `unit`, as in `unit us`, among other words.
-fn unit_after_keyword(words: &[String], text: &str) -> Option<Unit> {
+fn unit_after_keyword(words: &[String], text: &str) -> Option<DeclaredUnit> {
     let index = words
         .iter()
         .position(|word| ["unit", "units"].contains(&word.to_lowercase().as_str()))?;
@@ -457,7 +463,7 @@ fn unit_after_keyword(words: &[String], text: &str) -> Option<Unit> {
 }
 
 /// Finds a unit in text written like a column name, such as `rtt_us`.
-fn unit_in_header(outside: &str) -> Option<Unit> {
+fn unit_in_header(outside: &str) -> Option<DeclaredUnit> {
     outside
         .split_whitespace()
         .filter(|part| part.contains('_'))
@@ -543,7 +549,7 @@ mod tests {
             "us",
         ] {
             let found = note(text).title().unit;
-            assert_eq!(found, Some(Unit::Time(DelayUnit::Us)), "{text}");
+            assert_eq!(found, Some(DeclaredUnit::Time(DelayUnit::Us)), "{text}");
         }
         for text in [
             "measured by us",

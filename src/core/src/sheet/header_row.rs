@@ -1,6 +1,6 @@
 //! [`HeaderRow`]: the parsed header row of a sheet.
 
-use super::column::{ColumnHeader, ColumnMeaning};
+use super::column_header::{ColumnHeader, ColumnMeaning};
 use super::error::{SheetError, SheetErrorKind};
 use super::{Row, Sheet, is_missing_value, is_number};
 

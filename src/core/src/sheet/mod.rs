@@ -18,34 +18,34 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
-mod column;
+mod column_header;
 mod comment_lines;
 mod directives;
 mod error;
+mod header_keywords;
 mod header_row;
 mod node_names;
-mod number;
-mod record;
+mod number_format;
+mod row_reader;
 mod separator;
 mod square_detection;
 mod table_bounds;
 pub mod text_decoding;
-mod vocabulary;
 mod words;
 
-pub use column::{ColumnHeader, ColumnMeaning};
+pub use column_header::{ColumnHeader, ColumnMeaning};
 pub use comment_lines::is_formula_error;
 pub use directives::{DirectiveKey, SheetNote, rows_by_corner, stated_unit};
 pub use error::{SheetError, SheetErrorKind};
+pub use header_keywords::{DelayKind, way_of};
 pub use header_row::HeaderRow;
 pub use node_names::{NodeNameIndex, node_name};
 #[allow(deprecated)]
-pub use number::is_nothing;
-pub use number::{DecimalMark, NumberFormatDetector, is_missing_value, is_number};
-pub use record::{Row, Rows};
+pub use number_format::is_nothing;
+pub use number_format::{DecimalMark, NumberFormatDetector, is_missing_value, is_number};
+pub use row_reader::{Row, Rows};
 pub use table_bounds::Sheet;
 pub use text_decoding::TextDecodeError;
-pub use vocabulary::{DelayKind, way_of};
 
 use std::borrow::Cow;
 

@@ -1,6 +1,6 @@
 //! Splits headers and notes into words.
 
-use crate::units::Unit;
+use crate::units::DeclaredUnit;
 
 /// Splits `text` into words, preserving case. `packetLoss`, `packet_loss` and `rate Mbit/s` each
 /// have two.
@@ -11,7 +11,9 @@ pub(super) fn words(text: &str) -> Vec<String> {
         let Some(word) = words.last_mut() else { break };
         let is_camel_boundary =
             c.is_uppercase() && word.chars().count() > 1 && word.ends_with(char::is_lowercase);
-        if c == '/' && chars.peek() == Some(&'s') && Unit::from_name(&format!("{word}/s")).is_some()
+        if c == '/'
+            && chars.peek() == Some(&'s')
+            && DeclaredUnit::from_name(&format!("{word}/s")).is_some()
         {
             word.push(c);
         } else if !is_word_char(c, chars.peek()) {

@@ -1,9 +1,9 @@
 //! Atomic file writes: a file appears complete or not at all, and a failed write keeps the old
 //! contents.
 
-pub mod folder;
-pub mod overwrite;
-mod removal;
+mod directory_removal;
+pub mod output_directory;
+pub mod overwrite_policy;
 
 use std::fs::{File, Metadata, OpenOptions, Permissions};
 use std::io::{self, BufWriter, Read, Write};
@@ -14,7 +14,7 @@ use nix::unistd::{AccessFlags, access};
 
 use crate::sanitize::shown_path;
 
-pub use removal::remove_all;
+pub use directory_removal::remove_all;
 
 /// The path that denotes standard output.
 pub const STDOUT: &str = "-";
@@ -110,7 +110,7 @@ pub fn check(path: &Path) -> Result<(), WriteError> {
 /// can always be written.
 pub fn may_replace(
     path: &Path,
-    content: overwrite::OutputKind,
+    content: overwrite_policy::OutputKind,
     force: bool,
 ) -> Result<bool, WriteError> {
     let WriteTarget::File { target, existing } =
@@ -126,7 +126,7 @@ pub fn may_replace(
     File::open(&target)
         .and_then(|file| file.take(content.sniff_len()).read_to_end(&mut bytes))
         .map_err(|error| WriteError::new(path, error))?;
-    Ok(overwrite::may_replace(&bytes, content, force))
+    Ok(overwrite_policy::may_replace(&bytes, content, force))
 }
 
 /// Returns `true` if `path` refers to standard output under any name.

@@ -32,7 +32,7 @@ pub(super) struct AccessLogEntry<'a> {
 }
 
 #[derive(Serialize)]
-struct JsonLine<'a> {
+struct AccessLogJsonLine<'a> {
     at: f64,
     client: SocketAddr,
     method: &'a str,
@@ -54,7 +54,7 @@ impl AccessLog {
         let now = SystemTime::now()
             .duration_since(UNIX_EPOCH)
             .unwrap_or(Duration::ZERO);
-        let json = JsonLine {
+        let json = AccessLogJsonLine {
             at: now.as_secs_f64(),
             client: line.peer,
             method: line.method.as_str(),

@@ -14,12 +14,12 @@ use super::config_document::{
     ConfigDocument, LimitFields, LocatedString, ProbeFields, QosFields, ServiceFields,
     TimeoutFields,
 };
-use super::protocol::Protocol;
+use super::http_version::UpstreamProtocol;
 use crate::workload::SERVICE_HEADER;
 use longhaul_core::sanitize::{OneLine, excerpt};
 use longhaul_core::units::{Span, UnitError};
 use longhaul_core::yaml::{self, Located, YamlLocation};
-use longhaul_external::live::{LiveConfig, TimeScaling};
+use longhaul_external::live_balancer::{LiveBalancerConfig, TimeScaling};
 use longhaul_policies::balance::{Policy, Qos, find, policies};
 use longhaul_policies::parameters::{Given, Parameters};
 
@@ -98,7 +98,7 @@ pub struct ServiceConfig {
     pub decider: BalancerConfig,
     pub qos: Qos,
     /// Protocol used to reach the service's instances.
-    pub protocol: Protocol,
+    pub protocol: UpstreamProtocol,
     /// Delay from adding the first instance until the policy's first periodic update; `None` means
     /// one update interval.
     pub phase: Option<Span>,
@@ -108,7 +108,7 @@ pub struct ServiceConfig {
 #[derive(Debug, Clone)]
 pub enum BalancerConfig {
     Policy(&'static Policy, Parameters),
-    Program(LiveConfig),
+    Program(LiveBalancerConfig),
 }
 
 impl BalancerConfig {
@@ -359,7 +359,7 @@ pub(super) fn service_name(field: &LocatedString) -> Result<String, LocatedError
 fn program(
     command: &Located<Vec<String>>,
     fields: &ServiceFields,
-) -> Result<LiveConfig, LocatedError> {
+) -> Result<LiveBalancerConfig, LocatedError> {
     if command.value.is_empty() {
         return Err(at(
             command,
@@ -376,7 +376,7 @@ fn program(
             at(scale, message)
         })?,
     };
-    Ok(LiveConfig {
+    Ok(LiveBalancerConfig {
         command: command.value.clone(),
         folder: fields
             .folder
@@ -472,17 +472,17 @@ fn service(fields: &ServiceFields, name: String) -> Result<ServiceConfig, Locate
         name,
         decider,
         qos: qos(&fields.qos)?,
-        protocol: protocol.map_or(Ok(Protocol::default()), self::protocol)?,
+        protocol: protocol.map_or(Ok(UpstreamProtocol::default()), self::protocol)?,
         phase: phase
             .map(|field| time(field, Span::ZERO..=DAY))
             .transpose()?,
     })
 }
 
-fn protocol(field: &LocatedString) -> Result<Protocol, LocatedError> {
-    Protocol::find(&field.value).ok_or_else(|| {
+fn protocol(field: &LocatedString) -> Result<UpstreamProtocol, LocatedError> {
+    UpstreamProtocol::find(&field.value).ok_or_else(|| {
         let name = excerpt(&field.value);
-        let known = Protocol::ALL.map(Protocol::name).join(", ");
+        let known = UpstreamProtocol::ALL.map(UpstreamProtocol::name).join(", ");
         at(
             field,
             format!("unknown protocol `{name}`; expected one of: {known}"),
@@ -503,7 +503,7 @@ mod tests {
         assert_eq!(config.service_header.as_str(), "x-longhaul-service");
         assert_eq!(config.services["a"].qos.within, Span::from_millis(80));
         assert_eq!((config.probes, config.admin), (None, None));
-        assert_eq!(config.services["a"].protocol, Protocol::Http1);
+        assert_eq!(config.services["a"].protocol, UpstreamProtocol::Http1);
         assert_eq!(config.limits.in_flight, 1_024);
     }
 
@@ -524,7 +524,7 @@ mod tests {
         assert_eq!(config.timeouts.lame_duck, Span::from_secs(7));
         assert_eq!(config.probes.unwrap().interval, Span::from_millis(100));
         assert!((config.services["a"].qos.at_least - 0.95).abs() < 1e-12);
-        assert_eq!(config.services["a"].protocol, Protocol::H2c);
+        assert_eq!(config.services["a"].protocol, UpstreamProtocol::H2c);
     }
 
     #[test]

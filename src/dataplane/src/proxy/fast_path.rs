@@ -23,15 +23,15 @@ use tokio::net::TcpStream;
 use tokio::time::Sleep;
 
 use super::access_log::AccessLogEntry;
+use super::balanced_service::BalancedService;
+use super::fast_path_handover::{FastPathHandover, SentRequest};
 use super::forward::ConnectionAddresses;
-use super::handover::{FastPathHandover, SentRequest};
+use super::http_version::UpstreamProtocol;
 use super::http1_parser::{self, AddedHeaders, SimpleHttp1Response};
-use super::in_flight::InFlightRequest;
-use super::protocol::Protocol;
+use super::in_flight_request::InFlightRequest;
 use super::resumed_stream::ResumedStream;
-use super::service::Service;
-use super::state::{ProxyState, RequestSlot, RoutingTable};
-use super::traffic::RequestRecorder;
+use super::shared_state::{InFlightRequestGuard, ProxyState, RoutingTable};
+use super::traffic_counters::RequestRecorder;
 use crate::serving::{ClientConnection, Clock, HttpListener};
 use longhaul_core::units::{Moment, Span};
 use longhaul_policies::balance::Outcome;
@@ -56,7 +56,7 @@ pub(super) async fn serve(proxy: Arc<ProxyState>, client: ClientConnection) {
         local,
     };
     let (end, client, input) = {
-        let mut fast_path = FastPath::new(Arc::clone(&proxy), client);
+        let mut fast_path = FastPathConnection::new(Arc::clone(&proxy), client);
         let end = fast_path.run().await;
         (end, fast_path.client, fast_path.input)
     };
@@ -97,13 +97,13 @@ struct InFlightExchange {
     length: usize,
     body: usize,
     routes: Arc<RoutingTable>,
-    _slot: RequestSlot,
+    _slot: InFlightRequestGuard,
     flight: InFlightRequest,
     logged: Option<(Method, Uri)>,
 }
 
 /// A client connection on the fast path.
-struct FastPath {
+struct FastPathConnection {
     proxy: Arc<ProxyState>,
     client: ClientConnection,
     timer: LazyTimer,
@@ -115,7 +115,7 @@ struct FastPath {
     output: Vec<u8>,
 }
 
-impl FastPath {
+impl FastPathConnection {
     fn new(proxy: Arc<ProxyState>, client: ClientConnection) -> Self {
         let HttpListener { bounds, clock } = client.listening;
         let request = proxy.routes().timeouts.request;
@@ -194,10 +194,10 @@ impl FastPath {
         let is_logged = self.proxy.log.is_some();
         let logged =
             is_logged.then(|| Some((request.method.parse().ok()?, request.target.parse().ok()?)));
-        let service: &Arc<Service> = routes.service(request.service).ok()?;
-        let slot = RequestSlot::acquire(&self.proxy);
+        let service: &Arc<BalancedService> = routes.service(request.service).ok()?;
+        let slot = InFlightRequestGuard::acquire(&self.proxy);
         let needs_hyper =
-            service.config.protocol != Protocol::Http1 || service.picks_asynchronously();
+            service.config.protocol != UpstreamProtocol::Http1 || service.picks_asynchronously();
         if needs_hyper || slot.exceeds_limit(&routes.limits) {
             return None;
         }

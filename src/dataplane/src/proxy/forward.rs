@@ -9,21 +9,22 @@ use hyper::header::{CONTENT_TYPE, HeaderName, HeaderValue, RETRY_AFTER};
 use hyper::{Method, Request, Response, StatusCode, Version};
 
 use super::access_log::AccessLogEntry;
-use super::handover::{FastPathHandover, SentRequest};
-use super::headers::prepare_for_next_hop;
-use super::http1_parser;
-use super::in_flight::InFlightRequest;
-use super::max_forwards::count_hop;
-use super::rejection::{
-    BAD_BODY, FAILED, FULL, INVALID_HOST, LATE, NO_INSTANCE, Rejection, TUNNEL, UNKNOWN, UNNAMED,
+use super::balanced_service::BalancedService;
+use super::error_response::{
+    BAD_BODY, FAILED, FULL, INVALID_HOST, LATE, NO_INSTANCE, ProxyErrorResponse, TUNNEL, UNKNOWN,
+    UNNAMED,
 };
+use super::fast_path_handover::{FastPathHandover, SentRequest};
+use super::header_forwarding::prepare_for_next_hop;
+use super::http1_parser;
+use super::in_flight_request::InFlightRequest;
+use super::max_forwards::count_hop;
 use super::request_body::RequestBody;
+use super::request_sender::{RequestSender, SendFailure};
 use super::response_body::{ResponseBody, UpstreamBody};
 use super::resumed_stream::ResumedStream;
-use super::sender::{RequestSender, SendFailure};
-use super::service::Service;
-use super::state::{ProxyState, RequestSlot, RoutingTable};
-use super::traffic::{CallerCounters, RequestRecorder};
+use super::shared_state::{InFlightRequestGuard, ProxyState, RoutingTable};
+use super::traffic_counters::{CallerCounters, RequestRecorder};
 use super::upstream::handshake;
 use crate::serving::Clock;
 use crate::workload::CALLER_HEADER;
@@ -52,7 +53,7 @@ enum AttemptResult {
     Answered(Response<Incoming>, RequestSender),
     /// The instance did not process the request, and the request can be sent again.
     Retry,
-    Rejected(Rejection),
+    Rejected(ProxyErrorResponse),
 }
 
 impl ProxyState {
@@ -99,9 +100,9 @@ impl ProxyState {
 /// State of a request being forwarded. It is kept here rather than in the futures, which are moved
 /// and should stay small.
 struct InFlightExchange {
-    slot: Arc<RequestSlot>,
+    slot: Arc<InFlightRequestGuard>,
     routes: Arc<RoutingTable>,
-    service: Option<Arc<Service>>,
+    service: Option<Arc<BalancedService>>,
     /// The request as prepared for an instance; `None` while it is being sent.
     request: Option<Request<RequestBody>>,
     arrival: Moment,
@@ -118,7 +119,7 @@ impl InFlightExchange {
         let routes = proxy.routes();
         let deadline = arrival + routes.timeouts.request;
         Self {
-            slot: Arc::new(RequestSlot::acquire(proxy)),
+            slot: Arc::new(InFlightRequestGuard::acquire(proxy)),
             routes,
             service: None,
             request: None,
@@ -144,7 +145,7 @@ impl InFlightExchange {
         request: Request<Incoming>,
         local: SocketAddr,
         handover: Option<&FastPathHandover>,
-    ) -> Result<(), Rejection> {
+    ) -> Result<(), ProxyErrorResponse> {
         let is_full = handover.is_none() && self.slot.exceeds_limit(&self.routes.limits);
         let mut names = request.headers().get_all(&self.routes.header).iter();
         let name = names.next().map(HeaderValue::as_bytes);
@@ -178,7 +179,7 @@ impl InFlightExchange {
     async fn run(
         &mut self,
         handover: Option<FastPathHandover>,
-    ) -> Result<Response<ResponseBody>, Rejection> {
+    ) -> Result<Response<ResponseBody>, ProxyErrorResponse> {
         let failed = handover
             .as_ref()
             .is_some_and(|handover| handover.sent.is_none());
@@ -214,7 +215,7 @@ impl InFlightExchange {
         Err(FAILED)
     }
 
-    async fn flight(&self, tried: &[InstanceId]) -> Result<InFlightRequest, Rejection> {
+    async fn flight(&self, tried: &[InstanceId]) -> Result<InFlightRequest, ProxyErrorResponse> {
         let service = self.service.as_ref().ok_or(UNKNOWN)?;
         let flight = InFlightRequest::begin_async(service, self.clock(), tried).await;
         flight.ok_or(NO_INSTANCE)
@@ -307,11 +308,11 @@ impl InFlightExchange {
 
 /// Converts a client's request into the request for an instance.
 fn prepare(
-    service: &Service,
+    service: &BalancedService,
     request: Request<Incoming>,
     local: SocketAddr,
     counters: Option<Arc<CallerCounters>>,
-) -> Result<Request<RequestBody>, Rejection> {
+) -> Result<Request<RequestBody>, ProxyErrorResponse> {
     if request.method() == Method::CONNECT {
         return Err(TUNNEL);
     }
@@ -326,7 +327,7 @@ fn prepare(
 
 /// Builds an error response, naming the last instance tried if there was one.
 fn error_response(
-    rejection: Rejection,
+    rejection: ProxyErrorResponse,
     last_instance: Option<HeaderValue>,
 ) -> Response<ResponseBody> {
     let text = Bytes::from_static(rejection.text.as_bytes());

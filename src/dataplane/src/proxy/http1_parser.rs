@@ -5,7 +5,7 @@
 //! [`crate::serving::FramingParser`]. Falling back only costs time, so every check is as strict as
 //! possible.
 
-use super::headers::VIA_HTTP_11;
+use super::header_forwarding::VIA_HTTP_11;
 use crate::serving::{HeaderLines, content_length};
 use crate::workload::CALLER_HEADER;
 

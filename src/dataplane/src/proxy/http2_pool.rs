@@ -73,7 +73,7 @@ struct PooledConnection {
 
 /// A guard for one stream of a connection, held until the response has ended.
 #[derive(Debug)]
-pub(super) struct StreamSlot(Arc<PooledConnection>);
+pub(super) struct StreamGuard(Arc<PooledConnection>);
 
 impl PooledConnection {
     fn is_usable(&self) -> bool {
@@ -92,13 +92,13 @@ impl PooledConnection {
         self.streams.load(Ordering::Relaxed) < max_streams
     }
 
-    fn slot(self: &Arc<Self>) -> StreamSlot {
+    fn slot(self: &Arc<Self>) -> StreamGuard {
         self.streams.fetch_add(1, Ordering::Relaxed);
-        StreamSlot(Arc::clone(self))
+        StreamGuard(Arc::clone(self))
     }
 }
 
-impl StreamSlot {
+impl StreamGuard {
     pub(super) async fn send(
         &mut self,
         request: Request<RequestBody>,
@@ -122,7 +122,7 @@ impl StreamSlot {
     }
 }
 
-impl Drop for StreamSlot {
+impl Drop for StreamGuard {
     fn drop(&mut self) {
         self.0.streams.fetch_sub(1, Ordering::Relaxed);
     }
@@ -131,7 +131,7 @@ impl Drop for StreamSlot {
 impl Http2Pool {
     /// Reserves a stream on an open connection, or returns `None` if a new one should be opened.
     /// Older connections are preferred, so that surplus ones fall idle.
-    pub(super) fn slot(&self) -> Option<StreamSlot> {
+    pub(super) fn slot(&self) -> Option<StreamGuard> {
         let mut state = self.state.lock();
         state.open.retain(|pooled| pooled.is_usable());
         let advertised = state
@@ -156,7 +156,7 @@ impl Http2Pool {
         &self,
         now: Moment,
         dial: impl Future<Output = io::Result<TcpStream>>,
-    ) -> io::Result<StreamSlot> {
+    ) -> io::Result<StreamGuard> {
         let _guard = self.opening.lock().await;
         // An earlier request may have opened a connection.
         if let Some(slot) = self.slot() {

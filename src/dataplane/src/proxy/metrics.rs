@@ -8,8 +8,8 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
 
-use super::traffic::TrafficRegistry;
-use crate::metrics::Registry;
+use super::traffic_counters::TrafficRegistry;
+use crate::metrics_registry::MetricsRegistry;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub(super) struct InstanceLabels {
@@ -52,7 +52,7 @@ pub(super) struct Metrics {
     pub(super) retries: Counter,
     /// 1 if the instance file was valid when last read, otherwise 0.
     pub(super) instances_valid: Gauge,
-    pub(super) registry: Registry,
+    pub(super) registry: MetricsRegistry,
     /// Traffic counters served by the admin socket's `/traffic` endpoint.
     pub(super) traffic: TrafficRegistry,
 }
@@ -85,7 +85,7 @@ impl InstanceLabels {
 
 impl Metrics {
     pub(super) fn new() -> Self {
-        let mut registry = Registry::new("longhaul_proxy");
+        let mut registry = MetricsRegistry::new("longhaul_proxy");
         Self {
             plain: registry.add("plain", "Requests forwarded on the HTTP/1.1 fast path"),
             requests: registry.add("requests", "Requests sent to instances, by outcome"),

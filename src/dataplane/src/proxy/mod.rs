@@ -5,33 +5,33 @@
 //! both sides, a watched instance file, UDP probes to peers, and metrics on a local socket.
 
 mod access_log;
-mod admin;
 mod admin_client;
+mod admin_socket;
+mod balanced_service;
 pub mod command;
 mod config;
 mod config_document;
+mod error_response;
 mod fast_path;
+mod fast_path_handover;
 mod forward;
-mod handover;
-mod headers;
+mod header_forwarding;
 mod http1_connection;
 mod http1_parser;
 mod http2_pool;
-mod in_flight;
-mod instances;
+mod http_version;
+mod in_flight_request;
+mod instance_file;
 mod max_forwards;
 mod metrics;
-mod protocol;
-mod rejection;
 mod request_body;
+mod request_sender;
 mod response_body;
 mod resumed_stream;
 mod rtt_probes;
 mod run;
-mod sender;
-mod service;
-mod state;
-mod traffic;
+mod shared_state;
+mod traffic_counters;
 mod upstream;
 mod watch;
 
@@ -40,8 +40,8 @@ pub use config::{
     AdminAddress, BalancerConfig, ConfigError, ProbeSettings, ProxyConfig, ProxyLimits,
     ServiceConfig, Timeouts, parse,
 };
+pub use http_version::UpstreamProtocol;
 #[allow(deprecated)]
-pub use instances::MOST_INSTANCES;
-pub use instances::{Instance, InstanceList, MAX_INSTANCES, parse_instances, parse_list};
-pub use protocol::Protocol;
+pub use instance_file::MOST_INSTANCES;
+pub use instance_file::{InstanceEntry, InstanceList, MAX_INSTANCES, parse_instances, parse_list};
 pub use run::{ListenAddresses, ProxyError, check, run};

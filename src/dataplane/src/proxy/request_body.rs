@@ -8,7 +8,7 @@ use bytes::Bytes;
 use hyper::Request;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
 
-use super::traffic::CallerCounters;
+use super::traffic_counters::CallerCounters;
 
 /// The body of a forwarded request.
 #[derive(Debug)]

@@ -13,7 +13,7 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use tokio::net::UdpSocket;
 
 use crate::serving::Clock;
-use longhaul_core::statistics::nearest_rank;
+use longhaul_core::percentiles::nearest_rank;
 use longhaul_core::units::{Moment, Rtt, Span};
 
 const LENGTH: usize = 24;

@@ -17,17 +17,17 @@ use tokio::sync::mpsc::Receiver;
 
 use self::reload::loaded;
 use super::access_log::AccessLog;
-use super::admin;
+use super::admin_socket;
+use super::balanced_service::{BalancedService, InstanceIdAllocator};
 use super::config::{AdminAddress, BalancerConfig, ConfigError, ProxyConfig, parse};
 use super::fast_path;
-use super::instances::{Instance, InstanceList, parse_list};
+use super::instance_file::{InstanceEntry, InstanceList, parse_list};
 use super::metrics::Metrics;
 use super::rtt_probes::{self, Prober};
-use super::service::{InstanceIds, Service};
-use super::state::{ProxyState, RoutingTable};
+use super::shared_state::{ProxyState, RoutingTable};
 use super::watch::watch;
 use crate::serving::{self, Clock, ConnectionLimits, HttpListener, ShutdownSender};
-use longhaul_core::input;
+use longhaul_core::limited_reader;
 use longhaul_core::sheet::TextDecodeError;
 use longhaul_core::sheet::text_decoding::decode;
 use longhaul_core::units::{Moment, Span};
@@ -98,7 +98,7 @@ fn read(path: &Path) -> Result<String, ProxyError> {
             )),
         ));
     }
-    let text = input::read(path).and_then(|bytes| decode(&bytes).map(Cow::into_owned));
+    let text = limited_reader::read(path).and_then(|bytes| decode(&bytes).map(Cow::into_owned));
     text.map_err(|problem| match problem {
         TextDecodeError::Io(error) => unreadable(path, error),
         problem => unreadable(path, io::Error::other(problem)),
@@ -170,7 +170,7 @@ pub fn run(
     });
     // Dropping the tasks drops the balancers, which tells their external programs to exit.
     drop(runtime);
-    longhaul_external::live::finish();
+    longhaul_external::live_balancer::finish();
     ended
 }
 
@@ -222,9 +222,9 @@ async fn answer_probes(listen: SocketAddr) -> Result<SocketAddr, ProxyError> {
 }
 
 fn open_admin(admin: &AdminAddress, proxy: &Arc<ProxyState>) -> Result<String, ProxyError> {
-    let (socket, address) = admin::open(admin)
+    let (socket, address) = admin_socket::open(admin)
         .map_err(|error| listen_error("cannot open the admin socket", admin, error))?;
-    tokio::spawn(admin::serve(socket, Arc::clone(proxy)));
+    tokio::spawn(admin_socket::serve(socket, Arc::clone(proxy)));
     Ok(address)
 }
 
@@ -251,7 +251,7 @@ fn listen_error(
 /// state.
 fn routes(
     config: &ProxyConfig,
-    before: &BTreeMap<String, Arc<Service>>,
+    before: &BTreeMap<String, Arc<BalancedService>>,
     metrics: &Metrics,
 ) -> RoutingTable {
     let mut services = BTreeMap::new();
@@ -260,7 +260,7 @@ fn routes(
         let kept = before.filter(|service| service.config == *wanted).cloned();
         let service = kept.unwrap_or_else(|| {
             let seed = config.seed.unwrap_or_default();
-            Arc::new(Service::new(wanted.clone(), seed, metrics))
+            Arc::new(BalancedService::new(wanted.clone(), seed, metrics))
         });
         services.insert(name.clone(), service);
     }
@@ -279,7 +279,7 @@ struct MaintenanceTask {
     config: ProxyConfig,
     list: InstanceList,
     proxy: Arc<ProxyState>,
-    ids: InstanceIds,
+    ids: InstanceIdAllocator,
     prober: Prober,
     sockets: (UdpSocket, Option<UdpSocket>),
     next_probe: Moment,
@@ -304,7 +304,7 @@ impl MaintenanceTask {
             path,
             config,
             list,
-            ids: InstanceIds::default(),
+            ids: InstanceIdAllocator::default(),
             prober: Prober::new(proxy.clock, random_u64()),
             proxy,
             sockets: rtt_probes::sockets().await?,
@@ -334,7 +334,7 @@ impl MaintenanceTask {
         let routes = self.proxy.routes();
         let now = self.proxy.clock.now();
         for (name, service) in &routes.services {
-            let own: Vec<Instance> = self
+            let own: Vec<InstanceEntry> = self
                 .list
                 .instances
                 .iter()

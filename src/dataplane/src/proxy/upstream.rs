@@ -1,4 +1,4 @@
-//! [`Upstream`]: an instance and its connection pool.
+//! [`UpstreamInstance`]: an instance and its connection pool.
 
 use std::io;
 use std::net::SocketAddr;
@@ -8,13 +8,13 @@ use hyper::header::HeaderValue;
 use parking_lot::Mutex;
 use tokio::net::TcpStream;
 
+use super::http_version::UpstreamProtocol;
 use super::http1_connection::Http1Connection;
 use super::http2_pool::Http2Pool;
-use super::instances::Instance;
+use super::instance_file::InstanceEntry;
 use super::metrics::InstanceMetrics;
-use super::protocol::Protocol;
+use super::request_sender::RequestSender;
 use super::resumed_stream::ResumedStream;
-use super::sender::RequestSender;
 use longhaul_core::units::{Moment, Span};
 use longhaul_policies::balance::InstanceId;
 
@@ -25,7 +25,7 @@ const MAX_IDLE_CONNECTIONS: usize = 256;
 const MAX_IDLE_TIME: Span = Span::from_secs(30);
 
 #[derive(Debug)]
-pub(super) struct Upstream {
+pub(super) struct UpstreamInstance {
     pub(super) id: InstanceId,
     pub(super) name: String,
     /// The instance's name as a response header value.
@@ -35,12 +35,12 @@ pub(super) struct Upstream {
     pub(super) metrics: InstanceMetrics,
     /// Number of requests assigned to the instance whose responses have not ended.
     in_flight: AtomicUsize,
-    pool: Pool,
+    pool: UpstreamConnectionPool,
 }
 
 /// The connections to an instance.
 #[derive(Debug)]
-enum Pool {
+enum UpstreamConnectionPool {
     Http1(Mutex<IdleConnection>),
     Http2(Http2Pool),
 }
@@ -70,17 +70,17 @@ fn is_silent(stream: &TcpStream) -> bool {
     matches!(stream.try_read(&mut [0]), Err(error) if error.kind() == io::ErrorKind::WouldBlock)
 }
 
-impl Upstream {
+impl UpstreamInstance {
     pub(super) fn new(
         id: InstanceId,
-        instance: &Instance,
-        protocol: Protocol,
+        instance: &InstanceEntry,
+        protocol: UpstreamProtocol,
         metrics: InstanceMetrics,
     ) -> Self {
         let header = HeaderValue::try_from(&instance.name);
         let pool = match protocol {
-            Protocol::Http1 => Pool::Http1(Mutex::default()),
-            Protocol::H2c => Pool::Http2(Http2Pool::default()),
+            UpstreamProtocol::Http1 => UpstreamConnectionPool::Http1(Mutex::default()),
+            UpstreamProtocol::H2c => UpstreamConnectionPool::Http2(Http2Pool::default()),
         };
         Self {
             id,
@@ -112,16 +112,16 @@ impl Upstream {
     /// Reserves a stream on an open HTTP/2 connection, if possible. Always `None` for HTTP/1.1.
     pub(super) fn http2_sender(&self) -> Option<RequestSender> {
         match &self.pool {
-            Pool::Http1(_) => None,
-            Pool::Http2(pool) => pool.slot().map(RequestSender::Http2),
+            UpstreamConnectionPool::Http1(_) => None,
+            UpstreamConnectionPool::Http2(pool) => pool.slot().map(RequestSender::Http2),
         }
     }
 
     /// Takes an idle HTTP/1.1 connection, if there is one.
     pub(super) fn take_idle(&self) -> Option<TcpStream> {
         match &self.pool {
-            Pool::Http1(idle) => idle.lock().take(),
-            Pool::Http2(_) => None,
+            UpstreamConnectionPool::Http1(idle) => idle.lock().take(),
+            UpstreamConnectionPool::Http2(_) => None,
         }
     }
 
@@ -140,7 +140,7 @@ impl Upstream {
 
     /// Adds an idle HTTP/1.1 connection to the pool.
     pub(super) fn put_idle(&self, now: Moment, stream: TcpStream) {
-        if let Pool::Http1(idle) = &self.pool {
+        if let UpstreamConnectionPool::Http1(idle) = &self.pool {
             let mut idle = idle.lock();
             if !idle.is_retired && idle.connections.len() < MAX_IDLE_CONNECTIONS {
                 idle.connections.push((now, stream));
@@ -151,32 +151,36 @@ impl Upstream {
     /// Closes connections that have been idle for too long.
     pub(super) fn tidy(&self, now: Moment) {
         match &self.pool {
-            Pool::Http1(idle) => {
+            UpstreamConnectionPool::Http1(idle) => {
                 idle.lock().connections.retain(|(since, stream)| {
                     now.since(*since) < MAX_IDLE_TIME && is_silent(stream)
                 });
             }
-            Pool::Http2(pool) => pool.tidy(now, MAX_IDLE_TIME),
+            UpstreamConnectionPool::Http2(pool) => pool.tidy(now, MAX_IDLE_TIME),
         }
     }
 
     /// Closes idle connections and stops pooling. Requests in flight continue.
     pub(super) fn retire(&self) {
         match &self.pool {
-            Pool::Http1(idle) => {
+            UpstreamConnectionPool::Http1(idle) => {
                 let mut idle = idle.lock();
                 idle.is_retired = true;
                 idle.connections.clear();
             }
-            Pool::Http2(pool) => pool.retire(),
+            UpstreamConnectionPool::Http2(pool) => pool.retire(),
         }
     }
 
     /// Opens a connection that can take a request.
     pub(super) async fn connect(&self, now: Moment) -> io::Result<RequestSender> {
         match &self.pool {
-            Pool::Http1(_) => handshake(ResumedStream::new(self.dial().await?, false)).await,
-            Pool::Http2(pool) => pool.open(now, self.dial()).await.map(RequestSender::Http2),
+            UpstreamConnectionPool::Http1(_) => {
+                handshake(ResumedStream::new(self.dial().await?, false)).await
+            }
+            UpstreamConnectionPool::Http2(pool) => {
+                pool.open(now, self.dial()).await.map(RequestSender::Http2)
+            }
         }
     }
 

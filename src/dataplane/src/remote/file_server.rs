@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use super::{chunked_transfer, confined_folder};
 use crate::proxy::{ask_instances, ask_traffic};
-use longhaul_core::host::monotonic_ns;
+use longhaul_core::host_info::monotonic_ns;
 use longhaul_core::storage::remove_all;
 
 /// A request, sent as one line on standard input. The response is one line of JSON.

@@ -20,7 +20,7 @@ use socket2::SockRef;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 
-use super::stall::{StallTracker, StallTrackingBody};
+use super::stall_tracking::{StallTracker, StallTrackingBody};
 use super::validating_stream::{ConnectionActivity, ValidatingStream};
 use super::{Clock, ShutdownReceiver};
 use longhaul_core::units::Span;

@@ -3,18 +3,18 @@
 //!
 //! [`FramingParser`] is pure; the rest wraps hyper.
 
-mod clock;
-mod framing;
+mod http1_framing;
 mod listener;
+mod monotonic_clock;
 mod precise_timers;
 mod shutdown;
-mod stall;
+mod stall_tracking;
 mod validating_stream;
 
-pub use clock::Clock;
-pub use framing::{FramingError, FramingParser};
-pub(crate) use framing::{HeaderLines, content_length};
+pub use http1_framing::{FramingError, FramingParser};
+pub(crate) use http1_framing::{HeaderLines, content_length};
 pub use listener::{ClientConnection, ConnectionLimits, HttpListener, bind};
+pub use monotonic_clock::Clock;
 pub use precise_timers::PreciseTimers;
 pub use shutdown::{ShutdownReceiver, ShutdownSender, signalled};
 

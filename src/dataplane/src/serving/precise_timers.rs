@@ -18,7 +18,7 @@ use longhaul_core::units::{Moment, Span};
 #[derive(Debug)]
 pub struct PreciseTimers {
     clock: Clock,
-    timer: AsyncFd<Timer>,
+    timer: AsyncFd<TimerDescriptor>,
     waiting: Mutex<SleeperQueue>,
 }
 
@@ -31,9 +31,9 @@ struct SleeperQueue {
 
 /// A wrapper that lets tokio register a timer descriptor.
 #[derive(Debug)]
-struct Timer(TimerFd);
+struct TimerDescriptor(TimerFd);
 
-impl AsRawFd for Timer {
+impl AsRawFd for TimerDescriptor {
     fn as_raw_fd(&self) -> RawFd {
         self.0.as_fd().as_raw_fd()
     }
@@ -50,8 +50,8 @@ impl PreciseTimers {
         )?;
         // SAFETY: the timer owns the descriptor, which stays the same until the timer is dropped.
         // That happens only after its registration is dropped.
-        let timer =
-            unsafe { AsyncFd::register(Timer(timer)) }.map_err(|refused| refused.into_parts().1)?;
+        let timer = unsafe { AsyncFd::register(TimerDescriptor(timer)) }
+            .map_err(|refused| refused.into_parts().1)?;
         Ok(Self {
             clock,
             timer,

@@ -3,14 +3,14 @@
 //! [`ArrivalProcess`] and [`ServiceTime`] are pure and shared with the simulator. The submodules
 //! run synthetic services and send load to them.
 
-mod arrivals;
+mod arrival_process;
 mod connection_pool;
 pub mod load;
 mod rate_profile;
 pub mod service;
 mod service_time;
 
-pub use arrivals::{ArrivalProcess, RequestRate, RequestRateError};
+pub use arrival_process::{ArrivalProcess, RequestRate, RequestRateError};
 pub use rate_profile::{RateProfile, RateRamp};
 pub use service_time::{ServiceTime, ServiceTimeError};
 

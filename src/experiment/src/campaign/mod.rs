@@ -3,12 +3,12 @@
 
 pub mod engine;
 mod merge;
-mod rerun;
+mod rerun_comparison;
 pub mod run_history;
 mod shard;
 
 pub use merge::{MergeError, MergeSummary, merge};
-pub use rerun::RerunComparison;
+pub use rerun_comparison::RerunComparison;
 pub use shard::Shard;
 
 use std::collections::BTreeSet;

@@ -9,16 +9,16 @@ use longhaul_report::page::Block;
 use serde::Serialize;
 
 use super::run::TrialRecord;
-use crate::kind::{self as engine, PerRequestMetrics, ReportParameters};
+use crate::kind_traits::{self as engine, PerRequestMetrics, ReportParameters};
 use crate::report;
+use crate::result_table::{ResultTable, TableRow};
 use crate::run::{self, PointDescription};
-use crate::table::{Table, TableRow};
 
 mirror! {
     #[derive(Debug, Clone)]
     pub struct TrialTables: exact report::TrialTables {
         pub record: TrialRecord,
-        pub tables: BTreeMap<String, Table>,
+        pub tables: BTreeMap<String, ResultTable>,
     }
 }
 
@@ -55,7 +55,7 @@ pub trait Shown: Debug + Send + Sync {
         None
     }
 
-    fn of_request(&self, _table: &Table, _metric: &str, _request: &str) -> Option<f64> {
+    fn of_request(&self, _table: &ResultTable, _metric: &str, _request: &str) -> Option<f64> {
         None
     }
 
@@ -72,7 +72,7 @@ macro_rules! forward_unchanged {
             fn caveat(&self) -> Option<&'static str>;
             fn absence(&self, metric: &str) -> Option<&'static str>;
             fn by_request(&self) -> Option<PerRequestMetrics<'_>>;
-            fn of_request(&self, table: &Table, metric: &str, request: &str) -> Option<f64>;
+            fn of_request(&self, table: &ResultTable, metric: &str, request: &str) -> Option<f64>;
         }
     };
 }
@@ -90,7 +90,7 @@ impl Shown for ReportParameters {
 }
 
 /// Draws the figures of an engine's report from released inputs.
-pub fn figures(report: &dyn engine::KindReport, given: &Given) -> Vec<Block> {
+pub fn figures(report: &dyn engine::KindReportSections, given: &Given) -> Vec<Block> {
     let Given {
         point,
         trials,
@@ -121,7 +121,7 @@ impl ReportParameters {
 #[serde(transparent)]
 struct Adapter<T>(T);
 
-impl<T: Shown> engine::KindReport for Adapter<T> {
+impl<T: Shown> engine::KindReportSections for Adapter<T> {
     forward_unchanged!([.0]);
 
     fn figures(&self, given: &report::FigureInput) -> Vec<Block> {

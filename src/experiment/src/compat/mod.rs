@@ -40,7 +40,7 @@ pub mod run;
 
 use longhaul_network::compat::{FromEngine, Impairment, ToEngine, released};
 
-use crate::plan::{Testbed, TestbedLabels};
+use crate::plan::{TestbedKind, TestbedLabels};
 use crate::time_scale::TimeScale;
 
 impl TimeScale {
@@ -50,33 +50,33 @@ impl TimeScale {
 }
 
 impl FromEngine for TestbedLabels {
-    type Engine = Testbed;
+    type Engine = TestbedKind;
 
-    fn from_engine(testbed: Testbed) -> Self {
+    fn from_engine(testbed: TestbedKind) -> Self {
         testbed.labels()
     }
 }
 
 impl ToEngine for TestbedLabels {
-    fn to_engine(&self) -> Testbed {
+    fn to_engine(&self) -> TestbedKind {
         (*self).into()
     }
 }
 
-/// This type was released as `Testbed`.
+/// This type was released as `TestbedKind`.
 impl TestbedLabels {
-    pub const KUBERNETES: Self = Testbed::Kubernetes.labels();
-    pub const HOSTS: Self = Testbed::Hosts.labels();
+    pub const KUBERNETES: Self = TestbedKind::Kubernetes.labels();
+    pub const HOSTS: Self = TestbedKind::Hosts.labels();
     /// The testbeds of 0.2.0.
     pub const ALL: [Self; 4] = [
-        Testbed::Simulation.labels(),
-        Testbed::Lab.labels(),
+        TestbedKind::Simulation.labels(),
+        TestbedKind::Lab.labels(),
         Self::HOSTS,
         Self::KUBERNETES,
     ];
 
     pub fn named(name: &str) -> Option<Self> {
-        Testbed::named(name).map(Testbed::labels)
+        TestbedKind::named(name).map(TestbedKind::labels)
     }
 
     /// Returns `true` if trials are simulated.

@@ -7,7 +7,7 @@ use longhaul_formats::ReadError;
 use longhaul_network::compat::{ToEngine, mirror, released, serialized};
 
 use crate::plan::{
-    self as engine, CrossCheckBound, PlanError, PlanOverride, PointSelection, SweepPoint,
+    self as engine, CrossCheckBound, PlanError, PlanOverride, SweepPoint, SweepPointSelection,
     TestbedLabels, Trial,
 };
 use crate::time_scale::TimeScale;
@@ -89,7 +89,7 @@ subset! {
         pub expectation: Expectation,
         pub request: Option<String>,
         pub topology: Option<String>,
-        pub at: Option<PointSelection>,
+        pub at: Option<SweepPointSelection>,
     }
 }
 
@@ -112,7 +112,7 @@ mirror! {
 
 mirror! {
     #[derive(Debug, Clone, PartialEq)]
-    pub enum Expectation: engine::Expectation {
+    pub enum Expectation: engine::ExpectedResult {
         Between { metric: String, of: String, bounds: (f64, f64) },
         Above { metric: String, of: String, than: String },
         Below { metric: String, of: String, than: String },

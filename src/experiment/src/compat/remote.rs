@@ -4,8 +4,10 @@ use std::process::Command;
 use std::sync::Arc;
 
 use longhaul_matrix::DelayMatrix;
-use longhaul_testbed::hosts::Hosts;
-use longhaul_testbed::port::{ConnectedTestbed, FixedNodes, Launcher, TestbedIdentity, TrialNodes};
+use longhaul_testbed::hosts::HostTestbed;
+use longhaul_testbed::port::{
+    ConnectedTestbed, FixedNodesAdapter, ProgramLauncher, TestbedIdentity, TrialNodes,
+};
 
 use crate::lab;
 
@@ -15,7 +17,7 @@ pub type Reach = Box<dyn Fn(&[&str]) -> Command + Send>;
 
 /// Remote hosts, each with a function that builds commands to run on it.
 pub struct RemoteNodes {
-    pub hosts: Hosts,
+    pub hosts: HostTestbed,
     pub reach: Vec<Reach>,
     /// Marker line that separates any login shell output from the program's own output.
     pub mark: Option<&'static str>,
@@ -43,9 +45,9 @@ pub(super) fn to_engine(bring_up: BringUp) -> lab::RemoteConnector {
                 identity,
                 Box::new(hosts),
                 connector,
-                Box::new(FixedNodes),
+                Box::new(FixedNodesAdapter),
             ),
-            launcher: Launcher::Remote {
+            launcher: ProgramLauncher::Remote {
                 starts: reach,
                 mark,
             },

@@ -9,8 +9,8 @@ use longhaul_report::statistics::TrialValues;
 use super::error::ReportError;
 use super::plan::Claim;
 use super::run::{Description, RunDirectory, TrialRecord};
-use crate::claims;
-use crate::report::{self as engine, RunConditions};
+use crate::claims_page;
+use crate::report::{self as engine, RunMetadata};
 use crate::run::{self, MetricDescription, PointDescription};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -70,7 +70,7 @@ mirror! {
 
 mirror! {
     #[derive(Debug, Clone)]
-    pub struct JudgedRun: exact claims::JudgedRun {
+    pub struct JudgedRun: exact claims_page::JudgedRun {
         pub name: String,
         pub file: Option<String>,
         pub claims: Vec<Claim>,
@@ -79,7 +79,7 @@ mirror! {
 }
 
 pub fn page(runs: &[JudgedRun]) -> String {
-    claims::page(&runs.to_vec().to_engine())
+    claims_page::page(&runs.to_vec().to_engine())
 }
 
 #[derive(Debug, Clone)]
@@ -87,14 +87,14 @@ pub struct Results<'a> {
     pub description: &'a Description,
     pub records: Vec<TrialRecord>,
     pub simulated: Vec<TrialRecord>,
-    pub conditions: RunConditions,
+    pub conditions: RunMetadata,
 }
 
 // The methods of the engine's type are not generic enough over its lifetime to be passed by name.
 #[allow(clippy::redundant_closure_for_method_calls)]
 impl Results<'_> {
-    fn with_engine<T>(&self, read: impl FnOnce(&engine::Results) -> T) -> T {
-        read(&engine::Results {
+    fn with_engine<T>(&self, read: impl FnOnce(&engine::RunResults) -> T) -> T {
+        read(&engine::RunResults {
             description: &self.description.to_engine(),
             records: self.records.to_engine(),
             simulated: self.simulated.to_engine(),

@@ -13,13 +13,13 @@ use super::error::{DirectoryError, RunError};
 use super::plan::{Claim, Plan, claims_over};
 use super::remote::{self, BringUp};
 use crate::lab::{self, ProgressCallback};
-use crate::outcome::Outcome;
 use crate::plan::{CrossCheckBound, Trial, TrialId};
+use crate::result_table::ResultTable;
 use crate::run::{
-    self as engine, Executable, ExecuteError, Executor, MetricDescription, PointDescription,
-    ProgramFailure, RunSummary,
+    self as engine, Executable, ExecuteError, MetricDescription, PointDescription, ProgramFailure,
+    RunSummary, TrialExecutor,
 };
-use crate::table::Table;
+use crate::trial_outcome::TrialOutcome;
 
 subset! {
     #[derive(Debug, Clone, PartialEq)]
@@ -130,7 +130,7 @@ impl RunDirectory {
         self.0.versions().map_err(released)
     }
 
-    pub fn keep(&self, trial: &Trial, outcome: &Outcome) -> Result<(), DirectoryError> {
+    pub fn keep(&self, trial: &Trial, outcome: &TrialOutcome) -> Result<(), DirectoryError> {
         self.0.keep(trial, outcome).map_err(released)
     }
 
@@ -150,7 +150,7 @@ impl RunDirectory {
         self.0.simulated().map(released).map_err(released)
     }
 
-    pub fn table(&self, record: &TrialRecord, name: &str) -> Result<Table, DirectoryError> {
+    pub fn table(&self, record: &TrialRecord, name: &str) -> Result<ResultTable, DirectoryError> {
         self.0.table(&record.to_engine(), name).map_err(released)
     }
 
@@ -222,8 +222,8 @@ impl Simulation {
     }
 }
 
-impl Executor for Simulation {
-    fn execute(&self, trial: &Trial) -> Result<Outcome, ExecuteError> {
+impl TrialExecutor for Simulation {
+    fn execute(&self, trial: &Trial) -> Result<TrialOutcome, ExecuteError> {
         self.0.execute(trial)
     }
 }
@@ -251,8 +251,8 @@ impl LabExecutor {
     }
 }
 
-impl Executor for LabExecutor {
-    fn execute(&self, trial: &Trial) -> Result<Outcome, ExecuteError> {
+impl TrialExecutor for LabExecutor {
+    fn execute(&self, trial: &Trial) -> Result<TrialOutcome, ExecuteError> {
         self.0.execute(trial)
     }
 }
@@ -264,10 +264,10 @@ pub fn estimate(plan: &Plan, trials: &[Trial]) -> Duration {
 pub fn run(
     trials: &[Trial],
     directory: &RunDirectory,
-    executor: &dyn Executor,
+    executor: &dyn TrialExecutor,
     workers: usize,
     stop: &AtomicBool,
-    on_finished: &(dyn Fn(&Trial, &Outcome) + Sync),
+    on_finished: &(dyn Fn(&Trial, &TrialOutcome) + Sync),
 ) -> Result<RunSummary, RunError> {
     engine::run(trials, &directory.0, executor, workers, stop, on_finished).map_err(released)
 }

@@ -3,14 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::link::ChangedPath;
+use crate::link_change_event::ChangedPath;
 use crate::plan::Topology;
 use crate::time_scale::TimeScale;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Probability;
 use longhaul_matrix::{DelayMatrix, MatrixError};
 use longhaul_network::intended::IntendedNetwork;
-use longhaul_shaping::{self as shaping, CorrelatedProbability, Impairment, Loss, PathIntent};
+use longhaul_shaping::{
+    self as shaping, CorrelatedProbability, Impairment, LossModel, PathImpairments,
+};
 
 /// The desired state of the network.
 #[derive(Debug, Clone, PartialEq)]
@@ -20,7 +22,7 @@ pub struct DesiredNetwork {
     pub(crate) beyond: Option<IntendedNetwork>,
     /// Paths that timeline events have changed, in plan time. Their delays are stored in the delay
     /// matrix instead.
-    changed: BTreeMap<(NodeIndex, NodeIndex), PathIntent>,
+    changed: BTreeMap<(NodeIndex, NodeIndex), PathImpairments>,
     /// The links, in plan time.
     links: Option<Arc<shaping::Topology>>,
     scale: TimeScale,
@@ -104,21 +106,22 @@ impl DesiredNetwork {
     }
 
     /// Returns the impairment between two nodes, in testbed time.
-    pub fn path(&self, from: NodeIndex, to: NodeIndex) -> PathIntent {
+    pub fn path(&self, from: NodeIndex, to: NodeIndex) -> PathImpairments {
         let mut path = match (self.changed.get(&(from, to)), &self.beyond) {
             (Some(changed), _) => changed.clone(),
             (None, Some(intended)) => intended.path_intent(from, to),
-            (None, None) => PathIntent::all(Impairment::default()),
+            (None, None) => PathImpairments::all(Impairment::default()),
         };
         path.all = self.scale.path_on_testbed(path.all);
         if self.partitioned.contains(&(from, to))
             || self.cut.contains(&from)
             || self.cut.contains(&to)
         {
-            let cut = Impairment::default()
-                .with_loss(Loss::Random(CorrelatedProbability::new(Probability::ONE)));
+            let cut = Impairment::default().with_loss(LossModel::Random(
+                CorrelatedProbability::new(Probability::ONE),
+            ));
             // All paths of a node must name the same uplink.
-            return PathIntent::all(cut.with_uplink(path.all.uplink));
+            return PathImpairments::all(cut.with_uplink(path.all.uplink));
         }
         for (_, impairment) in &mut path.services {
             *impairment = self.scale.path_on_testbed(impairment.clone());

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use super::LiveScenario;
-use super::setup::{PROBE_INTERVAL, PROBES};
+use super::RealProcessScenario;
+use super::testbed_setup::{PROBE_INTERVAL, PROBES};
 use crate::plan::{Plan, Trial};
 use longhaul_core::units::Span;
 use longhaul_testbed::MeasureOptions;
@@ -35,7 +35,7 @@ pub fn estimate(plan: &Plan, trials: &[Trial]) -> Duration {
 
 fn trial_duration(plan: &Plan, trial: &Trial) -> Duration {
     let live = trial.point.scenario.live();
-    let duration = live.map_or(Span::ZERO, LiveScenario::duration);
+    let duration = live.map_or(Span::ZERO, RealProcessScenario::duration);
     // Each node runs a proxy and a load generator, and some also run services.
     let programs = u32::try_from(2 * trial.topology.matrix.len()).unwrap_or(u32::MAX);
     plan.time_scale.on_testbed(duration).as_duration() + TRIAL_OVERHEAD + START * programs

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::plan::FixedFault;
-use crate::table::{FixedDecimals, TableRow};
+use crate::result_table::{FixedDecimals, TableRow};
 
 /// Name of a failed trial's file with its [`SampledFaults`].
 pub(crate) const DRAWN: &str = "drawn.json";

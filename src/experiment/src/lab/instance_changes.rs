@@ -5,7 +5,7 @@
 
 use serde_json::Value;
 
-use super::files::TrialFiles;
+use super::trial_files::TrialFiles;
 use longhaul_core::topology::NodeIndex;
 
 /// A change of the instance file that some proxies have not applied yet.

@@ -1,20 +1,20 @@
 //! Shared code for trials with real processes, in a local lab or on cluster nodes. Kind-specific
 //! code is in each kind's `lab` module.
 
+pub mod balancer_query_counts;
 pub mod desired_network;
 mod estimate;
 pub mod external_program;
 pub mod fault_tables;
-mod files;
-mod health;
 pub mod instance_changes;
-mod links;
-pub mod process;
-pub mod programs;
-pub mod query_counts;
-pub(crate) mod recorder;
-mod setup;
-pub mod trial;
+pub mod lab_trial;
+mod link_traffic_table;
+pub(crate) mod packet_and_log_recorder;
+mod testbed_health;
+mod testbed_setup;
+mod trial_files;
+pub mod trial_process;
+pub mod trial_programs;
 #[doc(hidden)]
 pub mod virtual_time;
 
@@ -27,27 +27,27 @@ use std::sync::{Arc, Mutex, PoisonError};
 use anyhow::Context;
 
 use self::desired_network::DesiredNetwork;
-use self::recorder::TrialRecorder;
-use self::setup::LabSetup;
-use self::trial::LabTrial;
-use crate::outcome::Outcome;
-use crate::plan::{Plan, PlanProblem, Topology, Trial};
+use self::lab_trial::LabTrial;
+use self::packet_and_log_recorder::TrialRecorder;
+use self::testbed_setup::PreparedTestbed;
+use crate::plan::{Plan, PlanErrorKind, Topology, Trial};
 use crate::run::{
-    ExecuteError, Executor, NetworkConsistencyCheck, PlanFileCopies, ProgramFailure, RunDirectory,
-    TrialNetworkSettings, failed, simulated,
+    ExecuteError, NetworkConsistencyCheck, PlanFileCopies, ProgramFailure, RunDirectory,
+    TrialExecutor, TrialNetworkSettings, failed, simulated,
 };
 use crate::time_scale::TimeScale;
+use crate::trial_outcome::TrialOutcome;
 use longhaul_core::storage::remove_all;
 use longhaul_core::units::Span;
 use longhaul_kubernetes::kubectl::Kubectl;
 use longhaul_matrix::DelayMatrix;
 use longhaul_shaping::BackendChoice;
 use longhaul_testbed::lab::{Lab, NodeNamespaces};
-use longhaul_testbed::port::{Launcher, TrialNodes};
+use longhaul_testbed::port::{ProgramLauncher, TrialNodes};
 
 pub use estimate::{about, estimate};
-pub(crate) use health::{EventRow, HealthQuantity, HealthRow};
-pub(crate) use links::LinkRow;
+pub(crate) use link_traffic_table::LinkTrafficRow;
+pub(crate) use testbed_health::{EventTimingRow, HealthQuantity, HealthRow};
 
 /// Working folder of running programs, inside the run directory.
 const WORK: &str = "work";
@@ -56,21 +56,21 @@ const WORK: &str = "work";
 pub(crate) const KEPT: &str = "keep";
 
 /// An experiment that runs with real processes.
-pub trait LiveScenario {
+pub trait RealProcessScenario {
     /// Checks that a lab can run the experiment at the given time scale.
-    fn check(&self, scale: TimeScale) -> Result<(), PlanProblem>;
+    fn check(&self, scale: TimeScale) -> Result<(), PlanErrorKind>;
 
     /// Returns the duration of a trial, in plan time.
     fn duration(&self) -> Span;
 
     /// Runs a trial. All of its programs have exited when this returns, even on error.
-    fn play(&self, trial: &Trial, lab: LabTrial) -> anyhow::Result<Outcome>;
+    fn play(&self, trial: &Trial, lab: LabTrial) -> anyhow::Result<TrialOutcome>;
 }
 
 /// The error returned when the user interrupts a run.
 #[derive(Debug, thiserror::Error)]
 #[error("interrupted")]
-pub struct Interrupted;
+pub struct InterruptedError;
 
 /// A function that connects to remote nodes for a topology.
 pub type RemoteConnector = Box<dyn Fn(&DelayMatrix) -> anyhow::Result<TrialNodes> + Send + Sync>;
@@ -96,7 +96,7 @@ pub struct LabExecutor {
     kubectl: Option<Kubectl>,
     /// True if the packets and output of all nodes are recorded. Requires root.
     records: bool,
-    stage: Mutex<Option<LabSetup>>,
+    stage: Mutex<Option<PreparedTestbed>>,
     /// The plan's backend at each sweep point.
     backends: Vec<BackendChoice>,
     /// The run from which the plan was loaded.
@@ -142,7 +142,7 @@ impl LabExecutor {
         Self { kubectl, ..self }
     }
 
-    fn trial(&self, trial: &Trial) -> anyhow::Result<Outcome> {
+    fn trial(&self, trial: &Trial) -> anyhow::Result<TrialOutcome> {
         let scenario = &trial.point.scenario;
         let live = scenario
             .live()
@@ -230,10 +230,10 @@ impl LabExecutor {
     /// Returns the lab for the trial's topology with its delays applied, starting it if necessary.
     fn prepare<'a>(
         &self,
-        stage: &'a mut Option<LabSetup>,
+        stage: &'a mut Option<PreparedTestbed>,
         trial: &Trial,
         backend: BackendChoice,
-    ) -> anyhow::Result<&'a mut LabSetup> {
+    ) -> anyhow::Result<&'a mut PreparedTestbed> {
         let key = (trial.id.point, trial.id.topology);
         let situation = DesiredNetwork::new(trial.topology, self.scale)?;
         // The lab of any other topology is dropped here. So is one whose routes select the
@@ -251,7 +251,7 @@ impl LabExecutor {
         let built = if let Some(kept) = kept {
             kept
         } else {
-            LabSetup::build(
+            PreparedTestbed::build(
                 (key, backend),
                 &situation,
                 self.remote.as_ref(),
@@ -265,10 +265,10 @@ impl LabExecutor {
     }
 }
 
-impl Executor for LabExecutor {
-    fn execute(&self, trial: &Trial) -> Result<Outcome, ExecuteError> {
+impl TrialExecutor for LabExecutor {
+    fn execute(&self, trial: &Trial) -> Result<TrialOutcome, ExecuteError> {
         self.trial(trial).map_err(|error| {
-            if error.is::<Interrupted>() {
+            if error.is::<InterruptedError>() {
                 let _ = remove_all(&self.directory.path().join(WORK));
                 return ExecuteError::Interrupted;
             }
@@ -288,9 +288,9 @@ pub fn on_running_lab(
 ) -> anyhow::Result<()> {
     let nodes = TrialNodes {
         target: lab.into(),
-        launcher: Launcher::Local(namespaces),
+        launcher: ProgramLauncher::Local(namespaces),
     };
-    let mut setup = LabSetup::new((0, 0), nodes);
+    let mut setup = PreparedTestbed::new((0, 0), nodes);
     let folders = (work, kept.to_path_buf());
     let stop = AtomicBool::new(false);
     let trial = LabTrial::new(&mut setup, topology, folders, TimeScale::ONE, &stop)?;

@@ -5,26 +5,26 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use crate::kind::{Kind, Scenario};
+use crate::kind_traits::{ExperimentKind, Scenario};
 use crate::time_scale::TimeScale;
 use longhaul_core::units::Delay;
 use longhaul_core::yaml::{self, Located, MAX_ERRORS, YamlLocation};
 use longhaul_matrix::DelayMatrix;
 use longhaul_network::intended::Regions;
 
-use super::bounds::SweepAxis;
-use super::document::{FAULTS, FigureDocument, Overrides, PlanDocument};
-use super::error::{LocatedProblem, PlanBuildError, PlanProblem, out_of_range};
+use super::claim_bounds::SweepAxis;
+use super::document::{FAULTS, FigureDocument, PlanDocument, PlanValueOverrides};
+use super::document_tree::DocumentTree;
+use super::error::{LocatedPlanError, PlanBuildError, PlanErrorKind, out_of_range};
 use super::error_collector::ErrorCollector;
-use super::name::folder_name;
-use super::section::{PlanSection, TopLevelFields, listed, mistakes, parse};
+use super::kind_section::{ScenarioInput, TopLevelFields, listed, mistakes, parse};
+use super::name_validation::folder_name;
 use super::strategy::strategy;
 use super::testbed_options::TestbedOptions;
 use super::topology::{PlanFileReader, topology};
-use super::tree::DocumentTree;
 use super::{
-    Plan, Strategy, SweepPoint, Testbed, Topology, claim, cross_check, figure, sweep,
-    testbed_checks,
+    Plan, Strategy, SweepPoint, TestbedKind, Topology, claim, custom_figure,
+    simulation_cross_check, sweep, testbed_checks,
 };
 
 /// The supported version of the plan format.
@@ -40,7 +40,7 @@ struct ParsedPlan<'a> {
 /// Builds and validates a plan. The error lists every problem found.
 pub(super) fn plan(
     bytes: &[u8],
-    overrides: Overrides,
+    overrides: PlanValueOverrides,
     read: PlanFileReader,
 ) -> Result<Plan, PlanBuildError> {
     let mut errors = ErrorCollector::default();
@@ -63,15 +63,17 @@ pub(super) fn plan(
         .filter_map(|claim| errors.take(claim::claim(claim, &names)))
         .collect();
     let cross_check = match (&document.cross_check, names.metrics) {
-        (Some(at), Some(metrics)) => errors.take(cross_check::bounds(&at.value, metrics)),
+        (Some(at), Some(metrics)) => {
+            errors.take(simulation_cross_check::bounds(&at.value, metrics))
+        }
         _ => Some(Vec::new()),
     };
-    errors.take(figure::check(&document.figures, &names));
+    errors.take(custom_figure::check(&document.figures, &names));
     let varied = text.varied(read, &mut errors);
     errors.finish()?;
     // Without errors, all parts are present.
     let (Some(written), Some(name), Some(testbed)) = (written.into_point(), name, testbed) else {
-        return Err((YamlLocation::File, PlanProblem::Incomplete).into());
+        return Err((YamlLocation::File, PlanErrorKind::Incomplete).into());
     };
     let (points, options) = std::iter::once(written).chain(varied).unzip();
     let plan = Plan {
@@ -105,15 +107,15 @@ pub(super) fn plan(
         .sum();
     let trials = trials * u64::from(plan.repetitions);
     if trials > super::MAX_TRIALS {
-        return Err((YamlLocation::File, PlanProblem::TooMany(trials)).into());
+        return Err((YamlLocation::File, PlanErrorKind::TooMany(trials)).into());
     }
     testbed_checks::check(document, &plan)?;
     Ok(plan)
 }
 
 /// The parts of one sweep point that were built without errors.
-struct PointComponents {
-    kind: Option<&'static dyn Kind>,
+struct SweepPointParts {
+    kind: Option<&'static dyn ExperimentKind>,
     /// The point's topologies, with `None` for each invalid one.
     topologies: Vec<Option<Topology>>,
     strategies: Vec<Option<Strategy>>,
@@ -121,7 +123,7 @@ struct PointComponents {
     options: Option<TestbedOptions>,
 }
 
-impl PointComponents {
+impl SweepPointParts {
     /// Returns the point if all parts are valid.
     fn into_point(self) -> Option<(SweepPoint, TestbedOptions)> {
         let point = SweepPoint {
@@ -143,13 +145,13 @@ impl<'a> ParsedPlan<'a> {
         let Some(document) = checked.value else {
             errors.extend(field_errors.into_iter().chain(syntax_errors));
             errors.finish()?;
-            return Err((YamlLocation::File, PlanProblem::Incomplete).into());
+            return Err((YamlLocation::File, PlanErrorKind::Incomplete).into());
         };
         if let Some(version) = &document.api_version
             && version.value != VERSION
         {
             // Stop here, because another format version may have different fields.
-            return Err((version.spot, PlanProblem::Version(version.value.clone())).into());
+            return Err((version.spot, PlanErrorKind::Version(version.value.clone())).into());
         }
         errors.extend(field_errors.into_iter().chain(syntax_errors));
         Ok(Self {
@@ -212,7 +214,7 @@ impl<'a> ParsedPlan<'a> {
         points
     }
 
-    fn point(&self, read: PlanFileReader, errors: &mut ErrorCollector) -> PointComponents {
+    fn point(&self, read: PlanFileReader, errors: &mut ErrorCollector) -> SweepPointParts {
         let topologies = self.topologies(read, errors);
         let name = self.fields.value("name").unwrap_or_default();
         let kind = errors.take(self.fields.kind(name));
@@ -220,14 +222,14 @@ impl<'a> ParsedPlan<'a> {
             && kind.is_some_and(|kind| !kind.draws_faults())
         {
             let to = "plans with `programs:`";
-            errors.add((spot, PlanProblem::Belongs { field: FAULTS, to }));
+            errors.add((spot, PlanErrorKind::Belongs { field: FAULTS, to }));
         }
         let strategies = kind.map(|kind| self.strategies(kind, errors));
         let scenario = kind.and_then(|kind| self.scenario(kind, &topologies, read, errors));
         let testbed = self.document.testbed().ok().flatten();
         let options =
             testbed.and_then(|testbed| errors.take(TestbedOptions::new(&self.document, testbed)));
-        PointComponents {
+        SweepPointParts {
             kind,
             topologies,
             strategies: strategies.unwrap_or_default(),
@@ -242,7 +244,7 @@ impl<'a> ParsedPlan<'a> {
             .testbed()
             .ok()
             .flatten()
-            .is_some_and(Testbed::is_simulated)
+            .is_some_and(TestbedKind::is_simulated)
             || self.document.cross_check.is_some()
     }
 
@@ -255,7 +257,7 @@ impl<'a> ParsedPlan<'a> {
             return Vec::new();
         };
         if value.is_empty() {
-            errors.add((*spot, PlanProblem::NoneOf("topology")));
+            errors.add((*spot, PlanErrorKind::NoneOf("topology")));
         }
         let simulated = self.is_simulated();
         if let Ok(Some(testbed)) = self.document.testbed() {
@@ -278,12 +280,16 @@ impl<'a> ParsedPlan<'a> {
         built
     }
 
-    fn strategies(&self, kind: &dyn Kind, errors: &mut ErrorCollector) -> Vec<Option<Strategy>> {
+    fn strategies(
+        &self,
+        kind: &dyn ExperimentKind,
+        errors: &mut ErrorCollector,
+    ) -> Vec<Option<Strategy>> {
         let Some(Located { value, spot }) = &self.document.strategies else {
             return Vec::new();
         };
         if value.is_empty() {
-            errors.add((*spot, PlanProblem::NoneOf("strategy")));
+            errors.add((*spot, PlanErrorKind::NoneOf("strategy")));
         }
         let built = value
             .iter()
@@ -302,7 +308,7 @@ impl<'a> ParsedPlan<'a> {
     /// nodes are then suppressed.
     fn scenario(
         &self,
-        kind: &dyn Kind,
+        kind: &dyn ExperimentKind,
         topologies: &[Option<Topology>],
         read: PlanFileReader,
         errors: &mut ErrorCollector,
@@ -321,7 +327,7 @@ impl<'a> ParsedPlan<'a> {
         if complete.is_empty() {
             complete.push(placeholder);
         }
-        let scenario = kind.scenario(&PlanSection {
+        let scenario = kind.scenario(&ScenarioInput {
             bytes: self.bytes,
             fields: &self.fields,
             topologies: &complete,
@@ -346,10 +352,10 @@ impl<'a> ParsedPlan<'a> {
     }
 
     /// Returns the names that claims may refer to, taken from the valid parts of the plan.
-    fn names<'b>(&'b self, parts: &'b PointComponents) -> claim::KnownNames<'b> {
+    fn names<'b>(&'b self, parts: &'b SweepPointParts) -> claim::ReferenceableNames<'b> {
         let scenario = parts.scenario.as_deref();
         let metrics = scenario.map(Scenario::metrics);
-        claim::KnownNames {
+        claim::ReferenceableNames {
             metrics: metrics.or_else(|| parts.kind?.metrics()),
             strategies: self.strategy_names(&parts.strategies),
             topologies: self.topology_names(),
@@ -396,7 +402,7 @@ fn point(
     errors.finish()?;
     parts
         .into_point()
-        .ok_or_else(|| (YamlLocation::File, PlanProblem::Incomplete).into())
+        .ok_or_else(|| (YamlLocation::File, PlanErrorKind::Incomplete).into())
 }
 
 /// Returns a placeholder for a topology that cannot be built.
@@ -420,14 +426,14 @@ fn placeholder() -> Option<Topology> {
     })
 }
 
-fn check_unique(names: &[String], what: &'static str) -> Result<(), PlanProblem> {
+fn check_unique(names: &[String], what: &'static str) -> Result<(), PlanErrorKind> {
     let mut seen: Vec<&String> = Vec::new();
     for name in names {
         if name.is_empty() || name.chars().count() > 100 || name.chars().any(char::is_control) {
-            return Err(PlanProblem::Label(name.to_owned()));
+            return Err(PlanErrorKind::Label(name.to_owned()));
         }
         if seen.contains(&name) {
-            return Err(PlanProblem::Twice {
+            return Err(PlanErrorKind::Twice {
                 what,
                 name: name.to_owned(),
             });
@@ -439,25 +445,25 @@ fn check_unique(names: &[String], what: &'static str) -> Result<(), PlanProblem>
 
 impl PlanDocument {
     /// Returns the testbed, or `None` if the plan does not name one.
-    fn testbed(&self) -> Result<Option<Testbed>, LocatedProblem> {
+    fn testbed(&self) -> Result<Option<TestbedKind>, LocatedPlanError> {
         let Some(Located { value: name, spot }) = &self.testbed else {
             return Ok(None);
         };
-        Testbed::named(name).map(Some).ok_or_else(|| {
+        TestbedKind::named(name).map(Some).ok_or_else(|| {
             let name = name.clone();
             let known = listed(
-                &Testbed::ALL
+                &TestbedKind::ALL
                     .iter()
                     .map(|testbed| testbed.labels().name.to_owned())
                     .collect::<Vec<_>>(),
                 "or",
             );
-            (*spot, PlanProblem::Testbed { name, known })
+            (*spot, PlanErrorKind::Testbed { name, known })
         })
     }
 }
 
-fn repetitions(document: &PlanDocument) -> Result<u32, LocatedProblem> {
+fn repetitions(document: &PlanDocument) -> Result<u32, LocatedPlanError> {
     match &document.repetitions {
         Some(Located { value, spot }) if !(1..=super::MAX_REPETITIONS).contains(value) => {
             Err(out_of_range(*spot, "repetitions", value, "from 1 to 10000"))
@@ -466,7 +472,7 @@ fn repetitions(document: &PlanDocument) -> Result<u32, LocatedProblem> {
     }
 }
 
-fn time_scale(document: &PlanDocument) -> Result<TimeScale, LocatedProblem> {
+fn time_scale(document: &PlanDocument) -> Result<TimeScale, LocatedPlanError> {
     match &document.time_scale {
         None => Ok(TimeScale::ONE),
         Some(Located { value, spot }) => TimeScale::new(*value)

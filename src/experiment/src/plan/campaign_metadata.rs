@@ -7,12 +7,12 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::custom_figure::CustomFigure;
 use super::document::{PlanDocument, SweepAxisDocument};
-use super::figure::Figure;
-use super::section::parse;
-use super::setting::applied;
-use super::tree::DocumentTree;
-use super::value_text::plain_text;
+use super::document_tree::DocumentTree;
+use super::kind_section::parse;
+use super::value_conversion::plain_text;
+use super::value_override::applied;
 use super::{Claim, Plan, PlanOverride, TrialId, infinite_bounds, sweep};
 use longhaul_core::random::fnv1a;
 
@@ -36,8 +36,8 @@ pub(crate) struct CampaignMetadata {
     /// The values that the swept fields have in the plan as written, if all of them are known.
     pub(crate) written: Vec<(String, String)>,
     /// The bounds on claimed differences, keyed by claim index.
-    pub(crate) margins: BTreeMap<usize, OpenBounds>,
-    pub(crate) figures: Vec<Figure>,
+    pub(crate) margins: BTreeMap<usize, JsonBounds>,
+    pub(crate) figures: Vec<CustomFigure>,
     /// The notes on the plan's networks, which are caveats of the report.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) notes: Vec<String>,
@@ -47,7 +47,7 @@ pub(crate) struct CampaignMetadata {
 
 /// Bounds as they are written in JSON.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
-pub(crate) struct OpenBounds(#[serde(with = "infinite_bounds")] (f64, f64));
+pub(crate) struct JsonBounds(#[serde(with = "infinite_bounds")] (f64, f64));
 
 impl CampaignMetadata {
     /// Derives the outline from a valid plan. `scripts` holds the digests of the files that its
@@ -99,7 +99,7 @@ impl CampaignMetadata {
                 .claims
                 .iter()
                 .enumerate()
-                .filter_map(|(index, claim)| Some((index, OpenBounds(claim.margin?))))
+                .filter_map(|(index, claim)| Some((index, JsonBounds(claim.margin?))))
                 .collect(),
             figures: plan.figures.clone(),
             notes: plan.notes(),

@@ -8,18 +8,18 @@ use std::borrow::Cow;
 
 use serde::{Deserialize, Serialize};
 
-pub use self::better_side::BetterSide;
-pub use self::expectation::Expectation;
+pub use self::better_side::FavourableBoundSide;
+pub use self::expectation::ExpectedResult;
 use self::points::{point, points};
-use super::bounds::{self, ClaimBounds, SweepAxis};
+use super::claim_bounds::{self, ClaimBounds, SweepAxis};
 use super::document::{
     ClaimDocument, ClaimSourceDocument, CurveCrossingDocument, RatioBaselineDocument,
 };
-use super::error::{LocatedProblem, PlanBuildError, PlanProblem, both};
-use crate::kind::ReportParameters;
-use crate::outcome::Metric;
+use super::error::{LocatedPlanError, PlanBuildError, PlanErrorKind, both};
+use crate::kind_traits::ReportParameters;
+use crate::trial_outcome::MetricSpec;
 use longhaul_core::yaml::{Located, OrderedMap, YamlLocation};
-use longhaul_report::statistics::Assumption;
+use longhaul_report::statistics::DistributionAssumption;
 
 /// A statement to test, for example from a paper.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -34,7 +34,7 @@ pub struct Claim {
     /// How this experiment differs from the published one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deviation: Option<String>,
-    pub expectation: Expectation,
+    pub expectation: ExpectedResult,
     /// Bounds on the difference between the means that `above` or `below` compares. A run stores
     /// them in `campaign.json`.
     #[serde(skip)]
@@ -46,14 +46,14 @@ pub struct Claim {
     pub topology: Option<String>,
     /// The sweep points at which the claim is judged; `None` for the plan as written.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub at: Option<PointSelection>,
+    pub at: Option<SweepPointSelection>,
     /// Whether the bounds apply to the best sweep point.
     #[serde(default, rename = "upTo", skip_serializing_if = "std::ops::Not::not")]
     pub up_to: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub exceeded: Option<BetterSide>,
+    pub exceeded: Option<FavourableBoundSide>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub assume: Option<Assumption>,
+    pub assume: Option<DistributionAssumption>,
     /// Formulas and constants that the experimenter chose, because the publication has none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ours: Vec<String>,
@@ -81,7 +81,7 @@ pub struct ClaimSource {
 /// A selection of sweep points.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum PointSelection {
+pub enum SweepPointSelection {
     /// The plan as written and all points of its sweep.
     Everywhere,
     /// The sweep points that match these `(axis label, value)` pairs.
@@ -90,9 +90,9 @@ pub enum PointSelection {
 
 /// The names that claims may refer to. A list that is unknown because of another error is `None`
 /// and is not checked.
-pub(super) struct KnownNames<'a> {
+pub(super) struct ReferenceableNames<'a> {
     /// The experiment's metrics.
-    pub(super) metrics: Option<&'a [Metric]>,
+    pub(super) metrics: Option<&'a [MetricSpec]>,
     pub(super) strategies: Option<Vec<String>>,
     pub(super) topologies: Option<Vec<String>>,
     /// The scenario parameters that the report uses.
@@ -100,8 +100,8 @@ pub(super) struct KnownNames<'a> {
     pub(super) varied: Vec<SweepAxis<'a>>,
 }
 
-impl KnownNames<'_> {
-    pub(super) fn metric(&self, at: &Located<String>) -> Result<String, LocatedProblem> {
+impl ReferenceableNames<'_> {
+    pub(super) fn metric(&self, at: &Located<String>) -> Result<String, LocatedPlanError> {
         let Some(metrics) = self.metrics else {
             return Ok(at.value.clone());
         };
@@ -109,17 +109,17 @@ impl KnownNames<'_> {
         known(at, "metric", &names)
     }
 
-    fn strategy(&self, at: &Located<String>) -> Result<String, LocatedProblem> {
+    fn strategy(&self, at: &Located<String>) -> Result<String, LocatedPlanError> {
         known_if(at, "strategy", self.strategies.as_deref())
     }
 
-    fn topology(&self, at: &Located<String>) -> Result<String, LocatedProblem> {
+    fn topology(&self, at: &Located<String>) -> Result<String, LocatedPlanError> {
         known_if(at, "topology", self.topologies.as_deref())
     }
 
     /// Parses a claim's bounds in the unit of `metric`. Returns infinite bounds if the experiment's
     /// metrics are unknown.
-    fn bounds(&self, given: &ClaimBounds, metric: &str) -> Result<(f64, f64), LocatedProblem> {
+    fn bounds(&self, given: &ClaimBounds, metric: &str) -> Result<(f64, f64), LocatedPlanError> {
         let Some(metrics) = self.metrics else {
             return Ok((f64::NEG_INFINITY, f64::INFINITY));
         };
@@ -134,7 +134,7 @@ impl KnownNames<'_> {
 /// Builds a claim and validates the names that it uses.
 pub(super) fn claim(
     Located { value, spot }: &Located<ClaimDocument>,
-    all: &KnownNames,
+    all: &ReferenceableNames,
 ) -> Result<Claim, PlanBuildError> {
     let document = value;
     let topology = document
@@ -177,8 +177,8 @@ pub(super) fn claim(
 fn expectation(
     claim: &ClaimDocument,
     spot: YamlLocation,
-    all: &KnownNames,
-) -> Result<Expectation, PlanBuildError> {
+    all: &ReferenceableNames,
+) -> Result<ExpectedResult, PlanBuildError> {
     let given = ClaimBounds::from_claim(claim)?;
     if let Some(Located { value, spot }) = &claim.relative_to {
         return match value {
@@ -198,7 +198,7 @@ fn expectation(
     let apart = (&claim.crossing, &claim.not_testable);
     match (&claim.metric, &claim.of, compared, apart) {
         (None, None, (None, None, None, None), (None, Some(why))) => {
-            Ok(Expectation::NotTestable(why.clone()))
+            Ok(ExpectedResult::NotTestable(why.clone()))
         }
         (None, None, (None, None, None, None), (Some(at), None)) => crossing(&at.value, all),
         (Some(name), Some(of), (Some(given), None, None, None), (None, None)) => {
@@ -210,13 +210,13 @@ fn expectation(
                 .transpose();
             let ((metric, of), bounds) = both(both(metric, all.strategy(of)), bounds)?;
             let bounds = bounds.unwrap_or_default();
-            Ok(Expectation::Between { metric, of, bounds })
+            Ok(ExpectedResult::Between { metric, of, bounds })
         }
         (Some(name), Some(of), (Some(given), None, None, Some(over)), (None, None)) => {
             let names = both(all.metric(name), all.strategy(of));
             let ((metric, of), (over, bounds)) =
                 both(names, both(all.strategy(over), given.for_ratio()))?;
-            Ok(Expectation::Ratio {
+            Ok(ExpectedResult::Ratio {
                 metric,
                 of,
                 over,
@@ -224,26 +224,29 @@ fn expectation(
             })
         }
         (Some(name), Some(of), (_, Some(than), None, None), (None, None)) => {
-            let than = other_strategy(than, all, PlanProblem::AboveNumber);
+            let than = other_strategy(than, all, PlanErrorKind::AboveNumber);
             let ((metric, of), than) = both(both(all.metric(name), all.strategy(of)), than)?;
-            Ok(Expectation::Above { metric, of, than })
+            Ok(ExpectedResult::Above { metric, of, than })
         }
         (Some(name), Some(of), (_, None, Some(than), None), (None, None)) => {
-            let than = other_strategy(than, all, PlanProblem::BelowNumber);
+            let than = other_strategy(than, all, PlanErrorKind::BelowNumber);
             let ((metric, of), than) = both(both(all.metric(name), all.strategy(of)), than)?;
-            Ok(Expectation::Below { metric, of, than })
+            Ok(ExpectedResult::Below { metric, of, than })
         }
         _ => {
             let crossing = claim.crossing.as_ref().map(|at| at.spot);
             let name = claim.over.as_ref().or(claim.metric.as_ref());
             let location = crossing.or(name.map(|at| at.spot));
-            Err((location.unwrap_or(spot), PlanProblem::Claim).into())
+            Err((location.unwrap_or(spot), PlanErrorKind::Claim).into())
         }
     }
 }
 
 /// Returns the bounds of the difference in a claim with `above` or `below`, if it has any.
-fn margin(claim: &ClaimDocument, metrics: &[Metric]) -> Result<Option<(f64, f64)>, LocatedProblem> {
+fn margin(
+    claim: &ClaimDocument,
+    metrics: &[MetricSpec],
+) -> Result<Option<(f64, f64)>, LocatedPlanError> {
     let name = claim
         .metric
         .as_ref()
@@ -260,8 +263,8 @@ fn growth(
     claim: &ClaimDocument,
     from: &Located<String>,
     given: Option<&ClaimBounds>,
-    all: &KnownNames,
-) -> Result<Expectation, PlanBuildError> {
+    all: &ReferenceableNames,
+) -> Result<ExpectedResult, PlanBuildError> {
     let (Some(name), Some(of), Some(given), Some(_), None) = (
         &claim.metric,
         &claim.of,
@@ -269,12 +272,12 @@ fn growth(
         &claim.topology,
         &claim.below,
     ) else {
-        return Err((from.spot, PlanProblem::Growth).into());
+        return Err((from.spot, PlanErrorKind::Growth).into());
     };
     let names = both(all.metric(name), all.strategy(of));
     let bounded = both(all.topology(from), given.for_ratio());
     let ((metric, of), (from, bounds)) = both(names, bounded)?;
-    Ok(Expectation::Growth {
+    Ok(ExpectedResult::Growth {
         metric,
         of,
         from,
@@ -287,18 +290,18 @@ fn rise(
     claim: &ClaimDocument,
     (from, spot): (&OrderedMap<serde_json::Value>, YamlLocation),
     given: Option<&ClaimBounds>,
-    all: &KnownNames,
-) -> Result<Expectation, PlanBuildError> {
+    all: &ReferenceableNames,
+) -> Result<ExpectedResult, PlanBuildError> {
     let others = (&claim.above, &claim.below, &claim.over);
     let (Some(name), Some(of), Some(given), Some(_), (None, None, None)) =
         (&claim.metric, &claim.of, given, &claim.at, others)
     else {
-        return Err((spot, PlanProblem::Rise).into());
+        return Err((spot, PlanErrorKind::Rise).into());
     };
     let names = both(all.metric(name), all.strategy(of));
     let bounded = both(point(from, spot, all), given.for_ratio());
     let ((metric, of), (from, bounds)) = both(names, bounded)?;
-    Ok(Expectation::Rise {
+    Ok(ExpectedResult::Rise {
         metric,
         of,
         from,
@@ -310,11 +313,11 @@ fn rise(
 /// builds an error that suggests the correct field.
 fn other_strategy(
     at: &Located<String>,
-    all: &KnownNames,
-    number: fn(String) -> PlanProblem,
-) -> Result<String, LocatedProblem> {
+    all: &ReferenceableNames,
+    number: fn(String) -> PlanErrorKind,
+) -> Result<String, LocatedPlanError> {
     let strategy = all.strategy(at);
-    if strategy.is_err() && bounds::is_number(&at.value) {
+    if strategy.is_err() && claim_bounds::is_number(&at.value) {
         return Err((at.spot, number(at.value.clone())));
     }
     strategy
@@ -323,9 +326,9 @@ fn other_strategy(
 /// Resolves a claim's request kind, and checks that the metric is available per request kind.
 fn request(
     claim: &ClaimDocument,
-    expectation: &Expectation,
-    all: &KnownNames,
-) -> Result<Option<String>, LocatedProblem> {
+    expectation: &ExpectedResult,
+    all: &ReferenceableNames,
+) -> Result<Option<String>, LocatedPlanError> {
     let (Some(at), Some(facts)) = (&claim.request, &all.facts) else {
         return Ok(None);
     };
@@ -335,10 +338,10 @@ fn request(
     else {
         let field = "`request`";
         let to = "claims about a strategy in experiments with several request kinds, such as rescheduling";
-        return Err((at.spot, PlanProblem::Belongs { field, to }));
+        return Err((at.spot, PlanErrorKind::Belongs { field, to }));
     };
     if !by_request.metrics.contains(&metric) {
-        let problem = PlanProblem::Unknown {
+        let problem = PlanErrorKind::Unknown {
             what: "metric",
             name: metric.to_owned(),
             known: format!(
@@ -353,7 +356,7 @@ fn request(
     known(at, "request kind", &kinds).map(Some)
 }
 
-fn source(document: &ClaimSourceDocument) -> Result<ClaimSource, LocatedProblem> {
+fn source(document: &ClaimSourceDocument) -> Result<ClaimSource, LocatedPlanError> {
     Ok(ClaimSource {
         paper: label(&document.paper)?,
         place: document.place.as_ref().map(label).transpose()?,
@@ -361,28 +364,28 @@ fn source(document: &ClaimSourceDocument) -> Result<ClaimSource, LocatedProblem>
 }
 
 /// Validates a short label for tables.
-fn label(at: &Located<String>) -> Result<String, LocatedProblem> {
+fn label(at: &Located<String>) -> Result<String, LocatedPlanError> {
     let text = &at.value;
     if text.trim().is_empty() || text.chars().count() > 100 || text.chars().any(char::is_control) {
-        return Err((at.spot, PlanProblem::Label(text.clone())));
+        return Err((at.spot, PlanErrorKind::Label(text.clone())));
     }
     Ok(text.clone())
 }
 
 fn crossing(
     crossing: &CurveCrossingDocument,
-    all: &KnownNames,
-) -> Result<Expectation, PlanBuildError> {
+    all: &ReferenceableNames,
+) -> Result<ExpectedResult, PlanBuildError> {
     let over = known(&crossing.over, "sweep label", &all.labels());
     let bounds = over.as_ref().ok().map(|over| {
         let varied = all.varied.iter().find(|varied| varied.label == over);
-        bounds::for_crossing(&crossing.between, varied)
+        claim_bounds::for_crossing(&crossing.between, varied)
     });
     let strategies = both(all.strategy(&crossing.of), all.strategy(&crossing.with));
     let position = both(over, bounds.transpose());
     let (metric, ((of, with), (over, bounds))) =
         both(all.metric(&crossing.metric), both(strategies, position))?;
-    Ok(Expectation::Crossing {
+    Ok(ExpectedResult::Crossing {
         metric,
         of,
         with,
@@ -396,7 +399,7 @@ fn known_if(
     name: &Located<String>,
     what: &'static str,
     all: Option<&[String]>,
-) -> Result<String, LocatedProblem> {
+) -> Result<String, LocatedPlanError> {
     let Some(all) = all else {
         return Ok(name.value.clone());
     };
@@ -408,11 +411,11 @@ pub(super) fn known(
     name: &Located<String>,
     what: &'static str,
     all: &[&str],
-) -> Result<String, LocatedProblem> {
+) -> Result<String, LocatedPlanError> {
     if all.contains(&name.value.as_str()) {
         return Ok(name.value.clone());
     }
-    let problem = PlanProblem::Unknown {
+    let problem = PlanErrorKind::Unknown {
         what,
         name: name.value.clone(),
         known: format!("; expected one of {}", all.join(", ")),

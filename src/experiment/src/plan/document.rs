@@ -8,7 +8,7 @@ use serde::de::{Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::testbed_options::VirtualTimeDocument;
-use super::value_text::plain_text;
+use super::value_conversion::plain_text;
 use longhaul_core::sanitize::excerpt;
 use longhaul_core::units::{Delay, Probability, Rtt, Span};
 use longhaul_core::yaml::{FromStrValue, Located, OrderedMap, YamlLocation};
@@ -107,7 +107,7 @@ fn present<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
 
 /// Values that a run overrides without rewriting the plan's text.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Overrides {
+pub(super) struct PlanValueOverrides {
     pub(super) seed: Option<u64>,
     pub(super) repetitions: Option<u32>,
     pub(super) redraw: Option<bool>,
@@ -122,7 +122,7 @@ impl PlanDocument {
         self.redraw.as_ref().is_some_and(|at| at.value)
     }
 
-    pub(super) fn apply(&mut self, overrides: Overrides) {
+    pub(super) fn apply(&mut self, overrides: PlanValueOverrides) {
         let spot = YamlLocation::File;
         if let Some(value) = overrides.redraw {
             self.redraw = Some(Located { value, spot });
@@ -300,8 +300,8 @@ pub(super) struct ClaimDocument {
     pub(super) about: Option<Located<String>>,
     /// Expected gain at the best sweep point.
     pub(super) up_to: Option<Located<String>>,
-    pub(super) exceeded: Option<Located<super::BetterSide>>,
-    pub(super) assume: Option<longhaul_report::statistics::Assumption>,
+    pub(super) exceeded: Option<Located<super::FavourableBoundSide>>,
+    pub(super) assume: Option<longhaul_report::statistics::DistributionAssumption>,
     #[serde(default)]
     pub(super) ours: Vec<String>,
     pub(super) at_least: Option<Located<String>>,

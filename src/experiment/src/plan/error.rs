@@ -10,7 +10,7 @@ use longhaul_dataplane::workload::load::TraceError;
 use longhaul_formats::ReadError;
 use longhaul_formats::generate::GenerateError;
 use longhaul_matrix::MatrixError;
-use longhaul_network::intended::{FileProblem, IntendedError};
+use longhaul_network::intended::{ImpairmentFileErrorKind, NetworkLoadError};
 use longhaul_policies::parameters::ParameterError;
 use longhaul_policies::placement::files::FileError;
 
@@ -20,7 +20,7 @@ pub enum PlanError {
     #[error(transparent)]
     Read(#[from] ReadError),
     #[error(transparent)]
-    Impairments(#[from] IntendedError),
+    Impairments(#[from] NetworkLoadError),
     #[error(transparent)]
     Graph(#[from] GraphError),
     #[error(transparent)]
@@ -30,7 +30,7 @@ pub enum PlanError {
         file: String,
         /// Location in the file.
         spot: YamlLocation,
-        problem: Box<PlanProblem>,
+        problem: Box<PlanErrorKind>,
     },
     /// Several errors in file order, displayed one per line.
     #[error("{}", lines(.0))]
@@ -153,10 +153,10 @@ pub fn check_all(
 }
 
 /// A problem with its source location.
-pub type LocatedProblem = (YamlLocation, PlanProblem);
+pub type LocatedPlanError = (YamlLocation, PlanErrorKind);
 
-impl From<LocatedProblem> for PlanError {
-    fn from((spot, problem): LocatedProblem) -> Self {
+impl From<LocatedPlanError> for PlanError {
+    fn from((spot, problem): LocatedPlanError) -> Self {
         Self::Plan {
             file: String::new(),
             spot,
@@ -171,10 +171,10 @@ pub fn out_of_range(
     what: &'static str,
     value: &dyn ToString,
     wanted: &'static str,
-) -> LocatedProblem {
+) -> LocatedPlanError {
     (
         spot,
-        PlanProblem::Bounds {
+        PlanErrorKind::Bounds {
             what,
             value: value.to_string(),
             wanted,
@@ -182,7 +182,7 @@ pub fn out_of_range(
     )
 }
 
-impl PlanProblem {
+impl PlanErrorKind {
     /// Returns `true` if the problem depends on a topology's nodes, and so may be caused by an
     /// invalid topology.
     pub(super) fn is_about_nodes(&self) -> bool {
@@ -198,7 +198,7 @@ impl PlanProblem {
 }
 
 #[derive(Debug, thiserror::Error)]
-pub enum PlanProblem {
+pub enum PlanErrorKind {
     #[error("{0}")]
     Form(String),
     #[error("internal error: the plan is incomplete, but validation found no error")]
@@ -267,11 +267,11 @@ pub enum PlanProblem {
     #[error(transparent)]
     Generate(#[from] GenerateError),
     #[error(transparent)]
-    Impaired(#[from] FileProblem),
+    Impaired(#[from] ImpairmentFileErrorKind),
     #[error("in {topology}: {problem}")]
     In {
         topology: String,
-        problem: Box<FileProblem>,
+        problem: Box<ImpairmentFileErrorKind>,
     },
     #[error(
         "the path from {from} to {to} has {what}, but simulation supports only delay, jitter and loss"
@@ -302,7 +302,7 @@ pub enum PlanProblem {
     #[error("with {what}: {problem}")]
     Point {
         what: String,
-        problem: Box<PlanProblem>,
+        problem: Box<PlanErrorKind>,
     },
     #[error("{0}")]
     PointFile(String),

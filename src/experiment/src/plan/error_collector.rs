@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use super::error::{PlanBuildError, PlanError, PlanProblem};
+use super::error::{PlanBuildError, PlanError, PlanErrorKind};
 use longhaul_core::yaml::{MAX_ERRORS, YamlLocation};
 
 /// The errors found so far, with their source locations.
@@ -68,19 +68,19 @@ impl ErrorCollector {
         for error in error.each() {
             let problem = match error {
                 PlanError::Plan { problem, .. } => problem,
-                file => Box::new(PlanProblem::PointFile(file.to_string())),
+                file => Box::new(PlanErrorKind::PointFile(file.to_string())),
             };
             let text = problem.to_string();
             let is_known = self.found.iter().any(|(_, known)| match known {
                 PlanError::Plan { problem, .. } => match &**problem {
-                    PlanProblem::Point { problem, .. } => problem.to_string() == text,
+                    PlanErrorKind::Point { problem, .. } => problem.to_string() == text,
                     _ => false,
                 },
                 _ => false,
             });
             if !is_known {
                 let what = what.clone();
-                self.add((spot, PlanProblem::Point { what, problem }));
+                self.add((spot, PlanErrorKind::Point { what, problem }));
             }
         }
     }

@@ -4,10 +4,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::document::{FAULTS, PlanDocument, TIMELINE};
-use super::section::parse;
-use super::setting::applied;
-use super::tree::DocumentTree;
-use super::{Plan, PlanOverride, TrialId, sweep, yaml_text};
+use super::document_tree::DocumentTree;
+use super::kind_section::parse;
+use super::value_override::applied;
+use super::{Plan, PlanOverride, TrialId, sweep, yaml_writer};
 use longhaul_core::units::Span;
 
 /// The fields that have no meaning for a single trial with fixed faults.
@@ -40,7 +40,7 @@ impl FixedFault {
 impl std::fmt::Display for FixedFault {
     /// Formats the fault as it is written in a timeline.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&yaml_text::inline(&self.entry()))
+        f.write_str(&yaml_writer::inline(&self.entry()))
     }
 }
 
@@ -79,6 +79,6 @@ impl Plan {
         };
         fields.retain(|(name, _)| name != TIMELINE && !DROPPED.contains(&name.as_str()));
         fields.push((TIMELINE.to_owned(), DocumentTree::List(timeline)));
-        Some(yaml_text::document(&fields))
+        Some(yaml_writer::document(&fields))
     }
 }

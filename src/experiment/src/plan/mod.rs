@@ -7,56 +7,56 @@
 //!
 //! A [`Plan`] has one point per sweep value, each with topologies, strategies and a scenario.
 
-mod bounds;
 mod build;
 mod campaign_metadata;
 mod claim;
-mod cross_check;
+mod claim_bounds;
+mod custom_figure;
 mod document;
+mod document_tree;
 mod error;
 mod error_collector;
-mod figure;
 mod fixed_faults;
 mod infinite_bounds;
-mod name;
+mod kind_section;
+mod name_validation;
 mod network_notes;
-mod section;
-mod setting;
+mod simulation_cross_check;
 mod strategy;
 mod sweep;
-mod testbed;
 mod testbed_checks;
+mod testbed_kind;
 mod testbed_options;
 mod topology;
-mod tree;
 mod trials;
-mod value_text;
-mod yaml_text;
+mod value_conversion;
+mod value_override;
+mod yaml_writer;
 
-pub(crate) use bounds::decimal;
 pub(crate) use campaign_metadata::CampaignMetadata;
-pub use claim::{BetterSide, Claim, ClaimSource, Expectation, PointSelection};
-pub use cross_check::CrossCheckBound;
+pub use claim::{Claim, ClaimSource, ExpectedResult, FavourableBoundSide, SweepPointSelection};
+pub(crate) use claim_bounds::decimal;
+pub(crate) use custom_figure::{CustomFigure, STRATEGY, TOPOLOGY};
 pub(crate) use document::AxisScaleDocument;
 pub use document::TimelineEntryDocument;
+pub use document_tree::DocumentTree;
 pub use error::{
-    LocatedProblem, PlanBuildError, PlanError, PlanProblem, all, both, check_all, failure_of,
+    LocatedPlanError, PlanBuildError, PlanError, PlanErrorKind, all, both, check_all, failure_of,
     out_of_range,
 };
-pub(crate) use figure::{Figure, STRATEGY, TOPOLOGY};
 pub use fixed_faults::FixedFault;
-pub use name::folder_name;
-pub use section::{PlanSection, parse_all};
-pub use setting::PlanOverride;
-pub use testbed::{Testbed, TestbedLabels};
+pub use kind_section::{ScenarioInput, parse_all};
+pub use name_validation::folder_name;
+pub use simulation_cross_check::CrossCheckBound;
+pub use testbed_kind::{TestbedKind, TestbedLabels};
 pub use testbed_options::{KernelOptions, TestbedOptions};
 pub use topology::Topology;
 pub(crate) use topology::can_be_simulated;
-pub use tree::DocumentTree;
 pub(crate) use trials::trials;
 pub use trials::{Trial, TrialId};
-pub(crate) use value_text::number_and_unit;
-pub use value_text::plain_text;
+pub(crate) use value_conversion::number_and_unit;
+pub use value_conversion::plain_text;
+pub use value_override::PlanOverride;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -64,7 +64,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::folder_listing;
-use crate::kind::{PolicyDescriptor, Scenario};
+use crate::kind_traits::{PolicyDescriptor, Scenario};
 use crate::time_scale::TimeScale;
 use longhaul_formats::ReadError;
 use longhaul_policies::parameters::Parameters;
@@ -84,7 +84,7 @@ pub const MAX_REPETITIONS: u32 = 10_000;
 pub struct Plan {
     pub name: String,
     pub question: String,
-    pub testbed: Testbed,
+    pub testbed: TestbedKind,
     pub seed: u64,
     /// Number of repetitions of each strategy on each topology, each with different random numbers.
     pub repetitions: u32,
@@ -101,7 +101,7 @@ pub struct Plan {
     /// The testbed's options at each point.
     pub options: Vec<TestbedOptions>,
     pub claims: Vec<Claim>,
-    pub(crate) figures: Vec<Figure>,
+    pub(crate) figures: Vec<CustomFigure>,
     /// Maximum deviations of lab results from simulation. If there are any, trials are also
     /// simulated.
     pub cross_check: Vec<CrossCheckBound>,
@@ -167,9 +167,9 @@ impl Plan {
             Ok(bytes)
         };
         let plan = if settings.is_empty() {
-            build::plan(&bytes, document::Overrides::default(), &read)
+            build::plan(&bytes, document::PlanValueOverrides::default(), &read)
         } else {
-            setting::plan(&bytes, settings, &read)
+            value_override::plan(&bytes, settings, &read)
         };
         let plan = plan.map_err(|error| error.in_file(path))?;
         Ok(Self {

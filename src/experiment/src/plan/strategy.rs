@@ -2,8 +2,8 @@
 
 use super::Strategy;
 use super::document::StrategyDocument;
-use super::error::{LocatedProblem, PlanProblem};
-use crate::kind::{Kind, PolicyDescriptor};
+use super::error::{LocatedPlanError, PlanErrorKind};
+use crate::kind_traits::{ExperimentKind, PolicyDescriptor};
 use longhaul_core::units::Probability;
 use longhaul_core::yaml::{Located, YamlLocation};
 use longhaul_policies::parameters::{self, Given, Parameters};
@@ -11,16 +11,16 @@ use longhaul_policies::parameters::{self, Given, Parameters};
 /// Builds a strategy from its plan entry, whose source location is `entry`.
 pub(super) fn strategy(
     document: &StrategyDocument,
-    kind: &dyn Kind,
+    kind: &dyn ExperimentKind,
     entry: YamlLocation,
-) -> Result<Strategy, LocatedProblem> {
+) -> Result<Strategy, LocatedPlanError> {
     let (policy, spot) = match (&document.policy, &document.program) {
         (Some(name), _) if kind.policies().is_empty() => {
-            return Err((name.spot, PlanProblem::OnlyParameters(kind.name())));
+            return Err((name.spot, PlanErrorKind::OnlyParameters(kind.name())));
         }
         (Some(name), None) => (named(name, &kind.policies())?, name.spot),
         (None, program) => return free(document, program.as_ref(), kind, entry),
-        (Some(_), Some(program)) => return Err((program.spot, PlanProblem::PolicyAndProgram)),
+        (Some(_), Some(program)) => return Err((program.spot, PlanErrorKind::PolicyAndProgram)),
     };
     // Validate one at a time, so that an error points at the invalid parameter.
     let mut given = Given::new();
@@ -52,11 +52,11 @@ pub(super) fn strategy(
 fn named(
     name: &Located<String>,
     policies: &[PolicyDescriptor],
-) -> Result<PolicyDescriptor, LocatedProblem> {
+) -> Result<PolicyDescriptor, LocatedPlanError> {
     let found = policies.iter().find(|policy| policy.name == name.value);
     found.copied().ok_or_else(|| {
         let known: Vec<&str> = policies.iter().map(|policy| policy.name).collect();
-        let problem = PlanProblem::Policy {
+        let problem = PlanErrorKind::Policy {
             name: name.value.clone(),
             known: known.join(", "),
         };
@@ -68,22 +68,22 @@ fn named(
 fn free(
     document: &StrategyDocument,
     program: Option<&Located<Vec<String>>>,
-    kind: &dyn Kind,
+    kind: &dyn ExperimentKind,
     entry: YamlLocation,
-) -> Result<Strategy, LocatedProblem> {
+) -> Result<Strategy, LocatedPlanError> {
     let (policy, missing) = match program {
         Some(at) if at.value.is_empty() => {
-            return Err((at.spot, PlanProblem::NoneOf("word in the command")));
+            return Err((at.spot, PlanErrorKind::NoneOf("word in the command")));
         }
         Some(at) => (
             kind.program(),
-            (at.spot, PlanProblem::NoProgram(kind.name())),
+            (at.spot, PlanErrorKind::NoProgram(kind.name())),
         ),
-        None => (kind.unnamed(), (entry, PlanProblem::NoPolicy)),
+        None => (kind.unnamed(), (entry, PlanErrorKind::NoPolicy)),
     };
     let policy = policy.ok_or(missing)?;
     let Some(name) = &document.name else {
-        return Err((entry, PlanProblem::Unnamed));
+        return Err((entry, PlanErrorKind::Unnamed));
     };
     let parameters = document.parameters.0.iter();
     Ok(Strategy {

@@ -8,8 +8,8 @@ use longhaul_core::yaml::YamlLocation;
 
 use super::MAX_POINTS;
 use super::document::SweepAxisDocument;
-use super::error::{LocatedProblem, PlanBuildError, PlanProblem, joined};
-use super::tree::DocumentTree;
+use super::document_tree::DocumentTree;
+use super::error::{LocatedPlanError, PlanBuildError, PlanErrorKind, joined};
 
 /// One combination of swept values: its `(label, value)` pairs and the resulting plan text.
 pub(super) struct SweepVariant {
@@ -29,7 +29,7 @@ pub(super) fn varied(
         let spot = axes
             .last()
             .map_or(YamlLocation::File, |axis| axis.over.spot);
-        return Err((spot, PlanProblem::TooManyPoints(count)).into());
+        return Err((spot, PlanErrorKind::TooManyPoints(count)).into());
     }
     let errors = axes.iter().filter_map(|axis| check(plan, axis).err());
     if let Some(error) = joined(errors.map(PlanBuildError::from)) {
@@ -51,7 +51,7 @@ pub(super) fn varied(
                     let path = axis.vary.value.clone();
                     (
                         axis.vary.spot,
-                        PlanProblem::NothingToVary {
+                        PlanErrorKind::NothingToVary {
                             path,
                             missing: missing.to_string(),
                         },
@@ -74,16 +74,16 @@ pub(super) fn varied(
 }
 
 /// Checks that an axis has values and that its path exists.
-fn check(plan: &DocumentTree, axis: &SweepAxisDocument) -> Result<(), LocatedProblem> {
+fn check(plan: &DocumentTree, axis: &SweepAxisDocument) -> Result<(), LocatedPlanError> {
     let Some((_, value)) = axis.over.value.0.first() else {
-        return Err((axis.over.spot, PlanProblem::NoneOf("value in `over`")));
+        return Err((axis.over.spot, PlanErrorKind::NoneOf("value in `over`")));
     };
     let path = &axis.vary.value;
     set(&mut plan.clone(), path, value).map_err(|missing| {
         let path = path.clone();
         (
             axis.vary.spot,
-            PlanProblem::NothingToVary {
+            PlanErrorKind::NothingToVary {
                 path,
                 missing: missing.to_string(),
             },

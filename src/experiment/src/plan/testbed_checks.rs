@@ -6,14 +6,14 @@ use std::fmt::Display;
 use crate::time_scale::TimeScale;
 
 use super::document::PlanDocument;
-use super::error::{LocatedProblem, PlanBuildError, PlanProblem, both};
-use super::{Plan, SweepPoint, Testbed};
+use super::error::{LocatedPlanError, PlanBuildError, PlanErrorKind, both};
+use super::{Plan, SweepPoint, TestbedKind};
 use longhaul_core::yaml::YamlLocation;
 
 /// Rejects `timeScale` and `crossCheck` in a simulation.
 pub(super) fn check_clock(
     document: &PlanDocument,
-    testbed: Testbed,
+    testbed: TestbedKind,
     time_scale: TimeScale,
 ) -> Result<(), PlanBuildError> {
     if !testbed.is_simulated() {
@@ -33,7 +33,10 @@ pub(super) fn check_clock(
 }
 
 /// Rejects `tcp` on testbeds that cannot apply it.
-pub(super) fn check_tcp(document: &PlanDocument, testbed: Testbed) -> Result<(), LocatedProblem> {
+pub(super) fn check_tcp(
+    document: &PlanDocument,
+    testbed: TestbedKind,
+) -> Result<(), LocatedPlanError> {
     let topologies = document.topologies.iter().flat_map(|list| &list.value);
     let mut all = document
         .tcp
@@ -42,7 +45,7 @@ pub(super) fn check_tcp(document: &PlanDocument, testbed: Testbed) -> Result<(),
     match all.find(|tcp| !tcp.value.is_empty()) {
         Some(tcp) if !testbed.is_lab() => {
             let to = "the testbeds `lab` and `virtual`; remove it, or set it with sysctl on real machines";
-            Err((tcp.spot, PlanProblem::Belongs { field: "tcp", to }))
+            Err((tcp.spot, PlanErrorKind::Belongs { field: "tcp", to }))
         }
         _ => Ok(()),
     }
@@ -51,15 +54,15 @@ pub(super) fn check_tcp(document: &PlanDocument, testbed: Testbed) -> Result<(),
 fn reject_in_simulation(
     field: &'static str,
     spot: Option<YamlLocation>,
-) -> Result<(), LocatedProblem> {
+) -> Result<(), LocatedPlanError> {
     match spot {
-        Some(spot) => Err((spot, PlanProblem::VirtualTime { field })),
+        Some(spot) => Err((spot, PlanErrorKind::VirtualTime { field })),
         None => Ok(()),
     }
 }
 
 /// Checks that the plan's testbed can run it.
-pub(super) fn check(document: &PlanDocument, plan: &Plan) -> Result<(), LocatedProblem> {
+pub(super) fn check(document: &PlanDocument, plan: &Plan) -> Result<(), LocatedPlanError> {
     let testbed = document
         .testbed
         .as_ref()
@@ -69,11 +72,11 @@ pub(super) fn check(document: &PlanDocument, plan: &Plan) -> Result<(), LocatedP
     let strategies = document.strategies.as_ref().map(|at| at.spot);
     if let Some(at) = &document.redraw
         && at.value
-        && plan.testbed != Testbed::Virtual
+        && plan.testbed != TestbedKind::Virtual
     {
         let field = "redraw";
         let to = "`testbed: virtual`; remove it, or set it to false";
-        return Err((at.spot, PlanProblem::Belongs { field, to }));
+        return Err((at.spot, PlanErrorKind::Belongs { field, to }));
     }
     for point in &plan.points {
         for strategy in &point.strategies {
@@ -81,11 +84,11 @@ pub(super) fn check(document: &PlanDocument, plan: &Plan) -> Result<(), LocatedP
             checked.map_err(|problem| (strategies.unwrap_or_default(), problem))?;
         }
         if let Some(why) = point.scenario.refusal(plan.testbed.labels()) {
-            return Err((testbed, PlanProblem::Unplayable(why)));
+            return Err((testbed, PlanErrorKind::Unplayable(why)));
         }
-        let refusal = point.scenario.refusal(Testbed::Simulation.labels());
+        let refusal = point.scenario.refusal(TestbedKind::Simulation.labels());
         if let (Some(at), Some(_)) = (&document.cross_check, refusal) {
-            return Err((at.spot, PlanProblem::NotCompared));
+            return Err((at.spot, PlanErrorKind::NotCompared));
         }
     }
     if plan.testbed.is_simulated() {
@@ -94,14 +97,14 @@ pub(super) fn check(document: &PlanDocument, plan: &Plan) -> Result<(), LocatedP
     plan.points.iter().try_for_each(|point| {
         check_point(point, plan.time_scale).map_err(|problem| match problem {
             // A different time scale would fix this.
-            PlanProblem::Pace { .. } => (scale.unwrap_or(testbed), problem),
+            PlanErrorKind::Pace { .. } => (scale.unwrap_or(testbed), problem),
             _ => (testbed, problem),
         })
     })
 }
 
-fn check_point(point: &SweepPoint, scale: TimeScale) -> Result<(), PlanProblem> {
-    let live = point.scenario.live().ok_or(PlanProblem::Computed)?;
+fn check_point(point: &SweepPoint, scale: TimeScale) -> Result<(), PlanErrorKind> {
+    let live = point.scenario.live().ok_or(PlanErrorKind::Computed)?;
     live.check(scale)?;
     for strategy in &point.strategies {
         scale
@@ -116,7 +119,7 @@ fn check_point(point: &SweepPoint, scale: TimeScale) -> Result<(), PlanProblem> 
     Ok(())
 }
 
-fn unfit(name: &str, error: &dyn Display) -> PlanProblem {
+fn unfit(name: &str, error: &dyn Display) -> PlanErrorKind {
     let what = format!("{name}: {error}");
-    PlanProblem::Pace { what }
+    PlanErrorKind::Pace { what }
 }

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-use super::Testbed;
+use super::TestbedKind;
 use super::document::PlanDocument;
-use super::error::{LocatedProblem, PlanProblem, out_of_range};
+use super::error::{LocatedPlanError, PlanErrorKind, out_of_range};
 use longhaul_core::sanitize::excerpt;
 use longhaul_core::units::Span;
 use longhaul_core::yaml::{FromStrValue, Located, OrderedMap};
@@ -39,7 +39,10 @@ pub struct KernelOptions {
 }
 
 impl TestbedOptions {
-    pub(super) fn new(document: &PlanDocument, testbed: Testbed) -> Result<Self, LocatedProblem> {
+    pub(super) fn new(
+        document: &PlanDocument,
+        testbed: TestbedKind,
+    ) -> Result<Self, LocatedPlanError> {
         let mut options = Self::default();
         if let Some(Located { value, spot }) = &document.backend {
             options.backend = value.0;
@@ -47,7 +50,7 @@ impl TestbedOptions {
                 let to = "testbeds with real packets; remove it, or set it to auto";
                 return Err((
                     *spot,
-                    PlanProblem::Belongs {
+                    PlanErrorKind::Belongs {
                         field: "backend",
                         to,
                     },
@@ -56,11 +59,11 @@ impl TestbedOptions {
         }
         if let Some(Located { value, spot }) = &document.kernel {
             options.kernel = KernelOptions::new(value)?;
-            if testbed != Testbed::Virtual && options.kernel != KernelOptions::default() {
+            if testbed != TestbedKind::Virtual && options.kernel != KernelOptions::default() {
                 let to = "`testbed: virtual`; remove it, or set it to {}";
                 return Err((
                     *spot,
-                    PlanProblem::Belongs {
+                    PlanErrorKind::Belongs {
                         field: "virtual",
                         to,
                     },
@@ -84,7 +87,7 @@ impl TestbedOptions {
 }
 
 impl KernelOptions {
-    fn new(document: &VirtualTimeDocument) -> Result<Self, LocatedProblem> {
+    fn new(document: &VirtualTimeDocument) -> Result<Self, LocatedPlanError> {
         if let Some(Located { value, spot }) = &document.memory
             && !(GuestSettings::MIN_MEMORY_MIB..=GuestSettings::MAX_MEMORY_MIB).contains(value)
         {

@@ -9,13 +9,13 @@ use longhaul_formats::generate::{Cities, Random, Regions, parse_cities};
 use longhaul_formats::{ReadError, ReadOptions};
 use longhaul_matrix::DelayMatrix;
 use longhaul_network::intended::{self, IntendedNetwork, PathRule, TcpSettings};
-use longhaul_shaping::{CorrelatedProbability, Impairment, ImpairmentField, Jitter, Loss};
+use longhaul_shaping::{CorrelatedProbability, Impairment, ImpairmentField, Jitter, LossModel};
 use longhaul_sim::JitterAndLoss;
 use serde_json::{Map, Value};
 
 use super::document::TopologyDocument;
-use super::error::{LocatedProblem, PlanError, PlanProblem, out_of_range};
-use super::tree::DocumentTree;
+use super::document_tree::DocumentTree;
+use super::error::{LocatedPlanError, PlanError, PlanErrorKind, out_of_range};
 
 /// A named set of nodes and the paths between them.
 #[derive(Debug, Clone)]
@@ -105,14 +105,14 @@ fn impairment_file(
     let Ok(mut tree @ DocumentTree::Fields(_)) = yaml::parse::<DocumentTree>(&read(file)?) else {
         IntendedNetwork::load(file, ReadOptions::default(), read)?;
         let to = "impairment files in YAML";
-        return Err((set.spot, PlanProblem::Belongs { field: "set", to }).into());
+        return Err((set.spot, PlanErrorKind::Belongs { field: "set", to }).into());
     };
     for (path, value) in &set.value.0 {
         tree.put(&path.value, value.clone()).ok_or_else(|| {
             let missing = format!("no such field in {}", file.display());
             (
                 path.spot,
-                PlanProblem::NothingToSet {
+                PlanErrorKind::NothingToSet {
                     path: path.value.clone(),
                     missing,
                 },
@@ -169,7 +169,7 @@ fn spot<T>(at: &Option<Located<T>>) -> Option<YamlLocation> {
 
 /// Checks that a topology has exactly one source of delays, and no field that belongs to another
 /// source.
-fn check_source(document: &TopologyDocument) -> Result<(), LocatedProblem> {
+fn check_source(document: &TopologyDocument) -> Result<(), LocatedPlanError> {
     let spots = [
         spot(&document.matrix),
         spot(&document.cities),
@@ -185,7 +185,10 @@ fn check_source(document: &TopologyDocument) -> Result<(), LocatedProblem> {
             .or(given.first())
             .copied()
             .or(document.name.as_ref().map(|at| at.spot));
-        return Err((spot.unwrap_or_default(), PlanProblem::Sources(given.len())));
+        return Err((
+            spot.unwrap_or_default(),
+            PlanErrorKind::Sources(given.len()),
+        ));
     }
     let has_cities = document.cities.is_some();
     let is_drawn = has_cities || document.random.is_some();
@@ -226,7 +229,7 @@ fn check_source(document: &TopologyDocument) -> Result<(), LocatedProblem> {
         .map(|(field, spot)| (field, spot, has_delays, delays));
     for (field, spot, belongs, to) in fields.into_iter().chain(of_delays) {
         if let Some(spot) = spot.filter(|_| !belongs) {
-            return Err((spot, PlanProblem::Belongs { field, to }));
+            return Err((spot, PlanErrorKind::Belongs { field, to }));
         }
     }
     Ok(())
@@ -269,7 +272,7 @@ fn source(document: &TopologyDocument, read: PlanFileReader) -> Result<DelayMatr
         let regions = Regions::with_default_delays(value.regions, value.nodes);
         (regions.generate(), spot)
     } else {
-        return Err((YamlLocation::File, PlanProblem::Sources(0)).into());
+        return Err((YamlLocation::File, PlanErrorKind::Sources(0)).into());
     };
     Ok(generated.map_err(|error| (*spot, error.into()))?)
 }
@@ -279,7 +282,7 @@ fn uniform_matrix(
     nodes: usize,
     delay: Delay,
     spot: YamlLocation,
-) -> Result<DelayMatrix, LocatedProblem> {
+) -> Result<DelayMatrix, LocatedPlanError> {
     if !(1..=1_000).contains(&nodes) {
         return Err(out_of_range(spot, "nodes", &nodes, "from 1 to 1000"));
     }
@@ -296,7 +299,7 @@ fn uniform_matrix(
 const NEAR: Delay = Delay::from_micros(500);
 
 /// Replaces each node with several copies: `paris-1`, `paris-2`.
-fn multiplied(matrix: &DelayMatrix, at: &Located<usize>) -> Result<DelayMatrix, LocatedProblem> {
+fn multiplied(matrix: &DelayMatrix, at: &Located<usize>) -> Result<DelayMatrix, LocatedPlanError> {
     let Located { value: each, spot } = at;
     if !(1..=1_000).contains(each) {
         return Err(out_of_range(*spot, "each", each, "from 1 to 1000"));
@@ -307,7 +310,7 @@ fn multiplied(matrix: &DelayMatrix, at: &Located<usize>) -> Result<DelayMatrix, 
         .flat_map(|name| (1..=*each).map(move |number| format!("{name}-{number}").parse()))
         .collect::<Result<Vec<NodeName>, NameError>>()
         .map_err(|error| {
-            let problem = PlanProblem::Unknown {
+            let problem = PlanErrorKind::Unknown {
                 what: "valid node name for",
                 name: format!("each: {each}"),
                 known: format!(": {error}"),
@@ -338,7 +341,7 @@ fn multiplied(matrix: &DelayMatrix, at: &Located<usize>) -> Result<DelayMatrix, 
 fn disturbed(
     document: &TopologyDocument,
     matrix: DelayMatrix,
-) -> Result<IntendedNetwork, LocatedProblem> {
+) -> Result<IntendedNetwork, LocatedPlanError> {
     fn text<T: Clone + Default>(at: Option<&Located<FromStrValue<T>>>) -> T {
         at.map_or_else(T::default, |at| at.value.0.clone())
     }
@@ -363,9 +366,9 @@ fn disturbed(
         correlation: text(document.loss_correlation.as_ref()),
     };
     let loss = if share == CorrelatedProbability::default() {
-        Loss::None
+        LossModel::None
     } else {
-        Loss::Random(share)
+        LossModel::Random(share)
     };
     let mut impairment = Impairment::default().with_jitter(jitter).with_loss(loss);
     if let Some(spot) = rule_spot {
@@ -377,7 +380,7 @@ fn disturbed(
             fields.insert("loss".to_owned(), loss.value.0.to_string().into());
         }
         let rule: PathRule = yaml::parse(Value::Object(fields).to_string().as_bytes())
-            .map_err(|complaint| (spot, PlanProblem::Form(complaint.words)))?;
+            .map_err(|complaint| (spot, PlanErrorKind::Form(complaint.words)))?;
         impairment = rule
             .on(impairment)
             .map_err(|problem| (spot, problem.into()))?;
@@ -389,7 +392,7 @@ fn disturbed(
 pub(crate) fn can_be_simulated(
     intended: &IntendedNetwork,
     paths: &[(NodeIndex, NodeIndex)],
-) -> Result<(), PlanProblem> {
+) -> Result<(), PlanErrorKind> {
     let names = intended.matrix().names();
     let problem = paths.iter().find_map(|(from, to)| {
         let intent = intended.path_intent(*from, *to);
@@ -404,7 +407,7 @@ pub(crate) fn can_be_simulated(
             _ if !intent.except.is_empty() => "exceptions",
             _ => return None,
         };
-        Some(PlanProblem::NotSimulated {
+        Some(PlanErrorKind::NotSimulated {
             from: names[*from].clone(),
             to: names[*to].clone(),
             what,
@@ -413,7 +416,10 @@ pub(crate) fn can_be_simulated(
     problem.map_or(Ok(()), Err)
 }
 
-fn scaled(document: &TopologyDocument, matrix: DelayMatrix) -> Result<DelayMatrix, LocatedProblem> {
+fn scaled(
+    document: &TopologyDocument,
+    matrix: DelayMatrix,
+) -> Result<DelayMatrix, LocatedPlanError> {
     let Some(spot) = spot(&document.scale).or(spot(&document.add)) else {
         return Ok(matrix);
     };

@@ -1,12 +1,12 @@
 //! The caveats of a report.
 
-use super::results::Results;
-use crate::plan::Testbed;
+use super::results::RunResults;
+use crate::plan::TestbedKind;
 use crate::run::RunDescription;
 
-pub(super) fn caveats(results: &Results) -> Vec<String> {
+pub(super) fn caveats(results: &RunResults) -> Vec<String> {
     let description = results.description;
-    let testbed = Testbed::named(&description.testbed);
+    let testbed = TestbedKind::named(&description.testbed);
     let mut points: Vec<String> = Vec::new();
     if let Some(text) = progress(results) {
         points.push(format!("The run is not finished: {text}."));
@@ -16,7 +16,7 @@ pub(super) fn caveats(results: &Results) -> Vec<String> {
     let written = results.written();
     if let Some(caveat) = written.facts.report().caveat() {
         points.push(caveat.to_owned());
-    } else if testbed.is_some_and(Testbed::is_simulated) {
+    } else if testbed.is_some_and(TestbedKind::is_simulated) {
         let beyond = written
             .topologies
             .iter()
@@ -67,7 +67,7 @@ pub(super) fn caveats(results: &Results) -> Vec<String> {
 }
 
 /// Describes the progress of a run, or returns `None` if it has finished.
-pub(super) fn progress(results: &Results) -> Option<String> {
+pub(super) fn progress(results: &RunResults) -> Option<String> {
     let done = results.done();
     let planned = results.planned();
     // A run restricted to some strategies is finished once all trials of those strategies are done.
@@ -78,7 +78,7 @@ pub(super) fn progress(results: &Results) -> Option<String> {
 }
 
 /// Lists the strategies that were skipped in a finished run, if any.
-fn left_out(results: &Results) -> Option<String> {
+fn left_out(results: &RunResults) -> Option<String> {
     if results.conditions.left != Some(0) {
         return None;
     }

@@ -1,19 +1,19 @@
 //! Draws one figure per claim, showing the relevant means and the claimed bounds.
 
-use crate::plan::{Claim, Expectation, PointSelection};
+use crate::plan::{Claim, ExpectedResult, SweepPointSelection};
 use crate::run::MetricDescription;
 use longhaul_report::number;
 use longhaul_report::page::Block;
 use longhaul_report::plot::{Axis, Bar, BarChart, BarGroup, LineChart, Picture, ThresholdLine};
 
-use super::blocks::{bar, capital, figure, heights, marks};
-use super::results::Results;
+use super::page_helpers::{bar, capital, figure, heights, marks};
+use super::results::RunResults;
 use super::sweep;
 use super::verdict::method;
 
 /// Returns a figure for each testable claim: a bar chart of the means, or curves over the sweep if
 /// the claim compares sweep points.
-pub(super) fn pictures(results: &Results) -> Vec<Block> {
+pub(super) fn pictures(results: &RunResults) -> Vec<Block> {
     results
         .description
         .claims
@@ -29,7 +29,7 @@ pub(super) fn pictures(results: &Results) -> Vec<Block> {
         .collect()
 }
 
-fn picture(results: &Results, claim: &Claim, metric: &MetricDescription) -> Option<Picture> {
+fn picture(results: &RunResults, claim: &Claim, metric: &MetricDescription) -> Option<Picture> {
     let topology = claim.topology.as_deref();
     let means = |sides: &[(&str, Option<&str>)], bounds: (f64, f64)| {
         let bounds = [
@@ -47,29 +47,29 @@ fn picture(results: &Results, claim: &Claim, metric: &MetricDescription) -> Opti
         Some((bounds.0 * mean, bounds.1 * mean))
     };
     match &claim.expectation {
-        Expectation::NotTestable(_) => None,
-        Expectation::Between { of, bounds, .. } => means(&[(of, topology)], *bounds),
-        Expectation::Above { of, than, .. } | Expectation::Below { of, than, .. } => {
+        ExpectedResult::NotTestable(_) => None,
+        ExpectedResult::Between { of, bounds, .. } => means(&[(of, topology)], *bounds),
+        ExpectedResult::Above { of, than, .. } | ExpectedResult::Below { of, than, .. } => {
             means(&[(of, topology), (than, topology)], open)
         }
-        Expectation::Ratio {
+        ExpectedResult::Ratio {
             of, over, bounds, ..
         } => {
             let base = (over.as_str(), topology);
             means(&[(of, topology), base], times(base, *bounds)?)
         }
-        Expectation::Growth {
+        ExpectedResult::Growth {
             of, from, bounds, ..
         } => {
             let base = (of.as_str(), Some(from.as_str()));
             means(&[base, (of, topology)], times(base, *bounds)?)
         }
-        Expectation::Rise { of, from, .. } => {
+        ExpectedResult::Rise { of, from, .. } => {
             let (label, _) = from.first()?;
             let curve = (label.as_str(), values(claim));
             Some(sweep::curves(results, metric, curve, &[of])?.into())
         }
-        Expectation::Crossing {
+        ExpectedResult::Crossing {
             of,
             with,
             over,
@@ -131,14 +131,14 @@ fn near(mut lines: LineChart, (low, high): (f64, f64)) -> LineChart {
 /// Returns the sweep values at which the claim is judged.
 fn values(claim: &Claim) -> &[(String, String)] {
     match &claim.at {
-        Some(PointSelection::With(values)) => values,
+        Some(SweepPointSelection::With(values)) => values,
         _ => &[],
     }
 }
 
 /// Returns the bar of a strategy at the point that a claim is about.
 fn side(
-    results: &Results,
+    results: &RunResults,
     claim: &Claim,
     metric: &MetricDescription,
     strategy: &str,
@@ -170,7 +170,7 @@ fn side(
 }
 
 fn bars(
-    results: &Results,
+    results: &RunResults,
     claim: &Claim,
     metric: &MetricDescription,
     sides: &[(&str, Option<&str>)],

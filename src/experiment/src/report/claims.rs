@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use longhaul_report::page::{Block, Cell, CellStyle, PageTable, Section};
 
-use super::blocks::{section as titled, table};
 use super::claim_pictures;
-use super::results::Results;
+use super::page_helpers::{section as titled, table};
+use super::results::RunResults;
 use super::verdict::{JudgedClaim, Verdict, explain_assumptions};
 
-pub(super) fn section(results: &Results, judged: &[JudgedClaim]) -> Section {
+pub(super) fn section(results: &RunResults, judged: &[JudgedClaim]) -> Section {
     let has_ids = judged.iter().any(|claim| claim.id.is_some());
     let mut head = vec![
         "claim",
@@ -89,7 +89,7 @@ pub(super) fn short_table(judged: &[JudgedClaim]) -> PageTable {
     self::table(caption, &head, rows.collect())
 }
 
-fn explanation(results: &Results) -> String {
+fn explanation(results: &RunResults) -> String {
     let shared = results.written().facts.report().shared();
     let swept = if results.description.points.len() > 1 {
         " Claims that name no point of the sweep are judged with the plan's unswept values. If \

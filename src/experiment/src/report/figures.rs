@@ -5,14 +5,14 @@
 
 use std::collections::BTreeMap;
 
-use super::blocks::{capital, figure, is_wide, mean_point, picture};
-use super::omissions::{Omissions, separate, unanswered};
-use super::results::{MissingValues, Results};
+use super::omitted_data_marks::{IncompleteChartPoints, separate, unanswered};
+use super::page_helpers::{capital, figure, is_wide, mean_point, picture};
+use super::results::{MissingValues, RunResults};
 use super::sweep_values::NumericSweepValues;
 use super::trial_counts::TrialCounts;
-use crate::outcome::limits;
-use crate::plan::{AxisScaleDocument, Figure, STRATEGY, TOPOLOGY};
+use crate::plan::{AxisScaleDocument, CustomFigure, STRATEGY, TOPOLOGY};
 use crate::run::MetricDescription;
+use crate::trial_outcome::limits;
 use longhaul_report::page::Block;
 use longhaul_report::plot::{Axis, AxisScale, Line, LineChart, LinePoint, mixed_category};
 use longhaul_report::statistics::TrialValues;
@@ -35,7 +35,7 @@ impl<'a> TrialGroup<'a> {
 }
 
 /// Returns the figures that the plan asks for.
-pub(super) fn requested(results: &Results) -> Vec<Block> {
+pub(super) fn requested(results: &RunResults) -> Vec<Block> {
     results
         .conditions
         .outline
@@ -46,7 +46,7 @@ pub(super) fn requested(results: &Results) -> Vec<Block> {
 }
 
 /// Returns the requested figures that have several panels, with their names.
-pub(super) fn with_panels(results: &Results) -> Vec<(String, Vec<LineChart>)> {
+pub(super) fn with_panels(results: &RunResults) -> Vec<(String, Vec<LineChart>)> {
     results
         .conditions
         .outline
@@ -58,7 +58,7 @@ pub(super) fn with_panels(results: &Results) -> Vec<(String, Vec<LineChart>)> {
 }
 
 /// Returns a page block for each panel of a figure.
-pub(super) fn blocks(results: &Results, wanted: &Figure) -> Vec<Block> {
+pub(super) fn blocks(results: &RunResults, wanted: &CustomFigure) -> Vec<Block> {
     let charts = charts(results, wanted);
     let has_panels = charts.len() > 1;
     (1..)
@@ -82,7 +82,7 @@ pub(super) fn blocks(results: &Results, wanted: &Figure) -> Vec<Block> {
 }
 
 /// Returns a chart for each panel. All have the same axes.
-pub(super) fn charts(results: &Results, figure: &Figure) -> Vec<LineChart> {
+pub(super) fn charts(results: &RunResults, figure: &CustomFigure) -> Vec<LineChart> {
     let Some(metric) = results.metric(&figure.y) else {
         return Vec::new();
     };
@@ -115,7 +115,7 @@ pub(super) fn charts(results: &Results, figure: &Figure) -> Vec<LineChart> {
     for value in values(&samples, panel) {
         let mut lines: BTreeMap<Vec<usize>, Line> = BTreeMap::new();
         let mut gaps: BTreeMap<Vec<usize>, (f64, String)> = BTreeMap::new();
-        let mut omissions = Omissions::default();
+        let mut omissions = IncompleteChartPoints::default();
         for sample in samples.iter().filter(|sample| sample.get(panel) == value) {
             let key: Vec<usize> = series
                 .iter()
@@ -176,7 +176,7 @@ pub(super) fn charts(results: &Results, figure: &Figure) -> Vec<LineChart> {
 }
 
 /// Returns `true` if the figure shows topologies separately instead of averaging over them.
-fn is_by_topology(figure: &Figure) -> bool {
+fn is_by_topology(figure: &CustomFigure) -> bool {
     [&figure.x]
         .into_iter()
         .chain(&figure.series)
@@ -185,7 +185,7 @@ fn is_by_topology(figure: &Figure) -> bool {
         .any(|name| name == TOPOLOGY)
 }
 
-fn samples<'a>(results: &'a Results, figure: &Figure) -> Vec<TrialGroup<'a>> {
+fn samples<'a>(results: &'a RunResults, figure: &CustomFigure) -> Vec<TrialGroup<'a>> {
     let points = &results.description.points;
     let mut samples = Vec::new();
     for index in (1..points.len()).chain([0]) {
@@ -233,7 +233,7 @@ fn samples<'a>(results: &'a Results, figure: &Figure) -> Vec<TrialGroup<'a>> {
 
 /// Returns `true` if the plan as written adds a data point to a curve over the sweep. It does if
 /// its `x` is a number that is not swept and its other values match a sweep point.
-fn extends_a_line(results: &Results, x: &str) -> bool {
+fn extends_a_line(results: &RunResults, x: &str) -> bool {
     let swept = &results.description.points[1..];
     let written = results.values(0);
     let Some(axis) = written.iter().position(|(label, _)| label == x) else {
@@ -266,7 +266,10 @@ fn values<'a>(samples: &[TrialGroup<'a>], dimension: &str) -> Vec<&'a str> {
 
 /// Returns the dimensions that distinguish lines, with their values. The dimensions that the figure
 /// names come first, followed by all others that vary.
-fn series<'a>(figure: &'a Figure, samples: &[TrialGroup<'a>]) -> Vec<(&'a str, Vec<&'a str>)> {
+fn series<'a>(
+    figure: &'a CustomFigure,
+    samples: &[TrialGroup<'a>],
+) -> Vec<(&'a str, Vec<&'a str>)> {
     let mut names: Vec<&str> = figure.series.iter().map(String::as_str).collect();
     let all = samples
         .first()
@@ -355,7 +358,7 @@ fn label(dimension: &str, value: &str) -> String {
 }
 
 /// Returns the x axis, and the position on it of each value in `texts`.
-fn x_axis<'a>(figure: &Figure, texts: Vec<&'a str>) -> (Axis, BTreeMap<&'a str, f64>) {
+fn x_axis<'a>(figure: &CustomFigure, texts: Vec<&'a str>) -> (Axis, BTreeMap<&'a str, f64>) {
     let name = &figure.x;
     let Some(NumericSweepValues { values, unit }) = NumericSweepValues::parse(&texts) else {
         let axis = Axis::steps(
@@ -385,7 +388,7 @@ fn x_axis<'a>(figure: &Figure, texts: Vec<&'a str>) -> (Axis, BTreeMap<&'a str, 
     (axis, texts.into_iter().zip(values).collect())
 }
 
-fn y_axis(figure: &Figure, metric: &MetricDescription, points: &[LinePoint]) -> Axis {
+fn y_axis(figure: &CustomFigure, metric: &MetricDescription, points: &[LinePoint]) -> Axis {
     /// Minimum relative spread of the values for an axis that starts at zero. With less, the lines
     /// would look flat.
     const FLAT: f64 = 0.5;

@@ -11,24 +11,24 @@
 //!   └─figures──► figures that the plan requests
 //! ```
 
-mod bimodal;
-mod blocks;
+mod bimodal_detection;
 mod caveats;
 mod claim_pictures;
 mod claims;
-#[doc(hidden)]
-pub mod comparison;
-mod cross_check;
-mod failures;
+mod delay_heat_maps;
+mod failed_trials;
 mod figure_input;
 mod figures;
-mod links;
-mod matrices;
-mod metrics;
-mod omissions;
+mod metrics_csv;
+mod omitted_data_marks;
 mod overview;
 mod page_builder;
+mod page_helpers;
 mod results;
+#[doc(hidden)]
+pub mod run_comparison;
+mod shared_links_section;
+mod simulation_comparison;
 mod single_trial_summary;
 mod sweep;
 mod sweep_values;
@@ -39,11 +39,13 @@ mod trial_counts;
 mod value_format;
 mod verdict;
 
-pub use blocks::{capital, extent, figure, heights, mean_point, picture, table, tops, wide_axis};
-pub use failures::failure_picture;
+pub use failed_trials::failure_picture;
 pub use figure_input::FigureInput;
-pub use results::RunConditions;
-pub use results::{Results, TrialTables};
+pub use page_helpers::{
+    capital, extent, figure, heights, mean_point, picture, table, tops, wide_axis,
+};
+pub use results::RunMetadata;
+pub use results::{RunResults, TrialTables};
 pub use single_trial_summary::trial_summary;
 pub use top_strategies::MAX_PICTURED;
 #[allow(deprecated)]
@@ -57,15 +59,15 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
-use self::failures::Failures;
-use self::matrices::TopologyDelays;
+use self::delay_heat_maps::TopologyDelays;
+use self::failed_trials::FailureSummary;
 use self::page_builder::PageInput;
 use super::plan::TrialId;
+use super::result_table::ResultTable;
 use super::run::{
-    DirectoryError, RunDescription, RunDirectory, TrialRecord, UnusableReason, missing_trials,
-    with_other_program, write_atomic,
+    DirectoryError, RunDescription, RunDirectory, TrialRecord, UnusableFolderReason,
+    missing_trials, with_other_program, write_atomic,
 };
-use super::table::Table;
 use longhaul_core::formats::{VERDICTS, WithFormat};
 use longhaul_formats::{ReadError, ReadOptions};
 use longhaul_report::latex;
@@ -93,7 +95,7 @@ pub enum ReportError {
 pub struct Report {
     pub judged: Vec<JudgedClaim>,
     summary: terminal_summary::TerminalSummary,
-    metrics: Table,
+    metrics: ResultTable,
     pub page: Page,
     /// Tables to export for use in papers, with their file names.
     tables: Vec<(&'static str, PageTable)>,
@@ -124,7 +126,7 @@ fn results<'a>(
     directory: &RunDirectory,
     description: &'a RunDescription,
     record: Option<&serde_json::Value>,
-) -> Result<Results<'a>, ReportError> {
+) -> Result<RunResults<'a>, ReportError> {
     let mut records = directory.records()?;
     let foreign = [
         (
@@ -132,9 +134,12 @@ fn results<'a>(
                 record.point >= description.points.len()
                     || record.repetition >= description.repetitions
             }),
-            UnusableReason::Unplanned,
+            UnusableFolderReason::Unplanned,
         ),
-        (with_other_program(&records), UnusableReason::OtherProgram),
+        (
+            with_other_program(&records),
+            UnusableFolderReason::OtherProgram,
+        ),
     ];
     if let Some((record, reason)) = foreign
         .into_iter()
@@ -149,7 +154,7 @@ fn results<'a>(
     add_metrics_by_request(directory, description, &mut records)?;
     let is_timed = records.iter().any(|record| directory.is_timed(record));
     let tcp = directory.tcp_states(&records)?;
-    let mut conditions = RunConditions::new(record, is_timed, directory.outline().clone(), tcp);
+    let mut conditions = RunMetadata::new(record, is_timed, directory.outline().clone(), tcp);
     conditions.retried = records
         .iter()
         .map(TrialRecord::trial_id)
@@ -159,7 +164,7 @@ fn results<'a>(
     conditions
         .failed
         .retain(|id| directory.has_failed(directory.outline().original(*id)));
-    Ok(Results {
+    Ok(RunResults {
         description,
         records,
         conditions,
@@ -173,7 +178,7 @@ pub fn make(directory: &RunDirectory, description: &RunDescription) -> Result<Re
     let judged = verdicts(&results);
     let (mut page, maps) = document(directory, &results, &judged, record.as_ref())?;
     let mut summary = terminal_summary::summary(&results, &judged);
-    let failures = Failures::read(directory, &results);
+    let failures = FailureSummary::read(directory, &results);
     if failures.matter(&results) {
         page.sections.insert(1, failures.section());
         summary.add_failures(&failures.lines());
@@ -181,7 +186,7 @@ pub fn make(directory: &RunDirectory, description: &RunDescription) -> Result<Re
     Ok(Report {
         summary,
         attachments: failures.pictures(directory, |id| nodes(directory, description, id)),
-        metrics: metrics::table(&results),
+        metrics: metrics_csv::table(&results),
         panels: figures::with_panels(&results),
         tables: vec![
             ("results", overview::table(&results, results.written())),
@@ -200,7 +205,7 @@ pub fn injected(
     description: &RunDescription,
 ) -> Result<Vec<String>, ReportError> {
     let results = results(directory, description, None)?;
-    let failures = Failures::read(directory, &results);
+    let failures = FailureSummary::read(directory, &results);
     Ok(if failures.matter(&results) {
         Vec::new()
     } else {
@@ -311,7 +316,7 @@ fn add_metrics_by_request(
 
 fn document(
     directory: &RunDirectory,
-    results: &Results,
+    results: &RunResults,
     judged: &[JudgedClaim],
     record: Option<&serde_json::Value>,
 ) -> Result<(Page, Vec<(String, LinkMap)>), ReportError> {
@@ -332,12 +337,15 @@ fn document(
         plan: &optional(directory, "plan.yaml")?.unwrap_or_default(),
         record,
     });
-    Ok((page, links::maps(&trials, results.written())))
+    Ok((page, shared_links_section::maps(&trials, results.written())))
 }
 
 /// Reads the intended delays of the plan as written, and any measured delays from
 /// `matrices/measured-p0-tT.csv`.
-fn delays(directory: &RunDirectory, results: &Results) -> Result<Vec<TopologyDelays>, ReportError> {
+fn delays(
+    directory: &RunDirectory,
+    results: &RunResults,
+) -> Result<Vec<TopologyDelays>, ReportError> {
     let mut all = Vec::new();
     let written = results.written();
     for topology in written.topologies.iter().chain(&written.later) {

@@ -8,12 +8,12 @@ use longhaul_report::page::{Block, Cell, CellStyle, PageTable};
 use longhaul_report::plot::{Axis, BarChart, BarGroup, BoxPlot, BoxSeries};
 use longhaul_report::statistics::TrialValues;
 
-use super::blocks::{self, bar, capital, counted, is_wide, marks};
-use super::results::Results;
+use super::page_helpers::{self, bar, capital, counted, is_wide, marks};
+use super::results::RunResults;
 use super::top_strategies::MAX_PICTURED;
 
 /// Builds the table of metrics by strategy, with the best mean marked.
-pub(super) fn table(results: &Results, point: &PointDescription) -> PageTable {
+pub(super) fn table(results: &RunResults, point: &PointDescription) -> PageTable {
     let is_transposed = point.strategies.len() > MAX_PICTURED;
     let line = if is_transposed { "column" } else { "row" };
     let caption = format!(
@@ -71,7 +71,7 @@ pub(super) fn table(results: &Results, point: &PointDescription) -> PageTable {
 /// Returns the table cell for a strategy's mean at a sweep point. It is highlighted if it is
 /// significantly better than the other strategies' means.
 pub(super) fn cell(
-    results: &Results,
+    results: &RunResults,
     number: usize,
     point: &PointDescription,
     metric: &MetricDescription,
@@ -90,7 +90,7 @@ pub(super) fn cell(
 
 /// Builds the table of one metric by strategy and topology.
 pub(super) fn by_topology(
-    results: &Results,
+    results: &RunResults,
     point: &PointDescription,
     metric: &MetricDescription,
 ) -> PageTable {
@@ -117,14 +117,14 @@ pub(super) fn by_topology(
         metric.heading(),
         results.description.repetitions
     );
-    blocks::table(caption, &head, rows.collect())
+    page_helpers::table(caption, &head, rows.collect())
 }
 
 /// Returns the strategy with the best mean at a sweep point, and whether its lead is significant:
 /// the 95 % confidence interval of its paired difference from the runner-up excludes zero. Returns
 /// `None` if all means are equal.
 pub(super) fn best(
-    results: &Results,
+    results: &RunResults,
     number: usize,
     point: &PointDescription,
     metric: &MetricDescription,
@@ -165,7 +165,7 @@ pub(super) fn best(
 /// Plots a metric by strategy as bars with one dot per trial, or as boxes on a logarithmic axis if
 /// values span orders of magnitude.
 pub(super) fn figure(
-    results: &Results,
+    results: &RunResults,
     point: &PointDescription,
     metric: &MetricDescription,
 ) -> Block {
@@ -188,7 +188,7 @@ pub(super) fn figure(
     // A logarithmic axis cannot show zero.
     if !metric.is_percent() && is_wide(&values) && !values.contains(&0.0) {
         let picture = wide(results, point, metric, &cells, &values);
-        return blocks::figure(&name, caption, picture);
+        return page_helpers::figure(&name, caption, picture);
     }
     let groups: Vec<BarGroup> = cells
         .iter()
@@ -219,7 +219,7 @@ pub(super) fn figure(
         categories: Vec::new(),
         bounds: Vec::new(),
     };
-    blocks::figure(&name, caption, picture)
+    page_helpers::figure(&name, caption, picture)
 }
 
 /// Returns the common value if there are several values and all are equal.
@@ -230,7 +230,7 @@ fn same(values: &[f64]) -> Option<f64> {
 }
 
 fn wide(
-    results: &Results,
+    results: &RunResults,
     point: &PointDescription,
     metric: &MetricDescription,
     cells: &[TrialValues],

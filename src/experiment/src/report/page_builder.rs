@@ -3,21 +3,21 @@
 use serde_json::Value;
 
 use super::caveats::{caveats, is_dilated, progress};
-use crate::plan::{Testbed, plain_text};
+use crate::plan::{TestbedKind, plain_text};
 use crate::run::{self, MetricDescription, PointDescription};
-use longhaul_core::shell::quoted;
+use longhaul_core::shell_quoting::quoted;
 use longhaul_report::number;
 use longhaul_report::page::{Block, Cell, Page, PageTable, Section};
 
 use super::FigureInput;
-use super::blocks::{counted, section, table};
 use super::claims;
-use super::cross_check;
+use super::delay_heat_maps::{self, TopologyDelays};
 use super::figures;
-use super::links;
-use super::matrices::{self, TopologyDelays};
 use super::overview;
-use super::results::{Results, TrialTables};
+use super::page_helpers::{counted, section, table};
+use super::results::{RunResults, TrialTables};
+use super::shared_links_section;
+use super::simulation_comparison;
 use super::sweep;
 use super::testbed_health;
 use super::top_strategies::TopStrategyResults;
@@ -25,7 +25,7 @@ use super::verdict::JudgedClaim;
 
 /// The data from which the report page is built.
 pub(super) struct PageInput<'a> {
-    pub(super) results: &'a Results<'a>,
+    pub(super) results: &'a RunResults<'a>,
     /// Trials of the plan as written.
     pub(super) trials: &'a [TrialTables],
     pub(super) delays: &'a [TopologyDelays],
@@ -40,7 +40,7 @@ const MAX_SETTINGS: usize = 100;
 
 /// The results and trials that are shown in figures, which may be a subset of the run.
 struct PlottedResults<'a> {
-    results: &'a Results<'a>,
+    results: &'a RunResults<'a>,
     /// Trials of the plan as written.
     trials: &'a [TrialTables],
 }
@@ -50,7 +50,7 @@ pub(super) fn page(material: &PageInput) -> Page {
     let description = results.description;
     // A testbed that only a newer version knows is shown by its name.
     let name = description.testbed.as_str();
-    let place = Testbed::named(name).map_or(name, |testbed| testbed.labels().place);
+    let place = TestbedKind::named(name).map_or(name, |testbed| testbed.labels().place);
     let mut lead = vec![format!(
         "Experiment run by longhaul {}. Testbed: {place}.",
         description.version
@@ -66,7 +66,7 @@ pub(super) fn page(material: &PageInput) -> Page {
         sections.push(section("Figures", requested));
     }
     sections.extend(outcome(material));
-    sections.push(section("Delays", matrices::blocks(material.delays)));
+    sections.push(section("Delays", delay_heat_maps::blocks(material.delays)));
     sections.push(section("Caveats", vec![Block::List(caveats(results))]));
     sections.push(repeat(material));
     Page {
@@ -102,12 +102,12 @@ fn outcome(material: &PageInput) -> Vec<Section> {
     if !material.results.description.metrics.is_empty() {
         sections.push(section("Results", blocks));
     }
-    sections.extend(cross_check::section(material.results));
+    sections.extend(simulation_comparison::section(material.results));
     let details = details(material, &drawn);
     if !details.is_empty() {
         sections.push(section("Details", details));
     }
-    sections.extend(links::section(material.trials, point));
+    sections.extend(shared_links_section::section(material.trials, point));
     sections.extend(testbed_health::section(material.trials, point));
     let mut swept = headlines.clone();
     for claim in &material.results.description.claims {
@@ -131,7 +131,7 @@ fn outcome(material: &PageInput) -> Vec<Section> {
 }
 
 /// Lists how many trials each longhaul version ran, if the run used several versions.
-pub(super) fn versions(results: &Results) -> Option<String> {
+pub(super) fn versions(results: &RunResults) -> Option<String> {
     let all = run::versions(&results.description.version, &results.records);
     let text = all
         .iter()
@@ -140,7 +140,7 @@ pub(super) fn versions(results: &Results) -> Option<String> {
 }
 
 /// Returns the headline metrics.
-fn headlines<'a>(results: &'a Results) -> Vec<&'a MetricDescription> {
+fn headlines<'a>(results: &'a RunResults) -> Vec<&'a MetricDescription> {
     results
         .written()
         .facts
@@ -160,7 +160,11 @@ fn question(material: &PageInput) -> Section {
     section("Question", blocks)
 }
 
-fn results(results: &Results, drawn: &Results, headlines: &[&MetricDescription]) -> Vec<Block> {
+fn results(
+    results: &RunResults,
+    drawn: &RunResults,
+    headlines: &[&MetricDescription],
+) -> Vec<Block> {
     let point = results.written();
     let mut blocks = vec![Block::Table(overview::table(results, point))];
     blocks.extend(
@@ -210,7 +214,7 @@ fn details(material: &PageInput, drawn: &PlottedResults) -> Vec<Block> {
     })
 }
 
-fn setting(results: &Results, point: &PointDescription) -> Section {
+fn setting(results: &RunResults, point: &PointDescription) -> Section {
     let description = results.description;
     let mut rows: Vec<(String, String)> = point.setting.clone();
     rows.truncate(MAX_SETTINGS);
@@ -283,11 +287,12 @@ fn repeat(material: &PageInput) -> Section {
         if !command.is_empty() {
             blocks.push(Block::Code(command));
         }
-        let is_simulated = Testbed::named(&description.testbed).is_some_and(Testbed::is_simulated);
+        let is_simulated =
+            TestbedKind::named(&description.testbed).is_some_and(TestbedKind::is_simulated);
         blocks.push(Block::Table(provenance(record, is_simulated)));
     }
     let is_repeatable =
-        Testbed::named(&description.testbed).is_some_and(|testbed| !testbed.is_real_time());
+        TestbedKind::named(&description.testbed).is_some_and(|testbed| !testbed.is_real_time());
     let repeats = if is_repeatable {
         "so the same longhaul version gives the same results"
     } else {

@@ -5,33 +5,33 @@ use std::fmt;
 
 use serde_json::Value;
 
-use crate::outcome::{MetricDirection, Table};
-use crate::plan::{CampaignMetadata, Testbed, TrialId};
+use crate::plan::{CampaignMetadata, TestbedKind, TrialId};
+use crate::result_table::TableRow;
 use crate::run::{
     MetricDescription, PointDescription, RunDescription, TcpRecord, TrialRecord, occurrences,
 };
-use crate::table::TableRow;
+use crate::trial_outcome::{MetricDirection, ResultTable};
 use longhaul_report::number;
 use longhaul_report::statistics::{TrialValues, interval_words};
 
-use super::bimodal::modes;
-use super::blocks::counted;
+use super::bimodal_detection::modes;
+use super::page_helpers::counted;
 
 /// The results of a possibly unfinished run.
 #[derive(Debug, Clone)]
-pub struct Results<'a> {
+pub struct RunResults<'a> {
     pub description: &'a RunDescription,
     /// Records of trials, sorted by point, topology, repetition and strategy.
     pub records: Vec<TrialRecord>,
     /// Records of the simulations that were run for comparison with a testbed, in the same order as
     /// the trial records.
     pub simulated: Vec<TrialRecord>,
-    pub conditions: RunConditions,
+    pub conditions: RunMetadata,
 }
 
 /// Information about the whole run, from `run.json` and `campaign.json`.
 #[derive(Debug, Clone, Default)]
-pub struct RunConditions {
+pub struct RunMetadata {
     /// Number of requested trials that are missing.
     pub(super) left: Option<u64>,
     /// A caveat if computing times were measured on a busy machine.
@@ -45,7 +45,7 @@ pub struct RunConditions {
     pub(super) tcp: Vec<(TcpRecord, usize)>,
 }
 
-impl RunConditions {
+impl RunMetadata {
     pub(super) fn new(
         record: Option<&Value>,
         is_timed: bool,
@@ -95,7 +95,7 @@ pub(super) fn cells<'a>(
 #[derive(Debug, Clone)]
 pub struct TrialTables {
     pub record: TrialRecord,
-    pub tables: BTreeMap<String, Table>,
+    pub tables: BTreeMap<String, ResultTable>,
 }
 
 impl TrialTables {
@@ -134,7 +134,7 @@ impl fmt::Display for MissingValues {
     }
 }
 
-impl Results<'_> {
+impl RunResults<'_> {
     /// Returns the base point: the plan as written.
     pub fn written(&self) -> &PointDescription {
         &self.description.points[0]
@@ -244,7 +244,7 @@ impl Results<'_> {
     }
 
     pub(super) fn is_virtual(&self) -> bool {
-        Testbed::named(&self.description.testbed) == Some(Testbed::Virtual)
+        TestbedKind::named(&self.description.testbed) == Some(TestbedKind::Virtual)
     }
 
     /// Returns the trials whose failure is their result, as they would fail again.
@@ -300,7 +300,7 @@ impl Results<'_> {
     /// Describes the TCP settings with which the trials ran.
     pub(super) fn tcp(&self) -> Vec<String> {
         if self.conditions.tcp.is_empty()
-            && Testbed::named(&self.description.testbed).is_some_and(Testbed::is_remote)
+            && TestbedKind::named(&self.description.testbed).is_some_and(TestbedKind::is_remote)
         {
             return vec![
                 "the nodes' existing TCP settings (longhaul neither changed nor recorded them)"

@@ -3,21 +3,21 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::plan::{Figure, STRATEGY};
+use crate::plan::{CustomFigure, STRATEGY};
 use crate::run::{MetricDescription, PointDescription};
 use longhaul_report::page::{Block, Cell, PageTable};
 use longhaul_report::plot::{Axis, GridCell, GridChart, LineChart};
 
-use super::blocks::{self, capital, wide_axis};
 use super::figures;
 use super::overview::{best, cell};
-use super::results::Results;
+use super::page_helpers::{self, capital, wide_axis};
+use super::results::RunResults;
 use super::sweep_values::NumericSweepValues;
 
 type SweepPointIndices = Vec<usize>;
 
 /// Builds the tables and figures of `metrics` over the sweep. The result is empty without a sweep.
-pub(super) fn sweep(results: &Results, metrics: &[&MetricDescription]) -> Vec<Block> {
+pub(super) fn sweep(results: &RunResults, metrics: &[&MetricDescription]) -> Vec<Block> {
     let points = &results.description.points;
     let mut blocks = Vec::new();
     for metric in metrics {
@@ -34,7 +34,7 @@ pub(super) fn sweep(results: &Results, metrics: &[&MetricDescription]) -> Vec<Bl
 
 /// Returns line charts over one sweep axis, plus a grid if two axes have a similar number of
 /// values.
-fn metric_blocks(results: &Results, metric: &MetricDescription) -> Vec<Block> {
+fn metric_blocks(results: &RunResults, metric: &MetricDescription) -> Vec<Block> {
     let points = &results.description.points;
     let varied: Vec<_> = points.iter().map(|point| point.varied.clone()).collect();
     let axes = axes(&varied);
@@ -46,14 +46,14 @@ fn metric_blocks(results: &Results, metric: &MetricDescription) -> Vec<Block> {
             .iter()
             .enumerate()
             .filter(|(axis, _)| !axes.contains(axis));
-        let mut lines = Figure {
+        let mut lines = CustomFigure {
             name: name.clone(),
             x: first[axes[0]].0.clone(),
             y: metric.name.clone(),
             at: others
                 .map(|(_, (label, value))| (label.clone(), vec![value.clone()]))
                 .collect(),
-            ..Figure::default()
+            ..CustomFigure::default()
         };
         if axes.len() == 1 {
             blocks.extend(figures::blocks(results, &lines));
@@ -138,7 +138,7 @@ fn groups(points: &[PointDescription], axes: &[usize]) -> Vec<(String, SweepPoin
 }
 
 fn grid(
-    results: &Results,
+    results: &RunResults,
     metric: &MetricDescription,
     name: &str,
     fixed: String,
@@ -157,7 +157,7 @@ fn grid(
         first.varied[1].0,
         first.varied[0].0
     );
-    blocks::figure(
+    page_helpers::figure(
         name,
         caption,
         against_two(results, metric, subtitle, points),
@@ -167,7 +167,7 @@ fn grid(
 /// Plots a metric for `strategies` against the sweep axis `over`. Other axes are fixed at `values`,
 /// or otherwise at their values in the first sweep point.
 pub(super) fn curves(
-    results: &Results,
+    results: &RunResults,
     metric: &MetricDescription,
     (over, values): (&str, &[(String, String)]),
     strategies: &[&str],
@@ -187,17 +187,17 @@ pub(super) fn curves(
         STRATEGY.to_owned(),
         strategies.iter().map(|name| (*name).to_owned()).collect(),
     ));
-    let figure = Figure {
+    let figure = CustomFigure {
         x: over.to_owned(),
         y: metric.name.clone(),
         at,
-        ..Figure::default()
+        ..CustomFigure::default()
     };
     figures::charts(results, &figure).pop()
 }
 
 fn against_two(
-    results: &Results,
+    results: &RunResults,
     metric: &MetricDescription,
     mut subtitle: Vec<String>,
     points: &SweepPointIndices,
@@ -284,7 +284,7 @@ fn steps(
     (all[points[0]].varied[axis].0.clone(), steps)
 }
 
-fn winner(results: &Results, metric: &MetricDescription, number: usize) -> GridCell {
+fn winner(results: &RunResults, metric: &MetricDescription, number: usize) -> GridCell {
     let point = &results.description.points[number];
     if let Some((category, sure)) = best(results, number, point, metric) {
         return GridCell::Best { category, sure };
@@ -299,7 +299,7 @@ fn winner(results: &Results, metric: &MetricDescription, number: usize) -> GridC
 }
 
 /// Builds the table of one metric by point and strategy.
-fn table(results: &Results, metric: &MetricDescription) -> PageTable {
+fn table(results: &RunResults, metric: &MetricDescription) -> PageTable {
     let points = &results.description.points;
     let strategies = &results.written().strategies;
     let rows = points.iter().enumerate().map(|(number, point)| {
@@ -322,7 +322,7 @@ fn table(results: &Results, metric: &MetricDescription) -> PageTable {
         "{} at every point: mean ± half of the 95 % interval",
         metric.heading()
     );
-    blocks::table(caption, &head, rows.collect())
+    page_helpers::table(caption, &head, rows.collect())
 }
 
 #[cfg(test)]

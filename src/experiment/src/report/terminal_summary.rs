@@ -8,9 +8,9 @@ use crate::run::{PointDescription, TrialRecord};
 use longhaul_core::sanitize::OneLine;
 
 use super::caveats::progress;
-use super::cross_check;
 use super::page_builder::versions;
-use super::results::Results;
+use super::results::RunResults;
+use super::simulation_comparison;
 use super::top_strategies::MAX_PICTURED;
 use super::verdict::JudgedClaim;
 
@@ -103,7 +103,7 @@ impl TerminalSummary {
 }
 
 /// Builds the terminal summary: verdicts, the metrics of the plan as written, and trial caveats.
-pub fn summary(results: &Results, judged: &[JudgedClaim]) -> TerminalSummary {
+pub fn summary(results: &RunResults, judged: &[JudgedClaim]) -> TerminalSummary {
     // Writing to a string cannot fail.
     let mut text = String::new();
     let done = results.done();
@@ -164,7 +164,7 @@ pub fn summary(results: &Results, judged: &[JudgedClaim]) -> TerminalSummary {
             results.interval_words()
         );
     }
-    if let Some(line) = cross_check::line(results) {
+    if let Some(line) = simulation_comparison::line(results) {
         let _ = writeln!(text, "{line}");
     }
     for tcp in results.tcp() {
@@ -182,7 +182,7 @@ pub fn summary(results: &Results, judged: &[JudgedClaim]) -> TerminalSummary {
 
 /// Builds the metrics table with one column per strategy, or with one row per strategy if there are
 /// many.
-fn table(results: &Results, point: &PointDescription) -> Vec<Vec<String>> {
+fn table(results: &RunResults, point: &PointDescription) -> Vec<Vec<String>> {
     let metrics = &results.description.metrics;
     let names = point
         .strategies

@@ -1,12 +1,12 @@
 //! The report section on how closely the testbed followed the plan as written: request lateness,
 //! machine load and dropped packets.
 
-use crate::lab::{EventRow, HealthQuantity, HealthRow};
+use crate::lab::{EventTimingRow, HealthQuantity, HealthRow};
 use crate::run::PointDescription;
 use longhaul_report::number;
 use longhaul_report::page::{Block, Cell, CellStyle, PageTable, Section};
 
-use super::blocks::{section as titled, table};
+use super::page_helpers::{section as titled, table};
 use super::results::TrialTables;
 
 /// How a quantity is aggregated over several trials.
@@ -238,8 +238,8 @@ fn cell(column: HealthColumn, trials: &[&HealthRows]) -> Cell {
 /// Builds a table of the timeline events, with each one's maximum lateness and duration over all
 /// trials.
 fn events(trials: &[TrialTables]) -> Option<PageTable> {
-    let mut all: Vec<(EventRow, usize)> = Vec::new();
-    for event in trials.iter().flat_map(TrialTables::rows::<EventRow>) {
+    let mut all: Vec<(EventTimingRow, usize)> = Vec::new();
+    for event in trials.iter().flat_map(TrialTables::rows::<EventTimingRow>) {
         let same = all.iter_mut().find(|(known, _)| {
             known.what == event.what && known.at_s.total_cmp(&event.at_s).is_eq()
         });
@@ -260,7 +260,7 @@ fn events(trials: &[TrialTables]) -> Option<PageTable> {
     ];
     let rows: Vec<_> = all
         .iter()
-        .map(|(event, times): &(EventRow, usize)| {
+        .map(|(event, times): &(EventTimingRow, usize)| {
             let [at, late, took] = [event.at_s, event.late_ms, event.took_ms]
                 .map(|value| Cell::new(number(value, 1, false), CellStyle::Number));
             let times = Cell::new(times.to_string(), CellStyle::Number);

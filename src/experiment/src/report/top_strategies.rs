@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use crate::plan::TrialId;
 use crate::run::{MetricDescription, RunDescription, TrialRecord};
 
-use super::results::{Results, RunConditions, TrialTables};
+use super::results::{RunMetadata, RunResults, TrialTables};
 
 /// Maximum number of strategies that remain distinguishable in a figure.
 pub const MAX_PICTURED: usize = 30;
@@ -19,7 +19,7 @@ pub(super) struct TopStrategyResults {
     description: RunDescription,
     records: Vec<TrialRecord>,
     simulated: Vec<TrialRecord>,
-    conditions: RunConditions,
+    conditions: RunMetadata,
     /// The selected strategies' trials of the plan as written.
     pub(super) trials: Vec<TrialTables>,
     /// A notice for the page that explains the selection.
@@ -29,7 +29,7 @@ pub(super) struct TopStrategyResults {
 impl TopStrategyResults {
     /// Selects the best strategies by `metric`. Returns `None` if all can be drawn.
     pub(super) fn select(
-        results: &Results,
+        results: &RunResults,
         trials: &[TrialTables],
         metric: Option<&MetricDescription>,
     ) -> Option<Self> {
@@ -85,8 +85,8 @@ impl TopStrategyResults {
         })
     }
 
-    pub(super) fn results(&self) -> Results<'_> {
-        Results {
+    pub(super) fn results(&self) -> RunResults<'_> {
+        RunResults {
             conditions: self.conditions.clone(),
             description: &self.description,
             records: self.records.clone(),
@@ -104,7 +104,7 @@ fn renumbered(kept: &[usize], record: &TrialRecord) -> Option<TrialRecord> {
 }
 
 /// Returns the sorted indices of the strategies to draw.
-fn best(results: &Results, metric: Option<&MetricDescription>, all: usize) -> Vec<usize> {
+fn best(results: &RunResults, metric: Option<&MetricDescription>, all: usize) -> Vec<usize> {
     let mut ranked: Vec<(usize, Option<f64>)> = (0..all)
         .map(|strategy| (strategy, mean(results, metric, strategy)))
         .collect();
@@ -123,6 +123,6 @@ fn best(results: &Results, metric: Option<&MetricDescription>, all: usize) -> Ve
     kept
 }
 
-fn mean(results: &Results, metric: Option<&MetricDescription>, strategy: usize) -> Option<f64> {
+fn mean(results: &RunResults, metric: Option<&MetricDescription>, strategy: usize) -> Option<f64> {
     Some(results.cells(0, strategy, &metric?.name).estimate()?.mean)
 }

@@ -7,7 +7,7 @@ use std::ops::Add;
 
 use serde::Serialize;
 
-use super::results::Results;
+use super::results::RunResults;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -62,7 +62,7 @@ impl fmt::Display for TrialCounts {
     }
 }
 
-impl Results<'_> {
+impl RunResults<'_> {
     /// Counts a strategy's trials at a sweep point, on one topology or on all. A value that is
     /// [absent](Self::absent) for a known reason is a result, and does not count as empty.
     pub(super) fn counts(

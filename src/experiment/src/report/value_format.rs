@@ -1,11 +1,11 @@
 //! Formats the values of metrics.
 
-use super::bimodal::Mode;
-use super::blocks::counted;
-use crate::outcome::{MetricDirection, MetricUnit, limits};
+use super::bimodal_detection::DistributionMode;
+use super::page_helpers::counted;
 use crate::run::MetricDescription;
+use crate::trial_outcome::{MetricDirection, MetricUnit, limits};
 use longhaul_report::number;
-use longhaul_report::statistics::{Estimate, EstimateFormat, Interval};
+use longhaul_report::statistics::{ConfidenceInterval, EstimateFormat, MeanEstimate};
 
 impl MetricDescription {
     /// Returns the metric's description with its unit, for axes and table headers.
@@ -109,12 +109,15 @@ impl MetricDescription {
 
     /// Returns `true` if the two modes of a bimodal result differ enough to be reported.
     /// Metrics that are a fraction or an index must differ by at least 0.05.
-    pub(super) fn tells_apart(&self, [(first, _), (second, _)]: &[Mode; 2]) -> bool {
+    pub(super) fn tells_apart(&self, [(first, _), (second, _)]: &[DistributionMode; 2]) -> bool {
         !self.is_bounded() || (first - second).abs() >= 0.05
     }
 
     /// Formats the two modes of a bimodal result, as in "98.5 in 3 trials, 10.2 in 1".
-    pub(super) fn format_modes(&self, [(usual, often), (other, times)]: [Mode; 2]) -> String {
+    pub(super) fn format_modes(
+        &self,
+        [(usual, often), (other, times)]: [DistributionMode; 2],
+    ) -> String {
         let often = counted(often, "trial");
         format!(
             "{} in {often}, {} in {times}",
@@ -127,7 +130,7 @@ impl MetricDescription {
         number(value * self.factor(), self.decimals(None), false)
     }
 
-    pub(crate) fn bare(&self, estimate: Estimate) -> String {
+    pub(crate) fn bare(&self, estimate: MeanEstimate) -> String {
         let unit = "";
         EstimateFormat {
             unit,
@@ -136,13 +139,13 @@ impl MetricDescription {
         .text(estimate)
     }
 
-    pub(crate) fn estimate(&self, estimate: Estimate) -> String {
+    pub(crate) fn estimate(&self, estimate: MeanEstimate) -> String {
         self.printed(estimate.half).text(estimate)
     }
 
     /// Formats a difference with its confidence interval, in percentage points if the metric is a
     /// percentage.
-    pub(crate) fn difference(&self, estimate: Estimate) -> String {
+    pub(crate) fn difference(&self, estimate: MeanEstimate) -> String {
         self.printed_difference(estimate.half).text(estimate)
     }
 
@@ -150,10 +153,10 @@ impl MetricDescription {
     pub(super) fn with_interval(
         &self,
         mean: f64,
-        interval: Option<Interval>,
+        interval: Option<ConfidenceInterval>,
         is_difference: bool,
     ) -> String {
-        let half = interval.map(|Interval { ends, .. }| (ends.1 - ends.0) / 2.0);
+        let half = interval.map(|ConfidenceInterval { ends, .. }| (ends.1 - ends.0) / 2.0);
         let printed = if is_difference {
             self.printed_difference(half)
         } else {
@@ -161,7 +164,7 @@ impl MetricDescription {
         };
         match interval {
             Some(interval) => printed.with_ends(mean, interval.ends),
-            None => printed.text(Estimate {
+            None => printed.text(MeanEstimate {
                 n: 1,
                 mean,
                 sd: 0.0,

@@ -1,23 +1,23 @@
 //! Judges claims against a run. A claim holds only if the whole confidence interval is within the
 //! claimed bounds.
 
+mod combine_sweep_points;
 mod compare;
 mod expectation_text;
-mod points;
 
 use std::collections::BTreeSet;
 
 use serde::Serialize;
 
-use crate::outcome::limits;
-use crate::plan::{Claim, ClaimSource, MAX_REPETITIONS, PointSelection};
+use crate::plan::{Claim, ClaimSource, MAX_REPETITIONS, SweepPointSelection};
 use crate::run::MetricDescription;
-use longhaul_report::statistics::{Assumption, IntervalMethod, MIN_TOPOLOGIES};
+use crate::trial_outcome::limits;
+use longhaul_report::statistics::{DistributionAssumption, IntervalMethod, MIN_TOPOLOGIES};
 
+use self::combine_sweep_points::{at_best_point, over_points};
 use self::compare::compare;
 use self::expectation_text::{expected, values_in_words};
-use self::points::{at_best_point, over_points};
-use super::results::Results;
+use super::results::RunResults;
 use super::trial_counts::TrialCounts;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
@@ -53,7 +53,7 @@ pub struct JudgedClaim {
     pub seen: String,
     pub verdict: Verdict,
     /// The conditions under which the verdict's risk is at most 5 %.
-    pub assumes: BTreeSet<Assumption>,
+    pub assumes: BTreeSet<DistributionAssumption>,
     /// Advice on how to decide an unclear claim.
     pub needs: Option<String>,
     /// The trials of each side of the claim, summed over the judged sweep points.
@@ -91,16 +91,16 @@ pub(crate) fn explain_assumptions<'a>(
 
 /// A verdict on a claim and what it is based on.
 #[derive(Debug, Clone, Default, PartialEq)]
-struct Finding {
+struct VerdictWithEvidence {
     verdict: Verdict,
     seen: String,
     /// `Some(true)` if the value is above its bounds, and `Some(false)` if it is below them.
     is_above: Option<bool>,
-    assumes: BTreeSet<Assumption>,
+    assumes: BTreeSet<DistributionAssumption>,
     trials: TrialCounts,
 }
 
-impl Finding {
+impl VerdictWithEvidence {
     fn new(verdict: Verdict, seen: impl Into<String>) -> Self {
         let seen = seen.into();
         Self {
@@ -110,7 +110,7 @@ impl Finding {
         }
     }
 
-    fn assuming(mut self, assumptions: impl IntoIterator<Item = Assumption>) -> Self {
+    fn assuming(mut self, assumptions: impl IntoIterator<Item = DistributionAssumption>) -> Self {
         self.assumes.extend(assumptions);
         self
     }
@@ -154,7 +154,7 @@ impl Verdict {
 }
 
 /// Judges all claims of a run's plan.
-pub fn verdicts(results: &Results) -> Vec<JudgedClaim> {
+pub fn verdicts(results: &RunResults) -> Vec<JudgedClaim> {
     results
         .description
         .claims
@@ -169,14 +169,17 @@ pub fn verdicts(results: &Results) -> Vec<JudgedClaim> {
         .collect()
 }
 
-pub(super) fn judge(claim: &Claim, results: &Results) -> JudgedClaim {
+pub(super) fn judge(claim: &Claim, results: &RunResults) -> JudgedClaim {
     let name = claim.expectation.metric();
     let metric = name.and_then(|name| results.metric(name));
     let (expected, finding) = match (name, metric) {
         (None, _) => {
             let reason = claim.expectation.reason().unwrap_or_default();
             let expected = "cannot be tested here".to_owned();
-            (expected, Finding::new(Verdict::NotTestable, reason))
+            (
+                expected,
+                VerdictWithEvidence::new(Verdict::NotTestable, reason),
+            )
         }
         (Some(_), Some(metric)) => (
             expected(claim, metric),
@@ -184,7 +187,10 @@ pub(super) fn judge(claim: &Claim, results: &Results) -> JudgedClaim {
         ),
         (Some(name), None) => {
             let seen = format!("this run has no metric {name}");
-            (String::new(), Finding::new(Verdict::Unclear, seen))
+            (
+                String::new(),
+                VerdictWithEvidence::new(Verdict::Unclear, seen),
+            )
         }
     };
     JudgedClaim {
@@ -213,7 +219,7 @@ fn source_in_words(source: &ClaimSource) -> String {
 pub(super) fn method(
     claim: &Claim,
     metric: &MetricDescription,
-    results: &Results,
+    results: &RunResults,
 ) -> IntervalMethod {
     IntervalMethod::new(
         limits(&metric.name, metric.unit),
@@ -223,7 +229,7 @@ pub(super) fn method(
 }
 
 /// Estimates the sample that would decide an unclear claim, if further trials were like these.
-fn needs(claim: &Claim, judged: &JudgedClaim, results: &Results) -> Option<String> {
+fn needs(claim: &Claim, judged: &JudgedClaim, results: &RunResults) -> Option<String> {
     if judged.verdict != Verdict::Unclear {
         return None;
     }
@@ -260,8 +266,8 @@ fn needs(claim: &Claim, judged: &JudgedClaim, results: &Results) -> Option<Strin
         ),
     };
     let stated = [
-        (Assumption::Deterministic, "deterministic"),
-        (Assumption::Normal, "normal"),
+        (DistributionAssumption::Deterministic, "deterministic"),
+        (DistributionAssumption::Normal, "normal"),
     ]
     .into_iter()
     .find(|(assumption, _)| {
@@ -280,15 +286,15 @@ fn needs(claim: &Claim, judged: &JudgedClaim, results: &Results) -> Option<Strin
 fn find(
     claim: &Claim,
     metric: &MetricDescription,
-    results: &Results,
+    results: &RunResults,
     method: IntervalMethod,
-) -> Finding {
+) -> VerdictWithEvidence {
     let points = &results.description.points;
     let selected: Vec<usize> = (0..points.len())
         .filter(|point| match &claim.at {
             _ if claim.expectation.is_crossing() => *point == 0,
-            None | Some(PointSelection::Everywhere) => true,
-            Some(PointSelection::With(values)) => values
+            None | Some(SweepPointSelection::Everywhere) => true,
+            Some(SweepPointSelection::With(values)) => values
                 .iter()
                 .all(|value| points[*point].varied.contains(value)),
         })
@@ -315,7 +321,7 @@ fn find(
         if finding.verdict == Verdict::Unclear {
             assumes.clear();
         }
-        Finding {
+        VerdictWithEvidence {
             assumes,
             trials,
             ..finding

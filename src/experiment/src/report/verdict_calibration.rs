@@ -8,16 +8,16 @@ use std::f64::consts::TAU;
 use std::fmt::Write;
 
 use crate::campaign::{UndecidedClaims, next_repetitions};
-use crate::kind::{KindReport, ReportParameters};
-use crate::outcome::{MetricDirection, MetricUnit};
-use crate::plan::{BetterSide, Claim, Expectation, PointSelection};
-use crate::report::comparison::{ChangeVerdict, Tolerance, compare_results};
+use crate::kind_traits::{KindReportSections, ReportParameters};
+use crate::plan::{Claim, ExpectedResult, FavourableBoundSide, SweepPointSelection};
+use crate::report::run_comparison::{ChangeVerdict, RegressionTolerance, compare_results};
 use crate::report::verdict::judge;
-use crate::report::{FigureInput, Results, RunConditions, Verdict};
+use crate::report::{FigureInput, RunMetadata, RunResults, Verdict};
 use crate::run::{
     MetricDescription, PointDescription, RunDescription, StrategyDescription, TopologyDescription,
     TrialRecord,
 };
+use crate::trial_outcome::{MetricDirection, MetricUnit};
 use longhaul_core::random::{ChaCha8Rng, RandomStreams, unit_interval};
 use longhaul_report::page::Block;
 
@@ -81,7 +81,7 @@ const DISTRIBUTIONS: [Distribution; 7] = [
 #[derive(Debug, serde::Serialize)]
 struct EmptyKindReport;
 
-impl KindReport for EmptyKindReport {
+impl KindReportSections for EmptyKindReport {
     fn headlines(&self) -> Vec<&str> {
         Vec::new()
     }
@@ -142,7 +142,7 @@ fn sample<'a>(
     description: &'a RunDescription,
     distribution: &Distribution,
     stream: &mut ChaCha8Rng,
-) -> Results<'a> {
+) -> RunResults<'a> {
     let records = description.trial_ids().into_iter().map(|id| {
         let value = if id.strategy == 0 {
             let radius = (-2.0 * (1.0 - unit_interval(stream)).ln()).sqrt();
@@ -160,11 +160,11 @@ fn sample<'a>(
             ..TrialRecord::default()
         }
     });
-    Results {
+    RunResults {
         description,
         records: records.collect(),
         simulated: Vec::new(),
-        conditions: RunConditions::default(),
+        conditions: RunMetadata::default(),
     }
 }
 
@@ -240,47 +240,47 @@ impl CalibrationCase {
         let bounds = (f64::NEG_INFINITY, factor);
         let point = |value: &str| vec![("x".to_owned(), value.to_owned())];
         let expectation = match self {
-            Self::Order if factor < 1.0 => Expectation::Below {
+            Self::Order if factor < 1.0 => ExpectedResult::Below {
                 metric,
                 of,
                 than: other,
             },
-            Self::Order => Expectation::Above {
+            Self::Order => ExpectedResult::Above {
                 metric,
                 of,
                 than: other,
             },
-            Self::Ratio => Expectation::Ratio {
+            Self::Ratio => ExpectedResult::Ratio {
                 metric,
                 of,
                 over: other,
                 bounds,
             },
-            Self::Growth => Expectation::Growth {
+            Self::Growth => ExpectedResult::Growth {
                 metric,
                 of,
                 from: other,
                 bounds,
             },
-            Self::Rise => Expectation::Rise {
+            Self::Rise => ExpectedResult::Rise {
                 metric,
                 of,
                 from: point("1"),
                 bounds,
             },
-            Self::Crossing => Expectation::Crossing {
+            Self::Crossing => ExpectedResult::Crossing {
                 metric,
                 of,
                 with: other,
                 over: "x".into(),
                 bounds: (0.0, 3.0),
             },
-            Self::Figure => Expectation::Between {
+            Self::Figure => ExpectedResult::Between {
                 metric,
                 of,
                 bounds: (mean * (1.0 - HAIR), mean * factor),
             },
-            _ => Expectation::Between {
+            _ => ExpectedResult::Between {
                 metric,
                 of,
                 bounds: (f64::NEG_INFINITY, mean * factor),
@@ -290,12 +290,12 @@ impl CalibrationCase {
             expectation,
             topology: Some("0".into()),
             at: match self {
-                Self::Everywhere => Some(PointSelection::Everywhere),
-                Self::Rise => Some(PointSelection::With(point("0"))),
+                Self::Everywhere => Some(SweepPointSelection::Everywhere),
+                Self::Rise => Some(SweepPointSelection::With(point("0"))),
                 _ => None,
             },
             up_to: self == Self::UpTo,
-            exceeded: (self == Self::Figure).then_some(BetterSide::Below),
+            exceeded: (self == Self::Figure).then_some(FavourableBoundSide::Below),
             ..Claim::default()
         }
     }
@@ -332,7 +332,8 @@ impl CalibrationCase {
             Self::Compare | Self::Gate => {
                 // The change equals the tolerance, so neither side of it is right.
                 let runs = [results, sample(description, distribution, stream)];
-                let comparison = compare_results(&runs, &[], Some(&Tolerance::Relative(0.0)), None);
+                let comparison =
+                    compare_results(&runs, &[], Some(&RegressionTolerance::Relative(0.0)), None);
                 comparison
                     .expect("comparable")
                     .rows
@@ -351,15 +352,15 @@ impl CalibrationCase {
 }
 
 /// Reveals the trials of `all` as `--until-decided` would run them.
-fn until_decided(claim: &Claim, all: &Results) -> Verdict {
+fn until_decided(claim: &Claim, all: &RunResults) -> Verdict {
     let mut description = RunDescription {
         repetitions: 3,
         ..all.description.clone()
     };
-    let mut conditions = RunConditions::default();
+    let mut conditions = RunMetadata::default();
     loop {
         conditions.outline.look += 1;
-        let results = Results {
+        let results = RunResults {
             description: &description,
             records: all.records[..description.repetitions as usize].to_vec(),
             simulated: Vec::new(),

@@ -7,10 +7,10 @@ use std::path::Path;
 
 use super::directory::{FAILED, OUTLINE, RunDirectory, SIMULATED, TRIALS};
 use super::error::DirectoryError;
-use super::files::{copy, file_error, remove, write_atomic};
-use super::inputs::{INPUTS, InputDigests, RECORD};
+use super::file_operations::{copy, file_error, remove, write_atomic};
+use super::plan_file_copies::LIST;
 use super::platform::{GuestKernel, VIRTUAL};
-use super::sources::LIST;
+use super::program_inputs::{INPUTS, InputDigests, RECORD};
 use crate::plan::TrialId;
 
 impl RunDirectory {

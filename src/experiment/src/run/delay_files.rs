@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::description::{later_file, matrix_file};
 use crate::plan::Plan;
-use crate::table::{Table, TableRow};
+use crate::result_table::{ResultTable, TableRow};
 use longhaul_formats::csv::{CsvOptions, to_csv};
 use longhaul_network::intended::IntendedNetwork;
 
@@ -48,9 +48,9 @@ impl TableRow for ImpairedPath {
     const TABLE: &'static str = "impairments";
 }
 
-fn impairments(intended: &IntendedNetwork) -> Table {
+fn impairments(intended: &IntendedNetwork) -> ResultTable {
     let names = intended.matrix().names();
-    Table::from_rows(intended.matrix().paths().map(|(from, to)| ImpairedPath {
+    ResultTable::from_rows(intended.matrix().paths().map(|(from, to)| ImpairedPath {
         from: names[from].to_string(),
         to: names[to].to_string(),
         impairment: intended.impairment(from, to).to_string(),

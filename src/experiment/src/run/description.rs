@@ -3,9 +3,9 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use crate::kind::ReportParameters;
-use crate::outcome::{MetricDirection, MetricUnit};
+use crate::kind_traits::ReportParameters;
 use crate::plan::{Claim, CrossCheckBound, Plan, SweepPoint, TestbedOptions, TrialId};
+use crate::trial_outcome::{MetricDirection, MetricUnit};
 use longhaul_core::formats::{self, WithFormat};
 use longhaul_network::intended::IntendedNetwork;
 

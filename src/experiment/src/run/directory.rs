@@ -20,18 +20,18 @@ use std::path::{Path, PathBuf};
 
 use super::delay_files::{later, matrices};
 use super::description::RunDescription;
-use super::error::{DirectoryError, UnusableReason};
-use super::failure::ProgramFailure;
-use super::files::{file_error, read, read_json, remove, write_atomic};
-use super::inputs::{INPUTS, InputDigests, RECORD};
-use super::platform::{Platform, VIRTUAL};
-use super::record::{self, CLOCK, TrialRecord, program_hash, versions};
-use super::sources::{LIST, PlanFileCopies};
-use crate::outcome::Outcome;
+use super::error::{DirectoryError, UnusableFolderReason};
+use super::file_operations::{file_error, read, read_json, remove, write_atomic};
+use super::plan_file_copies::{LIST, PlanFileCopies};
+use super::platform::{ExecutionPlatform, VIRTUAL};
+use super::program_failure::ProgramFailure;
+use super::program_inputs::{INPUTS, InputDigests, RECORD};
+use super::trial_record::{self, CLOCK, TrialRecord, program_hash, versions};
 use crate::plan::{CampaignMetadata, Plan, PlanOverride, Trial, TrialId};
-use crate::table::Table;
+use crate::result_table::ResultTable;
+use crate::trial_outcome::TrialOutcome;
 use longhaul_core::formats::{self, WithFormat};
-use longhaul_core::storage::{self, folder};
+use longhaul_core::storage::{self, output_directory};
 
 /// Name of the file that stores the [`CampaignMetadata`].
 pub(super) const OUTLINE: &str = "campaign.json";
@@ -70,12 +70,18 @@ impl RunDirectory {
         description: &RunDescription,
         resume: bool,
     ) -> Result<Self, DirectoryError> {
-        Self::open_on(&Platform::default(), path, plan, description, resume)
+        Self::open_on(
+            &ExecutionPlatform::default(),
+            path,
+            plan,
+            description,
+            resume,
+        )
     }
 
     /// Like [`Self::open`], for trials that run on `platform`.
     pub fn open_on(
-        platform: &Platform,
+        platform: &ExecutionPlatform,
         path: &Path,
         plan: &Plan,
         description: &RunDescription,
@@ -105,7 +111,9 @@ impl RunDirectory {
         if marker.exists() && !path.join("plan.json").exists() {
             directory.clear();
         }
-        if !folder::is_empty(path).unwrap_or_else(|error| error.kind() == io::ErrorKind::NotFound) {
+        if !output_directory::is_empty(path)
+            .unwrap_or_else(|error| error.kind() == io::ErrorKind::NotFound)
+        {
             return Err(DirectoryError::Taken(directory.path));
         }
         fs::create_dir_all(path).map_err(file_error("create", path))?;
@@ -168,7 +176,7 @@ impl RunDirectory {
         &mut self,
         plan: &Plan,
         description: &RunDescription,
-        platform: &Platform,
+        platform: &ExecutionPlatform,
     ) -> Result<(), DirectoryError> {
         for (file, matrix) in matrices(plan).into_iter().chain(later(plan)) {
             self.write(&file, &matrix)?;
@@ -190,7 +198,7 @@ impl RunDirectory {
             return Err(DirectoryError::NoRun(path.to_path_buf()));
         }
         if super::resume::is_interrupted(path) {
-            return Err(UnusableReason::Interrupted.at(path));
+            return Err(UnusableFolderReason::Interrupted.at(path));
         }
         let mut directory = Self::at(path, "", Path::new(""));
         directory.read_outline()?;
@@ -281,7 +289,7 @@ impl RunDirectory {
             })
     }
 
-    pub fn keep(&self, trial: &Trial, outcome: &Outcome) -> Result<(), DirectoryError> {
+    pub fn keep(&self, trial: &Trial, outcome: &TrialOutcome) -> Result<(), DirectoryError> {
         // Write the simulation first, since the trial's own record marks it as complete.
         if let Some(simulated) = &outcome.simulated {
             self.keep_in(SIMULATED, trial, simulated)?;
@@ -326,7 +334,12 @@ impl RunDirectory {
         ))
     }
 
-    fn keep_in(&self, kind: &str, trial: &Trial, outcome: &Outcome) -> Result<(), DirectoryError> {
+    fn keep_in(
+        &self,
+        kind: &str,
+        trial: &Trial,
+        outcome: &TrialOutcome,
+    ) -> Result<(), DirectoryError> {
         let id = trial.id;
         let folder = format!("{kind}/{id}");
         for table in outcome.tables.iter().chain(&outcome.evidence) {
@@ -390,7 +403,7 @@ impl RunDirectory {
         let mut records = Vec::new();
         for entry in entries.flatten() {
             if entry.path().join("trial.json").exists() {
-                records.push(record::read(&entry.path(), &self.outline)?);
+                records.push(trial_record::read(&entry.path(), &self.outline)?);
             }
         }
         records.sort_by_key(|record| {
@@ -410,9 +423,9 @@ impl RunDirectory {
         trial.join(CLOCK).exists()
     }
 
-    pub fn table(&self, record: &TrialRecord, name: &str) -> Result<Table, DirectoryError> {
+    pub fn table(&self, record: &TrialRecord, name: &str) -> Result<ResultTable, DirectoryError> {
         let file = format!("{TRIALS}/{}/{name}.csv", record.id);
-        Table::from_csv(name, &self.text(&file)?).map_err(|error| DirectoryError::Content {
+        ResultTable::from_csv(name, &self.text(&file)?).map_err(|error| DirectoryError::Content {
             path: self.path.join(file),
             what: error.to_string(),
         })

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 
 use super::directory::{RunDirectory, TRIALS};
 use super::error::DirectoryError;
-use super::files::{copy_file, read_json, write_atomic};
-use super::record::TrialRecord;
+use super::file_operations::{copy_file, read_json, write_atomic};
+use super::trial_record::TrialRecord;
 use crate::plan::{Trial, TrialId};
 
 /// The file of a finished trial that has the reason of its last failure.

@@ -47,14 +47,14 @@ pub enum DirectoryError {
     #[error("cannot use {}: {reason}", shown_path(.path))]
     Refused {
         path: PathBuf,
-        reason: UnusableReason,
+        reason: UnusableFolderReason,
     },
 }
 
 /// The reason why the intact folder of a run or trial cannot be used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-pub enum UnusableReason {
+pub enum UnusableFolderReason {
     #[error("another longhaul command is writing to it; wait for that command to finish")]
     Locked,
     #[error("the run was interrupted while being extended; finish it with `longhaul run --resume`")]
@@ -67,7 +67,7 @@ pub enum UnusableReason {
     Unplanned,
 }
 
-impl UnusableReason {
+impl UnusableFolderReason {
     pub(crate) fn at(self, folder: &Path) -> DirectoryError {
         DirectoryError::Refused {
             path: folder.to_path_buf(),

@@ -3,8 +3,8 @@
 use std::fs::{self, File, TryLockError};
 use std::path::Path;
 
-use super::error::{DirectoryError, UnusableReason};
-use super::files::file_error;
+use super::error::{DirectoryError, UnusableFolderReason};
+use super::file_operations::file_error;
 
 /// An exclusive lock on a run directory, released on drop or when the process exits.
 #[derive(Debug)]
@@ -24,7 +24,7 @@ impl RunLock {
         fs::create_dir_all(path).map_err(file_error("create", path))?;
         let directory = File::open(path).map_err(file_error("open", path))?;
         if let Err(TryLockError::WouldBlock) = directory.try_lock() {
-            return Err(UnusableReason::Locked.at(path));
+            return Err(UnusableFolderReason::Locked.at(path));
         }
         Ok(Self {
             _directory: directory,

@@ -5,7 +5,7 @@ use std::path::Path;
 use super::description::RunDescription;
 use super::directory::RunDirectory;
 use super::error::DirectoryError;
-use super::network::TrialNetworkSettings;
+use super::network_settings::TrialNetworkSettings;
 use super::provenance::{Provenance, TrialScopes};
 use crate::plan::TrialId;
 use longhaul_shaping::BackendChoice;

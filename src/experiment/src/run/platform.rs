@@ -1,4 +1,4 @@
-//! [`Platform`]: where the trials of a command run, and `virtual.json`, which records it for a run
+//! [`ExecutionPlatform`]: where the trials of a command run, and `virtual.json`, which records it for a run
 //! in virtual time.
 
 use std::path::Path;
@@ -6,10 +6,10 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use super::error::DirectoryError;
-use super::files::{file_error, read_json, write_atomic};
+use super::file_operations::{file_error, read_json, write_atomic};
 use crate::plan::Plan;
 use longhaul_core::formats::WithFormat;
-use longhaul_core::host;
+use longhaul_core::host_info;
 use longhaul_testbed::lab::program::digests;
 use longhaul_uml::{GuestSettings, Kernel};
 
@@ -17,7 +17,7 @@ pub(super) const VIRTUAL: &str = "virtual.json";
 const FORMAT: &str = "longhaul/virtual-run/v1";
 
 #[derive(Debug, Clone, Default)]
-pub struct Platform {
+pub struct ExecutionPlatform {
     pub guest: Option<GuestKernel>,
     /// True if a job runs the trials on other machines, which have their own programs.
     pub is_job: bool,
@@ -48,7 +48,7 @@ impl GuestKernel {
         Ok(Self {
             kernel: kernel.release().to_owned(),
             kernel_digest: digests.concat(),
-            processor: host::machine().cpu.into(),
+            processor: host_info::machine().cpu.into(),
             settings: GuestSettings::inherited(),
             defaults: None,
             is_recorded: false,

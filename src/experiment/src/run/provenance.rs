@@ -11,14 +11,14 @@ use std::path::{Path, PathBuf};
 use super::description::RunDescription;
 use super::directory::RunDirectory;
 use super::error::DirectoryError;
-use super::inputs::InputDigests;
-use super::network::TrialNetworkSettings;
+use super::network_settings::TrialNetworkSettings;
+use super::plan_file_copies::PlanFileCopies;
 use super::platform::GuestKernel;
 use super::program_files::modules;
-use super::record::program_hash;
-use super::sources::PlanFileCopies;
-use super::tcp::TcpRecord;
-use crate::plan::{Plan, Testbed, TrialId};
+use super::program_inputs::InputDigests;
+use super::tcp_record::TcpRecord;
+use super::trial_record::program_hash;
+use crate::plan::{Plan, TestbedKind, TrialId};
 use longhaul_core::random::fnv1a;
 use longhaul_core::sanitize::{OneLine, excerpt};
 use longhaul_uml::GuestSettings;
@@ -256,7 +256,7 @@ impl TrialScopes {
             tcp: own,
         };
         // Each topology may use other hosts, whereas all labs share a machine.
-        if Testbed::named(&description.testbed).is_some_and(Testbed::is_lab)
+        if TestbedKind::named(&description.testbed).is_some_and(TestbedKind::is_lab)
             && let Some(point) = description.points.get(id.point)
             && let Some(topology) = point.topologies.get(id.topology)
         {

@@ -12,11 +12,11 @@ use super::delay_files::matrices;
 use super::description::{RunDescription, matrix_file};
 use super::directory::{FAILED, RunDirectory};
 use super::error::DirectoryError;
-use super::files::{file_error, remove};
-use super::inputs::{InputDigests, RECORD};
-use super::platform::{Platform, VIRTUAL};
+use super::file_operations::{file_error, remove};
+use super::plan_file_copies::PlanFileCopies;
+use super::platform::{ExecutionPlatform, VIRTUAL};
+use super::program_inputs::{InputDigests, RECORD};
 use super::provenance::Provenance;
-use super::sources::PlanFileCopies;
 use crate::plan::{CampaignMetadata, Plan};
 
 /// Name of the staging folder while the new plan's files are written. The run is still untouched in
@@ -36,7 +36,7 @@ impl RunDirectory {
         &mut self,
         plan: &Plan,
         description: &RunDescription,
-        platform: &Platform,
+        platform: &ExecutionPlatform,
     ) -> Result<(), DirectoryError> {
         self.finish_extension()?;
         let kept = self.description()?;
@@ -145,7 +145,7 @@ impl RunDirectory {
 
     /// Checks that new trials would have the provenance of the existing ones, and records the
     /// factors that are new.
-    fn admit(&self, plan: &Plan, platform: &Platform) -> Result<(), DirectoryError> {
+    fn admit(&self, plan: &Plan, platform: &ExecutionPlatform) -> Result<(), DirectoryError> {
         let inputs = InputDigests::from_plan(plan, platform)?;
         // The digests of the sweep points cover the set of files, so it cannot grow.
         let copied = InputDigests::read(self)?.unwrap_or_default().files;
@@ -168,7 +168,7 @@ impl RunDirectory {
         plan: &Plan,
         description: &RunDescription,
         kept: &RunDescription,
-        platform: &Platform,
+        platform: &ExecutionPlatform,
     ) -> Result<(), DirectoryError> {
         let mut next = Self::at(&self.path().join(PREPARING), &kept.version, &plan.folder);
         // Keep the version that began the run, since trials without a version are attributed to it.

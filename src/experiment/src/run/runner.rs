@@ -5,14 +5,14 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use super::directory::RunDirectory;
 use super::error::DirectoryError;
-use super::failure::ProgramFailure;
-use crate::outcome::Outcome;
+use super::program_failure::ProgramFailure;
 use crate::plan::{Trial, TrialId};
+use crate::trial_outcome::TrialOutcome;
 
 /// Runs one trial on a testbed.
-pub trait Executor: Sync {
+pub trait TrialExecutor: Sync {
     /// Runs `trial` and returns its outcome.
-    fn execute(&self, trial: &Trial) -> Result<Outcome, ExecuteError>;
+    fn execute(&self, trial: &Trial) -> Result<TrialOutcome, ExecuteError>;
 }
 
 /// The reason why a trial did not complete.
@@ -81,10 +81,10 @@ impl FailedTrial {
 pub fn run(
     trials: &[Trial],
     directory: &RunDirectory,
-    executor: &dyn Executor,
+    executor: &dyn TrialExecutor,
     workers: usize,
     stop: &AtomicBool,
-    on_finished: &(dyn Fn(&Trial, &Outcome) + Sync),
+    on_finished: &(dyn Fn(&Trial, &TrialOutcome) + Sync),
 ) -> Result<RunSummary, RunError> {
     let next = AtomicUsize::new(0);
     let done = AtomicUsize::new(0);
@@ -141,8 +141,8 @@ pub fn run(
 fn run_trial(
     trial: &Trial,
     directory: &RunDirectory,
-    executor: &dyn Executor,
-) -> Result<Outcome, RunError> {
+    executor: &dyn TrialExecutor,
+) -> Result<TrialOutcome, RunError> {
     let executed = executor.execute(trial);
     if let Err(ExecuteError::Program(failure)) = &executed {
         directory.keep_failed_program(trial)?;

@@ -15,16 +15,16 @@ use anyhow::{Context, anyhow};
 use tempfile::TempDir;
 
 pub use self::reason::reason;
-use self::shrink::{FailureOracle, Faults, shrink};
+use self::shrink::{FailureOracle, FaultList, shrink};
 use crate::campaign::RerunComparison;
-use crate::lab::Interrupted;
+use crate::lab::InterruptedError;
 use crate::lab::fault_tables::{DRAWN, SampledFaults};
-use crate::lab::virtual_time::{RecordingMode, VirtualExecutor};
+use crate::lab::virtual_time::{RecordingMode, VirtualTimeExecutor};
 use crate::plan::{FixedFault, Plan, TrialId};
 use crate::report;
 use crate::run::{
-    self, FailedTrial, GuestKernel, InputDigests, PlanFileCopies, Platform, RunDescription,
-    RunDirectory, read_json, remove,
+    self, ExecutionPlatform, FailedTrial, GuestKernel, InputDigests, PlanFileCopies,
+    RunDescription, RunDirectory, read_json, remove,
 };
 use longhaul_report::plot::PageFormat;
 use longhaul_uml::UmlMachine;
@@ -169,21 +169,21 @@ impl FailureInvestigation<'_> {
             .with_context(|| format!("cannot create a folder in {}", parent.display()))?;
         let is_recorded = self.guest.is_recorded;
         let defaults = self.guest.defaults().clone();
-        let platform = Platform {
+        let platform = ExecutionPlatform {
             guest: Some(self.guest.clone().configured(plan, defaults, is_recorded)),
             is_job: false,
         };
         let description = RunDescription::new(plan, self.version);
         let directory = RunDirectory::open_on(&platform, folder.path(), plan, &description, false)?;
         self.copy_versions(&directory)?;
-        let mut executor = VirtualExecutor::new(self.machine, plan, &directory, self.stop);
+        let mut executor = VirtualTimeExecutor::new(self.machine, plan, &directory, self.stop);
         if is_recorded {
             executor.recording = RecordingMode::Failed;
         }
         let trials: Vec<_> = plan.trials().filter(|trial| trial.id == id).collect();
         let ended = run::run(&trials, &directory, &executor, 1, self.stop, &|_, _| ())?;
         if ended.run == 0 && ended.failed.is_empty() {
-            return Err(Interrupted.into());
+            return Err(InterruptedError.into());
         }
         let reason = ended.failed.first().map(|failed| reason(&failed.why));
         Ok(TemporaryRun { folder, reason })
@@ -233,7 +233,7 @@ impl CandidateRunner<'_> {
         self.search.attempt(&plan, id)
     }
 
-    fn attempt_all(&self, candidates: &[Faults]) -> anyhow::Result<Vec<TemporaryRun>> {
+    fn attempt_all(&self, candidates: &[FaultList]) -> anyhow::Result<Vec<TemporaryRun>> {
         thread::scope(|scope| {
             let threads: Vec<_> = candidates
                 .iter()
@@ -250,7 +250,7 @@ impl CandidateRunner<'_> {
 impl FailureOracle for CandidateRunner<'_> {
     type Error = anyhow::Error;
 
-    fn first_failing(&mut self, candidates: &[Faults]) -> anyhow::Result<Option<usize>> {
+    fn first_failing(&mut self, candidates: &[FaultList]) -> anyhow::Result<Option<usize>> {
         let workers = self.search.workers;
         for (number, batch) in candidates.chunks(workers).enumerate() {
             (self.search.steps)(&format!(

@@ -11,28 +11,31 @@ const MAX_CANDIDATES: usize = 80;
 const MAX_HALVINGS: usize = 3;
 const MIN_LENGTH: Span = Span::from_millis(100);
 
-pub(super) type Faults = Vec<FixedFault>;
+pub(super) type FaultList = Vec<FixedFault>;
 
 /// Tries lists of faults.
 pub(super) trait FailureOracle {
     type Error;
 
     /// Returns the index of the first candidate with which the failure remains.
-    fn first_failing(&mut self, candidates: &[Faults]) -> Result<Option<usize>, Self::Error>;
+    fn first_failing(&mut self, candidates: &[FaultList]) -> Result<Option<usize>, Self::Error>;
 }
 
-struct Shrinker<'a, O> {
+struct FaultShrinker<'a, O> {
     oracle: &'a mut O,
-    faults: Faults,
+    faults: FaultList,
     /// The candidates without the failure.
-    passed: Vec<Faults>,
+    passed: Vec<FaultList>,
     tried: usize,
 }
 
 /// Returns the smallest faults found, given that the failure occurs with `faults`. They are the
 /// last candidate that has failed.
-pub(super) fn shrink<O: FailureOracle>(faults: Faults, oracle: &mut O) -> Result<Faults, O::Error> {
-    let mut shrinker = Shrinker {
+pub(super) fn shrink<O: FailureOracle>(
+    faults: FaultList,
+    oracle: &mut O,
+) -> Result<FaultList, O::Error> {
+    let mut shrinker = FaultShrinker {
         oracle,
         faults,
         passed: Vec::new(),
@@ -51,10 +54,10 @@ pub(super) fn shrink<O: FailureOracle>(faults: Faults, oracle: &mut O) -> Result
     Ok(shrinker.faults)
 }
 
-impl<O: FailureOracle> Shrinker<'_, O> {
+impl<O: FailureOracle> FaultShrinker<'_, O> {
     /// Replaces the faults with the first candidate that fails. Returns `false` if none does.
-    fn step(&mut self, make: impl Fn(&[FixedFault]) -> Vec<Faults>) -> Result<bool, O::Error> {
-        let mut candidates: Vec<Faults> = Vec::new();
+    fn step(&mut self, make: impl Fn(&[FixedFault]) -> Vec<FaultList>) -> Result<bool, O::Error> {
+        let mut candidates: Vec<FaultList> = Vec::new();
         for candidate in make(&self.faults) {
             if !self.passed.contains(&candidate) && !candidates.contains(&candidate) {
                 candidates.push(candidate);
@@ -73,13 +76,13 @@ impl<O: FailureOracle> Shrinker<'_, O> {
 }
 
 /// Returns subsets, the smallest first: none, single parts of the list, and all but one part.
-fn fewer_faults(faults: &[FixedFault]) -> Vec<Faults> {
+fn fewer_faults(faults: &[FixedFault]) -> Vec<FaultList> {
     const MAX_PARTS: usize = 6;
     if faults.is_empty() {
         return Vec::new();
     }
     let size = faults.len().div_ceil(MAX_PARTS);
-    let mut subsets: Vec<Faults> = vec![Vec::new()];
+    let mut subsets: Vec<FaultList> = vec![Vec::new()];
     subsets.extend(faults.chunks(size).map(<[_]>::to_vec));
     for size in [size, 1] {
         subsets.extend((0..faults.len()).step_by(size).map(|start| {
@@ -93,7 +96,7 @@ fn fewer_faults(faults: &[FixedFault]) -> Vec<Faults> {
 
 /// Returns the variants in which one fault has one victim less. A list of names in an event is one
 /// of victims.
-fn fewer_nodes(faults: &[FixedFault]) -> Vec<Faults> {
+fn fewer_nodes(faults: &[FixedFault]) -> Vec<FaultList> {
     let mut variants = Vec::new();
     for (index, fault) in faults.iter().enumerate() {
         for (field, value) in fault.event.as_object().into_iter().flatten() {
@@ -113,7 +116,7 @@ fn fewer_nodes(faults: &[FixedFault]) -> Vec<Faults> {
 }
 
 /// Returns the variants with only the first or the second half of one fault.
-fn halves(faults: &[FixedFault], index: usize) -> Vec<Faults> {
+fn halves(faults: &[FixedFault], index: usize) -> Vec<FaultList> {
     let FixedFault { at, lasts, .. } = faults[index];
     if lasts <= MIN_LENGTH {
         return Vec::new();
@@ -143,7 +146,7 @@ mod tests {
     impl<F: Fn(&[FixedFault]) -> bool> FailureOracle for Model<F> {
         type Error = Infallible;
 
-        fn first_failing(&mut self, candidates: &[Faults]) -> Result<Option<usize>, Infallible> {
+        fn first_failing(&mut self, candidates: &[FaultList]) -> Result<Option<usize>, Infallible> {
             let found = candidates.iter().position(|faults| (self.0)(faults));
             self.1 += found.map_or(candidates.len(), |index| index + 1);
             Ok(found)
@@ -185,7 +188,7 @@ mod tests {
 
     #[test]
     fn number_of_candidates_is_limited() {
-        let faults: Faults = (0..100).map(kill).collect();
+        let faults: FaultList = (0..100).map(kill).collect();
         let mut never = Model(|_: &[FixedFault]| false, 0);
         assert_eq!(shrink(faults.clone(), &mut never), Ok(faults));
         assert_eq!(never.1, MAX_CANDIDATES);

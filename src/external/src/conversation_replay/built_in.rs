@@ -8,10 +8,10 @@ use longhaul_core::units::{Moment, Rtt, Span};
 use longhaul_policies::balance::{Completion, InstanceId, Outcome, Qos, RequestId};
 use serde_json::Value;
 
-use super::Replay;
-use crate::balancing::{self, CompletionStats, InstanceChanges};
-use crate::placement;
-use crate::process::SENT_PREFIX;
+use super::ConversationReplay;
+use crate::balancing_protocol::{self, CompletionStats, InstanceChanges};
+use crate::placement_protocol;
+use crate::policy_process::SENT_PREFIX;
 
 const NODES: [&str; 2] = ["Paris", "Oslo"];
 
@@ -37,13 +37,13 @@ const QUESTIONS: &str = r#"{"atMs":0,"nodes":{"n1":{"cpu":1000,"memory":1024},"n
 {"atMs":75000,"why":{"meanMs":212,"targetMs":170},"nodes":{"n1":{"cpu":1000,"memory":1024},"n2":{"cpu":1000,"memory":1024},"n3":{"cpu":500,"memory":512}},"oneWayMs":[[0,40,3],[40,0,25],[3,25,0]],"services":{"front":{"on":"n1","cpu":200,"memory":64,"fixed":true},"text":{"on":"n1","cpu":150,"memory":64,"fixed":false},"store":{"on":"n2","cpu":400,"memory":256,"fixed":false}},"calls":[{"from":"front","to":"text","n":450,"requestBytes":450000,"responseBytes":450000},{"from":"text","to":"store","n":900,"requestBytes":90000,"responseBytes":1800000}]}"#;
 
 /// Returns the built-in conversation of this `kind`, or `None` if the kind is unknown.
-pub fn built_in(kind: &str, parameters: &Value) -> Option<Replay> {
+pub fn built_in(kind: &str, parameters: &Value) -> Option<ConversationReplay> {
     let lines = match kind {
-        balancing::KIND => balancing_lines(parameters),
-        crate::chains::KIND => chains::lines(parameters),
-        placement::KIND => {
+        balancing_protocol::KIND => balancing_lines(parameters),
+        crate::chains_protocol::KIND => chains::lines(parameters),
+        placement_protocol::KIND => {
             let questions = QUESTIONS.lines().map(str::to_owned);
-            let hello = placement::hello(parameters, 4_711);
+            let hello = placement_protocol::hello(parameters, 4_711);
             std::iter::once(hello).chain(questions).collect()
         }
         _ => return None,
@@ -53,14 +53,14 @@ pub fn built_in(kind: &str, parameters: &Value) -> Option<Replay> {
         let _ = writeln!(text, "{SENT_PREFIX}{line}");
         text
     });
-    Replay::parse(&text).ok()
+    ConversationReplay::parse(&text).ok()
 }
 
 /// Returns a conversation with two nodes and three instances, in which one instance is added and
 /// one removed.
 fn balancing_lines(parameters: &Value) -> Vec<String> {
     let seeds = NODES.into_iter().zip(4_711..);
-    let mut lines = vec![balancing::hello(parameters, &QOS, seeds)];
+    let mut lines = vec![balancing_protocol::hello(parameters, &QOS, seeds)];
     let mut present = vec![0, 1, 2];
     for node in 0..NODES.len() {
         lines.push(added(Moment::START, node, &present));
@@ -75,7 +75,7 @@ fn balancing_lines(parameters: &Value) -> Vec<String> {
                         remove: vec![INSTANCES[0].0],
                         ..InstanceChanges::default()
                     };
-                    lines.push(balancing::changes(now, name, &remove));
+                    lines.push(balancing_protocol::changes(now, name, &remove));
                 }
                 _ => {}
             }
@@ -107,7 +107,7 @@ fn added(now: Moment, node: usize, instances: &[usize]) -> String {
             .collect(),
         ..InstanceChanges::default()
     };
-    balancing::changes(now, NODES[node], &add)
+    balancing_protocol::changes(now, NODES[node], &add)
 }
 
 fn completion(node: usize, instance: usize, request: u64) -> Completion {
@@ -130,7 +130,7 @@ fn weights(now: Moment, node: usize, instances: &[usize]) -> String {
         }
         (INSTANCES[*instance].0, done)
     });
-    balancing::done(now, NODES[node], done)
+    balancing_protocol::done(now, NODES[node], done)
 }
 
 /// Returns two messages: a query to pick an instance for a request, and the notification that
@@ -141,7 +141,7 @@ fn request(now: Moment, node: usize, second: u64, instance: usize) -> [String; 2
     let sent = now + Span::from_millis(100);
     let end = sent + completion.latency;
     [
-        balancing::pick(sent, NODES[node], number),
-        balancing::end(end, NODES[node], INSTANCES[instance].0, &completion),
+        balancing_protocol::pick(sent, NODES[node], number),
+        balancing_protocol::end(end, NODES[node], INSTANCES[instance].0, &completion),
     ]
 }

@@ -19,13 +19,13 @@ impl<F: FnMut(&Value) -> Value + Send> PolicyConnection for Program<F> {
 }
 
 fn play(
-    rehearsal: &Replay,
+    rehearsal: &ConversationReplay,
     program: impl FnMut(&Value) -> Value + Send,
 ) -> Result<ReplaySummary, ReplayError> {
     rehearsal.play(&mut Program(program, Vec::new()))
 }
 
-fn balancing() -> Replay {
+fn balancing() -> ConversationReplay {
     built_in("balancing", &json!({})).expect("there is one")
 }
 
@@ -103,7 +103,12 @@ fn rescheduling_reply_must_respect_capacity() {
                 → {\"why\":{\"targetMs\":170},\"nodes\":{\"n1\":{\"cpu\":1000,\"memory\":64},\"n2\":{\"cpu\":1000,\"memory\":64}},\
                 \"services\":{\"a\":{\"on\":\"n1\",\"cpu\":1000,\"memory\":1,\"fixed\":false},\
                 \"b\":{\"on\":\"n2\",\"cpu\":1000,\"memory\":1,\"fixed\":false}}}\n";
-    let replay = |text: &str| play(&Replay::parse(text).expect("a conversation"), move_b_to_n1);
+    let replay = |text: &str| {
+        play(
+            &ConversationReplay::parse(text).expect("a conversation"),
+            move_b_to_n1,
+        )
+    };
     let expected =
         "node `n1` has 1000 of cpu available, but the services placed on it request 2000";
     let wrong = replay(text).expect_err("n1 is full");
@@ -122,7 +127,7 @@ fn mismatched_question_kind_is_reported() {
         "→ {\"hello\":\"longhaul/policy/v1\",\"kind\":\"balancing\",\"nodes\":{\"Oslo\":{}}}\n";
     let replay = |text: &str| {
         play(
-            &Replay::parse(text).expect("a conversation"),
+            &ConversationReplay::parse(text).expect("a conversation"),
             subscribe_to_picks,
         )
     };
@@ -160,7 +165,7 @@ fn move_nothing(question: &Value) -> Value {
 fn new_answers_are_compared_with_recorded_ones() {
     let text = "→ {\"hello\":\"longhaul/policy/v1\",\"kind\":\"placement\"}\n← {\"ready\":true}\n\
                 → {\"nodes\":{\"n1\":{}},\"services\":{\"a\":{\"on\":\"n1\",\"fixed\":false}}}\n← {\"placement\":{\"a\":\"n1\"}}\n";
-    let rehearsal = Replay::parse(text).expect("a conversation");
+    let rehearsal = ConversationReplay::parse(text).expect("a conversation");
     let rehearsed = play(&rehearsal, move_nothing).expect("right answers");
     assert_eq!((rehearsed.questions, rehearsed.differing), (2, 1));
     for (text, expected) in [
@@ -172,7 +177,7 @@ fn new_answers_are_compared_with_recorded_ones() {
         ("← {}", "line 1: this answer has no preceding question"),
         ("→ {", "line 1: EOF while parsing"),
     ] {
-        let found = Replay::parse(text).expect_err(text);
+        let found = ConversationReplay::parse(text).expect_err(text);
         assert!(found.starts_with(expected), "{text}: {found}");
     }
 }

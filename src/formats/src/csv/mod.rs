@@ -1,25 +1,25 @@
 //! Reads delay matrices from CSV in any form that [`sheet`](longhaul_core::sheet) accepts. Node
 //! names and metadata lines (`# unit: ms`) are optional.
 
-pub(crate) mod cell;
-pub(crate) mod declarations;
-pub(crate) mod header;
-pub(crate) mod layout;
+pub(crate) mod delay_cell;
+pub(crate) mod matrix_builder;
+pub(crate) mod metadata_comments;
+pub(crate) mod name_layout;
 pub(crate) mod normalize;
 pub(crate) mod orientation;
-pub(crate) mod rows;
+pub(crate) mod value_declarations;
 mod write;
 
 pub use write::{CsvOptions, Delimiter, to_csv};
 
 use super::error::{Place, ReadError};
 use super::generate::{is_list, read_list};
-use super::import::{ImportScope, ImportedNetwork};
-use super::options::ReadOptions;
-use declarations::ValueDeclarations;
+use super::imported_network::{ImportScope, ImportedNetwork};
+use super::read_options::ReadOptions;
 use longhaul_core::sheet::Sheet;
 use longhaul_core::units::Delay;
 use longhaul_matrix::{DelayMatrix, MAX_NODES};
+use value_declarations::ValueDeclarations;
 
 /// Parses a CSV matrix, or a list with one line per node pair that covers all pairs. `file` is the
 /// name used in errors.
@@ -37,7 +37,7 @@ pub(super) fn parse(
     }
     let (sheet, notes) = normalize::arrange(sheet);
     let mut meaning = ValueDeclarations::from_notes(&sheet)?;
-    let (names, delays) = rows::read(&sheet, &mut meaning, options)?;
+    let (names, delays) = matrix_builder::read(&sheet, &mut meaning, options)?;
     let mut matrix = DelayMatrix::new(names, delays)
         .map_err(|error| ReadError::new(file, Place::File, error))?;
     matrix.metadata = meaning.metadata;
@@ -91,7 +91,7 @@ pub(super) fn is_too_large(head: &[u8]) -> bool {
     fields > MAX_NODES
         || fields > 0
             && !(2..=3).contains(&fields)
-            && line.split(separator).all(cell::looks_like_number)
+            && line.split(separator).all(delay_cell::looks_like_number)
             && lines.nth(MAX_NODES).is_some()
 }
 

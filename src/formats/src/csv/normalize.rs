@@ -3,8 +3,8 @@
 
 use std::collections::{HashMap, HashSet};
 
-use super::cell::looks_like_number;
-use crate::notes;
+use super::delay_cell::looks_like_number;
+use crate::interpretation_notes;
 use longhaul_core::sheet::{ColumnHeader, ColumnMeaning, Row, Sheet, SheetNote, is_missing_value};
 
 /// Moves the row names to the first column and drops comment columns. Returns the sheet and notes
@@ -19,7 +19,11 @@ pub(crate) fn arrange(sheet: Sheet<'_>) -> (Sheet<'_>, Vec<String>) {
     }
     let names = names_column(header, rows);
     let remarks = remark_columns(&sheet, header, rows, names);
-    let mut notes = Vec::from_iter(notes::unused_columns(&sheet, Some(header), &remarks));
+    let mut notes = Vec::from_iter(interpretation_notes::unused_columns(
+        &sheet,
+        Some(header),
+        &remarks,
+    ));
     if let Some(names) = names
         && rows
             .iter()

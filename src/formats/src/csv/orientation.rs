@@ -1,7 +1,7 @@
 //! [`Orientation`]: whether the rows of a table are senders or receivers.
 
 use crate::error::Problem;
-use crate::options::RowEnds;
+use crate::read_options::RowEnds;
 use longhaul_core::sanitize::excerpt;
 use longhaul_core::sheet::{ColumnMeaning, rows_by_corner};
 use longhaul_matrix::DelayMatrix;

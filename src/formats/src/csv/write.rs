@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use super::header::key_and_value;
+use super::metadata_comments::key_and_value;
 use longhaul_core::csv_escape::escape_formula;
 use longhaul_core::sheet::{SheetNote, quoted};
 use longhaul_core::units::DelayUnit;

@@ -6,7 +6,7 @@ use crate::error::SheetErrorExt;
 use rand_chacha::ChaCha8Rng;
 
 use super::{GenerateError, GeneratorStream, rng, unit_interval};
-use crate::csv::cell::excerpt;
+use crate::csv::delay_cell::excerpt;
 use crate::{Problem, ReadError};
 use longhaul_core::sheet::{
     ColumnHeader, ColumnMeaning, DirectiveKey, HeaderRow, NodeNameIndex, NumberFormatDetector, Row,
@@ -169,7 +169,7 @@ pub fn parse_cities_with_note(
         cities.push(city);
     }
     let used = [columns.name, columns.latitude, columns.longitude];
-    let note = crate::notes::other_columns(&sheet, header.as_ref(), &used);
+    let note = crate::interpretation_notes::other_columns(&sheet, header.as_ref(), &used);
     Ok((cities, note))
 }
 

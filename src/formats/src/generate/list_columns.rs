@@ -4,15 +4,15 @@
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 
-use crate::csv::declarations::ValueDeclarations;
+use crate::csv::value_declarations::ValueDeclarations;
 use crate::error::{FormatProblem, SheetErrorExt};
 use crate::graph::is_zero;
-use crate::{Place, Problem, ReadError, ReadOptions, notes};
+use crate::{Place, Problem, ReadError, ReadOptions, interpretation_notes};
 use longhaul_core::sheet::{
     ColumnHeader, ColumnMeaning, DelayKind, DirectiveKey, HeaderRow, Row, Sheet, SheetErrorKind,
     SheetNote, is_missing_value, is_number, stated_unit, way_of,
 };
-use longhaul_core::units::{DelayUnit, Unit};
+use longhaul_core::units::{DeclaredUnit, DelayUnit};
 
 /// Headers of columns whose cells say which quantity a row measures.
 const QUANTITIES: [&str; 8] = [
@@ -145,7 +145,7 @@ pub(super) fn read_header(
         let unit = column
             .unit_for(ColumnMeaning::Jitter)
             .map_err(|problem| sheet.cell_error(header.line, column.place, problem))?;
-        layout.jitter = Some((column.place, unit.and_then(Unit::time)));
+        layout.jitter = Some((column.place, unit.and_then(DeclaredUnit::time)));
     }
     if let Some(columns) = HeaderRow::from_row(header) {
         columns.check_unnamed(sheet)?;
@@ -183,7 +183,10 @@ pub(super) fn read_header(
         meaning.metadata.comments.push(comment);
     }
     let unused: Vec<usize> = unused.iter().map(|column| column.place).collect();
-    Ok((layout, notes::unused_columns(sheet, Some(header), &unused)))
+    Ok((
+        layout,
+        interpretation_notes::unused_columns(sheet, Some(header), &unused),
+    ))
 }
 
 /// Returns `true` if a jitter column holds durations. This excludes variances, which are squared
@@ -275,7 +278,7 @@ fn read_quantities(
 fn quantity(cell: &ColumnHeader) -> Option<ColumnMeaning> {
     cell.field.filter(|field| {
         matches!(field, ColumnMeaning::Hops | ColumnMeaning::Count)
-            || field.takes(Unit::PerCent).is_some()
+            || field.takes(DeclaredUnit::PerCent).is_some()
     })
 }
 
@@ -370,7 +373,8 @@ fn check_unused(
                 && !is_missing_value(cell)
                 && *states_meaning != Some(false)
             {
-                let is_unit = cell != "US" && stated_unit(cell).and_then(Unit::time).is_some();
+                let is_unit =
+                    cell != "US" && stated_unit(cell).and_then(DeclaredUnit::time).is_some();
                 *states_meaning = Some(is_unit || way_of(cell).is_some_and(|other| other != way));
             }
         }

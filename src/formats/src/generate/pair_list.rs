@@ -3,21 +3,23 @@
 use std::f64::consts::FRAC_1_SQRT_2;
 
 use super::list_columns::{ListColumns, read_header};
-use super::pairs::{ListedPath, Pairs};
-use crate::csv::cell;
-use crate::csv::declarations::{ValueDeclarations, ValueFormat};
+use super::pair_matrix::{ListedPath, Pairs};
+use crate::csv::delay_cell;
 use crate::csv::normalize::names_column;
+use crate::csv::value_declarations::{ValueDeclarations, ValueFormat};
 use crate::error::SheetErrorExt;
 use crate::format_types::{FormatReader, NamedFormat};
-use crate::import::{ImportScope, NonDelayImpairments};
-use crate::{Grid, Kind, Place, Problem, ReadError, ReadOptions, json, json_detection, notes};
+use crate::imported_network::{ImportScope, NonDelayImpairments};
+use crate::{
+    Grid, Kind, Place, Problem, ReadError, ReadOptions, interpretation_notes, json, json_detection,
+};
+use longhaul_core::percentiles::median_ns;
 use longhaul_core::sheet::{
     ColumnMeaning, HeaderRow, NodeNameIndex, NumberFormatDetector, Row, Sheet, SheetErrorKind,
     is_missing_value, is_number, stated_unit, text_decoding,
 };
-use longhaul_core::statistics::median_ns;
 use longhaul_core::topology::NodeIndex;
-use longhaul_core::units::{Delay, DelayUnit, Rtt, Span, Unit, UnknownUnit};
+use longhaul_core::units::{DeclaredUnit, Delay, DelayUnit, Rtt, Span, UnknownUnit};
 
 pub(crate) const PAIRS: NamedFormat = NamedFormat {
     name: "pairs",
@@ -170,19 +172,19 @@ fn read_rows(
     let mut metadata = meaning.metadata;
     let comments = &mut metadata.comments;
     if list.self_pairs > 0 {
-        let pairs = notes::counted(list.self_pairs, "pair");
+        let pairs = interpretation_notes::counted(list.self_pairs, "pair");
         comments.push(format!("dropped: {pairs} from a node to itself"));
     }
     if list.gaps > 0 {
-        let lines = notes::counted(list.gaps, "line");
+        let lines = interpretation_notes::counted(list.gaps, "line");
         comments.push(format!("dropped: {lines} without a number"));
     }
     if edges.sampled > 0 {
-        let paths = notes::counted(edges.sampled, "path");
+        let paths = interpretation_notes::counted(edges.sampled, "path");
         comments.push(format!("used the median for {paths} with several samples"));
     }
     let names = list.roster.into_names();
-    let filled = notes::filled_paths(&names, &edges.filled);
+    let filled = interpretation_notes::filled_paths(&names, &edges.filled);
     let has_times = header.and_then(HeaderRow::from_row).is_some_and(|columns| {
         columns
             .find(ColumnMeaning::Time)
@@ -313,7 +315,7 @@ impl ListReader<'_> {
 
     /// Parses the cell at `index` into nanoseconds.
     fn read_cell(&self, row: &Row, index: usize, scale: ValueFormat) -> Result<u64, ReadError> {
-        cell::read(row.get(index), self.numbers, scale.kind, scale.unit)
+        delay_cell::read(row.get(index), self.numbers, scale.kind, scale.unit)
             .map_err(|problem| self.sheet.field_error(row.line, index, problem))
     }
 
@@ -338,8 +340,11 @@ impl ListReader<'_> {
         else {
             return Ok(self.scale.unit);
         };
-        let text = cell::excerpt(row.get(index));
-        let problem = match (stated_unit(&text).and_then(Unit::time), self.header_unit) {
+        let text = delay_cell::excerpt(row.get(index));
+        let problem = match (
+            stated_unit(&text).and_then(DeclaredUnit::time),
+            self.header_unit,
+        ) {
             (Some(unit), Some((first, line))) if unit != first => {
                 Problem::UnitsDiffer { text, first, line }
             }

@@ -3,7 +3,7 @@
 
 use super::GenerateError;
 use crate::error::SheetErrorExt;
-use crate::{Problem, ReadError, RegionTable, notes};
+use crate::{Problem, ReadError, RegionTable, interpretation_notes};
 use longhaul_core::sheet::{ColumnMeaning, HeaderRow, NodeNameIndex, Row, Sheet};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::Delay;
@@ -97,7 +97,7 @@ impl<'a> Spread<'a> {
             nodes,
             within,
         };
-        let note = notes::other_columns(&sheet, header.as_ref(), &[name, region]);
+        let note = interpretation_notes::other_columns(&sheet, header.as_ref(), &[name, region]);
         Ok((spread, note))
     }
 

@@ -3,11 +3,11 @@
 use std::borrow::Cow;
 use std::collections::{BTreeSet, HashMap};
 
-use crate::csv::cell::excerpt;
-use crate::grid::Quantity;
-use crate::notes::first_few;
+use crate::csv::delay_cell::excerpt;
+use crate::interpretation_notes::first_few;
+use crate::path_value_table::Quantity;
 use longhaul_core::sheet::{ColumnHeader, ColumnMeaning, NumberFormatDetector};
-use longhaul_core::units::{Rate, Unit};
+use longhaul_core::units::{DeclaredUnit, Rate};
 
 /// Units of Shadow that longhaul's own files do not have, in bits per second.
 const SHADOW_UNITS: [(&str, u64); 5] = [
@@ -38,7 +38,7 @@ enum BandwidthKey {
 #[derive(Debug, Default)]
 pub(crate) struct BandwidthParser {
     /// The role and unit of each key. Cached because large files repeat a few keys.
-    keys: HashMap<String, Option<(BandwidthKey, Option<Unit>)>>,
+    keys: HashMap<String, Option<(BandwidthKey, Option<DeclaredUnit>)>>,
     unread: BTreeSet<String>,
 }
 
@@ -106,11 +106,11 @@ pub(super) fn is_bandwidth(key: &str) -> bool {
     classify(key).is_some()
 }
 
-fn classify(key: &str) -> Option<(BandwidthKey, Option<Unit>)> {
+fn classify(key: &str) -> Option<(BandwidthKey, Option<DeclaredUnit>)> {
     let column = ColumnHeader::from_header(key, 0);
     let lower = key.to_lowercase().replace("bandwidth", " bandwidth ");
     let mut role = BandwidthKey::Unknown;
-    let mut is_rate = matches!(column.unit, Some(Unit::Rate(_)));
+    let mut is_rate = matches!(column.unit, Some(DeclaredUnit::Rate(_)));
     let mut has_other_words = false;
     for word in lower.split(|c: char| !c.is_alphanumeric()) {
         match word {
@@ -118,7 +118,10 @@ fn classify(key: &str) -> Option<(BandwidthKey, Option<Unit>)> {
             "down" | "downlink" | "download" | "downstream" => role = BandwidthKey::Down,
             "bandwidth" | "bw" | "capacity" => is_rate = true,
             "" | "host" | "rate" | "speed" => {}
-            _ => has_other_words |= !matches!(Unit::from_name(word), Some(Unit::Rate(_))),
+            _ => {
+                has_other_words |=
+                    !matches!(DeclaredUnit::from_name(word), Some(DeclaredUnit::Rate(_)))
+            }
         }
     }
     if role != BandwidthKey::Unknown && !has_other_words {
@@ -131,10 +134,12 @@ fn classify(key: &str) -> Option<(BandwidthKey, Option<Unit>)> {
 }
 
 /// Parses a rate of at least one byte per second. `unit` applies to a bare number.
-fn parse(text: &str, unit: Option<Unit>) -> Option<Rate> {
+fn parse(text: &str, unit: Option<DeclaredUnit>) -> Option<Rate> {
     let (text, unit) = SHADOW_UNITS
         .iter()
-        .find_map(|(name, scale)| Some((text.strip_suffix(name)?, Some(Unit::Rate(*scale)))))
+        .find_map(|(name, scale)| {
+            Some((text.strip_suffix(name)?, Some(DeclaredUnit::Rate(*scale))))
+        })
         .unwrap_or((text, unit));
     let text = NumberFormatDetector::default().plain(text).ok()??;
     let rate = Rate::plain(&text, unit).or_else(|| text.parse().ok())?;

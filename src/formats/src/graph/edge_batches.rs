@@ -166,9 +166,14 @@ mod tests {
         let mut latencies = LatencyParser::new(ReadOptions::default());
         let graph = graphml::read(batches, &mut latencies)
             .map_err(|(line, problem)| format!("{line}: {problem}"))?;
-        collapse("g", graph, &latencies, crate::import::ImportScope::Delays)
-            .map(|import| import.matrix)
-            .map_err(|error| error.to_string())
+        collapse(
+            "g",
+            graph,
+            &latencies,
+            crate::imported_network::ImportScope::Delays,
+        )
+        .map(|import| import.matrix)
+        .map_err(|error| error.to_string())
     }
 
     fn assert_same_as_whole(text: &str) {

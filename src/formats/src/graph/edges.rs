@@ -4,11 +4,11 @@ use std::borrow::Cow;
 use std::collections::HashMap;
 use std::num::NonZeroU64;
 
-use super::{ErrorAtLine, Graph, GraphProblem, LatencyKey, LatencyParser, NodeIds};
-use crate::csv::cell;
+use super::{ErrorAtLine, Graph, GraphProblem, LatencyKey, LatencyParser, VertexIds};
+use crate::csv::delay_cell;
 use crate::generate::shortest_delays;
-use crate::import::NonDelayImpairments;
-use crate::notes::counted;
+use crate::imported_network::NonDelayImpairments;
+use crate::interpretation_notes::counted;
 use crate::routes::{self, DirectedLink, LinkEffects, LinkGraph, MAX_DIRECTED_LINKS, Routing};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::{Delay, Rate};
@@ -94,7 +94,7 @@ impl RawEdgeList {
     }
 
     /// Maps each interned id to its node. Fails on the first edge with an unknown id.
-    fn nodes(&self, indices: &NodeIds<'_>) -> Result<Vec<NodeIndex>, ErrorAtLine> {
+    fn nodes(&self, indices: &VertexIds<'_>) -> Result<Vec<NodeIndex>, ErrorAtLine> {
         let mut ids = vec![""; self.numbers.len()];
         for (id, number) in &self.numbers {
             ids[*number as usize] = id;
@@ -105,7 +105,7 @@ impl RawEdgeList {
             .map(|(number, id)| {
                 indices.get(id).copied().ok_or_else(|| {
                     let first = self.links.iter().find(|link| link.ends.contains(&number));
-                    let problem = GraphProblem::UnknownId(cell::excerpt(id));
+                    let problem = GraphProblem::UnknownId(delay_cell::excerpt(id));
                     (first.map_or(0, |link| link.line), problem.into())
                 })
             })
@@ -115,8 +115,8 @@ impl RawEdgeList {
 
 fn latency(edge: &RawEdge<'_>, latencies: &mut LatencyParser) -> Result<Delay, ErrorAtLine> {
     let Some((text, meaning, line)) = &edge.latency else {
-        let from = cell::excerpt(&edge.source);
-        let to = cell::excerpt(&edge.target);
+        let from = delay_cell::excerpt(&edge.source);
+        let to = delay_cell::excerpt(&edge.target);
         return Err((edge.line, GraphProblem::NoLatency { from, to }.into()));
     };
     latencies
@@ -138,7 +138,7 @@ impl ResolvedEdges {
     pub(super) fn read(
         list: RawEdgeList,
         graph: &Graph<'_>,
-        indices: &NodeIds<'_>,
+        indices: &VertexIds<'_>,
     ) -> Result<Self, ErrorAtLine> {
         let nodes = list.nodes(indices)?;
         if let Some(failure) = list.failure {
@@ -263,8 +263,8 @@ impl ResolvedEdges {
             "{} paths use a route that is shorter than their direct edge, such as {} → {} ({} \
              instead of {edge}); to use only direct edges, give every pair of nodes an edge",
             longer.len(),
-            cell::excerpt(matrix.names()[from].as_str()),
-            cell::excerpt(matrix.names()[to].as_str()),
+            delay_cell::excerpt(matrix.names()[from].as_str()),
+            delay_cell::excerpt(matrix.names()[to].as_str()),
             matrix.delay(from, to)
         ))
     }
@@ -331,8 +331,8 @@ fn check_repeated(
         }
         if first.delay != second.delay && first.ends != second.ends && !graph.parallel {
             let problem = GraphProblem::BothWays {
-                from: cell::excerpt(graph.vertices[from].name()),
-                to: cell::excerpt(graph.vertices[to].name()),
+                from: delay_cell::excerpt(graph.vertices[from].name()),
+                to: delay_cell::excerpt(graph.vertices[to].name()),
                 first: first.delay,
                 second: second.delay,
             };

@@ -7,7 +7,7 @@ use super::{
     DIRECT, EdgeAttributeKind, ErrorAtLine, Graph, GraphProblem, IgnoredItemKind, LatencyParser,
     RawEdge, Vertex, flag, label,
 };
-use crate::csv::cell::excerpt;
+use crate::csv::delay_cell::excerpt;
 
 /// Maximum nesting of lists; graphs with drawing attributes need four.
 const MAX_DEPTH: usize = 16;

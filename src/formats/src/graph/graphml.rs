@@ -11,7 +11,7 @@ use super::{
     DIRECT, EdgeAttributeKind, ErrorAtLine, Graph, GraphProblem, IgnoredItemKind, IgnoredItems,
     LatencyParser, RawEdge, Vertex, flag, label,
 };
-use crate::csv::cell::excerpt;
+use crate::csv::delay_cell::excerpt;
 use crate::error::Problem;
 use crate::format_hints;
 

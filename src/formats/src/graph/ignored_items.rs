@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::EdgeAttributeKind;
 use super::bandwidth::is_bandwidth;
-use crate::csv::cell::excerpt;
+use crate::csv::delay_cell::excerpt;
 use longhaul_core::sheet::{ColumnHeader, ColumnMeaning};
 
 /// Edge attribute names, in lowercase, that are never reported as ignored because they are either

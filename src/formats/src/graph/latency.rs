@@ -5,12 +5,12 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{GraphProblem, is_zero, short_unit};
-use crate::csv::cell;
+use crate::csv::delay_cell;
 use crate::error::{Kind, Problem};
-use crate::notes::counted;
-use crate::options::ReadOptions;
+use crate::interpretation_notes::counted;
+use crate::read_options::ReadOptions;
 use longhaul_core::sheet::{ColumnHeader, ColumnMeaning, NumberFormatDetector};
-use longhaul_core::units::{Delay, DelayUnit, Unit};
+use longhaul_core::units::{DeclaredUnit, Delay, DelayUnit};
 use longhaul_matrix::Metadata;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -60,7 +60,7 @@ impl EdgeAttributeKind {
                 // edge keys.
                 let rank = STEMS.iter().position(|stem| lower.contains(stem))?;
                 let exact = usize::from(!lower.starts_with(STEMS[rank]));
-                let unit = column.unit.and_then(Unit::time);
+                let unit = column.unit.and_then(DeclaredUnit::time);
                 let rank = u8::try_from(2 * rank + exact).unwrap_or(u8::MAX);
                 Some(Self::Latency(LatencyKey {
                     rank,
@@ -144,7 +144,7 @@ impl LatencyParser {
                         && known.rank.max(meaning.rank) < PLAIN_RANK_LIMIT
                         && text(first) != text(&value)
                     {
-                        return Err(GraphProblem::Twice(cell::excerpt(key)).into());
+                        return Err(GraphProblem::Twice(delay_cell::excerpt(key)).into());
                     }
                     if self.priority(meaning) < self.priority(*known) {
                         best = Some((meaning, value));
@@ -156,7 +156,9 @@ impl LatencyParser {
             }
         }
         match odd {
-            Some(key) if best.is_none() => Err(GraphProblem::OddUnit(cell::excerpt(key)).into()),
+            Some(key) if best.is_none() => {
+                Err(GraphProblem::OddUnit(delay_cell::excerpt(key)).into())
+            }
             _ => Ok(best),
         }
     }
@@ -180,9 +182,9 @@ impl LatencyParser {
         if is_zero(value) {
             return Ok(());
         }
-        let key = cell::excerpt(key);
+        let key = delay_cell::excerpt(key);
         if !self.options.ignore_unsupported {
-            let value = cell::excerpt(value);
+            let value = delay_cell::excerpt(value);
             return Err(GraphProblem::Unsupported { key, value }.into());
         }
         *self.dropped.entry(key).or_default() += 1;
@@ -204,14 +206,14 @@ impl LatencyParser {
             }
             (None, None) => self
                 .default
-                .ok_or_else(|| GraphProblem::NoUnit(cell::excerpt(&plain)))?,
+                .ok_or_else(|| GraphProblem::NoUnit(delay_cell::excerpt(&plain)))?,
         };
         if meaning.round_trip && !self.splits() {
             return Err(Problem::SplitNeeded);
         }
         // On failure, parse the original text so that the error quotes the file.
-        let ns = cell::parse(&plain, Kind::OneWay, unit)
-            .or_else(|_| cell::parse(text, Kind::OneWay, unit))?;
+        let ns = delay_cell::parse(&plain, Kind::OneWay, unit)
+            .or_else(|_| delay_cell::parse(text, Kind::OneWay, unit))?;
         Ok(Delay::from_nanos(ns))
     }
 

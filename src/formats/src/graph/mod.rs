@@ -20,12 +20,12 @@ pub use write::{to_gml, to_graphml};
 use std::borrow::Cow;
 use std::collections::HashMap;
 
-use super::csv::cell;
+use super::csv::delay_cell;
 use super::error::{Place, Problem, ReadError};
 use super::format_types::DetectedFormat;
-use super::import::{ImportScope, ImportedNetwork, NonDelayImpairments};
-use super::notes::drop_rates;
-use super::options::ReadOptions;
+use super::imported_network::{ImportScope, ImportedNetwork, NonDelayImpairments};
+use super::interpretation_notes::drop_rates;
+use super::read_options::ReadOptions;
 use bandwidth::{AccessRates, BandwidthParser};
 use edges::{RawEdgeList, ResolvedEdges};
 use ignored_items::IgnoredItems;
@@ -182,12 +182,12 @@ fn build(
     Ok(ImportedNetwork { matrix, quantities })
 }
 
-type NodeIds<'a> = HashMap<&'a str, NodeIndex>;
+type VertexIds<'a> = HashMap<&'a str, NodeIndex>;
 
 /// Returns the name of each vertex (its label, or else its id), and a map from ids to indices.
-fn names<'a>(vertices: &'a [Vertex<'a>]) -> Result<(Vec<NodeName>, NodeIds<'a>), ErrorAtLine> {
+fn names<'a>(vertices: &'a [Vertex<'a>]) -> Result<(Vec<NodeName>, VertexIds<'a>), ErrorAtLine> {
     let mut names = Vec::with_capacity(vertices.len());
-    let mut indices = NodeIds::new();
+    let mut indices = VertexIds::new();
     let mut lines: HashMap<NodeName, u64> = HashMap::new();
     for (index, vertex) in vertices.iter().enumerate() {
         let name = vertex
@@ -195,7 +195,7 @@ fn names<'a>(vertices: &'a [Vertex<'a>]) -> Result<(Vec<NodeName>, NodeIds<'a>),
             .parse::<NodeName>()
             .map_err(|error| (vertex.line, Problem::Name(error)))?;
         if let Some(first) = indices.insert(&vertex.id, index) {
-            let id = cell::excerpt(&vertex.id);
+            let id = delay_cell::excerpt(&vertex.id);
             let first = vertices[first].line;
             return Err((vertex.line, GraphProblem::IdTwice { id, first }.into()));
         }
@@ -230,7 +230,7 @@ fn flag(key: &'static str, value: &str, line: u64) -> Result<bool, ErrorAtLine> 
         "1" | "true" => Ok(true),
         "0" | "false" => Ok(false),
         _ => {
-            let value = cell::excerpt(value);
+            let value = delay_cell::excerpt(value);
             Err((line, GraphProblem::Truth { key, value }.into()))
         }
     }

@@ -2,22 +2,22 @@
 
 use std::borrow::Cow;
 
-use super::annotations::latency;
-use super::ordered_value::Json;
+use super::ordered_value::OrderedJson;
+use super::unit_annotations::latency;
 use crate::error::Problem;
 use crate::graph::{Graph, GraphProblem, IgnoredItemKind, LatencyParser, RawEdge, Vertex, label};
 
 /// Reads the output of `NetworkX`'s `node_link_data`, whose edges are under `links` before version
 /// 3.4 and under `edges` since.
 pub(super) fn read<'a>(
-    json: &'a Json,
-    nodes: &'a Json,
-    links: &'a Json,
+    json: &'a OrderedJson,
+    nodes: &'a OrderedJson,
+    links: &'a OrderedJson,
     latencies: &mut LatencyParser,
 ) -> Result<Graph<'a>, Problem> {
     let mut graph = Graph {
-        directed: json.get("directed") == Some(&Json::Bool(true)),
-        parallel: json.get("multigraph") == Some(&Json::Bool(true)),
+        directed: json.get("directed") == Some(&OrderedJson::Bool(true)),
+        parallel: json.get("multigraph") == Some(&OrderedJson::Bool(true)),
         ..Graph::default()
     };
     if let Some(attributes) = json.get("graph") {
@@ -56,30 +56,30 @@ pub(super) fn read<'a>(
     Ok(graph)
 }
 
-fn non_empty_text(object: &Json, key: &str) -> Option<Cow<'static, str>> {
+fn non_empty_text(object: &OrderedJson, key: &str) -> Option<Cow<'static, str>> {
     object
         .get(key)
-        .and_then(Json::scalar)
+        .and_then(OrderedJson::scalar)
         .filter(|text| !text.is_empty())
         .map(Cow::Owned)
 }
 
-fn endpoint(link: &Json, key: &'static str) -> Result<Cow<'static, str>, GraphProblem> {
+fn endpoint(link: &OrderedJson, key: &'static str) -> Result<Cow<'static, str>, GraphProblem> {
     let element = "an edge";
     link.get(key)
-        .and_then(Json::scalar)
+        .and_then(OrderedJson::scalar)
         .map(Cow::Owned)
         .ok_or(GraphProblem::Missing { element, key })
 }
 
-fn attributes(object: &Json) -> impl Iterator<Item = (&str, Cow<'_, str>)> {
+fn attributes(object: &OrderedJson) -> impl Iterator<Item = (&str, Cow<'_, str>)> {
     let entries = object.entries().iter();
     entries.filter_map(|(key, value)| Some((key.as_str(), value.scalar()?.into())))
 }
 
 /// Records the numbers of `object` that are not read. Its strings may be annotations such as a
 /// unit.
-fn check_numbers(object: &Json, part: IgnoredItemKind, graph: &mut Graph<'_>) {
+fn check_numbers(object: &OrderedJson, part: IgnoredItemKind, graph: &mut Graph<'_>) {
     for (key, _) in object
         .entries()
         .iter()

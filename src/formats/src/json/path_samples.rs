@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use super::annotations::latency;
 use super::error::JsonProblem;
-use super::ordered_value::Json;
-use crate::csv::cell::excerpt;
+use super::ordered_value::OrderedJson;
+use super::unit_annotations::latency;
+use crate::csv::delay_cell::excerpt;
 use crate::error::Problem;
 use crate::graph::{EdgeAttributeKind, LatencyKey, LatencyParser};
-use crate::notes;
+use crate::interpretation_notes;
+use longhaul_core::percentiles::median_ns;
 use longhaul_core::sheet::is_missing_value;
-use longhaul_core::statistics::median_ns;
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::Delay;
 use longhaul_matrix::{DelayMatrix, MAX_NODES, MatrixError};
@@ -70,11 +70,11 @@ impl PathSamples {
     pub(super) fn add(
         &mut self,
         ends: (NodeIndex, NodeIndex),
-        value: &Json,
+        value: &OrderedJson,
         meaning: LatencyKey,
         latencies: &mut LatencyParser,
     ) -> Result<(), Problem> {
-        let (meaning, value) = if let Json::Object(entries) = value {
+        let (meaning, value) = if let OrderedJson::Object(entries) = value {
             for (key, value) in entries {
                 if !self.unused.contains(key)
                     && EdgeAttributeKind::from_key(key).is_none()
@@ -88,8 +88,8 @@ impl PathSamples {
             (meaning, value)
         };
         let text = match value {
-            Json::Null => return Ok(()),
-            Json::Text(text) if is_missing_value(text) => return Ok(()),
+            OrderedJson::Null => return Ok(()),
+            OrderedJson::Text(text) if is_missing_value(text) => return Ok(()),
             value => value.scalar().ok_or(JsonProblem::Shape)?,
         };
         if ends.0 == ends.1 {
@@ -128,22 +128,22 @@ impl PathSamples {
             })?);
         }
         let mut matrix = DelayMatrix::new(self.names, delays)?;
-        if let Some(note) = notes::filled_paths(matrix.names(), &filled) {
+        if let Some(note) = interpretation_notes::filled_paths(matrix.names(), &filled) {
             matrix.remark(note);
         }
         let comments = &mut matrix.metadata.comments;
         if several > 0 {
-            let paths = notes::counted(several, "path");
+            let paths = interpretation_notes::counted(several, "path");
             comments.push(format!("used the median for {paths} with several values"));
         }
         if !filled.is_empty() {
-            let paths = notes::counted(filled.len(), "path");
+            let paths = interpretation_notes::counted(filled.len(), "path");
             comments.push(format!(
                 "filled: {paths} without a value, copied from the reverse path"
             ));
         }
         if self.self_values > 0 {
-            let values = notes::counted(self.self_values, "value");
+            let values = interpretation_notes::counted(self.self_values, "value");
             comments.push(format!("dropped: {values} from a node to itself"));
         }
         Ok(matrix)

@@ -3,24 +3,24 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use super::annotations::ValueAnnotations;
 use super::error::JsonProblem;
 use super::node_link;
-use super::ordered_value::Json;
+use super::ordered_value::OrderedJson;
 use super::path_samples::PathSamples;
-use super::records;
-use crate::csv::cell::{excerpt, looks_like_number};
+use super::records_to_rows;
+use super::unit_annotations::ValueAnnotations;
+use crate::csv::delay_cell::{excerpt, looks_like_number};
 use crate::error::{FormatProblem, Place, Problem, ReadError};
 use crate::generate::{Pairs, read_records};
 use crate::graph::{self, LatencyKey, LatencyParser};
-use crate::import::{ImportScope, ImportedNetwork};
-use crate::notes;
-use crate::options::{ReadOptions, RowEnds};
+use crate::imported_network::{ImportScope, ImportedNetwork};
+use crate::interpretation_notes;
+use crate::read_options::{ReadOptions, RowEnds};
 use longhaul_core::sheet::{ColumnHeader, ColumnMeaning, SheetNote, is_missing_value};
 use longhaul_matrix::DelayMatrix;
 use longhaul_matrix::statistics::asymmetry;
 
-fn nodes_and_links(json: &Json) -> Option<(&Json, &Json)> {
+fn nodes_and_links(json: &OrderedJson) -> Option<(&OrderedJson, &OrderedJson)> {
     let links = json.get("links").or_else(|| json.get("edges"));
     json.get("nodes").zip(links)
 }
@@ -28,7 +28,7 @@ fn nodes_and_links(json: &Json) -> Option<(&Json, &Json)> {
 /// Reads a document with a record for each path as a list of pairs; `None` for other documents.
 pub(super) fn pairs(
     file: &str,
-    json: &Json,
+    json: &OrderedJson,
     options: ReadOptions,
     scope: ImportScope,
 ) -> Result<Option<Pairs>, ReadError> {
@@ -36,12 +36,13 @@ pub(super) fn pairs(
         return Ok(None);
     }
     let payload = if is_path(json) {
-        DelayData::plain(json)
+        JsonDelayMatrix::plain(json)
     } else {
-        DelayData::extract(json).map_err(|problem| ReadError::new(file, Place::File, problem))?
+        JsonDelayMatrix::extract(json)
+            .map_err(|problem| ReadError::new(file, Place::File, problem))?
     };
     let rows = match payload.content {
-        Json::List(rows) if are_records(rows) && !are_matrix_rows(rows) => rows,
+        OrderedJson::List(rows) if are_records(rows) && !are_matrix_rows(rows) => rows,
         // A JSON Lines file may consist of a single record.
         record if is_path(record) => std::slice::from_ref(record),
         _ => return Ok(None),
@@ -56,23 +57,28 @@ pub(super) fn pairs(
         .map(|text| SheetNote::comment(0, &text))
         .collect();
     let unit = unit.or(options.latency_unit).unwrap_or_default();
-    let sheet = records::to_sheet(file, rows, notes, unit)?;
-    let mut pairs =
-        read_records(&sheet, options, scope).map_err(|error| records::locate(error, &sheet))?;
+    let sheet = records_to_rows::to_sheet(file, rows, notes, unit)?;
+    let mut pairs = read_records(&sheet, options, scope)
+        .map_err(|error| records_to_rows::locate(error, &sheet))?;
     pairs.notes.extend(unused_keys(&payload.unused));
     Ok(Some(pairs))
 }
 
 fn unused_keys(keys: &BTreeSet<String>) -> Option<String> {
     let names = keys.iter().map(|key| format!("`{}`", excerpt(key)));
-    (!keys.is_empty()).then(|| format!("ignored keys: {}", notes::first_few(names, keys.len())))
+    (!keys.is_empty()).then(|| {
+        format!(
+            "ignored keys: {}",
+            interpretation_notes::first_few(names, keys.len())
+        )
+    })
 }
 
-fn are_records(rows: &[Json]) -> bool {
-    !rows.is_empty() && rows.iter().all(|row| matches!(row, Json::Object(_)))
+fn are_records(rows: &[OrderedJson]) -> bool {
+    !rows.is_empty() && rows.iter().all(|row| matches!(row, OrderedJson::Object(_)))
 }
 
-fn has_end(record: &Json, end: ColumnMeaning) -> bool {
+fn has_end(record: &OrderedJson, end: ColumnMeaning) -> bool {
     record.entries().iter().any(|(key, value)| {
         value.scalar().is_some() && ColumnHeader::from_header(key, 0).field == Some(end)
     })
@@ -80,19 +86,19 @@ fn has_end(record: &Json, end: ColumnMeaning) -> bool {
 
 /// Returns `true` if an object is the record of one path, rather than a document that contains
 /// records.
-fn is_path(json: &Json) -> bool {
+fn is_path(json: &OrderedJson) -> bool {
     json.entries()
         .iter()
-        .all(|(_, value)| !matches!(value, Json::List(_) | Json::Object(_)))
+        .all(|(_, value)| !matches!(value, OrderedJson::List(_) | OrderedJson::Object(_)))
         && has_end(json, ColumnMeaning::From)
         && has_end(json, ColumnMeaning::To)
 }
 
 /// Returns `true` if the records are matrix rows as pandas writes them: keyed by node name,
 /// optionally after a row name.
-fn are_matrix_rows(records: &[Json]) -> bool {
+fn are_matrix_rows(records: &[OrderedJson]) -> bool {
     let first = records[0].entries();
-    let is_named = matches!(first.first(), Some((_, Json::Text(_))));
+    let is_named = matches!(first.first(), Some((_, OrderedJson::Text(_))));
     first.len() == records.len() + usize::from(is_named)
         && !has_end(&records[0], ColumnMeaning::From)
         && !first.iter().skip(1).any(|(_, value)| is_name(value))
@@ -101,7 +107,7 @@ fn are_matrix_rows(records: &[Json]) -> bool {
 /// Reads a matrix. `file` is the name used in errors.
 pub(super) fn parse(
     file: &str,
-    json: &Json,
+    json: &OrderedJson,
     options: ReadOptions,
     scope: ImportScope,
 ) -> Result<ImportedNetwork, ReadError> {
@@ -116,8 +122,8 @@ pub(super) fn parse(
         .map_err(|problem| ReadError::new(file, Place::File, problem))
 }
 
-fn parse_table(json: &Json, options: ReadOptions) -> Result<DelayMatrix, Problem> {
-    let payload = DelayData::extract(json)?;
+fn parse_table(json: &OrderedJson, options: ReadOptions) -> Result<DelayMatrix, Problem> {
+    let payload = JsonDelayMatrix::extract(json)?;
     let mut latencies = LatencyParser::for_table(options);
     let mut paths = PathSamples::default();
     read(&payload, &mut paths, &mut latencies)?;
@@ -131,7 +137,8 @@ fn parse_table(json: &Json, options: ReadOptions) -> Result<DelayMatrix, Problem
     if options.rows == Some(RowEnds::Receivers) {
         matrix = matrix.transposed();
     }
-    if payload.content.get("columns").is_none() && matches!(payload.content, Json::Object(_)) {
+    if payload.content.get("columns").is_none() && matches!(payload.content, OrderedJson::Object(_))
+    {
         let outer = match options.rows {
             Some(RowEnds::Receivers) => "receivers",
             _ => "senders",
@@ -170,17 +177,17 @@ const NAMES: [&str; 5] = ["names", "nodes", "labels", "regions", "hosts"];
 
 /// The part of a JSON document that holds the delays, with their node names, unit and kind (one-way
 /// or round-trip).
-struct DelayData<'a> {
-    content: &'a Json,
+struct JsonDelayMatrix<'a> {
+    content: &'a OrderedJson,
     /// The nodes in the order of rows and columns.
-    names: Option<&'a [Json]>,
+    names: Option<&'a [OrderedJson]>,
     meaning: LatencyKey,
     /// The keys beside `content` that hold other quantities.
     unused: BTreeSet<String>,
 }
 
-impl<'a> DelayData<'a> {
-    fn plain(content: &'a Json) -> Self {
+impl<'a> JsonDelayMatrix<'a> {
+    fn plain(content: &'a OrderedJson) -> Self {
         Self {
             content,
             names: None,
@@ -189,7 +196,7 @@ impl<'a> DelayData<'a> {
         }
     }
 
-    fn extract(json: &'a Json) -> Result<Self, Problem> {
+    fn extract(json: &'a OrderedJson) -> Result<Self, Problem> {
         let entries = json.entries();
         // A node may also be called `data`, in which case all values are objects. `columns` marks
         // pandas' split format.
@@ -197,7 +204,7 @@ impl<'a> DelayData<'a> {
             || json.get("metadata").is_some()
             || !entries
                 .iter()
-                .all(|(_, value)| matches!(value, Json::Object(_)));
+                .all(|(_, value)| matches!(value, OrderedJson::Object(_)));
         let content = CONTENT
             .iter()
             .filter_map(|key| json.entry(key))
@@ -217,12 +224,12 @@ impl<'a> DelayData<'a> {
         let names = NAMES.iter().find_map(|key| json.get(key));
         Ok(Self {
             content,
-            names: names.map(Json::elements),
+            names: names.map(OrderedJson::elements),
             unused: entries
                 .iter()
                 .filter(|(other, value)| {
                     other != key
-                        && notes::is_quantity(other)
+                        && interpretation_notes::is_quantity(other)
                         && !is_empty(value)
                         && (value.is_amount() || !is_name(value))
                 })
@@ -238,7 +245,7 @@ impl<'a> DelayData<'a> {
 }
 
 fn read(
-    payload: &DelayData<'_>,
+    payload: &JsonDelayMatrix<'_>,
     paths: &mut PathSamples,
     latencies: &mut LatencyParser,
 ) -> Result<(), Problem> {
@@ -248,13 +255,13 @@ fn read(
         // This is the layout that pandas writes with `to_json(orient="split")`.
         let index = json
             .get("index")
-            .map(Json::elements)
+            .map(OrderedJson::elements)
             .filter(|index| index.iter().all(is_name));
         let names = (Some(columns.elements()), index);
         return square(names, rows.elements(), meaning, paths, latencies);
     }
     match json {
-        Json::List(rows) if rows.iter().all(|row| matches!(row, Json::List(_))) => {
+        OrderedJson::List(rows) if rows.iter().all(|row| matches!(row, OrderedJson::List(_))) => {
             let (header, rows) = match rows.split_first() {
                 Some((first, others)) if is_header(first, others) => {
                     (Some(first.elements()), others)
@@ -264,9 +271,14 @@ fn read(
             let names = (payload.names.or(header), None);
             square(names, rows, meaning, paths, latencies)
         }
-        Json::List(rows) if are_records(rows) => matrix_rows(rows, meaning, paths, latencies),
-        Json::Object(rows)
-            if !rows.is_empty() && rows.iter().all(|(_, row)| matches!(row, Json::Object(_))) =>
+        OrderedJson::List(rows) if are_records(rows) => {
+            matrix_rows(rows, meaning, paths, latencies)
+        }
+        OrderedJson::Object(rows)
+            if !rows.is_empty()
+                && rows
+                    .iter()
+                    .all(|(_, row)| matches!(row, OrderedJson::Object(_))) =>
         {
             for (from, _) in rows {
                 paths.place(from)?;
@@ -284,7 +296,7 @@ fn read(
 }
 
 /// Returns `true` if an entry holds a table under a key such as `latency_us` or `ping_latency`.
-pub(super) fn is_table((key, value): &(String, Json)) -> bool {
+pub(super) fn is_table((key, value): &(String, OrderedJson)) -> bool {
     let column = ColumnHeader::from_header(key, 0);
     let is_stated = column.unit.is_some() || column.odd_unit.is_some() || column.way.is_some();
     is_stated
@@ -295,40 +307,40 @@ pub(super) fn is_table((key, value): &(String, Json)) -> bool {
         && (!value.entries().is_empty() || !value.elements().is_empty())
 }
 
-fn is_empty(value: &Json) -> bool {
-    matches!(value, Json::List(elements) if elements.is_empty())
+fn is_empty(value: &OrderedJson) -> bool {
+    matches!(value, OrderedJson::List(elements) if elements.is_empty())
 }
 
 /// Returns `true` if an element is a name rather than a value.
-fn is_name(element: &Json) -> bool {
-    matches!(element, Json::Text(text) if !looks_like_number(text) && !is_missing_value(text))
+fn is_name(element: &OrderedJson) -> bool {
+    matches!(element, OrderedJson::Text(text) if !looks_like_number(text) && !is_missing_value(text))
 }
 
 /// Returns `true` if the first row is a header: strings above numbers, or non-numeric strings.
-fn is_header(first: &Json, others: &[Json]) -> bool {
+fn is_header(first: &OrderedJson, others: &[OrderedJson]) -> bool {
     let cells = first.elements();
     !has_number(first)
         && (cells.iter().any(is_name)
             || others.iter().any(has_number)
                 && cells
                     .iter()
-                    .any(|cell| matches!(cell, Json::Text(text) if !is_missing_value(text))))
+                    .any(|cell| matches!(cell, OrderedJson::Text(text) if !is_missing_value(text))))
 }
 
-fn has_number(row: &Json) -> bool {
+fn has_number(row: &OrderedJson) -> bool {
     row.elements()
         .iter()
-        .any(|element| matches!(element, Json::Number(_)))
+        .any(|element| matches!(element, OrderedJson::Number(_)))
 }
 
-fn first_cell(row: &Json) -> Option<String> {
-    row.elements().first().and_then(Json::scalar)
+fn first_cell(row: &OrderedJson) -> Option<String> {
+    row.elements().first().and_then(OrderedJson::scalar)
 }
 
 /// Reads a square table, with optional column `names` and row names in `index`.
 fn square(
-    (names, index): (Option<&[Json]>, Option<&[Json]>),
-    rows: &[Json],
+    (names, index): (Option<&[OrderedJson]>, Option<&[OrderedJson]>),
+    rows: &[OrderedJson],
     meaning: LatencyKey,
     paths: &mut PathSamples,
     latencies: &mut LatencyParser,
@@ -347,7 +359,10 @@ fn square(
         Some(names) => {
             // Skip the corner cell above the row names.
             let corner = names.len().saturating_sub(rows.len());
-            names[corner..].iter().filter_map(Json::scalar).collect()
+            names[corner..]
+                .iter()
+                .filter_map(OrderedJson::scalar)
+                .collect()
         }
         None if rows
             .iter()
@@ -365,7 +380,7 @@ fn square(
     let named_rows = rows.first().is_some_and(|row| row.elements().len() > nodes)
         && rows
             .iter()
-            .all(|row| matches!(row.elements().first(), Some(Json::Text(_))));
+            .all(|row| matches!(row.elements().first(), Some(OrderedJson::Text(_))));
     let columns = paths.columns(&names)?;
     for (row_index, row) in rows.iter().enumerate() {
         let elements = &row.elements()[usize::from(named_rows)..];
@@ -392,27 +407,31 @@ fn square(
 
 /// Reads a matrix from one JSON object per row, whose keys are node names.
 fn matrix_rows(
-    records: &[Json],
+    records: &[OrderedJson],
     meaning: LatencyKey,
     paths: &mut PathSamples,
     latencies: &mut LatencyParser,
 ) -> Result<(), Problem> {
     let keys = records[0].entries();
-    let names: Vec<Json> = keys
+    let names: Vec<OrderedJson> = keys
         .iter()
-        .map(|(name, _)| Json::Text(name.clone()))
+        .map(|(name, _)| OrderedJson::Text(name.clone()))
         .collect();
     let mut rows = Vec::new();
     for (record, row) in records.iter().zip(1..) {
         // Key order may differ between records, and an absent key is a missing value.
-        let mut values: HashMap<&str, &Json> = record
+        let mut values: HashMap<&str, &OrderedJson> = record
             .entries()
             .iter()
             .map(|(key, value)| (key.as_str(), value))
             .collect();
         let cells = keys
             .iter()
-            .map(|(key, _)| values.remove(key.as_str()).map_or(Json::Null, Clone::clone))
+            .map(|(key, _)| {
+                values
+                    .remove(key.as_str())
+                    .map_or(OrderedJson::Null, Clone::clone)
+            })
             .collect();
         if let Some(key) = values.keys().min() {
             return Err(UnknownKey {
@@ -421,7 +440,7 @@ fn matrix_rows(
             }
             .into());
         }
-        rows.push(Json::List(cells));
+        rows.push(OrderedJson::List(cells));
     }
     square((Some(&names), None), &rows, meaning, paths, latencies)
 }

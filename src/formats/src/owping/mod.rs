@@ -5,16 +5,16 @@ mod summary;
 
 use std::collections::{BTreeMap, HashMap};
 
-use super::addresses::AddressList;
-use super::csv::cell;
+use super::address_list::AddressList;
+use super::csv::delay_cell;
 use super::error::{Kind, Place, Problem, ReadError};
 use super::format_types::{FormatReader, NamedFormat, PlainFile};
 use super::graph::GraphProblem;
-use super::notes::drop_jitter;
-use super::options::ReadOptions;
+use super::interpretation_notes::drop_jitter;
 use super::ping::terminal_cleanup;
+use super::read_options::ReadOptions;
+use longhaul_core::percentiles::median_ns;
 use longhaul_core::sheet::text_decoding;
-use longhaul_core::statistics::median_ns;
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::{Delay, DelayUnit};
 use longhaul_matrix::{DelayMatrix, MAX_NODES};
@@ -108,8 +108,8 @@ impl SummaryCollector {
         self.medians.entry(path).or_default().extend(summary.median);
         let [from, to] = self.ends(path);
         if let Some((lost, sent)) = summary.counts.filter(|(lost, _)| *lost != "0") {
-            let lost = cell::excerpt(lost);
-            let sent = cell::excerpt(sent);
+            let lost = delay_cell::excerpt(lost);
+            let sent = delay_cell::excerpt(sent);
             self.comments.push(format!(
                 "packets lost from {from} to {to}: {lost} of {sent}"
             ));
@@ -117,7 +117,7 @@ impl SummaryCollector {
         let (Some(delay), Some(error)) = (summary.median, summary.error.clone()) else {
             return Ok(());
         };
-        let error_ns = cell::parse(&error, Kind::OneWay, DelayUnit::Ms).unwrap_or(u64::MAX);
+        let error_ns = delay_cell::parse(&error, Kind::OneWay, DelayUnit::Ms).unwrap_or(u64::MAX);
         if error_ns > delay.as_nanos() {
             return Err(OwpingProblem::Uncertain { error, delay }.into());
         }

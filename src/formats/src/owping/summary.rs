@@ -4,8 +4,8 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 
 use super::OwpingProblem;
-use crate::addresses::parse_address;
-use crate::csv::cell::{self, excerpt};
+use crate::address_list::parse_address;
+use crate::csv::delay_cell::{self, excerpt};
 use crate::error::{Kind, Problem};
 use longhaul_core::units::{Delay, DelayUnit};
 
@@ -114,7 +114,7 @@ impl Summary<'_> {
 }
 
 fn delay(number: &str, unit: DelayUnit) -> Result<Delay, Problem> {
-    cell::parse(number, Kind::OneWay, unit).map(Delay::from_nanos)
+    delay_cell::parse(number, Kind::OneWay, unit).map(Delay::from_nanos)
 }
 
 /// Parses the hosts in `--- owping statistics from [a]:8760 to [b]:8761 ---`.
@@ -232,7 +232,7 @@ impl<'a> MachineReadableSummary<'a> {
             return Ok(None);
         };
         let width = self.get("BUCKET_WIDTH").or(self.get("BUCKETWIDTH"))?;
-        let width = cell::parse(width, Kind::OneWay, DelayUnit::S)
+        let width = delay_cell::parse(width, Kind::OneWay, DelayUnit::S)
             .map_err(|_| OwpingProblem::Incomplete("valid BUCKET_WIDTH"))?;
         Ok(Some(format!(
             "{}ns",

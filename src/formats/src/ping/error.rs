@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use crate::csv::cell;
+use crate::csv::delay_cell;
 use crate::error::Problem;
 use longhaul_core::topology::NodeName;
 
@@ -144,5 +144,5 @@ pub(crate) enum PingProblem {
 
 /// Returns the error for a line that no parser recognizes.
 pub(super) fn unknown(line: &str) -> Problem {
-    PingProblem::Line(cell::excerpt(line)).into()
+    PingProblem::Line(delay_cell::excerpt(line)).into()
 }

@@ -4,10 +4,10 @@ use serde_json::Value;
 
 use super::PingProblem;
 use super::error::unknown;
+use super::host_results::PingedHost;
 use super::reply::{self, json_time, milliseconds};
-use super::target::PingedHost;
-use crate::addresses::parse_address;
-use crate::csv::cell;
+use crate::address_list::parse_address;
+use crate::csv::delay_cell;
 use crate::error::Problem;
 use longhaul_core::units::Rtt;
 
@@ -64,7 +64,7 @@ fn split_host(line: &str) -> Option<(PingedHost, &str)> {
 fn elapsed(text: &str) -> Option<&str> {
     let (before, _) = text.split_once("ms)")?;
     let (_, time) = before.rsplit_once('(')?;
-    Some(time.trim()).filter(|time| cell::looks_like_number(time))
+    Some(time.trim()).filter(|time| delay_cell::looks_like_number(time))
 }
 
 /// Parses the probe results that follow `target :` in a line.
@@ -103,7 +103,7 @@ fn probes(text: &str, line: &str) -> Result<Option<FpingEvent>, Problem> {
 }
 
 fn is_sample(word: &str) -> bool {
-    word == "-" || cell::looks_like_number(word)
+    word == "-" || delay_cell::looks_like_number(word)
 }
 
 /// Parses a line of `fping -J` output, such as `{"resp": {"host": "10.0.0.2", "seq": 0, "size": 64,

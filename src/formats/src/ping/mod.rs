@@ -1,25 +1,25 @@
 //! Builds a matrix from `ping`, `fping` and `mtr` logs by halving each pair's median round trip.
 
-pub(super) mod atlas;
 mod error;
 mod fping;
-mod log;
+mod host_results;
+mod log_reader;
 mod mtr;
 mod mtr_last_hop;
 mod pair_collector;
 mod reply;
-mod target;
+pub(super) mod ripe_atlas;
 pub(super) mod terminal_cleanup;
 
 pub(crate) use error::PingProblem;
-pub(super) use log::recognises;
+pub(super) use log_reader::recognises;
 
-use super::addresses::AddressList;
+use super::address_list::AddressList;
 use super::error::{Problem, ReadError};
 use super::format_types::{FormatReader, NamedFormat, PingLog};
-use super::options::ReadOptions;
+use super::read_options::ReadOptions;
 use longhaul_matrix::DelayMatrix;
-use pair_collector::PairCollector;
+use pair_collector::PingResultCollector;
 
 /// An error and its line number, which is 0 if the error concerns the whole file.
 type ErrorAtLine = (u64, Problem);
@@ -39,7 +39,7 @@ pub fn parse_pings(
     addresses: &AddressList,
     options: ReadOptions,
 ) -> Result<DelayMatrix, ReadError> {
-    let mut pairs = PairCollector::new(addresses.clone());
+    let mut pairs = PingResultCollector::new(addresses.clone());
     for log in logs {
         for name in std::iter::once(&log.from).chain(&log.to) {
             pairs.node_index(name);
@@ -49,7 +49,7 @@ pub fn parse_pings(
         if options.split_rtt.is_none() {
             return Err(ReadError::at_line(&log.file, 0, PingProblem::SplitNeeded));
         }
-        let targets = log::read(&reply::decode(&log.bytes), log.to.is_some())
+        let targets = log_reader::read(&reply::decode(&log.bytes), log.to.is_some())
             .map_err(|(line, problem)| ReadError::at_line(&log.file, line, problem))?;
         if log.to.is_some()
             && let Some(first) = targets.iter().find(|target| target.is_identified())

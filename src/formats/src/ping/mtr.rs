@@ -5,11 +5,11 @@ use roxmltree::Document;
 use serde_json::Value;
 
 use super::error::unknown;
+use super::host_results::{HostPingResult, PingTarget, PingedHost};
 use super::mtr_last_hop::{MtrLastHop, SILENT};
 use super::reply::milliseconds;
-use super::target::{PingTarget, PingedHost, TargetRun};
 use super::{ErrorAtLine, PingProblem};
-use crate::addresses::parse_address;
+use crate::address_list::parse_address;
 use crate::error::Problem;
 use longhaul_core::units::scaled_decimal;
 
@@ -76,7 +76,7 @@ impl MtrReport {
             None => PingedHost::new(&route.hop, route.address),
         };
         let run = if route.hop == SILENT {
-            TargetRun::default()
+            HostPingResult::default()
         } else {
             self.run()?
         };
@@ -88,9 +88,9 @@ impl MtrReport {
         })
     }
 
-    /// Converts the last hop's statistics to a [`TargetRun`], using whichever packet count columns
+    /// Converts the last hop's statistics to a [`HostPingResult`], using whichever packet count columns
     /// `mtr -o` selected.
-    fn run(&self) -> Result<TargetRun, Problem> {
+    fn run(&self) -> Result<HostPingResult, Problem> {
         let [average, sent, received, dropped, loss] = &self.values;
         let average = milliseconds(average.as_deref().ok_or(PingProblem::NoAverage)?)?;
         let [sent, received, dropped] =
@@ -103,11 +103,11 @@ impl MtrReport {
             .map_or(0, |loss| loss.min(100_000));
         let missing = u64::try_from((u128::from(sent) * loss + 50_000) / 100_000).unwrap_or(sent);
         let answered = received.unwrap_or(sent.saturating_sub(dropped.unwrap_or(missing)));
-        Ok(TargetRun {
+        Ok(HostPingResult {
             average: (answered > 0).then_some(average),
             sent: Some(sent),
             answered: Some(answered),
-            ..TargetRun::default()
+            ..HostPingResult::default()
         })
     }
 }

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use super::error::PingProblem;
-use crate::addresses::{AddressList, parse_address};
+use crate::address_list::{AddressList, parse_address};
 use crate::error::Problem;
 use longhaul_core::topology::NodeName;
 

@@ -3,15 +3,15 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 use super::PingProblem;
-use super::target::{CombinedPingResults, PingTarget, PingedHost};
-use crate::addresses::{AddressList, assumption_note, parse_address};
+use super::host_results::{CombinedPingResults, PingTarget, PingedHost};
+use crate::address_list::{AddressList, assumption_note, parse_address};
 use crate::error::{Problem, ReadError};
-use crate::notes::drop_jitter;
+use crate::interpretation_notes::drop_jitter;
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::{Delay, Rtt};
 use longhaul_matrix::{DelayMatrix, MAX_NODES, half};
 
-type Path = (NodeIndex, NodeIndex);
+type NodePair = (NodeIndex, NodeIndex);
 
 /// The combined results of all ping runs from one node to another.
 #[derive(Default)]
@@ -28,18 +28,18 @@ struct PathMeasurement {
     has_other_average: bool,
 }
 
-pub(super) struct PairCollector {
+pub(super) struct PingResultCollector {
     names: Vec<NodeName>,
     indices: HashMap<NodeName, NodeIndex>,
     addresses: AddressList,
     listed: HashSet<NodeName>,
-    measured: BTreeMap<Path, PathMeasurement>,
+    measured: BTreeMap<NodePair, PathMeasurement>,
     /// A note about the first address that was assumed to be a lab's default address.
     assumption: Option<String>,
     pooled: Option<String>,
 }
 
-impl PairCollector {
+impl PingResultCollector {
     pub(super) fn new(addresses: AddressList) -> Self {
         Self {
             names: Vec::new(),
@@ -188,7 +188,7 @@ impl PairCollector {
         Ok(matrix)
     }
 
-    fn medians(&self) -> Result<HashMap<Path, Rtt>, ReadError> {
+    fn medians(&self) -> Result<HashMap<NodePair, Rtt>, ReadError> {
         let mut medians = HashMap::new();
         for (path, measured) in &self.measured {
             if let Some(median) = measured.results.median() {
@@ -221,7 +221,7 @@ impl PairCollector {
         comments
     }
 
-    fn comment(&self, path: Path) -> Option<String> {
+    fn comment(&self, path: NodePair) -> Option<String> {
         let results = self.measured.get(&path).map(|measured| &measured.results);
         let from = &self.names[path.0];
         let to = &self.names[path.1];
@@ -255,7 +255,7 @@ impl PairCollector {
     }
 
     /// Returns the error for a pair whose probes all went unanswered, or `None` if it has no runs.
-    fn unanswered(&mut self, (a, b): Path) -> Option<ReadError> {
+    fn unanswered(&mut self, (a, b): NodePair) -> Option<ReadError> {
         let ((from, to), measured) = [(a, b), (b, a)]
             .iter()
             .find_map(|path| self.measured.remove_entry(path))?;

@@ -7,8 +7,8 @@ use std::net::IpAddr;
 use serde_json::Value;
 
 use super::PingProblem;
-use crate::addresses::parse_address;
-use crate::csv::cell;
+use crate::address_list::parse_address;
+use crate::csv::delay_cell;
 use crate::error::{Kind, Problem};
 use longhaul_core::sheet::text_decoding;
 use longhaul_core::units::{DelayUnit, Rtt};
@@ -21,7 +21,7 @@ const MILLISECONDS: [&str; 8] = ["ms", "msec", "mts", "мс", "мсек", "毫�
 const GARBLED: char = char::REPLACEMENT_CHARACTER;
 
 #[derive(Debug, PartialEq)]
-pub(super) struct Reply {
+pub(super) struct PingReply {
     pub(super) time: Rtt,
     /// The probe's sequence number, if the line has one.
     pub(super) sequence: Option<u64>,
@@ -51,7 +51,7 @@ impl ReplyField<'_> {
 ///
 /// Unix writes `64 bytes from 10.0.0.2: icmp_seq=1 ttl=64 time=10.1 ms`, and Windows writes `Reply
 /// from 10.0.0.2: bytes=32 time<1ms TTL=64`. The words vary with the language.
-pub(super) fn reply(line: &str) -> Result<Option<Reply>, Problem> {
+pub(super) fn reply(line: &str) -> Result<Option<PingReply>, Problem> {
     let fields = fields(line);
     let timed: Vec<&ReplyField<'_>> = fields.iter().filter(|field| field.in_ms).collect();
     let time = match timed[..] {
@@ -83,7 +83,7 @@ pub(super) fn reply(line: &str) -> Result<Option<Reply>, Problem> {
         // `<1ms` lies between 0 and 1 ms, so use the midpoint.
         ns /= 2;
     }
-    Ok(Some(Reply {
+    Ok(Some(PingReply {
         time: Rtt::from_nanos(ns),
         sequence: sequence.and_then(|field| field.number.parse().ok()),
         from,
@@ -188,7 +188,7 @@ pub(super) fn decode(bytes: &[u8]) -> Cow<'_, str> {
 /// not group thousands.
 pub(super) fn milliseconds(number: &str) -> Result<Rtt, Problem> {
     let number = number.trim().trim_end_matches('.').replace(',', ".");
-    cell::parse(&number, Kind::Rtt, DelayUnit::Ms).map(Rtt::from_nanos)
+    delay_cell::parse(&number, Kind::Rtt, DelayUnit::Ms).map(Rtt::from_nanos)
 }
 
 fn fields(line: &str) -> Vec<ReplyField<'_>> {

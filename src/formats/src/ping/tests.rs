@@ -237,7 +237,7 @@ proptest! {
     #[test]
     fn median_is_middle_sample(mut us in prop::collection::vec(0u64..1_000_000, 1..20)) {
         let list: Vec<String> = us.iter().map(|us| DelayUnit::Ms.format(us * 1_000)).collect();
-        let targets = log::read(&format!("x : {}\n", list.join(" ")), false).unwrap();
+        let targets = log_reader::read(&format!("x : {}\n", list.join(" ")), false).unwrap();
         us.sort_unstable();
         let lower = us[(us.len() - 1) / 2];
         let upper = us[us.len() / 2];
@@ -446,7 +446,7 @@ fn read_atlas(
             .collect(),
     );
     let files = [("r.json".to_owned(), text.as_bytes().to_vec())];
-    atlas::parse_atlas(&files, &list, options).map_err(|error| error.to_string())
+    ripe_atlas::parse_atlas(&files, &list, options).map_err(|error| error.to_string())
 }
 
 #[test]

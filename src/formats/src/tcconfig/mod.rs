@@ -9,7 +9,7 @@ pub use read::parse_tcconfig;
 
 use std::net::{IpAddr, Ipv4Addr};
 
-use super::addresses::AddressList;
+use super::address_list::AddressList;
 use super::format_types::{FormatReader, NamedFormat};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::Delay;

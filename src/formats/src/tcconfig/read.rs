@@ -9,13 +9,13 @@ use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
 use super::TcconfigProblem;
 use super::error::NoMatchingRuleError;
-use crate::addresses::{AddressList, assumption_note};
-use crate::csv::cell;
+use crate::address_list::{AddressList, assumption_note};
+use crate::csv::delay_cell;
 use crate::error::{Kind, Place, Problem, ReadError};
 use crate::format_types::NodeFile;
 use crate::graph::short_unit;
-use crate::json::{Json, next_string};
-use crate::notes::counted;
+use crate::interpretation_notes::counted;
+use crate::json::{OrderedJson, next_string};
 use crate::{DelayUnit, ReadOptions};
 use longhaul_core::sheet::text_decoding;
 use longhaul_core::topology::NodeName;
@@ -120,7 +120,7 @@ struct HostDelayRules {
 impl HostDelayRules {
     fn read(file: &str, bytes: &[u8], options: ReadOptions) -> Result<Self, ReadError> {
         let text = decode(bytes).map_err(|problem| ReadError::new(file, Place::File, problem))?;
-        let document: Json = serde_json::from_str(text).map_err(|error| {
+        let document: OrderedJson = serde_json::from_str(text).map_err(|error| {
             let place = Place::Line(error.line() as u64);
             ReadError::new(file, place, TcconfigProblem::Json(error.to_string()))
         })?;
@@ -136,7 +136,7 @@ impl HostDelayRules {
             for (direction, filters) in locator.object(file, directions)? {
                 locator.go_to(direction);
                 if direction != "outgoing" && direction != "incoming" {
-                    let unknown = TcconfigProblem::Direction(cell::excerpt(direction));
+                    let unknown = TcconfigProblem::Direction(delay_cell::excerpt(direction));
                     return Err(locator.error(file, unknown));
                 }
                 for (filter, attributes) in locator.object(file, filters)? {
@@ -148,7 +148,7 @@ impl HostDelayRules {
                 }
             }
             if rules.delays.len() > before {
-                rules.devices.push(cell::excerpt(device));
+                rules.devices.push(delay_cell::excerpt(device));
             }
         }
         Ok(rules)
@@ -167,7 +167,7 @@ impl HostDelayRules {
         &mut self,
         direction: &str,
         filter: &str,
-        attributes: &[(String, Json)],
+        attributes: &[(String, OrderedJson)],
         options: ReadOptions,
     ) -> Result<(), Problem> {
         if attributes.iter().all(|(key, _)| key == "filter_id") {
@@ -194,7 +194,7 @@ impl HostDelayRules {
             }
         };
         for (key, _) in set.clone().filter(|(key, _)| key != "delay") {
-            let what = cell::excerpt(key);
+            let what = delay_cell::excerpt(key);
             let rule = rule.clone();
             let key = what.clone();
             self.reject_or_drop(&what, TcconfigProblem::Attribute { rule, key }, options)?;
@@ -262,8 +262,8 @@ impl HostDelayRules {
 
 /// Returns `true` if a rule's attribute has an effect. Older tcconfig releases print `None` for
 /// unset attributes.
-fn is_set(key: &str, value: &Json) -> bool {
-    if key == "filter_id" || key == "direct_qlen" || *value == Json::Null {
+fn is_set(key: &str, value: &OrderedJson) -> bool {
+    if key == "filter_id" || key == "direct_qlen" || *value == OrderedJson::Null {
         return false;
     }
     let Some(text) = value.scalar() else {
@@ -317,10 +317,10 @@ fn parse_filter(filter: &str) -> Result<RuleFilter, TcconfigProblem> {
             ("protocol", other) => {
                 return Ok(RuleFilter::Unsupported(format!(
                     "protocol={}",
-                    cell::excerpt(other)
+                    delay_cell::excerpt(other)
                 )));
             }
-            (key, _) => return Ok(RuleFilter::Unsupported(cell::excerpt(key))),
+            (key, _) => return Ok(RuleFilter::Unsupported(delay_cell::excerpt(key))),
         }
     }
     let Some(text) = network else {
@@ -336,18 +336,18 @@ fn parse_filter(filter: &str) -> Result<RuleFilter, TcconfigProblem> {
     {
         Ok(network) => Ok(RuleFilter::Destination(network.trunc())),
         Err(_) => Err(TcconfigProblem::Network {
-            rule: cell::excerpt(filter),
-            network: cell::excerpt(text),
+            rule: delay_cell::excerpt(filter),
+            network: delay_cell::excerpt(text),
         }),
     }
 }
 
 /// Parses a delay given as a string or number. The default unit is milliseconds.
-fn delay(filter: &str, value: &Json) -> Result<Delay, Problem> {
+fn delay(filter: &str, value: &OrderedJson) -> Result<Delay, Problem> {
     let Some(text) = value.scalar() else {
-        return Err(TcconfigProblem::DelayType(cell::excerpt(filter)).into());
+        return Err(TcconfigProblem::DelayType(delay_cell::excerpt(filter)).into());
     };
-    cell::parse(&short_unit(&text), Kind::OneWay, DelayUnit::Ms).map(Delay::from_nanos)
+    delay_cell::parse(&short_unit(&text), Kind::OneWay, DelayUnit::Ms).map(Delay::from_nanos)
 }
 
 /// Finds the source positions of a JSON document's keys, for error messages. Keys must be visited
@@ -374,8 +374,12 @@ impl KeyLocator<'_> {
 
     /// Returns the entries of `value` or, if it is not an object, an error located at the most
     /// recently visited key.
-    fn object<'j>(&self, file: &str, value: &'j Json) -> Result<&'j [(String, Json)], ReadError> {
-        if matches!(value, Json::Object(_)) {
+    fn object<'j>(
+        &self,
+        file: &str,
+        value: &'j OrderedJson,
+    ) -> Result<&'j [(String, OrderedJson)], ReadError> {
+        if matches!(value, OrderedJson::Object(_)) {
             return Ok(value.entries());
         }
         let problem = TcconfigProblem::Json("expected an object".to_owned());

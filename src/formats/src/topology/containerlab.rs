@@ -14,9 +14,9 @@ use super::{
     ErrorAtLine, JitterShape, Link, LinkEffects, NodeTable, Routing, Topology, TopologyProblem,
     is_quantity, unread_note,
 };
-use crate::csv::cell::excerpt;
+use crate::csv::delay_cell::excerpt;
 use crate::error::Problem;
-use crate::notes::counted;
+use crate::interpretation_notes::counted;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Delay, Probability, Rate, Span, scaled_decimal};
 use longhaul_core::yaml::{self, FromStrValue, Located, OrderedMap, YamlLocation};
@@ -58,7 +58,7 @@ pub fn recognises(text: &str) -> bool {
 
 /// A topology file. Fields irrelevant to links are omitted.
 #[derive(Deserialize)]
-struct Document {
+struct ContainerlabFile {
     topology: TopologyDocument,
 }
 
@@ -72,16 +72,16 @@ struct TopologyDocument {
     #[serde(default)]
     links: Vec<Located<LinkDocument>>,
     #[serde(flatten)]
-    other: ExtraKeys,
+    other: UnknownFields,
 }
 
 /// The keys of a YAML mapping that have no dedicated field, with their values.
-type ExtraKeys = BTreeMap<String, ExtraValue>;
+type UnknownFields = BTreeMap<String, UnknownFieldValue>;
 
 #[derive(Deserialize)]
 #[serde(untagged)]
 #[allow(clippy::zero_sized_map_values)] // A set would be read from a list.
-enum ExtraValue {
+enum UnknownFieldValue {
     Map(BTreeMap<String, IgnoredAny>),
     Other(IgnoredAny),
 }
@@ -102,18 +102,18 @@ struct LinkDocument {
     #[serde(default)]
     endpoints: Vec<EndpointDocument>,
     #[serde(default)]
-    netem: Option<Vec<Option<Netem>>>,
+    netem: Option<Vec<Option<NetemSettings>>>,
     #[serde(flatten)]
-    other: ExtraKeys,
+    other: UnknownFields,
 }
 
 /// An endpoint, written as `r1:eth1` or as a mapping.
 #[derive(Deserialize)]
 struct EndpointFields {
     node: String,
-    netem: Option<Netem>,
+    netem: Option<NetemSettings>,
     #[serde(flatten)]
-    other: ExtraKeys,
+    other: UnknownFields,
 }
 
 struct EndpointDocument(EndpointFields);
@@ -137,7 +137,7 @@ impl<'de> Visitor<'de> for EndpointVisitor {
         Ok(EndpointDocument(EndpointFields {
             node: text.split(':').next().unwrap_or_default().to_owned(),
             netem: None,
-            other: ExtraKeys::new(),
+            other: UnknownFields::new(),
         }))
     }
 
@@ -148,19 +148,19 @@ impl<'de> Visitor<'de> for EndpointVisitor {
 
 #[derive(Debug, Clone, Copy, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-struct Netem {
+struct NetemSettings {
     delay: Option<FromStrValue<Delay>>,
     jitter: Option<FromStrValue<Span>>,
-    loss: Option<FromStrValue<PerCent>>,
-    rate: Option<FromStrValue<Kilobits>>,
-    corruption: Option<FromStrValue<PerCent>>,
+    loss: Option<FromStrValue<Percentage>>,
+    rate: Option<FromStrValue<KilobitsPerSecond>>,
+    corruption: Option<FromStrValue<Percentage>>,
 }
 
 /// A percentage.
 #[derive(Debug, Clone, Copy)]
-struct PerCent(Probability);
+struct Percentage(Probability);
 
-impl FromStr for PerCent {
+impl FromStr for Percentage {
     type Err = TopologyProblem;
 
     fn from_str(text: &str) -> Result<Self, TopologyProblem> {
@@ -177,9 +177,9 @@ impl FromStr for PerCent {
 
 /// A rate in kbit/s; 0 means no limit.
 #[derive(Debug, Clone, Copy)]
-struct Kilobits(Option<Rate>);
+struct KilobitsPerSecond(Option<Rate>);
 
-impl FromStr for Kilobits {
+impl FromStr for KilobitsPerSecond {
     type Err = TopologyProblem;
 
     fn from_str(text: &str) -> Result<Self, TopologyProblem> {
@@ -192,7 +192,7 @@ impl FromStr for Kilobits {
     }
 }
 
-impl Netem {
+impl NetemSettings {
     fn effects(self) -> LinkEffects {
         LinkEffects {
             delay: self.delay.map_or(Delay::ZERO, |text| text.0),
@@ -205,7 +205,7 @@ impl Netem {
 }
 
 pub(super) fn parse(text: &str) -> Result<Topology, ErrorAtLine> {
-    let document: Document = yaml::parse(text.as_bytes()).map_err(|complaint| {
+    let document: ContainerlabFile = yaml::parse(text.as_bytes()).map_err(|complaint| {
         let problem = TopologyProblem::Form(complaint.words);
         (line(complaint.spot), problem.into())
     })?;
@@ -397,7 +397,7 @@ impl ContainerlabReader<'_> {
             let mut given = [listed, end.0.netem]
                 .into_iter()
                 .flatten()
-                .map(Netem::effects)
+                .map(NetemSettings::effects)
                 .filter(|effects| *effects != LinkEffects::default());
             let effects = given.next().unwrap_or_default();
             if given.any(|second| second != effects) {
@@ -414,10 +414,10 @@ impl ContainerlabReader<'_> {
     }
 
     /// Rejects impairments outside `netem`, and records other unknown keys for a note.
-    fn check_keys(&mut self, keys: &ExtraKeys) -> Result<(), TopologyProblem> {
+    fn check_keys(&mut self, keys: &UnknownFields) -> Result<(), TopologyProblem> {
         for (key, content) in keys {
             if FREE_KEYS.contains(&key.as_str()) {
-                if let ExtraValue::Map(inner) = content {
+                if let UnknownFieldValue::Map(inner) = content {
                     let names = inner.keys().filter(|name| is_impairment(name));
                     self.unread
                         .extend(names.map(|name| format!("`{}` in `{key}`", excerpt(name))));

@@ -1,10 +1,10 @@
 //! Selects and reads a sheet of an `.xlsx` file.
 
+mod cell_position;
 mod cells;
 mod number_format;
 mod package;
-mod position;
-mod scan;
+mod sheet_scanner;
 
 use std::io::Cursor;
 

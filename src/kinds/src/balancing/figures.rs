@@ -3,15 +3,15 @@
 
 use std::collections::BTreeMap;
 
-use super::kind::BalancingReportParameters;
-use super::tables::{ClientRow, InstanceRow, PerSecondRow, RouteRow};
-use crate::curves::{StrategyCurves, seconds};
+use super::experiment_kind::BalancingReportParameters;
+use super::table_rows::{ClientRow, InstanceRow, PerSecondRow, RouteRow};
+use crate::strategy_curves::{StrategyCurves, seconds};
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::Span;
-use longhaul_experiment::kind::KindReport;
+use longhaul_experiment::kind_traits::KindReportSections;
 use longhaul_experiment::report::{FigureInput, TrialTables, figure, picture};
+use longhaul_experiment::result_table::LatencyCdfPoint;
 use longhaul_experiment::run::TrialRecord;
-use longhaul_experiment::table::LatencyCdfPoint;
 use longhaul_report::number;
 use longhaul_report::page::Block;
 use longhaul_report::plot::{
@@ -20,7 +20,7 @@ use longhaul_report::plot::{
 };
 use longhaul_report::statistics::{FiveNumberSummary, TrialValues};
 
-impl KindReport for BalancingReportParameters {
+impl KindReportSections for BalancingReportParameters {
     fn headlines(&self) -> Vec<&str> {
         vec!["clientsOk", "requestsOk", "jain", "p90"]
     }

@@ -1,17 +1,17 @@
 //! Request counters and the metrics and tables derived from them, shared by simulation and lab.
 
 use super::detail_metrics::{self, RequestCounts};
-use super::tables::{ClientRow, InstanceRow, PerSecondRow, RouteRow};
+use super::table_rows::{ClientRow, InstanceRow, PerSecondRow, RouteRow};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::{Moment, Span};
-use longhaul_experiment::outcome::MetricUnit::{
+use longhaul_experiment::result_table::{LatencyCdfPoint, ResultTable};
+use longhaul_experiment::trial_outcome::MetricUnit::{
     Count as Number, Index, Milliseconds, PerSecond, Seconds, Share,
 };
-use longhaul_experiment::outcome::{Metric, Outcome, percentile};
-use longhaul_experiment::table::{LatencyCdfPoint, Table};
+use longhaul_experiment::trial_outcome::{MetricSpec, TrialOutcome, percentile};
 use longhaul_policies::balance::Qos;
 
-pub(super) static METRICS: [Metric; 17] = [
+pub(super) static METRICS: [MetricSpec; 17] = [
     Share.more("clientsOk", "share of clients that meet the QoS target"),
     Share.more("requestsOk", "requests answered in time"),
     Share.more(
@@ -166,7 +166,7 @@ impl RequestStats {
     }
 
     /// Computes the trial's outcome; `names` are the node names.
-    pub(super) fn outcome(mut self, names: &[NodeName]) -> Outcome {
+    pub(super) fn outcome(mut self, names: &[NodeName]) -> TrialOutcome {
         let latencies = ascending_ms(std::mem::take(&mut self.latencies));
         let routed = self.per_instance();
         let (instances, processing) = self.instance_table(names, &routed);
@@ -221,13 +221,13 @@ impl RequestStats {
             requests,
         });
         let tables = vec![
-            Table::from_rows(clients),
-            Table::from_rows(seconds),
+            ResultTable::from_rows(clients),
+            ResultTable::from_rows(seconds),
             instances,
-            Table::from_rows(routing),
-            Table::from_rows(LatencyCdfPoint::all(&latencies)),
+            ResultTable::from_rows(routing),
+            ResultTable::from_rows(LatencyCdfPoint::all(&latencies)),
         ];
-        let mut outcome = Outcome::new(metrics, tables);
+        let mut outcome = TrialOutcome::new(metrics, tables);
         let details = details.map(|(name, value)| (name.to_owned(), value));
         outcome.metrics.extend(details);
         outcome
@@ -261,7 +261,7 @@ impl RequestStats {
 
     /// Returns the per-instance result table and the highest 90th-percentile processing time of any
     /// instance.
-    fn instance_table(&mut self, names: &[NodeName], routed: &[u64]) -> (Table, f64) {
+    fn instance_table(&mut self, names: &[NodeName], routed: &[u64]) -> (ResultTable, f64) {
         let mut rows = Vec::new();
         let times = std::mem::take(&mut self.processing);
         for (instance, (node, times)) in self.instances.iter().zip(times).enumerate() {
@@ -279,7 +279,7 @@ impl RequestStats {
             .iter()
             .map(|row: &InstanceRow| row.processing_p90_ms)
             .fold(f64::NAN, f64::max);
-        (Table::from_rows(rows), slowest)
+        (ResultTable::from_rows(rows), slowest)
     }
 
     /// Returns the length of the quality-of-service window in seconds.

@@ -4,29 +4,29 @@
 //! service. The goal is that every client gets a required fraction of its requests answered in
 //! time.
 
-mod build;
-mod description;
+mod build_scenario;
 mod detail_metrics;
-mod document;
+mod experiment_kind;
 mod figures;
-mod kind;
 mod lab;
-mod layout;
 mod metrics;
+mod node_assignment;
+mod plan_schema;
 mod regret;
 mod request_generator;
+mod scenario_description;
 mod simulate;
 mod steps;
-mod tables;
+mod table_rows;
 
-pub(crate) use kind::KIND;
+pub(crate) use experiment_kind::KIND;
 pub use simulate::{PreparedTrial, simulate};
 
-use crate::shared_fields::ReplacementMatrix;
+use crate::shared_plan_fields::ReplacementMatrix;
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::{Moment, Rtt, Span};
 use longhaul_dataplane::workload::{RateProfile, ServiceTime};
-use longhaul_experiment::link::{Event, LinkChangeEvent, PathEffect};
+use longhaul_experiment::link_change_event::{EventPathEffect, LinkChangeEvent, PlanEvent};
 use longhaul_policies::balance::Qos;
 
 #[derive(Debug, Clone, PartialEq)]
@@ -35,10 +35,10 @@ pub struct BalancingScenario {
     pub duration: Span,
     /// Initial period whose requests are excluded from the results.
     pub warm_up: Span,
-    pub service: Service,
-    pub instances: Instances,
+    pub service: ServiceSettings,
+    pub instances: InstancePlacement,
     /// The initial client groups. A node hosts the clients of every group that applies to it.
-    pub clients: Vec<Clients>,
+    pub clients: Vec<ClientSettings>,
     /// Quality of service that every client needs.
     pub qos: Qos,
     pub timeout: Span,
@@ -51,7 +51,7 @@ pub struct BalancingScenario {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Service {
+pub struct ServiceSettings {
     /// Service time on one core.
     pub time: ServiceTime,
     pub cores: usize,
@@ -76,7 +76,7 @@ pub enum QueueDiscipline {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Instances {
+pub enum InstancePlacement {
     /// Spread out by greedy k-center, starting at `first` or at a node drawn from the topology's
     /// seed.
     KCenter {
@@ -88,7 +88,7 @@ pub enum Instances {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Clients {
+pub struct ClientSettings {
     /// Nodes that host these clients; `None` means all nodes.
     pub on: Option<Vec<NodeName>>,
     /// Initial number of clients on each node that hosts this group.
@@ -114,7 +114,7 @@ pub struct TracedRequest {
     pub work: Option<Span>,
 }
 
-impl Clients {
+impl ClientSettings {
     /// Returns `true` if these clients run on `node`.
     fn are_on(&self, node: &NodeName) -> bool {
         self.on.as_ref().is_none_or(|names| names.contains(node))
@@ -124,12 +124,12 @@ impl Clients {
 impl BalancingScenario {
     /// Returns the service parameters, with the core count of the instance at this zero-based
     /// index.
-    fn service_of(&self, instance: usize) -> Service {
+    fn service_of(&self, instance: usize) -> ServiceSettings {
         let own = match &self.instances {
-            Instances::On(placed) => placed.get(instance).map(|(_, cores)| *cores),
-            Instances::KCenter { .. } => None,
+            InstancePlacement::On(placed) => placed.get(instance).map(|(_, cores)| *cores),
+            InstancePlacement::KCenter { .. } => None,
         };
-        Service {
+        ServiceSettings {
             cores: own.unwrap_or(self.service.cores),
             ..self.service
         }
@@ -153,16 +153,16 @@ pub enum TimelineEvent {
     Link(LinkChangeEvent),
 }
 
-impl Event for TimelineEvent {
+impl PlanEvent for TimelineEvent {
     fn from_link(link: LinkChangeEvent) -> Self {
         Self::Link(link)
     }
 
-    fn on_paths(&mut self) -> PathEffect<'_> {
+    fn on_paths(&mut self) -> EventPathEffect<'_> {
         match self {
-            Self::Matrix(new) => PathEffect::Delays(&new.matrix),
-            Self::Link(link) => PathEffect::Link(link),
-            _ => PathEffect::Nothing,
+            Self::Matrix(new) => EventPathEffect::Delays(&new.matrix),
+            Self::Link(link) => EventPathEffect::Link(link),
+            _ => EventPathEffect::Nothing,
         }
     }
 }

@@ -5,13 +5,13 @@
 
 use longhaul_core::topology::NodeIndex;
 use longhaul_dataplane::workload::ServiceTime;
-use longhaul_experiment::outcome::Outcome;
 use longhaul_experiment::plan::Trial;
+use longhaul_experiment::trial_outcome::TrialOutcome;
 use longhaul_matrix::DelayMatrix;
 use longhaul_policies::balance::oracle::{self, Best, Demand, PerSecond};
-use longhaul_sim::Network;
+use longhaul_sim::SimulatedNetwork;
 
-use super::layout;
+use super::node_assignment;
 use super::{BalancingScenario, QueueDiscipline, RequestSource};
 
 /// Candidate limits on instance utilization. The oracle applies each to all instances and keeps the
@@ -30,14 +30,14 @@ const MAX_WEIGHTS: usize = 10_000;
 fn oracle_share(plan: &BalancingScenario, trial: &Trial) -> Option<f64> {
     let steady = plan.events.is_empty() && !trial.topology.has_impairments();
     let simple = steady && plan.service.discipline == QueueDiscipline::Fifo;
-    let instances = layout::instances(plan, &trial.topology.matrix, trial.layout);
+    let instances = node_assignment::instances(plan, &trial.topology.matrix, trial.layout);
     let simple = simple && (0..instances.len()).all(|number| plan.service_of(number).cores == 1);
     let nodes = trial.topology.matrix.len();
     if !simple || instances.len() * nodes > MAX_WEIGHTS {
         return None;
     }
     let rates = rates(plan, &trial.topology.matrix)?;
-    let network = Network::new(&trial.topology.matrix, plan.local_rtt);
+    let network = SimulatedNetwork::new(&trial.topology.matrix, plan.local_rtt);
     let (mean, variation) = match plan.service.time {
         ServiceTime::Fixed(mean) => (mean, 0.0),
         ServiceTime::LogNormal { mean, cv } => (mean, cv),
@@ -90,10 +90,10 @@ fn rates(plan: &BalancingScenario, matrix: &DelayMatrix) -> Option<Vec<(NodeInde
 
 /// Adds the regret metric to `outcome`, if the oracle's model applies to the trial.
 pub(super) fn with_regret(
-    mut outcome: Outcome,
+    mut outcome: TrialOutcome,
     plan: &BalancingScenario,
     trial: &Trial,
-) -> Outcome {
+) -> TrialOutcome {
     let kept = outcome.metrics.get("requestsOk").copied();
     if let Some((best, kept)) = oracle_share(plan, trial).zip(kept) {
         outcome.metrics.insert("regret".to_owned(), best - kept);

@@ -1,28 +1,28 @@
 //! Discrete-event simulation of request balancing.
 
 mod backend;
-mod connections;
 mod external_balancer;
+mod idle_connections;
 mod instance;
 mod requests;
 
 use crate::trial_backend::TrialBackend;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Moment, Span};
-use longhaul_experiment::kind::SimulationResult;
+use longhaul_experiment::kind_traits::SimulationResult;
 use longhaul_experiment::plan::Trial;
 use longhaul_external::{PolicyConnection, ReplyError};
 use longhaul_policies::balance::{
     Balancer, Completion, InstanceId, Outcome as Ending, Policy, Setting, build,
 };
-use longhaul_sim::{EventQueue, JitterAndLoss, Network, SendOutcome};
+use longhaul_sim::{EventQueue, JitterAndLoss, SendOutcome, SimulatedNetwork};
 
 pub(super) use self::backend::phases;
-use self::connections::IdleConnections;
 pub(super) use self::external_balancer::seed;
 use self::external_balancer::{ExternalBalancer, PendingRequest};
-use self::instance::Instance;
-use self::requests::{Client, Request, RequestSlab};
+use self::idle_connections::IdleConnections;
+use self::instance::SimulatedInstance;
+use self::requests::{Request, RequestSlab, SimulatedClient};
 use super::metrics::{FinishedRequest, RequestStats};
 use super::regret::with_regret;
 use super::steps::{BalancingStep, play, steps};
@@ -148,12 +148,12 @@ struct SimulationState<'a> {
     end: Moment,
     now: Moment,
     queue: EventQueue<SimulationEvent>,
-    network: Network,
+    network: SimulatedNetwork,
     /// One balancer per node; empty if an external program decides.
     balancers: Vec<Box<dyn Balancer>>,
     program: Option<ExternalBalancer<'a>>,
-    instances: Vec<Instance>,
-    clients: Vec<Client<'a>>,
+    instances: Vec<SimulatedInstance>,
+    clients: Vec<SimulatedClient<'a>>,
     requests: RequestSlab,
     tally: RequestStats,
     /// Pools of idle connections; `None` if a connection is always available.
@@ -164,7 +164,7 @@ impl<'a> SimulationState<'a> {
     /// Creates the simulation state, without any balancers yet.
     fn new(plan: &'a BalancingScenario, trial: &'a Trial<'a>) -> Self {
         let matrix = &trial.topology.matrix;
-        let mut network = Network::new(matrix, plan.local_rtt);
+        let mut network = SimulatedNetwork::new(matrix, plan.local_rtt);
         if let Some(intended) = &trial.topology.impaired {
             network = network.disturbed(JitterAndLoss::new(
                 matrix.len(),

@@ -1,7 +1,7 @@
 //! Converts a plan's timeline into ordered steps, which simulation and lab both execute through
 //! [`TrialBackend`].
 
-use super::layout::find;
+use super::node_assignment::find;
 use super::{BalancingScenario, TimelineEvent};
 use crate::trial_backend::TrialBackend;
 use longhaul_core::topology::NodeIndex;
@@ -35,7 +35,7 @@ pub(super) trait BalancingBackend: TrialBackend {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct BalancingStep {
     pub(super) at: Moment,
-    pub(super) action: Action,
+    pub(super) action: StepAction,
     /// Index of the timeline event that this step carries out; `None` for a step that only prepares
     /// one.
     pub(super) event: Option<usize>,
@@ -43,7 +43,7 @@ pub(super) struct BalancingStep {
 
 /// The action of a step. Instances are indexed from 0, the initial ones first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Action {
+pub(super) enum StepAction {
     Deploy(usize),
     /// Start routing to this instance on this node.
     Announce(usize, NodeIndex),
@@ -73,25 +73,27 @@ pub(super) fn steps(
     let mut deployments = Vec::new();
     for (number, (at, change)) in plan.events.iter().enumerate() {
         let action = match change {
-            TimelineEvent::Join(_) | TimelineEvent::Leave(_) => Some(Action::Load(number)),
+            TimelineEvent::Join(_) | TimelineEvent::Leave(_) => Some(StepAction::Load(number)),
             TimelineEvent::Add(name) => find(matrix, name).map(|node| {
                 let instance = next;
                 next += 1;
                 if *at > Moment::START + lead {
                     deployments.push(BalancingStep {
                         at: Moment::START + at.since(Moment::START + lead),
-                        action: Action::Deploy(instance),
+                        action: StepAction::Deploy(instance),
                         event: None,
                     });
                 }
-                Action::Announce(instance, node)
+                StepAction::Announce(instance, node)
             }),
-            TimelineEvent::Remove(instance) => Some(Action::Withdraw(*instance)),
-            TimelineEvent::Fail(instance) => Some(Action::Fail(*instance)),
-            TimelineEvent::Matrix(_) => Some(Action::Delays(number)),
-            TimelineEvent::Link(_) => Some(Action::Link(number)),
-            TimelineEvent::Cut(name) => find(matrix, name).map(|node| Action::Cut(node, true)),
-            TimelineEvent::Rejoin(name) => find(matrix, name).map(|node| Action::Cut(node, false)),
+            TimelineEvent::Remove(instance) => Some(StepAction::Withdraw(*instance)),
+            TimelineEvent::Fail(instance) => Some(StepAction::Fail(*instance)),
+            TimelineEvent::Matrix(_) => Some(StepAction::Delays(number)),
+            TimelineEvent::Link(_) => Some(StepAction::Link(number)),
+            TimelineEvent::Cut(name) => find(matrix, name).map(|node| StepAction::Cut(node, true)),
+            TimelineEvent::Rejoin(name) => {
+                find(matrix, name).map(|node| StepAction::Cut(node, false))
+            }
         };
         steps.extend(action.map(|action| BalancingStep {
             at: *at,
@@ -113,18 +115,18 @@ pub(super) fn play<W: BalancingBackend>(
     for step in steps {
         world.advance(step.at)?;
         match step.action {
-            Action::Deploy(instance) => world.deploy(instance)?,
-            Action::Announce(instance, node) => world.announce(instance, node)?,
-            Action::Withdraw(instance) => world.withdraw(instance)?,
-            Action::Fail(instance) => world.fail(instance)?,
-            Action::Cut(node, apart) => world.cut(node, apart)?,
-            Action::Load(event) => world.change_load(event)?,
-            Action::Delays(event) => {
+            StepAction::Deploy(instance) => world.deploy(instance)?,
+            StepAction::Announce(instance, node) => world.announce(instance, node)?,
+            StepAction::Withdraw(instance) => world.withdraw(instance)?,
+            StepAction::Fail(instance) => world.fail(instance)?,
+            StepAction::Cut(node, apart) => world.cut(node, apart)?,
+            StepAction::Load(event) => world.change_load(event)?,
+            StepAction::Delays(event) => {
                 if let TimelineEvent::Matrix(new) = &plan.events[event].1 {
                     world.set_delays(&new.matrix)?;
                 }
             }
-            Action::Link(event) => {
+            StepAction::Link(event) => {
                 if let TimelineEvent::Link(link) = &plan.events[event].1 {
                     world.set_link(link)?;
                 }

@@ -6,10 +6,10 @@ use std::f64::consts::LN_2;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::tables::{ClientRow, InstanceRow};
-use super::{BalancingScenario, Instances, simulate};
+use super::table_rows::{ClientRow, InstanceRow};
+use super::{BalancingScenario, InstancePlacement, simulate};
 use longhaul_core::units::Span;
-use longhaul_experiment::kind::SimulationResult;
+use longhaul_experiment::kind_traits::SimulationResult;
 use longhaul_experiment::plan::Plan;
 
 /// Returns a plan with two nodes 10 ms apart. `balancing` and `rest` are YAML fragments for the
@@ -71,7 +71,7 @@ const STEADY: &str = "  service: {time: {fixed: 5ms}}\n  instances: {on: [n1, n2
 fn instance_map_is_sorted_by_name() {
     let unequal = STEADY.replace("[n1, n2]", "{n2: {cores: 4}, n1: {cores: 1}}");
     change(&mut plan(&unequal, ""), |balancing| {
-        let Instances::On(placed) = &balancing.instances else {
+        let InstancePlacement::On(placed) = &balancing.instances else {
             panic!("on nodes");
         };
         let placed = placed.iter().map(|(node, cores)| (node.as_str(), *cores));

@@ -2,7 +2,7 @@
 
 use super::ChainsReportParameters;
 use longhaul_experiment::report::{FigureInput, TrialTables, figure, picture};
-use longhaul_experiment::table::LatencyCdfPoint;
+use longhaul_experiment::result_table::LatencyCdfPoint;
 use longhaul_report::page::Block;
 use longhaul_report::plot::{Axis, LineChart, LinePoint, ThresholdLine};
 

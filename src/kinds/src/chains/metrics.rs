@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use longhaul_core::units::{Moment, Span};
 
 use super::ChainsScenario;
-use longhaul_experiment::outcome::MetricUnit::{Count, Factor, Index, Milliseconds, Share};
-use longhaul_experiment::outcome::{Metric, Outcome, percentile};
-use longhaul_experiment::table::{LatencyCdfPoint, Table};
+use longhaul_experiment::result_table::{LatencyCdfPoint, ResultTable};
+use longhaul_experiment::trial_outcome::MetricUnit::{Count, Factor, Index, Milliseconds, Share};
+use longhaul_experiment::trial_outcome::{MetricSpec, TrialOutcome, percentile};
 
-pub static METRICS: [Metric; 10] = [
+pub static METRICS: [MetricSpec; 10] = [
     Milliseconds.less("makespan", "mean end-to-end latency"),
     Milliseconds.less("p50", "median end-to-end latency"),
     Milliseconds.less("p95", "95th percentile end-to-end latency"),
@@ -61,7 +61,7 @@ pub(super) fn outcome(
     served: &[u64],
     schedulers: usize,
     measured: Option<Span>,
-) -> Outcome {
+) -> TrialOutcome {
     // Requests sent just before the end cannot have finished. Three times the unloaded latency is
     // enough time for all earlier ones.
     let alone = plan.transfer(plan.link.within_region) + plan.work;
@@ -104,7 +104,7 @@ pub(super) fn outcome(
         ("jain", jain(served)),
     ];
     let clocked = measured.map(|time| ("decision".to_owned(), time.as_millis_f64()));
-    Outcome {
+    TrialOutcome {
         metrics: metrics
             .into_iter()
             // If no request was sent, omit the latencies so that the trial is not reported as
@@ -113,8 +113,8 @@ pub(super) fn outcome(
             .map(|(name, value)| (name.to_owned(), value))
             .collect(),
         clocked: clocked.into_iter().collect(),
-        tables: vec![Table::from_rows(LatencyCdfPoint::all(&times))],
-        ..Outcome::default()
+        tables: vec![ResultTable::from_rows(LatencyCdfPoint::all(&times))],
+        ..TrialOutcome::default()
     }
 }
 

@@ -3,25 +3,25 @@
 //! Either a central scheduler chooses each request's whole path, or a sidecar at every service
 //! chooses the next hop from its own, possibly stale, view of the loads.
 
-mod build;
-mod document;
+mod build_scenario;
+mod experiment_kind;
 mod figures;
-mod host;
-mod kind;
 mod metrics;
+mod plan_schema;
+mod replica_host;
 mod scheduler_inputs;
 mod simulate;
 
-pub use build::MAX_HOSTS;
+pub use build_scenario::MAX_HOSTS;
 #[allow(deprecated)]
-pub use build::MOST_HOSTS;
-pub use kind::ChainsReportParameters;
-pub(crate) use kind::KIND;
+pub use build_scenario::MOST_HOSTS;
+pub use experiment_kind::ChainsReportParameters;
+pub(crate) use experiment_kind::KIND;
 pub use metrics::METRICS;
 
 use longhaul_core::units::{Moment, Rate, Span};
 use longhaul_dataplane::workload::RateProfile;
-use longhaul_experiment::link::LinkChangeEvent as LinkEvent;
+use longhaul_experiment::link_change_event::LinkChangeEvent as LinkEvent;
 
 /// The service chain scenario of a plan. Each topology node is a region, and hosts are spread
 /// evenly over the regions.

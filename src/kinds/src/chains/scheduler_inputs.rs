@@ -2,12 +2,14 @@
 
 use std::collections::VecDeque;
 
-use longhaul_policies::chains::{Chain, Chooser, Replica, Seen, Solver, label_setting, milp};
+use longhaul_policies::chains::{
+    Chain, Chooser, Replica, Seen, Solver, integer_program, label_setting,
+};
 
 use super::ChainsScenario;
-use super::host::Host;
+use super::replica_host::ReplicaHost;
 use longhaul_core::units::{Moment, Span};
-use longhaul_experiment::kind::TrialClock;
+use longhaul_experiment::kind_traits::TrialClock;
 
 /// Number of times that the solver is timed. The fastest run is used.
 const SOLVER_RUNS: usize = 3;
@@ -110,7 +112,7 @@ impl LoadEstimates {
         }
     }
 
-    pub(super) fn refresh(&mut self, hosts: &[Host]) {
+    pub(super) fn refresh(&mut self, hosts: &[ReplicaHost]) {
         self.version += 1;
         for (snapshot, host) in self.snapshot.iter_mut().zip(hosts) {
             *snapshot = host.load;
@@ -208,7 +210,7 @@ pub(super) fn decision_time(
     let solve = match solver {
         Solver::Assumed => return None,
         Solver::Labels => label_setting::solve,
-        Solver::Milp => milp::solve,
+        Solver::Milp => integer_program::solve,
     };
     let replicas = map.regions.iter().map(|&region| Replica {
         region,

@@ -1,24 +1,24 @@
 //! Simulates service chains in virtual time.
 
 mod external_scheduler;
-mod paths;
+mod region_paths;
 
 use rand_chacha::ChaCha8Rng;
 
 use longhaul_core::units::{Moment, Span};
 use longhaul_external::{PolicyConnection, ReplyError};
 use longhaul_policies::chains::{Central, Chooser, Place, Policy, Sidecars};
-use longhaul_sim::{EventQueue, FifoServer, Network, RandomStreams, unit_interval};
+use longhaul_sim::{EventQueue, FifoServer, RandomStreams, SimulatedNetwork, unit_interval};
 
 use self::external_scheduler::ExternalScheduler;
-use self::paths::{delays, network};
+use self::region_paths::{delays, network};
 use super::ChainsScenario;
-use super::host::{Host, HostEvent as AtHost};
 use super::metrics::{ChainStats, outcome};
+use super::replica_host::{HostEvent as AtHost, ReplicaHost};
 use super::scheduler_inputs::{
     ExpectedArrivals, LoadEstimates, ReplicaCosts, choice_time, decision_time, emission,
 };
-use longhaul_experiment::kind::{SimulationResult, TrialClock};
+use longhaul_experiment::kind_traits::{SimulationResult, TrialClock};
 use longhaul_experiment::plan::Trial;
 
 /// A simulation event. Requests are identified by their slot (index) in the request table.
@@ -43,7 +43,7 @@ enum SimulationEvent {
 
 /// A request that is passing through the chain.
 #[derive(Debug, Clone, Copy)]
-struct Request {
+struct ChainRequest {
     sent: Moment,
     hop: u32,
     /// The host that the request is at or is travelling to.
@@ -65,18 +65,18 @@ struct ChainSimulation<'a> {
     queue: EventQueue<SimulationEvent>,
     /// Index of the trial's topology in the plan.
     topology: usize,
-    network: Network,
+    network: SimulatedNetwork,
     streams: RandomStreams,
     /// True if links have changed since the schedulers last saw them.
     has_changed: bool,
     map: ReplicaCosts,
-    hosts: Vec<Host>,
+    hosts: Vec<ReplicaHost>,
     beliefs: LoadEstimates,
     calendar: ExpectedArrivals,
     /// Transfer times between regions, as known to the schedulers.
     transfers: Vec<Vec<Span>>,
     scheduler: FifoServer,
-    requests: Vec<Request>,
+    requests: Vec<ChainRequest>,
     /// The hosts that the central scheduler chose, indexed by request slot and hop.
     paths: Vec<u32>,
     free: Vec<u32>,
@@ -149,7 +149,7 @@ impl<'a> ChainSimulation<'a> {
     fn new(
         plan: &'a ChainsScenario,
         trial: &Trial,
-        network: Network,
+        network: SimulatedNetwork,
         place: Place,
         decider: HostSelector<'a>,
     ) -> Self {
@@ -157,7 +157,8 @@ impl<'a> ChainSimulation<'a> {
             Place::Central(central) => central.schedulers,
             Place::Sidecars(_) => 1,
         };
-        let hosts = (0..plan.services * plan.replicas).map(|_| Host::new(plan.cores, plan.actors));
+        let hosts =
+            (0..plan.services * plan.replicas).map(|_| ReplicaHost::new(plan.cores, plan.actors));
         let delays = delays(&network);
         Self {
             plan,
@@ -256,7 +257,7 @@ impl<'a> ChainSimulation<'a> {
     }
 
     fn send(&mut self, now: Moment) {
-        let request = Request {
+        let request = ChainRequest {
             sent: now,
             hop: 0,
             host: 0,
@@ -358,7 +359,7 @@ impl<'a> ChainSimulation<'a> {
     }
 
     fn done(&mut self, now: Moment, slot: u32) {
-        let Request {
+        let ChainRequest {
             sent, hop, host, ..
         } = self.requests[slot as usize];
         self.hosts[host as usize].load -= 1;

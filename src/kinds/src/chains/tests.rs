@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use longhaul_experiment::kind::TrialClockReading;
-use longhaul_experiment::outcome::Outcome;
+use longhaul_experiment::kind_traits::TrialClockReading;
 use longhaul_experiment::plan::{Plan, PlanError};
+use longhaul_experiment::trial_outcome::TrialOutcome;
 
 fn load(strategy: &str, chains: &str) -> Result<Plan, PlanError> {
     let text = format!(
@@ -18,7 +18,7 @@ fn load(strategy: &str, chains: &str) -> Result<Plan, PlanError> {
     Plan::load(Path::new("plan.yaml"), |_| Ok(text.clone().into_bytes()))
 }
 
-fn run(strategy: &str, chains: &str) -> Outcome {
+fn run(strategy: &str, chains: &str) -> TrialOutcome {
     let plan = load(strategy, chains).unwrap();
     let trial = plan.trials().next().unwrap();
     trial
@@ -74,7 +74,7 @@ fn central_scheduler_matches_md1_queue() {
     assert!(run_at_rate("sidecars", 600).metrics["makespan"] < 590.0);
 }
 
-fn run_at_rate(strategy: &str, rate: u32) -> Outcome {
+fn run_at_rate(strategy: &str, rate: u32) -> TrialOutcome {
     run(
         strategy,
         &format!("  load: {{rate: {rate}/s}}\n  duration: 60s\n"),

@@ -6,15 +6,15 @@ use longhaul_experiment::compat::kind::{Given, Shown, change_in_engine, figures}
 use longhaul_experiment::compat::plan::ScenarioConversion;
 use longhaul_experiment::compat::run::TrialRecord;
 use longhaul_experiment::forward_unchanged;
-use longhaul_experiment::kind::{self as engine, Kind, PerRequestMetrics};
-use longhaul_experiment::table::Table;
+use longhaul_experiment::kind_traits::{self as engine, ExperimentKind, PerRequestMetrics};
+use longhaul_experiment::result_table::ResultTable;
 use longhaul_network::compat::forward;
 use longhaul_report::page::Block;
 
 use crate::{balancing, chains, domains, placement, programs};
 
 /// The experiment kinds of 0.2.0.
-pub static KINDS: [&dyn Kind; 6] = [
+pub static KINDS: [&dyn ExperimentKind; 6] = [
     &balancing::KIND,
     &placement::KIND,
     &crate::rescheduling::KIND,
@@ -29,7 +29,7 @@ inventory::submit!(ScenarioConversion(rescheduling::release_scenario));
 macro_rules! released_shown {
     ($($name:ty),*) => {$(
         impl $name {
-            fn report(&self) -> &dyn engine::KindReport {
+            fn report(&self) -> &dyn engine::KindReportSections {
                 self
             }
         }

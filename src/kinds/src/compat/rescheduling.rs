@@ -12,17 +12,17 @@ use longhaul_network::compat::{ToEngine, forward, mirror, released};
 use longhaul_policies::placement::problem::ServiceIndex;
 
 use crate::rescheduling::{
-    self as engine, Capacities, InitialPlacement, Load, ServiceLayout, TimelineEvent,
+    self as engine, InitialPlacement, Load, NodeCapacities, ServiceLayout, TimelineEvent,
     TriggerSettings,
 };
-use longhaul_experiment::kind::{
-    Kind, ReportParameters, Scenario, SimulationResult, TrialClock, TrialError,
+use longhaul_experiment::kind_traits::{
+    ExperimentKind, ReportParameters, Scenario, SimulationResult, TrialClock, TrialError,
 };
-use longhaul_experiment::lab::LiveScenario;
-use longhaul_experiment::lab::trial::LabTrial;
-use longhaul_experiment::outcome::{Metric, Outcome};
-use longhaul_experiment::plan::{PlanProblem, SweepPoint, Trial};
+use longhaul_experiment::lab::RealProcessScenario;
+use longhaul_experiment::lab::lab_trial::LabTrial;
+use longhaul_experiment::plan::{PlanErrorKind, SweepPoint, Trial};
 use longhaul_experiment::time_scale::TimeScale;
+use longhaul_experiment::trial_outcome::{MetricSpec, TrialOutcome};
 
 mirror! {
     #[derive(Debug, Clone, PartialEq)]
@@ -32,7 +32,7 @@ mirror! {
         pub file: String,
         pub application: ServiceGraph,
         pub text: String,
-        pub capacities: Capacities,
+        pub capacities: NodeCapacities,
         pub pinned: Vec<ServiceIndex>,
         pub start: InitialPlacement,
         pub load: Load,
@@ -97,7 +97,7 @@ impl Scenario for Rescheduling {
             -> Option<Result<SimulationResult, TrialError>>;
     }
 
-    fn metrics(&self) -> &'static [Metric] {
+    fn metrics(&self) -> &'static [MetricSpec] {
         engine::KIND.metrics().unwrap_or_default()
     }
 
@@ -105,18 +105,18 @@ impl Scenario for Rescheduling {
         engine::later_delays(&self.changes)
     }
 
-    fn live(&self) -> Option<&dyn LiveScenario> {
+    fn live(&self) -> Option<&dyn RealProcessScenario> {
         Some(self)
     }
 }
 
-impl LiveScenario for Rescheduling {
+impl RealProcessScenario for Rescheduling {
     forward! { to [.to_engine()]
         fn duration(&self) -> Span;
-        fn play(&self, trial: &Trial, lab: LabTrial) -> anyhow::Result<Outcome>;
+        fn play(&self, trial: &Trial, lab: LabTrial) -> anyhow::Result<TrialOutcome>;
     }
 
-    fn check(&self, scale: TimeScale) -> Result<(), PlanProblem> {
-        LiveScenario::check(&self.to_engine(), scale)
+    fn check(&self, scale: TimeScale) -> Result<(), PlanErrorKind> {
+        RealProcessScenario::check(&self.to_engine(), scale)
     }
 }

@@ -2,13 +2,13 @@
 
 use serde::{Deserialize, Serialize};
 
-use longhaul_consensus::manager::Event;
-use longhaul_consensus::{Domains, Migration};
+use longhaul_consensus::manager::ManagerEvent;
+use longhaul_consensus::{DomainModel, Migration};
 use longhaul_core::units::Moment;
 
 use super::manager_group::{LogEntry, LogEvent};
-use longhaul_experiment::outcome::Outcome;
-use longhaul_experiment::table::{FixedDecimals, Table, TableRow};
+use longhaul_experiment::result_table::{FixedDecimals, ResultTable, TableRow};
+use longhaul_experiment::trial_outcome::TrialOutcome;
 
 /// Log entries that are caused by the plan's timeline.
 const PLANNED: [LogEvent; 4] = [
@@ -22,13 +22,13 @@ const PLANNED: [LogEvent; 4] = [
 const LEADS: &str = " leads";
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(super) struct Decision {
+pub(super) struct ManagerDecision {
     #[serde(with = "FixedDecimals::<3>")]
     at_s: f64,
     event: String,
 }
 
-impl TableRow for Decision {
+impl TableRow for ManagerDecision {
     const TABLE: &'static str = "decisions";
 }
 
@@ -50,15 +50,15 @@ impl TableRow for DecisionPairRow {
 
 /// Returns leader changes, migrations, rejections and actions on managers, sorted by time.
 pub(super) fn decisions(
-    domains: &Domains,
+    domains: &DomainModel,
     log: &[LogEntry],
     migrations: &[(Moment, Migration)],
-) -> Vec<Decision> {
+) -> Vec<ManagerDecision> {
     let mut all: Vec<(Moment, String)> = Vec::new();
     for entry in log {
         let event = match entry.what {
             _ if entry.leads() => format!("{}{LEADS}", domains.names[entry.by].as_str()),
-            LogEvent::Reported(Event::Rejected(migration)) => {
+            LogEvent::Reported(ManagerEvent::Rejected(migration)) => {
                 format!("not: {}", describe_move(domains, &migration))
             }
             LogEvent::Reported(_) => continue,
@@ -75,14 +75,14 @@ pub(super) fn decisions(
     );
     all.sort_by_key(|(at, _)| *at);
     all.into_iter()
-        .map(|(at, event)| Decision {
+        .map(|(at, event)| ManagerDecision {
             at_s: at.as_secs_f64(),
             event,
         })
         .collect()
 }
 
-fn describe_move(domains: &Domains, migration: &Migration) -> String {
+fn describe_move(domains: &DomainModel, migration: &Migration) -> String {
     format!(
         "{} moves from {} to {}",
         domains.services[migration.service],
@@ -98,9 +98,9 @@ fn has_failed(log: &[LogEntry], start: &LogEntry) -> bool {
 
 /// Builds a table that pairs lab and simulated decisions up to their first difference, and explains
 /// that difference.
-pub(super) fn beside(lab: &Outcome, simulated: &Outcome) -> Table {
-    let lab: Vec<Decision> = lab.rows();
-    let simulated: Vec<Decision> = simulated.rows();
+pub(super) fn beside(lab: &TrialOutcome, simulated: &TrialOutcome) -> ResultTable {
+    let lab: Vec<ManagerDecision> = lab.rows();
+    let simulated: Vec<ManagerDecision> = simulated.rows();
     let same = lab
         .iter()
         .zip(&simulated)
@@ -117,12 +117,12 @@ pub(super) fn beside(lab: &Outcome, simulated: &Outcome) -> Table {
             reason(&lab, &simulated, same),
         ));
     }
-    Table::from_rows(rows)
+    ResultTable::from_rows(rows)
 }
 
 fn order_row(
-    lab: &[Decision],
-    simulated: &[Decision],
+    lab: &[ManagerDecision],
+    simulated: &[ManagerDecision],
     index: usize,
     why: String,
 ) -> DecisionPairRow {
@@ -142,7 +142,7 @@ fn order_row(
 }
 
 /// Explains why the decisions differ from `index` on.
-fn reason(lab: &[Decision], simulated: &[Decision], index: usize) -> String {
+fn reason(lab: &[ManagerDecision], simulated: &[ManagerDecision], index: usize) -> String {
     let (Some(in_lab), Some(in_simulation)) = (lab.get(index), simulated.get(index)) else {
         let last = lab
             .get(index)
@@ -182,7 +182,7 @@ fn reason(lab: &[Decision], simulated: &[Decision], index: usize) -> String {
     )
 }
 
-fn is_planned(decision: &Decision) -> bool {
+fn is_planned(decision: &ManagerDecision) -> bool {
     PLANNED
         .iter()
         .any(|what| decision.event.ends_with(what.words()))
@@ -196,11 +196,11 @@ mod tests {
 
     fn why(lab: Plan, simulated: Plan) -> (usize, String) {
         let [lab, simulated] = [lab, simulated].map(|decisions| {
-            let rows = decisions.iter().map(|(at_s, event)| Decision {
+            let rows = decisions.iter().map(|(at_s, event)| ManagerDecision {
                 at_s: *at_s,
                 event: (*event).to_owned(),
             });
-            Outcome::new([], vec![Table::from_rows(rows)])
+            TrialOutcome::new([], vec![ResultTable::from_rows(rows)])
         });
         let rows = beside(&lab, &simulated).rows;
         let last = rows.last().map_or("", |row| row[3].as_str());

@@ -1,17 +1,17 @@
 //! Figures for domain management: cross-domain affinity over time, and the managers' logs.
 
 use super::decision_order::DecisionPairRow;
-use super::kind::DomainsReportParameters;
+use super::experiment_kind::DomainsReportParameters;
 use super::metrics::{CrossDomainAffinityRow, LogRow};
-use crate::curves::StrategyCurves;
-use longhaul_experiment::kind::KindReport;
+use crate::strategy_curves::StrategyCurves;
+use longhaul_experiment::kind_traits::KindReportSections;
 use longhaul_experiment::report::{FigureInput, TrialTables, figure, picture, table, tops};
 use longhaul_report::page::{Block, Cell};
 use longhaul_report::plot::Axis;
 
 const POINTS: u32 = 240;
 
-impl KindReport for DomainsReportParameters {
+impl KindReportSections for DomainsReportParameters {
     fn headlines(&self) -> Vec<&str> {
         vec!["cut", "migrations", "voteTime", "leaderless"]
     }

@@ -2,14 +2,14 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
-use longhaul_consensus::manager::{Event, Settings};
-use longhaul_consensus::{DomainIndex, Domains, ServiceLocations};
+use longhaul_consensus::manager::{ManagerEvent, ManagerSettings};
+use longhaul_consensus::{DomainIndex, DomainModel, ServiceLocations};
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Moment;
 use longhaul_matrix::DelayMatrix;
 
 use super::policy::PolicySettings;
-use super::{Application, DomainsScenario, ManagerSelector, TimelineEvent};
+use super::{ApplicationSource, DomainsScenario, ManagerSelector, TimelineEvent};
 use crate::trial_backend::TrialBackend;
 use longhaul_experiment::plan::Trial;
 
@@ -43,13 +43,13 @@ impl LogEntry {
     /// Returns `true` if in this entry a manager reports that it is the leader.
     pub(super) fn leads(&self) -> bool {
         let domain = Some(self.by);
-        matches!(self.what, LogEvent::Reported(Event::Leader { domain: other, .. }) if other == domain)
+        matches!(self.what, LogEvent::Reported(ManagerEvent::Leader { domain: other, .. }) if other == domain)
     }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum LogEvent {
-    Reported(Event),
+    Reported(ManagerEvent),
     Failed,
     Started,
     Cut,
@@ -83,13 +83,13 @@ fn chosen(trial: &Trial) -> PolicySettings {
     )
 }
 
-pub(super) fn domains(plan: &DomainsScenario, trial: &Trial) -> Domains {
+pub(super) fn domains(plan: &DomainsScenario, trial: &Trial) -> DomainModel {
     let chosen = chosen(trial);
     let mut domains = match &plan.application {
-        Application::File { domains, .. } => {
+        ApplicationSource::File { domains, .. } => {
             domains.get(trial.id.topology).cloned().unwrap_or_default()
         }
-        Application::Generated(generated) => generated.domains(
+        ApplicationSource::Generated(generated) => generated.domains(
             trial
                 .topology
                 .matrix
@@ -113,7 +113,7 @@ pub(super) fn seed(trial: &Trial, node: NodeIndex) -> u64 {
 }
 
 /// Returns the settings of each manager. The addresses are placeholders that testbeds replace.
-pub(super) fn settings(plan: &DomainsScenario, trial: &Trial) -> Vec<Settings> {
+pub(super) fn settings(plan: &DomainsScenario, trial: &Trial) -> Vec<ManagerSettings> {
     let domains = domains(plan, trial);
     let PolicySettings {
         order,
@@ -123,7 +123,7 @@ pub(super) fn settings(plan: &DomainsScenario, trial: &Trial) -> Vec<Settings> {
     } = chosen(trial);
     let count = domains.names.len();
     (0..count)
-        .map(|own| Settings {
+        .map(|own| ManagerSettings {
             own,
             domains: domains.clone(),
             address: placeholder_address(own),

@@ -4,19 +4,19 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use longhaul_consensus::manager::Event;
-use longhaul_consensus::{Domains, Migration, ServiceLocations, saga};
+use longhaul_consensus::manager::ManagerEvent;
+use longhaul_consensus::{DomainModel, Migration, ServiceLocations, saga_placement};
 use longhaul_core::units::{Moment, Rtt, Span};
 
 use super::DomainsScenario;
 use super::decision_order::decisions;
 use super::manager_group::{LogEntry, LogEvent, domains};
-use longhaul_experiment::outcome::MetricUnit::{Count, Factor, Milliseconds, Share};
-use longhaul_experiment::outcome::{Metric, Outcome};
 use longhaul_experiment::plan::Trial;
-use longhaul_experiment::table::{FixedDecimals, Table, TableRow};
+use longhaul_experiment::result_table::{FixedDecimals, ResultTable, TableRow};
+use longhaul_experiment::trial_outcome::MetricUnit::{Count, Factor, Milliseconds, Share};
+use longhaul_experiment::trial_outcome::{MetricSpec, TrialOutcome};
 
-pub(super) static METRICS: [Metric; 11] = [
+pub(super) static METRICS: [MetricSpec; 11] = [
     Count.less("cut", "total cross-domain affinity at the end of the run"),
     Count.more(
         "least",
@@ -86,7 +86,7 @@ pub(super) fn outcome(
     trial: &Trial,
     log: &[LogEntry],
     alive: &[bool],
-) -> Outcome {
+) -> TrialOutcome {
     let domains = domains(plan, trial);
     let (migrations, lost) = committed(log, alive, Moment::START + plan.duration);
     let (cuts, homes) = cut_over_time(&domains, &migrations);
@@ -94,7 +94,7 @@ pub(super) fn outcome(
     let returns = registrations(log, alive);
     let rejected = log
         .iter()
-        .filter(|entry| matches!(entry.what, LogEvent::Reported(Event::Rejected(_))));
+        .filter(|entry| matches!(entry.what, LogEvent::Reported(ManagerEvent::Rejected(_))));
     let times = votes.iter().map(|vote| vote.took.as_millis_f64());
     let trips = votes.iter().map(|vote| round_trips(trial, vote));
     let metrics = [
@@ -119,18 +119,20 @@ pub(super) fn outcome(
         },
     });
     let tables = vec![
-        Table::from_rows(cuts),
-        Table::from_rows(decisions(&domains, log, &migrations)),
-        Table::from_rows(log_rows),
+        ResultTable::from_rows(cuts),
+        ResultTable::from_rows(decisions(&domains, log, &migrations)),
+        ResultTable::from_rows(log_rows),
     ];
-    Outcome::new(metrics, tables)
+    TrialOutcome::new(metrics, tables)
 }
 
 /// Computes the outcome of a central placement, which needs no votes and no time.
-pub(super) fn central(plan: &DomainsScenario, trial: &Trial) -> Outcome {
+pub(super) fn central(plan: &DomainsScenario, trial: &Trial) -> TrialOutcome {
     let domains = domains(plan, trial);
     let mut migrations = Vec::new();
-    let homes = saga::homes(&domains).into_iter().zip(&domains.homes.real);
+    let homes = saga_placement::homes(&domains)
+        .into_iter()
+        .zip(&domains.homes.real);
     for (service, (to, from)) in homes.enumerate() {
         let from = *from;
         if to != from {
@@ -145,7 +147,7 @@ pub(super) fn central(plan: &DomainsScenario, trial: &Trial) -> Outcome {
     ];
     // Keep only the initial and final values, because all services move at once.
     let ends = cuts.first().into_iter().chain(cuts.last()).copied();
-    Outcome::new(metrics, vec![Table::from_rows(ends)])
+    TrialOutcome::new(metrics, vec![ResultTable::from_rows(ends)])
 }
 
 fn mean(values: impl ExactSizeIterator<Item = f64>) -> f64 {
@@ -162,7 +164,7 @@ fn spread(values: impl ExactSizeIterator<Item = f64> + Clone) -> f64 {
 }
 
 /// Returns the number of services in the smallest domain.
-fn smallest(domains: &Domains, homes: &ServiceLocations) -> f64 {
+fn smallest(domains: &DomainModel, homes: &ServiceLocations) -> f64 {
     let mut sizes = vec![0u32; domains.names.len()];
     for home in &homes.real {
         sizes[*home] += 1;
@@ -180,7 +182,7 @@ fn committed(log: &[LogEntry], alive: &[bool], end: Moment) -> (Vec<(Moment, Mig
     for entry in log {
         match entry.what {
             LogEvent::Started => drop(lives.insert(entry.by, Vec::new())),
-            LogEvent::Reported(Event::Committed(migration)) => {
+            LogEvent::Reported(ManagerEvent::Committed(migration)) => {
                 let own = lives.entry(entry.by).or_default();
                 own.push((entry.at, migration));
                 if own.len() > longest.len() {
@@ -206,7 +208,7 @@ fn committed(log: &[LogEntry], alive: &[bool], end: Moment) -> (Vec<(Moment, Mig
 
 /// Returns the cross-domain affinity over time, and the final placement.
 fn cut_over_time(
-    domains: &Domains,
+    domains: &DomainModel,
     migrations: &[(Moment, Migration)],
 ) -> (Vec<CrossDomainAffinityRow>, ServiceLocations) {
     let mut homes = domains.homes.clone();
@@ -237,10 +239,10 @@ fn votes(log: &[LogEntry]) -> Vec<CommittedProposal> {
     let mut away = BTreeSet::new();
     for entry in log {
         match entry.what {
-            LogEvent::Reported(Event::Proposed(migration)) => {
+            LogEvent::Reported(ManagerEvent::Proposed(migration)) => {
                 drop(open.insert(entry.by, (entry.at, migration, away.clone())));
             }
-            LogEvent::Reported(Event::Committed(migration)) => {
+            LogEvent::Reported(ManagerEvent::Committed(migration)) => {
                 let own = open
                     .remove(&entry.by)
                     .filter(|(_, proposed, _)| *proposed == migration);
@@ -289,7 +291,7 @@ fn leaderless(plan: &DomainsScenario, log: &[LogEntry]) -> Span {
                 );
                 leader = Some(entry.by);
             }
-            LogEvent::Reported(Event::Leader { .. }) | LogEvent::Failed | LogEvent::Cut
+            LogEvent::Reported(ManagerEvent::Leader { .. }) | LogEvent::Failed | LogEvent::Cut
                 if leader == Some(entry.by) =>
             {
                 leader = None;
@@ -311,7 +313,7 @@ fn registrations(log: &[LogEntry], alive: &[bool]) -> Vec<(f64, f64)> {
         if start.what != LogEvent::Started || before.all(|entry| entry.what != LogEvent::Failed) {
             continue;
         }
-        let joined = LogEvent::Reported(Event::Joined { domain: start.by });
+        let joined = LogEvent::Reported(ManagerEvent::Joined { domain: start.by });
         let mut delays_ms: BTreeMap<usize, f64> = BTreeMap::new();
         for entry in log[index..].iter().filter(|entry| entry.what == joined) {
             let after = entry.at.since(start.at).as_millis_f64();
@@ -330,30 +332,36 @@ fn registrations(log: &[LogEntry], alive: &[bool]) -> Vec<(f64, f64)> {
 }
 
 /// Describes an event in a phrase.
-fn describe(domains: &Domains, event: Event) -> String {
+fn describe(domains: &DomainModel, event: ManagerEvent) -> String {
     match event {
-        Event::Leader { domain: None, term } => format!("has no leader in term {term}"),
-        Event::Leader {
+        ManagerEvent::Leader { domain: None, term } => format!("has no leader in term {term}"),
+        ManagerEvent::Leader {
             domain: Some(domain),
             term,
         } => format!("follows leader {} in term {term}", domains.names[domain]),
-        Event::Proposed(migration) => {
+        ManagerEvent::Proposed(migration) => {
             format!("proposes to move {}", describe_move(domains, migration))
         }
-        Event::Voted { by, yes: true } => format!("receives a yes vote from {}", domains.names[by]),
-        Event::Voted { by, yes: false } => format!("receives a no vote from {}", domains.names[by]),
-        Event::Rejected(migration) => format!(
+        ManagerEvent::Voted { by, yes: true } => {
+            format!("receives a yes vote from {}", domains.names[by])
+        }
+        ManagerEvent::Voted { by, yes: false } => {
+            format!("receives a no vote from {}", domains.names[by])
+        }
+        ManagerEvent::Rejected(migration) => format!(
             "abandons its proposal to move {}",
             describe_move(domains, migration)
         ),
-        Event::Committed(migration) => format!("moves {}", describe_move(domains, migration)),
-        Event::Idle => "has nothing to propose".to_owned(),
-        Event::Joined { domain } => format!("detects that {} is up", domains.names[domain]),
-        Event::Gone { domain } => format!("detects that {} is down", domains.names[domain]),
+        ManagerEvent::Committed(migration) => {
+            format!("moves {}", describe_move(domains, migration))
+        }
+        ManagerEvent::Idle => "has nothing to propose".to_owned(),
+        ManagerEvent::Joined { domain } => format!("detects that {} is up", domains.names[domain]),
+        ManagerEvent::Gone { domain } => format!("detects that {} is down", domains.names[domain]),
     }
 }
 
-fn describe_move(domains: &Domains, migration: Migration) -> String {
+fn describe_move(domains: &DomainModel, migration: Migration) -> String {
     format!(
         "{} from {} to {}",
         domains.services[migration.service],

@@ -2,38 +2,38 @@
 //!
 //! Trials measure the final placement, the duration of votes and the cost of failures.
 
-mod build;
+mod build_scenario;
 mod decision_order;
-mod description;
-mod document;
+mod experiment_kind;
 mod figures;
-mod kind;
 mod lab;
 mod manager_group;
 mod metrics;
+mod plan_schema;
 mod policy;
 mod random_application;
+mod scenario_description;
 mod simulate;
 
-pub use build::MAX_DOMAINS;
+pub use build_scenario::MAX_DOMAINS;
 #[allow(deprecated)]
-pub use build::MOST_DOMAINS;
-pub(crate) use kind::KIND;
+pub use build_scenario::MOST_DOMAINS;
+pub(crate) use experiment_kind::KIND;
 pub use policy::POLICIES;
 
 use serde::Deserialize;
 
-use longhaul_consensus::Domains;
+use longhaul_consensus::DomainModel;
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::{Moment, Span};
-use longhaul_experiment::link::{Event, LinkChangeEvent, PathEffect};
+use longhaul_experiment::link_change_event::{EventPathEffect, LinkChangeEvent, PlanEvent};
 
 /// Name of this kind's section in a plan.
 const NAME: &str = "domains";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DomainsScenario {
-    pub application: Application,
+    pub application: ApplicationSource,
     /// Time during which managers run.
     pub duration: Span,
     /// Interval at which the leader makes proposals.
@@ -48,11 +48,11 @@ pub struct DomainsScenario {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Application {
+pub enum ApplicationSource {
     File {
         name: String,
         /// The services for each topology, since topologies number their nodes differently.
-        domains: Vec<Domains>,
+        domains: Vec<DomainModel>,
     },
     /// Random services, different in each repetition.
     Generated(RandomApplication),
@@ -79,15 +79,15 @@ pub enum TimelineEvent {
     Link(LinkChangeEvent),
 }
 
-impl Event for TimelineEvent {
+impl PlanEvent for TimelineEvent {
     fn from_link(link: LinkChangeEvent) -> Self {
         Self::Link(link)
     }
 
-    fn on_paths(&mut self) -> PathEffect<'_> {
+    fn on_paths(&mut self) -> EventPathEffect<'_> {
         match self {
-            Self::Link(link) => PathEffect::Link(link),
-            _ => PathEffect::Nothing,
+            Self::Link(link) => EventPathEffect::Link(link),
+            _ => EventPathEffect::Nothing,
         }
     }
 }

@@ -2,9 +2,9 @@
 
 use super::NAME;
 use longhaul_consensus::simulated_voting::LeaderRotation;
-use longhaul_consensus::voting_rules::{MajorityBase, VotingRules};
+use longhaul_consensus::voting_rules::{VoterSet, VotingRules};
 use longhaul_core::units::{Rtt, Span};
-use longhaul_experiment::kind::PolicyDescriptor;
+use longhaul_experiment::kind_traits::PolicyDescriptor;
 use longhaul_policies::parameters::{Definition, Kind, Parameters, Value};
 
 const FIRST: Definition = Definition {
@@ -123,9 +123,9 @@ impl PolicySettings {
             longest: Rtt::from_nanos(parameters.time(LONGEST.name).as_nanos()),
             least: count(parameters, &LEAST),
             voters: if parameters.choice(VOTERS.name) == "others" {
-                MajorityBase::Others
+                VoterSet::Others
             } else {
-                MajorityBase::All
+                VoterSet::All
             },
             ..VotingRules::default()
         };

@@ -1,6 +1,6 @@
 //! Generates random services and affinities, different in each repetition.
 
-use longhaul_consensus::{Domains, ServiceLocations};
+use longhaul_consensus::{DomainModel, ServiceLocations};
 use longhaul_sim::{RandomStreams, unit_interval};
 
 use super::RandomApplication;
@@ -9,7 +9,7 @@ const MAX_STRENGTH: f64 = 100.0;
 
 impl RandomApplication {
     /// Generates random services for the domains with the given `names`.
-    pub(super) fn domains(self, names: Vec<String>, streams: RandomStreams) -> Domains {
+    pub(super) fn domains(self, names: Vec<String>, streams: RandomStreams) -> DomainModel {
         let mut rng = streams.stream("affinities", 0);
         let count = names.len() * self.each;
         #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // below the factor
@@ -30,7 +30,7 @@ impl RandomApplication {
             (0..count).map(|service| service / self.each).collect(),
         );
         let services = (1..=count).map(|number| format!("s{number}")).collect();
-        Domains {
+        DomainModel {
             names,
             services,
             fixed: vec![false; count],

@@ -1,19 +1,21 @@
 //! Simulates domain managers in virtual time.
 
-use longhaul_consensus::manager::{Input, Manager, Output, Settings, election_rng};
+use longhaul_consensus::manager::{
+    DomainManager, ManagerInput, ManagerOutput, ManagerSettings, election_rng,
+};
 use longhaul_consensus::raft::{StartError, StateRecord};
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Moment, Rtt};
 use longhaul_matrix::DelayMatrix;
-use longhaul_sim::{EventQueue, Network, SendOutcome};
+use longhaul_sim::{EventQueue, SendOutcome, SimulatedNetwork};
 
 use super::DomainsScenario;
 use super::manager_group::{LogEntry, LogEvent, ManagerGroup, leader, play, seed, settings};
 use super::metrics::{central, outcome};
 use super::policy::SAGA;
 use crate::trial_backend::TrialBackend;
-use longhaul_experiment::kind::SimulationResult;
-use longhaul_experiment::link::LinkChangeEvent;
+use longhaul_experiment::kind_traits::SimulationResult;
+use longhaul_experiment::link_change_event::LinkChangeEvent;
 use longhaul_experiment::plan::Trial;
 
 #[derive(Debug)]
@@ -28,7 +30,7 @@ enum SimulationEvent {
 /// A simulated manager and the records on its disk.
 #[derive(Debug)]
 struct SimulatedManager {
-    manager: Option<Manager>,
+    manager: Option<DomainManager>,
     /// Incarnation counter. Events of earlier incarnations are ignored.
     life: u32,
     /// Time at which the manager's timer fires next. Previously scheduled timers with a later time
@@ -51,7 +53,7 @@ pub(super) fn simulate(
     let mut group = SimulatedGroup {
         plan,
         trial,
-        network: Network::new(&trial.topology.matrix, Rtt::ZERO),
+        network: SimulatedNetwork::new(&trial.topology.matrix, Rtt::ZERO),
         peers: settings
             .iter()
             .map(|_| SimulatedManager {
@@ -84,8 +86,8 @@ pub(super) fn simulate(
 struct SimulatedGroup<'a> {
     plan: &'a DomainsScenario,
     trial: &'a Trial<'a>,
-    settings: Vec<Settings>,
-    network: Network,
+    settings: Vec<ManagerSettings>,
+    network: SimulatedNetwork,
     peers: Vec<SimulatedManager>,
     queue: EventQueue<SimulationEvent>,
     now: Moment,
@@ -102,7 +104,7 @@ impl SimulatedGroup<'_> {
         });
     }
 
-    fn take(&mut self, node: NodeIndex, input: Input) {
+    fn take(&mut self, node: NodeIndex, input: ManagerInput) {
         let now = self.now;
         let mut outputs = Vec::new();
         let Some(manager) = &mut self.peers[node].manager else {
@@ -111,22 +113,22 @@ impl SimulatedGroup<'_> {
         manager.take(now, input, &mut outputs);
         for output in outputs {
             match output {
-                Output::Send(to, bytes) => {
+                ManagerOutput::Send(to, bytes) => {
                     if let SendOutcome::Takes(delay) = self.network.pass(node, to) {
                         self.queue
                             .at(now + delay, SimulationEvent::Packet(node, to, bytes));
                     }
                 }
-                Output::Keep(number, record) => {
+                ManagerOutput::Keep(number, record) => {
                     let life = self.peers[node].life;
                     self.queue.at(
                         now + self.plan.disk,
                         SimulationEvent::Kept(node, life, number, record),
                     );
                 }
-                Output::Event(event) => self.record(node, LogEvent::Reported(event)),
+                ManagerOutput::Event(event) => self.record(node, LogEvent::Reported(event)),
                 // Plan validation already covers the managers' warnings.
-                Output::Warning(_) => {}
+                ManagerOutput::Warning(_) => {}
             }
         }
         self.schedule_wake(node);
@@ -134,7 +136,7 @@ impl SimulatedGroup<'_> {
 
     fn schedule_wake(&mut self, node: NodeIndex) {
         let peer = &mut self.peers[node];
-        let Some(at) = peer.manager.as_ref().map(Manager::wake_at) else {
+        let Some(at) = peer.manager.as_ref().map(DomainManager::wake_at) else {
             return;
         };
         if peer.wake.is_none_or(|planned| at < planned) {
@@ -149,14 +151,14 @@ impl SimulatedGroup<'_> {
                 if self.peers[node].life == life && self.peers[node].wake == Some(self.now) =>
             {
                 self.peers[node].wake = None;
-                self.take(node, Input::Time);
+                self.take(node, ManagerInput::Time);
             }
             SimulationEvent::Packet(from, to, bytes) if self.network.connects(from, to) => {
-                self.take(to, Input::Packet(from, bytes));
+                self.take(to, ManagerInput::Packet(from, bytes));
             }
             SimulationEvent::Kept(node, life, number, record) if self.peers[node].life == life => {
                 record.join(&mut self.peers[node].disk);
-                self.take(node, Input::Kept(number));
+                self.take(node, ManagerInput::Kept(number));
             }
             _ => {}
         }
@@ -211,11 +213,11 @@ impl ManagerGroup for SimulatedGroup<'_> {
         let peer = &mut self.peers[node];
         if peer.manager.is_none() {
             let rng = election_rng(seed(self.trial, node), node, peer.disk.len() as u64);
-            let settings = Settings {
+            let settings = ManagerSettings {
                 life: u64::from(peer.life) + 1,
                 ..self.settings[node].clone()
             };
-            peer.manager = Some(Manager::start(settings, &peer.disk, rng, self.now)?);
+            peer.manager = Some(DomainManager::start(settings, &peer.disk, rng, self.now)?);
             peer.wake = None;
             self.record(node, LogEvent::Started);
             self.schedule_wake(node);

@@ -4,9 +4,9 @@
 use std::path::Path;
 
 use super::metrics::{CrossDomainAffinityRow, LogRow};
-use longhaul_experiment::kind::TrialClockReading;
-use longhaul_experiment::outcome::Outcome;
+use longhaul_experiment::kind_traits::TrialClockReading;
 use longhaul_experiment::plan::{Plan, PlanError};
+use longhaul_experiment::trial_outcome::TrialOutcome;
 use longhaul_formats::ReadError;
 
 const TEN: &str = include_str!("../../../../graphs/dreams-10.yaml");
@@ -40,7 +40,7 @@ fn load_on(
     )
 }
 
-fn run(plan: &Plan) -> Vec<Outcome> {
+fn run(plan: &Plan) -> Vec<TrialOutcome> {
     plan.trials()
         .map(|trial| {
             let scenario = &trial.point.scenario;

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use longhaul_core::units::Span;
-use longhaul_experiment::table::{FullPrecision, Table, TableRow};
+use longhaul_experiment::result_table::{FullPrecision, ResultTable, TableRow};
 use longhaul_policies::placement::Rank;
 
 /// A row of the `course` table: the best cost found by a given time.
@@ -49,8 +49,8 @@ impl CostHistory {
         self.entries.push((now, cost));
     }
 
-    pub(super) fn table(&self) -> Table {
-        Table::from_rows(self.entries.iter().map(|(time, cost)| CostRow {
+    pub(super) fn table(&self) -> ResultTable {
+        ResultTable::from_rows(self.entries.iter().map(|(time, cost)| CostRow {
             elapsed_ms: time.as_millis_f64(),
             cost_kb_ms: *cost,
         }))

@@ -3,7 +3,7 @@
 
 use super::PlacementReportParameters;
 use super::anytime::anytime;
-use super::metrics::{PairLatencyRow, TIME, UsedNode};
+use super::metrics::{PairLatencyRow, TIME, UsedNodeRow};
 use super::region_figures::regions;
 use longhaul_experiment::report::{
     FigureInput, TrialTables, capital, figure, heights, mean_point, picture, tops, wide_axis,
@@ -247,7 +247,7 @@ fn quantiles(weighted: &[(f64, f64)]) -> Vec<f64> {
 }
 
 struct ResourceFigureSpec {
-    share: fn(&UsedNode) -> f64,
+    share: fn(&UsedNodeRow) -> f64,
     axis: &'static str,
 }
 

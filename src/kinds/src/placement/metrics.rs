@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use longhaul_core::topology::{NodeIndex, NodeName};
-use longhaul_experiment::kind::TrialClockReading;
-use longhaul_experiment::outcome::MetricUnit::{
+use longhaul_experiment::kind_traits::TrialClockReading;
+use longhaul_experiment::result_table::{FullPrecision, ResultTable, TableRow};
+use longhaul_experiment::trial_outcome::MetricUnit::{
     Count, Factor, KilobyteMilliseconds, Milliseconds, Share,
 };
-use longhaul_experiment::outcome::{Metric, Outcome};
-use longhaul_experiment::table::{FullPrecision, Table, TableRow};
+use longhaul_experiment::trial_outcome::{MetricSpec, TrialOutcome};
 use longhaul_policies::placement::{
     Evaluator, FALLBACK_NOTE, Loads, Placed, Placement, Problem, start,
 };
@@ -18,7 +18,7 @@ use longhaul_policies::placement::{
 use super::PlacementScenario;
 
 /// Metrics of trials whose services have traffic.
-pub static METRICS: [Metric; 10] = [
+pub static METRICS: [MetricSpec; 10] = [
     KilobyteMilliseconds.less("cost", "traffic cost"),
     Factor.less("ratio", "cost as a multiple of the best known"),
     Share.less("missed", "share of possible cost savings missed"),
@@ -32,7 +32,7 @@ pub static METRICS: [Metric; 10] = [
 ];
 
 /// Metrics of trials with a group of identical services.
-pub static ALIKE_METRICS: [Metric; 9] = [
+pub static ALIKE_METRICS: [MetricSpec; 9] = [
     TIME,
     PROCESSOR_TIME,
     Milliseconds.less("latency", "mean delay between services of the group"),
@@ -49,10 +49,11 @@ pub static ALIKE_METRICS: [Metric; 9] = [
 
 /// Time taken to compute the placement. It is measured by the wall clock, so it differs from run to
 /// run.
-pub(super) const TIME: Metric = Milliseconds.less("time", "time to place all services");
-const PROCESSOR_TIME: Metric = Milliseconds.less("processorTime", "CPU time to place all services");
-const NODES: Metric = Count.less("nodes", "nodes used");
-const FEASIBLE: Metric = Share.more(
+pub(super) const TIME: MetricSpec = Milliseconds.less("time", "time to place all services");
+const PROCESSOR_TIME: MetricSpec =
+    Milliseconds.less("processorTime", "CPU time to place all services");
+const NODES: MetricSpec = Count.less("nodes", "nodes used");
+const FEASIBLE: MetricSpec = Share.more(
     "feasible",
     "share of placements that exceed no node's capacity",
 );
@@ -67,7 +68,7 @@ pub(super) fn outcome(
     problem: &Problem,
     placed: &Placed,
     took: TrialClockReading,
-) -> Outcome {
+) -> TrialOutcome {
     let evaluator = Evaluator::new(problem, placed.placement.clone());
     let valuation = evaluator.valuation();
     let loads = evaluator.loads();
@@ -98,7 +99,7 @@ pub(super) fn outcome(
             ("cpuAllocated", mean(CPU)),
             ("memoryAllocated", mean(MEMORY)),
         ]);
-        tables.push(Table::from_rows(pairs));
+        tables.push(ResultTable::from_rows(pairs));
     } else {
         let begun = Evaluator::new(problem, start(problem));
         metrics.extend([
@@ -112,7 +113,7 @@ pub(super) fn outcome(
     }
     // The wording is the same for all trials, so that reports can count it.
     let caveat = (placed.makeshift > 0).then(|| format!("Some {FALLBACK_NOTE}"));
-    Outcome {
+    TrialOutcome {
         metrics: metrics
             .into_iter()
             .map(|(name, value)| (name.to_owned(), value))
@@ -120,7 +121,7 @@ pub(super) fn outcome(
         clocked: clocked(took),
         tables,
         caveats: caveat.into_iter().collect(),
-        ..Outcome::default()
+        ..TrialOutcome::default()
     }
 }
 
@@ -152,7 +153,7 @@ fn share(problem: &Problem, loads: &Loads, node: NodeIndex, resource: usize) -> 
 
 /// A row of the table `nodes`: a node that has services.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct UsedNode {
+pub(super) struct UsedNodeRow {
     node: String,
     region: String,
     services: u64,
@@ -162,15 +163,15 @@ pub(super) struct UsedNode {
     pub(super) memory_share: f64,
 }
 
-impl TableRow for UsedNode {
+impl TableRow for UsedNodeRow {
     const TABLE: &'static str = "nodes";
 }
 
-fn nodes(problem: &Problem, loads: &Loads, counts: &[u64]) -> Table {
+fn nodes(problem: &Problem, loads: &Loads, counts: &[u64]) -> ResultTable {
     let used = counts.iter().enumerate().filter(|(_, count)| **count > 0);
-    Table::from_rows(used.map(|(node, count)| {
+    ResultTable::from_rows(used.map(|(node, count)| {
         let name = &problem.hosts()[node].name;
-        UsedNode {
+        UsedNodeRow {
             node: name.to_string(),
             region: region(name).to_owned(),
             services: *count,
@@ -182,16 +183,16 @@ fn nodes(problem: &Problem, loads: &Loads, counts: &[u64]) -> Table {
 
 /// A row of the table `regions`: a region that has services.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct UsedRegion {
+pub(super) struct UsedRegionRow {
     pub(super) region: String,
     pub(super) services: u64,
 }
 
-impl TableRow for UsedRegion {
+impl TableRow for UsedRegionRow {
     const TABLE: &'static str = "regions";
 }
 
-fn regions(problem: &Problem, counts: &[u64]) -> Table {
+fn regions(problem: &Problem, counts: &[u64]) -> ResultTable {
     let mut sums: BTreeMap<(usize, &str), u64> = BTreeMap::new();
     for (host, count) in problem
         .hosts()
@@ -203,10 +204,13 @@ fn regions(problem: &Problem, counts: &[u64]) -> Table {
         // Sort by name length first, so that r2 comes before r10.
         *sums.entry((region.len(), region)).or_default() += count;
     }
-    Table::from_rows(sums.into_iter().map(|((_, region), services)| UsedRegion {
-        region: region.to_owned(),
-        services,
-    }))
+    ResultTable::from_rows(
+        sums.into_iter()
+            .map(|((_, region), services)| UsedRegionRow {
+                region: region.to_owned(),
+                services,
+            }),
+    )
 }
 
 /// Returns the region of a node named like `r1-n1`. Any other node is its own region.
@@ -225,17 +229,17 @@ fn is_numbered(text: &str, prefix: char) -> bool {
 
 /// A row of the table `services`.
 #[derive(Debug, Default, Serialize, Deserialize)]
-struct PlacedService {
+struct PlacedServiceRow {
     service: String,
     node: String,
 }
 
-impl TableRow for PlacedService {
+impl TableRow for PlacedServiceRow {
     const TABLE: &'static str = "services";
 }
 
-fn services(problem: &Problem, placement: &Placement) -> Table {
-    Table::from_rows(placement.iter().map(|(service, node)| PlacedService {
+fn services(problem: &Problem, placement: &Placement) -> ResultTable {
+    ResultTable::from_rows(placement.iter().map(|(service, node)| PlacedServiceRow {
         service: problem.services()[service].name.clone(),
         node: problem.hosts()[node].name.to_string(),
     }))

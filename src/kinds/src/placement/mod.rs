@@ -4,26 +4,26 @@
 //! utilization and the policy's running time.
 
 mod anytime;
-mod build;
-mod comparison;
+mod build_scenario;
+mod compare_placements;
 mod cost_history;
-mod description;
-mod document;
+mod experiment_kind;
 mod figures;
-mod kind;
 mod metrics;
+mod plan_schema;
 mod problem;
 mod random_graph;
 mod region_figures;
+mod scenario_description;
 mod solve;
 
-pub use crate::node_capacities::Capacities;
-pub use comparison::compare;
-pub use kind::PlacementReportParameters;
-pub(crate) use kind::{KIND, program_seed};
+pub use crate::node_capacities::NodeCapacities;
+pub use compare_placements::compare;
+pub use experiment_kind::PlacementReportParameters;
+pub(crate) use experiment_kind::{KIND, program_seed};
 pub use longhaul_application::{GraphError, GraphService, ServiceGraph};
 pub use metrics::{ALIKE_METRICS, METRICS};
-pub use random_graph::RandomGraph;
+pub use random_graph::RandomGraphSettings;
 pub use solve::solve;
 
 use longhaul_core::units::{Delay, Span};
@@ -52,7 +52,7 @@ pub enum ServiceSource {
     /// A graph from a file.
     Graph { file: String, graph: ServiceGraph },
     /// A random graph, different in each repetition.
-    Generated(RandomGraph),
+    Generated(RandomGraphSettings),
     /// A group of identical services, like the pods of the network-aware scheduler study.
     Alike {
         counts: Vec<usize>,
@@ -66,7 +66,7 @@ pub enum ServiceSource {
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum Capacity {
-    Fixed(Capacities),
+    Fixed(NodeCapacities),
     /// Each node's capacity is the total demand per node times this factor, but at least the demand
     /// of the largest service.
     Slack(f64),

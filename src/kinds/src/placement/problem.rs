@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use crate::node_capacities::{self, Capacities, resources};
+use crate::node_capacities::{self, NodeCapacities, resources};
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Delay;
 use longhaul_experiment::plan::Trial;
@@ -115,9 +115,9 @@ fn graph(services: &ServiceSource, topology: usize, streams: RandomStreams) -> S
 }
 
 /// Returns equal capacities for `nodes` nodes, which add up to `slack` times the total demand.
-fn even(slack: f64, services: &[GraphService], nodes: usize) -> Capacities {
-    Capacities {
-        each: Some(node_capacities::Capacity {
+fn even(slack: f64, services: &[GraphService], nodes: usize) -> NodeCapacities {
+    NodeCapacities {
+        each: Some(node_capacities::NodeCapacity {
             cpu: node_share(slack, services, nodes, |service| service.cpu),
             memory: node_share(slack, services, nodes, |service| service.memory),
             used: (0, 0),

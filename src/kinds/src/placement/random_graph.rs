@@ -8,7 +8,7 @@ use longhaul_sim::unit_interval;
 
 /// Parameters for random service graphs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct RandomGraph {
+pub struct RandomGraphSettings {
     pub services: usize,
     /// Number of services per application. Services call only others in the same application.
     pub application: usize,
@@ -23,7 +23,7 @@ pub struct RandomGraph {
     pub cpu: u32,
 }
 
-impl RandomGraph {
+impl RandomGraphSettings {
     /// Generates a service graph. With a fixed number of callers, it is acyclic, and every service
     /// is reachable from the first service of its application.
     pub fn graph(&self, rng: &mut ChaCha8Rng) -> ServiceGraph {
@@ -85,7 +85,7 @@ mod tests {
 
     #[test]
     fn graphs_follow_parameters_and_seed() {
-        let generated = RandomGraph {
+        let generated = RandomGraphSettings {
             services: 40,
             application: 40,
             callers: Some(3),
@@ -105,7 +105,7 @@ mod tests {
                 .iter()
                 .all(|service| (100..=400).contains(&service.cpu))
         );
-        let dense = RandomGraph {
+        let dense = RandomGraphSettings {
             callers: None,
             services: 7,
             application: 5,
@@ -114,7 +114,7 @@ mod tests {
         assert_eq!(graph(dense, 1).calls(), 5 * 4 + 2);
         let application = 10;
         let apart = graph(
-            RandomGraph {
+            RandomGraphSettings {
                 application,
                 ..generated
             },
@@ -129,7 +129,7 @@ mod tests {
         );
     }
 
-    fn graph(generated: RandomGraph, seed: u64) -> ServiceGraph {
+    fn graph(generated: RandomGraphSettings, seed: u64) -> ServiceGraph {
         generated.graph(&mut RandomStreams::new(seed).stream("graph", 0))
     }
 }

@@ -1,7 +1,7 @@
 //! Plots of pods per region: a bar chart for a few regions, or a line chart sorted by pod count for
 //! many.
 
-use super::metrics::UsedRegion;
+use super::metrics::UsedRegionRow;
 use longhaul_experiment::report::{FigureInput, TrialTables, extent, figure, picture, tops};
 use longhaul_report::page::Block;
 use longhaul_report::plot::{Axis, Bar, BarChart, BarGroup, LineChart, LinePoint};
@@ -16,7 +16,7 @@ pub(super) fn regions(given: &FigureInput, topology: usize, name: &str) -> Block
     for (strategy, _) in given.strategies() {
         for row in given
             .on(topology, strategy)
-            .flat_map(TrialTables::rows::<UsedRegion>)
+            .flat_map(TrialTables::rows::<UsedRegionRow>)
         {
             if !names.contains(&row.region) {
                 names.push(row.region);
@@ -62,7 +62,7 @@ pub(super) fn regions(given: &FigureInput, topology: usize, name: &str) -> Block
 fn bar(given: &FigureInput, topology: usize, category: usize, region: &str) -> Bar {
     let cells = TrialValues::new(given.on(topology, category).map(|trial| {
         let count = trial
-            .rows::<UsedRegion>()
+            .rows::<UsedRegionRow>()
             .iter()
             .find(|row| row.region == region)
             .map_or(0.0, |row| row.services as f64);
@@ -118,7 +118,7 @@ fn ranked(given: &FigureInput, topology: usize, name: &str) -> Block {
 
 fn descending_counts(trial: &TrialTables) -> Vec<f64> {
     let mut counts: Vec<f64> = trial
-        .rows::<UsedRegion>()
+        .rows::<UsedRegionRow>()
         .iter()
         .map(|row| row.services as f64)
         .collect();

@@ -2,9 +2,9 @@
 
 use std::sync::Mutex;
 
-use longhaul_experiment::kind::{TrialClock, TrialClockReading};
-use longhaul_experiment::outcome::Outcome;
+use longhaul_experiment::kind_traits::{TrialClock, TrialClockReading};
 use longhaul_experiment::plan::Trial;
+use longhaul_experiment::trial_outcome::TrialOutcome;
 use longhaul_policies::placement::{Evaluator, Placer, Policy, ProblemError, Rank, Setting, build};
 
 use super::PlacementScenario;
@@ -18,7 +18,7 @@ pub fn solve(
     policy: &Policy,
     trial: &Trial,
     clock: TrialClock,
-) -> Result<Outcome, ProblemError> {
+) -> Result<TrialOutcome, ProblemError> {
     let setting = Setting {
         parameters: trial.strategy.parameters.clone(),
         stream: trial.streams.stream("policy", 0),
@@ -32,7 +32,7 @@ pub(super) fn solve_with(
     trial: &Trial,
     clock: TrialClock,
     placer: &mut dyn Placer,
-) -> Result<Outcome, ProblemError> {
+) -> Result<TrialOutcome, ProblemError> {
     let problem = problem(placing, trial)?;
     let begun = clock();
     let elapsed = || clock().elapsed.saturating_sub(begun.elapsed);

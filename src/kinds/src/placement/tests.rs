@@ -3,12 +3,12 @@
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::metrics::{PairLatencyRow, UsedNode};
+use super::metrics::{PairLatencyRow, UsedNodeRow};
 use longhaul_core::units::Span;
-use longhaul_experiment::kind::TrialClockReading;
-use longhaul_experiment::outcome::Outcome;
+use longhaul_experiment::kind_traits::TrialClockReading;
 use longhaul_experiment::plan::{Plan, PlanError, Trial};
-use longhaul_experiment::table::TableRow;
+use longhaul_experiment::result_table::TableRow;
+use longhaul_experiment::trial_outcome::TrialOutcome;
 use longhaul_formats::ReadError;
 
 const SOCIAL: &str = include_str!("../../../../graphs/social-network.yaml");
@@ -47,24 +47,24 @@ fn clock() -> impl Fn() -> TrialClockReading + Sync {
     }
 }
 
-fn run(trial: &Trial) -> Outcome {
+fn run(trial: &Trial) -> TrialOutcome {
     let simulated = trial.point.scenario.simulate(trial, &clock());
     simulated.expect("a problem").outcome
 }
 
-fn first(text: &str) -> Outcome {
+fn first(text: &str) -> TrialOutcome {
     let plan = load(text).expect("a plan");
     run(&plan.trials().next().expect("one"))
 }
 
-fn check(outcome: &Outcome, expected: &[(&str, f64)]) {
+fn check(outcome: &TrialOutcome, expected: &[(&str, f64)]) {
     for (name, value) in expected {
         let found = outcome.metrics[*name];
         assert!((found - value).abs() < 1e-6, "{name}: {found}, not {value}");
     }
 }
 
-fn rows<R: TableRow>(outcome: &Outcome) -> Vec<R> {
+fn rows<R: TableRow>(outcome: &TrialOutcome) -> Vec<R> {
     let table = outcome.tables.iter().find(|table| table.name == R::TABLE);
     table.expect("is there").read().expect("rows")
 }
@@ -124,7 +124,7 @@ fn strategies_of_a_repetition_get_same_problem() {
         DRAWN,
     );
     let plan = load(&format!("{plan}repetitions: 2\n")).expect("a plan");
-    let outcomes: Vec<Outcome> = plan.trials().map(|trial| run(&trial)).collect();
+    let outcomes: Vec<TrialOutcome> = plan.trials().map(|trial| run(&trial)).collect();
     let problems: Vec<f64> = outcomes
         .iter()
         .map(|outcome| outcome.metrics["problem"])
@@ -138,7 +138,7 @@ fn strategies_of_a_repetition_get_same_problem() {
     assert!(!is_same_problem(problems[0], problems[3]), "{problems:?}");
     assert_eq!(outcomes[0], outcomes[1]);
     assert_ne!(outcomes[0].tables, outcomes[3].tables);
-    let again: Vec<Outcome> = plan.trials().map(|trial| run(&trial)).collect();
+    let again: Vec<TrialOutcome> = plan.trials().map(|trial| run(&trial)).collect();
     assert_eq!(outcomes, again);
     // Clock readings are kept out of the metrics.
     for outcome in outcomes {
@@ -153,7 +153,7 @@ fn slack_scales_total_capacity() {
         "{policy: kubernetes, parameters: {anew: true}}",
         DRAWN,
     ));
-    let nodes = rows::<UsedNode>(&outcome);
+    let nodes = rows::<UsedNodeRow>(&outcome);
     let shares: f64 = nodes.iter().map(|node| node.cpu_share).sum();
     // The total capacity is 1.5 times the total demand.
     assert!((shares - 3.0 / 1.5).abs() < 0.01, "{nodes:?}");
@@ -245,7 +245,7 @@ fn oversized_ilp_adds_caveat() {
     );
 }
 
-fn ilp_outcome(max: u32) -> Outcome {
+fn ilp_outcome(max: u32) -> TrialOutcome {
     let strategy = format!("{{policy: ilp, parameters: {{mode: group, max_variables: {max}}}}}");
     let topology = "{name: t, random: {nodes: 3, base: 2ms, addition: 1ms}, seed: 1}";
     let alike = "  services: {alike: {count: [4], cpu: 100, memory: 64}}\n  nodes: {cpu: 1000, memory: 1024}\n  start: nowhere\n";

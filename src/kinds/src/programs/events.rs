@@ -3,24 +3,24 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use super::command::{Command, nodes};
 use super::fault::{Fault, FaultEffect, FaultKind, FaultTarget};
+use super::node_command::{NodeCommand, nodes};
 use super::{LongRunningProgram, ProgramsScenario};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::Moment;
-use longhaul_experiment::link::{Event, LinkChangeEvent, PathEffect};
+use longhaul_experiment::link_change_event::{EventPathEffect, LinkChangeEvent, PlanEvent};
 
 #[derive(Debug, Clone)]
 pub(super) enum TimelineEvent {
     Do(ProgramEvent),
-    Run(Command, String),
+    Run(NodeCommand, String),
     Link(Box<LinkChangeEvent>),
     /// Begins a fault. It has a number if an event ends it.
     Begin(Option<usize>, Fault),
     End(usize, Fault),
 }
 
-impl Event for TimelineEvent {
+impl PlanEvent for TimelineEvent {
     const TEMPORARY: &str = "link, partition, kill, stop, powerLoss and skew";
 
     fn end(&mut self, number: usize) -> Option<Self> {
@@ -37,10 +37,10 @@ impl Event for TimelineEvent {
         Self::Link(Box::new(link))
     }
 
-    fn on_paths(&mut self) -> PathEffect<'_> {
+    fn on_paths(&mut self) -> EventPathEffect<'_> {
         match self {
-            Self::Link(link) => PathEffect::Link(link),
-            _ => PathEffect::Nothing,
+            Self::Link(link) => EventPathEffect::Link(link),
+            _ => EventPathEffect::Nothing,
         }
     }
 }

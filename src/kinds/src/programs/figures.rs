@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::lab::{CourseRow, UnexpectedExitRow};
-use crate::curves::StrategyCurves;
+use crate::strategy_curves::StrategyCurves;
 use longhaul_core::units::{Moment, Span};
 use longhaul_experiment::report::{FigureInput, capital, figure, picture, table, tops};
 use longhaul_report::page::{Block, Cell};

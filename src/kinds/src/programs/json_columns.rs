@@ -2,10 +2,10 @@
 
 use serde_json::Value;
 
-use super::metric_definition::Column;
+use super::metric_definition::ResultFileColumn;
 use longhaul_core::sanitize::excerpt;
 use longhaul_experiment::plan::plain_text;
-use longhaul_experiment::table::Table;
+use longhaul_experiment::result_table::ResultTable;
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum JsonError {
@@ -23,7 +23,7 @@ pub(super) enum JsonError {
 
 /// Returns a table with one column for each path that `column` names. The text may contain several
 /// documents, as in JSON Lines.
-pub(super) fn table(column: &Column, text: &str) -> Result<Table, JsonError> {
+pub(super) fn table(column: &ResultFileColumn, text: &str) -> Result<ResultTable, JsonError> {
     let mut columns = vec![column.name.clone()];
     columns.extend(column.over.clone());
     columns.extend(column.only.iter().map(|(path, _)| path.clone()));
@@ -48,7 +48,7 @@ pub(super) fn table(column: &Column, text: &str) -> Result<Table, JsonError> {
                 .collect()
         }));
     }
-    Ok(Table {
+    Ok(ResultTable {
         name: column.file.clone(),
         columns,
         rows,
@@ -98,8 +98,8 @@ mod tests {
     const TEXT: &str =
         r#"{"steps": [{"at": 0, "rate": 1.5}, {"at": 1, "rate": 2e3}], "end": {"rate": 7}}"#;
 
-    fn read(path: &str, over: Option<&str>, text: &str) -> Result<Table, JsonError> {
-        let column = Column {
+    fn read(path: &str, over: Option<&str>, text: &str) -> Result<ResultTable, JsonError> {
+        let column = ResultFileColumn {
             file: "out.json".to_owned(),
             name: path.to_owned(),
             is_json: true,

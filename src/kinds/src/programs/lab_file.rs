@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::ProgramsScenario;
 use super::build;
-use super::document::LabProgramsDocument;
+use super::plan_schema::LabProgramsDocument;
 use super::referenced_files::mentioned;
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::Delay;
@@ -19,11 +19,11 @@ use longhaul_experiment::plan::{PlanError, Topology, parse_all};
 use longhaul_experiment::run::{DirectoryError, InputDigests};
 use longhaul_matrix::DelayMatrix;
 use longhaul_network::intended::Regions;
-use longhaul_testbed::lab::control::{self, ControlSocket};
+use longhaul_testbed::lab::program_control::{self, ControlSocket};
 use longhaul_testbed::lab::{Lab, NodeNamespaces};
 
 /// Name of the program list in a lab's folder.
-pub const LIST: &str = control::LIST;
+pub const LIST: &str = program_control::LIST;
 
 /// Working folder of the programs, inside the log folder.
 const WORK: &str = "work";

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use longhaul_core::sanitize::excerpt;
 use longhaul_core::units::Span;
-use longhaul_experiment::outcome::{Metric, MetricUnit, percentile};
-use longhaul_experiment::table::Table;
+use longhaul_experiment::result_table::ResultTable;
+use longhaul_experiment::trial_outcome::{MetricSpec, MetricUnit, percentile};
 
 /// Grace period for a load to exit after the plan's duration.
 pub(super) const LOAD_GRACE: Duration = Duration::from_secs(60);
@@ -20,7 +20,7 @@ pub(super) struct MetricDefinition {
     pub(super) source: MetricSource,
     /// Factor that converts the programs' values to the unit of the metrics.
     pub(super) factor: f64,
-    pub(super) metrics: Vec<(Metric, Statistic)>,
+    pub(super) metrics: Vec<(MetricSpec, Statistic)>,
 }
 
 impl MetricDefinition {
@@ -34,12 +34,12 @@ impl MetricDefinition {
 pub(super) enum MetricSource {
     /// Values from lines of the form `{"metric": name, "value": number}` in the programs' output.
     Output(String),
-    Column(Column),
+    Column(ResultFileColumn),
 }
 
 /// A column of a result file that the programs write.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Column {
+pub(super) struct ResultFileColumn {
     pub(super) file: String,
     pub(super) name: String,
     /// True if the file is JSON, in which case column names are paths.
@@ -168,13 +168,13 @@ pub(super) enum ColumnError {
     },
 }
 
-impl Column {
+impl ResultFileColumn {
     /// Computes a statistic of this column over the files of all nodes.
     pub(super) fn metric(
         &self,
         take: &Statistic,
         unit: MetricUnit,
-        tables: &[Table],
+        tables: &[ResultTable],
         period: LoadPeriod,
     ) -> Result<f64, ColumnError> {
         let mut cells = Vec::new();
@@ -206,7 +206,7 @@ impl Column {
     /// Returns the mean and count of the values in each second of the load that has any.
     pub(super) fn seconds(
         &self,
-        tables: &[Table],
+        tables: &[ResultTable],
         period: LoadPeriod,
     ) -> Result<BTreeMap<u64, (f64, usize)>, ColumnError> {
         let Some(over) = &self.over else {
@@ -234,7 +234,7 @@ impl Column {
     }
 
     /// Returns a column's cells in the rows that pass the filter.
-    fn cells<'a>(&self, table: &'a Table, name: &str) -> Result<Vec<&'a str>, ColumnError> {
+    fn cells<'a>(&self, table: &'a ResultTable, name: &str) -> Result<Vec<&'a str>, ColumnError> {
         let own = self.column_index(table, name)?;
         let mut only = Vec::new();
         for (name, value) in &self.only {
@@ -247,7 +247,7 @@ impl Column {
         Ok(rows.map(|row| row[own].as_str()).collect())
     }
 
-    fn column_index(&self, table: &Table, name: &str) -> Result<usize, ColumnError> {
+    fn column_index(&self, table: &ResultTable, name: &str) -> Result<usize, ColumnError> {
         table
             .columns
             .iter()
@@ -321,7 +321,7 @@ mod tests {
         take: &str,
         text: &str,
     ) -> Result<f64, ColumnError> {
-        let column = Column {
+        let column = ResultFileColumn {
             file: "put.csv".to_owned(),
             name: column.to_owned(),
             is_json: false,
@@ -331,9 +331,9 @@ mod tests {
                 .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
                 .collect(),
         };
-        let tables: Vec<Table> = text
+        let tables: Vec<ResultTable> = text
             .split("--\n")
-            .map(|text| Table::from_csv("put", text).expect("a table"))
+            .map(|text| ResultTable::from_csv("put", text).expect("a table"))
             .collect();
         let take = Statistic::parse(take, Some("0")).expect("a statistic");
         column.metric(&take, take.unit(), &tables, PERIOD)
@@ -372,7 +372,7 @@ mod tests {
 
     #[test]
     fn each_second_has_mean_and_count() {
-        let column = Column {
+        let column = ResultFileColumn {
             file: "put.csv".to_owned(),
             name: "latency_ms".to_owned(),
             is_json: false,
@@ -380,7 +380,7 @@ mod tests {
             only: Vec::new(),
         };
         let text = "at_s,latency_ms\n0.1,10\n0.9,30\n1800000002.5,5\n1799999999,7\n";
-        let table = Table::from_csv("put", text).expect("a table");
+        let table = ResultTable::from_csv("put", text).expect("a table");
         let seconds = column.seconds(&[table], PERIOD).expect("numbers");
         assert_eq!(seconds, BTreeMap::from([(0, (20.0, 2)), (2, (5.0, 1))]));
     }

@@ -3,37 +3,37 @@
 
 mod active_faults;
 mod build;
-mod command;
-mod description;
-mod document;
+mod command_template;
 mod events;
+mod experiment_kind;
 mod fault;
 mod figures;
 #[doc(hidden)]
 pub mod history;
 mod json_columns;
-mod kind;
 mod lab;
 mod lab_file;
 mod metric_definition;
+mod node_command;
+mod plan_schema;
 mod printed_metrics;
 mod random_faults;
 mod referenced_files;
-mod template;
+mod scenario_description;
 
+pub(crate) use experiment_kind::KIND;
 pub use fault::MAX_FAULTS;
-pub(crate) use kind::KIND;
 pub use lab_file::{LIST, LabProgram, LabProgramList, LabPrograms};
 
 use std::path::PathBuf;
 
-use self::command::{Command, ReadinessCheck};
 use self::events::TimelineEvent;
 use self::history::ConsistencyCheck;
 use self::metric_definition::MetricDefinition;
+use self::node_command::{NodeCommand, ReadinessCheck};
 use self::random_faults::FaultLimits;
 use longhaul_core::units::{Moment, Span};
-use longhaul_experiment::outcome::Metric;
+use longhaul_experiment::trial_outcome::MetricSpec;
 
 /// The programs of a plan and the events that affect them.
 #[derive(Debug, Clone)]
@@ -45,18 +45,18 @@ pub struct ProgramsScenario {
     /// Time during which the load runs.
     duration: Span,
     start: Vec<LongRunningProgram>,
-    load: Vec<Command>,
+    load: Vec<NodeCommand>,
     events: Vec<(Moment, TimelineEvent)>,
     /// The bounds of the faults that each trial draws, if it draws any.
     faults: Option<FaultLimits>,
-    roles: Vec<Role>,
+    roles: Vec<NodeRole>,
     /// Commands that judge a trial after its loads have ended.
-    checks: Vec<Command>,
+    checks: Vec<NodeCommand>,
     /// The built-in checks of the clients' history.
     properties: Vec<ConsistencyCheck>,
     measures: Vec<MetricDefinition>,
     /// All metrics that are computed from the programs' output and result files.
-    metrics: Vec<Metric>,
+    metrics: Vec<MetricSpec>,
     /// Files next to the plan that programs need although no command names them.
     files: Vec<PathBuf>,
 }
@@ -65,7 +65,7 @@ pub struct ProgramsScenario {
 #[derive(Debug, Clone)]
 struct LongRunningProgram {
     name: String,
-    command: Command,
+    command: NodeCommand,
     ready: Option<ReadinessCheck>,
 }
 
@@ -79,15 +79,15 @@ impl LongRunningProgram {
 
 /// A name for the node that a command prints, such as `leader`.
 #[derive(Debug, Clone)]
-struct Role {
+struct NodeRole {
     name: String,
-    command: Command,
+    command: NodeCommand,
 }
 
 /// A setup command that runs to completion before the trial's clock starts.
 #[derive(Debug, Clone)]
 struct SetupCommand {
-    command: Command,
+    command: NodeCommand,
     /// Index of the program that must be ready first.
     after: Option<usize>,
 }

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use super::ProgramsScenario;
-use super::command::{Command, CommandLine, ReadyCondition};
+use super::command_template::{PlaceholderScope, PlaceholderValues};
 use super::events::TimelineEvent;
-use super::template::{PlaceholderScope, PlaceholderValues};
-use longhaul_experiment::kind::CommandDependencies;
+use super::node_command::{CommandLine, NodeCommand, ReadyCondition};
+use longhaul_experiment::kind_traits::CommandDependencies;
 
 /// Returns the programs and files of all commands, expanded with `parameters`.
 pub(super) fn mentioned(
@@ -41,8 +41,8 @@ fn shell_words(text: &str) -> impl Iterator<Item = String> {
 
 impl ProgramsScenario {
     /// Returns every command of the plan.
-    pub(super) fn commands(&self) -> Vec<&Command> {
-        let mut all: Vec<&Command> = self
+    pub(super) fn commands(&self) -> Vec<&NodeCommand> {
+        let mut all: Vec<&NodeCommand> = self
             .prepare
             .iter()
             .map(|preparation| &preparation.command)

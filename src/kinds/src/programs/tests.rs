@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use longhaul_experiment::outcome::{MetricDirection, MetricUnit};
 use longhaul_experiment::plan::{Plan, PlanOverride};
+use longhaul_experiment::trial_outcome::{MetricDirection, MetricUnit};
 
 const PLAN: &str = r#"apiVersion: longhaul/v1
 name: sites

@@ -1,12 +1,12 @@
 //! Figures for rescheduling: response times over time and by request kind.
 
-use super::kind::ReschedulingReportParameters;
+use super::experiment_kind::ReschedulingReportParameters;
 use super::metrics::{HistoryRow, PerSecondRow, RECOVERY, RequestKindRow};
-use crate::curves::{StrategyCurves, seconds};
-use longhaul_experiment::kind::{KindReport, PerRequestMetrics};
+use crate::strategy_curves::{StrategyCurves, seconds};
+use longhaul_experiment::kind_traits::{KindReportSections, PerRequestMetrics};
 use longhaul_experiment::report::{self, FigureInput, TrialTables, figure, table, tops};
+use longhaul_experiment::result_table::{ResultTable, TableRow};
 use longhaul_experiment::run::TrialRecord;
-use longhaul_experiment::table::{Table, TableRow};
 use longhaul_report::page::{Block, Cell};
 use longhaul_report::plot::{
     Axis, Bar, BarChart, BarGroup, Line, LineChart, LinePoint, ThresholdLine,
@@ -17,7 +17,7 @@ const CAVEAT: &str = "In simulation, each service has its own cores, so only nod
     prevents placing all services on one node. A call costs only the network delay and the \
     processing time of the services.";
 
-impl KindReport for ReschedulingReportParameters {
+impl KindReportSections for ReschedulingReportParameters {
     fn headlines(&self) -> Vec<&str> {
         vec!["meanTime", "onTarget", "good", "moves"]
     }
@@ -64,7 +64,7 @@ impl KindReport for ReschedulingReportParameters {
         })
     }
 
-    fn of_request(&self, table: &Table, metric: &str, request: &str) -> Option<f64> {
+    fn of_request(&self, table: &ResultTable, metric: &str, request: &str) -> Option<f64> {
         let rows = table.read::<RequestKindRow>().ok()?;
         let row = rows.iter().find(|row| row.request == request)?;
         let counted = self.duration.saturating_sub(self.warm_up);

@@ -5,8 +5,8 @@ use longhaul_policies::placement::explain::{Shortage, overloads};
 use longhaul_policies::placement::problem::Draft;
 use longhaul_policies::placement::{Placement, Problem, ProblemError, start};
 
-use super::layout::Replica;
 use super::rescheduler::{ServicesAndNodes, empty};
+use super::service_layout::Replica;
 use super::{InitialPlacement, ReschedulingScenario};
 use longhaul_experiment::plan::Trial;
 

@@ -4,19 +4,21 @@ use serde::{Deserialize, Serialize};
 
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::{Moment, Span};
-use longhaul_policies::placement::trade::trigger::Reason;
+use longhaul_policies::placement::trade::rescheduling_trigger::Reason;
 
 use super::ReschedulingScenario;
-use super::driver::{HistoryEntry, HistoryEvent};
-use longhaul_experiment::outcome::MetricUnit::{Count, Milliseconds, PerSecond, Share};
-use longhaul_experiment::outcome::{Metric, Outcome, percentile};
-use longhaul_experiment::table::{FixedDecimals, FullPrecision, LatencyCdfPoint, Table, TableRow};
+use super::trial_driver::{HistoryEntry, HistoryEvent};
+use longhaul_experiment::result_table::{
+    FixedDecimals, FullPrecision, LatencyCdfPoint, ResultTable, TableRow,
+};
+use longhaul_experiment::trial_outcome::MetricUnit::{Count, Milliseconds, PerSecond, Share};
+use longhaul_experiment::trial_outcome::{MetricSpec, TrialOutcome, percentile};
 
 /// Name of the metric for the time until the response time target is met again. It has no value if
 /// that never happens.
 pub(super) const RECOVERY: &str = "recovery";
 
-pub(super) static METRICS: [Metric; 15] = [
+pub(super) static METRICS: [MetricSpec; 15] = [
     Milliseconds.less("meanTime", "mean response time"),
     Milliseconds.less("p50", "median response time"),
     Milliseconds.less("p95", "95th percentile of response time"),
@@ -178,7 +180,7 @@ impl RequestStats {
         plan: &ReschedulingScenario,
         nodes: &[NodeName],
         happened: &[HistoryEntry],
-    ) -> Outcome {
+    ) -> TrialOutcome {
         let begin = Moment::START + plan.warm_up;
         self.ended.retain(|ended| ended.sent >= begin);
         self.ended.sort_by_key(|ended| (ended.sent, ended.kind));
@@ -206,9 +208,9 @@ impl RequestStats {
             self.kind_table(plan),
             second_table(plan, &seconds),
             self.latency_table(plan),
-            Table::from_rows(history),
+            ResultTable::from_rows(history),
         ];
-        let mut outcome = Outcome::new(metrics, tables);
+        let mut outcome = TrialOutcome::new(metrics, tables);
         let decision = decision(happened).map(|ms| ("decision".to_owned(), ms));
         outcome.clocked.extend(decision);
         outcome
@@ -245,8 +247,8 @@ impl RequestStats {
         (sum, times)
     }
 
-    fn kind_table(&self, plan: &ReschedulingScenario) -> Table {
-        Table::from_rows(names(plan).map(|(kind, name)| {
+    fn kind_table(&self, plan: &ReschedulingScenario) -> ResultTable {
+        ResultTable::from_rows(names(plan).map(|(kind, name)| {
             let (sum, times) = self.summed(Some(kind));
             RequestKindRow {
                 request: name.to_owned(),
@@ -260,7 +262,7 @@ impl RequestStats {
         }))
     }
 
-    fn latency_table(&self, plan: &ReschedulingScenario) -> Table {
+    fn latency_table(&self, plan: &ReschedulingScenario) -> ResultTable {
         let mut rows = Vec::new();
         for (kind, name) in names(plan) {
             let (_, times) = self.summed(Some(kind));
@@ -270,7 +272,7 @@ impl RequestStats {
                 latency_ms: row.latency_ms,
             }));
         }
-        Table::from_rows(rows)
+        ResultTable::from_rows(rows)
     }
 }
 
@@ -345,7 +347,7 @@ fn decision(happened: &[HistoryEntry]) -> Option<f64> {
     (!times.is_empty()).then(|| times.iter().sum::<f64>() / times.len() as f64)
 }
 
-fn second_table(plan: &ReschedulingScenario, seconds: &[Vec<RequestTotals>]) -> Table {
+fn second_table(plan: &ReschedulingScenario, seconds: &[Vec<RequestTotals>]) -> ResultTable {
     let mut rows = Vec::new();
     for (second, kinds) in seconds.iter().enumerate() {
         for ((_, name), sum) in names(plan).zip(kinds) {
@@ -358,7 +360,7 @@ fn second_table(plan: &ReschedulingScenario, seconds: &[Vec<RequestTotals>]) -> 
             });
         }
     }
-    Table::from_rows(rows)
+    ResultTable::from_rows(rows)
 }
 
 impl HistoryEntry {

@@ -3,36 +3,36 @@
 //! An application's services call each other while delays change. When responses get too slow, a
 //! policy computes a new placement, and services move under load.
 
-mod build;
+mod build_scenario;
 mod cluster;
-mod description;
-mod document;
-mod driver;
+mod experiment_kind;
 mod figures;
 mod initial_placement;
-mod kind;
 mod lab;
-mod layout;
 mod metrics;
 mod migration;
+mod plan_schema;
 mod request_generator;
 mod rescheduler;
+mod scenario_description;
+mod service_layout;
 mod service_times;
 mod simulate;
+mod trial_driver;
 
-pub(crate) use kind::KIND;
-pub(crate) use layout::ServiceLayout;
+pub(crate) use experiment_kind::KIND;
+pub(crate) use service_layout::ServiceLayout;
 
-pub use crate::node_capacities::Capacities;
-use crate::shared_fields::ReplacementMatrix;
+pub use crate::node_capacities::NodeCapacities;
+use crate::shared_plan_fields::ReplacementMatrix;
 use longhaul_application::ServiceGraph;
 use longhaul_core::units::{Delay, Moment, Rtt, Span};
 use longhaul_dataplane::workload::load::RequestTrace;
 use longhaul_dataplane::workload::{RateProfile, ServiceTime};
-use longhaul_experiment::link::{Event, LinkChangeEvent, PathEffect};
+use longhaul_experiment::link_change_event::{EventPathEffect, LinkChangeEvent, PlanEvent};
 use longhaul_matrix::{DelayMatrix, MAX_DELAY};
 use longhaul_policies::placement::problem::ServiceIndex;
-use longhaul_policies::placement::trade::trigger::Rule;
+use longhaul_policies::placement::trade::rescheduling_trigger::Rule;
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct ReschedulingScenario {
@@ -44,7 +44,7 @@ pub struct ReschedulingScenario {
     pub application: ServiceGraph,
     /// Text of the application file, which is passed to the service processes on a testbed.
     pub text: String,
-    pub capacities: Capacities,
+    pub capacities: NodeCapacities,
     /// Services that do not move.
     pub pinned: Vec<ServiceIndex>,
     pub start: InitialPlacement,
@@ -72,16 +72,16 @@ pub enum TimelineEvent {
     Link(LinkChangeEvent),
 }
 
-impl Event for TimelineEvent {
+impl PlanEvent for TimelineEvent {
     fn from_link(link: LinkChangeEvent) -> Self {
         Self::Link(link)
     }
 
-    fn on_paths(&mut self) -> PathEffect<'_> {
+    fn on_paths(&mut self) -> EventPathEffect<'_> {
         match self {
-            Self::Delays(new) => PathEffect::Delays(&new.matrix),
-            Self::Link(link) => PathEffect::Link(link),
-            Self::FailMove(_) => PathEffect::Nothing,
+            Self::Delays(new) => EventPathEffect::Delays(&new.matrix),
+            Self::Link(link) => EventPathEffect::Link(link),
+            Self::FailMove(_) => EventPathEffect::Nothing,
         }
     }
 }

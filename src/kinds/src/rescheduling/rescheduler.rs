@@ -6,37 +6,37 @@ use std::collections::{BTreeMap, VecDeque};
 use longhaul_application::{GraphService, KILOBYTE};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::{Delay, Moment};
-use longhaul_external::placement::{QueryContext, ReplacementTrigger};
+use longhaul_external::placement_protocol::{QueryContext, ReschedulingTrigger};
 use longhaul_policies::placement::problem::{Draft, Edge, Service, ServiceIndex};
-use longhaul_policies::placement::trade::decision;
+use longhaul_policies::placement::trade::rescheduling_decision;
+use longhaul_policies::placement::trade::rescheduling_trigger::{Reason, Seen, Trigger};
 use longhaul_policies::placement::trade::stress::{Counters, StressGraph};
-use longhaul_policies::placement::trade::trigger::{Reason, Seen, Trigger};
 use longhaul_policies::placement::{Cost, NO_DEADLINE, Placement, Placer, Problem, ProblemError};
 
-use super::layout::Replica;
-use super::{Capacities, ReschedulingScenario, TrafficUnit, TriggerSettings};
+use super::service_layout::Replica;
+use super::{NodeCapacities, ReschedulingScenario, TrafficUnit, TriggerSettings};
 use crate::node_capacities::resources;
 use longhaul_experiment::plan::Trial;
 
 /// Traffic between services, by caller and service.
-pub(super) type Flows = BTreeMap<(ServiceIndex, ServiceIndex), Flow>;
+pub(super) type ServiceTrafficMap = BTreeMap<(ServiceIndex, ServiceIndex), ServiceTraffic>;
 
 /// Traffic from one service to another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(super) struct Flow {
+pub(super) struct ServiceTraffic {
     pub calls: u64,
     pub request: u64,
     pub response: u64,
 }
 
-/// A function that selects one counter of a [`Flow`].
-type FlowCounter = fn(&Flow) -> u64;
+/// A function that selects one counter of a [`ServiceTraffic`].
+type TrafficCounterSelector = fn(&ServiceTraffic) -> u64;
 
 /// Request and traffic counters, accumulated since the start of the load.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct LoadCounters {
     pub seen: Seen,
-    pub flows: Flows,
+    pub flows: ServiceTrafficMap,
 }
 
 /// The services and nodes, which are constant during a trial.
@@ -45,7 +45,7 @@ pub(super) struct ServicesAndNodes<'a> {
     pub services: &'a [GraphService],
     pub pinned: &'a [ServiceIndex],
     pub nodes: &'a [NodeName],
-    pub capacities: &'a Capacities,
+    pub capacities: &'a NodeCapacities,
     pub replicas: Vec<Replica>,
 }
 
@@ -126,7 +126,7 @@ impl<'a> ServicesAndNodes<'a> {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Move {
+pub(super) struct ServiceMove {
     pub service: ServiceIndex,
     pub from: NodeIndex,
     pub to: NodeIndex,
@@ -134,9 +134,9 @@ pub(super) struct Move {
 
 /// The result of running the placement policy once.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Decision {
+pub(super) struct PlacementDecision {
     /// Services to move. Empty if the policy keeps the placement or the gain is too small.
-    pub moves: Vec<Move>,
+    pub moves: Vec<ServiceMove>,
     /// Traffic cost of the current placement.
     pub before: Cost,
     /// Traffic cost after the moves that the policy proposes.
@@ -205,7 +205,7 @@ impl Rescheduler {
     pub(super) fn situation(&self, now: Moment, reason: Reason) -> QueryContext {
         let seen = self.seen();
         let mean = seen.time.as_millis_f64() / seen.good as f64;
-        let why = ReplacementTrigger {
+        let why = ReschedulingTrigger {
             mean_ms: (seen.good > 0).then(|| mean.into()),
             target_ms: self.watch.rule.target.into(),
             failed: match reason {
@@ -235,11 +235,12 @@ impl Rescheduler {
     /// Returns the mean traffic between services per monitoring interval, over the sliding window.
     pub(super) fn traffic(&self) -> StressGraph {
         // Count each call as one kilobyte in each direction.
-        let each_call: FlowCounter = |flow| flow.calls * KILOBYTE;
-        let (received, sent): (FlowCounter, FlowCounter) = match self.watch.traffic {
-            TrafficUnit::Bytes => (|flow| flow.request, |flow| flow.response),
-            TrafficUnit::Calls => (each_call, each_call),
-        };
+        let each_call: TrafficCounterSelector = |flow| flow.calls * KILOBYTE;
+        let (received, sent): (TrafficCounterSelector, TrafficCounterSelector) =
+            match self.watch.traffic {
+                TrafficUnit::Bytes => (|flow| flow.request, |flow| flow.response),
+                TrafficUnit::Calls => (each_call, each_call),
+            };
         let mut counters = Vec::new();
         for pair in self
             .counted
@@ -247,7 +248,7 @@ impl Rescheduler {
             .iter()
             .flat_map(|last| last.flows.keys())
         {
-            let samples = |part: FlowCounter| {
+            let samples = |part: TrafficCounterSelector| {
                 self.counted
                     .iter()
                     .map(|counted| counted.flows.get(pair))
@@ -274,23 +275,23 @@ impl Rescheduler {
         running: &Placement,
         delays: Vec<Delay>,
         placer: &mut dyn Placer,
-    ) -> Result<Decision, ProblemError> {
+    ) -> Result<PlacementDecision, ProblemError> {
         let problem = problem(site, running, &self.traffic(), delays)?;
-        let decision::ReschedulingDecision {
+        let rescheduling_decision::ReschedulingDecision {
             placement: found,
             before,
             after,
-        } = decision::decide(&problem, placer, NO_DEADLINE);
+        } = rescheduling_decision::decide(&problem, placer, NO_DEADLINE);
         let mut moves = Vec::new();
         if self.watch.rule.least_gain <= 0.0 || self.trigger.is_worth(before, after) {
             for (service, from) in running.iter() {
                 let to = found.node(service);
                 if from != to {
-                    moves.push(Move { service, from, to });
+                    moves.push(ServiceMove { service, from, to });
                 }
             }
         }
-        Ok(Decision {
+        Ok(PlacementDecision {
             moves,
             before,
             after,
@@ -331,10 +332,10 @@ pub(super) fn empty(site: &ServicesAndNodes) -> Draft {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use crate::node_capacities::Capacity;
+    use crate::node_capacities::NodeCapacity;
     use longhaul_core::units::Span;
     use longhaul_policies::parameters::{Given, Parameters};
-    use longhaul_policies::placement::trade::trigger::Rule;
+    use longhaul_policies::placement::trade::rescheduling_trigger::Rule;
     use longhaul_policies::placement::{Setting, build, find};
     use longhaul_sim::RandomStreams;
 
@@ -353,7 +354,7 @@ mod tests {
     }
 
     fn counted(requests: u64, mean_ms: u64) -> LoadCounters {
-        let flow = Flow {
+        let flow = ServiceTraffic {
             calls: requests,
             request: requests * 5_000,
             response: requests * 3_000,
@@ -364,7 +365,7 @@ mod tests {
                 failed: 0,
                 time: Span::from_millis(mean_ms * requests),
             },
-            flows: Flows::from([((0, 1), flow)]),
+            flows: ServiceTrafficMap::from([((0, 1), flow)]),
         }
     }
 
@@ -415,8 +416,8 @@ mod tests {
         let services = [service("a"), service("b")];
         let nodes = ["n1".parse().unwrap(), "n2".parse().unwrap()];
         let running = Placement::new(vec![0, 1]);
-        let capacities = Capacities {
-            each: Some(Capacity {
+        let capacities = NodeCapacities {
+            each: Some(NodeCapacity {
                 cpu: 1_000,
                 memory: 1_000,
                 used: (0, 0),
@@ -441,7 +442,7 @@ mod tests {
         let found = decide(&[0], 0.1, "search");
         assert_eq!(
             found.moves,
-            [Move {
+            [ServiceMove {
                 service: 1,
                 from: 1,
                 to: 0

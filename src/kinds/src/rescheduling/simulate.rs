@@ -8,18 +8,18 @@ use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Delay, Moment, Rtt, Span};
 use longhaul_matrix::DelayMatrix;
 use longhaul_policies::placement::Placement;
-use longhaul_sim::{EventQueue, FifoServer, Network, RandomStreams, SendOutcome};
+use longhaul_sim::{EventQueue, FifoServer, RandomStreams, SendOutcome, SimulatedNetwork};
 
 use super::ReschedulingScenario;
-use super::driver::{PlacementDecider, RunningApplication, TrialDriver};
 use super::initial_placement::{begin, overload_caveat};
 use super::metrics::{FinishedRequest, RequestStats};
 use super::migration::{InstanceCommand, InstanceEvent, ServiceInstanceId};
 use super::request_generator::RequestGenerator;
 use super::rescheduler::LoadCounters;
 use super::service_times::ServiceTimeHistogram;
-use longhaul_experiment::kind::{SimulationResult, TrialClock, TrialError};
-use longhaul_experiment::link::LinkChangeEvent;
+use super::trial_driver::{PlacementDecider, RunningApplication, TrialDriver};
+use longhaul_experiment::kind_traits::{SimulationResult, TrialClock, TrialError};
+use longhaul_experiment::link_change_event::LinkChangeEvent;
 use longhaul_experiment::plan::Trial;
 
 /// A simulation event. Calls are identified by their slot (index) in the call table.
@@ -28,7 +28,7 @@ enum SimulationEvent {
     /// A client sends a request of this kind.
     Send(usize),
     /// Retransmits a packet that has been lost the given number of times.
-    Again(usize, Direction, u32),
+    Again(usize, PacketDirection, u32),
     /// A call reaches its instance.
     Arrive(usize),
     /// A service finishes its own processing of a call, not counting the calls that it makes.
@@ -46,7 +46,7 @@ enum SimulationEvent {
 
 /// Whether a packet carries a call or its response.
 #[derive(Debug, Clone, Copy)]
-enum Direction {
+enum PacketDirection {
     Request,
     Response,
 }
@@ -64,7 +64,7 @@ struct SimulatedInstance {
 
 /// A call in flight.
 #[derive(Debug, Clone, Copy, Default)]
-struct Call {
+struct InFlightCall {
     request: usize,
     /// Index of this call in the call list of its request kind.
     index: usize,
@@ -81,7 +81,7 @@ struct Call {
 }
 
 #[derive(Debug, Default)]
-struct Request {
+struct ClientRequest {
     kind: usize,
     sent: Moment,
     /// Service time of each call. It is drawn in advance, so that a request costs the same wherever
@@ -142,12 +142,12 @@ struct SimulatedApplication<'a> {
     has_program: bool,
     now: Moment,
     queue: EventQueue<SimulationEvent>,
-    network: Network,
+    network: SimulatedNetwork,
     servers: Vec<SimulatedInstance>,
     /// The node that the clients run on, for each request kind.
     clients: Vec<NodeIndex>,
-    requests: Slab<Request>,
-    calls: Slab<Call>,
+    requests: Slab<ClientRequest>,
+    calls: Slab<InFlightCall>,
     sends: RequestGenerator<'a>,
     works: ChaCha8Rng,
     counted: LoadCounters,
@@ -175,7 +175,7 @@ impl<'a> SimulatedApplication<'a> {
             has_program: trial.strategy.program.is_some(),
             now: Moment::START,
             queue: EventQueue::new(),
-            network: Network::new(&trial.topology.matrix, plan.local_rtt),
+            network: SimulatedNetwork::new(&trial.topology.matrix, plan.local_rtt),
             servers: Vec::new(),
             clients: clients.collect(),
             requests: Slab::default(),
@@ -250,7 +250,7 @@ impl<'a> SimulatedApplication<'a> {
             .map(|call| self.plan.service_time(call.to).draw(&mut self.works))
             .collect();
         let sent = now;
-        let request = self.requests.add(Request { kind, sent, works });
+        let request = self.requests.add(ClientRequest { kind, sent, works });
         self.call(now, request, 0, None, self.clients[kind]);
     }
 
@@ -275,7 +275,7 @@ impl<'a> SimulatedApplication<'a> {
         // A migration closes an instance only after another is open.
         let instance = open.unwrap_or(service);
         self.servers[instance].in_flight += 1;
-        let call = self.calls.add(Call {
+        let call = self.calls.add(InFlightCall {
             request,
             index,
             parent,
@@ -285,17 +285,17 @@ impl<'a> SimulatedApplication<'a> {
             step: 0,
             waiting: 0,
         });
-        self.transmit(now, call, Direction::Request, 0);
+        self.transmit(now, call, PacketDirection::Request, 0);
     }
 
     /// Sends a call or its response, retransmitting lost packets as TCP does. A call that has not
     /// got through by the client's timeout fails, and its parent call continues.
-    fn transmit(&mut self, now: Moment, number: usize, direction: Direction, losses: u32) {
+    fn transmit(&mut self, now: Moment, number: usize, direction: PacketDirection, losses: u32) {
         let call = self.calls.all[number];
         let node = self.servers[call.instance].node;
         let (from, to, next) = match direction {
-            Direction::Request => (call.from, node, SimulationEvent::Arrive(number)),
-            Direction::Response => (node, call.from, SimulationEvent::Answered(number)),
+            PacketDirection::Request => (call.from, node, SimulationEvent::Arrive(number)),
+            PacketDirection::Response => (node, call.from, SimulationEvent::Answered(number)),
         };
         if let SendOutcome::Takes(time) = self.network.pass(from, to) {
             self.queue.at(now + time, next);
@@ -322,7 +322,7 @@ impl<'a> SimulatedApplication<'a> {
             if self.requests.all[call.request].sent >= Moment::START + self.plan.warm_up {
                 self.spans.add(now.since(call.arrived));
             }
-            self.transmit(now, number, Direction::Response, 0);
+            self.transmit(now, number, PacketDirection::Response, 0);
             return;
         };
         self.calls.all[number].step += 1;
@@ -352,7 +352,7 @@ impl<'a> SimulatedApplication<'a> {
     }
 
     /// Counts the bytes of a call as the proxies do.
-    fn count(&mut self, call: &Call, parent: usize) {
+    fn count(&mut self, call: &InFlightCall, parent: usize) {
         let from = self.servers[self.calls.all[parent].instance].service;
         let kind = &self.plan.application.requests[self.requests.all[call.request].kind];
         let sent = &kind.calls[call.index];
@@ -363,7 +363,7 @@ impl<'a> SimulatedApplication<'a> {
     }
 
     fn end(&mut self, now: Moment, request: usize) {
-        let Request { kind, sent, .. } = self.requests.all[request];
+        let ClientRequest { kind, sent, .. } = self.requests.all[request];
         self.requests.free.push(request);
         let took = now.since(sent);
         let seen = &mut self.counted.seen;

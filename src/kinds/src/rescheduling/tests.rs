@@ -7,9 +7,9 @@ use std::path::Path;
 use super::ReschedulingScenario;
 use super::metrics::{HistoryRow, RequestKindRow};
 use longhaul_core::units::Span;
-use longhaul_experiment::kind::TrialClockReading;
-use longhaul_experiment::outcome::Outcome;
+use longhaul_experiment::kind_traits::TrialClockReading;
 use longhaul_experiment::plan::{Plan, PlanError};
+use longhaul_experiment::trial_outcome::TrialOutcome;
 use longhaul_formats::ReadError;
 
 const SOCIAL: &str = include_str!("../../../../graphs/social-network.yaml");
@@ -85,7 +85,7 @@ fn load(text: &str) -> Result<Plan, PlanError> {
 }
 
 /// Returns the outcomes of all trials.
-fn run(plan: &Plan) -> Vec<Outcome> {
+fn run(plan: &Plan) -> Vec<TrialOutcome> {
     plan.trials()
         .map(|trial| {
             let scenario = &trial.point.scenario;

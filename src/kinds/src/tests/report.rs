@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use longhaul_experiment::plan::{Plan, Trial};
 use longhaul_experiment::report::{
-    JudgedClaim, Results, RunConditions, Verdict, make, terminal_summary, verdicts,
+    JudgedClaim, RunMetadata, RunResults, Verdict, make, terminal_summary, verdicts,
 };
 use longhaul_experiment::run::{
     RunDescription, RunDirectory, SimulationExecutor, TrialRecord, run,
@@ -235,8 +235,8 @@ fn recovery_time_has_no_mean_if_target_is_never_reached() {
         [Some(4_000.0), Some(4_000.0)],
         [None, Some(4_000.0)],
     ];
-    let results = Results {
-        conditions: RunConditions::default(),
+    let results = RunResults {
+        conditions: RunMetadata::default(),
         description: &description,
         records: (0..6)
             .map(|index| TrialRecord {

@@ -4,19 +4,19 @@ use std::net::IpAddr;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, bail};
-use longhaul_agent::hold;
+use longhaul_agent::hold_request;
 use longhaul_core::units::{Rtt, Span};
 use longhaul_measure::{IcmpProber, ProbeError, Prober, StopSignal, percentile};
 use longhaul_shaping::{Backend, BackendChoice, Row};
-use longhaul_tc::netlink::{Connection, route};
+use longhaul_tc::netlink::{Connection, route_lookup};
 use longhaul_testbed::Testbed;
-use longhaul_testbed::hosts::{Hosts, RemoteShell};
+use longhaul_testbed::hosts::{HostTestbed, RemoteShell};
 use longhaul_testbed::inventory::{Host, InterfaceChoice};
 
-use super::agent::order;
 use super::measurement_status::round_trips;
+use super::measuring_agent::order;
+use crate::delay_verification::{PingTarget, VerificationOutcome, judge, peers};
 use crate::testbeds::{host, inventory};
-use crate::verification::{PingTarget, VerificationOutcome, judge, peers};
 
 /// Number of pings sent to each peer when verifying the delays.
 const PINGS: u32 = 3;
@@ -28,7 +28,7 @@ pub(super) struct DelaySession {
     name: String,
     /// The address of the pod; `None` for the node itself.
     pod: Option<IpAddr>,
-    claim: hold::DelayHolder,
+    claim: hold_request::DelayHolder,
     held: Option<AppliedDelays>,
 }
 
@@ -53,7 +53,7 @@ impl AppliedDelays {
 }
 
 impl DelaySession {
-    pub(super) fn new(name: &str, pod: Option<IpAddr>, claim: hold::DelayHolder) -> Self {
+    pub(super) fn new(name: &str, pod: Option<IpAddr>, claim: hold_request::DelayHolder) -> Self {
         Self {
             name: name.to_owned(),
             pod,
@@ -135,7 +135,7 @@ impl DelaySession {
 
     /// Opens a session with the agent for the pod or, for a node, for the network interface that
     /// leads to the other nodes.
-    fn connect(&self, row: &Row) -> anyhow::Result<Hosts> {
+    fn connect(&self, row: &Row) -> anyhow::Result<HostTestbed> {
         let host = Host {
             interface: match self.pod {
                 Some(_) => InterfaceChoice::Auto,
@@ -145,7 +145,8 @@ impl DelaySession {
             ..host(&self.name, &self.name, Vec::from_iter(self.pod))?
         };
         let version = longhaul_core::program::version();
-        let mut hosts = Hosts::connect(&inventory(vec![host]), &RemoteShell::Here, version, false)?;
+        let mut hosts =
+            HostTestbed::connect(&inventory(vec![host]), &RemoteShell::Here, version, false)?;
         if let Some((_, why)) = hosts.lost().next() {
             bail!("{why}");
         }
@@ -208,7 +209,7 @@ fn interface_toward(row: &Row) -> anyhow::Result<String> {
         .filter(|selector| selector.prefix.prefix_len() == selector.prefix.max_prefix_len())
         .map(|selector| selector.prefix.addr())
         .collect();
-    Ok(route::interface_toward(&mut Connection::open()?, &toward)?.name)
+    Ok(route_lookup::interface_toward(&mut Connection::open()?, &toward)?.name)
 }
 
 /// Pings `peers` from the node or from a pod. Pinging from a pod needs a dedicated thread, which
@@ -218,7 +219,8 @@ fn ping_from(pod: Option<IpAddr>, peers: &[PingTarget]) -> anyhow::Result<Vec<Op
         return ping(peers);
     };
     std::thread::scope(|scope| {
-        let thread = scope.spawn(|| longhaul_agent::pods::enter(pod).and_then(|_| ping(peers)));
+        let thread =
+            scope.spawn(|| longhaul_agent::pod_namespaces::enter(pod).and_then(|_| ping(peers)));
         thread.join().ok().context("the ping thread panicked")?
     })
 }

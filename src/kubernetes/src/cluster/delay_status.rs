@@ -4,12 +4,12 @@ use std::time::{Duration, SystemTime};
 
 use longhaul_shaping::Backend;
 
-use super::conditions::{condition, rfc3339};
-use crate::delays::NodeDelaysStatus;
-use crate::lifetime::instant;
+use super::status_conditions::{condition, rfc3339};
+use crate::delay_lifetime::instant;
+use crate::delay_verification::VerificationOutcome;
+use crate::node_delays::NodeDelaysStatus;
 use crate::node_latencies::Condition;
 use crate::spec_parsing::SpecError;
-use crate::verification::VerificationOutcome;
 
 /// Name of the status condition that reports that the delays were temporarily off.
 const INTERRUPTED: &str = "Interrupted";

@@ -6,7 +6,7 @@ use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Rtt, Span};
 use longhaul_measure::{ProbeError, ProbeReport, percentile};
 
-use super::conditions::{condition, rfc3339};
+use super::status_conditions::{condition, rfc3339};
 use crate::node_latencies::{NodeLatenciesSpec, NodeLatenciesStatus, PathLatency, Peer};
 
 /// Minimum time that an agent needs to prepare a measurement.

@@ -1,23 +1,23 @@
-//! Programs that run inside a cluster: the measuring [`agent`] of each node, `refresh`, and the
+//! Programs that run inside a cluster: the measuring [`measuring_agent`] of each node, `refresh`, and the
 //! `scheduler` extender.
 
-pub mod agent;
-mod conditions;
 mod delay_cleanup;
 mod delay_session;
 mod delay_status;
-mod delays;
 mod endpoint_slices;
-mod events;
-mod health;
+mod extender_server;
+mod health_probes;
+mod http_server;
+mod label_error_events;
 mod measurement_status;
-mod node_watch;
+pub mod measuring_agent;
+mod node_delays_reconciler;
+mod node_resource_watch;
 mod pods;
-mod proxy;
+mod proxy_supervisor;
 mod refresh;
 mod rescheduler;
-mod scheduler;
-mod server;
+mod status_conditions;
 mod timeout_client;
 mod traffic_agent;
 
@@ -72,9 +72,9 @@ enum ClusterCommand {
     /// Uninstall the `node-labels` add-on, and remove its labels from the nodes
     RemoveLabels,
     /// Balance this node's requests between the pods of services
-    Proxy(proxy::ProxyArgs),
+    Proxy(proxy_supervisor::ProxyArgs),
     /// Run a kube-scheduler extender that prefers nodes close to the pod's group
-    Scheduler(scheduler::SchedulerArgs),
+    Scheduler(extender_server::SchedulerArgs),
     /// Count the traffic of this node's pods, for `longhaul traffic --kube`
     Traffic,
     /// Run the controller for `PodMove` and `Rescheduler` objects
@@ -178,21 +178,25 @@ async fn work(
         command,
         ClusterCommand::Agent(_) | ClusterCommand::Delays(_) | ClusterCommand::Refresh(_)
     ) {
-        health::answer_probes(health, || std::future::ready(true)).await?;
+        health_probes::answer_probes(health, || std::future::ready(true)).await?;
     }
     match command {
         // These handle shutdown themselves: the delay agents write a final status, and the proxy
         // drains its requests.
-        ClusterCommand::Delays(args) => delays::run(client, &args.node, shutdown).await,
+        ClusterCommand::Delays(args) => {
+            node_delays_reconciler::run(client, &args.node, shutdown).await
+        }
         ClusterCommand::Pods(args) => pods::run(client, &args.node, shutdown).await,
-        ClusterCommand::Proxy(args) => proxy::run(client, &args, health, shutdown).await,
-        ClusterCommand::Agent(args) => until(shutdown, agent::run(client, &args.node)).await,
+        ClusterCommand::Proxy(args) => proxy_supervisor::run(client, &args, health, shutdown).await,
+        ClusterCommand::Agent(args) => {
+            until(shutdown, measuring_agent::run(client, &args.node)).await
+        }
         ClusterCommand::Refresh(args) => {
             until(shutdown, refresh::run(client, args.interval, args.probes)).await
         }
         ClusterCommand::RemoveLabels => until(shutdown, refresh::remove_labels(client)).await,
         ClusterCommand::Scheduler(args) => {
-            until(shutdown, scheduler::run(client, args, health)).await
+            until(shutdown, extender_server::run(client, args, health)).await
         }
         ClusterCommand::Rescheduler(args) => rescheduler::run(client, args, health, shutdown).await,
         ClusterCommand::Remote(_) | ClusterCommand::AwaitDelays | ClusterCommand::Traffic => Ok(()),

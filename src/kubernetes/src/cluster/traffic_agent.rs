@@ -11,7 +11,7 @@ use tokio::net::TcpListener;
 use longhaul_core::units::Span;
 use longhaul_rescheduler::traffic::sockets::{PORT, TrafficAgent};
 
-use super::server::{TextResponse, any_address, serve};
+use super::http_server::{TextResponse, any_address, serve};
 
 /// The directory in which containerd and CRI-O bind-mount the network namespaces of pods.
 const NAMESPACES: &str = "/run/netns";

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use longhaul_rescheduler::api::ApiError;
 
-use crate::delays::DELAYS_PLURAL;
+use crate::node_delays::DELAYS_PLURAL;
 
 /// Error from querying a cluster through `kubectl`.
 #[derive(Debug, thiserror::Error)]

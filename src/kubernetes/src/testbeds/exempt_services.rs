@@ -1,7 +1,7 @@
 //! Essential node services, whose traffic is exempt from impairments by default.
 
 use crate::kubectl::Kubectl;
-use longhaul_shaping::Service;
+use longhaul_shaping::ProtocolPorts;
 
 /// Services that keep the nodes manageable: kubelet, etcd, DNS, SSH and BGP.
 const VITAL: [&str; 6] = [
@@ -15,9 +15,9 @@ const VITAL: [&str; 6] = [
 
 /// Returns the services that are never impaired, including the API server. Assumes its usual ports
 /// if they cannot be looked up.
-pub(super) fn vital(kubectl: &Kubectl) -> Vec<Service> {
+pub(super) fn vital(kubectl: &Kubectl) -> Vec<ProtocolPorts> {
     let ports = kubectl.server_ports().unwrap_or_else(|_| vec![443, 6443]);
-    let mut services: Vec<Service> = ports
+    let mut services: Vec<ProtocolPorts> = ports
         .into_iter()
         .map(|port| format!("tcp:{port}"))
         .chain(VITAL.map(str::to_owned))
@@ -36,7 +36,7 @@ mod tests {
         assert!(
             VITAL
                 .iter()
-                .all(|service| service.parse::<Service>().is_ok())
+                .all(|service| service.parse::<ProtocolPorts>().is_ok())
         );
     }
 }

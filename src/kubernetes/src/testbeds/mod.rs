@@ -2,13 +2,13 @@
 //! that outlive a command are stored as objects, which the agents apply.
 
 mod exempt_services;
+mod node_delays_client;
 mod node_map;
-mod node_objects;
-mod node_rules;
-mod nodes;
+mod node_rule_updates;
+mod node_testbed;
 mod pod_adapter;
 mod pod_cleanup;
-mod pod_objects;
+mod pod_delays_objects;
 mod pod_overrides;
 mod pod_selection;
 mod pod_testbed;
@@ -19,7 +19,7 @@ use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 pub use self::node_map::NodeMap;
-pub use self::nodes::NodeSelection;
+pub use self::node_testbed::NodeSelection;
 pub use self::pod_selection::PodSelection;
 
 use crate::kubectl::KubectlError;

@@ -1,18 +1,18 @@
 //! The testbed adapter for selected pods, once sessions with their agents are open.
 
-use super::pod_objects::PodDelaysObject;
+use super::pod_delays_objects::PodDelaysObject;
 use super::pod_overrides::{overrides_after, rules_after};
 use super::pod_selection::{OverlappingPodDelays, PodSelection, region, replace, undelayable};
 use super::{NewNodeTracker, UndelayedNode};
-use crate::pod_spec::ValidatedPodDelays;
-use crate::pods::SelectedPods;
+use crate::pod_delays_validation::ValidatedPodDelays;
+use crate::pod_discovery::SelectedPods;
 use crate::{PodError, RegionPod, cluster_ip_delays};
 use longhaul_core::topology::NodeName;
-use longhaul_network::intended::{Change, IntendedNetwork, Member, Regions, Rules};
+use longhaul_network::intended::{IntendedNetwork, LookupNode, Regions, RuleChange, Rules};
 use longhaul_shaping::Row;
-use longhaul_testbed::hosts::Hosts;
+use longhaul_testbed::hosts::HostTestbed;
 use longhaul_testbed::port::{
-    AdapterStatus, ChangeOutcome, ConnectPurpose, DelayHolder, MonitorEvent, RuleEdit,
+    AdapterStatus, ConnectPurpose, DelayHolder, MonitorEvent, RuleEdit, RuleEditOutcome,
     TestbedAdapter, TestbedIdentity, change_rules, in_order, mismatch, refuse_node_settings,
     regions_of, wait_for_hold,
 };
@@ -27,7 +27,7 @@ const ONE_SIDED_PORTS: u32 = 6;
 /// The protocol version of the first agents that read `spec.rules`.
 const RULES: u32 = 8;
 
-pub(super) struct PodAdapter {
+pub(super) struct PodTestbedAdapter {
     selection: PodSelection,
     pods: Vec<RegionPod>,
     names: Vec<NodeName>,
@@ -40,8 +40,12 @@ pub(super) struct PodAdapter {
     newcomers: NewNodeTracker,
 }
 
-impl PodAdapter {
-    pub(super) fn new(selection: PodSelection, selected: SelectedPods, hosts: &Hosts) -> Self {
+impl PodTestbedAdapter {
+    pub(super) fn new(
+        selection: PodSelection,
+        selected: SelectedPods,
+        hosts: &HostTestbed,
+    ) -> Self {
         Self {
             selection,
             can_route: (0..selected.pods.len())
@@ -86,20 +90,20 @@ impl PodAdapter {
     fn change_object(
         &self,
         object: &PodDelaysObject,
-        change: &Change,
+        change: &RuleChange,
         regions: &Regions,
-    ) -> Result<ChangeOutcome, TestbedError> {
+    ) -> Result<RuleEditOutcome, TestbedError> {
         let task = ValidatedPodDelays::read(&object.json)
             .map_err(|error| mismatch(format!("{object} is invalid: {error}")))?;
         let mut spec = object.json["spec"].clone();
         let changed = match change {
             // Rules could not undo the overrides of an earlier version.
-            Change::Set(rule) if !self.can_keep_rules || !task.overrides.is_empty() => {
+            RuleChange::Set(rule) if !self.can_keep_rules || !task.overrides.is_empty() => {
                 let (overrides, paths) = overrides_after(&task, &self.pods, &self.names, rule)?;
                 spec["overrides"] = json!(overrides);
-                ChangeOutcome {
+                RuleEditOutcome {
                     paths,
-                    ..ChangeOutcome::default()
+                    ..RuleEditOutcome::default()
                 }
             }
             _ if !self.can_keep_rules => return Err(outdated()),
@@ -151,7 +155,7 @@ fn outdated() -> TestbedError {
     TestbedError::new(ErrorKind::Unsupported, message)
 }
 
-impl TestbedAdapter for PodAdapter {
+impl TestbedAdapter for PodTestbedAdapter {
     fn fit(&self, table: IntendedNetwork, source: &str) -> Result<IntendedNetwork, TestbedError> {
         refuse_node_settings(&table, source)?;
         let entries = table.matrix().names();
@@ -171,11 +175,15 @@ impl TestbedAdapter for PodAdapter {
     }
 
     fn regions(&self) -> Regions {
-        let members = self.pods.iter().zip(&self.names).map(|(pod, name)| Member {
-            name: name.clone(),
-            service: None,
-            region: Some(pod.region.clone()),
-        });
+        let members = self
+            .pods
+            .iter()
+            .zip(&self.names)
+            .map(|(pod, name)| LookupNode {
+                name: name.clone(),
+                service: None,
+                region: Some(pod.region.clone()),
+            });
         regions_of(&members.collect::<Vec<_>>())
     }
 
@@ -227,9 +235,9 @@ impl TestbedAdapter for PodAdapter {
         &mut self,
         testbed: &mut dyn Testbed,
         identity: &TestbedIdentity,
-        change: &Change,
+        change: &RuleChange,
         regions: &Regions,
-    ) -> Result<ChangeOutcome, TestbedError> {
+    ) -> Result<RuleEditOutcome, TestbedError> {
         let mut changed = match self.active_object()? {
             None => {
                 let edit = RuleEdit {
@@ -241,7 +249,7 @@ impl TestbedAdapter for PodAdapter {
             Some(OverlappingPodDelays {
                 object,
                 is_same: true,
-            }) => ChangeOutcome {
+            }) => RuleEditOutcome {
                 nodes: testbed.nodes().to_vec(),
                 operations: 1,
                 ..self.change_object(&object, change, regions)?
@@ -254,7 +262,7 @@ impl TestbedAdapter for PodAdapter {
                 )));
             }
         };
-        if matches!(change, Change::Partition(_)) {
+        if matches!(change, RuleChange::Partition(_)) {
             let statuses = testbed.statuses()?.into_iter();
             let rows: Vec<Row> = statuses
                 .map(|status| status.unwrap_or_default().row)

@@ -1,16 +1,16 @@
 //! Removes the delays of all pods of a cluster, regardless of which command or object applied them.
 
 use super::AGENT_TIMEOUT;
-use super::pod_objects;
+use super::pod_delays_objects;
 use crate::PODS;
 use crate::kubectl::{Kubectl, RejectionReason, default_if, node_name};
 use longhaul_core::sanitize::OneLine;
 use longhaul_rescheduler::api::ApiError;
 use longhaul_rescheduler::moves;
 use longhaul_testbed::TestbedError;
+use longhaul_testbed::bounded_command::{self, StdinSource};
 use longhaul_testbed::hosts::CleanupOutcome;
 use longhaul_testbed::port::CleanupReport;
-use longhaul_testbed::process::{self, StdinSource};
 use std::process::Command;
 
 /// Suspends the cluster's Reschedulers, so that they start no further moves, and then runs `sweep`.
@@ -41,14 +41,16 @@ pub(super) fn sweep_pods(
     sweep: &mut CleanupReport,
 ) -> Result<(), TestbedError> {
     if dry_run {
-        sweep.removed.extend(pod_objects::describe_active(kubectl)?);
+        sweep
+            .removed
+            .extend(pod_delays_objects::describe_active(kubectl)?);
         if is_whole && let Ok(moves) = moves::client::clear(kubectl, None, true) {
             sweep.removed.extend(moves.undone);
         }
     } else if is_whole {
         sweep_cluster(kubectl, sweep)?;
     } else {
-        sweep.remaining = pod_objects::describe_active(kubectl)?;
+        sweep.remaining = pod_delays_objects::describe_active(kubectl)?;
         sweep.remaining.extend(moves::client::activity(kubectl));
     }
     Ok(())
@@ -56,7 +58,7 @@ pub(super) fn sweep_pods(
 
 /// Deletes all `PodDelays` objects, and removes all longhaul state from the pods of every node.
 fn sweep_cluster(kubectl: &Kubectl, sweep: &mut CleanupReport) -> Result<(), TestbedError> {
-    for object in pod_objects::list_visible(kubectl)? {
+    for object in pod_delays_objects::list_visible(kubectl)? {
         match object.delete(kubectl) {
             Ok(()) => sweep.removed.push(format!("deleted {object}")),
             Err(error) => sweep.remaining.push(format!(
@@ -86,7 +88,8 @@ fn sweep_cluster(kubectl: &Kubectl, sweep: &mut CleanupReport) -> Result<(), Tes
             "longhaul-agent",
             "sweep-pods",
         ]);
-        let cleanup = match process::output(&mut command, StdinSource::Null, AGENT_TIMEOUT) {
+        let cleanup = match bounded_command::output(&mut command, StdinSource::Null, AGENT_TIMEOUT)
+        {
             Ok(output) if output.status.success() => CleanupOutcome::Clear(lines(&output.stdout)),
             Ok(output) => {
                 CleanupOutcome::Stuck([lines(&output.stdout), lines(&output.stderr)].concat())

@@ -8,12 +8,12 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
 
 use crate::pod_delays::{RegionPath, node};
-use crate::pod_spec::{ValidatedPodDelays, pod_end};
+use crate::pod_delays_validation::{ValidatedPodDelays, pod_end};
 use crate::{RegionPod, region_of};
 use longhaul_core::topology::{Node, NodeName};
-use longhaul_network::intended::{Change, PathOverride, PathRule, Regions};
+use longhaul_network::intended::{PathOverride, PathRule, Regions, RuleChange};
 use longhaul_shaping::{Impairment, Row};
-use longhaul_testbed::port::{ChangeOutcome, mismatch};
+use longhaul_testbed::port::{RuleEditOutcome, mismatch};
 use longhaul_testbed::{ErrorKind, TestbedError};
 
 /// Base address of the placeholder pods that represent pods started later. `2001:db8::/32` is
@@ -24,9 +24,9 @@ const IMAGINARY: u128 = 0x2001_0db8 << 96;
 pub(super) fn rules_after(
     task: &ValidatedPodDelays,
     pods: &[RegionPod],
-    change: &Change,
+    change: &RuleChange,
     regions: &Regions,
-) -> Result<ChangeOutcome, TestbedError> {
+) -> Result<RuleEditOutcome, TestbedError> {
     let scope = task.scope(pods);
     let network = task.network(pods);
     let base: Vec<Row> = (0..pods.len())
@@ -38,7 +38,7 @@ pub(super) fn rules_after(
         .map_err(mismatch)?;
     let rows = rules.rows(&scope, &base);
     refuse_links(&rows)?;
-    let changed = ChangeOutcome {
+    let changed = RuleEditOutcome {
         rows: task
             .rules
             .rows(&scope, &base)
@@ -47,7 +47,7 @@ pub(super) fn rules_after(
             .collect(),
         nodes: scope.nodes,
         rules,
-        ..ChangeOutcome::default()
+        ..RuleEditOutcome::default()
     };
     Ok(changed.selecting(&paths))
 }
@@ -161,7 +161,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::pod_spec::tests::{object, pod};
+    use crate::pod_delays_validation::tests::{object, pod};
     use longhaul_network::intended::PathChanges;
 
     /// Applies `rules` in order and returns the resulting path overrides as text.

@@ -5,12 +5,12 @@ use std::time::Instant;
 
 use serde_json::{Value, json};
 
-use super::pod_objects::{self, PodDelaysObject, canonical};
+use super::pod_delays_objects::{self, PodDelaysObject, canonical};
 use super::{AGENT_TIMEOUT, POLL_INTERVAL};
+use crate::delay_lifetime::set_end;
 use crate::kubectl::{Kubectl, text};
-use crate::lifetime::set_end;
-use crate::pod_spec::{ALLOW_DELAYS, namespaces};
-use crate::pods::SelectedPods;
+use crate::pod_delays_validation::{ALLOW_DELAYS, namespaces};
+use crate::pod_discovery::SelectedPods;
 use crate::{
     GROUP, POD_DELAYS_KIND, POD_DELAYS_NAME, PODS, PodDelaysSpec, PodError, PodQuery, RegionPod,
     VERSION, cluster_ip_delays, region_of,
@@ -20,7 +20,7 @@ use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::Delay;
 use longhaul_rescheduler::cluster::PartialObject;
 use longhaul_testbed::port::{
-    ConnectPurpose, DelayExpiry, DelayInput, mismatch, refuse_node_settings,
+    ConnectPurpose, DelayExpiry, UnresolvedDelays, mismatch, refuse_node_settings,
 };
 use longhaul_testbed::{ErrorKind, TestbedError};
 
@@ -109,7 +109,7 @@ impl PodSelection {
     pub(super) fn related(
         &self,
     ) -> Result<(Vec<OverlappingPodDelays>, Vec<PodDelaysObject>), TestbedError> {
-        let objects = pod_objects::list(&self.kubectl, self.namespaces.as_deref())?;
+        let objects = pod_delays_objects::list(&self.kubectl, self.namespaces.as_deref())?;
         if objects.is_empty() {
             return Ok((Vec::new(), objects));
         }
@@ -166,7 +166,7 @@ impl PodSelection {
 
     pub(super) fn object(
         &self,
-        delays: &DelayInput,
+        delays: &UnresolvedDelays,
         lifetime: DelayExpiry,
     ) -> Result<Value, TestbedError> {
         if self.node_selector.is_some() {
@@ -227,7 +227,7 @@ impl PodSelection {
                 .iter()
                 .all(|namespace| namespace.metadata.label(ALLOW_DELAYS) != Some("true"))
             {
-                return Err(mismatch(crate::pod_spec::not_allowed(name)));
+                return Err(mismatch(crate::pod_delays_validation::not_allowed(name)));
             }
         }
         Ok(())

@@ -4,18 +4,18 @@ use std::time::{Duration, SystemTime};
 
 use serde_json::Value;
 
-use super::pod_adapter::PodAdapter;
+use super::pod_adapter::PodTestbedAdapter;
 use super::pod_selection::{PodSelection, region, undelayable};
 use super::{host, identity, inventory};
-use crate::pod_spec::ValidatedPodDelays;
-use crate::pods::SelectedPods;
+use crate::pod_delays_validation::ValidatedPodDelays;
+use crate::pod_discovery::SelectedPods;
 use crate::{PODS, PodError, RegionPod, cluster_ip_delays};
-use longhaul_network::intended::Member;
+use longhaul_network::intended::LookupNode;
 use longhaul_testbed::hosts::{CleanupOutcome, RemoteShell, connect_target, sweep_hosts};
 use longhaul_testbed::inventory::{Host, Inventory};
 use longhaul_testbed::port::{
-    CleanupReport, ConnectPurpose, ConnectedTestbed, DelayExpiry, DelayInput, OperationReport,
-    TestbedSelection,
+    CleanupReport, ConnectPurpose, ConnectedTestbed, DelayExpiry, OperationReport,
+    TestbedSelection, UnresolvedDelays,
 };
 use longhaul_testbed::{ErrorKind, TestbedError};
 
@@ -44,13 +44,13 @@ impl PodSelection {
             &inventory,
             caller,
             false,
-            |hosts| Box::new(PodAdapter::new(self.clone(), selected, hosts)),
+            |hosts| Box::new(PodTestbedAdapter::new(self.clone(), selected, hosts)),
         )
     }
 }
 
 impl TestbedSelection for PodSelection {
-    fn members(&self) -> Result<Option<Vec<Member>>, TestbedError> {
+    fn members(&self) -> Result<Option<Vec<LookupNode>>, TestbedError> {
         // Rules must name regions, because an object cannot keep rules for single pods.
         Ok(Some(Vec::new()))
     }
@@ -77,7 +77,7 @@ impl TestbedSelection for PodSelection {
 
     fn declare(
         &self,
-        delays: &DelayInput,
+        delays: &UnresolvedDelays,
         stay: Duration,
     ) -> Result<Option<OperationReport>, TestbedError> {
         let object = self.object(delays, DelayExpiry::Until(SystemTime::now() + stay))?;
@@ -117,7 +117,11 @@ impl TestbedSelection for PodSelection {
         Ok(Some(OperationReport { lines, is_success }))
     }
 
-    fn objects(&self, delays: &DelayInput, lifetime: DelayExpiry) -> Result<Value, TestbedError> {
+    fn objects(
+        &self,
+        delays: &UnresolvedDelays,
+        lifetime: DelayExpiry,
+    ) -> Result<Value, TestbedError> {
         self.object(delays, lifetime)
     }
 

@@ -7,7 +7,7 @@ use crate::kubectl::{Kubectl, TESTBED};
 use longhaul_testbed::TestbedError;
 use longhaul_testbed::hosts::{AgentLauncher, RemoteShell, connect_target};
 use longhaul_testbed::inventory::Inventory;
-use longhaul_testbed::port::{FixedNodes, Launcher, TrialNodes, mismatch};
+use longhaul_testbed::port::{FixedNodesAdapter, ProgramLauncher, TrialNodes, mismatch};
 
 /// Directory inside a pod that holds a trial's files.
 const TRIAL_FOLDER: &str = "/tmp/longhaul-trial";
@@ -36,9 +36,9 @@ pub(super) fn connect(
     let caller = RemoteShell::Exec(exec);
     Ok(TrialNodes {
         target: connect_target(identity, &inventory, caller, false, |_| {
-            Box::new(FixedNodes)
+            Box::new(FixedNodesAdapter)
         })?,
-        launcher: Launcher::Remote { starts, mark: None },
+        launcher: ProgramLauncher::Remote { starts, mark: None },
     })
 }
 

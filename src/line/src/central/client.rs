@@ -13,10 +13,10 @@ use nix::sys::socket::{ControlMessage, MsgFlags, sendmsg};
 use super::{Request, Response, to_row};
 use crate::capture::CaptureSockets;
 use crate::counters::lock;
-use crate::emitter::Emitter;
+use crate::frame_emitter::FrameEmitter;
 use crate::{LineConfig, LineCounters, LineError, LinkUsage, Neighbour};
 use longhaul_core::units::Span;
-use longhaul_shaping::{Hop, Impairment, Selector};
+use longhaul_shaping::{Hop, Impairment, PacketSelector};
 
 /// Timeout for a reply. It allows for a thousand nodes that change their paths at once.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -62,10 +62,10 @@ impl Client {
     /// Hands a node's sockets over to the central line.
     pub(crate) fn attach(
         &mut self,
-        (capture, emit): (&CaptureSockets, Emitter),
+        (capture, emit): (&CaptureSockets, FrameEmitter),
         config: &LineConfig,
         neighbours: &[Neighbour],
-        paths: &BTreeMap<Selector, Impairment>,
+        paths: &BTreeMap<PacketSelector, Impairment>,
     ) -> Result<(), LineError> {
         let emit = emit.into_socket();
         let sockets = [&emit].into_iter().chain(&capture.sockets);
@@ -81,7 +81,7 @@ impl Client {
 
     pub(crate) fn set_paths(
         &self,
-        paths: &BTreeMap<Selector, Impairment>,
+        paths: &BTreeMap<PacketSelector, Impairment>,
     ) -> Result<(), LineError> {
         self.ask(&Request::SetPaths(to_row(paths))).map(drop)
     }

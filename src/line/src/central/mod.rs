@@ -16,7 +16,7 @@ pub use self::client::{Client, read_links, record_links};
 pub use self::server::serve;
 use crate::{LineConfig, LineCounters, LinkUsage, Neighbour};
 use longhaul_core::units::Span;
-use longhaul_shaping::{Hop, Impairment, Row, RowPath, Selector};
+use longhaul_shaping::{Hop, Impairment, PacketSelector, Row, RowPath};
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -51,7 +51,7 @@ enum Response {
 }
 
 /// Puts paths into a row, whose JSON form lists each distribution and link once.
-fn to_row(paths: &BTreeMap<Selector, Impairment>) -> Row {
+fn to_row(paths: &BTreeMap<PacketSelector, Impairment>) -> Row {
     let paths = paths.iter().map(|(selector, impairment)| RowPath {
         selectors: vec![*selector],
         impairment: impairment.clone(),
@@ -59,7 +59,7 @@ fn to_row(paths: &BTreeMap<Selector, Impairment>) -> Row {
     paths.collect()
 }
 
-fn from_row(row: Row) -> BTreeMap<Selector, Impairment> {
+fn from_row(row: Row) -> BTreeMap<PacketSelector, Impairment> {
     let paths = row.paths.into_iter();
     paths
         .filter_map(|path| Some((*path.selectors.first()?, path.impairment)))

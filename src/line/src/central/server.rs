@@ -12,10 +12,10 @@ use nix::sys::socket::{ControlMessageOwned, MsgFlags, recvmsg};
 
 use super::{Request, Response, from_row};
 use crate::capture::{CaptureSockets, MAX_SOCKETS};
-use crate::command_queue::{Command, CommandQueue, SenderHandle};
-use crate::emitter::Emitter;
-use crate::sender::InterfaceSender;
-use crate::thread::{EventLoop, LineMode};
+use crate::command_queue::{CommandQueue, DelayLineCommand, SenderHandle};
+use crate::event_loop::{EventLoop, LineMode};
+use crate::frame_emitter::FrameEmitter;
+use crate::interface_sender::InterfaceSender;
 use crate::{LineError, schedule};
 
 const STACK_SIZE: usize = 256 << 10;
@@ -105,7 +105,7 @@ impl Connection {
                         "the central delay line has too many open files; raise `ulimit -Hn`";
                     return Ok(Response::Failed(reason.to_owned()));
                 }
-                let emit = Emitter::from_socket(sockets.remove(0), &config.emit)?;
+                let emit = FrameEmitter::from_socket(sockets.remove(0), &config.emit)?;
                 let schedule = schedule(&config, emit.framing()?, &neighbours);
                 let interface = config.capture;
                 let capture = Arc::new(CaptureSockets { interface, sockets });
@@ -122,14 +122,15 @@ impl Connection {
             }
             Request::Detach => self.handle = None,
             Request::ReadLinks { with_history } => {
-                let links = self.inbox.ask(|reply| Command::ReadLinks {
+                let links = self.inbox.ask(|reply| DelayLineCommand::ReadLinks {
                     with_history,
                     reply,
                 })?;
                 return Ok(Response::Links(links));
             }
             Request::RecordLinks { step } => {
-                self.inbox.ask(|reply| Command::RecordLinks(step, reply))?;
+                self.inbox
+                    .ask(|reply| DelayLineCommand::RecordLinks(step, reply))?;
             }
         }
         Ok(Response::Done)

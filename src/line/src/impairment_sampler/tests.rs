@@ -8,8 +8,8 @@ use proptest::prelude::*;
 use super::*;
 use longhaul_core::units::{Delay, Probability, Span};
 use longhaul_shaping::{
-    CorrelatedProbability, CustomTable, Distribution, FourState, GilbertElliott, Jitter, Loss,
-    Reorder,
+    CorrelatedProbability, CustomQuantileTable, Distribution, FourStateLoss, GilbertElliott,
+    Jitter, LossModel, ReorderSettings,
 };
 
 const PACKETS: usize = 100_000;
@@ -56,7 +56,7 @@ fn delays(impairment: &Impairment, count: usize) -> Vec<Option<u64>> {
 }
 
 /// Returns for each of `count` packets whether it is lost.
-fn losses(loss: Loss, count: usize) -> Vec<bool> {
+fn losses(loss: LossModel, count: usize) -> Vec<bool> {
     let delays = delays(&base().with_loss(loss), count);
     delays.iter().map(Option::is_none).collect()
 }
@@ -83,7 +83,7 @@ fn assert_share(count: usize, total: usize, share: f64) {
 fn random_loss_count_is_binomial() {
     for (text, share) in [("0.1%", 0.001), ("5%", 0.05), ("50%", 0.5), ("100%", 1.0)] {
         let lost = losses(
-            Loss::Random(CorrelatedProbability::new(percent(text))),
+            LossModel::Random(CorrelatedProbability::new(percent(text))),
             PACKETS,
         );
         let count = lost.iter().filter(|lost| **lost).count();
@@ -99,7 +99,7 @@ fn gilbert_loss_matches_rate_and_burst_length() {
         bad_loss: Probability::ONE,
         good_loss: Probability::ZERO,
     };
-    let loss = Loss::Gilbert(chain);
+    let loss = LossModel::Gilbert(chain);
     let (losses, pairs) = counted(&losses(loss, PACKETS));
     let share = base().with_loss(loss).expected_loss();
     assert!((losses / PACKETS as f64 - share).abs() < 0.006, "{losses}");
@@ -113,14 +113,14 @@ fn gilbert_loss_matches_rate_and_burst_length() {
 #[test]
 fn four_state_loss_matches_closed_form() {
     let [p13, p31, p32, p23, p14] = ["1%", "10%", "20%", "50%", "2%"].map(percent);
-    let states = FourState {
+    let states = FourStateLoss {
         p13,
         p31,
         p32,
         p23,
         p14,
     };
-    let loss = Loss::States(states);
+    let loss = LossModel::States(states);
     let (losses, pairs) = counted(&losses(loss, PACKETS));
     let share = base().with_loss(loss).expected_loss();
     assert!(
@@ -140,14 +140,14 @@ fn four_state_loss_matches_closed_form() {
 #[test]
 fn isolated_losses_are_never_adjacent() {
     let zero = Probability::ZERO;
-    let states = FourState {
+    let states = FourStateLoss {
         p13: zero,
         p31: zero,
         p32: zero,
         p23: zero,
         p14: Probability::ONE,
     };
-    let lost = losses(Loss::States(states), 20);
+    let lost = losses(LossModel::States(states), 20);
     let expected: Vec<bool> = (0..20).map(|number| number % 2 == 0).collect();
     assert_eq!(lost, expected);
 }
@@ -155,7 +155,8 @@ fn isolated_losses_are_never_adjacent() {
 #[test]
 fn custom_table_is_sampled_uniformly() {
     // A third of the packets are early and two thirds late, unlike any named distribution.
-    let table = CustomTable::new("early-late", [vec![-8192; 32], vec![4096; 64]].concat()).unwrap();
+    let table =
+        CustomQuantileTable::new("early-late", [vec![-8192; 32], vec![4096; 64]].concat()).unwrap();
     let jitter = Jitter {
         span: Span::from_millis(2),
         distribution: Distribution::Own(table),
@@ -177,7 +178,7 @@ fn correlated_losses_cluster() {
         probability: percent("20%"),
         correlation: percent("50%"),
     };
-    let (losses, pairs) = counted(&losses(Loss::Random(correlated), PACKETS));
+    let (losses, pairs) = counted(&losses(LossModel::Random(correlated), PACKETS));
     let alone = losses / PACKETS as f64;
     let after_loss = pairs / losses;
     assert!(
@@ -256,7 +257,7 @@ fn jitter_follows_its_distribution() {
 
 #[test]
 fn reordering_follows_configured_gap() {
-    let reorder = Some(Reorder {
+    let reorder = Some(ReorderSettings {
         share: CorrelatedProbability::new(Probability::ONE),
         gap: 5,
     });
@@ -289,7 +290,7 @@ fn duplication_and_corruption_match_probabilities() {
 proptest! {
     #[test]
     fn same_seed_gives_same_decisions(seed in any::<u64>()) {
-        let impairment = base().with_seed(Some(seed)).with_jitter(Jitter { span: Span::from_millis(5), distribution: Distribution::Normal, ..Jitter::default() }).with_loss(Loss::Random(CorrelatedProbability { probability: percent("30%"), correlation: percent("10%") })).with_duplicate(CorrelatedProbability::new(percent("10%"))).with_corrupt(CorrelatedProbability::new(percent("10%")));
+        let impairment = base().with_seed(Some(seed)).with_jitter(Jitter { span: Span::from_millis(5), distribution: Distribution::Normal, ..Jitter::default() }).with_loss(LossModel::Random(CorrelatedProbability { probability: percent("30%"), correlation: percent("10%") })).with_duplicate(CorrelatedProbability::new(percent("10%"))).with_corrupt(CorrelatedProbability::new(percent("10%")));
         prop_assert_eq!(fates(&impairment, 100), fates(&impairment, 100));
         let other = delays(&impairment.clone().with_seed(Some(!seed)), 100);
         prop_assert_ne!(delays(&impairment, 100), other);

@@ -4,7 +4,7 @@
 use longhaul_core::units::Span;
 use longhaul_shaping::AqmSettings;
 
-use super::{Backlog, Discipline, Fifo, QueueEntry, QueueablePacket};
+use super::{Backlog, Fifo, QueueDiscipline, QueueEntry, QueueablePacket};
 use crate::monotonic_time::MonotonicTime;
 
 /// If congestion recurs within this many `CoDel` intervals, dropping resumes at the previous drop
@@ -119,7 +119,7 @@ impl<T: QueueablePacket> Codel<T> {
     }
 }
 
-impl<T: QueueablePacket> Discipline<T> for Codel<T> {
+impl<T: QueueablePacket> QueueDiscipline<T> for Codel<T> {
     fn enqueue(
         &mut self,
         _: MonotonicTime,

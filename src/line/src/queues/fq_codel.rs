@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, VecDeque};
 use longhaul_shaping::AqmSettings;
 
 use super::codel::Codel;
-use super::{Backlog, Discipline, QueueEntry, QueueablePacket};
+use super::{Backlog, QueueDiscipline, QueueEntry, QueueablePacket};
 use crate::monotonic_time::MonotonicTime;
 
 /// The number of queues among which flows are hashed.
@@ -65,7 +65,7 @@ impl<T: QueueablePacket> FqCodel<T> {
     }
 }
 
-impl<T: QueueablePacket> Discipline<T> for FqCodel<T> {
+impl<T: QueueablePacket> QueueDiscipline<T> for FqCodel<T> {
     fn enqueue(
         &mut self,
         _: MonotonicTime,

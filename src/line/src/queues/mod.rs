@@ -11,7 +11,7 @@ mod tests;
 use std::collections::VecDeque;
 use std::fmt::Debug;
 
-use longhaul_shaping::Queue;
+use longhaul_shaping::QueueConfig;
 
 use crate::monotonic_time::MonotonicTime;
 
@@ -40,7 +40,7 @@ pub(crate) struct Backlog {
 
 /// A queue discipline. Its methods append to `dropped` any packets that they drop after having
 /// accepted them.
-pub(crate) trait Discipline<T>: Debug + Send {
+pub(crate) trait QueueDiscipline<T>: Debug + Send {
     /// Adds a packet, or returns it if it is rejected. `is_full` is `true` if the packet exceeds
     /// the queue's limit.
     fn enqueue(
@@ -62,14 +62,14 @@ pub(crate) trait Discipline<T>: Debug + Send {
 
 /// Returns an empty queue for frames of up to `full_frame` bytes.
 pub(crate) fn build<T: QueueablePacket>(
-    queue: &Queue,
+    queue: &QueueConfig,
     full_frame: usize,
     seed: u64,
-) -> Box<dyn Discipline<T>> {
+) -> Box<dyn QueueDiscipline<T>> {
     match queue {
-        Queue::Codel(settings) => Box::new(codel::Codel::new(settings, full_frame)),
-        Queue::FqCodel(settings) => Box::new(fq_codel::FqCodel::new(settings, full_frame)),
-        Queue::Pie(settings) => Box::new(pie::Pie::new(settings, full_frame, seed)),
+        QueueConfig::Codel(settings) => Box::new(codel::Codel::new(settings, full_frame)),
+        QueueConfig::FqCodel(settings) => Box::new(fq_codel::FqCodel::new(settings, full_frame)),
+        QueueConfig::Pie(settings) => Box::new(pie::Pie::new(settings, full_frame, seed)),
         _ => Box::new(tail_drop::TailDrop::default()),
     }
 }

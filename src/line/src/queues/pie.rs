@@ -5,7 +5,7 @@ use longhaul_core::random::{ChaCha8Rng, RandomStreams, unit_interval};
 use longhaul_core::units::Span;
 use longhaul_shaping::AqmSettings;
 
-use super::{Backlog, Discipline, Fifo, QueueEntry, QueueablePacket};
+use super::{Backlog, Fifo, QueueDiscipline, QueueEntry, QueueablePacket};
 use crate::monotonic_time::MonotonicTime;
 
 /// Change of the drop probability per second of queueing delay above the target.
@@ -124,7 +124,7 @@ impl<T> Pie<T> {
     }
 }
 
-impl<T: QueueablePacket> Discipline<T> for Pie<T> {
+impl<T: QueueablePacket> QueueDiscipline<T> for Pie<T> {
     fn enqueue(
         &mut self,
         now: MonotonicTime,

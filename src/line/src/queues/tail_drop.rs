@@ -1,6 +1,6 @@
 //! First in, first out, dropping arrivals while the queue is full. Performs no I/O.
 
-use super::{Backlog, Discipline, Fifo, QueueEntry, QueueablePacket};
+use super::{Backlog, Fifo, QueueDiscipline, QueueEntry, QueueablePacket};
 use crate::monotonic_time::MonotonicTime;
 
 #[derive(Debug)]
@@ -16,7 +16,7 @@ impl<T> Default for TailDrop<T> {
     }
 }
 
-impl<T: QueueablePacket> Discipline<T> for TailDrop<T> {
+impl<T: QueueablePacket> QueueDiscipline<T> for TailDrop<T> {
     fn enqueue(
         &mut self,
         _: MonotonicTime,

@@ -6,11 +6,11 @@ use std::collections::VecDeque;
 use proptest::prelude::*;
 
 use longhaul_core::units::Span;
-use longhaul_shaping::{DeliveryTimes, Queue};
+use longhaul_shaping::{DeliveryTimes, QueueConfig};
 
 use super::{QueueEntry, QueueablePacket};
 use crate::bottleneck::{Bottleneck, BottleneckConfig, DropCounts};
-use crate::frame::{Framing, Medium};
+use crate::frame_parser::{LinkFraming, LinkLayer};
 use crate::monotonic_time::MonotonicTime;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,15 +33,15 @@ impl QueueablePacket for Packet {
     }
 }
 
-const BARE: Framing = Framing {
-    medium: Medium::Bare,
+const BARE: LinkFraming = LinkFraming {
+    medium: LinkLayer::Bare,
     mtu: 1_514,
 };
 
 fn limit(rate: &str) -> BottleneckConfig {
     BottleneckConfig {
         rate: rate.parse().unwrap(),
-        queue: Queue::packets(1_000),
+        queue: QueueConfig::packets(1_000),
         deliveries: None,
     }
 }
@@ -65,13 +65,13 @@ fn stream(flow: u64, gap_us: u64, count: u64) -> Vec<Packet> {
 }
 
 /// Returns the packets that are delivered, with their departure times in microseconds.
-fn run(rate: &str, queue: Queue, packets: Vec<Packet>) -> Vec<(u64, Packet)> {
+fn run(rate: &str, queue: QueueConfig, packets: Vec<Packet>) -> Vec<(u64, Packet)> {
     run_with(rate, queue, None, packets)
 }
 
 fn run_with(
     rate: &str,
-    queue: Queue,
+    queue: QueueConfig,
     deliveries: Option<DeliveryTimes>,
     mut packets: Vec<Packet>,
 ) -> Vec<(u64, Packet)> {
@@ -283,7 +283,7 @@ proptest! {
         sends.sort_unstable();
         let packets: Vec<Packet> =
             sends.iter().map(|(sent_us, length)| Packet { sent_us: *sent_us, length: *length, ..stream(0, 0, 1)[0] }).collect();
-        let queue = Queue::time(Span::from_millis(1 << 30));
+        let queue = QueueConfig::time(Span::from_millis(1 << 30));
         let left = run_with("1mbit", queue, DeliveryTimes::new(&millis, 0).ok(), packets.clone());
         let departures: Vec<u64> = left.iter().map(|(departure, _)| departure / 1_000).collect();
         prop_assert_eq!(departures, by_deliveries(&millis, &packets));

@@ -1,9 +1,9 @@
 //! [`StateFile`]: a manager's persistent state, kept in an append-only file that is rewritten at each
 //! snapshot.
 
-mod legacy;
+mod legacy_upgrade;
 mod line_format;
-mod membership;
+mod membership_change;
 
 use std::ffi::OsString;
 use std::fmt::Display;
@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, bail};
 
 use longhaul_consensus::raft::{PersistentState, StateRecord};
-use longhaul_consensus::{Domains, NamedMigration};
+use longhaul_consensus::{DomainModel, NamedMigration};
 
 use self::line_format::{Checksum, FileHeader, StateFileReader};
 
@@ -27,7 +27,7 @@ const RECOVERY_ADVICE: &str = "the state file is damaged. Stop all managers, rep
 /// The configured consensus group that a manager belongs to.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ConsensusGroup<'a> {
-    pub(crate) domains: &'a Domains,
+    pub(crate) domains: &'a DomainModel,
     pub(crate) own: usize,
     /// The manager's view file, if any.
     pub(crate) view: Option<&'a Path>,
@@ -97,11 +97,13 @@ impl StateFile {
             let mut record = kept.record();
             match &before {
                 Some(before) => {
-                    let vote = membership::remap_vote(record.vote, before, names, group.own);
+                    let vote = membership_change::remap_vote(record.vote, before, names, group.own);
                     let path = opened.disk.path.display();
                     record.vote = vote.map_err(|reason| anyhow::anyhow!("{path}: {reason}"))?;
                 }
-                None => opened.renamed = legacy::upgrade(&opened.disk.path, group, &mut record)?,
+                None => {
+                    opened.renamed = legacy_upgrade::upgrade(&opened.disk.path, group, &mut record)?
+                }
             }
             opened.records.push(record);
         }

@@ -14,9 +14,9 @@ const VIEW: &str = include_str!("../../../../tests/compat/fixtures/e2ccf95/manag
 const APPLICATION: &str =
     include_str!("../../../../tests/compat/fixtures/e2ccf95/manager/app.yaml");
 
-fn domains(application: &str) -> Domains {
+fn domains(application: &str) -> DomainModel {
     let names = ["us-east4", "europe-west3", "asia-southeast1"].map(str::to_owned);
-    Domains::parse("app.yaml", application.as_bytes(), &names).unwrap()
+    DomainModel::parse("app.yaml", application.as_bytes(), &names).unwrap()
 }
 
 fn open(path: &Path, sync: bool) -> anyhow::Result<OpenedStateFile> {

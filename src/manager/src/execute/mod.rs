@@ -1,7 +1,7 @@
 //! The executors that start, stop and check services in a manager's own domain.
 
-mod script;
-mod zone;
+mod script_executor;
+mod zone_executor;
 
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{self, Receiver, Sender};
@@ -16,13 +16,13 @@ use longhaul_core::yaml::FromStrValue;
 use longhaul_kubernetes::kubectl::Kubectl;
 use longhaul_rescheduler::api::parse_name;
 
-use self::script::ScriptExecutor;
-use self::zone::ZoneExecutor;
+use self::script_executor::ScriptExecutor;
+use self::zone_executor::ZoneExecutor;
 
 const DEFAULT_TIMEOUT: Span = Span::from_secs(600);
 
 /// Runs the steps of a migration. A step may be repeated after a crash, so it must be idempotent.
-trait Executor: Send {
+trait MigrationExecutor: Send {
     fn run(&mut self, step: &MigrationStep) -> anyhow::Result<()>;
 }
 
@@ -54,7 +54,7 @@ impl ExecuteConfig {
         let has_cluster_fields = self.context.is_some() || self.probe.is_some();
         match (&self.run, &self.namespace, &self.zone) {
             (Some(run), None, None) if !has_cluster_fields => {
-                self.run = Some(script::find(&folder.join(run))?);
+                self.run = Some(script_executor::find(&folder.join(run))?);
             }
             (None, Some(namespace), Some(_)) => {
                 _ = parse_name(namespace)?;
@@ -77,7 +77,7 @@ impl ExecuteConfig {
         Ok(self)
     }
 
-    fn executor(&self, state: &Path) -> anyhow::Result<Box<dyn Executor>> {
+    fn executor(&self, state: &Path) -> anyhow::Result<Box<dyn MigrationExecutor>> {
         let timeout = self.timeout().as_duration();
         Ok(match (&self.run, &self.namespace, &self.zone) {
             (Some(program), ..) => Box::new(ScriptExecutor::new(program, state, timeout)),

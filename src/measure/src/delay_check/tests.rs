@@ -8,7 +8,8 @@ use rand_chacha::ChaCha8Rng;
 use super::*;
 use longhaul_core::units::Probability;
 use longhaul_shaping::{
-    CorrelatedProbability, Distribution, Impairment, Jitter, Netem, PathRandomState, Reorder,
+    CorrelatedProbability, Distribution, Impairment, Jitter, NetemOptions, PathRandomState,
+    ReorderSettings,
 };
 
 const TOLERANCE: Tolerance = Tolerance {
@@ -32,7 +33,7 @@ fn path(delay: f64, jitter: f64, distribution: Distribution, ahead: f64) -> Impa
         distribution,
         ..Jitter::default()
     };
-    let reorder = (ahead > 0.0).then(|| Reorder {
+    let reorder = (ahead > 0.0).then(|| ReorderSettings {
         share: percent(ahead),
         gap: 1,
     });
@@ -150,7 +151,7 @@ fn paths() -> Vec<Impairment> {
         correlation: "50%".parse().unwrap(),
         ..percent(25.0)
     };
-    let correlated = path(40.0, 5.0, Normal, 0.0).with_reorder(Some(Reorder {
+    let correlated = path(40.0, 5.0, Normal, 0.0).with_reorder(Some(ReorderSettings {
         share: correlated_share,
         gap: 1,
     }));
@@ -168,7 +169,7 @@ fn noise(rng: &mut ChaCha8Rng) -> u64 {
     }
 }
 
-fn draw_delay(netem: &Netem, path_rng: &mut PathRandomState, rng: &mut ChaCha8Rng) -> u64 {
+fn draw_delay(netem: &NetemOptions, path_rng: &mut PathRandomState, rng: &mut ChaCha8Rng) -> u64 {
     let ahead = netem.gap > 0 && path_rng.sends_ahead(netem);
     let held = if ahead {
         0

@@ -1,22 +1,22 @@
 //! Checks that full-size TCP segments and UDP datagrams, including offloaded ones, get through.
 //!
 //! An interface, tunnel or firewall may pass small ICMP probes but drop large packets. Each node
-//! therefore sends large packets to another node's [`Sink`], and both ends count them.
+//! therefore sends large packets to another node's [`PacketSink`], and both ends count them.
 
-mod links;
+mod link_verdict;
+mod packet_sender;
+mod packet_sink;
 mod protocol;
-mod send;
-mod sink;
-mod stream;
+mod rate_test;
 
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
-pub use links::{LinkVerdict, QueueWait, rate_in_sum};
-pub use send::send_large;
-pub use sink::Sink;
-pub use stream::{PathRateResult, RateTestError, StreamReport, StreamRequest};
+pub use link_verdict::{LinkVerdict, QueueWait, rate_in_sum};
+pub use packet_sender::send_large;
+pub use packet_sink::PacketSink;
+pub use rate_test::{PathRateResult, RateTestError, RateTestReport, RateTestRequest};
 
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Span;
@@ -46,7 +46,7 @@ pub struct LargePacketRequest {
     pub patience: Span,
     /// If set, saturate a link and measure its throughput instead of testing large packets.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub stream: Option<StreamRequest>,
+    pub stream: Option<RateTestRequest>,
 }
 
 /// Counts of sent and lost packets of one kind.
@@ -82,7 +82,7 @@ pub struct LargePacketReport {
     pub udp_segmented: Option<SendCounts>,
     /// Throughput of a saturated link.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub stream: Option<StreamReport>,
+    pub stream: Option<RateTestReport>,
     pub problems: Vec<String>,
 }
 
@@ -112,7 +112,11 @@ impl LargePacketResult {
         let kinds = [
             ("TCP segments", tcp, FIRST_WINDOW),
             ("UDP datagrams", udp, 1),
-            ("segmented UDP datagrams", udp_segmented, send::SEGMENTS),
+            (
+                "segmented UDP datagrams",
+                udp_segmented,
+                packet_sender::SEGMENTS,
+            ),
         ];
         let tried = kinds.iter().any(|(_, sent, _)| sent.is_some());
         let dropped = kinds.into_iter().filter_map(|(kind, sent, together)| {
@@ -143,7 +147,7 @@ mod tests {
     fn loopback_drops_nothing() {
         let local = IpAddr::V4(Ipv4Addr::LOCALHOST);
         let patience = Span::from_millis(20_000);
-        let sink = Sink::open(local, patience).unwrap();
+        let sink = PacketSink::open(local, patience).unwrap();
         let report = send_large(&LargePacketRequest {
             to: local,
             ports: sink.ports(),
@@ -165,13 +169,13 @@ mod tests {
     fn stream_without_rate_limit_exceeds_intended_rate() {
         let local = IpAddr::V4(Ipv4Addr::LOCALHOST);
         let patience = Span::from_millis(20_000);
-        let sink = Sink::open(local, patience).unwrap();
+        let sink = PacketSink::open(local, patience).unwrap();
         let rate = Rate::from_bits_per_second(2_000_000);
         let order = LargePacketRequest {
             to: local,
             ports: sink.ports(),
             patience,
-            stream: Some(StreamRequest {
+            stream: Some(RateTestRequest {
                 rate,
                 queue: Span::from_millis(10),
             }),

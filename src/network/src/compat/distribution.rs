@@ -6,15 +6,16 @@ use std::str::FromStr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use longhaul_core::units::Span;
-use longhaul_shaping::{self as engine, TableError, UnknownDistribution};
+use longhaul_shaping::{self as engine, QuantileTableError, UnknownDistribution};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::{FromEngine, ToEngine, display, forward, mirror, serialized};
 
 const MAX_TABLES: usize = 4_096;
 
-fn registry() -> MutexGuard<'static, BTreeMap<OwnTable, engine::CustomTable>> {
-    static TABLES: Mutex<BTreeMap<OwnTable, engine::CustomTable>> = Mutex::new(BTreeMap::new());
+fn registry() -> MutexGuard<'static, BTreeMap<OwnTable, engine::CustomQuantileTable>> {
+    static TABLES: Mutex<BTreeMap<OwnTable, engine::CustomQuantileTable>> =
+        Mutex::new(BTreeMap::new());
     TABLES.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -25,9 +26,9 @@ pub struct OwnTable {
 }
 
 impl FromEngine for OwnTable {
-    type Engine = engine::CustomTable;
+    type Engine = engine::CustomQuantileTable;
 
-    fn from_engine(table: engine::CustomTable) -> Self {
+    fn from_engine(table: engine::CustomQuantileTable) -> Self {
         let handle = Self {
             digest: table.digest(),
         };
@@ -39,9 +40,9 @@ impl FromEngine for OwnTable {
 }
 
 impl ToEngine for OwnTable {
-    fn to_engine(&self) -> engine::CustomTable {
+    fn to_engine(&self) -> engine::CustomQuantileTable {
         let table = registry().get(self).cloned();
-        table.unwrap_or_else(|| engine::CustomTable::from_digest(self.digest))
+        table.unwrap_or_else(|| engine::CustomQuantileTable::from_digest(self.digest))
     }
 }
 
@@ -51,16 +52,16 @@ impl OwnTable {
         pub fn name(self) -> Arc<str>;
     }
 
-    pub fn new(name: &str, entries: Vec<i16>) -> Result<Self, TableError> {
-        Self::register(engine::CustomTable::new(name, entries)?)
+    pub fn new(name: &str, entries: Vec<i16>) -> Result<Self, QuantileTableError> {
+        Self::register(engine::CustomQuantileTable::new(name, entries)?)
     }
 
     pub fn of_samples(
         name: &str,
         samples: &[f64],
         jitter: Option<Span>,
-    ) -> Result<(Self, Span), TableError> {
-        let (table, jitter) = engine::CustomTable::from_samples(name, samples, jitter)?;
+    ) -> Result<(Self, Span), QuantileTableError> {
+        let (table, jitter) = engine::CustomQuantileTable::from_samples(name, samples, jitter)?;
         Ok((Self::register(table)?, jitter))
     }
 
@@ -68,13 +69,13 @@ impl OwnTable {
         registry().retain(|handle, _| used.contains(handle));
     }
 
-    fn register(table: engine::CustomTable) -> Result<Self, TableError> {
+    fn register(table: engine::CustomQuantileTable) -> Result<Self, QuantileTableError> {
         let handle = Self {
             digest: table.digest(),
         };
         let mut tables = registry();
         if tables.len() >= MAX_TABLES && !tables.contains_key(&handle) {
-            return Err(TableError::TooMany);
+            return Err(QuantileTableError::TooMany);
         }
         tables.insert(handle, table);
         Ok(handle)

@@ -4,8 +4,9 @@ use std::str::FromStr;
 
 use longhaul_core::units::{Delay, Probability, Rate, Span};
 use longhaul_shaping::{
-    self as engine, CorrelatedProbability, Delays, ExpectedStats, FractionRange, ImpairmentError,
-    Loss, LossChain, NetemProbability, NetemRate, QueueLimit, Reorder,
+    self as engine, CorrelatedProbability, DelayDistribution, ExpectedStats, FractionRange,
+    ImpairmentError, LossChain, LossModel, NetemProbability, NetemRate, QueueLimit,
+    ReorderSettings,
 };
 
 use super::{Distribution, FromEngine, OwnTable, ToEngine, display, forward, mirror, serialized};
@@ -15,10 +16,10 @@ mirror! {
     pub struct Impairment: extended engine::Impairment {
         pub delay: Delay,
         pub jitter: Jitter,
-        pub loss: Loss,
+        pub loss: LossModel,
         pub duplicate: CorrelatedProbability,
         pub corrupt: CorrelatedProbability,
-        pub reorder: Option<Reorder>,
+        pub reorder: Option<ReorderSettings>,
         pub rate: Option<Rate>,
         pub queue: Option<Queue>,
         pub uplink: Option<Link>,
@@ -39,8 +40,8 @@ impl Impairment {
         pub fn longest_delay(&self) -> Delay;
         pub fn shortest_delay(&self) -> Delay;
         pub fn expected(&self, bytes: usize) -> ExpectedStats;
-        pub fn expected_delays(&self, bytes: usize) -> Delays;
-        pub fn expected_ahead(&self, delays: &Delays) -> FractionRange;
+        pub fn expected_delays(&self, bytes: usize) -> DelayDistribution;
+        pub fn expected_ahead(&self, delays: &DelayDistribution) -> FractionRange;
         pub fn expected_loss(&self) -> f64;
         pub fn expected_lost(&self) -> FractionRange;
     }
@@ -71,13 +72,13 @@ pub enum Queue {
 }
 
 impl Queue {
-    pub const DEFAULT: Self = Self::size_of(engine::Queue::DEFAULT);
+    pub const DEFAULT: Self = Self::size_of(engine::QueueConfig::DEFAULT);
 
     pub fn is_empty(self) -> bool {
         self.to_engine().is_empty()
     }
 
-    pub(super) const fn size_of(queue: engine::Queue) -> Self {
+    pub(super) const fn size_of(queue: engine::QueueConfig) -> Self {
         match queue.limit() {
             QueueLimit::Time(wait) => Self::Time(wait),
             QueueLimit::Packets(count) => Self::Packets(count),
@@ -87,19 +88,19 @@ impl Queue {
 }
 
 impl FromEngine for Queue {
-    type Engine = engine::Queue;
+    type Engine = engine::QueueConfig;
 
-    fn from_engine(queue: engine::Queue) -> Self {
+    fn from_engine(queue: engine::QueueConfig) -> Self {
         Self::size_of(queue)
     }
 }
 
 impl ToEngine for Queue {
-    fn to_engine(&self) -> engine::Queue {
+    fn to_engine(&self) -> engine::QueueConfig {
         match *self {
-            Self::Time(wait) => engine::Queue::time(wait),
-            Self::Packets(count) => engine::Queue::packets(count),
-            Self::Bytes(count) => engine::Queue::bytes(count),
+            Self::Time(wait) => engine::QueueConfig::time(wait),
+            Self::Packets(count) => engine::QueueConfig::packets(count),
+            Self::Bytes(count) => engine::QueueConfig::bytes(count),
         }
     }
 }
@@ -113,7 +114,7 @@ impl FromStr for Queue {
 
     /// Rejects disciplines, which the caller would not get.
     fn from_str(text: &str) -> Result<Self, QueueError> {
-        match text.parse::<engine::Queue>() {
+        match text.parse::<engine::QueueConfig>() {
             Ok(queue) if !queue.is_managed() => Ok(Self::size_of(queue)),
             _ => Err(QueueError(format!(
                 "`{}` is not a queue size; write a time such as 50ms, a packet count such as 100, \
@@ -126,7 +127,7 @@ impl FromStr for Queue {
 
 mirror! {
     #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-    pub struct Link: exact engine::Link {
+    pub struct Link: exact engine::AccessLink {
         pub rate: Rate,
         pub queue: Queue,
     }
@@ -142,7 +143,7 @@ impl Link {
 
 mirror! {
     #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
-    pub struct Netem: extended engine::Netem {
+    pub struct Netem: extended engine::NetemOptions {
         pub delay: Delay,
         pub jitter: Span,
         pub distribution: Distribution,
@@ -180,14 +181,14 @@ display!(Impairment, Link, Queue);
 serialized!(Impairment, Jitter, Link, Queue);
 
 // The engine's errors box their links.
-impl super::convert::FieldFrom<Box<longhaul_shaping::Link>, false> for Link {
-    fn convert(link: Box<longhaul_shaping::Link>) -> Self {
+impl super::convert::FieldFrom<Box<longhaul_shaping::AccessLink>, false> for Link {
+    fn convert(link: Box<longhaul_shaping::AccessLink>) -> Self {
         Self::from_engine(*link)
     }
 }
 
-impl super::convert::FieldTo<Box<longhaul_shaping::Link>, false> for Link {
-    fn convert(&self) -> Box<longhaul_shaping::Link> {
+impl super::convert::FieldTo<Box<longhaul_shaping::AccessLink>, false> for Link {
+    fn convert(&self) -> Box<longhaul_shaping::AccessLink> {
         Box::new(self.to_engine())
     }
 }

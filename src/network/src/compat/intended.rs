@@ -8,7 +8,7 @@ use longhaul_core::units::{Probability, Span};
 use longhaul_core::yaml::YamlLocation;
 use longhaul_formats::ReadError;
 use longhaul_matrix::DelayMatrix;
-use longhaul_shaping::Selector;
+use longhaul_shaping::PacketSelector;
 use serde::Deserialize;
 
 use super::{
@@ -16,12 +16,16 @@ use super::{
     forward, mirror, released, wrapper,
 };
 use crate::intended::{
-    self as engine, DelayChange, FileProblem, IntendedError, IntendedNetwork, RateOrNone, Regions,
+    self as engine, DelayChange, ImpairmentFileErrorKind, IntendedNetwork, NetworkLoadError,
+    RateOrNone, Regions,
 };
 
 // `.clippy.toml` keeps the engine from calling these.
 impl IntendedNetwork {
-    pub fn everywhere(matrix: DelayMatrix, impairment: Impairment) -> Result<Self, FileProblem> {
+    pub fn everywhere(
+        matrix: DelayMatrix,
+        impairment: Impairment,
+    ) -> Result<Self, ImpairmentFileErrorKind> {
         Self::uniform(matrix, &impairment.to_engine())
     }
 
@@ -58,7 +62,7 @@ impl IntendedNetwork {
         spot: YamlLocation,
         applied: &Self,
         read: impl Fn(&Path) -> Result<Vec<u8>, ReadError>,
-    ) -> Result<Vec<(NodeIndex, NodeIndex)>, IntendedError> {
+    ) -> Result<Vec<(NodeIndex, NodeIndex)>, NetworkLoadError> {
         self.apply_rule(&rule.0, spot, applied, read)
     }
 }
@@ -86,7 +90,7 @@ impl PathRule {
         nodes: &[Node],
         rows: &[Row],
         regions: &Regions,
-    ) -> Result<SetRows, FileProblem> {
+    ) -> Result<SetRows, ImpairmentFileErrorKind> {
         released(self.0.on_rows(nodes, &rows.to_vec().to_engine(), regions))
     }
 }
@@ -132,7 +136,7 @@ mirror! {
 
 impl SetRows {
     #[must_use]
-    pub fn protecting(self, before: &[Row], protected: &[Vec<Selector>]) -> Self {
+    pub fn protecting(self, before: &[Row], protected: &[Vec<PacketSelector>]) -> Self {
         released(
             self.to_engine()
                 .protecting(&before.to_vec().to_engine(), protected),

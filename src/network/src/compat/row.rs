@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_matrix::{DelayMatrix, MatrixError};
-use longhaul_shaping::{self as engine, Selector, Service};
+use longhaul_shaping::{self as engine, PacketSelector, ProtocolPorts};
 
 use super::{Impairment, Link, OwnTable, ToEngine, forward, mirror, released, serialized};
 
@@ -14,7 +14,7 @@ mirror! {
     #[derive(Debug, Clone, PartialEq, Eq, Default)]
     pub struct Row: extended engine::Row {
         pub paths: Vec<RowPath>,
-        pub exclusions: Vec<Selector>,
+        pub exclusions: Vec<PacketSelector>,
         pub downlink: Option<Downlink>,
         pub applied: Option<Box<Self>>,
     }
@@ -25,7 +25,7 @@ impl Row {
         pub fn to_node(&self, node: &Node) -> PathIntent;
         pub fn has_queues(&self) -> bool;
         #[must_use]
-        pub fn protecting(self, protected: &[Vec<Selector>], from: NodeIndex) -> Self;
+        pub fn protecting(self, protected: &[Vec<PacketSelector>], from: NodeIndex) -> Self;
         #[must_use]
         pub fn readdressed(&self, before: &[Node], now: &[Node]) -> Self;
         pub fn pings_to(&self, address: IpAddr) -> Impairment;
@@ -99,7 +99,7 @@ impl FromIterator<RowPath> for Row {
 mirror! {
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct RowPath: exact engine::RowPath {
-        pub selectors: Vec<Selector>,
+        pub selectors: Vec<PacketSelector>,
         pub impairment: Impairment,
     }
 }
@@ -126,10 +126,10 @@ impl Downlink {
 
 mirror! {
     #[derive(Debug, Clone, PartialEq, Eq, Default)]
-    pub struct PathIntent: extended engine::PathIntent {
+    pub struct PathIntent: extended engine::PathImpairments {
         pub all: Impairment,
-        pub services: Vec<(Service, Impairment)>,
-        pub except: Vec<Service>,
+        pub services: Vec<(ProtocolPorts, Impairment)>,
+        pub except: Vec<ProtocolPorts>,
     }
 }
 
@@ -149,7 +149,7 @@ impl PathIntent {
 
 mirror! {
     #[derive(Debug, Clone, PartialEq, Eq, Default)]
-    pub struct NetworkIntent: extended engine::NetworkIntent {
+    pub struct NetworkIntent: extended engine::NetworkImpairments {
         pub paths: Vec<PathIntent>,
         pub networks: BTreeMap<NodeIndex, Vec<IpNet>>,
         pub downlinks: BTreeMap<NodeIndex, Link>,

@@ -2,7 +2,7 @@
 
 use super::QueueError;
 use crate::timeline::trace_error::{counting, location};
-use crate::timeline::{self as engine, MomentError, TimelineError};
+use crate::timeline::{self as engine, TimeOffsetError, TimelineError};
 use longhaul_core::sanitize::{OneLine, excerpt};
 use longhaul_core::sheet::{SheetError, SheetErrorKind};
 use longhaul_core::units::{Rate, UnitError};
@@ -88,7 +88,7 @@ pub enum TraceProblem {
     #[error("`{}` comes after the last line of data; move it to the top of the file", excerpt(.0))]
     TooLow(String),
     #[error(transparent)]
-    Time(#[from] MomentError),
+    Time(#[from] TimeOffsetError),
     #[error("`{}` is not a time; write seconds from the start, or date and time such as 2026-11-21T10:00:00Z", excerpt(.0))]
     Clock(String),
     #[error(
@@ -161,9 +161,9 @@ pub enum TraceProblem {
     Timeline(#[from] TimelineError),
 }
 
-impl From<engine::TraceProblem> for TraceProblem {
-    fn from(problem: engine::TraceProblem) -> Self {
-        use engine::TraceProblem as Engine;
+impl From<engine::TraceErrorKind> for TraceProblem {
+    fn from(problem: engine::TraceErrorKind) -> Self {
+        use engine::TraceErrorKind as Engine;
 
         match problem {
             Engine::Delivery(value) => Self::Delivery(value),

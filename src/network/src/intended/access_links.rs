@@ -1,32 +1,36 @@
 //! Access links: a node's uplink and downlink rate limits, which all of its paths share.
 
-use super::field_types::RateOrNone;
-use longhaul_shaping::{Link, Queue};
+use super::rule_field_types::RateOrNone;
+use longhaul_shaping::{AccessLink, QueueConfig};
 
 /// A change to a node's uplink or downlink; fields that are `None` keep their value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct LinkChange {
     pub rate: Option<RateOrNone>,
-    pub queue: Option<Queue>,
+    pub queue: Option<QueueConfig>,
 }
 
 impl LinkChange {
     /// Returns the link to change. A new rate brings a removed link back as it was `applied`, so
     /// that it has its queue again.
-    pub(super) fn base(self, current: Option<Link>, applied: Option<Link>) -> Option<Link> {
+    pub(super) fn base(
+        self,
+        current: Option<AccessLink>,
+        applied: Option<AccessLink>,
+    ) -> Option<AccessLink> {
         current.or(self.rate.and(applied))
     }
 
     /// Returns the link after the change. Setting only a queue size does not create a link.
-    pub(super) fn on(self, before: Option<Link>) -> Option<Link> {
+    pub(super) fn on(self, before: Option<AccessLink>) -> Option<AccessLink> {
         let rate = match self.rate {
             Some(RateOrNone(rate)) => rate?,
             None => before?.rate,
         };
         let queue = self.queue.or(before.map(|link| link.queue));
-        Some(Link {
+        Some(AccessLink {
             rate,
-            queue: queue.unwrap_or(Queue::DEFAULT),
+            queue: queue.unwrap_or(QueueConfig::DEFAULT),
         })
     }
 }

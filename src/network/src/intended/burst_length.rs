@@ -4,7 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use longhaul_core::units::{Probability, scaled_decimal};
-use longhaul_shaping::{GilbertElliott, ImpairmentError, ImpairmentField, Loss};
+use longhaul_shaping::{GilbertElliott, ImpairmentError, ImpairmentField, LossModel};
 
 const THOUSANDTHS: u32 = 1_000;
 const MAX_PACKETS: u32 = 100_000;
@@ -26,9 +26,9 @@ impl BurstLength {
 
     /// Returns the Gilbert model that loses the fraction `share` of all packets, in bursts of this
     /// mean length.
-    pub(super) fn loss(self, share: f64) -> Result<Loss, ImpairmentError> {
+    pub(super) fn loss(self, share: f64) -> Result<LossModel, ImpairmentError> {
         if share == 0.0 {
-            return Ok(Loss::None);
+            return Ok(LossModel::None);
         }
         if share >= 1.0 {
             return Ok(Probability::ONE.into());
@@ -43,7 +43,7 @@ impl BurstLength {
                     what: "a loss above 50%",
                     needed: "a `burstLength` of at least loss / (100% − loss)",
                 })?;
-        Ok(Loss::Gilbert(GilbertElliott {
+        Ok(LossModel::Gilbert(GilbertElliott {
             to_bad,
             to_good,
             bad_loss: Probability::ONE,

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use super::display_name;
-use super::error::{FileProblem, IntendedError};
-use super::field_types::{DistributionFile, DistributionSpec, FlowSpread};
-use super::fields::Rule;
+use super::error::{ImpairmentFileErrorKind, NetworkLoadError};
+use super::rule_field_types::{DistributionFile, DistributionSpec, FlowSpread};
+use super::rule_fields::Rule;
 use longhaul_core::sheet::SheetNote;
 use longhaul_core::units::{Delay, Span, scaled_decimal};
 use longhaul_core::yaml::YamlLocation;
 use longhaul_formats::{DelayUnit, ReadError};
-use longhaul_shaping::{CustomTable, Distribution, Spread};
+use longhaul_shaping::{CustomQuantileTable, Distribution, FlowDelaySpread};
 
 /// The parsed distribution files.
 #[derive(Debug, Default)]
@@ -26,7 +26,7 @@ struct LoadedFile {
 
 #[derive(Debug)]
 enum DistributionData {
-    Table(CustomTable),
+    Table(CustomQuantileTable),
     Samples(Vec<f64>),
 }
 
@@ -39,7 +39,7 @@ impl DistributionFiles {
         rules: impl IntoIterator<Item = &'a Rule>,
         folder: &Path,
         read: impl Fn(&Path) -> Result<Vec<u8>, ReadError>,
-    ) -> Result<Self, IntendedError> {
+    ) -> Result<Self, NetworkLoadError> {
         let mut shapes = Self::default();
         for file in rules.into_iter().flat_map(files_of) {
             let file = &file;
@@ -58,14 +58,16 @@ impl DistributionFiles {
         shape: &DistributionFile,
         file: &str,
         bytes: &[u8],
-    ) -> Result<(), IntendedError> {
-        let at_file = |problem| IntendedError::new(file, YamlLocation::File, problem);
-        let at_line = |(line, problem)| IntendedError::new(file, YamlLocation::Line(line), problem);
-        let text = std::str::from_utf8(bytes).map_err(|_| at_file(FileProblem::NoText))?;
+    ) -> Result<(), NetworkLoadError> {
+        let at_file = |problem| NetworkLoadError::new(file, YamlLocation::File, problem);
+        let at_line =
+            |(line, problem)| NetworkLoadError::new(file, YamlLocation::Line(line), problem);
+        let text =
+            std::str::from_utf8(bytes).map_err(|_| at_file(ImpairmentFileErrorKind::NoText))?;
         let content = match shape {
             DistributionFile::Table(path) => {
                 let entries = entries(text).map_err(at_line)?;
-                let table = CustomTable::new(&path.display().to_string(), entries);
+                let table = CustomQuantileTable::new(&path.display().to_string(), entries);
                 DistributionData::Table(table.map_err(|error| at_file(error.into()))?)
             }
             DistributionFile::Samples(_) => {
@@ -78,7 +80,7 @@ impl DistributionFiles {
     }
 
     /// Returns the spread of a rule that names a file of samples.
-    pub(super) fn spread(&self, rule: &Rule) -> Result<Option<Spread>, IntendedError> {
+    pub(super) fn spread(&self, rule: &Rule) -> Result<Option<FlowDelaySpread>, NetworkLoadError> {
         let Some(LoadedFile {
             file,
             content: DistributionData::Samples(samples),
@@ -86,11 +88,11 @@ impl DistributionFiles {
         else {
             return Ok(None);
         };
-        let spread = Spread::from_samples(samples).map_err(|error| {
-            IntendedError::new(
+        let spread = FlowDelaySpread::from_samples(samples).map_err(|error| {
+            NetworkLoadError::new(
                 file,
                 YamlLocation::File,
-                FileProblem::Form(error.to_string()),
+                ImpairmentFileErrorKind::Form(error.to_string()),
             )
         })?;
         Ok(Some(spread))
@@ -102,7 +104,7 @@ impl DistributionFiles {
         &self,
         shape: &DistributionSpec,
         jitter: Option<Span>,
-    ) -> Result<Option<ResolvedDistribution>, IntendedError> {
+    ) -> Result<Option<ResolvedDistribution>, NetworkLoadError> {
         let file = match shape {
             DistributionSpec::Named(distribution) => return Ok(Some((distribution.clone(), None))),
             DistributionSpec::File(file) => file,
@@ -115,9 +117,9 @@ impl DistributionFiles {
             DistributionData::Table(table) => Ok(Some((Distribution::Own(table.clone()), None))),
             DistributionData::Samples(samples) => {
                 let (table, span) =
-                    CustomTable::from_samples(&path.display().to_string(), samples, jitter)
+                    CustomQuantileTable::from_samples(&path.display().to_string(), samples, jitter)
                         .map_err(|error| {
-                            IntendedError::new(&loaded.file, YamlLocation::File, error.into())
+                            NetworkLoadError::new(&loaded.file, YamlLocation::File, error.into())
                         })?;
                 Ok(Some((Distribution::Own(table), Some(span))))
             }
@@ -149,12 +151,14 @@ fn lines(text: &str) -> impl Iterator<Item = (u64, &str)> {
 }
 
 /// Parses whitespace-separated integers.
-fn entries(text: &str) -> Result<Vec<i16>, (u64, FileProblem)> {
+fn entries(text: &str) -> Result<Vec<i16>, (u64, ImpairmentFileErrorKind)> {
     let mut entries = Vec::new();
     for (number, line) in lines(text) {
         for word in line.split_whitespace() {
             let entry = word.parse();
-            entries.push(entry.map_err(|_| (number, FileProblem::Entry(shortened(word))))?);
+            entries.push(
+                entry.map_err(|_| (number, ImpairmentFileErrorKind::Entry(shortened(word))))?,
+            );
         }
     }
     Ok(entries)
@@ -162,13 +166,13 @@ fn entries(text: &str) -> Result<Vec<i16>, (u64, FileProblem)> {
 
 /// Parses one delay per line into nanoseconds. A comment such as `# unit: us` sets the unit of
 /// plain numbers.
-fn samples(text: &str) -> Result<Vec<f64>, (u64, FileProblem)> {
+fn samples(text: &str) -> Result<Vec<f64>, (u64, ImpairmentFileErrorKind)> {
     let mut unit = DelayUnit::default();
     for (number, line) in (1..).zip(text.lines()) {
         if let Some(comment) = line.strip_prefix('#') {
             unit = SheetNote::comment(number, comment)
                 .delay_unit()
-                .map_err(|problem| (number, FileProblem::Unit(problem)))?
+                .map_err(|problem| (number, ImpairmentFileErrorKind::Unit(problem)))?
                 .unwrap_or(unit);
         }
     }
@@ -179,7 +183,7 @@ fn samples(text: &str) -> Result<Vec<f64>, (u64, FileProblem)> {
         } else if let Ok(delay) = line.parse::<Delay>() {
             samples.push(delay.as_nanos() as f64);
         } else {
-            return Err((number, FileProblem::Sample(shortened(line))));
+            return Err((number, ImpairmentFileErrorKind::Sample(shortened(line))));
         }
     }
     Ok(samples)

@@ -6,30 +6,30 @@ use longhaul_core::units::{Delay, Rate, UnknownUnit};
 use longhaul_core::yaml::YamlLocation;
 use longhaul_formats::ReadError;
 use longhaul_matrix::{MAX_DELAY, MatrixError};
-use longhaul_shaping::{ImpairmentError, TableError};
+use longhaul_shaping::{ImpairmentError, QuantileTableError};
 
 /// A problem and its location in the impairment file.
-pub(super) type LocatedProblem = (YamlLocation, FileProblem);
+pub(super) type LocatedFileError = (YamlLocation, ImpairmentFileErrorKind);
 
 #[derive(Debug, thiserror::Error)]
-pub enum IntendedError {
+pub enum NetworkLoadError {
     #[error(transparent)]
     Matrix(#[from] ReadError),
     #[error("{file}{}", OneLine(format_args!("{}: {}", .spot, .problem)))]
     File {
         file: String,
         spot: YamlLocation,
-        problem: Box<FileProblem>,
+        problem: Box<ImpairmentFileErrorKind>,
     },
 }
 
-impl IntendedError {
+impl NetworkLoadError {
     /// Returns a function that attributes a problem to `file`, for `map_err`.
-    pub(super) fn in_file(file: &str) -> impl Fn(LocatedProblem) -> Self {
+    pub(super) fn in_file(file: &str) -> impl Fn(LocatedFileError) -> Self {
         move |(spot, problem)| Self::new(file, spot, problem)
     }
 
-    pub(super) fn new(file: &str, spot: YamlLocation, problem: FileProblem) -> Self {
+    pub(super) fn new(file: &str, spot: YamlLocation, problem: ImpairmentFileErrorKind) -> Self {
         Self::File {
             file: file.to_owned(),
             spot,
@@ -39,7 +39,7 @@ impl IntendedError {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum FileProblem {
+pub enum ImpairmentFileErrorKind {
     #[error(
         "`--rows` applies only to tables, but this file lists delays between regions; remove the \
          option"
@@ -163,7 +163,7 @@ pub enum FileProblem {
     )]
     Sample(String),
     #[error(transparent)]
-    Table(#[from] TableError),
+    Table(#[from] QuantileTableError),
     #[error("the file is not UTF-8 text")]
     NoText,
 }

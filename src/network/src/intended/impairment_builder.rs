@@ -2,13 +2,14 @@
 
 use super::burst_length::BurstLength;
 use super::distribution_files::ResolvedDistribution;
-use super::error::{FileProblem, LocatedProblem};
-use super::field_types::{EndpointPair, FlowSpread};
-use super::fields::Rule;
+use super::error::{ImpairmentFileErrorKind, LocatedFileError};
+use super::rule_field_types::{EndpointPair, FlowSpread};
+use super::rule_fields::Rule;
 use longhaul_core::units::{Probability, Span};
 use longhaul_core::yaml::{FromStrValue, Located, YamlLocation};
 use longhaul_shaping::{
-    CorrelatedProbability, Impairment, ImpairmentError, ImpairmentField, Jitter, Loss, Reorder,
+    CorrelatedProbability, Impairment, ImpairmentError, ImpairmentField, Jitter, LossModel,
+    ReorderSettings,
 };
 
 /// The file and position at which an impairment field was set.
@@ -82,7 +83,7 @@ impl<'a> ImpairmentBuilder<'a> {
 
 impl Rule {
     /// Validates the rule as far as possible without knowing the nodes.
-    pub(super) fn check(&self) -> Result<(), LocatedProblem> {
+    pub(super) fn check(&self) -> Result<(), LocatedFileError> {
         let losses = [
             spot(self.loss)
                 .or(spot(self.loss_correlation))
@@ -91,26 +92,29 @@ impl Rule {
             spot(self.states),
         ];
         if let Some(second) = losses.into_iter().flatten().nth(1) {
-            return Err((second, FileProblem::SeveralLosses));
+            return Err((second, ImpairmentFileErrorKind::SeveralLosses));
         }
         let reorders = value(self.reorder).is_some_and(|share| share != Probability::ZERO);
         if let Some(keep_order) = self.keep_order.filter(|keep| keep.value && reorders) {
             let message = "`keepOrder` and `reorder` contradict each other; remove one of them";
-            return Err((keep_order.spot, FileProblem::Form(message.to_owned())));
+            return Err((
+                keep_order.spot,
+                ImpairmentFileErrorKind::Form(message.to_owned()),
+            ));
         }
         let end = self.from.as_ref().or(self.to.as_ref());
         if let (Some(_), Some(end)) = (&self.between, end) {
-            return Err((end.spot, FileProblem::BetweenWithEnds));
+            return Err((end.spot, ImpairmentFileErrorKind::BetweenWithEnds));
         }
         if let Some(Located {
             value: EndpointPair::Random,
             spot,
         }) = &self.between
         {
-            return Err((*spot, FileProblem::RandomEnds));
+            return Err((*spot, ImpairmentFileErrorKind::RandomEnds));
         }
         match (&self.service, self.except.first()) {
-            (Some(_), Some(except)) => Err((except.spot, FileProblem::ExceptOfService)),
+            (Some(_), Some(except)) => Err((except.spot, ImpairmentFileErrorKind::ExceptOfService)),
             _ => Ok(()),
         }
     }
@@ -121,7 +125,7 @@ impl Rule {
         file: &'a str,
         shape: Option<ResolvedDistribution>,
         below: &mut ImpairmentBuilder<'a>,
-    ) -> Result<(), LocatedProblem> {
+    ) -> Result<(), LocatedFileError> {
         for (aspect, spot) in self.spots().rev() {
             below.note(aspect, FieldSourceLocation { file, spot });
         }
@@ -180,37 +184,43 @@ impl Rule {
         }
     }
 
-    fn loss(&self, below: Loss) -> Loss {
+    fn loss(&self, below: LossModel) -> LossModel {
         if let Some(bursts) = self.bursts {
-            return Loss::Gilbert(bursts.value.model());
+            return LossModel::Gilbert(bursts.value.model());
         }
         if let Some(states) = self.states {
-            return Loss::States(states.value.model());
+            return LossModel::States(states.value.model());
         }
         match (value(self.loss), value(self.loss_correlation)) {
             (None, None) => below,
-            (Some(Probability::ZERO), None) => Loss::None,
-            (loss, correlation) => Loss::Random(share(below.share(), loss, correlation)),
+            (Some(Probability::ZERO), None) => LossModel::None,
+            (loss, correlation) => LossModel::Random(share(below.share(), loss, correlation)),
         }
     }
 
-    fn reorder(&self, below: Option<Reorder>) -> Result<Option<Reorder>, LocatedProblem> {
+    fn reorder(
+        &self,
+        below: Option<ReorderSettings>,
+    ) -> Result<Option<ReorderSettings>, LocatedFileError> {
         let probability = value(self.reorder);
         if probability == Some(Probability::ZERO) {
             return Ok(None);
         }
         if below.is_none() && probability.is_none() {
             return match (spot(self.gap), spot(self.reorder_correlation)) {
-                (Some(spot), _) => Err((spot, FileProblem::Alone("gap", "reorder"))),
-                (_, Some(spot)) => Err((spot, FileProblem::Alone("reorderCorrelation", "reorder"))),
+                (Some(spot), _) => Err((spot, ImpairmentFileErrorKind::Alone("gap", "reorder"))),
+                (_, Some(spot)) => Err((
+                    spot,
+                    ImpairmentFileErrorKind::Alone("reorderCorrelation", "reorder"),
+                )),
                 _ => Ok(None),
             };
         }
-        let before = below.unwrap_or(Reorder {
+        let before = below.unwrap_or(ReorderSettings {
             share: CorrelatedProbability::default(),
             gap: 1,
         });
-        Ok(Some(Reorder {
+        Ok(Some(ReorderSettings {
             share: share(before.share, probability, value(self.reorder_correlation)),
             gap: self.gap.map_or(before.gap, |gap| gap.value),
         }))

@@ -1,8 +1,8 @@
 //! The quantities that accompany the delays: those of the same file, and separate tables.
 
-use super::fields::Rule;
 use super::impairment_builder::{FieldSourceLocation, ImpairmentBuilder};
-use super::resolved_rule::Path;
+use super::resolved_rule::NodePair;
+use super::rule_fields::Rule;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Probability, Rate, Span};
 use longhaul_core::yaml::YamlLocation;
@@ -39,7 +39,7 @@ impl ImportedQuantities {
     fn cell<T: Quantity>(
         &self,
         grid: Option<&Grid<T>>,
-        (from, to): Path,
+        (from, to): NodePair,
     ) -> Option<(T, FieldSourceLocation<'_>)> {
         Some((grid?.get(from, to)?, origin(&self.file)))
     }
@@ -102,8 +102,8 @@ impl ImpairmentGrids {
     /// Applies the values of `path`, which is `in_file` in the file of delays, over `defaults`.
     pub(super) fn apply<'a>(
         &'a self,
-        path: Path,
-        in_file: Path,
+        path: NodePair,
+        in_file: NodePair,
         defaults: &Rule,
         layer: &mut ImpairmentBuilder<'a>,
     ) {
@@ -143,7 +143,7 @@ impl ImpairmentGrids {
 
 fn cell<T: Quantity>(
     side: Option<&ImpairmentGrid<T>>,
-    (from, to): Path,
+    (from, to): NodePair,
 ) -> Option<(T, FieldSourceLocation<'_>)> {
     let ImpairmentGrid { file, order, grid } = side?;
     Some((grid.get(order[from], order[to])?, origin(file)))

@@ -24,7 +24,7 @@ const PLAIN: &str = "from,to,delay\na,b,10\n";
 /// Loads an impairment file with `rules`, for a node `web` in the region `a`.
 fn load(matrix: &str, rules: &str) -> IntendedNetwork {
     let yaml = format!("apiVersion: longhaul/v1\nmatrix: m\n{rules}");
-    let members = [Member {
+    let members = [LookupNode {
         name: "web".parse().unwrap(),
         service: None,
         region: Some("a".to_owned()),
@@ -147,8 +147,8 @@ fn ineffective_rates_and_queues_are_noted() {
 fn load_with(
     file: &str,
     [jitter, loss, rate]: [&str; 3],
-) -> Result<IntendedNetwork, IntendedError> {
-    let members = [Member {
+) -> Result<IntendedNetwork, NetworkLoadError> {
+    let members = [LookupNode {
         name: "web".parse().unwrap(),
         service: None,
         region: Some("a".to_owned()),

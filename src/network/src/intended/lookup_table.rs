@@ -7,15 +7,18 @@ use std::sync::Arc;
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
-use super::{FileProblem, IntendedNetwork, Regions};
+use super::{ImpairmentFileErrorKind, IntendedNetwork, Regions};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::Delay;
 use longhaul_matrix::{DelayMatrix, MatrixError};
-use longhaul_shaping::{Impairment, Link, NetworkIntent, PathIntent, Service, Tables, Topology};
+use longhaul_shaping::{
+    AccessLink, Impairment, NetworkImpairments, PathImpairments, ProtocolPorts, QuantileTables,
+    Topology,
+};
 
 /// A node with the keys under which its impairments are looked up: name, service and region.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Member {
+pub struct LookupNode {
     pub name: NodeName,
     /// The service that the node is a replica of.
     pub service: Option<String>,
@@ -41,7 +44,7 @@ impl IntendedNetwork {
     /// Returns the matrix index of each member. Matches by node or service name, and also by region
     /// if that leaves any member unmatched.
     #[doc(hidden)]
-    pub fn entries(&self, members: &[Member]) -> Vec<Option<NodeIndex>> {
+    pub fn entries(&self, members: &[LookupNode]) -> Vec<Option<NodeIndex>> {
         let names = self.matrix.names();
         let by_name: Vec<Option<NodeIndex>> = members
             .iter()
@@ -67,7 +70,7 @@ impl IntendedNetwork {
             .collect()
     }
 
-    fn entry_by_name(&self, member: &Member) -> Option<NodeIndex> {
+    fn entry_by_name(&self, member: &LookupNode) -> Option<NodeIndex> {
         // A service that is scaled down to one replica loses the number in its name.
         let first_replica = format!("{}-1", member.name);
         [
@@ -102,7 +105,7 @@ impl IntendedNetwork {
     /// Replaces the impairments of all paths, and the IP networks that are reached through each
     /// node.
     #[doc(hidden)]
-    pub fn with_network(mut self, network: NetworkIntent) -> Result<Self, MatrixError> {
+    pub fn with_network(mut self, network: NetworkImpairments) -> Result<Self, MatrixError> {
         let n = self.matrix.len();
         let delays = network.paths.iter().map(|path| path.all.delay).collect();
         let mut matrix = DelayMatrix::new(self.matrix.names().to_vec(), delays)?;
@@ -110,7 +113,7 @@ impl IntendedNetwork {
         self.matrix = matrix;
         self.paths = (0..)
             .zip(network.paths)
-            .filter(|(_, path)| *path != PathIntent::all(Impairment::delay(path.all.delay)))
+            .filter(|(_, path)| *path != PathImpairments::all(Impairment::delay(path.all.delay)))
             .map(|(index, path)| ((index / n, index % n), path))
             .collect();
         self.networks = network.networks;
@@ -130,14 +133,14 @@ impl IntendedNetwork {
 /// A serializable impairment table, for sending to another process of the same longhaul version.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct EncodedTable {
-    distributions: Tables,
+    distributions: QuantileTables,
     names: Vec<NodeName>,
     delays: Vec<Delay>,
     within: Vec<Option<Delay>>,
     region_entries: usize,
     paths: Vec<EncodedPath>,
     networks: BTreeMap<NodeIndex, Vec<IpNet>>,
-    downlinks: BTreeMap<NodeIndex, Link>,
+    downlinks: BTreeMap<NodeIndex, AccessLink>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     topology: Option<Arc<Topology>>,
 }
@@ -146,8 +149,8 @@ pub struct EncodedTable {
 struct EncodedPath {
     ends: (NodeIndex, NodeIndex),
     all: Impairment,
-    services: Vec<(Service, Impairment)>,
-    except: Vec<Service>,
+    services: Vec<(ProtocolPorts, Impairment)>,
+    except: Vec<ProtocolPorts>,
 }
 
 impl From<&IntendedNetwork> for EncodedTable {
@@ -159,7 +162,7 @@ impl From<&IntendedNetwork> for EncodedTable {
                 .chain([&path.all])
         });
         Self {
-            distributions: Tables::new(impairments.filter_map(Impairment::own_table)),
+            distributions: QuantileTables::new(impairments.filter_map(Impairment::own_table)),
             names: table.matrix.names().to_vec(),
             delays: table.matrix.delays().to_vec(),
             within: table.within.clone(),
@@ -182,9 +185,9 @@ impl From<&IntendedNetwork> for EncodedTable {
 }
 
 impl TryFrom<EncodedTable> for IntendedNetwork {
-    type Error = FileProblem;
+    type Error = ImpairmentFileErrorKind;
 
-    fn try_from(mut table: EncodedTable) -> Result<Self, FileProblem> {
+    fn try_from(mut table: EncodedTable) -> Result<Self, ImpairmentFileErrorKind> {
         for path in &mut table.paths {
             let services = path.services.iter_mut().map(|(_, impairment)| impairment);
             for impairment in services.chain([&mut path.all]) {
@@ -194,7 +197,7 @@ impl TryFrom<EncodedTable> for IntendedNetwork {
             }
         }
         let paths = table.paths.into_iter().map(|path| {
-            let intent = PathIntent {
+            let intent = PathImpairments {
                 all: path.all,
                 services: path.services,
                 except: path.except,
@@ -225,15 +228,15 @@ mod tests {
 
     const REGIONS: &str = "# kind: one-way\n,eu,us\neu,1,40\nus,40,2\n";
 
-    fn member(name: &str, service: &str, region: &str) -> Member {
-        Member {
+    fn member(name: &str, service: &str, region: &str) -> LookupNode {
+        LookupNode {
             name: name.parse().unwrap(),
             service: Some(service.to_owned()),
             region: Some(region.to_owned()),
         }
     }
 
-    fn shop() -> Vec<Member> {
+    fn shop() -> Vec<LookupNode> {
         vec![
             member("api-1", "api", "eu"),
             member("api-2", "api", "eu"),
@@ -258,7 +261,7 @@ mod tests {
     }
 
     /// Describes the paths from the first member to the others.
-    fn paths_from_first(table: &IntendedNetwork, members: &[Member]) -> Vec<String> {
+    fn paths_from_first(table: &IntendedNetwork, members: &[LookupNode]) -> Vec<String> {
         let nodes: Vec<_> = members
             .iter()
             .zip(table.entries(members))

@@ -9,30 +9,30 @@
 
 mod access_links;
 mod burst_length;
-mod by_region;
 mod delay_change;
 mod distribution_files;
-mod document;
 mod error;
-mod field_types;
-mod fields;
+mod file_loader;
+mod file_syntax;
+mod from_topology;
 mod impairment_builder;
 mod impairment_grids;
-mod load;
+mod impairment_resolver;
 mod lookup_table;
 mod mtu;
-mod notes;
+mod node_resolver;
 mod path_rule;
 mod provenance;
+mod region_delay_files;
 mod region_expansion;
-mod regions;
-mod resolve;
 mod resolved_rule;
 mod row_edits;
+mod rule_field_types;
+mod rule_fields;
 mod rules;
+mod setting_warnings;
 mod shared_links;
-mod tcp;
-mod topology;
+mod tcp_settings;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -41,52 +41,52 @@ use std::sync::Arc;
 use ipnet::IpNet;
 
 pub use access_links::LinkChange;
-pub use error::{FileProblem, IntendedError};
-#[doc(hidden)]
-pub use fields::{RULE_FIELDS, RuleField};
+pub use error::{ImpairmentFileErrorKind, NetworkLoadError};
 pub use longhaul_shaping::PathOverride;
 #[doc(hidden)]
-pub use lookup_table::{EncodedTable, Member, find_region};
+pub use lookup_table::{EncodedTable, LookupNode, find_region};
 pub use mtu::{InvalidMtu, Mtu};
+pub use node_resolver::Regions;
 pub use path_rule::{DelayChange, PathChanges, PathRule, RateOrNone};
 pub(crate) use provenance::{ImpairmentProvenance, ProvenanceTable};
-pub use regions::Regions;
 pub use row_edits::RowChanges;
 #[doc(hidden)]
-pub use rules::{Change, Partition, ReplayRules, RuleError, Rules, Scope};
+pub use rule_fields::{RULE_FIELDS, RuleField};
+#[doc(hidden)]
+pub use rules::{NameScope, Partition, ReplayRules, RuleChange, RuleError, Rules};
 #[doc(hidden)]
 pub use shared_links::LinkState;
 pub(crate) use shared_links::{SharedLinkError, converge};
 #[doc(hidden)]
-pub use tcp::{BufferSize, CongestionControl, InvalidTcpSetting, TcpSettings};
+pub use tcp_settings::{BufferSize, CongestionControl, InvalidTcpSetting, TcpSettings};
 
-use load::NetworkFileLoader;
+use file_loader::NetworkFileLoader;
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_core::units::{Delay, Probability};
 use longhaul_formats::{ReadError, ReadOptions};
 use longhaul_matrix::{DelayMatrix, MatrixError};
 use longhaul_shaping::{
-    CorrelatedProbability, Impairment, Link, Loss, NetworkIntent, PathIntent, Queue, Row, Selector,
-    Topology, beyond_delay,
+    AccessLink, CorrelatedProbability, Impairment, LossModel, NetworkImpairments, PacketSelector,
+    PathImpairments, QueueConfig, Row, Topology, beyond_delay,
 };
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IntendedNetwork {
     matrix: DelayMatrix,
     /// Impairments other than delay, by path. Paths that are not listed only have a delay.
-    paths: BTreeMap<(NodeIndex, NodeIndex), PathIntent>,
+    paths: BTreeMap<(NodeIndex, NodeIndex), PathImpairments>,
     provenances: ProvenanceTable,
     /// Networks that are reached through each node, in addition to its addresses.
     networks: BTreeMap<NodeIndex, Vec<IpNet>>,
     /// Downlink of each node that has one.
-    downlinks: BTreeMap<NodeIndex, Link>,
+    downlinks: BTreeMap<NodeIndex, AccessLink>,
     /// The `queue` setting in the file's `defaults` section. It also applies to paths that get
     /// their rate from a trace.
-    default_queue: Option<Queue>,
+    default_queue: Option<QueueConfig>,
     /// The queue of an access link that a trace adds, for each node with `upQueue` or `downQueue`.
-    pub(crate) node_queues: BTreeMap<NodeIndex, Queue>,
+    pub(crate) node_queues: BTreeMap<NodeIndex, QueueConfig>,
     /// For each node, the incoming traffic that is excluded from impairment on every path.
-    protected: Vec<Vec<Selector>>,
+    protected: Vec<Vec<PacketSelector>>,
     regions: Regions,
     /// Delay within each region, if the matrix entries are regions.
     within: Vec<Option<Delay>>,
@@ -162,12 +162,15 @@ impl IntendedNetwork {
 
     /// Creates a network with the delays of `matrix` and the other impairments of `beyond` on every
     /// path.
-    pub fn uniform(matrix: DelayMatrix, beyond: &Impairment) -> Result<Self, FileProblem> {
+    pub fn uniform(
+        matrix: DelayMatrix,
+        beyond: &Impairment,
+    ) -> Result<Self, ImpairmentFileErrorKind> {
         let mut paths = BTreeMap::new();
         for path in matrix.paths() {
             paths.insert(
                 path,
-                PathIntent::all(with_delay(beyond.clone(), &matrix, path)?),
+                PathImpairments::all(with_delay(beyond.clone(), &matrix, path)?),
             );
         }
         Ok(Self {
@@ -178,7 +181,7 @@ impl IntendedNetwork {
 
     /// Replaces the delays with those of a matrix for the same nodes. Fails if an impairment
     /// becomes invalid.
-    pub fn with_delays(mut self, delays: &DelayMatrix) -> Result<Self, FileProblem> {
+    pub fn with_delays(mut self, delays: &DelayMatrix) -> Result<Self, ImpairmentFileErrorKind> {
         for (path, intent) in &mut self.paths {
             intent.all = with_delay(intent.all.clone(), delays, *path)?;
         }
@@ -193,8 +196,8 @@ impl IntendedNetwork {
     pub fn with_paths(
         mut self,
         matrix: DelayMatrix,
-        path: impl Fn(NodeIndex, NodeIndex) -> PathIntent,
-        downlink: impl Fn(Link) -> Link,
+        path: impl Fn(NodeIndex, NodeIndex) -> PathImpairments,
+        downlink: impl Fn(AccessLink) -> AccessLink,
     ) -> Self {
         self.paths = matrix
             .paths()
@@ -214,7 +217,7 @@ impl IntendedNetwork {
         path: &Path,
         options: ReadOptions,
         read: impl Fn(&Path) -> Result<Vec<u8>, ReadError>,
-    ) -> Result<Self, IntendedError> {
+    ) -> Result<Self, NetworkLoadError> {
         Self::load_beside(path, &ImpairmentTableFiles::default(), options, read)
     }
 
@@ -225,35 +228,37 @@ impl IntendedNetwork {
         beside: &ImpairmentTableFiles,
         options: ReadOptions,
         read: impl Fn(&Path) -> Result<Vec<u8>, ReadError>,
-    ) -> Result<Self, IntendedError> {
+    ) -> Result<Self, NetworkLoadError> {
         NetworkFileLoader { options, read }.load(path, beside)
     }
 
     /// Excludes each node's `protected` traffic from impairment, unless a path has an explicit rule
     /// for that traffic.
     #[must_use]
-    pub fn protecting(self, protected: Vec<Vec<Selector>>) -> Self {
+    pub fn protecting(self, protected: Vec<Vec<PacketSelector>>) -> Self {
         Self { protected, ..self }
     }
 
     /// Adapts the delays for nodes that cannot delay what they send: packets to them get the whole
     /// round-trip delay.
-    pub fn with_far_ends(mut self, ends: &[NodeIndex]) -> Result<Self, FileProblem> {
+    pub fn with_far_ends(mut self, ends: &[NodeIndex]) -> Result<Self, ImpairmentFileErrorKind> {
         let n = self.matrix.len();
         let mut delays = self.matrix.delays().to_vec();
         for end in ends {
             if self.downlinks.contains_key(end) {
-                return Err(FileProblem::FarDownlink(self.matrix.names()[*end].clone()));
+                return Err(ImpairmentFileErrorKind::FarDownlink(
+                    self.matrix.names()[*end].clone(),
+                ));
             }
             for other in (0..n).filter(|other| other != end) {
                 let back = std::mem::take(&mut delays[end * n + other]);
                 let is_plain = self
                     .paths
                     .remove(&(*end, other))
-                    .is_none_or(|intent| intent == PathIntent::all(Impairment::delay(back)));
+                    .is_none_or(|intent| intent == PathImpairments::all(Impairment::delay(back)));
                 if !is_plain {
                     let [end, other] = [*end, other].map(|node| self.matrix.names()[node].clone());
-                    return Err(FileProblem::FarEnd(end, other));
+                    return Err(ImpairmentFileErrorKind::FarEnd(end, other));
                 }
                 if !ends.contains(&other) {
                     let there = &mut delays[other * n + end];
@@ -272,13 +277,13 @@ impl IntendedNetwork {
     pub fn cutting(mut self, paths: impl IntoIterator<Item = (NodeIndex, NodeIndex)>) -> Self {
         for (from, to) in paths {
             let cut = Impairment::delay(self.matrix.delay(from, to))
-                .with_loss(Loss::Random(CorrelatedProbability {
+                .with_loss(LossModel::Random(CorrelatedProbability {
                     probability: Probability::ONE,
                     ..CorrelatedProbability::default()
                 }))
                 // All paths of a node must name the same uplink.
                 .with_uplink(self.impairment(from, to).uplink);
-            self.paths.insert((from, to), PathIntent::all(cut));
+            self.paths.insert((from, to), PathImpairments::all(cut));
         }
         self
     }
@@ -364,33 +369,33 @@ impl IntendedNetwork {
     }
 
     /// Returns the node's downlink, if it has one.
-    pub fn node_downlink(&self, node: NodeIndex) -> Option<Link> {
+    pub fn node_downlink(&self, node: NodeIndex) -> Option<AccessLink> {
         self.downlinks.get(&node).copied()
     }
 
     /// Returns the queue for paths that have a rate limit but no queue setting of their own.
-    pub const fn fallback_queue(&self) -> Option<Queue> {
+    pub const fn fallback_queue(&self) -> Option<QueueConfig> {
         self.default_queue
     }
 
     /// Returns the impairments of a path, including services and exceptions.
-    pub fn path_intent(&self, from: NodeIndex, to: NodeIndex) -> PathIntent {
+    pub fn path_intent(&self, from: NodeIndex, to: NodeIndex) -> PathImpairments {
         self.paths
             .get(&(from, to))
             .cloned()
-            .unwrap_or_else(|| PathIntent::all(Impairment::delay(self.matrix.delay(from, to))))
+            .unwrap_or_else(|| PathImpairments::all(Impairment::delay(self.matrix.delay(from, to))))
     }
 
     /// Returns the impairments of all paths, with the nodes' networks and downlinks.
-    pub fn to_network(&self) -> NetworkIntent {
+    pub fn to_network(&self) -> NetworkImpairments {
         let n = self.matrix.len();
         let paths = (0..n * n)
             .map(|index| match (index / n, index % n) {
-                (from, to) if from == to => PathIntent::default(),
+                (from, to) if from == to => PathImpairments::default(),
                 (from, to) => self.path_intent(from, to),
             })
             .collect();
-        NetworkIntent {
+        NetworkImpairments {
             paths,
             networks: self.networks.clone(),
             downlinks: self.downlinks.clone(),
@@ -454,12 +459,12 @@ fn with_delay(
     impairment: Impairment,
     matrix: &DelayMatrix,
     (from, to): (NodeIndex, NodeIndex),
-) -> Result<Impairment, FileProblem> {
+) -> Result<Impairment, ImpairmentFileErrorKind> {
     let delay = matrix.delay(from, to);
     impairment
         .with_delay(delay)
         .checked()
-        .map_err(|cause| FileProblem::Nonsense {
+        .map_err(|cause| ImpairmentFileErrorKind::Nonsense {
             from: matrix.names()[from].clone(),
             to: matrix.names()[to].clone(),
             cause,

@@ -9,13 +9,13 @@ use super::IntendedNetwork;
 use super::access_links::LinkChange;
 pub use super::delay_change::DelayChange;
 use super::distribution_files::DistributionFiles;
-use super::error::{FileProblem, IntendedError};
-pub use super::field_types::RateOrNone;
-use super::field_types::{DistributionSpec, EndpointPair, NodeSelector};
-use super::fields::{Rule, RuleField};
+use super::error::{ImpairmentFileErrorKind, NetworkLoadError};
 use super::impairment_builder::{FieldSourceLocation, ImpairmentBuilder};
-use super::regions::{NodeResolver, Regions};
+use super::node_resolver::{NodeResolver, Regions};
 use super::resolved_rule::ResolvedRule;
+pub use super::rule_field_types::RateOrNone;
+use super::rule_field_types::{DistributionSpec, EndpointPair, NodeSelector};
+use super::rule_fields::{Rule, RuleField};
 use super::shared_links::SharedLinkError;
 use longhaul_core::topology::{Node, NodeIndex, NodeName};
 use longhaul_core::units::{Delay, Probability, Span};
@@ -23,7 +23,9 @@ use longhaul_core::yaml::{FromStrValue, Located, YamlLocation};
 use longhaul_formats::ReadError;
 use longhaul_matrix::{DelayMatrix, MatrixError};
 use longhaul_shaping::QueueDocument;
-use longhaul_shaping::{Distribution, Downlink, Impairment, Link, PathIntent, Queue, Row};
+use longhaul_shaping::{
+    AccessLink, Distribution, Downlink, Impairment, PathImpairments, QueueConfig, Row,
+};
 
 /// A rule that changes paths at run time. A rule that has nothing but endpoints resets its paths.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -80,8 +82,10 @@ impl PathRule {
 
     /// Sets a field from text.
     #[doc(hidden)]
-    pub fn set(&mut self, field: RuleField, text: &str) -> Result<(), FileProblem> {
-        self.0.set(field, text).map_err(FileProblem::Form)
+    pub fn set(&mut self, field: RuleField, text: &str) -> Result<(), ImpairmentFileErrorKind> {
+        self.0
+            .set(field, text)
+            .map_err(ImpairmentFileErrorKind::Form)
     }
 
     /// Returns the rule with only the fields whose name `keep` accepts.
@@ -93,7 +97,7 @@ impl PathRule {
 
     /// Applies the rule's fields, except the delay, to `impairment`, ignoring the rule's endpoints.
     #[doc(hidden)]
-    pub fn on(&self, impairment: Impairment) -> Result<Impairment, FileProblem> {
+    pub fn on(&self, impairment: Impairment) -> Result<Impairment, ImpairmentFileErrorKind> {
         self.0.check().map_err(|(_, problem)| problem)?;
         let shape = match self.0.distribution.as_ref().map(|at| &at.value) {
             Some(DistributionSpec::Named(distribution)) => Some((distribution.clone(), None)),
@@ -111,7 +115,7 @@ impl PathRule {
             .map_err(|(_, problem)| problem)?;
         layer
             .finish()
-            .map_err(|error| FileProblem::Form(error.to_string()))
+            .map_err(|error| ImpairmentFileErrorKind::Form(error.to_string()))
     }
 
     /// Returns `true` if both endpoints are chosen at random.
@@ -132,13 +136,13 @@ impl PathRule {
         })
     }
 
-    pub(super) fn check(&self) -> Result<(), FileProblem> {
+    pub(super) fn check(&self) -> Result<(), ImpairmentFileErrorKind> {
         let bare = Self(Rule {
             service: None,
             ..self.0.clone()
         });
         if self.0.service.is_some() && bare.puts_back() {
-            return Err(FileProblem::ServiceAlone);
+            return Err(ImpairmentFileErrorKind::ServiceAlone);
         }
         if self.0.state.is_some() && self.0.name.is_none() {
             return Err(SharedLinkError::StateAlone.into());
@@ -159,7 +163,7 @@ pub struct PathChanges {
     pub reorder: Option<Probability>,
     pub rate: Option<RateOrNone>,
     /// Queue of the rate limit.
-    pub queue: Option<Queue>,
+    pub queue: Option<QueueConfig>,
     /// Change to the sending node's uplink, which all of its outgoing paths share.
     pub uplink: Option<LinkChange>,
     /// Change to the sending node's downlink, which all of its incoming paths share.
@@ -250,7 +254,7 @@ impl PathRule {
         (nodes, regions): (&[Node], &Regions),
         rows: &mut [Row],
         applied: &[Row],
-    ) -> Result<(), FileProblem> {
+    ) -> Result<(), ImpairmentFileErrorKind> {
         if !self.changes_links() && !self.puts_back() {
             return Ok(());
         }
@@ -266,9 +270,9 @@ impl PathRule {
                     .map(|row| row.downlink.as_ref().map(|downlink| downlink.link));
                 let link = change
                     .on(change.base(current, original))
-                    .map(Link::checked)
+                    .map(AccessLink::checked)
                     .transpose()
-                    .map_err(FileProblem::Link)?;
+                    .map_err(ImpairmentFileErrorKind::Link)?;
                 row.downlink = link.map(|link| Downlink::new(link, nodes, node));
             } else if self.puts_back() && (0..nodes.len()).all(|other| other == node || to[other]) {
                 row.downlink.clone_from(&applied[node].downlink);
@@ -281,13 +285,13 @@ impl PathRule {
         }
         let mut changes = [self.0.uplink, self.0.downlink].into_iter().flatten();
         if !has_link && changes.any(|change| change.queue.is_some()) {
-            return Err(FileProblem::QueueAlone);
+            return Err(ImpairmentFileErrorKind::QueueAlone);
         }
         Ok(())
     }
 }
 
-pub(super) fn set_uplink(intent: &mut PathIntent, uplink: Option<Link>) {
+pub(super) fn set_uplink(intent: &mut PathImpairments, uplink: Option<AccessLink>) {
     intent.all.uplink = uplink;
     for (_, impairment) in &mut intent.services {
         impairment.uplink = uplink;
@@ -313,15 +317,15 @@ impl IntendedNetwork {
         spot: YamlLocation,
         applied: &Self,
         read: impl Fn(&Path) -> Result<Vec<u8>, ReadError>,
-    ) -> Result<Vec<(NodeIndex, NodeIndex)>, IntendedError> {
-        let at_rule = |problem| IntendedError::new("", spot, problem);
+    ) -> Result<Vec<(NodeIndex, NodeIndex)>, NetworkLoadError> {
+        let at_rule = |problem| NetworkLoadError::new("", spot, problem);
         rule.check().map_err(at_rule)?;
         if rule.link().is_some() {
             let (now, original) = (self.topology.as_deref().zip(applied.topology.as_deref()))
                 .ok_or_else(|| at_rule(SharedLinkError::NoLinks.into()))?;
             let mut topology = now.clone();
             rule.on_link(&mut topology, original)
-                .map_err(IntendedError::in_file(""))?;
+                .map_err(NetworkLoadError::in_file(""))?;
             return self.reroute(topology).map_err(at_rule);
         }
         let names = self.matrix.names().to_vec();

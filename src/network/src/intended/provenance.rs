@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::burst_length::BurstLength;
 use super::delay_change::DelayChange;
-use super::fields::Rule;
+use super::rule_fields::Rule;
 use longhaul_core::topology::NodeIndex;
-use longhaul_shaping::{Impairment, Loss, Service};
+use longhaul_shaping::{Impairment, LossModel, ProtocolPorts};
 
 /// The provenances other than the default, by path and service.
 pub(crate) type ProvenanceTable =
-    BTreeMap<(NodeIndex, NodeIndex), Vec<(Service, ImpairmentProvenance)>>;
+    BTreeMap<(NodeIndex, NodeIndex), Vec<(ProtocolPorts, ImpairmentProvenance)>>;
 
 /// The fields that describe loss. `bursts` and `states` replace all of them.
 const LOSS_FIELDS: [&str; 5] = [
@@ -52,7 +52,7 @@ impl ImpairmentProvenance {
         }
         if rule
             .service
-            .is_some_and(|service| service.value != Service::All)
+            .is_some_and(|service| service.value != ProtocolPorts::All)
         {
             self.own.extend(fields);
         } else {
@@ -69,7 +69,7 @@ impl ImpairmentProvenance {
     }
 
     /// Returns a loss model with the burst length of the rules, if they have one.
-    pub(crate) fn bursts(&self) -> Option<Loss> {
+    pub(crate) fn bursts(&self) -> Option<LossModel> {
         self.burst_length?.loss(0.5).ok()
     }
 

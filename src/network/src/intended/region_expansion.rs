@@ -6,7 +6,7 @@ use super::{IntendedNetwork, Regions};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::Delay;
 use longhaul_matrix::{DelayMatrix, MatrixError};
-use longhaul_shaping::{Impairment, PathIntent};
+use longhaul_shaping::{Impairment, PathImpairments};
 
 impl IntendedNetwork {
     /// Sets the delay within each region, for a matrix whose entries are regions.
@@ -43,7 +43,7 @@ impl IntendedNetwork {
                     paths.insert((from, to), intent.clone());
                 } else if uplink.is_some() && from != to {
                     let local = Impairment::delay(delays[delays.len() - 1]).with_uplink(uplink);
-                    paths.insert((from, to), PathIntent::all(local));
+                    paths.insert((from, to), PathImpairments::all(local));
                 }
                 if let Some(services) = self.provenances.get(&(*from_region, *to_region)) {
                     provenances.insert((from, to), services.clone());
@@ -78,7 +78,7 @@ impl IntendedNetwork {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use longhaul_shaping::{CorrelatedProbability, Impairment, Loss};
+    use longhaul_shaping::{CorrelatedProbability, Impairment, LossModel};
 
     fn names(text: &str) -> Vec<NodeName> {
         text.split(' ').map(|name| name.parse().unwrap()).collect()
@@ -88,7 +88,7 @@ mod tests {
     fn nodes_inherit_region_delays() {
         let delays = [0, 20, 30, 0].map(Delay::from_millis).to_vec();
         let matrix = DelayMatrix::new(names("eu us"), delays).unwrap();
-        let lossy = Impairment::default().with_loss(Loss::Random(CorrelatedProbability::new(
+        let lossy = Impairment::default().with_loss(LossModel::Random(CorrelatedProbability::new(
             "1%".parse().unwrap(),
         )));
         let between = IntendedNetwork::uniform(matrix, &lossy).unwrap();

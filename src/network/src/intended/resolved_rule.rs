@@ -1,18 +1,20 @@
 //! [`ResolvedRule`]: a rule with its nodes and files resolved, ready to apply to paths.
 
 use super::distribution_files::{DistributionFiles, ResolvedDistribution};
-use super::error::{FileProblem, IntendedError};
-use super::field_types::{DistributionSpec, EndpointPair, NodeSelector};
-use super::fields::Rule;
+use super::error::{ImpairmentFileErrorKind, NetworkLoadError};
 use super::impairment_builder::{FieldSourceLocation, ImpairmentBuilder};
-use super::regions::NodeResolver;
+use super::node_resolver::NodeResolver;
+use super::rule_field_types::{DistributionSpec, EndpointPair, NodeSelector};
+use super::rule_fields::Rule;
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::Delay;
 use longhaul_core::yaml::{Located, YamlLocation};
 use longhaul_matrix::MAX_DELAY;
-use longhaul_shaping::{Impairment, ImpairmentField, PathIntent, Service, Spread};
+use longhaul_shaping::{
+    FlowDelaySpread, Impairment, ImpairmentField, PathImpairments, ProtocolPorts,
+};
 
-pub(super) type Path = (NodeIndex, NodeIndex);
+pub(super) type NodePair = (NodeIndex, NodeIndex);
 
 pub(super) struct ResolvedRule<'a> {
     /// Name of the rule's file, for error messages.
@@ -24,7 +26,7 @@ pub(super) struct ResolvedRule<'a> {
     both_ways: bool,
     shape: Option<ResolvedDistribution>,
     /// The spread from a file of samples.
-    spread: Option<Spread>,
+    spread: Option<FlowDelaySpread>,
 }
 
 impl<'a> ResolvedRule<'a> {
@@ -33,25 +35,29 @@ impl<'a> ResolvedRule<'a> {
         rule: &'a Rule,
         nodes: &NodeResolver,
         shapes: &DistributionFiles,
-    ) -> Result<Self, IntendedError> {
-        rule.check().map_err(IntendedError::in_file(file))?;
+    ) -> Result<Self, NetworkLoadError> {
+        rule.check().map_err(NetworkLoadError::in_file(file))?;
         let jitter = rule.jitter.as_ref().map(|jitter| jitter.value.0);
         let shape = match &rule.distribution {
             Some(shape) => shapes.prepared(&shape.value, jitter)?,
             None => None,
         };
         let (first, second) = rule.ends();
-        let from = nodes.select(first).map_err(IntendedError::in_file(file))?;
-        let to = nodes.select(second).map_err(IntendedError::in_file(file))?;
+        let from = nodes
+            .select(first)
+            .map_err(NetworkLoadError::in_file(file))?;
+        let to = nodes
+            .select(second)
+            .map_err(NetworkLoadError::in_file(file))?;
         let is_single_node = from.iter().filter(|selected| **selected).count() == 1;
         if is_single_node && from == to {
             let spot = second.map_or(YamlLocation::File, |ends| ends.spot);
             let problem = if rule.between.is_some() {
-                FileProblem::NoPathBetween
+                ImpairmentFileErrorKind::NoPathBetween
             } else {
-                FileProblem::NoPath
+                ImpairmentFileErrorKind::NoPath
             };
-            return Err(IntendedError::new(file, spot, problem));
+            return Err(NetworkLoadError::new(file, spot, problem));
         }
         Ok(Self {
             file,
@@ -65,7 +71,7 @@ impl<'a> ResolvedRule<'a> {
     }
 
     /// Prepares a rule of a command for [`changed`](Self::changed). The caller selects the paths.
-    pub(super) fn without_ends(rule: &'a Rule) -> Result<Self, FileProblem> {
+    pub(super) fn without_ends(rule: &'a Rule) -> Result<Self, ImpairmentFileErrorKind> {
         Ok(Self {
             file: "",
             rule,
@@ -78,19 +84,21 @@ impl<'a> ResolvedRule<'a> {
     }
 
     /// Returns the distribution of a rule that cannot read files.
-    pub(super) fn named_shape(rule: &Rule) -> Result<Option<ResolvedDistribution>, FileProblem> {
+    pub(super) fn named_shape(
+        rule: &Rule,
+    ) -> Result<Option<ResolvedDistribution>, ImpairmentFileErrorKind> {
         match rule.distribution.as_ref().map(|shape| &shape.value) {
             Some(DistributionSpec::Named(distribution)) => Ok(Some((distribution.clone(), None))),
             Some(DistributionSpec::File(_)) => {
                 let message = "only an impairment file can load a jitter distribution from a file; use a \
                      built-in distribution here, such as normal";
-                Err(FileProblem::Form(message.to_owned()))
+                Err(ImpairmentFileErrorKind::Form(message.to_owned()))
             }
             None => Ok(None),
         }
     }
 
-    pub(super) fn matches(&self, (from, to): Path) -> bool {
+    pub(super) fn matches(&self, (from, to): NodePair) -> bool {
         self.from[from] && self.to[to] || self.both_ways && self.from[to] && self.to[from]
     }
 
@@ -100,7 +108,7 @@ impl<'a> ResolvedRule<'a> {
     }
 
     /// Returns `true` if the rule covers all packets of a service.
-    pub(super) fn is_for(&self, service: Service) -> bool {
+    pub(super) fn is_for(&self, service: ProtocolPorts) -> bool {
         self.rule
             .service
             .is_none_or(|wider| wider.value.covers(&service))
@@ -110,22 +118,22 @@ impl<'a> ResolvedRule<'a> {
     pub(super) fn apply(
         &self,
         names: &[NodeName],
-        path: Path,
+        path: NodePair,
         layer: &mut ImpairmentBuilder<'a>,
-    ) -> Result<(), IntendedError> {
+    ) -> Result<(), NetworkLoadError> {
         let file = self.file;
         if let Some(change) = &self.rule.delay {
             let spot = change.spot;
             let fixed = layer.impairment.fixed_delay().as_nanos();
             let delay = Delay::from_nanos(layer.impairment.delay.as_nanos().saturating_sub(fixed));
             let own = change.value.0.applied(delay).map_err(|less| {
-                let problem = FileProblem::BelowZero {
+                let problem = ImpairmentFileErrorKind::BelowZero {
                     from: names[path.0].clone(),
                     to: names[path.1].clone(),
                     delay,
                     less,
                 };
-                IntendedError::new(file, spot, problem)
+                NetworkLoadError::new(file, spot, problem)
             })?;
             layer.impairment.delay = Delay::from_nanos(own.as_nanos().saturating_add(fixed));
             layer.note(ImpairmentField::Delay, FieldSourceLocation { file, spot });
@@ -135,7 +143,7 @@ impl<'a> ResolvedRule<'a> {
         }
         self.rule
             .apply(file, self.shape.clone(), layer)
-            .map_err(IntendedError::in_file(file))
+            .map_err(NetworkLoadError::in_file(file))
     }
 
     /// Applies the rule on top of the impairments `before`. Errors in fields that the rule does not
@@ -143,12 +151,12 @@ impl<'a> ResolvedRule<'a> {
     pub(super) fn changed(
         &self,
         names: &[NodeName],
-        path: Path,
-        before: PathIntent,
+        path: NodePair,
+        before: PathImpairments,
         spot: YamlLocation,
-    ) -> Result<PathIntent, IntendedError> {
+    ) -> Result<PathImpairments, NetworkLoadError> {
         let file = self.file;
-        let apply = |service: Service, impairment: Impairment| {
+        let apply = |service: ProtocolPorts, impairment: Impairment| {
             if !self.is_for(service) {
                 return Ok(impairment);
             }
@@ -160,7 +168,7 @@ impl<'a> ResolvedRule<'a> {
         if let Some(new) = &self.rule.service {
             after.set_apart(new.value);
         }
-        after.all = apply(Service::All, after.all)?;
+        after.all = apply(ProtocolPorts::All, after.all)?;
         for (service, impairment) in &mut after.services {
             *impairment = apply(*service, impairment.clone())?;
         }
@@ -206,20 +214,24 @@ impl ImpairmentBuilder<'_> {
     pub(super) fn checked(
         &self,
         names: &[NodeName],
-        path: Path,
-    ) -> Result<Impairment, IntendedError> {
+        path: NodePair,
+    ) -> Result<Impairment, NetworkLoadError> {
         let ends = || (names[path.0].clone(), names[path.1].clone());
         let delay = self.impairment.delay;
         if delay > MAX_DELAY {
             let FieldSourceLocation { file, spot } = self.origin(ImpairmentField::Delay);
             let (from, to) = ends();
-            let problem = FileProblem::TooLong { from, to, delay };
-            return Err(IntendedError::new(file, spot, problem));
+            let problem = ImpairmentFileErrorKind::TooLong { from, to, delay };
+            return Err(NetworkLoadError::new(file, spot, problem));
         }
         self.finish().map_err(|cause| {
             let FieldSourceLocation { file, spot } = self.origin(cause.aspect());
             let (from, to) = ends();
-            IntendedError::new(file, spot, FileProblem::Nonsense { from, to, cause })
+            NetworkLoadError::new(
+                file,
+                spot,
+                ImpairmentFileErrorKind::Nonsense { from, to, cause },
+            )
         })
     }
 }

@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
-use super::{FileProblem, IntendedError, IntendedNetwork, PathRule, Regions};
+use super::{ImpairmentFileErrorKind, IntendedNetwork, NetworkLoadError, PathRule, Regions};
 use longhaul_core::topology::Node;
 use longhaul_core::yaml::YamlLocation;
 use longhaul_formats::read_bytes;
 use longhaul_matrix::MatrixError;
-use longhaul_shaping::{PathOverride, Row, Selector};
+use longhaul_shaping::{PacketSelector, PathOverride, Row};
 
 /// The result of a manual change: each node's new impairments, and the paths that changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -26,7 +26,7 @@ impl PathRule {
         nodes: &[Node],
         rows: &[Row],
         regions: &Regions,
-    ) -> Result<RowChanges, FileProblem> {
+    ) -> Result<RowChanges, ImpairmentFileErrorKind> {
         let applied: Vec<Row> = rows.iter().map(|row| row.as_applied().clone()).collect();
         let original = IntendedNetwork::from_rows(nodes, &applied)?;
         let mut now = IntendedNetwork::from_rows(nodes, rows)?.with_regions(regions.clone());
@@ -66,10 +66,10 @@ impl PathRule {
 }
 
 /// Returns the cause of an error in a rule that is not part of a file.
-pub(super) fn problem(error: IntendedError) -> FileProblem {
+pub(super) fn problem(error: NetworkLoadError) -> ImpairmentFileErrorKind {
     match error {
-        IntendedError::File { problem, .. } => *problem,
-        IntendedError::Matrix(error) => FileProblem::Form(error.to_string()),
+        NetworkLoadError::File { problem, .. } => *problem,
+        NetworkLoadError::Matrix(error) => ImpairmentFileErrorKind::Form(error.to_string()),
     }
 }
 
@@ -77,7 +77,7 @@ impl RowChanges {
     /// Excludes each node's `protected` traffic from impairment in rows that were empty `before`
     /// the change, and thus have no exclusions yet.
     #[must_use]
-    pub fn protecting(mut self, before: &[Row], protected: &[Vec<Selector>]) -> Self {
+    pub fn protecting(mut self, before: &[Row], protected: &[Vec<PacketSelector>]) -> Self {
         for (from, (row, before)) in self.rows.iter_mut().zip(before).enumerate() {
             if before.paths.is_empty() {
                 *row = std::mem::take(row).protecting(protected, from);
@@ -235,7 +235,7 @@ mod tests {
     #[test]
     fn impairing_empty_row_excludes_protected_traffic() {
         let before = [Row::default(), Row::default(), Row::default()];
-        let vital: Selector = "10.0.0.2 tcp:6443".parse().unwrap();
+        let vital: PacketSelector = "10.0.0.2 tcp:6443".parse().unwrap();
         let protected = [vec![], vec![vital], vec![]];
         let set = set(&before, ["n1", "n2"], false, &delay("60ms"));
         let set = set.protecting(&before, &protected);
@@ -264,7 +264,7 @@ mod tests {
         let queue = links(Some(["", "20ms"]), Some(["", "20ms"]));
         let rule = PathRule::new(["n1", "*"], false, &queue);
         let alone = rule.on_rows(&nodes(), &applied(), &Regions::default());
-        assert!(matches!(alone, Err(FileProblem::QueueAlone)));
+        assert!(matches!(alone, Err(ImpairmentFileErrorKind::QueueAlone)));
         let down = set(
             &applied(),
             ["n1", "*"],

@@ -8,14 +8,14 @@ use std::sync::Arc;
 use longhaul_core::topology::NodeIndex;
 use longhaul_shaping::Impairment;
 
-type Path = (NodeIndex, NodeIndex);
+type NodePair = (NodeIndex, NodeIndex);
 
 /// Paths with their new impairments, sorted by path. Clones share their memory.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct ChangedPaths(Arc<[(Path, Impairment)]>);
+pub struct ChangedPaths(Arc<[(NodePair, Impairment)]>);
 
 impl ChangedPaths {
-    pub fn iter(&self) -> Iter<'_, (Path, Impairment)> {
+    pub fn iter(&self) -> Iter<'_, (NodePair, Impairment)> {
         self.0.iter()
     }
 
@@ -23,22 +23,22 @@ impl ChangedPaths {
         self.0.iter().map(|(_, impairment)| impairment)
     }
 
-    pub fn get(&self, path: Path) -> Option<&Impairment> {
+    pub fn get(&self, path: NodePair) -> Option<&Impairment> {
         let index = self.0.binary_search_by_key(&path, |(path, _)| *path).ok()?;
         Some(&self.0[index].1)
     }
 
     /// Returns the paths whose sender is `from`.
-    pub fn from_node(&self, from: NodeIndex) -> &[(Path, Impairment)] {
+    pub fn from_node(&self, from: NodeIndex) -> &[(NodePair, Impairment)] {
         let first = self.0.partition_point(|((node, _), _)| *node < from);
         let end = self.0.partition_point(|((node, _), _)| *node <= from);
         &self.0[first..end]
     }
 }
 
-impl FromIterator<(Path, Impairment)> for ChangedPaths {
+impl FromIterator<(NodePair, Impairment)> for ChangedPaths {
     /// Collects paths, each of which must occur at most once.
-    fn from_iter<I: IntoIterator<Item = (Path, Impairment)>>(paths: I) -> Self {
+    fn from_iter<I: IntoIterator<Item = (NodePair, Impairment)>>(paths: I) -> Self {
         let mut paths: Vec<_> = paths.into_iter().collect();
         paths.sort_unstable_by_key(|(path, _)| *path);
         Self(paths.into())
@@ -46,8 +46,8 @@ impl FromIterator<(Path, Impairment)> for ChangedPaths {
 }
 
 impl<'a> IntoIterator for &'a ChangedPaths {
-    type Item = &'a (Path, Impairment);
-    type IntoIter = Iter<'a, (Path, Impairment)>;
+    type Item = &'a (NodePair, Impairment);
+    type IntoIter = Iter<'a, (NodePair, Impairment)>;
 
     fn into_iter(self) -> Self::IntoIter {
         self.iter()

@@ -8,7 +8,7 @@ use std::str::FromStr;
 
 use super::time_offset::LATEST;
 use super::trace::{RateEntry, Trace, TraceEntry};
-use super::trace_error::{TraceError, TraceProblem};
+use super::trace_error::{TraceError, TraceErrorKind};
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::{Rate, Span};
 use longhaul_shaping::{DeliveryTimes, Impairment};
@@ -60,13 +60,13 @@ pub fn parse_delivery_instants(file: &str, text: &str) -> Result<Vec<u64>, Trace
         let Some(instant) = instant.filter(|instant| {
             *instant <= latest && instants.last().is_none_or(|before| before <= instant)
         }) else {
-            let problem = TraceProblem::Delivery(line.to_owned());
+            let problem = TraceErrorKind::Delivery(line.to_owned());
             return Err(TraceError::at_line(file, number, problem));
         };
         instants.push(instant);
     }
     match instants.last() {
-        None | Some(0) => Err(TraceError::in_file(file, TraceProblem::NoDeliveries)),
+        None | Some(0) => Err(TraceError::in_file(file, TraceErrorKind::NoDeliveries)),
         Some(_) => Ok(instants),
     }
 }

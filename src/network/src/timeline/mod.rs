@@ -8,36 +8,36 @@
 //!
 //! Packet-delivery traces of Mahimahi become a trace whose values are rates.
 
-mod build;
+mod builder;
 mod changed_paths;
 mod delivery_trace;
-mod loss;
-mod schedule;
+mod loss_scaling;
+mod schedule_file;
 mod step_change;
+mod step_updates;
 mod table_timeline;
 mod time_offset;
 mod timestamp;
 mod trace;
-mod trace_base;
+mod trace_baseline;
 pub(crate) mod trace_error;
-mod updates;
 
-pub use build::{Timeline, TimelineBuilder, TimelineStep};
+pub use builder::{Timeline, TimelineBuilder, TimelineStep};
 pub use changed_paths::ChangedPaths;
 pub use delivery_trace::{
     DeliveryTrace, DeliveryTracePath, parse_deliveries, parse_delivery_instants,
 };
 pub use longhaul_core::units::write_moment;
 pub use longhaul_shaping::timeline::{
-    ActiveStep, MAX_SWITCHES, MAX_TRACE_RATIO, Repeat, ReplayGap, ReplaySchedule, Switch,
+    ActiveStep, MAX_SWITCHES, MAX_TRACE_RATIO, RepeatCount, ReplayGap, ReplaySchedule, StepSwitch,
     SwitchHistory, SwitchRecord, TimelineError,
 };
-pub use schedule::{Schedule, ScheduleError, ScheduleStep, StepIntervalError, parse_schedule};
+pub use schedule_file::{Schedule, ScheduleError, ScheduleStep, StepIntervalError, parse_schedule};
 pub use step_change::{StepChange, changes, changes_from};
+pub use step_updates::{PathUpdate, StepUpdate};
 #[doc(hidden)]
 pub use table_timeline::TableTimeline;
-pub use time_offset::{LATEST, MomentError, parse_moment};
+pub use time_offset::{LATEST, TimeOffsetError, parse_moment};
 pub use trace::{Trace, TraceEntry, is_trace, parse_trace, parse_trace_with};
-pub use trace_base::TraceBase;
-pub use trace_error::{TraceError, TraceProblem};
-pub use updates::{PathUpdate, StepUpdate};
+pub use trace_baseline::TraceBaseline;
+pub use trace_error::{TraceError, TraceErrorKind};

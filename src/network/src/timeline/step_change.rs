@@ -135,7 +135,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::timeline::{Repeat, ReplaySchedule};
+    use crate::timeline::{RepeatCount, ReplaySchedule};
     use longhaul_core::topology::NodeName;
     use longhaul_core::units::Span;
 
@@ -166,7 +166,7 @@ mod tests {
         let twice = once
             .paced(ReplaySchedule {
                 length: Some(Span::from_millis(2)),
-                repeat: Repeat::Times(2),
+                repeat: RepeatCount::Times(2),
                 until: None,
             })
             .unwrap();

@@ -1,7 +1,7 @@
 //! A timeline stored as one complete impairment table per step, for testbeds whose nodes change
 //! during the replay. Performs no I/O.
 
-use super::{ReplaySchedule, Switch, Timeline, TimelineBuilder, TimelineError};
+use super::{ReplaySchedule, StepSwitch, Timeline, TimelineBuilder, TimelineError};
 use crate::intended::IntendedNetwork;
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::Span;
@@ -47,7 +47,7 @@ impl TableTimeline {
         }
     }
 
-    pub fn switches(&self) -> impl Iterator<Item = Switch> + use<> {
+    pub fn switches(&self) -> impl Iterator<Item = StepSwitch> + use<> {
         let instants = self.timeline.steps().iter().map(|step| step.at).collect();
         self.timeline.pace().switches(instants)
     }

@@ -7,7 +7,7 @@ use longhaul_core::units::{DurationParseError, Span, parse_time};
 pub const LATEST: Span = Span::from_millis(366 * 24 * 3_600_000);
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum MomentError {
+pub enum TimeOffsetError {
     #[error(
         "`{0}` is not a time; write seconds, or a number and a unit such as 300ms, 90s, 10m or 2h"
     )]
@@ -21,20 +21,20 @@ pub enum MomentError {
 }
 
 /// Parses an offset from the start of the replay: plain seconds, or a number with a unit.
-pub fn parse_moment(text: &str) -> Result<Span, MomentError> {
+pub fn parse_moment(text: &str) -> Result<Span, TimeOffsetError> {
     let ns = parse_nanos(text, 1_000_000_000)?;
     u64::try_from(ns)
         .ok()
         .map(Span::from_nanos)
         .filter(|span| *span <= LATEST)
-        .ok_or_else(|| MomentError::TooLate(text.trim().to_owned()))
+        .ok_or_else(|| TimeOffsetError::TooLate(text.trim().to_owned()))
 }
 
 /// Parses a time into nanoseconds; plain numbers are in units of `plain` nanoseconds.
-pub(super) fn parse_nanos(text: &str, plain: u64) -> Result<u128, MomentError> {
+pub(super) fn parse_nanos(text: &str, plain: u64) -> Result<u128, TimeOffsetError> {
     parse_time(text, Some(plain)).map_err(|problem| match problem {
-        DurationParseError::Syntax => MomentError::Syntax(text.trim().to_owned()),
-        DurationParseError::Negative => MomentError::Negative(text.trim().to_owned()),
+        DurationParseError::Syntax => TimeOffsetError::Syntax(text.trim().to_owned()),
+        DurationParseError::Negative => TimeOffsetError::Negative(text.trim().to_owned()),
     })
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::UNIX_EPOCH;
 
-use super::MomentError;
+use super::TimeOffsetError;
 use super::time_offset::parse_nanos;
 
 /// Values of at least this many seconds (the year 2001) are treated as Unix times, since no replay
@@ -21,7 +21,7 @@ pub(super) enum Timestamp {
 impl Timestamp {
     /// Parses a timestamp; plain numbers are in units of `plain` nanoseconds. The default is
     /// seconds, except that 13, 16 and 19 digits mean Unix time in milli-, micro- and nanoseconds.
-    pub(super) fn parse(text: &str, plain: Option<u64>) -> Result<Self, MomentError> {
+    pub(super) fn parse(text: &str, plain: Option<u64>) -> Result<Self, TimeOffsetError> {
         if let Some(ns) = date(text) {
             return Ok(Self::Clock(ns));
         }

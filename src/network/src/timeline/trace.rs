@@ -7,29 +7,29 @@
 //! jitters are milliseconds. The header, a `# unit: us` line or the value itself can give another
 //! unit.
 
-mod columns;
-mod fields;
 mod header;
-mod links;
+mod impairment_columns;
+mod line_parser;
+mod link_columns;
+mod path_values;
 mod shared_links;
-mod steps;
-mod values;
+mod to_timeline;
 
 pub use header::is_trace;
-pub(super) use values::{PathLine, PathValues};
+pub(super) use path_values::{PathLine, PathValues};
 
-use super::MomentError;
+use super::TimeOffsetError;
 use super::time_offset::LATEST;
 use super::timestamp::Timestamp;
-use super::trace_error::{TraceError, TraceProblem};
+use super::trace_error::{TraceError, TraceErrorKind};
 use crate::intended::RateOrNone;
-use columns::TraceReader;
+use line_parser::TraceReader;
 use longhaul_core::sheet::Sheet;
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::{Rate, Span};
 use longhaul_formats::RttSplit;
-use longhaul_shaping::{DeliveryTimes, Impairment, Queue};
-use shared_links::LinkLine;
+use longhaul_shaping::{DeliveryTimes, Impairment, QueueConfig};
+use shared_links::LinkTraceLine;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Trace {
@@ -39,7 +39,7 @@ pub struct Trace {
     /// Trace lines that set an access link, sorted by time and then by line number.
     links: Vec<NodeEntry>,
     /// Trace lines that change a shared link, sorted by time and then by line number.
-    shared_links: Vec<LinkLine>,
+    shared_links: Vec<LinkTraceLine>,
     /// Rates from delivery traces, sorted by time.
     pub(super) rates: Vec<RateEntry>,
     /// Node names in order of first mention.
@@ -70,7 +70,7 @@ pub(super) struct NodeEntry {
     /// The uplink rate, or `None` for that of the base.
     pub(super) up: Option<RateOrNone>,
     pub(super) down: Option<RateOrNone>,
-    pub(super) queue: Option<Queue>,
+    pub(super) queue: Option<QueueConfig>,
 }
 
 /// The rate of a path from one instant on, by a delivery trace.
@@ -86,7 +86,7 @@ pub(super) struct RateEntry {
 enum TraceLine {
     Path(PathLine),
     Node(NodeEntry),
-    Link(Box<LinkLine>),
+    Link(Box<LinkTraceLine>),
 }
 
 impl TraceLine {
@@ -113,7 +113,7 @@ pub fn parse_trace_with(
     let sheet = Sheet::from_text(file, text.strip_prefix('\u{feff}').unwrap_or(text))?;
     let mut rows = sheet.rows();
     let Some(header) = rows.next() else {
-        return Err(TraceError::in_file(file, TraceProblem::Empty));
+        return Err(TraceError::in_file(file, TraceErrorKind::Empty));
     };
     let mut reader = TraceReader::new(&sheet, &header, split)?;
     let mut lines = Vec::new();
@@ -122,7 +122,7 @@ pub fn parse_trace_with(
     }
     reader.check_last_notes()?;
     if lines.is_empty() {
-        return Err(TraceError::in_file(file, TraceProblem::Empty));
+        return Err(TraceError::in_file(file, TraceErrorKind::Empty));
     }
     let start = start(&sheet, &lines)?;
     let mut entries = Vec::new();
@@ -132,22 +132,22 @@ pub fn parse_trace_with(
         let since = when.nanos().saturating_sub(start);
         let at = Span::from_nanos(u64::try_from(since).unwrap_or(u64::MAX));
         if at > LATEST {
-            let too_late = MomentError::TooLate(format!("{}s", since / 1_000_000_000));
+            let too_late = TimeOffsetError::TooLate(format!("{}s", since / 1_000_000_000));
             return Err(TraceError::at_line(file, line.number(), too_late));
         }
         match line {
             TraceLine::Path(entry) => entries.push(PathLine { at, ..entry }),
             TraceLine::Node(entry) => node_entries.push(NodeEntry { at, ..entry }),
-            TraceLine::Link(entry) => shared_links.push(LinkLine { at, ..*entry }),
+            TraceLine::Link(entry) => shared_links.push(LinkTraceLine { at, ..*entry }),
         }
     }
     if reader.has_round_trips {
-        values::add_reverse_paths(&mut entries);
+        path_values::add_reverse_paths(&mut entries);
     }
     entries.sort_by_key(|entry| entry.at);
     node_entries.sort_by_key(|entry| entry.at);
     shared_links.sort_by_key(|entry| entry.at);
-    let lifted = values::fill_gaps(&mut entries, &mut node_entries);
+    let lifted = path_values::fill_gaps(&mut entries, &mut node_entries);
     Ok(Trace {
         file: file.to_owned(),
         paths: entries,
@@ -171,7 +171,7 @@ fn start(sheet: &Sheet<'_>, lines: &[(Timestamp, TraceLine)]) -> Result<u128, Tr
         .iter()
         .find(|(when, _)| when.is_clock() != first.is_clock())
     {
-        let problem = TraceProblem::TwoClocks {
+        let problem = TraceErrorKind::TwoClocks {
             first: entry.number(),
             is_clock: when.is_clock(),
         };
@@ -255,7 +255,7 @@ impl Trace {
     }
 
     /// Creates an error that refers to the whole file.
-    pub(super) fn error(&self, problem: impl Into<TraceProblem>) -> TraceError {
+    pub(super) fn error(&self, problem: impl Into<TraceErrorKind>) -> TraceError {
         TraceError::in_file(&self.file, problem)
     }
 }

@@ -1,7 +1,7 @@
 //! Errors in traces, with their location and a suggested fix.
 
-use super::{MomentError, TimelineError};
-use crate::intended::FileProblem;
+use super::{TimeOffsetError, TimelineError};
+use crate::intended::ImpairmentFileErrorKind;
 use longhaul_core::sanitize::{OneLine, excerpt};
 use longhaul_core::sheet::{SheetError, SheetErrorKind};
 use longhaul_core::units::UnitError;
@@ -17,15 +17,15 @@ pub struct TraceError {
     pub line: u64,
     /// One-based column number and column name.
     pub column: Option<(usize, &'static str)>,
-    pub problem: Box<TraceProblem>,
+    pub problem: Box<TraceErrorKind>,
 }
 
 impl TraceError {
-    pub(super) fn in_file(file: &str, problem: impl Into<TraceProblem>) -> Self {
+    pub(super) fn in_file(file: &str, problem: impl Into<TraceErrorKind>) -> Self {
         Self::at_line(file, 0, problem)
     }
 
-    pub(super) fn at_line(file: &str, line: u64, problem: impl Into<TraceProblem>) -> Self {
+    pub(super) fn at_line(file: &str, line: u64, problem: impl Into<TraceErrorKind>) -> Self {
         Self {
             file: file.to_owned(),
             line,
@@ -36,7 +36,7 @@ impl TraceError {
 
     /// Returns `true` if the file lacks a time column, and thus is not a trace at all.
     pub fn is_no_trace(&self) -> bool {
-        matches!(*self.problem, TraceProblem::NoHeader("time"))
+        matches!(*self.problem, TraceErrorKind::NoHeader("time"))
     }
 }
 
@@ -71,7 +71,7 @@ pub(crate) fn counting(is_clock: bool) -> &'static str {
 
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-pub enum TraceProblem {
+pub enum TraceErrorKind {
     #[error(
         "invalid line `{}` in a packet-delivery trace; expected a whole number of milliseconds \
          that is not less than the previous one",
@@ -113,7 +113,7 @@ pub enum TraceProblem {
     #[error("`{}` comes after the last line of data; move it to the top of the file", excerpt(.0))]
     TooLow(String),
     #[error(transparent)]
-    Time(#[from] MomentError),
+    Time(#[from] TimeOffsetError),
     #[error("`{}` is not a time; write seconds from the start, or date and time such as 2026-11-21T10:00:00Z", excerpt(.0))]
     Clock(String),
     #[error(
@@ -150,7 +150,7 @@ pub enum TraceProblem {
     Queue(#[from] QueueError),
     /// An invalid value in a column such as `duplicate`.
     #[error(transparent)]
-    Field(#[from] FileProblem),
+    Field(#[from] ImpairmentFileErrorKind),
     #[error(
         "this path also has a packet-delivery trace; leave its rate empty, or remove \
          `--rate-trace`"

@@ -15,7 +15,7 @@ use rand_chacha::ChaCha8Rng;
 use crate::parameters::{Definition, Kind, Parameters, Value};
 use longhaul_core::units::{Moment, Rtt, Span};
 
-use super::in_flight::Flights;
+use super::in_flight_requests::Flights;
 use super::instance_list::{Roster, Ticket};
 use super::{Balancer, Completion, InstanceId, Policy, Qos, RequestId, Setting, weights};
 use longhaul_core::random::{below, unit_interval};

@@ -4,7 +4,7 @@
 //! bandwidth h = max(hₘᵢₙ, 0.9 · min(sd, IQR/1.34) · n^(−1/5)), Silverman's rule of thumb.
 //! QEdgeProxy's paper names neither kernel nor bandwidth.
 
-use longhaul_core::statistics::interpolated;
+use longhaul_core::percentiles::interpolated;
 use longhaul_core::units::Span;
 
 /// Estimates the fraction of latencies that are at most `within`, or returns `None` if there are no

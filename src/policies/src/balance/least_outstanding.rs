@@ -7,7 +7,7 @@ use crate::parameters::{Definition, Kind, Value};
 use longhaul_core::random;
 use longhaul_core::units::{Moment, Rtt};
 
-use super::in_flight::Flights;
+use super::in_flight_requests::Flights;
 use super::instance_list::{Roster, Ticket};
 use super::round_robin::{RandomStartIndex, START};
 use super::{Balancer, Completion, InstanceId, Policy, RequestId, Setting, weights};

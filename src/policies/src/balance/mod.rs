@@ -11,23 +11,23 @@
 #[cfg(test)]
 mod contract_tests;
 mod dec_sarsa;
-mod in_flight;
+mod in_flight_requests;
 mod instance_list;
 mod kernel_density;
 mod least_outstanding;
 pub mod oracle;
 mod p2c_ewma;
-mod policy;
+mod policy_registry;
 mod proximity;
 mod qedge;
+mod request_shares;
 mod round_robin;
-mod shares;
 mod smooth_weighted_round_robin;
 
-pub use in_flight::Flights;
+pub use in_flight_requests::Flights;
 pub use instance_list::{Roster, Ticket};
-pub use policy::{POLICIES, Policy, Setting, add, build, find, policies};
-pub use shares::Shares;
+pub use policy_registry::{POLICIES, Policy, Setting, add, build, find, policies};
+pub use request_shares::Shares;
 
 use longhaul_core::units::{Moment, Rtt, Span};
 

@@ -2,19 +2,19 @@
 //! chain.
 
 mod first_least_loaded;
+pub mod integer_program;
 pub mod label_setting;
-pub mod milp;
 mod scheduler_mode;
 mod two_choices;
-mod weighted;
+mod weighted_chooser;
 
 pub use scheduler_mode::{
     CENTRAL_TAKES, CHOICE, Central, OWN, Place, REFRESH, SCHEDULERS, SIDECAR_TAKES, SOLVER,
     Sidecars, Solver, THROUGH, central, sidecars,
 };
 
+use crate::custom_policy_registry::{CustomPolicyRegistry, RegistrationError};
 use crate::parameters::{Definition, Parameters};
-use crate::registry::{RegistrationError, Registry};
 
 /// Description of a chain policy, as used by the command line and plans.
 #[derive(Debug, Clone, Copy)]
@@ -31,14 +31,14 @@ pub struct Policy {
 
 /// The built-in policies. Add new ones here.
 pub const POLICIES: &[&Policy] = &[
-    &weighted::CENTRAL,
-    &weighted::SIDECARS,
+    &weighted_chooser::CENTRAL,
+    &weighted_chooser::SIDECARS,
     &two_choices::POLICY,
     &first_least_loaded::POLICY,
 ];
 
 /// Policies registered by a custom binary.
-static CUSTOM: Registry<Policy> = Registry::new();
+static CUSTOM: CustomPolicyRegistry<Policy> = CustomPolicyRegistry::new();
 
 /// Registers policies in addition to [`POLICIES`]. Must be called at most once, before any lookup.
 pub fn add(policies: Vec<&'static Policy>) -> Result<(), RegistrationError> {

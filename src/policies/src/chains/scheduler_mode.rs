@@ -33,7 +33,7 @@ pub enum Solver {
     Assumed,
     /// The measured running time of the [`labels`](super::label_setting) solver.
     Labels,
-    /// The measured running time of the [`milp`](super::milp) solver.
+    /// The measured running time of the [`milp`](super::integer_program) solver.
     Milp,
 }
 

@@ -2,8 +2,8 @@
 
 use proptest::prelude::*;
 
-use super::weighted::WeightedChooser;
-use super::{Chain, Chooser, POLICIES, Replica, Seen, label_setting, milp};
+use super::weighted_chooser::WeightedChooser;
+use super::{Chain, Chooser, POLICIES, Replica, Seen, integer_program, label_setting};
 use crate::parameters::Parameters;
 
 /// Returns the lowest emission of any path within the latency bound.
@@ -44,7 +44,7 @@ proptest! {
     #[test]
     fn both_solvers_find_the_optimum(chain in chain()) {
         let best = brute_force(&chain);
-        for found in [label_setting::solve(&chain), milp::solve(&chain)] {
+        for found in [label_setting::solve(&chain), integer_program::solve(&chain)] {
             prop_assert_eq!(found.as_ref().map(|path| path.emission.round()), best.map(f64::round));
             if let Some(path) = found {
                 let (emission, latency) = chain.value(&path.places);

@@ -1,6 +1,6 @@
 //! Validates a [`Draft`].
 
-use super::input::{Draft, MAX_SERVICES};
+use super::problem_input::{Draft, MAX_SERVICES};
 
 /// An error found while validating a placement problem.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -31,9 +31,9 @@
 //! - A [`Placer`] takes the problem and returns a placement. [`start`] gives an initial placement
 //!   to improve. An [`Evaluator`] tries a move in O(links of the service) with
 //!   [`rank_after`](Evaluator::rank_after) and makes it with [`apply`](Evaluator::apply).
-//! - A [`scheduling::Scorer`] takes a partly filled [`scheduling::Cluster`], an unplaced service
+//! - A [`sequential_scheduling::Scorer`] takes a partly filled [`sequential_scheduling::Cluster`], an unplaced service
 //!   and the nodes that it fits on. It scores each node from 0 to 100, as kube-scheduler expects.
-//!   [`scheduling::OneByOne`] turns it into a placer.
+//!   [`sequential_scheduling::OneByOne`] turns it into a placer.
 //!
 //! A placer must always respect [`Problem::allows`], and capacities where possible; the caller
 //! ranks the result. It must poll [`TimeUp`] often enough to stop within milliseconds. It must draw
@@ -46,24 +46,24 @@ mod check;
 #[cfg(test)]
 mod contract_tests;
 mod cost;
-mod evaluator;
-mod exact;
+mod exact_placer;
 pub mod explain;
 pub mod files;
 pub mod generate;
-mod input;
-mod kubernetes;
-mod loads;
+mod incremental_evaluator;
+mod keep_current;
+mod kubernetes_scorer;
 mod netmarks;
+mod node_loads;
 mod pair_evaluator;
-pub mod pga;
+pub mod parallel_greedy;
 pub mod plugins;
-mod policy;
+mod policy_registry;
 pub mod problem;
-mod random;
-pub mod scheduling;
+mod problem_input;
+mod random_placer;
 pub mod search;
-mod stay;
+pub mod sequential_scheduling;
 #[cfg(test)]
 mod test_vectors;
 pub mod trade;
@@ -71,14 +71,14 @@ pub mod trade;
 pub use assignment::Placement;
 pub use check::ProblemError;
 pub use cost::{Cost, Objective, Overload, Rank, Valuation};
-pub use evaluator::Evaluator;
-pub use kubernetes::Kubernetes;
-pub use loads::Loads;
+pub use incremental_evaluator::Evaluator;
+pub use keep_current::start;
+pub use kubernetes_scorer::Kubernetes;
+pub use node_loads::Loads;
 #[allow(deprecated)]
-pub use policy::Told;
-pub use policy::{
+pub use policy_registry::Told;
+pub use policy_registry::{
     FALLBACK_NOTE, IGNORE_PROGRESS, NO_DEADLINE, NO_HURRY, OnProgress, POLICIES, Placed, Placer,
     Policy, Setting, TimeUp, add, build, find, policies,
 };
 pub use problem::Problem;
-pub use stay::start;

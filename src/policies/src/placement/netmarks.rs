@@ -6,9 +6,9 @@
 use crate::parameters::{Definition, Kind, Value};
 use longhaul_core::topology::NodeIndex;
 
-use super::kubernetes::Kubernetes;
+use super::kubernetes_scorer::Kubernetes;
 use super::problem::{Edge, ServiceIndex};
-use super::scheduling::{Cluster, Scorer, Ties, schedule};
+use super::sequential_scheduling::{Cluster, Scorer, Ties, schedule};
 use super::{Evaluator, Placed, Placement, Placer, Policy, Problem, TimeUp, start};
 
 /// Number of passes over all services.

@@ -6,7 +6,9 @@ use longhaul_core::topology::NodeIndex;
 
 use super::{Objective, Placement, ProblemError};
 
-pub use super::input::{Draft, Edge, Host, MAX_SERVICES, Resource, Service, ServiceIndex, Weights};
+pub use super::problem_input::{
+    Draft, Edge, Host, MAX_SERVICES, Resource, Service, ServiceIndex, Weights,
+};
 
 /// The weighted traffic between a service and one peer, summed over all edges between them.
 #[derive(Debug, Clone, Copy, PartialEq)]

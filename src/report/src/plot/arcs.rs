@@ -1,8 +1,8 @@
 //! Traffic as an arc diagram: workloads in rows, grouped by zone and node, and an arc per edge.
 
 use super::PAGE_WIDTH;
-use super::svg::{FAINT, GREY, INK, Svg, SvgNumber, TextStyle};
-use super::text::cut;
+use super::svg::{FAINT, GREY, INK, SvgNumber, SvgWriter, TextStyle};
+use super::text_layout::cut;
 use crate::Rgb;
 use crate::palette::sequential;
 
@@ -54,7 +54,7 @@ fn row_centre(row: usize) -> f64 {
 }
 
 pub fn arcs(picture: &ArcDiagram) -> String {
-    let mut svg = Svg::new(PAGE_WIDTH, row_centre(picture.rows.len()) + 4.0);
+    let mut svg = SvgWriter::new(PAGE_WIDTH, row_centre(picture.rows.len()) + 4.0);
     for (text, y, size, ink) in [
         (&picture.title, 28.0, 16.0, INK),
         (&picture.subtitle, 48.0, 12.0, GREY),
@@ -106,7 +106,14 @@ pub fn arcs(picture: &ArcDiagram) -> String {
     svg.finish(&picture.title)
 }
 
-fn draw_arc(svg: &mut Svg, left: f64, (start, end): (f64, f64), reach: f64, stroke: f64, ink: Rgb) {
+fn draw_arc(
+    svg: &mut SvgWriter,
+    left: f64,
+    (start, end): (f64, f64),
+    reach: f64,
+    stroke: f64,
+    ink: Rgb,
+) {
     let base = left + 12.0;
     let half = 3.0 + stroke / 2.0;
     let [tip, base, bend, start, above, below, end, stroke] = [
@@ -127,7 +134,7 @@ fn draw_arc(svg: &mut Svg, left: f64, (start, end): (f64, f64), reach: f64, stro
     ));
 }
 
-fn draw_key(svg: &mut Svg, longest: Option<f64>) {
+fn draw_key(svg: &mut SvgWriter, longest: Option<f64>) {
     let style = SMALL.colour(GREY);
     svg.text(
         (MARGIN, 66.0),
@@ -143,7 +150,7 @@ fn draw_key(svg: &mut Svg, longest: Option<f64>) {
 }
 
 /// Draws the row names and their groups. Returns the x coordinate at which the arcs begin.
-fn draw_rows(svg: &mut Svg, rows: &[ArcRow]) -> f64 {
+fn draw_rows(svg: &mut SvgWriter, rows: &[ArcRow]) -> f64 {
     let columns: [fn(&ArcRow) -> &String; 2] = [|row| &row.zone, |row| &row.node];
     let mut x = MARGIN;
     for column in columns {
@@ -172,7 +179,7 @@ fn draw_rows(svg: &mut Svg, rows: &[ArcRow]) -> f64 {
         .collect();
     let widest = names
         .iter()
-        .map(|name| super::text::width(name, 12.0))
+        .map(|name| super::text_layout::width(name, 12.0))
         .fold(0.0, f64::max);
     for (row, name) in names.iter().enumerate() {
         svg.label(

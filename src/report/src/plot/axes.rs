@@ -1,8 +1,8 @@
 //! Plot axes: scales, tick marks, and the frame that maps values to page coordinates.
 
 use super::heading::MARGIN;
-use super::svg::{AXIS, AXIS_SIZE, FAINT, Svg, TICK, TICK_SIZE};
-use super::text::{width, wrap};
+use super::svg::{AXIS, AXIS_SIZE, FAINT, SvgWriter, TICK, TICK_SIZE};
+use super::text_layout::{width, wrap};
 use crate::heat_map::{number, ticks};
 
 /// An axis with its title, range and scale.
@@ -230,7 +230,7 @@ impl PlotArea<'_> {
     }
 
     /// Draws the horizontal grid lines, the y axis labels and the title.
-    pub(super) fn draw_y_axis(&self, svg: &mut Svg) {
+    pub(super) fn draw_y_axis(&self, svg: &mut SvgWriter) {
         for (mark, text) in self.y.marks(Y_TICKS) {
             let y = self.y(mark);
             svg.line(
@@ -250,7 +250,7 @@ impl PlotArea<'_> {
     }
 
     /// Draws the x axis ticks and the plot's outline.
-    pub(super) fn draw_ticks(&self, svg: &mut Svg) {
+    pub(super) fn draw_ticks(&self, svg: &mut SvgWriter) {
         for (mark, _) in self.x.marks(X_TICKS) {
             let x = self.x(mark);
             svg.tick((x, self.bottom), (x, self.bottom + 4.0));
@@ -260,7 +260,7 @@ impl PlotArea<'_> {
     }
 
     /// Draws the x axis title and those tick labels that do not overlap.
-    pub(super) fn draw_x_labels(&self, svg: &mut Svg) {
+    pub(super) fn draw_x_labels(&self, svg: &mut SvgWriter) {
         let mut free = f64::NEG_INFINITY;
         let below = self.bottom + 8.0 + TICK_SIZE;
         for (mark, text) in self.x.marks(X_TICKS) {

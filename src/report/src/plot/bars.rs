@@ -1,11 +1,11 @@
 //! Bar charts as SVG, optionally grouped, with confidence intervals and individual values as dots.
 
 use super::axes::{Axis, PlotArea};
-use super::categories::CategoryLabels;
-use super::chart::{Chart, sides};
+use super::category_labels::CategoryLabels;
+use super::chart_frame::{ChartFrame, sides};
 use super::legend::areas;
-use super::svg::{GREY, INK, Point, Svg, SvgNumber, TICK, TICK_SIZE};
-use super::text::{cut, width, words_fit, wrap};
+use super::svg::{GREY, INK, Point, SvgNumber, SvgWriter, TICK, TICK_SIZE};
+use super::text_layout::{cut, width, words_fit, wrap};
 use super::{PageFormat, ThresholdLine};
 use crate::palette::category;
 
@@ -62,7 +62,7 @@ impl BarChart {
             self.groups.iter().map(|group| (group.name.as_str(), "")),
             sides(&self.y, height, paper),
         );
-        let (mut svg, frame) = Chart {
+        let (mut svg, frame) = ChartFrame {
             paper,
             title: &self.title,
             subtitle: &self.subtitle,
@@ -90,7 +90,7 @@ impl BarChart {
     }
 }
 
-fn draw_group(svg: &mut Svg, frame: &PlotArea, group: &BarGroup, (middle, slot): (f64, f64)) {
+fn draw_group(svg: &mut SvgWriter, frame: &PlotArea, group: &BarGroup, (middle, slot): (f64, f64)) {
     let count = group.bars.len().max(1) as f64;
     let bar_width = (slot * 0.82 / count).min(MAX_BAR);
     // All labels of a group have the same direction. A single bar has space for two lines.
@@ -131,7 +131,7 @@ fn draw_group(svg: &mut Svg, frame: &PlotArea, group: &BarGroup, (middle, slot):
 
 /// Draws a label that reads upwards from `y`, or from the foot of the bar if it would leave the
 /// plot.
-fn draw_vertical_label(svg: &mut Svg, frame: &PlotArea, (middle, y): Point, text: &str) {
+fn draw_vertical_label(svg: &mut SvgWriter, frame: &PlotArea, (middle, y): Point, text: &str) {
     let fits_above = y - width(text, TICK_SIZE) >= frame.top;
     let start = if fits_above {
         y
@@ -143,7 +143,7 @@ fn draw_vertical_label(svg: &mut Svg, frame: &PlotArea, (middle, y): Point, text
     svg.text_with_halo((baseline, start), TICK.rotated(-90.0), &text);
 }
 
-fn draw_bar(svg: &mut Svg, frame: &PlotArea, bar: &Bar, (x, bar_width): Point) {
+fn draw_bar(svg: &mut SvgWriter, frame: &PlotArea, bar: &Bar, (x, bar_width): Point) {
     let middle = x + bar_width / 2.0;
     let Some(value) = bar.value.filter(|value| value.is_finite()) else {
         return;

@@ -3,9 +3,9 @@
 use std::fmt::Write;
 
 use super::axes::{Axis, PlotArea};
-use super::categories::CategoryLabels;
-use super::chart::{Chart, sides};
-use super::svg::{INK, Svg, SvgNumber};
+use super::category_labels::CategoryLabels;
+use super::chart_frame::{ChartFrame, sides};
+use super::svg::{INK, SvgNumber, SvgWriter};
 use super::{PageFormat, ThresholdLine};
 use crate::palette::category;
 use crate::statistics::FiveNumberSummary;
@@ -52,7 +52,7 @@ impl BoxPlot {
             .map(|spread| (spread.name.as_str(), spread.note.as_str()));
         let names = CategoryLabels::new(names, sides(&self.y, height, paper));
         let x = Axis::steps("", Vec::new());
-        let (mut svg, frame) = Chart {
+        let (mut svg, frame) = ChartFrame {
             paper,
             title: &self.title,
             subtitle: &self.subtitle,
@@ -78,7 +78,12 @@ impl BoxPlot {
 
 /// Draws the values as a beeswarm plot: dots at similar heights are spread horizontally around
 /// `middle`, closer together if space is short.
-fn draw_dots(svg: &mut Svg, frame: &PlotArea, spread: &BoxSeries, (middle, reach): (f64, f64)) {
+fn draw_dots(
+    svg: &mut SvgWriter,
+    frame: &PlotArea,
+    spread: &BoxSeries,
+    (middle, reach): (f64, f64),
+) {
     let values = spread.values.iter().filter(|value| value.is_finite());
     let mut heights: Vec<f64> = values.map(|value| frame.y(*value)).collect();
     heights.sort_by(f64::total_cmp);
@@ -99,7 +104,7 @@ fn draw_dots(svg: &mut Svg, frame: &PlotArea, spread: &BoxSeries, (middle, reach
     ));
 }
 
-fn draw_box(svg: &mut Svg, frame: &PlotArea, spread: &BoxSeries, middle: f64) {
+fn draw_box(svg: &mut SvgWriter, frame: &PlotArea, spread: &BoxSeries, middle: f64) {
     let Some(summary) = FiveNumberSummary::from_samples(&spread.values) else {
         return;
     };

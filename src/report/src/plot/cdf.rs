@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use super::axes::{Axis, AxisScale};
 use super::lines::{Line, LineChart, LinePoint, lines};
 use crate::heat_map::{counted, number, thousands};
-use longhaul_core::statistics::nearest_rank_of_share;
+use longhaul_core::percentiles::nearest_rank_of_share;
 use longhaul_core::units::Deviation;
-use longhaul_measure::{ClockBasis, Comparison, Sample};
+use longhaul_measure::{ComparisonBasis, DelayComparison, ProbeSample};
 
 /// Horizontal resolution of the plotted CDF, in steps. More would bloat the SVG for a million
 /// probes.
@@ -19,7 +19,7 @@ const STEPS: f64 = 2_500.0;
 pub struct ErrorCdf {
     title: String,
     subtitle: String,
-    basis: ClockBasis,
+    basis: ComparisonBasis,
     /// Signed errors of all probes that arrived, ascending, in microseconds.
     probes: Vec<f64>,
     /// Signed errors of the paths' medians, ascending, in microseconds.
@@ -30,7 +30,12 @@ pub struct ErrorCdf {
 impl ErrorCdf {
     /// Collects the errors of a run's samples. Samples of paths that are not in `comparison` are
     /// ignored.
-    pub fn new(title: &str, subtitle: &str, samples: &[Sample], comparison: &Comparison) -> Self {
+    pub fn new(
+        title: &str,
+        subtitle: &str,
+        samples: &[ProbeSample],
+        comparison: &DelayComparison,
+    ) -> Self {
         let paths: BTreeMap<_, _> = comparison
             .paths
             .iter()
@@ -39,8 +44,8 @@ impl ErrorCdf {
         let errors = samples.iter().filter_map(|sample| {
             let path = paths.get(&(sample.from, sample.to))?;
             Some(match comparison.basis {
-                ClockBasis::OneWay => sample.one_way?.deviation(path.intended_median),
-                ClockBasis::RoundTrip => sample.rtt?.deviation(path.intended_rtt_median),
+                ComparisonBasis::OneWay => sample.one_way?.deviation(path.intended_median),
+                ComparisonBasis::RoundTrip => sample.rtt?.deviation(path.intended_rtt_median),
             })
         });
         Self {
@@ -79,8 +84,8 @@ fn dkw(n: usize) -> f64 {
 pub fn error_cdf(cdf: &ErrorCdf) -> String {
     let ends = ends(&cdf.probes);
     let title = match cdf.basis {
-        ClockBasis::OneWay => "one-way error: measured − intended (µs)",
-        ClockBasis::RoundTrip => "round-trip error: measured − intended (µs)",
+        ComparisonBasis::OneWay => "one-way error: measured − intended (µs)",
+        ComparisonBasis::RoundTrip => "round-trip error: measured − intended (µs)",
     };
     let mut all = Vec::new();
     if !cdf.probes.is_empty() {

@@ -5,7 +5,7 @@ use std::sync::{Arc, LazyLock};
 
 use super::font::FONT;
 use super::pdf::pdf;
-use longhaul_core::storage::overwrite::PNG_SOFTWARE;
+use longhaul_core::storage::overwrite_policy::PNG_SOFTWARE;
 use png::{BitDepth, ColorType, Encoder, EncodingError};
 use resvg::tiny_skia::{Pixmap, Transform};
 use resvg::usvg::{Options, Tree, fontdb};

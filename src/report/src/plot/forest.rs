@@ -4,8 +4,8 @@ use super::PAGE_WIDTH;
 use super::axes::{Axis, PlotArea};
 use super::heading::{Heading, MARGIN};
 use super::legend::BOUND;
-use super::svg::{AXIS, FAINT, GREY, INK, Svg, SvgNumber, TICK, TICK_SIZE};
-use super::text::{cut, width};
+use super::svg::{AXIS, FAINT, GREY, INK, SvgNumber, SvgWriter, TICK, TICK_SIZE};
+use super::text_layout::{cut, width};
 use crate::palette::Rgb;
 
 const ROW: f64 = 18.0;
@@ -43,7 +43,7 @@ pub fn forest(title: &str, subtitle: &[String], panels: &[ForestPanel]) -> Strin
         .fold(0.0, f64::max);
     let height = |panel: &ForestPanel| TITLE + ROW * (panel.rows.len() + 1) as f64;
     let mut top = heading.bottom();
-    let mut svg = Svg::new(
+    let mut svg = SvgWriter::new(
         PAGE_WIDTH,
         top + panels.iter().map(height).sum::<f64>() + MARGIN,
     );
@@ -79,7 +79,7 @@ pub fn forest(title: &str, subtitle: &[String], panels: &[ForestPanel]) -> Strin
     svg.finish(title)
 }
 
-fn draw_row(svg: &mut Svg, frame: &PlotArea, y: f64, row: &ForestRow) {
+fn draw_row(svg: &mut SvgWriter, frame: &PlotArea, y: f64, row: &ForestRow) {
     let colour = if row.is_alarm { ALARM } else { INK };
     svg.line((frame.left, y), (frame.right, y), FAINT, "");
     svg.label(

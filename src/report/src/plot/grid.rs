@@ -5,8 +5,8 @@ use super::PageFormat;
 use super::axes::{Axis, AxisScale};
 use super::heading::{Heading, MARGIN};
 use super::legend::{Legend, LegendSymbol, SCALE_HEIGHT, areas, draw_scale};
-use super::svg::{AXIS, AXIS_SIZE, GREY, Point, Svg, TICK, TICK_SIZE};
-use super::text::{cut, cut_path, width};
+use super::svg::{AXIS, AXIS_SIZE, GREY, Point, SvgWriter, TICK, TICK_SIZE};
+use super::text_layout::{cut, cut_path, width};
 use crate::Rgb;
 use crate::heat_map::number;
 use crate::palette::{category, sequential};
@@ -130,7 +130,7 @@ impl GridChart {
         let top = (legend_top + legend.height() + 8.0).ceil();
         let rows = self.panels.len().div_ceil(layout.columns) as f64;
         let height = top + rows * (layout.panel.1 + 16.0) + MARGIN - 8.0;
-        let mut svg = Svg::new(layout.page, height);
+        let mut svg = SvgWriter::new(layout.page, height);
         svg.raw(
         "<defs><pattern id=\"open\" width=\"6\" height=\"6\" patternUnits=\"userSpaceOnUse\">\
          <rect width=\"6\" height=\"6\" fill=\"#ffffff\"/>\
@@ -154,7 +154,7 @@ impl GridChart {
 }
 
 /// Draws a panel's tick labels and axis titles.
-fn draw_axes(svg: &mut Svg, picture: &GridChart, layout: &GridLayout, (x, top): Point) {
+fn draw_axes(svg: &mut SvgWriter, picture: &GridChart, layout: &GridLayout, (x, top): Point) {
     let left = x + layout.names;
     let bottom = top + layout.cells.1;
     for (step, text) in picture.y.1.iter().enumerate() {
@@ -183,7 +183,7 @@ fn draw_axes(svg: &mut Svg, picture: &GridChart, layout: &GridLayout, (x, top): 
     svg.text(beside, AXIS.middle().rotated(-90.0), &title);
 }
 
-fn draw_cells(svg: &mut Svg, picture: &GridChart, cells: &[GridCell], (left, top): Point) {
+fn draw_cells(svg: &mut SvgWriter, picture: &GridChart, cells: &[GridCell], (left, top): Point) {
     let columns = picture.x.1.len();
     let rows = picture.y.1.len();
     for (number, cell) in cells.iter().enumerate().take(columns * rows) {

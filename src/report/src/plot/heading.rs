@@ -1,8 +1,8 @@
 //! The heading of a plot: a title, and a subtitle with the sample size and source.
 
 use super::PageFormat;
-use super::svg::{GREY, INK, Svg, TextStyle};
-use super::text::wrap;
+use super::svg::{GREY, INK, SvgWriter, TextStyle};
+use super::text_layout::wrap;
 
 /// The margin of every page.
 pub(super) const MARGIN: f64 = 16.0;
@@ -45,7 +45,7 @@ impl Heading {
     }
 
     /// Draws the heading at the top of the page.
-    pub(super) fn draw(&self, svg: &mut Svg) {
+    pub(super) fn draw(&self, svg: &mut SvgWriter) {
         let mut y = MARGIN;
         let parts = [(&self.title, TITLE, INK), (&self.subtitle, SUBTITLE, GREY)];
         for (lines, (size, height), colour) in parts {

@@ -5,10 +5,10 @@ use std::fmt::Write;
 
 use super::PageFormat;
 use super::heading::MARGIN;
-use super::layout::{BAR, BAR_GAP, HeatMapLayout, block_of};
+use super::heat_map_layout::{BAR, BAR_GAP, HeatMapLayout, block_of};
 use super::legend::LegendSymbol;
-use super::svg::{AXIS, AXIS_SIZE, EscapedXml, INK, Svg, SvgNumber, TICK, TextStyle};
-use super::text::width;
+use super::svg::{AXIS, AXIS_SIZE, EscapedXml, INK, SvgNumber, SvgWriter, TICK, TextStyle};
+use super::text_layout::width;
 use crate::Rgb;
 use crate::heat_map::{Cell, ColourScale, HeatMap};
 
@@ -43,7 +43,7 @@ pub(super) fn draw(map: &HeatMap, paper: PageFormat) -> String {
         ));
     }
     let layout = HeatMapLayout::new(map, scale, legend, paper);
-    let mut svg = Svg::new(layout.page.0, layout.page.1);
+    let mut svg = SvgWriter::new(layout.page.0, layout.page.1);
     svg.raw(PATTERNS);
     layout.heading.draw(&mut svg);
     if is_merged {
@@ -88,7 +88,7 @@ fn quantized_fill(cell: Cell, scale: ColourScale) -> String {
 }
 
 /// Draws one element per cell, with a tooltip.
-fn draw_cells(svg: &mut Svg, layout: &HeatMapLayout, map: &HeatMap, scale: ColourScale) {
+fn draw_cells(svg: &mut SvgWriter, layout: &HeatMapLayout, map: &HeatMap, scale: ColourScale) {
     let print = map.printer();
     let side = SvgNumber(layout.cell);
     svg.raw("<g class=\"cells\" shape-rendering=\"crispEdges\">");
@@ -116,7 +116,7 @@ fn draw_cells(svg: &mut Svg, layout: &HeatMapLayout, map: &HeatMap, scale: Colou
 
 /// Draws the values in their cells at the largest font size that fits all, or not at all if that is
 /// too small to read.
-fn draw_values(svg: &mut Svg, layout: &HeatMapLayout, map: &HeatMap, scale: ColourScale) {
+fn draw_values(svg: &mut SvgWriter, layout: &HeatMapLayout, map: &HeatMap, scale: ColourScale) {
     let print = map.printer();
     let mut texts = Vec::new();
     for row in 0..layout.cells {
@@ -147,7 +147,12 @@ fn draw_values(svg: &mut Svg, layout: &HeatMapLayout, map: &HeatMap, scale: Colo
 
 /// Draws one SVG path per colour, merging adjacent cells in a row, which keeps the file small for
 /// thousands of nodes.
-fn draw_merged_cells(svg: &mut Svg, layout: &HeatMapLayout, map: &HeatMap, scale: ColourScale) {
+fn draw_merged_cells(
+    svg: &mut SvgWriter,
+    layout: &HeatMapLayout,
+    map: &HeatMap,
+    scale: ColourScale,
+) {
     let mut paths: BTreeMap<String, String> = BTreeMap::new();
     let height = layout.cell;
     for row in 0..layout.cells {
@@ -174,7 +179,7 @@ fn draw_merged_cells(svg: &mut Svg, layout: &HeatMapLayout, map: &HeatMap, scale
     svg.raw("</g>");
 }
 
-fn draw_names(svg: &mut Svg, layout: &HeatMapLayout) {
+fn draw_names(svg: &mut SvgWriter, layout: &HeatMapLayout) {
     let left = layout.left;
     let top = layout.top;
     let side = layout.side;
@@ -206,7 +211,7 @@ fn draw_names(svg: &mut Svg, layout: &HeatMapLayout) {
     svg.text(beside, AXIS.middle().rotated(-90.0), "from");
 }
 
-fn draw_bar(svg: &mut Svg, layout: &HeatMapLayout, map: &HeatMap, scale: ColourScale) {
+fn draw_bar(svg: &mut SvgWriter, layout: &HeatMapLayout, map: &HeatMap, scale: ColourScale) {
     let top = layout.top;
     let side = layout.side;
     let left = layout.left + side + BAR_GAP;

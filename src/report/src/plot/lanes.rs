@@ -5,8 +5,8 @@ use std::ops::Range;
 use super::PAGE_WIDTH;
 use super::axes::Axis;
 use super::heading::{Heading, MARGIN};
-use super::svg::{AXIS, EscapedXml, FAINT, GREY, INK, Svg, TICK, TextStyle};
-use super::text::{cut, width};
+use super::svg::{AXIS, EscapedXml, FAINT, GREY, INK, SvgWriter, TICK, TextStyle};
+use super::text_layout::{cut, width};
 use crate::Rgb;
 use crate::palette::category;
 
@@ -134,7 +134,7 @@ impl<'a> PositionedBar<'a> {
         self.xs.start.min(self.label_x)..self.xs.end.max(label_end)
     }
 
-    fn draw(&self, svg: &mut Svg) {
+    fn draw(&self, svg: &mut SvgWriter) {
         let LaneBar {
             seconds,
             kind,
@@ -186,7 +186,7 @@ fn stack(bars: &mut [PositionedBar], top: f64) -> f64 {
     y.max(top + PADDING + FAULT_ROW) + PADDING - 3.0
 }
 
-fn draw_key(svg: &mut Svg, picture: &SwimlaneChart, y: f64) {
+fn draw_key(svg: &mut SvgWriter, picture: &SwimlaneChart, y: f64) {
     let mut left = LEFT;
     for kind in BarKind::ALL {
         if picture.bars.iter().any(|bar| bar.kind == kind) {
@@ -226,7 +226,7 @@ pub fn lanes(picture: &SwimlaneChart) -> String {
         edges.push(bottom);
     }
 
-    let mut svg = Svg::new(PAGE_WIDTH, bottom + 42.0 + MARGIN);
+    let mut svg = SvgWriter::new(PAGE_WIDTH, bottom + 42.0 + MARGIN);
     heading.draw(&mut svg);
     draw_key(&mut svg, picture, top - 16.0);
     for (seconds, text) in axis.marks(8) {

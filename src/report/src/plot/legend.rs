@@ -1,8 +1,8 @@
 //! Legends that wrap into rows below the heading, and colour scales.
 
 use super::axes::Axis;
-use super::svg::{GREY, INK, Point, Svg, SvgNumber, TICK, TICK_SIZE};
-use super::text::{cut, width};
+use super::svg::{GREY, INK, Point, SvgNumber, SvgWriter, TICK, TICK_SIZE};
+use super::text_layout::{cut, width};
 use crate::palette::{CATEGORY_COUNT, category, sequential};
 
 /// The height of a row.
@@ -61,7 +61,7 @@ impl Legend {
     }
 
     /// Draws the legend with its upper left corner at the given point.
-    pub(super) fn draw(&self, svg: &mut Svg, (left, top): Point) {
+    pub(super) fn draw(&self, svg: &mut SvgWriter, (left, top): Point) {
         for (index, row) in self.rows.iter().enumerate() {
             let y = top + ROW * (index as f64 + 0.5);
             let mut x = left;
@@ -84,7 +84,7 @@ pub(super) fn areas(names: &[String]) -> impl Iterator<Item = (LegendSymbol, Str
     })
 }
 
-fn draw_key(svg: &mut Svg, key: &LegendSymbol, (x, y): Point) {
+fn draw_key(svg: &mut SvgWriter, key: &LegendSymbol, (x, y): Point) {
     match key {
         LegendSymbol::Line(number, marker) => {
             let extra = format!("stroke-width=\"2\" {}", dash(*number));
@@ -111,7 +111,7 @@ pub(super) fn lost((x, y): Point) -> String {
     )
 }
 
-pub(super) fn draw_lost(svg: &mut Svg, data: &str) {
+pub(super) fn draw_lost(svg: &mut SvgWriter, data: &str) {
     svg.raw(format_args!(
         "<path class=\"lost\" d=\"{data}\" fill=\"none\" stroke=\"{INK}\" stroke-width=\"1\"/>"
     ));
@@ -121,7 +121,7 @@ pub(super) fn draw_lost(svg: &mut Svg, data: &str) {
 pub(super) const BOUND: &str = "stroke-width=\"1.2\" stroke-dasharray=\"3 3\"";
 
 /// Draws a colour bar with its tick labels and title, within `max_width`.
-pub(super) fn draw_scale(svg: &mut Svg, scale: &Axis, (left, top): Point, max_width: f64) {
+pub(super) fn draw_scale(svg: &mut SvgWriter, scale: &Axis, (left, top): Point, max_width: f64) {
     let length = SCALE.0.min(max_width * 0.45);
     svg.gradient("scale", false, sequential);
     svg.frame((left, top), (length, SCALE.1), "url(#scale)");
@@ -163,7 +163,7 @@ pub fn mixed_category(colour: usize, dashes: usize) -> usize {
 }
 
 /// Draws a category's marker: circle, square, triangle, diamond or cross.
-pub(super) fn draw_marker(svg: &mut Svg, number: usize, (x, y): Point) {
+pub(super) fn draw_marker(svg: &mut SvgWriter, number: usize, (x, y): Point) {
     const MARKERS: [&str; 5] = [
         "m-3.6 0a3.6 3.6 0 1 0 7.2 0a3.6 3.6 0 1 0 -7.2 0z",
         "m-3.3 -3.3h6.6v6.6h-6.6z",

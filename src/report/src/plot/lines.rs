@@ -1,10 +1,10 @@
 //! Line charts as SVG, with confidence bands, event markers and threshold lines.
 
 use super::axes::{Axis, PlotArea};
-use super::chart::{Chart, sides};
+use super::chart_frame::{ChartFrame, sides};
 use super::legend::{LegendSymbol, dash, draw_marker};
-use super::svg::{AXIS, AXIS_SIZE, GREY, Point, Svg, TICK, TICK_SIZE, path};
-use super::text::{cut, width};
+use super::svg::{AXIS, AXIS_SIZE, GREY, Point, SvgWriter, TICK, TICK_SIZE, path};
+use super::text_layout::{cut, width};
 use super::{PageFormat, ThresholdLine};
 use crate::palette::category;
 
@@ -96,7 +96,7 @@ impl LineChart {
         let rows = names.iter().flatten().map(|(_, row, _)| row + 1).max();
         let (title, panel) = self.titles();
         let events_height = rows.unwrap_or(0) as f64 * EVENT_ROW;
-        let (mut svg, frame) = Chart {
+        let (mut svg, frame) = ChartFrame {
             paper,
             title,
             subtitle: &subtitle,
@@ -172,7 +172,7 @@ fn place_events(
 }
 
 fn draw_events(
-    svg: &mut Svg,
+    svg: &mut SvgWriter,
     frame: &PlotArea,
     events: &[(f64, String)],
     names: &[Option<EventLabel>],
@@ -210,7 +210,7 @@ fn runs(line: &Line) -> impl Iterator<Item = &[LinePoint]> {
         .filter(|run| !run.is_empty())
 }
 
-fn draw_band(svg: &mut Svg, frame: &PlotArea, line: &Line) {
+fn draw_band(svg: &mut SvgWriter, frame: &PlotArea, line: &Line) {
     for run in runs(line).filter(|run| run.iter().any(|point| point.edges.0 != point.edges.1)) {
         let outline = run
             .iter()
@@ -224,7 +224,7 @@ fn draw_band(svg: &mut Svg, frame: &PlotArea, line: &Line) {
     }
 }
 
-fn draw_error_bars(svg: &mut Svg, frame: &PlotArea, line: &Line) {
+fn draw_error_bars(svg: &mut SvgWriter, frame: &PlotArea, line: &Line) {
     const CAP: f64 = 3.0;
     let colour = category(line.category);
     for point in runs(line)
@@ -240,7 +240,7 @@ fn draw_error_bars(svg: &mut Svg, frame: &PlotArea, line: &Line) {
     }
 }
 
-fn draw_line(svg: &mut Svg, frame: &PlotArea, line: &Line, signs: bool) {
+fn draw_line(svg: &mut SvgWriter, frame: &PlotArea, line: &Line, signs: bool) {
     let colour = category(line.category);
     let dash = dash(line.category);
     for run in runs(line) {

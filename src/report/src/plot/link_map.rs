@@ -5,8 +5,8 @@ mod layout;
 use std::collections::BTreeMap;
 
 use super::PAGE_WIDTH;
-use super::svg::{EscapedXml, GREY, INK, Point, Svg, SvgNumber, TextStyle};
-use super::text::{cut, width};
+use super::svg::{EscapedXml, GREY, INK, Point, SvgNumber, SvgWriter, TextStyle};
+use super::text_layout::{cut, width};
 use crate::Rgb;
 use crate::palette::{category, sequential};
 
@@ -72,7 +72,7 @@ pub fn link_map(map: &LinkMap) -> String {
     }
     let edges: Vec<[usize; 2]> = links.values().map(|link| link.ends).collect();
     let (positions, bottom) = fitted(&layout::positions(ends.len(), &edges));
-    let mut svg = Svg::new(PAGE_WIDTH, bottom + MARGIN);
+    let mut svg = SvgWriter::new(PAGE_WIDTH, bottom + MARGIN);
     draw_heading(&mut svg, map);
     let middles = middles(&edges, &positions);
     for (link, middle) in links.values().zip(&middles) {
@@ -157,7 +157,7 @@ fn shade(share: f64) -> Rgb {
     sequential(0.2 + 0.75 * share.clamp(0.0, 1.0))
 }
 
-fn draw_heading(svg: &mut Svg, map: &LinkMap) {
+fn draw_heading(svg: &mut SvgWriter, map: &LinkMap) {
     let key = "each half of a link shows traffic from the node at its end; dashed: link down or check failed";
     for (text, y, size, colour) in [
         (map.title.as_str(), 28.0, 16.0, INK),
@@ -179,7 +179,7 @@ fn draw_heading(svg: &mut Svg, map: &LinkMap) {
     svg.text((x + 86.0, 80.0), style, "100 %; grey: unknown");
 }
 
-fn draw_direction(svg: &mut Svg, direction: &LinkDirection, from: Point, middle: Point) {
+fn draw_direction(svg: &mut SvgWriter, direction: &LinkDirection, from: Point, middle: Point) {
     let LinkDirection {
         link, label, share, ..
     } = direction;
@@ -201,7 +201,7 @@ fn draw_direction(svg: &mut Svg, direction: &LinkDirection, from: Point, middle:
 }
 
 /// Draws the name of a link and the labels of its directions, once if they are equal.
-fn draw_label(svg: &mut Svg, name: &str, link: &LinkGeometry, (x, y): Point) {
+fn draw_label(svg: &mut SvgWriter, name: &str, link: &LinkGeometry, (x, y): Point) {
     let mut lines = vec![name.to_owned()];
     match link.directions[..] {
         [there, back] if there.label == back.label => lines.push(there.label.clone()),

@@ -2,7 +2,7 @@
 
 use super::heading::{Heading, MARGIN};
 use super::picture::size;
-use super::svg::{Svg, SvgNumber};
+use super::svg::{SvgNumber, SvgWriter};
 use super::{LineChart, PageFormat};
 
 /// Minimum page width for a two-column layout.
@@ -39,7 +39,7 @@ pub fn panels(charts: &[LineChart], paper: PageFormat) -> String {
         }
         top += height - MARGIN;
     }
-    let mut svg = Svg::new(paper.width, top + MARGIN);
+    let mut svg = SvgWriter::new(paper.width, top + MARGIN);
     heading.draw(&mut svg);
     for group in groups {
         svg.raw(format_args!("{group}"));

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use longhaul_core::storage::overwrite::PDF_CREATOR;
+use longhaul_core::storage::overwrite_policy::PDF_CREATOR;
 use miniz_oxide::deflate::compress_to_vec_zlib;
 use pdf_writer::types::{
     CidFontType, ColorSpaceOperand, FontFlags, FunctionShadingType, LineCapStyle, LineJoinStyle,
@@ -16,7 +16,7 @@ use resvg::usvg::{self, Color, Group, LineCap, LineJoin, LinearGradient, Node, O
 use subsetter::{GlyphRemapper, subset};
 
 use super::font::FONT;
-use super::text::width;
+use super::text_layout::width;
 
 /// PDF points (72 per inch) per SVG unit (96 per inch).
 const SCALE: f32 = 0.75;

@@ -4,8 +4,8 @@ use super::PageFormat;
 use super::axes::{Axis, AxisScale, PlotArea};
 use super::heading::{Heading, MARGIN};
 use super::legend::{SCALE_HEIGHT, draw_scale};
-use super::svg::{AXIS, AXIS_SIZE, EscapedXml, Point, Svg, SvgNumber, TICK, TICK_SIZE};
-use super::text::{cut, width};
+use super::svg::{AXIS, AXIS_SIZE, EscapedXml, Point, SvgNumber, SvgWriter, TICK, TICK_SIZE};
+use super::text_layout::{cut, width};
 use crate::heat_map::number;
 use crate::palette::sequential;
 
@@ -61,7 +61,7 @@ impl StackedBarChart {
         let heads = self.panels.len() as f64 * PANEL_HEAD;
         let bottom = top + heads + bars.clone().count() as f64 * (BAR + BAR_GAP);
         let x = Axis::percent("share of requests");
-        let mut svg = Svg::new(paper.width, bottom + PlotArea::below(&x));
+        let mut svg = SvgWriter::new(paper.width, bottom + PlotArea::below(&x));
         heading.draw(&mut svg);
         let shades = bars.flat_map(|(_, parts)| parts).map(|part| part.shade);
         let max_shade = shades
@@ -101,7 +101,13 @@ impl StackedBarChart {
 }
 
 /// Draws a bar's segments, labelling those that are wide enough.
-fn draw_parts(svg: &mut Svg, parts: &[StackSegment], max_shade: f64, (left, right): Point, y: f64) {
+fn draw_parts(
+    svg: &mut SvgWriter,
+    parts: &[StackSegment],
+    max_shade: f64,
+    (left, right): Point,
+    y: f64,
+) {
     let mut x = left;
     for part in parts.iter().filter(|part| part.share > 0.0) {
         let part_width = (right - left) * part.share.min(1.0);

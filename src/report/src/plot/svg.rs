@@ -4,7 +4,7 @@
 use std::fmt::{self, Display, Write};
 
 use crate::Rgb;
-use longhaul_core::storage::overwrite::SVG_FONT;
+use longhaul_core::storage::overwrite_policy::SVG_FONT;
 
 /// Font size of axis titles.
 pub(super) const AXIS_SIZE: f64 = 13.0;
@@ -21,7 +21,7 @@ pub(super) const FAINT: Rgb = Rgb(222, 222, 222);
 pub(super) type Point = (f64, f64);
 
 /// An SVG document under construction.
-pub(super) struct Svg {
+pub(super) struct SvgWriter {
     body: String,
     size: Point,
 }
@@ -113,7 +113,7 @@ pub(super) fn path(points: impl IntoIterator<Item = Point>) -> String {
     format!("M{}", points.join("L"))
 }
 
-impl Svg {
+impl SvgWriter {
     pub(super) fn new(width: f64, height: f64) -> Self {
         Self {
             body: String::new(),

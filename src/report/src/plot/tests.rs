@@ -9,7 +9,7 @@ use crate::test_fixtures::{comparison, matrix, numbered, sample, three_nodes};
 use crate::{HeatMap, HeatMapKind};
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::Delay;
-use longhaul_measure::Sample;
+use longhaul_measure::ProbeSample;
 
 /// One-way delays between nine nodes in milliseconds, from Table I of the `TraDE` paper.
 const TABLE_1: [[u32; 9]; 9] = [
@@ -69,7 +69,7 @@ fn errors_of(probes: u32) -> String {
             let late = if is_late { late * 40.0 } else { late } - 20.0;
             let one_way = matrix.delay(from, to).as_millis_f64() + late / 1_000.0;
             let arrived = noise(index + 9_000_000) > 0.004;
-            samples.push(Sample {
+            samples.push(ProbeSample {
                 one_way: Delay::from_millis_f64(one_way).filter(|_| arrived),
                 ..sample((from, to), seq, None, None)
             });
@@ -432,7 +432,7 @@ fn cdf_without_probes_shows_a_notice() {
     let (_, samples, comparison) = three_nodes();
     let lost: Vec<_> = samples
         .iter()
-        .map(|sample| Sample {
+        .map(|sample| ProbeSample {
             one_way: None,
             ..*sample
         })

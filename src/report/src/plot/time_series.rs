@@ -1,10 +1,10 @@
 //! Plots intended and measured delays over time as SVG, one panel per path on a shared time axis.
 
 use super::axes::{Axis, AxisScale, PlotArea};
-use super::chart::sides;
+use super::chart_frame::sides;
 use super::heading::{Heading, MARGIN};
 use super::legend::{Legend, LegendSymbol, draw_lost, lost};
-use super::svg::{AXIS, Svg, SvgNumber, path};
+use super::svg::{AXIS, SvgNumber, SvgWriter, path};
 use super::{PAGE_WIDTH, PageFormat};
 use crate::Rgb;
 
@@ -78,7 +78,7 @@ pub fn course(course: &DelayTimeSeries) -> String {
     let heading = Heading::new(&course.title, &course.subtitle, PAGE_WIDTH);
     let mut bottom = heading.bottom() + 8.0 + legend.height();
     let panels = axes.len() as f64 * (PANEL + NAME_HEIGHT);
-    let mut svg = Svg::new(PAGE_WIDTH, bottom + panels + PlotArea::below(&x));
+    let mut svg = SvgWriter::new(PAGE_WIDTH, bottom + panels + PlotArea::below(&x));
     heading.draw(&mut svg);
     legend.draw(&mut svg, (left, heading.bottom() + 8.0));
     for (index, (path, y)) in course.paths.iter().zip(&axes).enumerate() {
@@ -120,7 +120,7 @@ fn y_axis(path: &PathSeries) -> Axis {
 }
 
 /// Draws the intended delay as a step line.
-fn draw_intended(svg: &mut Svg, frame: &PlotArea, course: &PathSeries) {
+fn draw_intended(svg: &mut SvgWriter, frame: &PlotArea, course: &PathSeries) {
     let changes = course.intended.iter().skip(1).map(|(at, _)| *at);
     let ends = changes.chain([frame.x.ends.1]);
     let levels = course
@@ -142,7 +142,7 @@ fn round_to_half(value: f64) -> SvgNumber {
 }
 
 /// Draws the probes, with one SVG path per dot style, which keeps the file small for many probes.
-fn draw_points(svg: &mut Svg, frame: &PlotArea, path: &PathSeries) {
+fn draw_points(svg: &mut SvgWriter, frame: &PlotArea, path: &PathSeries) {
     for (class, colour, marked) in [("straddling", MARKED, true), ("measured", MEASURED, false)] {
         let points = path.points.iter().filter(|point| point.straddles == marked);
         let mut dots: Vec<String> = points

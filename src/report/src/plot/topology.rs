@@ -1,8 +1,8 @@
 //! Draws a placement: nodes in a ring, with their services and the traffic between them.
 
 use super::PAGE_WIDTH;
-use super::svg::{FAINT, GREY, INK, Point, Svg, SvgNumber, TextStyle};
-use super::text::{cut, width};
+use super::svg::{FAINT, GREY, INK, Point, SvgNumber, SvgWriter, TextStyle};
+use super::text_layout::{cut, width};
 use crate::Rgb;
 use crate::palette::{category, sequential};
 use longhaul_core::sanitize::short;
@@ -65,7 +65,7 @@ pub fn topology(picture: &PlacementDiagram) -> String {
         disc_ring(picture.nodes.len())
     };
     let centre = (PAGE_WIDTH / 2.0, f64::midpoint(HEAD, bottom));
-    let mut svg = Svg::new(PAGE_WIDTH, bottom + 20.0);
+    let mut svg = SvgWriter::new(PAGE_WIDTH, bottom + 20.0);
     let key = if is_boxes {
         "line width: traffic × delay between nodes; •: service moved here; bar: node utilization"
     } else {
@@ -251,7 +251,7 @@ fn thickness(link: &TopologyLink) -> f64 {
     1.0 + 9.0 * link.share.sqrt()
 }
 
-fn draw_link(svg: &mut Svg, link: &TopologyLink, from: Point, to: Point, centre: Point) {
+fn draw_link(svg: &mut SvgWriter, link: &TopologyLink, from: Point, to: Point, centre: Point) {
     let (bend, _) = curve(from, to, centre);
     let colour = sequential(0.35 + 0.5 * link.share);
     let [x1, y1, bx, by, x2, y2] = [from.0, from.1, bend.0, bend.1, to.0, to.1].map(SvgNumber);
@@ -261,7 +261,7 @@ fn draw_link(svg: &mut Svg, link: &TopologyLink, from: Point, to: Point, centre:
     ));
 }
 
-fn draw_box(svg: &mut Svg, node: &TopologyNode, (x, y): Point) {
+fn draw_box(svg: &mut SvgWriter, node: &TopologyNode, (x, y): Point) {
     let box_height = height(node);
     let left = x - BOX_WIDTH / 2.0;
     let right = left + BOX_WIDTH;
@@ -295,7 +295,7 @@ fn shade(load: f64) -> Rgb {
 }
 
 /// Draws the colour scale for node load, starting at a point on the text baseline.
-fn draw_scale(svg: &mut Svg, (x, y): Point) {
+fn draw_scale(svg: &mut SvgWriter, (x, y): Point) {
     let style = SMALL.colour(GREY);
     svg.gradient("load", false, shade);
     svg.text((x, y), style, "0 %");
@@ -306,7 +306,7 @@ fn draw_scale(svg: &mut Svg, (x, y): Point) {
     svg.text((x + 145.0, y), style, "more");
 }
 
-fn draw_discs(svg: &mut Svg, nodes: &[TopologyNode], positions: &[Point], bottom: f64) {
+fn draw_discs(svg: &mut SvgWriter, nodes: &[TopologyNode], positions: &[Point], bottom: f64) {
     let step = label_step(nodes.len(), bottom - HEAD);
     for (index, (node, (x, y))) in nodes.iter().zip(positions).enumerate() {
         let cx = SvgNumber(*x);

@@ -9,7 +9,7 @@ use longhaul_core::formats::{REPLAY_PLAN, WithFormat};
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::{Rate, Span};
 use longhaul_network::timeline::{PathUpdate, StepUpdate, Timeline, write_moment};
-use longhaul_shaping::{Impairment, Link};
+use longhaul_shaping::{AccessLink, Impairment};
 
 /// Lists the first changes of anything but the delay of a path. The text is empty if there are
 /// none.
@@ -145,6 +145,6 @@ fn impairment_json(impairment: &Impairment) -> Value {
     })
 }
 
-fn link_json(link: Link) -> Value {
+fn link_json(link: AccessLink) -> Value {
     json!({"rate_bps": link.rate.bits_per_second(), "queue": link.queue.to_string()})
 }

@@ -8,15 +8,15 @@ use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Delay, Span};
 use longhaul_matrix::{DelayMatrix, MatrixError};
 use longhaul_measure::{
-    ClockBasis, Clocks, Comparison, MissingNodes, PathExpectation, ProbedPath, Sample, Tolerance,
-    Verdict, compare_expected, overtaken,
+    ComparisonBasis, DelayComparison, MissingNodes, NodeClocks, PathExpectation, ProbeSample,
+    ProbedPath, Tolerance, Verdict, compare_expected, overtaken,
 };
 use longhaul_network::timeline::{SwitchHistory, SwitchRecord, Timeline};
 
 /// A probe, labelled with the timeline step that was active on its sender when it was sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LabelledProbe {
-    pub sample: Sample,
+    pub sample: ProbeSample,
     /// The number of step switches before the probe was sent; 0 before the first.
     pub number: u64,
     /// Index of the active timeline step; `None` before the first.
@@ -69,7 +69,11 @@ impl PathDelays {
 }
 
 /// Converts the times at which a node switched steps to the clock that the samples use.
-pub(super) fn force(clocks: &Clocks, node: NodeIndex, stamps: &[SwitchRecord]) -> SwitchHistory {
+pub(super) fn force(
+    clocks: &NodeClocks,
+    node: NodeIndex,
+    stamps: &[SwitchRecord],
+) -> SwitchHistory {
     let corrected: Vec<SwitchRecord> = stamps
         .iter()
         .map(|stamp| {
@@ -92,10 +96,10 @@ pub(super) fn force(clocks: &Clocks, node: NodeIndex, stamps: &[SwitchRecord]) -
 /// also marked as overlapping a switch if its reply may have, given the clock uncertainty.
 pub fn label(
     timeline: &Timeline,
-    clocks: &Clocks,
+    clocks: &NodeClocks,
     stamps: &[Vec<SwitchRecord>],
     before: &[Delay],
-    samples: &[Sample],
+    samples: &[ProbeSample],
 ) -> Vec<LabelledProbe> {
     let delays = PathDelays::new(timeline, before);
     let forces: Vec<SwitchHistory> = stamps
@@ -103,7 +107,7 @@ pub fn label(
         .enumerate()
         .map(|(node, stamps)| force(clocks, node, stamps))
         .collect();
-    let reply_straddles = |sample: &Sample, number: u64| {
+    let reply_straddles = |sample: &ProbeSample, number: u64| {
         let from = sample.from;
         let to = sample.to;
         let there = sample
@@ -118,7 +122,7 @@ pub fn label(
             active.straddles || delays.at(to, from, active.number) != delays.at(to, from, number)
         })
     };
-    let by_round_trips = clocks.basis() == ClockBasis::RoundTrip;
+    let by_round_trips = clocks.basis() == ComparisonBasis::RoundTrip;
     let steps = timeline.steps().len() as u64;
     let mut labelled: Vec<LabelledProbe> = samples
         .iter()
@@ -142,7 +146,7 @@ pub fn label(
             }
         })
         .collect();
-    let plain: Vec<Sample> = labelled.iter().map(|probe| probe.sample).collect();
+    let plain: Vec<ProbeSample> = labelled.iter().map(|probe| probe.sample).collect();
     for index in overtaken(&plain) {
         labelled[index].overtaken = true;
     }
@@ -157,7 +161,7 @@ const LATE: Span = Span::from_millis(100);
 #[derive(Debug, Clone, Copy)]
 pub struct MeasurementConditions<'a> {
     /// The clocks of the nodes.
-    pub clocks: &'a Clocks,
+    pub clocks: &'a NodeClocks,
     /// The missing nodes, whose paths get no verdict.
     pub missing: &'a MissingNodes,
     /// Disconnected paths, as (sender, receiver) pairs.
@@ -190,7 +194,7 @@ pub struct StepResult {
     /// Number of paths without a verdict, due to an overloaded machine or too few probes.
     pub unmeasured: usize,
     /// Intended versus measured delays, excluding probes that overlapped a delay change.
-    pub comparison: Comparison,
+    pub comparison: DelayComparison,
 }
 
 impl StepResult {
@@ -234,7 +238,7 @@ pub fn judge(
             Entry::Occupied(entry) => entry.into_mut(),
             Entry::Vacant(entry) => entry.insert(timeline.matrix(step)?),
         };
-        let clear: Vec<Sample> = probes
+        let clear: Vec<ProbeSample> = probes
             .iter()
             .filter(|probe| !probe.straddles)
             .map(|probe| probe.sample)
@@ -257,7 +261,7 @@ pub fn judge(
         };
         let comparison = compare_expected(clocks, matrix, expected, &clear, tolerance)
             .allowing_contention(|from, to| {
-                if clocks.basis() == ClockBasis::RoundTrip {
+                if clocks.basis() == ComparisonBasis::RoundTrip {
                     wait(from, to) + wait(to, from)
                 } else {
                     wait(from, to)
@@ -296,7 +300,7 @@ impl StepResult {
     fn new(
         (number, step): (u64, usize),
         probes: &[&LabelledProbe],
-        comparison: Comparison,
+        comparison: DelayComparison,
         latest: Span,
     ) -> Self {
         let paths = comparison
@@ -330,9 +334,9 @@ mod tests {
     use super::*;
     use crate::replay::{results_lines, samples_csv};
     use longhaul_core::topology::NodeName;
-    use longhaul_measure::clock::{Clock, ClockReading, HostClock};
+    use longhaul_measure::clock_offset::{ClockReading, HostClock, RemoteClock};
     use longhaul_shaping::Impairment;
-    use longhaul_shaping::{CorrelatedProbability, Loss};
+    use longhaul_shaping::{CorrelatedProbability, LossModel};
 
     const MS: u64 = 1_000_000;
 
@@ -373,12 +377,12 @@ mod tests {
 
     /// Returns the samples of an ideal path: probes sent before 2,001 ms take 50 ms, and later ones
     /// 20 ms.
-    fn samples() -> Vec<Sample> {
+    fn samples() -> Vec<ProbeSample> {
         (0..200u32)
             .map(|seq| {
                 let sent_ms = 1_000 + u64::from(seq) * 10;
                 let one_way = Some(Delay::from_millis(if sent_ms < 2_001 { 50 } else { 20 }));
-                Sample {
+                ProbeSample {
                     from: 0,
                     to: 1,
                     seq,
@@ -393,9 +397,15 @@ mod tests {
     fn labelled(
         timeline: &Timeline,
         stamps: &[Vec<SwitchRecord>],
-        samples: &[Sample],
+        samples: &[ProbeSample],
     ) -> Vec<LabelledProbe> {
-        label(timeline, &Clocks::One, stamps, &[Delay::ZERO; 4], samples)
+        label(
+            timeline,
+            &NodeClocks::One,
+            stamps,
+            &[Delay::ZERO; 4],
+            samples,
+        )
     }
 
     /// Returns the sequence numbers of the probes that overlapped a delay change.
@@ -409,7 +419,7 @@ mod tests {
 
     fn judged(
         timeline: &Timeline,
-        clocks: &Clocks,
+        clocks: &NodeClocks,
         missing: &MissingNodes,
         labelled: &[LabelledProbe],
     ) -> Vec<StepResult> {
@@ -417,7 +427,7 @@ mod tests {
     }
 
     fn circumstances<'a>(
-        clocks: &'a Clocks,
+        clocks: &'a NodeClocks,
         missing: &'a MissingNodes,
     ) -> MeasurementConditions<'a> {
         static NONE: BTreeSet<(NodeIndex, NodeIndex)> = BTreeSet::new();
@@ -452,7 +462,12 @@ mod tests {
         // those sent at 2,010 and 2,020 ms, which arrive at 2,030 and 2,040 ms.
         let overtaken = labelled.iter().filter(|probe| probe.overtaken);
         assert!(overtaken.map(|probe| probe.sample.seq).eq([99, 100]));
-        let results = judged(&timeline, &Clocks::One, &MissingNodes::default(), &labelled);
+        let results = judged(
+            &timeline,
+            &NodeClocks::One,
+            &MissingNodes::default(),
+            &labelled,
+        );
         let passed = (Some(Verdict::Pass), 1);
         let verdicts = results
             .iter()
@@ -481,7 +496,7 @@ mod tests {
     fn host_clock((boot, ahead): (&str, u64)) -> HostClock {
         HostClock {
             boot: boot.to_owned(),
-            clock: Clock::from_readings(&[ClockReading {
+            clock: RemoteClock::from_readings(&[ClockReading {
                 asked_ns: 0,
                 answered_ns: 4 * MS,
                 theirs_ns: 2 * MS + ahead,
@@ -503,7 +518,7 @@ mod tests {
             }
         }
         // Each clock is known within 2 ms.
-        let clocks = Clocks::from_hosts([("one", 0), ("two", AHEAD)].map(host_clock).to_vec());
+        let clocks = NodeClocks::from_hosts([("one", 0), ("two", AHEAD)].map(host_clock).to_vec());
         let mut samples = samples();
         for sample in &mut samples {
             // One-way times include the clock error. A reply leaves when its probe arrives and gets
@@ -524,7 +539,7 @@ mod tests {
             let found = (result.verdict(), result.comparison.basis);
             assert_eq!(
                 found,
-                (Some(Verdict::Pass), ClockBasis::RoundTrip),
+                (Some(Verdict::Pass), ComparisonBasis::RoundTrip),
                 "{result:?}"
             );
         }
@@ -544,7 +559,7 @@ mod tests {
                 .one_way
                 .map(|delay| Delay::from_nanos(delay.as_nanos() + 9 * MS));
         }
-        samples.extend(self::samples().into_iter().map(|sample| Sample {
+        samples.extend(self::samples().into_iter().map(|sample| ProbeSample {
             from: 1,
             to: 0,
             ..sample
@@ -555,7 +570,7 @@ mod tests {
             let circumstances = MeasurementConditions {
                 late: &[late, 0],
                 latest: Span::from_millis(latest),
-                ..circumstances(&Clocks::One, &missing)
+                ..circumstances(&NodeClocks::One, &missing)
             };
             let results = judge(&timeline, &circumstances, labelled).unwrap();
             let (lines, verdict) = results_lines(&results, labelled);
@@ -574,8 +589,8 @@ mod tests {
         assert_eq!(found(0, 0, &[]).1, Verdict::NotMeasured);
     }
 
-    fn lose_seven_in_ten(sample: Sample) -> Sample {
-        Sample {
+    fn lose_seven_in_ten(sample: ProbeSample) -> ProbeSample {
+        ProbeSample {
             one_way: sample.one_way.filter(|_| sample.seq % 10 < 3),
             ..sample
         }
@@ -583,7 +598,7 @@ mod tests {
 
     #[test]
     fn configured_packet_loss_does_not_fail_a_step() {
-        let lossy = Impairment::delay(Delay::from_millis(50)).with_loss(Loss::Random(
+        let lossy = Impairment::delay(Delay::from_millis(50)).with_loss(LossModel::Random(
             CorrelatedProbability::new("70%".parse().unwrap()),
         ));
         let network = vec![
@@ -600,13 +615,18 @@ mod tests {
         for stamps in &mut stamps {
             stamps.truncate(1);
         }
-        let samples: Vec<Sample> = samples()
+        let samples: Vec<ProbeSample> = samples()
             .into_iter()
             .take(90)
             .map(lose_seven_in_ten)
             .collect();
         let labelled = labelled(&timeline, &stamps, &samples);
-        let results = judged(&timeline, &Clocks::One, &MissingNodes::default(), &labelled);
+        let results = judged(
+            &timeline,
+            &NodeClocks::One,
+            &MissingNodes::default(),
+            &labelled,
+        );
         assert_eq!(results[0].verdict(), Some(Verdict::Pass), "{results:?}");
     }
 
@@ -618,7 +638,12 @@ mod tests {
             sample.one_way = Some(Delay::from_millis(50));
         }
         let labelled = labelled(&timeline, &stamps, &samples);
-        let results = judged(&timeline, &Clocks::One, &MissingNodes::default(), &labelled);
+        let results = judged(
+            &timeline,
+            &NodeClocks::One,
+            &MissingNodes::default(),
+            &labelled,
+        );
         let verdicts = results.iter().map(StepResult::verdict);
         assert!(verdicts.eq([Some(Verdict::Pass), Some(Verdict::Fail)]));
         assert_eq!(results_lines(&results, &labelled).1, Verdict::Fail);

@@ -12,8 +12,8 @@ use std::fmt::Write;
 use serde_json::{Value, json};
 
 use super::heat_map::{counted, thousands};
+use super::path_tables::{align, empty_table};
 use super::result_files::json;
-use super::table::{align, empty_table};
 pub use dry_run::{plan_details, plan_json};
 pub use judge::{LabelledProbe, MeasurementConditions, StepResult, judge, label};
 #[doc(hidden)]
@@ -24,7 +24,7 @@ use longhaul_core::sanitize::OneLine;
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::Span;
 use longhaul_network::timeline::{
-    ReplayGap, StepChange, Switch, SwitchRecord, Timeline, changes, changes_from, write_moment,
+    ReplayGap, StepChange, StepSwitch, SwitchRecord, Timeline, changes, changes_from, write_moment,
 };
 use longhaul_shaping::Impairment;
 
@@ -89,7 +89,7 @@ pub struct ReplayRecord {
 /// Summarizes one switch to a new step, or returns `None` if no node has a timestamp for it.
 /// Timestamps are taken relative to each node's own planned time, so clock offsets do not appear as
 /// skew.
-pub fn switch_summary(switch: Switch, replayed: &ReplayRecord) -> Option<SwitchSummary> {
+pub fn switch_summary(switch: StepSwitch, replayed: &ReplayRecord) -> Option<SwitchSummary> {
     let stamps: Vec<(NodeIndex, &SwitchRecord)> = (0..)
         .zip(&replayed.stamps)
         .filter_map(|(node, stamps)| {
@@ -416,7 +416,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use longhaul_core::units::Delay;
-    use longhaul_network::timeline::{Repeat, ReplaySchedule};
+    use longhaul_network::timeline::{RepeatCount, ReplaySchedule};
 
     fn network(delays: [u64; 4]) -> Vec<Impairment> {
         delays
@@ -435,7 +435,7 @@ mod tests {
         let once = Timeline::from_networks(names, networks).unwrap();
         once.paced(ReplaySchedule {
             length: Some(Span::from_millis(1_200_000)),
-            repeat: Repeat::Times(2),
+            repeat: RepeatCount::Times(2),
             until: None,
         })
         .unwrap()
@@ -483,7 +483,7 @@ mod tests {
         // The second node's clock is an hour behind, which makes no difference.
         let first = stamp(70_000, 400_000, 2);
         let other = with_clock_behind(stamp(90_000, 1_600_000, 3));
-        let switch = Switch {
+        let switch = StepSwitch {
             number: 2,
             at: Span::from_millis(600_000),
             step: 1,

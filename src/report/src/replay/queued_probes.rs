@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::judge::{LabelledProbe, force};
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Delay, Rtt, Span};
-use longhaul_measure::{ClockBasis, Clocks, ProbedPath};
+use longhaul_measure::{ComparisonBasis, NodeClocks, ProbedPath};
 use longhaul_network::timeline::{SwitchRecord, Timeline};
 
 type PathEndpoints = (NodeIndex, NodeIndex);
@@ -16,13 +16,13 @@ type PathEndpoints = (NodeIndex, NodeIndex);
 /// The probes of each path must be in the order in which they were sent.
 pub fn exclude_queued(
     timeline: &Timeline,
-    clocks: &Clocks,
+    clocks: &NodeClocks,
     stamps: &[Vec<SwitchRecord>],
     interval: Span,
     ipv6: bool,
     probes: &mut [LabelledProbe],
 ) -> BTreeSet<PathEndpoints> {
-    let by_round_trips = clocks.basis() == ClockBasis::RoundTrip;
+    let by_round_trips = clocks.basis() == ComparisonBasis::RoundTrip;
     let nodes = timeline.names().len();
     let mut saturated: BTreeMap<PathEndpoints, BTreeSet<u64>> = BTreeMap::new();
     for (step, network) in (0..).zip(timeline.intents()) {
@@ -47,7 +47,7 @@ pub fn exclude_queued(
         .map(|(node, stamps)| force(clocks, node, stamps))
         .collect();
     let step_count = timeline.steps().len() as u64;
-    let mut backlogs: BTreeMap<PathEndpoints, Backlog> = BTreeMap::new();
+    let mut backlogs: BTreeMap<PathEndpoints, ProbeBacklog> = BTreeMap::new();
     let mut excluded = BTreeSet::new();
     for probe in probes {
         let sample = probe.sample;
@@ -82,14 +82,14 @@ pub fn exclude_queued(
 
 /// The probes that wait on one path.
 #[derive(Default)]
-struct Backlog {
+struct ProbeBacklog {
     /// Time at which the last of them leaves the queue.
     until_ns: u64,
     /// Time for which it waits.
     waited_ns: u64,
 }
 
-impl Backlog {
+impl ProbeBacklog {
     /// Returns `true` if the next probe joins the backlog. A lost probe has no waiting time.
     fn holds(&mut self, sent_ns: u64, waited_ns: Option<u64>, is_blocked: bool) -> bool {
         // A backlog shrinks from probe to probe, unlike the error of a wrong delay.
@@ -115,7 +115,7 @@ mod tests {
 
     /// Returns which probes are excluded, if they are 20 ns apart and the first meets an outage.
     fn excluded(waits: [u64; 4]) -> Vec<bool> {
-        let mut backlog = Backlog::default();
+        let mut backlog = ProbeBacklog::default();
         (0..)
             .zip(waits)
             .map(|(index, wait)| backlog.holds(20 * index, Some(wait), index == 0))

@@ -1,6 +1,6 @@
 //! [`EstimateFormat`]: formats a mean with its interval consistently in tables, pages and terminals.
 
-use super::Estimate;
+use super::MeanEstimate;
 use crate::heat_map::number;
 
 /// The format of an estimate and its interval.
@@ -20,7 +20,7 @@ pub struct EstimateFormat<'a> {
 impl EstimateFormat<'_> {
     /// Formats `estimate` as `95 ± 2 %`, or as `63 % (0–100 %)` if the confidence interval extends
     /// beyond the possible values.
-    pub fn text(&self, estimate: Estimate) -> String {
+    pub fn text(&self, estimate: MeanEstimate) -> String {
         let unit = self.unit;
         let mean = self.format(estimate.mean, self.signed);
         let Some(half) = estimate.half else {
@@ -95,7 +95,7 @@ mod tests {
             (time, 12.0, Some(28.0), "12.0 ms (0.0–40.0 ms)"),
         ] {
             assert_eq!(
-                printed.text(Estimate {
+                printed.text(MeanEstimate {
                     n: 2,
                     mean,
                     sd: 0.0,

@@ -1,13 +1,13 @@
 //! The confidence intervals on which verdicts rest.
 //!
 //! No interval holds for the mean of every unbounded distribution (Bahadur and Savage, 1956), so
-//! each one names its [`Assumption`].
+//! each one names its [`DistributionAssumption`].
 
 use serde::{Deserialize, Serialize};
 
 use super::bounded_mean::lower_bound;
 use super::student_t::{critical, tail_at};
-use super::{Estimate, Ratio, TrialValues};
+use super::{MeanEstimate, RatioOfMeans, TrialValues};
 
 /// Student's interval grows by this share, divided by √n, on both sides, but at most doubles. That
 /// covers the skew of an exponential distribution, which a small sample often does not show.
@@ -30,7 +30,7 @@ const ROUNDING: f64 = 1e-12;
 /// A condition under which an interval holds. A user can state the first two.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Assumption {
+pub enum DistributionAssumption {
     Normal,
     Deterministic,
     #[serde(skip_deserializing)]
@@ -39,7 +39,7 @@ pub enum Assumption {
     NoRareOutcome,
 }
 
-impl Assumption {
+impl DistributionAssumption {
     pub fn name(self) -> &'static str {
         match self {
             Self::Normal => "normal values",
@@ -60,10 +60,10 @@ impl Assumption {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Interval {
+pub struct ConfidenceInterval {
     pub ends: (f64, f64),
     /// `None` if the interval holds for any independent trials.
-    pub assumption: Option<Assumption>,
+    pub assumption: Option<DistributionAssumption>,
 }
 
 /// Settings for computing intervals. A single value has no interval, nor have a few equal values of
@@ -75,7 +75,7 @@ pub struct IntervalMethod {
     /// The possible values of the metric.
     pub range: (f64, f64),
     /// The assumption that the user has stated.
-    pub assume: Option<Assumption>,
+    pub assume: Option<DistributionAssumption>,
     /// The number of times that each value counts. Above 1, it predicts a larger sample.
     pub weight: f64,
 }
@@ -83,7 +83,7 @@ pub struct IntervalMethod {
 impl IntervalMethod {
     /// Returns the method of 95 % intervals at interim analysis `look`, or at the only one if that
     /// is 0.
-    pub fn new(range: (f64, f64), assume: Option<Assumption>, look: u32) -> Self {
+    pub fn new(range: (f64, f64), assume: Option<DistributionAssumption>, look: u32) -> Self {
         Self {
             tail: tail_at(look),
             range,
@@ -101,7 +101,7 @@ impl IntervalMethod {
         }
     }
 
-    pub fn mean(self, cells: &TrialValues) -> Option<Interval> {
+    pub fn mean(self, cells: &TrialValues) -> Option<ConfidenceInterval> {
         self.interval(
             &cells.independent(),
             self.range_of(&[cells]),
@@ -111,7 +111,11 @@ impl IntervalMethod {
     }
 
     /// Returns the interval of the mean of the paired differences.
-    pub fn difference(self, first: &TrialValues, second: &TrialValues) -> Option<Interval> {
+    pub fn difference(
+        self,
+        first: &TrialValues,
+        second: &TrialValues,
+    ) -> Option<ConfidenceInterval> {
         let (min, max) = self.range_of(&[first, second]);
         let differences = first.minus(second).independent();
         let lean = lean(&first.independent(), &second.independent(), 1.0);
@@ -124,7 +128,7 @@ impl IntervalMethod {
     }
 
     /// Returns the interval of the ratio of the means of paired trials.
-    pub fn ratio(self, first: &TrialValues, second: &TrialValues) -> Option<Interval> {
+    pub fn ratio(self, first: &TrialValues, second: &TrialValues) -> Option<ConfidenceInterval> {
         let dividends = first.paired_with(second).independent();
         let divisors = second.paired_with(first).independent();
         let pairs: Vec<(f64, f64)> = dividends.iter().copied().zip(divisors.clone()).collect();
@@ -149,15 +153,15 @@ impl IntervalMethod {
         } else {
             let (down, up) = self.factors(
                 &residuals,
-                Estimate::from_samples(&residuals)?,
+                MeanEstimate::from_samples(&residuals)?,
                 lean(&dividends, &divisors, slope),
             );
             (
-                Ratio::with_factor(&pairs, down)?.interval?.0,
-                Ratio::with_factor(&pairs, up)?.interval?.1,
+                RatioOfMeans::with_factor(&pairs, down)?.interval?.0,
+                RatioOfMeans::with_factor(&pairs, up)?.interval?.1,
             )
         };
-        Some(Interval { ends, assumption })
+        Some(ConfidenceInterval { ends, assumption })
     }
 
     /// Returns the metric's range, or no limits if a value contradicts it.
@@ -171,13 +175,13 @@ impl IntervalMethod {
         }
     }
 
-    fn assumption(self, (min, max): (f64, f64), is_equal: bool) -> Option<Assumption> {
+    fn assumption(self, (min, max): (f64, f64), is_equal: bool) -> Option<DistributionAssumption> {
         match self.assume {
-            Some(Assumption::Normal) => self.assume,
-            Some(Assumption::Deterministic) if is_equal => self.assume,
+            Some(DistributionAssumption::Normal) => self.assume,
+            Some(DistributionAssumption::Deterministic) if is_equal => self.assume,
             _ if (max - min).is_finite() => None,
-            _ if is_equal => Some(Assumption::NoRareOutcome),
-            _ => Some(Assumption::ModerateSkew),
+            _ if is_equal => Some(DistributionAssumption::NoRareOutcome),
+            _ => Some(DistributionAssumption::ModerateSkew),
         }
     }
 
@@ -187,7 +191,7 @@ impl IntervalMethod {
         range: (f64, f64),
         resolution: f64,
         lean: f64,
-    ) -> Option<Interval> {
+    ) -> Option<ConfidenceInterval> {
         if values.len() < 2 {
             return None;
         }
@@ -203,12 +207,12 @@ impl IntervalMethod {
             };
             self.exact(value, values.len())?
         } else {
-            let estimate = Estimate::from_samples(values)?;
+            let estimate = MeanEstimate::from_samples(values)?;
             let error = estimate.sd / (values.len() as f64).sqrt();
             let (down, up) = self.factors(values, estimate, lean);
             (estimate.mean - down * error, estimate.mean + up * error)
         };
-        Some(Interval {
+        Some(ConfidenceInterval {
             ends: (low.max(range.0), high.min(range.1)),
             assumption,
         })
@@ -232,12 +236,12 @@ impl IntervalMethod {
     }
 
     /// Returns the number of standard errors by which the interval reaches down and up.
-    fn factors(self, values: &[f64], estimate: Estimate, lean: f64) -> (f64, f64) {
+    fn factors(self, values: &[f64], estimate: MeanEstimate, lean: f64) -> (f64, f64) {
         let count = values.len() as f64;
         let n = count * self.weight;
         #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // a count
         let student = critical(n.round() as usize - 1, self.tail) / self.weight.sqrt();
-        if self.assume == Some(Assumption::Normal) {
+        if self.assume == Some(DistributionAssumption::Normal) {
             return (student, student);
         }
         let cubes = values
@@ -256,8 +260,9 @@ impl IntervalMethod {
 /// Returns the side on which `first − slope × second` can have a long tail: from 1 if only `first`
 /// varies, to −1 if only `second` does.
 fn lean(first: &[f64], second: &[f64], slope: f64) -> f64 {
-    let [first, second] = [first, second]
-        .map(|values| Estimate::from_samples(values).map_or(0.0, |estimate| estimate.sd.powi(2)));
+    let [first, second] = [first, second].map(|values| {
+        MeanEstimate::from_samples(values).map_or(0.0, |estimate| estimate.sd.powi(2))
+    });
     let second = second * slope.powi(2);
     (first - second) / (first + second).max(f64::MIN_POSITIVE)
 }
@@ -285,18 +290,22 @@ mod tests {
         TrialValues::new((0..).zip(values).map(|(index, value)| ((0, index), *value)))
     }
 
-    fn unbounded(assume: Option<Assumption>) -> IntervalMethod {
+    fn unbounded(assume: Option<DistributionAssumption>) -> IntervalMethod {
         IntervalMethod::new((0.0, f64::INFINITY), assume, 0)
     }
 
     #[test]
     fn equal_values_need_many_trials_or_an_assumption() {
         assert_eq!(unbounded(None).mean(&cells(&[0.1; 71])), None);
-        let stated = Some(Assumption::Deterministic);
+        let stated = Some(DistributionAssumption::Deterministic);
         for (assume, values, assumption) in [
-            (None, &[0.1; 72][..], Assumption::NoRareOutcome),
-            (stated, &[0.1; 3], Assumption::Deterministic),
-            (stated, &[0.1, 0.1, 0.2], Assumption::ModerateSkew),
+            (None, &[0.1; 72][..], DistributionAssumption::NoRareOutcome),
+            (stated, &[0.1; 3], DistributionAssumption::Deterministic),
+            (
+                stated,
+                &[0.1, 0.1, 0.2],
+                DistributionAssumption::ModerateSkew,
+            ),
         ] {
             let interval = unbounded(assume).mean(&cells(values)).expect("an interval");
             assert_eq!(interval.assumption, Some(assumption));

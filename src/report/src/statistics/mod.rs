@@ -3,20 +3,20 @@
 mod bounded_mean;
 mod estimate_format;
 mod interval_method;
-mod paired;
-mod ratio;
+mod paired_trials;
+mod ratio_of_means;
 mod student_t;
 
 pub use estimate_format::EstimateFormat;
-pub use interval_method::{Assumption, Interval, IntervalMethod};
-pub use longhaul_core::statistics::interpolated as quantile;
-pub use paired::{MIN_TOPOLOGIES, TrialValues, interval_words};
-pub use ratio::Ratio;
+pub use interval_method::{ConfidenceInterval, DistributionAssumption, IntervalMethod};
+pub use longhaul_core::percentiles::interpolated as quantile;
+pub use paired_trials::{MIN_TOPOLOGIES, TrialValues, interval_words};
+pub use ratio_of_means::RatioOfMeans;
 pub use student_t::{cumulative, quantile_975};
 
 /// A sample mean with its confidence interval.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Estimate {
+pub struct MeanEstimate {
     pub n: usize,
     /// The sample mean.
     pub mean: f64,
@@ -27,7 +27,7 @@ pub struct Estimate {
     pub half: Option<f64>,
 }
 
-impl Estimate {
+impl MeanEstimate {
     /// Estimates the mean of independent samples, ignoring non-finite ones. Returns `None` if none
     /// remain.
     pub fn from_samples(values: &[f64]) -> Option<Self> {
@@ -123,7 +123,7 @@ mod tests {
     #[test]
     fn confidence_interval_matches_published_example() {
         let gains = [1.2, 2.4, 1.3, 1.3, 0.0, 1.0, 1.8, 0.8, 4.6, 1.4];
-        let estimate = Estimate::from_samples(&gains).expect("ten values");
+        let estimate = MeanEstimate::from_samples(&gains).expect("ten values");
         assert!(
             (estimate.mean - 1.58).abs() < 1e-12 && (estimate.sd - 1.229_995).abs() < 1e-6,
             "{estimate:?}"
@@ -138,8 +138,8 @@ mod tests {
     #[test]
     fn handles_single_and_empty_samples() {
         assert_eq!(
-            Estimate::from_samples(&[3.0]),
-            Some(Estimate {
+            MeanEstimate::from_samples(&[3.0]),
+            Some(MeanEstimate {
                 n: 1,
                 mean: 3.0,
                 sd: 0.0,
@@ -147,12 +147,12 @@ mod tests {
             })
         );
         assert_eq!(
-            Estimate::from_samples(&[f64::NAN, 3.0]).map(|estimate| estimate.n),
+            MeanEstimate::from_samples(&[f64::NAN, 3.0]).map(|estimate| estimate.n),
             Some(1)
         );
         assert_eq!(
             (
-                Estimate::from_samples(&[]),
+                MeanEstimate::from_samples(&[]),
                 FiveNumberSummary::from_samples(&[f64::INFINITY])
             ),
             (None, None)
@@ -180,8 +180,8 @@ mod tests {
         #[test]
         fn shifting_values_shifts_interval(values in prop::collection::vec(-100f64..100.0, 2..30), by in -1e3f64..1e3) {
             let moved: Vec<f64> = values.iter().map(|value| value + by).collect();
-            let original = Estimate::from_samples(&values).expect("some");
-            let shifted = Estimate::from_samples(&moved).expect("some");
+            let original = MeanEstimate::from_samples(&values).expect("some");
+            let shifted = MeanEstimate::from_samples(&moved).expect("some");
             prop_assert!((original.mean + by - shifted.mean).abs() < 1e-8);
             prop_assert!((original.half.expect("two") - shifted.half.expect("two")).abs() < 1e-8);
         }

@@ -9,10 +9,10 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use proptest::prelude::*;
 
-use super::watch::{Watch, WatchEvent};
+use super::watch::{WatchEvent, WatchRequest};
 use super::*;
 use crate::cluster::Pod;
-use crate::fixtures;
+use crate::test_fixtures;
 
 type Answer = Result<Vec<u8>, ApiError>;
 /// Produces the next chunk of a watch. It runs when all earlier events have been applied.
@@ -45,7 +45,7 @@ impl Server {
     }
 }
 
-impl Api for Server {
+impl ApiClient for Server {
     fn get(&self, path: &str) -> Answer {
         self.requests.lock().push(path.to_owned());
         self.pages.lock().pop_front().unwrap()
@@ -55,7 +55,7 @@ impl Api for Server {
         unreachable!()
     }
 
-    fn patch(&self, _: ObjectAddress<'_>, _: Patch, _: &Value) -> Result<(), ApiError> {
+    fn patch(&self, _: ObjectAddress<'_>, _: PatchKind, _: &Value) -> Result<(), ApiError> {
         unreachable!()
     }
 
@@ -236,7 +236,7 @@ fn cache_has_details_only_of_the_live_pods_of_the_namespace() {
                 "metadata": {"name": name, "namespace": namespace},
                 "spec": {"volumes": [{"emptyDir": {}}, {"projected": {}}]},
             });
-            fixtures::object::<Value>(fixtures::pod("cart", 0, "n1"), &patch)
+            test_fixtures::object::<Value>(test_fixtures::pod("cart", 0, "n1"), &patch)
         });
     let server = Server::default();
     server.page(1, "", &[new]);
@@ -286,7 +286,7 @@ proptest! {
             .collect();
         let server = Server::default();
         server.watch(body.chunks(size).map(chunk).collect());
-        let mut watch = Watch::open(&server, "/p", "1", Duration::ZERO).unwrap();
+        let mut watch = WatchRequest::open(&server, "/p", "1", Duration::ZERO).unwrap();
         let mut received = Vec::new();
         while let Some(WatchEvent::Applied(pod)) = watch.next::<Pod>().unwrap() {
             received.push(pod.metadata.name.clone());

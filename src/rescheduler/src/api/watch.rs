@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use super::pages::{list_with_version, with_parameter};
-use super::{Api, ApiError, decode};
+use super::pagination::{list_with_version, with_parameter};
+use super::{ApiClient, ApiError, decode};
 use crate::cluster::PartialObject;
 
 /// Time by which a watch may outlast its term before its connection counts as lost.
@@ -20,7 +20,7 @@ const NOTIFIER_TERM: Duration = Duration::from_secs(60);
 pub type ResponseChunks = Box<dyn Iterator<Item = Result<Vec<u8>, ApiError>>>;
 
 /// An API server client that can stream responses.
-pub trait StreamingApi: Api {
+pub trait StreamingApi: ApiClient {
     /// Returns once the server has accepted the request. The body ends with an error if it is not
     /// complete at `deadline`.
     fn stream(&self, path: &str, deadline: Instant) -> Result<ResponseChunks, ApiError>;
@@ -44,14 +44,14 @@ pub(crate) enum WatchEvent<T> {
 }
 
 /// One watch request. The server ends it after its term, which proves that the connection worked.
-pub(crate) struct Watch {
+pub(crate) struct WatchRequest {
     chunks: ResponseChunks,
     buffer: Vec<u8>,
     earliest_end: Instant,
     pub(crate) deadline: Instant,
 }
 
-impl Watch {
+impl WatchRequest {
     /// Requests the changes of a collection after the resource version `version`.
     pub(crate) fn open(
         api: &dyn StreamingApi,
@@ -151,7 +151,7 @@ impl ChangeNotifier {
     ) -> Result<(), ApiError> {
         let versions = self.versions.get_or_insert_default();
         loop {
-            let mut watch = Watch::open(api, &self.path, &version, NOTIFIER_TERM)?;
+            let mut watch = WatchRequest::open(api, &self.path, &version, NOTIFIER_TERM)?;
             while let Some(event) = watch.next()? {
                 match event {
                     WatchEvent::Applied(PartialObject { metadata }) => {

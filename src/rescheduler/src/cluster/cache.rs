@@ -8,7 +8,8 @@ use parking_lot::Mutex;
 use super::snapshot::{PodUsageMap, read_usage};
 use super::{Metadata, Node, Pod};
 use crate::api::{
-    self, Api, ApiError, CollectionMirror, MirroredResource, ResourceKind, StreamingApi, list_map,
+    self, ApiClient, ApiError, CollectionMirror, MirroredResource, ResourceKind, StreamingApi,
+    list_map,
 };
 
 /// Term of the watches. It bounds the time until a silently lost connection is noticed.
@@ -44,13 +45,13 @@ impl ClusterCache {
         keep_current(&self.pods, api)
     }
 
-    pub(super) fn nodes(&self, api: &dyn Api) -> Result<Vec<Node>, ApiError> {
+    pub(super) fn nodes(&self, api: &dyn ApiClient) -> Result<Vec<Node>, ApiError> {
         self.nodes.read(api, &[])
     }
 
     /// Returns the pods of the cluster. Those of `namespace` come from the server: they decide
     /// whether a move is safe, and they reveal a watch that is behind.
-    pub(crate) fn pods(&self, api: &dyn Api, namespace: &str) -> Result<Vec<Pod>, ApiError> {
+    pub(crate) fn pods(&self, api: &dyn ApiClient, namespace: &str) -> Result<Vec<Pod>, ApiError> {
         let own = list_map(api, &api::PODS.path(Some(namespace)), Pod::compact)?;
         let mut pods = self.pods.read(api, &own)?;
         pods.retain(|pod| pod.metadata.namespace != namespace);
@@ -58,7 +59,7 @@ impl ClusterCache {
         Ok(pods)
     }
 
-    pub(super) fn usage(&self, api: &dyn Api) -> Arc<PodUsageMap> {
+    pub(super) fn usage(&self, api: &dyn ApiClient) -> Arc<PodUsageMap> {
         let mut cached = self.usage.lock();
         cached.take_if(|(read_at, _)| read_at.elapsed() >= USAGE_LIFETIME);
         let (_, usage) = cached.get_or_insert_with(|| {

@@ -5,7 +5,7 @@ use std::fmt;
 use serde_json::Value;
 
 use super::pod::Pod;
-use super::snapshot::Snapshot;
+use super::snapshot::ClusterSnapshot;
 
 /// Volume types whose contents are deleted with the pod.
 const POD_VOLUMES: [&str; 3] = ["emptyDir", "ephemeral", "csi"];
@@ -69,7 +69,7 @@ impl fmt::Display for LocalData {
     }
 }
 
-impl Snapshot {
+impl ClusterSnapshot {
     /// Returns the data that moving a pod may lose, whether or not its owner has consented.
     pub(crate) fn local_data(&self, pod: &Pod) -> Option<LocalData> {
         let (_, workload) = pod.workload();

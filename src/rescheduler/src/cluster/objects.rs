@@ -7,7 +7,7 @@ use ipnet::IpNet;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::resources::Resources;
+use super::resource_amounts::ResourceAmounts;
 use super::selector::{LabelSelector, Labels, Taint, contains_all};
 use crate::time::Timestamp;
 
@@ -107,7 +107,7 @@ pub(crate) struct NodeSpec {
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct NodeStatus {
-    pub(crate) allocatable: Resources,
+    pub(crate) allocatable: ResourceAmounts,
     conditions: Vec<Condition>,
     addresses: Vec<NodeAddress>,
 }
@@ -383,7 +383,7 @@ pub(crate) struct PodMetrics {
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct ContainerMetrics {
-    pub(crate) usage: Resources,
+    pub(crate) usage: ResourceAmounts,
 }
 
 /// Metadata without labels, which matters because metrics-server does not page its lists.

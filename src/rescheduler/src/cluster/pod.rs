@@ -10,7 +10,7 @@ use serde::de::IgnoredAny;
 use serde_json::Value;
 
 use super::objects::{Condition, Metadata, Node, true_condition};
-use super::resources::Resources;
+use super::resource_amounts::ResourceAmounts;
 use super::selector::{LabelSelector, Labels, NodeSelectorTerm, Toleration, contains_all};
 
 /// The label by which a `ReplicaSet` selects its pods.
@@ -69,7 +69,7 @@ pub(crate) struct PodSpec {
     pub(crate) containers: Vec<Container>,
     pub(crate) init_containers: Vec<Container>,
     resources: ResourceRequirements,
-    overhead: Resources,
+    overhead: ResourceAmounts,
     pub(crate) volumes: Vec<Volume>,
     pub(crate) host_network: bool,
     pub(crate) resource_claims: Vec<IgnoredAny>,
@@ -145,7 +145,7 @@ pub(crate) struct Probe {
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
 struct ResourceRequirements {
-    requests: Resources,
+    requests: ResourceAmounts,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -373,9 +373,9 @@ impl Pod {
     }
 
     /// Returns the resources that the scheduler reserves for the pod.
-    pub(crate) fn requests(&self) -> Resources {
-        let mut running = Resources::default();
-        let mut peak = Resources::default();
+    pub(crate) fn requests(&self) -> ResourceAmounts {
+        let mut running = ResourceAmounts::default();
+        let mut peak = ResourceAmounts::default();
         for container in &self.spec.init_containers {
             let mut current = running.clone();
             current.add(&container.resources.requests);

@@ -3,24 +3,24 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::resources::Resources;
+use super::resource_amounts::ResourceAmounts;
 use super::scheduling_obstacle::SchedulingObstacle;
-use super::snapshot::Snapshot;
+use super::snapshot::ClusterSnapshot;
 
 /// An assignment of pods to nodes. Both are identified by their indices in the snapshot.
 #[derive(Debug, Clone)]
 pub(crate) struct PodAssignment<'a> {
-    pub(crate) snapshot: &'a Snapshot,
+    pub(crate) snapshot: &'a ClusterSnapshot,
     /// The node index of each pod; `None` if the pod occupies no node.
     positions: Vec<Option<usize>>,
     /// The demand of all pods on each node.
-    loads: Vec<Resources>,
+    loads: Vec<ResourceAmounts>,
     /// The pods that have required pod affinities or anti-affinities.
     pub(super) constrained: Vec<usize>,
 }
 
 impl<'a> PodAssignment<'a> {
-    pub(crate) fn new(snapshot: &'a Snapshot) -> Self {
+    pub(crate) fn new(snapshot: &'a ClusterSnapshot) -> Self {
         let nodes: BTreeMap<&str, usize> = snapshot
             .nodes
             .iter()
@@ -30,7 +30,7 @@ impl<'a> PodAssignment<'a> {
         let mut layout = Self {
             snapshot,
             positions: Vec::with_capacity(snapshot.pods.len()),
-            loads: vec![Resources::default(); snapshot.nodes.len()],
+            loads: vec![ResourceAmounts::default(); snapshot.nodes.len()],
             constrained: Vec::new(),
         };
         for (index, pod) in snapshot.pods.iter().enumerate() {

@@ -11,13 +11,13 @@ pub(crate) type Labels = BTreeMap<String, String>;
 
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
-pub(crate) struct Requirement {
+pub(crate) struct SelectorRequirement {
     key: String,
     operator: String,
     values: Vec<String>,
 }
 
-impl Requirement {
+impl SelectorRequirement {
     fn matches(&self, value: Option<&String>) -> bool {
         let is_listed = value.is_some_and(|value| self.values.contains(value));
         match self.operator.as_str() {
@@ -50,7 +50,7 @@ pub(crate) fn contains_all(labels: &Labels, wanted: &Labels) -> bool {
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct LabelSelector {
     match_labels: Labels,
-    match_expressions: Vec<Requirement>,
+    match_expressions: Vec<SelectorRequirement>,
 }
 
 impl LabelSelector {
@@ -70,8 +70,8 @@ impl LabelSelector {
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct NodeSelectorTerm {
-    match_expressions: Vec<Requirement>,
-    match_fields: Vec<Requirement>,
+    match_expressions: Vec<SelectorRequirement>,
+    match_fields: Vec<SelectorRequirement>,
 }
 
 impl NodeSelectorTerm {

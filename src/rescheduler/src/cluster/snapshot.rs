@@ -6,14 +6,14 @@ use std::thread;
 
 use super::objects::{Deployment, DisruptionBudget, Node, PodMetrics, Service, UntypedObject};
 use super::pod::Pod;
-use super::resources::Resources;
-use crate::api::{self, Api, ApiError, list, list_map, start};
+use super::resource_amounts::ResourceAmounts;
+use crate::api::{self, ApiClient, ApiError, list, list_map, start};
 
 /// Measured usage by namespace and pod.
-pub(crate) type PodUsageMap = BTreeMap<(String, String), Resources>;
+pub(crate) type PodUsageMap = BTreeMap<(String, String), ResourceAmounts>;
 
 #[derive(Debug, Clone, Default)]
-pub struct Snapshot {
+pub struct ClusterSnapshot {
     pub namespace: String,
     pub nodes: Vec<Node>,
     /// The pods of all namespaces, since they all use resources and can have affinities. Those of
@@ -28,9 +28,9 @@ pub struct Snapshot {
     pub(crate) usage: Arc<PodUsageMap>,
 }
 
-impl Snapshot {
+impl ClusterSnapshot {
     /// Reads a snapshot, with concurrent requests if `api` allows them.
-    pub fn read(api: &dyn Api, namespace: &str) -> Result<Self, ApiError> {
+    pub fn read(api: &dyn ApiClient, namespace: &str) -> Result<Self, ApiError> {
         let own = Some(namespace);
         thread::scope(|scope| {
             let nodes = start(api, scope, || match api.cache() {
@@ -111,7 +111,7 @@ impl Snapshot {
     }
 
     /// Returns the larger of a pod's requests and its measured usage.
-    pub(crate) fn demand(&self, pod: &Pod) -> Resources {
+    pub(crate) fn demand(&self, pod: &Pod) -> ResourceAmounts {
         let mut demand = pod.requests();
         let key = (pod.metadata.namespace.clone(), pod.metadata.name.clone());
         if let Some(usage) = self.usage.get(&key) {
@@ -121,7 +121,7 @@ impl Snapshot {
     }
 }
 
-fn read_pods(api: &dyn Api, namespace: &str) -> Result<Vec<Pod>, ApiError> {
+fn read_pods(api: &dyn ApiClient, namespace: &str) -> Result<Vec<Pod>, ApiError> {
     list_map(api, &api::PODS.path(None), |pod: Pod| {
         if pod.metadata.namespace == namespace {
             pod.compact()
@@ -131,9 +131,9 @@ fn read_pods(api: &dyn Api, namespace: &str) -> Result<Vec<Pod>, ApiError> {
     })
 }
 
-pub(super) fn read_usage(api: &dyn Api) -> Arc<PodUsageMap> {
+pub(super) fn read_usage(api: &dyn ApiClient) -> Arc<PodUsageMap> {
     let entries = list_map(api, &api::POD_METRICS.path(None), |pod: PodMetrics| {
-        let mut usage = Resources::default();
+        let mut usage = ResourceAmounts::default();
         for container in &pod.containers {
             usage.add(&container.usage);
         }

@@ -3,20 +3,22 @@
 
 use serde_json::{Value, json};
 
-use super::{DrainBlocker, LocalData, MoveBlocker, PodAssignment, SchedulingObstacle, Snapshot};
-use crate::fixtures::{cluster, deployment, object};
+use super::{
+    ClusterSnapshot, DrainBlocker, LocalData, MoveBlocker, PodAssignment, SchedulingObstacle,
+};
+use crate::test_fixtures::{cluster, deployment, object};
 
 const ZONE: &str = "topology.kubernetes.io/zone";
 const HOST: &str = "kubernetes.io/hostname";
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
 
-fn with_cart(pod: &Value) -> Snapshot {
+fn with_cart(pod: &Value) -> ClusterSnapshot {
     let mut snapshot = cluster(&["a", "a", "b"]);
     snapshot.deploy("cart", &["n1"], pod);
     snapshot
 }
 
-fn verdict(snapshot: &Snapshot) -> Result<(), MoveBlocker> {
+fn verdict(snapshot: &ClusterSnapshot) -> Result<(), MoveBlocker> {
     snapshot.check_movable(&snapshot.pods[0], &[0])
 }
 
@@ -287,7 +289,7 @@ fn pod_is_immovable_due_to_hash_selectors_or_disruption_budgets() {
 }
 
 /// Returns, for each node, the obstacle to moving the first pod there.
-fn obstacles(snapshot: &Snapshot) -> Vec<Option<SchedulingObstacle>> {
+fn obstacles(snapshot: &ClusterSnapshot) -> Vec<Option<SchedulingObstacle>> {
     let constraints = PodAssignment::new(snapshot).constraints(0);
     snapshot
         .nodes

@@ -6,13 +6,13 @@ use serde::{Deserialize, Serialize};
 
 use longhaul_core::sanitize::short;
 
-use super::percentage;
 use super::response_stats::{MeasurementWindow, ResponseStats, RollbackThresholds};
-use crate::cluster::Snapshot;
+use super::serde_percentage;
+use crate::cluster::ClusterSnapshot;
 use crate::moves::AffinityMode;
 use crate::moves::rollback::WorkloadCheckpoint;
-use crate::recommend::{CostObjective, Move};
-use crate::time::{Period, Timestamp};
+use crate::recommend::{CostObjective, RecommendedMove};
+use crate::time::{DurationWithUnit, Timestamp};
 
 /// The name of a namespace's single `Rescheduler` object.
 pub(crate) const NAME: &str = "longhaul";
@@ -50,21 +50,21 @@ pub(super) struct EntryPoint {
 #[derive(Debug, Clone, Copy, PartialEq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct Trigger {
-    pub(super) every: Period,
-    pub(super) window: Period,
-    pub(super) target: Option<Period>,
-    pub(super) cool_down: Period,
-    #[serde(deserialize_with = "percentage::deserialize")]
+    pub(super) every: DurationWithUnit,
+    pub(super) window: DurationWithUnit,
+    pub(super) target: Option<DurationWithUnit>,
+    pub(super) cool_down: DurationWithUnit,
+    #[serde(deserialize_with = "serde_percentage::deserialize")]
     pub(super) least_gain: f64,
 }
 
 impl Default for Trigger {
     fn default() -> Self {
         Self {
-            every: Period::seconds(30),
-            window: Period::seconds(300),
+            every: DurationWithUnit::seconds(30),
+            window: DurationWithUnit::seconds(300),
             target: None,
-            cool_down: Period::seconds(900),
+            cool_down: DurationWithUnit::seconds(900),
             least_gain: 0.1,
         }
     }
@@ -75,7 +75,7 @@ impl Default for Trigger {
 pub(super) struct BudgetSpec {
     pub(super) per_round: usize,
     pub(super) per_hour: usize,
-    pub(super) same_pod_after: Period,
+    pub(super) same_pod_after: DurationWithUnit,
 }
 
 impl Default for BudgetSpec {
@@ -83,7 +83,7 @@ impl Default for BudgetSpec {
         Self {
             per_round: 3,
             per_hour: 6,
-            same_pod_after: Period::seconds(3_600),
+            same_pod_after: DurationWithUnit::seconds(3_600),
         }
     }
 }
@@ -134,7 +134,7 @@ pub(super) struct RecommendationStatus {
     pub(super) unit: String,
     pub(super) before: f64,
     pub(super) after: f64,
-    pub(super) moves: Vec<Move>,
+    pub(super) moves: Vec<RecommendedMove>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -157,8 +157,8 @@ pub(super) struct RecentMove {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct MoveRound {
-    pub(super) pending: Vec<Move>,
-    pub(super) done: Vec<Move>,
+    pub(super) pending: Vec<RecommendedMove>,
+    pub(super) done: Vec<RecommendedMove>,
     /// The number of this round's `PodMove` objects that have finished.
     pub(super) attempts: usize,
     /// True once the `PodMove` of the first pending move has been created.
@@ -190,7 +190,7 @@ impl MoveRound {
             return;
         }
         self.started = Some(now);
-        for Move {
+        for RecommendedMove {
             workload, from, to, ..
         } in self.done.iter().chain(&self.pending)
         {
@@ -200,7 +200,7 @@ impl MoveRound {
                 (from, to)
             };
             self.checkpoints.push(WorkloadCheckpoint::new(
-                &Snapshot::default(),
+                &ClusterSnapshot::default(),
                 workload,
                 from,
                 to,

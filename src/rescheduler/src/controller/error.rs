@@ -10,7 +10,7 @@ use crate::traffic::TrafficError;
 /// The reason why the controller's periodic check produced no recommendation. Its text becomes the
 /// message of the `Ready` condition.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum CheckError {
+pub(super) enum PeriodicCheckError {
     #[error("trigger.window must be between 5s and 1h")]
     Window,
     #[error("unknown policy `{0}`; expected one of: {names}", names = policy_names())]

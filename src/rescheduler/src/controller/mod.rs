@@ -7,22 +7,22 @@
 mod custom_resource;
 mod delay_smoothing;
 mod error;
-mod evaluation;
 mod metrics;
-mod observe;
-mod overview;
-mod percentage;
-mod placement;
-mod probe;
+mod namespace_monitor;
+mod placement_tracking;
+mod reconciler;
 pub(crate) mod response_stats;
+mod response_time_probe;
+mod round_evaluation;
 mod round_planner;
-mod run;
+mod serde_percentage;
+mod status_overview;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use custom_resource::NAME;
 pub use metrics::Metrics;
-pub use observe::{DataSources, Observer};
-pub use overview::ReschedulerOverview;
-pub use probe::{Probe, Regression, ResponseBaseline};
-pub use run::Controller;
+pub use namespace_monitor::{DataSources, TrafficAndDelaySource};
+pub use reconciler::Controller;
+pub use response_time_probe::{ResponseBaseline, ResponseRegression, RunningProbe};
+pub use status_overview::ReschedulerOverview;

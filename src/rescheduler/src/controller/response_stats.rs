@@ -4,10 +4,10 @@
 use serde::{Deserialize, Serialize};
 
 use longhaul_core::units::Span;
-use longhaul_policies::placement::trade::trigger::Seen;
+use longhaul_policies::placement::trade::rescheduling_trigger::Seen;
 
-use super::percentage;
-use crate::traffic::Edge;
+use super::serde_percentage;
+use crate::traffic::TrafficEdge;
 
 /// The quantile of the normal distribution for a two-sided 95 % interval.
 const Z_95: f64 = 1.96;
@@ -51,7 +51,7 @@ impl ResponseStats {
 
     /// Summarises the totals that a service mesh reports. They include no variance, so response
     /// times are assumed to be exponentially distributed.
-    pub(crate) fn from_edge(edge: &Edge) -> Option<Self> {
+    pub(crate) fn from_edge(edge: &TrafficEdge) -> Option<Self> {
         let calls = edge.calls.filter(|calls| *calls > 0.0)?;
         let failed = edge.failed.unwrap_or_default().min(calls);
         let mean_ms = edge.milliseconds? / calls;
@@ -129,9 +129,9 @@ impl MeasurementWindow {
 #[derive(Debug, Clone, Copy, PartialEq, Deserialize)]
 #[serde(default)]
 pub(crate) struct RollbackThresholds {
-    #[serde(deserialize_with = "percentage::deserialize")]
+    #[serde(deserialize_with = "serde_percentage::deserialize")]
     pub(crate) worse: f64,
-    #[serde(deserialize_with = "percentage::deserialize")]
+    #[serde(deserialize_with = "serde_percentage::deserialize")]
     pub(crate) errors: f64,
 }
 

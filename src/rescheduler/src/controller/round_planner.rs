@@ -4,15 +4,15 @@ use std::time::Duration;
 
 use longhaul_core::units::{Moment, Span};
 use longhaul_policies::placement::Cost;
-use longhaul_policies::placement::trade::trigger::{Rule, Trigger};
+use longhaul_policies::placement::trade::rescheduling_trigger::{Rule, Trigger};
 
 use super::custom_resource::{Mode, MoveRound, RecentMove, RecommendationStatus, Spec, Status};
-use super::error::CheckError;
+use super::error::PeriodicCheckError;
 use super::response_stats::{MeasurementWindow, ResponseStats};
-use crate::events::Event;
+use crate::kubernetes_events::KubernetesEvent;
 use crate::moves::Phase;
 use crate::moves::rollback::WorkloadCheckpoint;
-use crate::recommend::{CostObjective, Move, MoveRestrictions, Recommendation};
+use crate::recommend::{CostObjective, MoveRestrictions, Recommendation, RecommendedMove};
 use crate::time::Timestamp;
 
 /// The status condition that reports whether traffic and delays can be observed.
@@ -36,8 +36,8 @@ const MIN_GAIN_MS: f64 = 1.0;
 
 /// The result of observing a namespace.
 #[derive(Debug)]
-pub(super) struct Observation {
-    pub(super) recommendation: Result<Recommendation, CheckError>,
+pub(super) struct NamespaceObservation {
+    pub(super) recommendation: Result<Recommendation, PeriodicCheckError>,
     /// The present state of the workloads that the recommendation moves.
     pub(super) checkpoints: Vec<WorkloadCheckpoint>,
     /// The measurements of the observation window, or `None` if no response times are available.
@@ -55,7 +55,7 @@ pub(super) struct RoundPlanner<'a> {
     pub(super) spec: &'a Spec,
     pub(super) status: &'a mut Status,
     pub(super) now: Timestamp,
-    pub(super) events: Vec<Event>,
+    pub(super) events: Vec<KubernetesEvent>,
     /// The outcome of a round that has just ended.
     pub(super) outcome: Option<&'static str>,
 }
@@ -119,7 +119,7 @@ impl<'a> RoundPlanner<'a> {
     }
 
     /// Returns the move that should be running.
-    pub(super) fn current_move(&self) -> Option<&Move> {
+    pub(super) fn current_move(&self) -> Option<&RecommendedMove> {
         self.status.round.as_ref()?.pending.first()
     }
 
@@ -153,7 +153,7 @@ impl<'a> RoundPlanner<'a> {
             }
             round.done.push(finished);
         } else {
-            self.events.push(Event {
+            self.events.push(KubernetesEvent {
                 reason: "MoveFailed",
                 note: format!("{} did not complete: {message}", describe(&[finished])),
                 is_warning: true,
@@ -180,7 +180,7 @@ impl<'a> RoundPlanner<'a> {
     }
 
     /// Processes an observation, which may judge the last round of moves or start a new one.
-    pub(super) fn check(&mut self, observation: &Observation) {
+    pub(super) fn check(&mut self, observation: &NamespaceObservation) {
         let previous = self.status.recommendation.take();
         self.publish(observation);
         let window = self.spec.trigger.window.0;
@@ -232,7 +232,7 @@ impl<'a> RoundPlanner<'a> {
         );
     }
 
-    fn publish(&mut self, observation: &Observation) {
+    fn publish(&mut self, observation: &NamespaceObservation) {
         self.publish_responses(observation.window.map(|window| window.responses));
         let status = &mut *self.status;
         match &observation.recommendation {
@@ -250,9 +250,9 @@ impl<'a> RoundPlanner<'a> {
     /// Returns the moves of a new round, or the reason why no round starts.
     fn choose_moves(
         &self,
-        observation: &Observation,
+        observation: &NamespaceObservation,
         previous: Option<&RecommendationStatus>,
-    ) -> Result<Vec<Move>, WaitReason> {
+    ) -> Result<Vec<RecommendedMove>, WaitReason> {
         let spec = self.spec;
         if let Some(degraded) = self
             .status
@@ -324,14 +324,14 @@ impl<'a> RoundPlanner<'a> {
     /// using the same rules as the simulation.
     fn check_trigger(
         &self,
-        observation: &Observation,
+        observation: &NamespaceObservation,
         found: &Recommendation,
     ) -> Result<(), WaitReason> {
         let settings = self.spec.trigger;
         let mut trigger = Trigger::new(Rule {
             target: settings
                 .target
-                .map_or(Span::ZERO, crate::time::Period::span),
+                .map_or(Span::ZERO, crate::time::DurationWithUnit::span),
             errors: self.spec.rollback.errors,
             // The cool-down is kept in the status, so that it survives a restart.
             cool_down: Span::ZERO,
@@ -375,12 +375,12 @@ impl<'a> RoundPlanner<'a> {
         Ok(())
     }
 
-    fn start_round(&mut self, moves: Vec<Move>, observation: &Observation) {
+    fn start_round(&mut self, moves: Vec<RecommendedMove>, observation: &NamespaceObservation) {
         let reason = "RoundStarted";
         let note = describe(&moves);
         self.status
             .set_condition(MOVING, true, reason, &note, self.now);
-        self.events.push(Event {
+        self.events.push(KubernetesEvent {
             reason,
             note,
             is_warning: false,
@@ -400,14 +400,14 @@ impl<'a> RoundPlanner<'a> {
 }
 
 /// Returns the moves as a set, ignoring their gains and their order.
-fn targets(moves: &[Move]) -> std::collections::BTreeSet<[&String; 3]> {
+fn targets(moves: &[RecommendedMove]) -> std::collections::BTreeSet<[&String; 3]> {
     moves
         .iter()
         .map(|pod_move| [&pod_move.workload, &pod_move.from, &pod_move.to])
         .collect()
 }
 
-fn describe(moves: &[Move]) -> String {
+fn describe(moves: &[RecommendedMove]) -> String {
     moves
         .iter()
         .map(|pod_move| format!("{} {} → {}", pod_move.workload, pod_move.from, pod_move.to))

@@ -12,16 +12,16 @@ use longhaul_policies::placement::NO_DEADLINE;
 
 use super::custom_resource::{Spec, Status};
 use super::delay_smoothing::RecentDelays;
-use super::observe::checkpoints;
+use super::namespace_monitor::checkpoints;
 use super::response_stats::{
     MeasurementWindow, ResponseStats, RollbackThresholds, RollbackVerdict, judge,
 };
-use super::round_planner::{LAST_ROUND, MOVING, Observation, RoundPlanner};
-use crate::cluster::Snapshot;
-use crate::fixtures::{CHAIN, at, cluster, delays, object, placer, pod, shop, traffic};
+use super::round_planner::{LAST_ROUND, MOVING, NamespaceObservation, RoundPlanner};
+use crate::cluster::ClusterSnapshot;
 use crate::moves::Phase;
 use crate::moves::rollback::RollbackProgress;
 use crate::recommend::{RecommendationRequest, recommend};
+use crate::test_fixtures::{CHAIN, at, cluster, delays, object, placer, pod, shop, traffic};
 
 fn window(mean_ms: f64) -> MeasurementWindow {
     MeasurementWindow {
@@ -40,7 +40,7 @@ fn window(mean_ms: f64) -> MeasurementWindow {
 struct Simulation {
     spec: Spec,
     status: Status,
-    snapshot: Snapshot,
+    snapshot: ClusterSnapshot,
     edges: &'static str,
     delays: DelayMatrix,
     second: u64,
@@ -80,7 +80,7 @@ impl Simulation {
             restrictions: &rounds.restrictions(&entries),
         };
         let found = recommend(request, &mut *placer("exact", 1), NO_DEADLINE);
-        rounds.check(&Observation {
+        rounds.check(&NamespaceObservation {
             checkpoints: found
                 .iter()
                 .flat_map(|found| checkpoints(found, &self.snapshot))

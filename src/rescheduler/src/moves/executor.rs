@@ -9,17 +9,17 @@ use std::time::Duration;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::admission::{AdmissionError, admit};
+use super::move_validation::{AdmissionError, admit};
 use super::pod_move::{MoveStatus, MovedPod, Phase, PodMove};
 use super::release::{
     drain, evict, recount_budget, release, released_pods, restore_once_serving, unmark_survivors,
 };
 use super::state_machine::{MoveObjects, MoveStateMachine, OldPodAction};
-use super::webhook_decisions::{MoveTarget, Webhook};
-use crate::api::{self, Api, ApiError, POD_MOVES, Patch, find, list, status_patch};
-use crate::cluster::{Metadata, Snapshot};
+use super::webhook_decisions::{MoveTarget, SharedWebhookState};
+use crate::api::{self, ApiClient, ApiError, POD_MOVES, PatchKind, find, list, status_patch};
+use crate::cluster::{ClusterSnapshot, Metadata};
 use crate::controller::Metrics;
-use crate::events::{Event, publish};
+use crate::kubernetes_events::{KubernetesEvent, publish};
 use crate::time::Timestamp;
 
 /// How long the next move waits for the admission webhook to be reachable, or for its workload's
@@ -29,20 +29,20 @@ const ADMISSION_TIMEOUT: Duration = Duration::from_secs(15);
 /// Number of finished moves to keep in each namespace.
 const HISTORY: usize = 100;
 
-pub struct Executor<'a> {
-    api: &'a dyn Api,
+pub struct PodMoveExecutor<'a> {
+    api: &'a dyn ApiClient,
     namespace: &'a str,
-    webhook: &'a Webhook,
+    webhook: &'a SharedWebhookState,
     metrics: &'a Metrics,
     /// The time of the first attempt to start each pending move, by UID.
     first_tried: BTreeMap<String, Timestamp>,
 }
 
-impl<'a> Executor<'a> {
+impl<'a> PodMoveExecutor<'a> {
     pub fn new(
-        api: &'a dyn Api,
+        api: &'a dyn ApiClient,
         namespace: &'a str,
-        webhook: &'a Webhook,
+        webhook: &'a SharedWebhookState,
         metrics: &'a Metrics,
     ) -> Self {
         Self {
@@ -161,7 +161,7 @@ impl<'a> Executor<'a> {
         let status = MoveStatus::default().enter(Phase::Refused, error.to_string(), now);
         let patch = status_patch(&metadata, &status);
         self.api
-            .patch(POD_MOVES.at(&metadata), Patch::Status, &patch)
+            .patch(POD_MOVES.at(&metadata), PatchKind::Status, &patch)
     }
 
     fn start(&mut self, pod_move: &PodMove, now: Timestamp) -> Result<(), ApiError> {
@@ -176,7 +176,7 @@ impl<'a> Executor<'a> {
         } else {
             Phase::Refused
         };
-        let next = match admit(spec, &Snapshot::read(self.api, &metadata.namespace)?) {
+        let next = match admit(spec, &ClusterSnapshot::read(self.api, &metadata.namespace)?) {
             Ok(subject) if self.is_webhook_reachable(pod_move) => {
                 let message = format!("detaching {} from its ReplicaSet", subject.pod);
                 MoveStatus {
@@ -206,9 +206,9 @@ impl<'a> Executor<'a> {
         let metadata = &pod_move.metadata;
         self.webhook.is_reached_by(&metadata.uid, || {
             let patch = status_patch(metadata, &pod_move.status);
-            if let Err(error) = self
-                .api
-                .patch(POD_MOVES.at(metadata), Patch::StatusDryRun, &patch)
+            if let Err(error) =
+                self.api
+                    .patch(POD_MOVES.at(metadata), PatchKind::StatusDryRun, &patch)
             {
                 tracing::warn!(%error, "cannot check that the API server reaches the webhook");
             }
@@ -297,9 +297,9 @@ impl<'a> Executor<'a> {
         let metadata = &pod_move.metadata;
         let patch = status_patch(metadata, status);
         self.api
-            .patch(POD_MOVES.at(metadata), Patch::Status, &patch)?;
+            .patch(POD_MOVES.at(metadata), PatchKind::Status, &patch)?;
         if status.phase != pod_move.status.phase {
-            let event = Event {
+            let event = KubernetesEvent {
                 reason: status.phase.name(),
                 note: format!("{}: {}", pod_move.spec, status.message),
                 is_warning: !matches!(

@@ -10,10 +10,10 @@
 //! Restoring its labels undoes a move. Every step is derived from the `PodMove` and the pods, and
 //! the status is written before the action, so a new executor can continue after a crash.
 
-mod admission;
 pub mod client;
 mod executor;
-mod lease;
+mod leader_lease;
+mod move_validation;
 mod pod_move;
 mod release;
 pub mod rollback;
@@ -21,12 +21,12 @@ mod state_machine;
 #[cfg(test)]
 mod tests;
 mod webhook_decisions;
-pub mod zones;
+pub mod zone_migration;
 
-pub use executor::Executor;
-pub use lease::Lease;
+pub use executor::PodMoveExecutor;
+pub use leader_lease::LeaderLease;
 pub use pod_move::{AffinityMode, MoveSpec, MoveStatus, Phase, PodMove};
-pub use webhook_decisions::Webhook;
+pub use webhook_decisions::SharedWebhookState;
 
 /// The name of the rescheduler's Deployment, Service, Lease, webhook and role bindings.
 pub const NAME: &str = "longhaul-rescheduler";

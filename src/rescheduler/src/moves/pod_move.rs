@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::cluster::{DrainPlan, Metadata};
-use crate::time::{Period, Timestamp};
+use crate::time::{DurationWithUnit, Timestamp};
 
-const DEFAULT_TIMEOUT: Period = Period::seconds(300);
+const DEFAULT_TIMEOUT: DurationWithUnit = DurationWithUnit::seconds(300);
 
 #[derive(Debug, Clone, Deserialize)]
 pub struct PodMove {
@@ -31,7 +31,7 @@ pub struct MoveSpec {
     pub steering: AffinityMode,
     /// The time without progress after which the move is undone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub timeout: Option<Period>,
+    pub timeout: Option<DurationWithUnit>,
     /// True if the move reverses a harmful one. It then goes before other moves, and accepts a
     /// workload that is unready, scaling or rolling out.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -39,7 +39,7 @@ pub struct MoveSpec {
 }
 
 impl MoveSpec {
-    pub(crate) fn timeout(&self) -> Period {
+    pub(crate) fn timeout(&self) -> DurationWithUnit {
         self.timeout.unwrap_or(DEFAULT_TIMEOUT)
     }
 

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::pod_move::MovedPod;
 use super::webhook_decisions::CREATED_FOR;
-use crate::api::{self, Api, ApiError, Patch, find, list};
+use crate::api::{self, ApiClient, ApiError, PatchKind, find, list};
 use crate::cluster::{Deployment, EndpointSlice, LEAVING, Pod, ReplicaSet, Service, TEMPLATE_HASH};
 use crate::time::Timestamp;
 
@@ -27,7 +27,7 @@ const DELETION_COST: &str = "controller.kubernetes.io/pod-deletion-cost";
 const LOWEST_COST: &str = "-2147483648";
 
 pub(super) fn release(
-    api: &dyn Api,
+    api: &dyn ApiClient,
     pod: &Pod,
     workload: &str,
     subject: &MovedPod,
@@ -53,12 +53,12 @@ pub(super) fn release(
             },
         ],
     }});
-    api.patch(api::PODS.at(&pod.metadata), Patch::Strategic, &patch)
+    api.patch(api::PODS.at(&pod.metadata), PatchKind::Strategic, &patch)
 }
 
 /// Takes a released pod out of its Services. That may also hide it from its disruption budget, so
 /// the budget must first allow a dry run of the eviction.
-pub(super) fn drain(api: &dyn Api, pod: &Pod, subject: &MovedPod) -> Result<(), ApiError> {
+pub(super) fn drain(api: &dyn ApiClient, pod: &Pod, subject: &MovedPod) -> Result<(), ApiError> {
     request_eviction(api, pod, &["All"])?;
     let labels: Value = (subject.drain.iter())
         .flat_map(|drain| drain.labels.keys())
@@ -66,13 +66,13 @@ pub(super) fn drain(api: &dyn Api, pod: &Pod, subject: &MovedPod) -> Result<(), 
         .collect();
     let version = &pod.metadata.resource_version;
     let patch = json!({"metadata": {"resourceVersion": version, "labels": labels}});
-    api.patch(api::PODS.at(&pod.metadata), Patch::Strategic, &patch)
+    api.patch(api::PODS.at(&pod.metadata), PatchKind::Strategic, &patch)
 }
 
 /// Makes Kubernetes recount a disruption budget after [`drain`], by changing the replacement. It
 /// only looks at the budgets that select a changed pod, so it would go on counting the drained one.
 pub(super) fn recount_budget(
-    api: &dyn Api,
+    api: &dyn ApiClient,
     replacement: &Pod,
     subject: &MovedPod,
 ) -> Result<(), ApiError> {
@@ -82,17 +82,17 @@ pub(super) fn recount_budget(
     let patch = json!({"metadata": {"annotations": {REPLACES: subject.pod}}});
     api.patch(
         api::PODS.at(&replacement.metadata),
-        Patch::Strategic,
+        PatchKind::Strategic,
         &patch,
     )
 }
 
 /// Evicts a pod through the eviction API, which respects its disruption budget.
-pub(super) fn evict(api: &dyn Api, pod: &Pod) -> Result<(), ApiError> {
+pub(super) fn evict(api: &dyn ApiClient, pod: &Pod) -> Result<(), ApiError> {
     request_eviction(api, pod, &[])
 }
 
-fn request_eviction(api: &dyn Api, pod: &Pod, dry_run: &[&str]) -> Result<(), ApiError> {
+fn request_eviction(api: &dyn ApiClient, pod: &Pod, dry_run: &[&str]) -> Result<(), ApiError> {
     let metadata = &pod.metadata;
     let eviction = json!({
         "apiVersion": "policy/v1",
@@ -109,7 +109,7 @@ fn request_eviction(api: &dyn Api, pod: &Pod, dry_run: &[&str]) -> Result<(), Ap
 
 /// Takes the next step towards [`restore`]. A drained pod must serve again before it returns to its
 /// `ReplicaSet`, because that deletes the replacement at once.
-pub(super) fn restore_once_serving(api: &dyn Api, pod: &Pod) -> Result<(), ApiError> {
+pub(super) fn restore_once_serving(api: &dyn ApiClient, pod: &Pod) -> Result<(), ApiError> {
     let labels = service_labels(pod);
     if labels.keys().any(|key| pod.metadata.label(key).is_none()) {
         return rejoin_services(api, pod);
@@ -121,7 +121,7 @@ pub(super) fn restore_once_serving(api: &dyn Api, pod: &Pod) -> Result<(), ApiEr
 }
 
 /// Returns `true` if a Service that selects the pod has endpoints, but does not route to it yet.
-fn is_rejoining(api: &dyn Api, pod: &Pod) -> Result<bool, ApiError> {
+fn is_rejoining(api: &dyn ApiClient, pod: &Pod) -> Result<bool, ApiError> {
     let namespace = Some(pod.metadata.namespace.as_str());
     let mut services: Vec<Service> = list(api, &api::SERVICES.path(namespace))?;
     services.retain(|service| service.selects(&pod.metadata.labels));
@@ -137,7 +137,7 @@ fn is_rejoining(api: &dyn Api, pod: &Pod) -> Result<bool, ApiError> {
 
 /// Hands a released pod back to its `ReplicaSet`, which then deletes the replacement. If a rollout
 /// has removed the `ReplicaSet`, evicts the pod once the Deployment is available without it.
-pub(super) fn restore(api: &dyn Api, pod: &Pod) -> Result<(), ApiError> {
+pub(super) fn restore(api: &dyn ApiClient, pod: &Pod) -> Result<(), ApiError> {
     let metadata = &pod.metadata;
     let namespace = Some(metadata.namespace.as_str());
     let hash = metadata.label(LEAVING).unwrap_or_default();
@@ -179,7 +179,7 @@ pub(super) fn restore(api: &dyn Api, pod: &Pod) -> Result<(), ApiError> {
         "annotations": {NEWEST_POD: null, RELEASED_FOR: null, SERVICE_LABELS: null},
         "ownerReferences": owners,
     }});
-    api.patch(api::PODS.at(metadata), Patch::Strategic, &patch)
+    api.patch(api::PODS.at(metadata), PatchKind::Strategic, &patch)
 }
 
 /// Returns the labels that draining removes.
@@ -188,17 +188,17 @@ fn service_labels(pod: &Pod) -> BTreeMap<String, String> {
     serde_json::from_str(stored).unwrap_or_default()
 }
 
-fn rejoin_services(api: &dyn Api, pod: &Pod) -> Result<(), ApiError> {
+fn rejoin_services(api: &dyn ApiClient, pod: &Pod) -> Result<(), ApiError> {
     let labels = service_labels(pod);
     if labels.is_empty() {
         return Ok(());
     }
     let patch = json!({"metadata": {"uid": pod.metadata.uid, "labels": labels}});
-    api.patch(api::PODS.at(&pod.metadata), Patch::Strategic, &patch)
+    api.patch(api::PODS.at(&pod.metadata), PatchKind::Strategic, &patch)
 }
 
 fn set_mark(
-    api: &dyn Api,
+    api: &dyn ApiClient,
     pod: &Pod,
     label: Option<&str>,
     cost: Option<&str>,
@@ -207,7 +207,7 @@ fn set_mark(
         "labels": {SURPLUS: label},
         "annotations": {DELETION_COST: cost},
     }});
-    match api.patch(api::PODS.at(&pod.metadata), Patch::Strategic, &patch) {
+    match api.patch(api::PODS.at(&pod.metadata), PatchKind::Strategic, &patch) {
         Err(ApiError::NotFound(_)) => Ok(()),
         result => result,
     }
@@ -220,7 +220,7 @@ pub(super) fn is_marked(pod: &Pod) -> bool {
 
 /// Gives the replacements that have outlived an undo the deletion cost of their template. Returns
 /// `true` if any pod was still marked.
-pub(super) fn unmark_survivors(api: &dyn Api, namespace: &str) -> Result<bool, ApiError> {
+pub(super) fn unmark_survivors(api: &dyn ApiClient, namespace: &str) -> Result<bool, ApiError> {
     let namespace = Some(namespace);
     let path = format!("{}?labelSelector={SURPLUS}", api::PODS.path(namespace));
     let mut marked: Vec<Pod> = list(api, &path)?;
@@ -243,7 +243,7 @@ pub(super) fn unmark_survivors(api: &dyn Api, namespace: &str) -> Result<bool, A
 }
 
 /// Returns `true` if a marked pod's `ReplicaSet` has too many pods, counting released ones.
-fn has_surplus(api: &dyn Api, marked: &Pod) -> Result<bool, ApiError> {
+fn has_surplus(api: &dyn ApiClient, marked: &Pod) -> Result<bool, ApiError> {
     let namespace = Some(marked.metadata.namespace.as_str());
     let Some(owner) = marked.metadata.controller() else {
         return Ok(false);
@@ -283,7 +283,10 @@ pub(super) fn find_replacement<'a>(
 
 /// Lists the active pods that a move has detached from their `ReplicaSet`, in one namespace or in
 /// all.
-pub(super) fn released_pods(api: &dyn Api, namespace: Option<&str>) -> Result<Vec<Pod>, ApiError> {
+pub(super) fn released_pods(
+    api: &dyn ApiClient,
+    namespace: Option<&str>,
+) -> Result<Vec<Pod>, ApiError> {
     let path = format!("{}?labelSelector={LEAVING}", api::PODS.path(namespace));
     let mut pods: Vec<Pod> = list(api, &path)?;
     pods.retain(|pod| pod.is_released() && !pod.is_terminating());

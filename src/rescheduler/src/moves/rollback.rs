@@ -9,10 +9,10 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::admission::{AdmissionError, admit};
+use super::move_validation::{AdmissionError, admit};
 use super::pod_move::{AffinityMode, MoveSpec, Phase, PodMove};
-use crate::api::{Api, ApiError, POD_MOVES, list};
-use crate::cluster::{Node, Pod, STEERED_TO, Snapshot};
+use crate::api::{ApiClient, ApiError, POD_MOVES, list};
+use crate::cluster::{ClusterSnapshot, Node, Pod, STEERED_TO};
 use crate::time::Timestamp;
 
 /// The pause after a failed attempt. It doubles with each failure, up to [`MAX_DOUBLINGS`] times.
@@ -36,7 +36,7 @@ pub struct WorkloadCheckpoint {
 
 impl WorkloadCheckpoint {
     /// Records a workload's pods before one of them moves.
-    pub fn new(snapshot: &Snapshot, workload: &str, from: &str, to: &str) -> Self {
+    pub fn new(snapshot: &ClusterSnapshot, workload: &str, from: &str, to: &str) -> Self {
         Self {
             workload: workload.to_owned(),
             from: from.to_owned(),
@@ -48,7 +48,7 @@ impl WorkloadCheckpoint {
 
     /// Returns a pod that must leave the target of the move. Further replicas that the scheduler
     /// put there by itself may stay, once the source has its pods back.
-    pub(super) fn misplaced_pod<'a>(&'a self, snapshot: &'a Snapshot) -> Option<&'a Pod> {
+    pub(super) fn misplaced_pod<'a>(&'a self, snapshot: &'a ClusterSnapshot) -> Option<&'a Pod> {
         let pods: Vec<&Pod> = pods_on(snapshot, &self.workload, &self.to).collect();
         if pods.len() <= self.pods_at_target {
             return None;
@@ -73,7 +73,7 @@ fn is_moving(pod: &Pod, moves: &[PodMove]) -> bool {
         .any(|subject| subject.pod_uid == pod.metadata.uid)
 }
 
-fn pods<'a>(snapshot: &'a Snapshot, workload: &'a str) -> impl Iterator<Item = &'a Pod> {
+fn pods<'a>(snapshot: &'a ClusterSnapshot, workload: &'a str) -> impl Iterator<Item = &'a Pod> {
     snapshot.pods.iter().filter(move |pod| {
         pod.metadata.namespace == snapshot.namespace
             && pod.is_active()
@@ -82,7 +82,7 @@ fn pods<'a>(snapshot: &'a Snapshot, workload: &'a str) -> impl Iterator<Item = &
 }
 
 fn pods_on<'a>(
-    snapshot: &'a Snapshot,
+    snapshot: &'a ClusterSnapshot,
     workload: &'a str,
     node: &'a str,
 ) -> impl Iterator<Item = &'a Pod> {
@@ -121,7 +121,7 @@ impl Rollback<'_> {
     /// Returns the state of the rollback, and the moves that should be requested now.
     pub fn inspect(
         &self,
-        api: &dyn Api,
+        api: &dyn ApiClient,
         now: Timestamp,
     ) -> Result<(RollbackProgress, Vec<MoveSpec>), ApiError> {
         // In this order, the pods reflect every move that is listed as finished.
@@ -130,12 +130,16 @@ impl Rollback<'_> {
             .iter()
             .filter_map(|object| PodMove::deserialize(object).ok())
             .collect();
-        Ok(self.plan(&Snapshot::read(api, self.namespace)?, &moves, now))
+        Ok(self.plan(&ClusterSnapshot::read(api, self.namespace)?, &moves, now))
     }
 
     /// Requests the moves that are missing. Call it until it returns
     /// [`RollbackProgress::Restored`].
-    pub fn advance(&self, api: &dyn Api, now: Timestamp) -> Result<RollbackProgress, ApiError> {
+    pub fn advance(
+        &self,
+        api: &dyn ApiClient,
+        now: Timestamp,
+    ) -> Result<RollbackProgress, ApiError> {
         let (progress, requests) = self.inspect(api, now)?;
         let metadata = json!({"generateName": self.prefix, "ownerReferences": self.owners});
         for spec in requests {
@@ -149,7 +153,7 @@ impl Rollback<'_> {
 
     fn plan(
         &self,
-        snapshot: &Snapshot,
+        snapshot: &ClusterSnapshot,
         moves: &[PodMove],
         now: Timestamp,
     ) -> (RollbackProgress, Vec<MoveSpec>) {
@@ -229,7 +233,7 @@ impl Rollback<'_> {
     /// same zone, or any node if requests fail or the former node no longer exists.
     fn choose_move(
         &self,
-        snapshot: &Snapshot,
+        snapshot: &ClusterSnapshot,
         checkpoint: &WorkloadCheckpoint,
         pod: &Pod,
         failures: usize,
@@ -274,7 +278,7 @@ impl Rollback<'_> {
         }
     }
 
-    fn restored(&self, snapshot: &Snapshot) -> RollbackProgress {
+    fn restored(&self, snapshot: &ClusterSnapshot) -> RollbackProgress {
         let workloads = self
             .checkpoints
             .iter()

@@ -3,10 +3,10 @@
 
 use serde_json::{Value, json};
 
-use super::admission::admit;
+use super::move_validation::admit;
 use super::pod_move::{MoveSpec, MoveStatus, Phase};
 use super::state_machine::{MoveObjects, MoveStateMachine, OldPodAction};
-use crate::fixtures::{at, deployment, object, pod, shop};
+use crate::test_fixtures::{at, deployment, object, pod, shop};
 
 fn spec(workload: &str, from: &str, to: &str) -> MoveSpec {
     MoveSpec {

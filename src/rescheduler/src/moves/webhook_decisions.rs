@@ -8,7 +8,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::pod_move::AffinityMode;
-use crate::api::{self, Api, list};
+use crate::api::{self, ApiClient, list};
 use crate::cluster::{Pod, STEERED_TO, STEERING, TEMPLATE_HASH};
 use crate::controller;
 use crate::time::Timestamp;
@@ -24,7 +24,7 @@ const ADMISSION: &str = "longhaul.dev/admission";
 const ADMISSION_LAG: Duration = Duration::from_secs(5);
 
 /// The nodes of each workload's replicas.
-pub(crate) type Placement = BTreeMap<String, Vec<String>>;
+pub(crate) type ReplicaPlacement = BTreeMap<String, Vec<String>>;
 
 /// The destination of a move in progress, to which the replacement pod is directed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,7 +48,7 @@ struct WebhookState {
     /// The targets by the UID of their move, and whether a pod has been steered to each.
     targets: BTreeMap<String, (MoveTarget, bool)>,
     /// The placements in each namespace that were judged and kept.
-    placements: BTreeMap<String, Placement>,
+    placements: BTreeMap<String, ReplicaPlacement>,
     admitted: Vec<AdmittedPod>,
     /// UIDs of the `PodMove` objects whose dry-run requests have yet to reach the webhook. These
     /// requests test that the API server can call it.
@@ -57,9 +57,9 @@ struct WebhookState {
 
 /// The state that the executor and the controller share with the webhook's server.
 #[derive(Debug, Default)]
-pub struct Webhook(Mutex<WebhookState>);
+pub struct SharedWebhookState(Mutex<WebhookState>);
 
-impl Webhook {
+impl SharedWebhookState {
     /// Steers the next pod of a `ReplicaSet`. Repeating this for a move steers no further pod.
     pub(super) fn add_target(&self, move_uid: &str, target: MoveTarget) {
         self.0
@@ -87,7 +87,7 @@ impl Webhook {
         Some((uid.clone(), target.clone()))
     }
 
-    pub(crate) fn set_placement(&self, namespace: &str, placement: Placement) {
+    pub(crate) fn set_placement(&self, namespace: &str, placement: ReplicaPlacement) {
         self.0
             .lock()
             .placements
@@ -102,7 +102,7 @@ impl Webhook {
     }
 
     /// Handles the `request` of an `AdmissionReview`, and returns a JSON patch for its object.
-    pub fn admit(&self, api: &dyn Api, request: &Value, now: Timestamp) -> Option<Value> {
+    pub fn admit(&self, api: &dyn ApiClient, request: &Value, now: Timestamp) -> Option<Value> {
         let object = &request["object"];
         if request["kind"]["kind"] == "PodMove" {
             if request["dryRun"] == true {
@@ -140,7 +140,7 @@ impl Webhook {
     /// up spreads them as usual.
     fn vacancy(
         &self,
-        api: &dyn Api,
+        api: &dyn ApiClient,
         namespace: &str,
         pod: &Pod,
         id: &str,
@@ -249,7 +249,7 @@ mod tests {
         has_rescheduler: bool,
     }
 
-    impl Api for Namespace {
+    impl ApiClient for Namespace {
         fn get(&self, path: &str) -> Result<Vec<u8>, api::ApiError> {
             if path.contains("reschedulers") && !self.has_rescheduler {
                 return Err(api::ApiError::NotFound(path.to_owned()));
@@ -264,7 +264,7 @@ mod tests {
         fn patch(
             &self,
             _: api::ObjectAddress<'_>,
-            _: api::Patch,
+            _: api::PatchKind,
             _: &Value,
         ) -> Result<(), api::ApiError> {
             unreachable!("the webhook only reads")
@@ -283,12 +283,12 @@ mod tests {
         let request =
             json!({"uid": "2", "namespace": "shop", "object": {"metadata": metadata, "spec": {}}});
         for has_rescheduler in [true, false] {
-            let webhook = Webhook::default();
+            let webhook = SharedWebhookState::default();
             webhook.set_placement("shop", [("cart".to_owned(), vec!["n1".to_owned()])].into());
             let patch = webhook.admit(
                 &Namespace { has_rescheduler },
                 &request,
-                crate::fixtures::at(0),
+                crate::test_fixtures::at(0),
             );
             assert_eq!(patch.is_some(), has_rescheduler);
         }

@@ -6,8 +6,8 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use super::Estimate;
-use crate::traffic::{Edge, Traffic};
+use super::RangeEstimate;
+use crate::traffic::{TrafficEdge, TrafficGraph};
 
 const SECONDS_PER_DAY: f64 = 86_400.0;
 
@@ -74,7 +74,7 @@ impl CostUnit {
     }
 
     /// Formats a range as in `20.0 to 40.0 ms`, or as one amount if its ends are the same.
-    pub fn range(&self, estimate: Estimate) -> String {
+    pub fn range(&self, estimate: RangeEstimate) -> String {
         let [low, high] = estimate.range().map(|end| self.amount(end));
         if low == high {
             return high;
@@ -97,7 +97,7 @@ impl fmt::Display for CostUnit {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct TrafficWeight {
     /// The cost in KB·ms for each millisecond of one-way delay.
-    pub(super) kilobytes: Estimate,
+    pub(super) kilobytes: RangeEstimate,
     /// The part of the weight that applies to the delay from the caller to the callee.
     pub(super) request_share: f64,
 }
@@ -118,12 +118,12 @@ pub(super) struct CostScale {
     call_bytes: f64,
     pub(super) unit: CostUnit,
     /// Conversion factor from the problem's cost in KB·ms to the unit.
-    pub(super) factor: Estimate,
+    pub(super) factor: RangeEstimate,
     pub(super) entries: Vec<String>,
 }
 
 impl CostScale {
-    pub(super) fn new(by: CostObjective, traffic: &Traffic, entries: &[String]) -> Self {
+    pub(super) fn new(by: CostObjective, traffic: &TrafficGraph, entries: &[String]) -> Self {
         let (bytes, calls) = traffic
             .assigned()
             .filter_map(|(_, _, edge)| edge.bytes().zip(edge.calls))
@@ -138,7 +138,7 @@ impl CostScale {
                 DEFAULT_CALL_BYTES
             },
             unit: CostUnit::KilobyteMilliseconds,
-            factor: Estimate::exact(1.0),
+            factor: RangeEstimate::exact(1.0),
             entries: entries.to_vec(),
         };
         if entries.is_empty() {
@@ -148,7 +148,7 @@ impl CostScale {
             CostObjective::Calls => {
                 scale.unit = CostUnit::PerRequest(scale.entries.join(", "));
                 let requests = scale.requests(traffic);
-                scale.factor = Estimate {
+                scale.factor = RangeEstimate {
                     low: 1.0 / requests.high.max(1.0),
                     expected: 1.0 / requests.expected.max(1.0),
                     high: 1.0 / requests.low.max(1.0),
@@ -158,7 +158,7 @@ impl CostScale {
             CostObjective::Zones => {
                 scale.unit = CostUnit::GigabytesPerDay;
                 scale.factor =
-                    Estimate::exact(SECONDS_PER_DAY / traffic.window.as_secs_f64() / 1e6);
+                    RangeEstimate::exact(SECONDS_PER_DAY / traffic.window.as_secs_f64() / 1e6);
             }
         }
         scale
@@ -166,15 +166,15 @@ impl CostScale {
 
     /// Returns the number of calls on an edge. If the edge has no call count, it is estimated from
     /// the bytes.
-    pub(super) fn calls(&self, edge: &Edge) -> Estimate {
+    pub(super) fn calls(&self, edge: &TrafficEdge) -> RangeEstimate {
         if let Some((calls, low)) = edge.calls.zip(edge.least_calls()) {
-            return Estimate {
+            return RangeEstimate {
                 low,
-                ..Estimate::exact(calls)
+                ..RangeEstimate::exact(calls)
             };
         }
         let bytes = edge.bytes().unwrap_or_default();
-        Estimate {
+        RangeEstimate {
             low: 0.0,
             expected: bytes / self.call_bytes,
             high: bytes / self.call_bytes.min(MIN_CALL_BYTES),
@@ -182,12 +182,12 @@ impl CostScale {
     }
 
     /// Returns `true` if the cost depends on calls, and the edge has no count of them.
-    pub(super) fn lacks_calls(&self, edge: &Edge) -> bool {
+    pub(super) fn lacks_calls(&self, edge: &TrafficEdge) -> bool {
         self.by == CostObjective::Calls && edge.calls.is_none()
     }
 
     /// Infers the entry workload: the busiest one that no other workload in the namespace calls.
-    fn infer_entry(&self, traffic: &Traffic) -> Option<String> {
+    fn infer_entry(&self, traffic: &TrafficGraph) -> Option<String> {
         let mut outgoing = BTreeMap::<&str, f64>::new();
         let mut called = BTreeSet::new();
         for (from, to, edge) in traffic.end_to_end().filter(|(from, to, _)| from != to) {
@@ -210,7 +210,7 @@ impl CostScale {
     /// Returns the number of requests that enter the application. An entry workload that receives
     /// hardly any, such as a load generator that only gets readiness probes, is assumed to generate
     /// the requests itself.
-    fn requests(&self, traffic: &Traffic) -> Estimate {
+    fn requests(&self, traffic: &TrafficGraph) -> RangeEstimate {
         let arriving = self.calls(&traffic.arriving_at(&self.entries));
         let leaving = traffic
             .end_to_end()
@@ -227,18 +227,18 @@ impl CostScale {
         if requests.low > 0.0 {
             requests
         } else {
-            Estimate::exact(requests.expected)
+            RangeEstimate::exact(requests.expected)
         }
     }
 
-    pub(super) fn weight(&self, edge: &Edge) -> TrafficWeight {
+    pub(super) fn weight(&self, edge: &TrafficEdge) -> TrafficWeight {
         if self.by == CostObjective::Calls {
-            let handshakes = Estimate::exact(edge.connections.unwrap_or_default());
+            let handshakes = RangeEstimate::exact(edge.connections.unwrap_or_default());
             return TrafficWeight {
                 kilobytes: self
                     .calls(edge)
                     .plus(handshakes)
-                    .times(Estimate::exact(2.0)),
+                    .times(RangeEstimate::exact(2.0)),
                 request_share: 0.5,
             };
         }
@@ -249,7 +249,7 @@ impl CostScale {
             0.5
         };
         TrafficWeight {
-            kilobytes: Estimate::exact(weight * bytes / 1_000.0),
+            kilobytes: RangeEstimate::exact(weight * bytes / 1_000.0),
             request_share: edge.request.unwrap_or_default() / bytes.max(f64::MIN_POSITIVE),
         }
     }

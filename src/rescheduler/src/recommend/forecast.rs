@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use longhaul_policies::placement::problem::ServiceIndex;
 use longhaul_policies::placement::{Placement, Problem, start};
 
-use super::Estimate;
+use super::RangeEstimate;
 use super::cost::TrafficWeight;
 use crate::traffic::{ReplicaRouting, TrafficEndpoint};
 
@@ -50,7 +50,7 @@ pub(super) struct WorkloadTraffic<'a> {
 #[derive(Debug, Clone, Default)]
 pub(super) struct GainForecast {
     /// The gain in KB·ms.
-    pub(super) gain: Estimate,
+    pub(super) gain: RangeEstimate,
     /// The links that may become longer, each with its largest loss.
     pub(super) lengthened: Vec<(usize, f64)>,
     /// The links without call counts that may become longer, so that the loss has no bound.
@@ -95,14 +95,14 @@ pub(super) fn forecast(
 }
 
 /// Returns the cost of the current placement in KB·ms.
-pub(super) fn current_cost(problem: &Problem, links: &[WorkloadTraffic<'_>]) -> Estimate {
+pub(super) fn current_cost(problem: &Problem, links: &[WorkloadTraffic<'_>]) -> RangeEstimate {
     let current = start(problem);
     let costs = links.iter().map(|link| {
         link.total(|flow| {
-            Estimate::exact(delay(problem, &current, flow.from, flow.to, flow.weight))
+            RangeEstimate::exact(delay(problem, &current, flow.from, flow.to, flow.weight))
         })
     });
-    costs.fold(Estimate::default(), Estimate::plus)
+    costs.fold(RangeEstimate::default(), RangeEstimate::plus)
 }
 
 /// Returns the mean of the delays in both directions, weighted by their bytes.
@@ -124,13 +124,13 @@ fn delay(
 
 impl WorkloadTraffic<'_> {
     /// Multiplies a delay of each flow by the flow's weight, and combines the results.
-    fn total(&self, mut delay: impl FnMut(&ServiceFlow) -> Estimate) -> Estimate {
+    fn total(&self, mut delay: impl FnMut(&ServiceFlow) -> RangeEstimate) -> RangeEstimate {
         let costs = (self.flows.iter())
             .map(|flow| (delay(flow).times(flow.weight.kilobytes), flow.probability));
         if self.routing == ReplicaRouting::Unknown {
-            Estimate::one_of(costs)
+            RangeEstimate::one_of(costs)
         } else {
-            costs.fold(Estimate::default(), |sum, (cost, _)| sum.plus(cost))
+            costs.fold(RangeEstimate::default(), |sum, (cost, _)| sum.plus(cost))
         }
     }
 }
@@ -165,26 +165,26 @@ impl PlacementChange<'_> {
         has_spread
     }
 
-    fn gain(&self, link: &WorkloadTraffic<'_>) -> Estimate {
+    fn gain(&self, link: &WorkloadTraffic<'_>) -> RangeEstimate {
         let mut known = BTreeMap::new();
         link.total(|flow| {
             let from = (!self.may_change_caller(link, flow)).then_some(flow.from);
             let to = (!self.may_change_callee(link, flow)).then_some(flow.to);
             if from.is_some() && to.is_some() && !self.moves(flow.from) && !self.moves(flow.to) {
-                return Estimate::default();
+                return RangeEstimate::default();
             }
             let after = known
                 .entry((from, to, flow.weight.request_share.to_bits()))
                 .or_insert_with(|| {
-                    Estimate::one_of(choices(from, &link.callers).flat_map(|(from, share)| {
+                    RangeEstimate::one_of(choices(from, &link.callers).flat_map(|(from, share)| {
                         choices(to, &link.targets).map(move |(to, other)| {
                             let delay = delay(self.problem, self.after, from, to, flow.weight);
-                            (Estimate::exact(delay), share * other)
+                            (RangeEstimate::exact(delay), share * other)
                         })
                     }))
                 });
             let before = delay(self.problem, &self.before, flow.from, flow.to, flow.weight);
-            Estimate::exact(before).minus(*after)
+            RangeEstimate::exact(before).minus(*after)
         })
     }
 }

@@ -6,7 +6,7 @@ use longhaul_policies::placement::problem::{Edge, ServiceIndex};
 
 use super::cost::CostScale;
 use super::forecast::{ServiceFlow, WorkloadTraffic};
-use crate::traffic::{ReplicaRouting, ReplicaTraffic, Traffic, TrafficEndpoint, shares};
+use crate::traffic::{ReplicaRouting, ReplicaTraffic, TrafficEndpoint, TrafficGraph, shares};
 
 /// The share of a workload's incoming calls below which a caller does not count as load.
 const MIN_LOAD: f64 = 0.02;
@@ -19,7 +19,7 @@ pub(super) type CallerCalleeTraffic<'a> =
 pub(super) fn links<'a>(
     routes: &[CallerCalleeTraffic<'a>],
     services: &BTreeMap<&TrafficEndpoint, Vec<ServiceIndex>>,
-    traffic: &Traffic,
+    traffic: &TrafficGraph,
     scale: &CostScale,
 ) -> Vec<WorkloadTraffic<'a>> {
     let mut load = BTreeMap::<&TrafficEndpoint, f64>::new();

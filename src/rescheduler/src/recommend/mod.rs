@@ -6,14 +6,14 @@
 //! and those that break one are dropped, as are those whose worst outcome is a loss.
 
 mod cost;
-mod distances;
-mod estimate;
 mod forecast;
 mod links;
-mod model;
-mod plan;
+mod move_planning;
+mod node_distances;
+mod placement_model;
 mod problem_export;
-mod risk;
+mod range_estimate;
+mod risky_moves;
 #[cfg(test)]
 mod tests;
 
@@ -22,14 +22,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use longhaul_matrix::DelayMatrix;
-use longhaul_policies::placement::trade::decision::decide;
+use longhaul_policies::placement::trade::rescheduling_decision::decide;
 use longhaul_policies::placement::{Placer, Problem, ProblemError, TimeUp};
 
 pub use self::cost::{CostObjective, CostUnit};
-pub use self::estimate::Estimate;
-use self::model::PlacementModel;
-use crate::cluster::{MoveBlocker, Snapshot};
-use crate::traffic::Traffic;
+use self::placement_model::PlacementModel;
+pub use self::range_estimate::RangeEstimate;
+use crate::cluster::{ClusterSnapshot, MoveBlocker};
+use crate::traffic::TrafficGraph;
 
 const MAX_UNASSIGNED: f64 = 0.2;
 
@@ -38,9 +38,9 @@ const RETRIES: usize = 3;
 
 #[derive(Debug, Clone, Copy)]
 pub struct RecommendationRequest<'a> {
-    pub snapshot: &'a Snapshot,
-    /// The observed traffic, after [`Traffic::resolve`] has been applied.
-    pub traffic: &'a Traffic,
+    pub snapshot: &'a ClusterSnapshot,
+    /// The observed traffic, after [`TrafficGraph::resolve`] has been applied.
+    pub traffic: &'a TrafficGraph,
     pub delays: Option<&'a DelayMatrix>,
     pub by: CostObjective,
     /// The workloads at which requests enter. If there are none, one is inferred.
@@ -58,7 +58,7 @@ pub struct MoveRestrictions {
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Move {
+pub struct RecommendedMove {
     pub workload: String,
     /// The pod to move. If `None`, any pod of the workload on the node `from` will do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -74,7 +74,7 @@ pub struct Move {
 #[derive(Debug, Clone)]
 pub struct MoveDetails {
     /// The gain of this move and the preceding ones together.
-    pub total_gain: Estimate,
+    pub total_gain: RangeEstimate,
     /// A description of the data that the move discards.
     pub local_data: Option<String>,
     /// The reasons why the pod may not move yet. Only [`possible`] returns such moves.
@@ -94,11 +94,11 @@ pub struct Recommendation {
     pub before: f64,
     pub after: f64,
     /// `before` with its range.
-    pub cost: Estimate,
+    pub cost: RangeEstimate,
     /// `before - after` with its range, which includes no loss.
-    pub gain: Estimate,
+    pub gain: RangeEstimate,
     /// The moves, ordered so that each is feasible after the preceding ones.
-    pub moves: Vec<Move>,
+    pub moves: Vec<RecommendedMove>,
     /// One entry for each move.
     pub details: Vec<MoveDetails>,
     /// The callers and callees of the edges that the moves may lengthen.
@@ -145,7 +145,7 @@ pub fn recommend(
     time_up: TimeUp<'_>,
 ) -> Result<Recommendation, RecommendError> {
     solve(
-        &PlacementModel::new(request, Blockers::All)?,
+        &PlacementModel::new(request, PodMoveBlockers::All)?,
         placer,
         time_up,
     )
@@ -159,7 +159,7 @@ pub fn possible(
     placer: &mut dyn Placer,
     time_up: TimeUp<'_>,
 ) -> Result<Option<Recommendation>, RecommendError> {
-    let model = PlacementModel::new(request, Blockers::Permanent)?;
+    let model = PlacementModel::new(request, PodMoveBlockers::Permanent)?;
     if model.problem == allowed.problem {
         return Ok(None);
     }
@@ -168,18 +168,21 @@ pub fn possible(
         .details
         .iter()
         .any(|detail| !detail.blockers.is_empty());
-    Ok((is_blocked && found.after < allowed.after * (1.0 - plan::EPSILON)).then_some(found))
+    Ok(
+        (is_blocked && found.after < allowed.after * (1.0 - move_planning::EPSILON))
+            .then_some(found),
+    )
 }
 
 /// The blockers that keep a pod in place.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Blockers {
+enum PodMoveBlockers {
     All,
     /// Only those that follow from the nature of the workload, or from an explicit mark.
     Permanent,
 }
 
-impl Blockers {
+impl PodMoveBlockers {
     fn includes(self, blocker: &MoveBlocker) -> bool {
         self == Self::All
             || matches!(

@@ -9,12 +9,12 @@ use parking_lot::Mutex;
 use super::cluster::{Cluster, START};
 use super::scenario::{API, Defect, HUB, Sensor};
 use super::server::Server;
-use crate::api::{Api, ApiError};
-use crate::cluster::Snapshot;
-use crate::controller::{Observer, Probe};
-use crate::fixtures::{at, delays};
+use crate::api::{ApiClient, ApiError};
+use crate::cluster::ClusterSnapshot;
+use crate::controller::{RunningProbe, TrafficAndDelaySource};
+use crate::test_fixtures::{at, delays};
 use crate::time::Timestamp;
-use crate::traffic::{Edge, Traffic, TrafficEndpoint, TrafficError};
+use crate::traffic::{TrafficEdge, TrafficEndpoint, TrafficError, TrafficGraph};
 
 const ROUND_TRIP_MS: u64 = 20;
 const SLOW_MS: f64 = 2_000.0;
@@ -108,13 +108,13 @@ impl Cluster {
     }
 }
 
-impl Observer for Server {
+impl TrafficAndDelaySource for Server {
     fn traffic(
         &self,
-        _: &dyn Api,
-        _: &Snapshot,
+        _: &dyn ApiClient,
+        _: &ClusterSnapshot,
         window: Duration,
-    ) -> Result<Traffic, TrafficError> {
+    ) -> Result<TrafficGraph, TrafficError> {
         let cluster = self.cluster.lock();
         let seconds = window.as_secs().min(cluster.now - START);
         let mut calls = 0.0;
@@ -127,12 +127,12 @@ impl Observer for Server {
         }
         let is_meshed = cluster.scenario.sensor == Sensor::Mesh;
         let front = TrafficEndpoint::Workload("front".to_owned());
-        let mut traffic = Traffic::new("model", Duration::from_secs(seconds));
-        let arriving = Edge {
+        let mut traffic = TrafficGraph::new("model", Duration::from_secs(seconds));
+        let arriving = TrafficEdge {
             calls: Some(calls),
             failed: is_meshed.then_some(failed),
             milliseconds: is_meshed.then_some(milliseconds),
-            ..Edge::default()
+            ..TrafficEdge::default()
         };
         traffic.add(
             TrafficEndpoint::Node(HUB.to_owned()),
@@ -141,9 +141,9 @@ impl Observer for Server {
         );
         for (index, workload) in cluster.scenario.workloads.iter().enumerate().skip(1) {
             let retries = if index == API { 2.0 * failed } else { 0.0 };
-            let edge = Edge {
+            let edge = TrafficEdge {
                 calls: Some(calls + retries),
-                ..Edge::default()
+                ..TrafficEdge::default()
             };
             traffic.add(
                 front.clone(),
@@ -158,7 +158,7 @@ impl Observer for Server {
         Ok(Some(delays(3, |_, _| ROUND_TRIP_MS * 500)))
     }
 
-    fn probe(&self, _: &str, _: Duration) -> Box<dyn Probe> {
+    fn probe(&self, _: &str, _: Duration) -> Box<dyn RunningProbe> {
         Box::new(ModelProbe {
             cluster: Arc::clone(&self.cluster),
             started: at(self.cluster.lock().now),
@@ -171,7 +171,7 @@ struct ModelProbe {
     started: Timestamp,
 }
 
-impl Probe for ModelProbe {
+impl RunningProbe for ModelProbe {
     fn since(&self, start: Timestamp) -> Vec<Option<f64>> {
         let cluster = self.cluster.lock();
         let length = at(cluster.now).since(start.max(self.started));

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::cluster::{Cluster, Deployment, DeploymentStatus, Owner, Pod, ReplicaSet};
 use super::scenario::{Budget, Data, NODES, Scenario, Sensor, Workload};
-use crate::fixtures::at;
+use crate::test_fixtures::at;
 
 /// A custom resource with its cached text.
 #[derive(Debug)]

@@ -11,8 +11,8 @@ use super::cluster::Cluster;
 use super::scenario::{Disturbance, Planned, Scenario, pick};
 use super::server::Server;
 use crate::controller::{Controller, Metrics};
-use crate::fixtures::at;
-use crate::moves::{Executor, Webhook};
+use crate::moves::{PodMoveExecutor, SharedWebhookState};
+use crate::test_fixtures::at;
 
 const TIME_LIMIT: u64 = 2_000;
 /// The time between steps when nothing has changed for a while. It makes timeouts cheap.
@@ -24,7 +24,7 @@ pub(super) fn run(scenario: &Scenario) -> Cluster {
     loop {
         let server = Server {
             cluster: Arc::clone(&cluster),
-            webhook: Webhook::default(),
+            webhook: SharedWebhookState::default(),
         };
         run_process(&server);
         if !cluster.lock().faults.is_crashed {
@@ -43,7 +43,7 @@ pub(super) fn run(scenario: &Scenario) -> Cluster {
 fn run_process(server: &Server) {
     let metrics = Metrics::default();
     let mut controller = Controller::new(server, "shop", server, &server.webhook, &metrics);
-    let mut executor = Executor::new(server, "shop", &server.webhook, &metrics);
+    let mut executor = PodMoveExecutor::new(server, "shop", &server.webhook, &metrics);
     let mut controller_due = 0;
     let mut is_executor_busy = true;
     let mut step = 1;

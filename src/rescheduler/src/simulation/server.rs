@@ -11,9 +11,9 @@ use serde_json::{Value, json};
 use super::cluster::{Cluster, Owner, Pod};
 use super::objects::{self, Document, text, timestamp};
 use super::scenario::{NODES, pick};
-use crate::api::{Api, ApiError, ObjectAddress, Patch};
-use crate::fixtures::at;
-use crate::moves::Webhook;
+use crate::api::{ApiClient, ApiError, ObjectAddress, PatchKind};
+use crate::moves::SharedWebhookState;
+use crate::test_fixtures::at;
 
 #[derive(Debug, Default)]
 pub(super) struct Faults {
@@ -28,7 +28,7 @@ pub(super) struct Faults {
 /// The cluster as one process of the rescheduler sees it.
 pub(super) struct Server {
     pub(super) cluster: Arc<Mutex<Cluster>>,
-    pub(super) webhook: Webhook,
+    pub(super) webhook: SharedWebhookState,
 }
 
 impl Server {
@@ -124,7 +124,7 @@ impl Server {
     }
 }
 
-impl Api for Server {
+impl ApiClient for Server {
     fn get(&self, path: &str) -> Result<Vec<u8>, ApiError> {
         self.request(path, |cluster| {
             cluster
@@ -152,25 +152,25 @@ impl Api for Server {
     fn patch(
         &self,
         object: ObjectAddress<'_>,
-        format: Patch,
+        format: PatchKind,
         body: &Value,
     ) -> Result<(), ApiError> {
         let path = object.path();
         let name = object.name;
-        if format == Patch::StatusDryRun {
+        if format == PatchKind::StatusDryRun {
             let stored = serde_json::from_slice(&self.get(&path)?).unwrap();
             self.call_webhook("PodMove", &stored, true);
             return Ok(());
         }
         self.write(&path, |cluster| {
             match (object.kind.plural, format) {
-                ("pods", Patch::Strategic) => cluster.patch_pod(name, &body["metadata"])?,
-                ("podmoves", Patch::Status) => {
+                ("pods", PatchKind::Strategic) => cluster.patch_pod(name, &body["metadata"])?,
+                ("podmoves", PatchKind::Status) => {
                     let old =
                         patch_status(cluster.moves.get_mut(name).ok_or_else(not_found)?, body)?;
                     cluster.check_move_status(name, &old);
                 }
-                ("reschedulers", Patch::Status) => {
+                ("reschedulers", PatchKind::Status) => {
                     let old = patch_status(&mut cluster.rescheduler, body)?;
                     cluster.check_status(&old);
                 }

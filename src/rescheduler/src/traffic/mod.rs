@@ -1,18 +1,18 @@
 //! The traffic between a namespace's workloads, read from Prometheus, the kernel's socket counters
 //! or a file.
 
-mod edges;
-mod file;
+mod csv_file;
 pub mod prometheus;
 mod promql;
 mod replica_traffic;
 pub mod sockets;
-mod waypoints;
+mod waypoint_proxies;
+mod workload_graph;
 
-pub use edges::{Edge, Traffic, TrafficEndpoint};
-pub use file::HEADER;
-pub use promql::{Queries, SOURCES, WorkloadNameMap};
+pub use csv_file::HEADER;
+pub use promql::{MetricSourceQueries, SOURCES, WorkloadNameMap};
 pub(crate) use replica_traffic::{ReplicaRouting, ReplicaTraffic, shares};
+pub use workload_graph::{TrafficEdge, TrafficEndpoint, TrafficGraph};
 
 use longhaul_core::sanitize::OneLine;
 

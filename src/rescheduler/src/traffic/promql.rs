@@ -10,8 +10,8 @@ use longhaul_core::sanitize::excerpt;
 use longhaul_core::sheet::Sheet;
 use longhaul_core::yaml;
 
-use super::edges::sum;
-use super::{Edge, Traffic, TrafficEndpoint, TrafficError};
+use super::workload_graph::sum;
+use super::{TrafficEdge, TrafficEndpoint, TrafficError, TrafficGraph};
 
 /// The built-in metric sources, in the order in which auto-detection tries them.
 pub const SOURCES: [(&str, &str); 3] = [
@@ -26,7 +26,7 @@ const VERSION: &str = "longhaul/v1";
 /// summed.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
-pub struct Queries {
+pub struct MetricSourceQueries {
     api_version: String,
     pub(super) name: String,
     /// Labels that the results keep, so that clusters can be distinguished.
@@ -105,7 +105,7 @@ pub(super) struct QueryScope<'a> {
     pub(super) names: &'a WorkloadNameMap,
 }
 
-impl Queries {
+impl MetricSourceQueries {
     pub fn parse(file: &str, bytes: &[u8]) -> Result<Self, TrafficError> {
         let queries: Self = yaml::parse(bytes).map_err(|error| {
             TrafficError::File(format!("{file}{}: {}", error.spot, error.words))
@@ -227,14 +227,14 @@ impl Queries {
         &self,
         scope: QueryScope<'_>,
         mut query: impl FnMut(&str) -> Result<Vec<Sample>, TrafficError>,
-    ) -> Result<Option<Traffic>, TrafficError> {
+    ) -> Result<Option<TrafficGraph>, TrafficError> {
         let mut run = |templates: &[String]| -> Result<Vec<QueryResults>, TrafficError> {
             templates
                 .iter()
                 .map(|template| Ok(self.reports(&query(&self.expand(template, scope))?, scope)))
                 .collect()
         };
-        let mut edges = BTreeMap::<(TrafficEndpoint, TrafficEndpoint), Edge>::new();
+        let mut edges = BTreeMap::<(TrafficEndpoint, TrafficEndpoint), TrafficEdge>::new();
         let mut call_reporters = BTreeMap::new();
         let relay = self
             .reporters
@@ -263,7 +263,7 @@ impl Queries {
         }
         let failed = run(&self.failed)?;
         let milliseconds = run(&self.milliseconds)?;
-        let mut traffic = Traffic::new(&self.name, scope.window);
+        let mut traffic = TrafficGraph::new(&self.name, scope.window);
         traffic.notes.extend(self.note.clone());
         for (ends, mut edge) in edges {
             // Failures and times must come from the reporter that counted the calls.
@@ -362,7 +362,9 @@ mod tests {
             window: Duration::from_secs(60),
             names: &WorkloadNameMap::default(),
         };
-        let istio = Queries::built_in(Some("istio")).unwrap().remove(0);
+        let istio = MetricSourceQueries::built_in(Some("istio"))
+            .unwrap()
+            .remove(0);
         let traffic = istio.evaluate(scope, |query| {
             Ok(if query.contains("response_code=~") {
                 vec![sample("shop/front", "destination", 7.0)]
@@ -390,7 +392,7 @@ mod tests {
 
     #[test]
     fn built_in_sources_are_listed_under_their_declared_names() {
-        let names: Vec<String> = Queries::built_in(None)
+        let names: Vec<String> = MetricSourceQueries::built_in(None)
             .unwrap()
             .into_iter()
             .map(|queries| queries.name)

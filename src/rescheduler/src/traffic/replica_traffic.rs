@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Edge, Traffic, TrafficEndpoint};
-use crate::cluster::{Pod, Snapshot};
+use super::{TrafficEdge, TrafficEndpoint, TrafficGraph};
+use crate::cluster::{ClusterSnapshot, Pod};
 
 /// The share of an edge's bytes that running pods must account for, or its pairs are outdated.
 const MIN_COVERAGE: f64 = 0.9;
@@ -23,23 +23,23 @@ pub(crate) enum ReplicaRouting {
 }
 
 /// The traffic of one edge by replica. A replica is identified by its position in
-/// [`Snapshot::workloads`], and any other peer counts as one replica.
+/// [`ClusterSnapshot::workloads`], and any other peer counts as one replica.
 #[derive(Debug, Clone)]
 pub(crate) struct ReplicaTraffic {
     pub(crate) routing: ReplicaRouting,
-    pub(crate) total: Edge,
+    pub(crate) total: TrafficEdge,
     /// The replicas of the callee that a new connection is expected to reach.
     pub(crate) targets: Vec<usize>,
     callers: usize,
     /// The traffic by caller and callee. Empty if the source has no pairs.
-    observed: Vec<(usize, usize, Edge)>,
+    observed: Vec<(usize, usize, TrafficEdge)>,
 }
 
 impl ReplicaTraffic {
     pub(crate) fn new(
-        snapshot: &Snapshot,
+        snapshot: &ClusterSnapshot,
         workloads: &BTreeMap<String, Vec<usize>>,
-        traffic: &Traffic,
+        traffic: &TrafficGraph,
         ends: &(TrafficEndpoint, TrafficEndpoint),
     ) -> Self {
         let [callers, servers] = [&ends.0, &ends.1].map(|peer| {
@@ -96,8 +96,8 @@ impl ReplicaTraffic {
         &self,
         caller: impl Fn(usize) -> K,
         server: impl Fn(usize) -> K,
-    ) -> BTreeMap<(K, K), Edge> {
-        let mut groups = BTreeMap::<(K, K), Edge>::new();
+    ) -> BTreeMap<(K, K), TrafficEdge> {
+        let mut groups = BTreeMap::<(K, K), TrafficEdge>::new();
         for (from, to, edge) in &self.observed {
             groups
                 .entry((caller(*from), server(*to)))
@@ -131,7 +131,7 @@ fn are_interchangeable(pods: &[&Pod]) -> bool {
 }
 
 /// Returns `true` if every active caller opened many connections to each of the targets.
-fn keeps_connecting(observed: &[(usize, usize, Edge)], targets: usize) -> bool {
+fn keeps_connecting(observed: &[(usize, usize, TrafficEdge)], targets: usize) -> bool {
     let callers: BTreeSet<usize> = observed.iter().map(|(caller, ..)| *caller).collect();
     observed.len() == callers.len() * targets
         && observed
@@ -141,11 +141,11 @@ fn keeps_connecting(observed: &[(usize, usize, Edge)], targets: usize) -> bool {
 
 /// Returns the traffic between running pods, scaled up to the edge's total.
 fn observed_pairs(
-    traffic: &Traffic,
+    traffic: &TrafficGraph,
     ends: &(TrafficEndpoint, TrafficEndpoint),
     callers: &[&Pod],
     servers: &[&Pod],
-) -> Vec<(usize, usize, Edge)> {
+) -> Vec<(usize, usize, TrafficEdge)> {
     let mut pairs: Vec<_> = (traffic.pairs.get(ends).into_iter().flatten())
         .filter_map(|([from, to], edge)| {
             Some((replica(callers, from)?, replica(servers, to)?, *edge))

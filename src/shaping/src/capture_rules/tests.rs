@@ -11,14 +11,14 @@ use super::*;
 fn entries(selectors: &[(&str, bool)]) -> Vec<String> {
     let taken = selectors
         .iter()
-        .map(|(text, taken)| (text.parse::<Selector>().unwrap().canonical(), *taken));
-    let state: State = catches(&taken.collect(), &State::default())
+        .map(|(text, taken)| (text.parse::<PacketSelector>().unwrap().canonical(), *taken));
+    let state: KernelState = catches(&taken.collect(), &KernelState::default())
         .into_iter()
         .collect();
     state
         .iter()
         .map(|(key, setting)| match setting {
-            Setting::Caught(catch) => format!("{key}: {catch:?}"),
+            KernelObjectConfig::Caught(catch) => format!("{key}: {catch:?}"),
             _ => key.to_string(),
         })
         .collect()
@@ -91,17 +91,17 @@ struct Packet {
 
 /// Returns a key that orders the selectors matching `packet` by specificity, or `None` if
 /// `selector` does not match.
-fn specificity(selector: &Selector, packet: &Packet) -> Option<(u8, u8, u32)> {
+fn specificity(selector: &PacketSelector, packet: &Packet) -> Option<(u8, u8, u32)> {
     if !selector.prefix.contains(&IpAddr::V4(packet.to)) {
         return None;
     }
     let length = selector.prefix.prefix_len();
     match selector.service {
-        Service::All => Some((length, 0, 0)),
-        Service::Protocol(protocol) => {
+        ProtocolPorts::All => Some((length, 0, 0)),
+        ProtocolPorts::Protocol(protocol) => {
             (protocol.number(&selector.prefix) == packet.protocol).then_some((length, 1, 0))
         }
-        Service::Port(transport, ports) => {
+        ProtocolPorts::Port(transport, ports) => {
             let (to, from) = packet
                 .ports
                 .filter(|_| transport.number() == packet.protocol)?;
@@ -120,7 +120,7 @@ fn specificity(selector: &Selector, packet: &Packet) -> Option<(u8, u8, u32)> {
 
 /// Returns whether the selectors capture the packet, or `None` if two equally specific ones
 /// disagree.
-fn specified(taken: &BTreeMap<Selector, bool>, packet: &Packet) -> Option<bool> {
+fn specified(taken: &BTreeMap<PacketSelector, bool>, packet: &Packet) -> Option<bool> {
     let mut matches: Vec<_> = taken
         .iter()
         .filter_map(|(selector, taken)| Some((specificity(selector, packet)?, *taken)))
@@ -155,11 +155,13 @@ fn match_length(packet: &Packet, block: CaptureRuleKey, port: Option<u16>) -> Op
 }
 
 /// Returns `true` if the program would capture the packet with the current tables.
-fn taken_by(state: &State, packet: &Packet) -> bool {
+fn taken_by(state: &KernelState, packet: &Packet) -> bool {
     let prefixes = state
         .iter()
         .filter_map(|(key, setting)| match (key, setting) {
-            (Key::Caught(caught), Setting::Caught(catch)) => Some((*caught.prefix(), *catch)),
+            (KernelObjectKey::Caught(caught), KernelObjectConfig::Caught(catch)) => {
+                Some((*caught.prefix(), *catch))
+            }
             _ => None,
         });
     let covering = prefixes.filter(|(prefix, _)| prefix.contains(&IpAddr::V4(packet.to)));
@@ -172,7 +174,9 @@ fn taken_by(state: &State, packet: &Packet) -> bool {
         let rules = state
             .iter()
             .filter_map(|(key, setting)| match (key, setting) {
-                (Key::Service(owner, block), Setting::Service(verdicts)) if *owner == profile => {
+                (KernelObjectKey::Service(owner, block), KernelObjectConfig::Service(verdicts))
+                    if *owner == profile =>
+                {
                     Some((match_length(packet, *block, port)?, *verdicts))
                 }
                 _ => None,
@@ -185,7 +189,7 @@ fn taken_by(state: &State, packet: &Packet) -> bool {
     }
 }
 
-fn any_selectors() -> impl Strategy<Value = BTreeMap<Selector, bool>> {
+fn any_selectors() -> impl Strategy<Value = BTreeMap<PacketSelector, bool>> {
     let prefix = (0u8..2, 0u8..2, 28u8..=32).prop_map(|(net, host, bits)| {
         IpNet::new(Ipv4Addr::new(10, 0, net, host).into(), bits).unwrap()
     });
@@ -199,7 +203,7 @@ fn any_selectors() -> impl Strategy<Value = BTreeMap<Selector, bool>> {
         4 => ports,
     ];
     let selector = (prefix, service).prop_map(|(prefix, service)| {
-        Selector {
+        PacketSelector {
             prefix,
             service: service.parse().unwrap(),
         }
@@ -224,7 +228,7 @@ proptest! {
 
     #[test]
     fn tables_agree_with_selectors(taken in any_selectors(), packets in prop::collection::vec(any_packet(), 30)) {
-        let state: State = catches(&taken, &State::default()).into_iter().collect();
+        let state: KernelState = catches(&taken, &KernelState::default()).into_iter().collect();
         for packet in &packets {
             if let Some(specified) = specified(&taken, packet) {
                 prop_assert_eq!(taken_by(&state, packet), specified, "{:?} {:?}", packet, state);
@@ -240,8 +244,8 @@ proptest! {
         after in any_selectors(),
         packets in prop::collection::vec(any_packet(), 30),
     ) {
-        let mut state: State = catches(&before, &State::default()).into_iter().collect();
-        let wanted: State = catches(&after, &state).into_iter().collect();
+        let mut state: KernelState = catches(&before, &KernelState::default()).into_iter().collect();
+        let wanted: KernelState = catches(&after, &state).into_iter().collect();
         let [from, to] = [&state, &wanted].map(|state| packets.iter().map(|packet| taken_by(state, packet)).collect::<Vec<_>>());
         for operation in crate::diff(&state.clone(), &wanted) {
             match operation.setting() {
@@ -255,7 +259,7 @@ proptest! {
             }
         }
         prop_assert_eq!(&state, &wanted);
-        let again: State = catches(&after, &state).into_iter().collect();
+        let again: KernelState = catches(&after, &state).into_iter().collect();
         prop_assert_eq!(again, wanted);
     }
 }

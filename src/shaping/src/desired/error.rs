@@ -2,8 +2,8 @@
 
 use ipnet::IpNet;
 
-use crate::classes::MAX_CLASSES;
-use crate::{ImpairmentError, Link, Selector};
+use crate::htb_classes::MAX_CLASSES;
+use crate::{AccessLink, ImpairmentError, PacketSelector};
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ShapingError {
@@ -11,7 +11,7 @@ pub enum ShapingError {
         "{selector} is given two different impairments ({first} and {second}); a prefix can have only one"
     )]
     Ambiguous {
-        selector: Selector,
+        selector: PacketSelector,
         first: String,
         second: String,
     },
@@ -19,13 +19,16 @@ pub enum ShapingError {
         "{selector} has an impairment ({impairment}) but is also excluded; remove one of the two, or make one more specific"
     )]
     Excluded {
-        selector: Selector,
+        selector: PacketSelector,
         impairment: String,
     },
     #[error(
         "the selectors {first} and {second} overlap and are equally specific, so neither takes precedence; split one of them"
     )]
-    Overlap { first: Selector, second: Selector },
+    Overlap {
+        first: PacketSelector,
+        second: PacketSelector,
+    },
     #[error(
         "the selectors for {prefix} and similar prefixes need {rules} filter rules of one kind, but the kernel has room for only {most}; \
          use fewer ports or wider ranges"
@@ -37,24 +40,30 @@ pub enum ShapingError {
     },
     #[error("the path to {selector}: {cause}")]
     Nonsense {
-        selector: Selector,
+        selector: PacketSelector,
         cause: ImpairmentError,
     },
     #[error(
         "the path to {selector} duplicates packets, which this kernel's netem refuses when a node has several paths ({why}); \
          remove the duplication or use the user-space backend"
     )]
-    NoDuplicate { selector: Selector, why: String },
+    NoDuplicate {
+        selector: PacketSelector,
+        why: String,
+    },
     #[error(
         "the path to {selector} has a seed, which netem supports only on Linux 6.6 or later (this is {kernel}); \
          remove the seed or use the user-space backend"
     )]
-    NoSeed { selector: Selector, kernel: String },
+    NoSeed {
+        selector: PacketSelector,
+        kernel: String,
+    },
     #[error(
         "the path to {selector} has {link}, which netem does not support (it does not split segments, and it queues packets after delaying them); use the user-space backend"
     )]
     NoQueue {
-        selector: Selector,
+        selector: PacketSelector,
         link: &'static str,
     },
     #[error(
@@ -65,9 +74,9 @@ pub enum ShapingError {
         "the path to {selector} has the uplink {second}, but other paths have {first}; all paths from a node must share one uplink"
     )]
     SeveralUplinks {
-        selector: Selector,
-        first: Box<Link>,
-        second: Box<Link>,
+        selector: PacketSelector,
+        first: Box<AccessLink>,
+        second: Box<AccessLink>,
     },
     #[error(
         "the paths from one node have {count} different impairments; the limit is {MAX_CLASSES}"

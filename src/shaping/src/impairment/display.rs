@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::{CorrelatedProbability, Impairment, Loss, Reorder, write_correlation};
+use super::{CorrelatedProbability, Impairment, LossModel, ReorderSettings, write_correlation};
 use longhaul_core::units::Span;
 
 impl fmt::Display for Impairment {
@@ -16,13 +16,13 @@ impl fmt::Display for Impairment {
             write!(f, " spread {spread}")?;
         }
         match self.loss {
-            Loss::None => {}
-            Loss::Random(share) => write_share(f, "loss", share)?,
+            LossModel::None => {}
+            LossModel::Random(share) => write_share(f, "loss", share)?,
             chain => write!(f, " loss {chain}")?,
         }
         write_share(f, "duplicate", self.duplicate)?;
         write_share(f, "corrupt", self.corrupt)?;
-        if let Some(Reorder { share, gap }) = self.reorder {
+        if let Some(ReorderSettings { share, gap }) = self.reorder {
             write_share(f, "reorder", share)?;
             write!(f, " gap {gap}")?;
         }

@@ -5,12 +5,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{CorrelatedProbability, Impairment, Jitter, Reorder};
+use super::{CorrelatedProbability, Impairment, Jitter, ReorderSettings};
 use crate::queue::SerializedQueue;
-use crate::{Link, Loss, Queue, QueueSettingsError, Route, Spread};
+use crate::{AccessLink, FlowDelaySpread, LossModel, QueueConfig, QueueSettingsError, Route};
 use longhaul_core::units::{Delay, Probability, Rate};
 
-const KEEP_ORDER: Reorder = Reorder {
+const KEEP_ORDER: ReorderSettings = ReorderSettings {
     share: CorrelatedProbability::new(Probability::ZERO),
     gap: 0,
 };
@@ -23,25 +23,25 @@ pub(super) struct SerializedImpairment {
     #[serde(default, skip_serializing_if = "is_default")]
     jitter: Jitter,
     #[serde(default, skip_serializing_if = "is_default")]
-    loss: Loss,
+    loss: LossModel,
     #[serde(default, skip_serializing_if = "is_default")]
     duplicate: CorrelatedProbability,
     #[serde(default, skip_serializing_if = "is_default")]
     corrupt: CorrelatedProbability,
     #[serde(default, skip_serializing_if = "is_default")]
-    reorder: Option<Reorder>,
+    reorder: Option<ReorderSettings>,
     #[serde(default, skip_serializing_if = "is_default")]
     rate: Option<Rate>,
     #[serde(default, skip_serializing_if = "is_default")]
     queue: Option<SerializedQueue>,
     #[serde(default, skip_serializing_if = "is_default")]
-    uplink: Option<Link>,
+    uplink: Option<AccessLink>,
     #[serde(default, skip_serializing_if = "is_default")]
     seed: Option<u64>,
     #[serde(default, skip_serializing_if = "is_default")]
     stream: u16,
     #[serde(default, skip_serializing_if = "is_default")]
-    spread: Option<Spread>,
+    spread: Option<FlowDelaySpread>,
     #[serde(default, skip_serializing_if = "is_default")]
     route: Option<Route>,
 }
@@ -87,7 +87,7 @@ impl TryFrom<SerializedImpairment> for Impairment {
             per_packet: per_packet.is_some(),
             reorder: written.reorder,
             deliveries: written.queue.as_ref().and_then(SerializedQueue::deliveries),
-            queue: written.queue.map(Queue::try_from).transpose()?,
+            queue: written.queue.map(QueueConfig::try_from).transpose()?,
             delay: written.delay,
             jitter: written.jitter,
             loss: written.loss,

@@ -1,7 +1,7 @@
 //! Builder-style setters of an [`Impairment`].
 
-use super::{CorrelatedProbability, Impairment, Jitter, Reorder};
-use crate::{DeliveryTimes, Link, Loss, Queue};
+use super::{CorrelatedProbability, Impairment, Jitter, ReorderSettings};
+use crate::{AccessLink, DeliveryTimes, LossModel, QueueConfig};
 use longhaul_core::units::{Delay, Rate, Span};
 
 impl Impairment {
@@ -33,7 +33,7 @@ impl Impairment {
     }
 
     #[must_use]
-    pub fn with_loss(self, loss: Loss) -> Self {
+    pub fn with_loss(self, loss: LossModel) -> Self {
         Self { loss, ..self }
     }
 
@@ -48,7 +48,7 @@ impl Impairment {
     }
 
     #[must_use]
-    pub fn with_reorder(self, reorder: Option<Reorder>) -> Self {
+    pub fn with_reorder(self, reorder: Option<ReorderSettings>) -> Self {
         Self { reorder, ..self }
     }
 
@@ -58,7 +58,7 @@ impl Impairment {
     }
 
     #[must_use]
-    pub fn with_queue(self, queue: Option<Queue>) -> Self {
+    pub fn with_queue(self, queue: Option<QueueConfig>) -> Self {
         Self { queue, ..self }
     }
 
@@ -68,7 +68,7 @@ impl Impairment {
     }
 
     #[must_use]
-    pub fn with_uplink(self, uplink: Option<Link>) -> Self {
+    pub fn with_uplink(self, uplink: Option<AccessLink>) -> Self {
         Self { uplink, ..self }
     }
 

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{AqmSettings, Queue, QueueLimit, QueueSettingsError};
+use super::{AqmSettings, QueueConfig, QueueLimit, QueueSettingsError};
 use crate::DeliveryTimes;
 use longhaul_core::units::Span;
 
@@ -57,7 +57,7 @@ impl QueueSettings {
         }
     }
 
-    pub(super) fn into_queue(self) -> Result<Queue, QueueSettingsError> {
+    pub(super) fn into_queue(self) -> Result<QueueConfig, QueueSettingsError> {
         let Self {
             kind,
             limit,
@@ -83,26 +83,26 @@ impl QueueSettings {
             {
                 Err(QueueSettingsError::NotManaged)
             }
-            Discipline::TailDrop => Ok(Queue::TailDrop(limit)),
-            Discipline::Codel => Ok(Queue::Codel(aqm)),
-            Discipline::FqCodel => Ok(Queue::FqCodel(aqm)),
-            Discipline::Pie => Ok(Queue::Pie(aqm)),
+            Discipline::TailDrop => Ok(QueueConfig::TailDrop(limit)),
+            Discipline::Codel => Ok(QueueConfig::Codel(aqm)),
+            Discipline::FqCodel => Ok(QueueConfig::FqCodel(aqm)),
+            Discipline::Pie => Ok(QueueConfig::Pie(aqm)),
         }
     }
 }
 
-impl From<Queue> for QueueSettings {
-    fn from(queue: Queue) -> Self {
+impl From<QueueConfig> for QueueSettings {
+    fn from(queue: QueueConfig) -> Self {
         let (kind, aqm) = match queue {
-            Queue::TailDrop(limit) => {
+            QueueConfig::TailDrop(limit) => {
                 return Self {
                     limit,
                     ..Self::new(Discipline::TailDrop)
                 };
             }
-            Queue::Codel(aqm) => (Discipline::Codel, aqm),
-            Queue::FqCodel(aqm) => (Discipline::FqCodel, aqm),
-            Queue::Pie(aqm) => (Discipline::Pie, aqm),
+            QueueConfig::Codel(aqm) => (Discipline::Codel, aqm),
+            QueueConfig::FqCodel(aqm) => (Discipline::FqCodel, aqm),
+            QueueConfig::Pie(aqm) => (Discipline::Pie, aqm),
         };
         Self {
             kind,
@@ -116,7 +116,7 @@ impl From<Queue> for QueueSettings {
 }
 
 impl SerializedQueue {
-    pub(crate) fn with_deliveries(queue: Queue, times: DeliveryTimes) -> Self {
+    pub(crate) fn with_deliveries(queue: QueueConfig, times: DeliveryTimes) -> Self {
         Self::Managed(QueueSettings {
             deliveries: Some(times),
             ..queue.into()
@@ -131,18 +131,18 @@ impl SerializedQueue {
     }
 }
 
-impl From<Queue> for SerializedQueue {
-    fn from(queue: Queue) -> Self {
+impl From<QueueConfig> for SerializedQueue {
+    fn from(queue: QueueConfig) -> Self {
         match queue {
-            Queue::TailDrop(QueueLimit::Time(span)) => Self::Time(span),
-            Queue::TailDrop(QueueLimit::Packets(packets)) => Self::Packets(packets),
-            Queue::TailDrop(QueueLimit::Bytes(bytes)) => Self::Bytes(bytes),
+            QueueConfig::TailDrop(QueueLimit::Time(span)) => Self::Time(span),
+            QueueConfig::TailDrop(QueueLimit::Packets(packets)) => Self::Packets(packets),
+            QueueConfig::TailDrop(QueueLimit::Bytes(bytes)) => Self::Bytes(bytes),
             _ => Self::Managed(queue.into()),
         }
     }
 }
 
-impl TryFrom<SerializedQueue> for Queue {
+impl TryFrom<SerializedQueue> for QueueConfig {
     type Error = QueueSettingsError;
 
     fn try_from(written: SerializedQueue) -> Result<Self, Self::Error> {

@@ -8,7 +8,7 @@ use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
 use super::serialized::{Discipline, QueueSettings};
-use super::{Queue, QueueLimit, QueueSettingsError};
+use super::{QueueConfig, QueueLimit, QueueSettingsError};
 use longhaul_core::sanitize::excerpt;
 use longhaul_core::units::Span;
 use longhaul_core::yaml::FromStrValue;
@@ -36,7 +36,7 @@ pub fn is_discipline(text: &str) -> bool {
 }
 
 /// Parses a discipline with its options, in the style of `tc`.
-pub(crate) fn parse(text: &str) -> Result<Queue, QueueSettingsError> {
+pub(crate) fn parse(text: &str) -> Result<QueueConfig, QueueSettingsError> {
     let mut words = text.split_whitespace();
     let mut settings = QueueSettings::new(discipline(words.next().unwrap_or_default())?);
     while let Some(option) = words.next() {
@@ -88,11 +88,11 @@ impl fmt::Display for QueueSettings {
 
 /// The `queue` field of a YAML file: a size, a `tc`-style string, or a map of settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct QueueDocument(pub Queue);
+pub struct QueueDocument(pub QueueConfig);
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Fields {
+struct QueueFields {
     kind: String,
     limit: Option<String>,
     ecn: Option<bool>,
@@ -100,8 +100,8 @@ struct Fields {
     interval: Option<FromStrValue<Span>>,
 }
 
-impl Fields {
-    fn into_queue(self) -> Result<Queue, QueueSettingsError> {
+impl QueueFields {
+    fn into_queue(self) -> Result<QueueConfig, QueueSettingsError> {
         let defaults = QueueSettings::new(discipline(&self.kind)?);
         let settings = QueueSettings {
             limit: self
@@ -126,30 +126,30 @@ impl<'de> Deserialize<'de> for QueueDocument {
 struct QueueVisitor;
 
 impl<'de> Visitor<'de> for QueueVisitor {
-    type Value = Queue;
+    type Value = QueueConfig;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("a size such as 50ms, or settings such as {kind: fq_codel}")
     }
 
-    fn visit_str<E: Error>(self, text: &str) -> Result<Queue, E> {
+    fn visit_str<E: Error>(self, text: &str) -> Result<QueueConfig, E> {
         text.parse().map_err(E::custom)
     }
 
-    fn visit_u64<E: Error>(self, number: u64) -> Result<Queue, E> {
+    fn visit_u64<E: Error>(self, number: u64) -> Result<QueueConfig, E> {
         self.visit_str(&number.to_string())
     }
 
-    fn visit_i64<E: Error>(self, number: i64) -> Result<Queue, E> {
+    fn visit_i64<E: Error>(self, number: i64) -> Result<QueueConfig, E> {
         self.visit_str(&number.to_string())
     }
 
-    fn visit_f64<E: Error>(self, number: f64) -> Result<Queue, E> {
+    fn visit_f64<E: Error>(self, number: f64) -> Result<QueueConfig, E> {
         self.visit_str(&format!("{number:?}"))
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Queue, A::Error> {
-        Fields::deserialize(MapAccessDeserializer::new(map))?
+    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<QueueConfig, A::Error> {
+        QueueFields::deserialize(MapAccessDeserializer::new(map))?
             .into_queue()
             .map_err(A::Error::custom)
     }

@@ -24,14 +24,14 @@ fn text_yaml_and_json_agree() {
         ("50", "{kind: fifo, limit: 50}"),
         ("50", "50"),
     ] {
-        let queue: Queue = text.parse().unwrap();
+        let queue: QueueConfig = text.parse().unwrap();
         assert_eq!(queue.to_string(), text);
         assert_eq!(
             yaml::parse::<QueueDocument>(fields.as_bytes()).unwrap().0,
             queue
         );
         let json = serde_json::to_string(&queue).unwrap();
-        assert_eq!(serde_json::from_str::<Queue>(&json).unwrap(), queue);
+        assert_eq!(serde_json::from_str::<QueueConfig>(&json).unwrap(), queue);
         assert_eq!(json.contains("managed"), text != "50", "{json}");
     }
 }
@@ -41,7 +41,7 @@ fn json_of_protocol_6_keeps_its_meaning() {
     let path = crate::Impairment::default();
     let traced = path
         .clone()
-        .with_queue(Some(Queue::bytes(9)))
+        .with_queue(Some(QueueConfig::bytes(9)))
         .with_deliveries(DeliveryTimes::new(&[1, 3], 7).ok());
     for (path, field) in [
         (
@@ -77,7 +77,7 @@ fn invalid_queues_give_specific_errors() {
         ("pie interval 0ms", "between 100us and 60s"),
         ("fifo ecn", "accepts only the option `limit`"),
     ] {
-        let error = text.parse::<Queue>().unwrap_err().to_string();
+        let error = text.parse::<QueueConfig>().unwrap_err().to_string();
         assert!(error.contains(message), "{text}: {error}");
     }
     for millis in [&[][..], &[0], &[2, 1], &[1 << 32]] {
@@ -89,7 +89,7 @@ proptest! {
 
     #[test]
     fn parsed_queues_round_trip(text in "(fifo|codel|pie|x)( (ecn|noecn|limit|target|interval|5|5ms|1e99s|-1)){0,3}") {
-        if let Ok(queue) = text.parse::<Queue>() {
+        if let Ok(queue) = text.parse::<QueueConfig>() {
             prop_assert_eq!(queue.to_string().parse(), Ok(queue));
         }
     }
@@ -98,19 +98,19 @@ proptest! {
 #[test]
 fn parses_queue_sizes() {
     for (text, queue, shown) in [
-        ("50ms", Queue::time(Span::from_millis(50)), "50ms"),
-        ("0.5s", Queue::time(Span::from_millis(500)), "500ms"),
-        ("100", Queue::packets(100), "100"),
-        ("150kB", Queue::bytes(150_000), "150kB"),
-        ("1.5 MB", Queue::bytes(1_500_000), "1500kB"),
-        ("1514B", Queue::bytes(1_514), "1514B"),
+        ("50ms", QueueConfig::time(Span::from_millis(50)), "50ms"),
+        ("0.5s", QueueConfig::time(Span::from_millis(500)), "500ms"),
+        ("100", QueueConfig::packets(100), "100"),
+        ("150kB", QueueConfig::bytes(150_000), "150kB"),
+        ("1.5 MB", QueueConfig::bytes(1_500_000), "1500kB"),
+        ("1514B", QueueConfig::bytes(1_514), "1514B"),
     ] {
-        let read: Queue = text.parse().unwrap();
+        let read: QueueConfig = text.parse().unwrap();
         assert_eq!((read, read.to_string().as_str()), (queue, shown));
         assert_eq!(read.to_string().parse(), Ok(queue));
     }
     for text in ["", "-5", "1.5", "100 packets", "150kbit", "kB", "-1ms"] {
-        let error = text.parse::<Queue>().unwrap_err().to_string();
+        let error = text.parse::<QueueConfig>().unwrap_err().to_string();
         assert!(
             error.contains("is not a queue size or discipline; expected a time"),
             "{error}"

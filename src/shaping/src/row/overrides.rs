@@ -2,21 +2,21 @@
 
 use longhaul_core::topology::{Node, NodeIndex};
 
-use crate::{Impairment, PathIntent, Row};
+use crate::{Impairment, PathImpairments, Row};
 
 /// A manually changed path, with its old and new impairments.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PathOverride {
     pub from: NodeIndex,
     pub to: NodeIndex,
-    pub before: PathIntent,
-    pub now: PathIntent,
+    pub before: PathImpairments,
+    pub now: PathImpairments,
 }
 
 impl Row {
     /// Returns the current impairments towards `node`, listing every service that has its own rule
     /// in `applied`, even if it is now unimpaired.
-    pub fn current_intent(&self, node: &Node, applied: Option<&Self>) -> PathIntent {
+    pub fn current_intent(&self, node: &Node, applied: Option<&Self>) -> PathImpairments {
         let mut now = self.to_node(node);
         let services = applied.map(|applied| applied.to_node(node).services);
         for (service, _) in services.unwrap_or_default() {

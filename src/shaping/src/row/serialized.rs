@@ -5,16 +5,19 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::{LocalRules, Row, RowPath, StoredRules, own_tables};
-use crate::{Downlink, Hop, IncomingPath, Route, Selector, TableError, Tables, Topology};
+use super::{AgentLocalSettings, Row, RowPath, StoredRules, own_tables};
+use crate::{
+    Downlink, Hop, IncomingPath, PacketSelector, QuantileTableError, QuantileTables, Route,
+    Topology,
+};
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct SerializedRow {
-    #[serde(default, skip_serializing_if = "Tables::is_empty")]
-    tables: Tables,
+    #[serde(default, skip_serializing_if = "QuantileTables::is_empty")]
+    tables: QuantileTables,
     paths: Vec<RowPath>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    exclusions: Vec<Selector>,
+    exclusions: Vec<PacketSelector>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     incoming: Option<Box<IncomingPath>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -46,7 +49,7 @@ struct SerializedRoute {
 #[derive(Debug, thiserror::Error)]
 pub(super) enum RowError {
     #[error(transparent)]
-    Table(#[from] TableError),
+    Table(#[from] QuantileTableError),
     #[error("a route refers to a missing path or link")]
     Route,
 }
@@ -76,7 +79,7 @@ impl TryFrom<SerializedRow> for Row {
         }
         Ok(Self {
             topology: row.topology,
-            local: LocalRules::default(),
+            local: AgentLocalSettings::default(),
             paths: row.paths,
             exclusions: row.exclusions,
             incoming: row.incoming,
@@ -118,7 +121,7 @@ impl From<Row> for SerializedRow {
             topology: row.topology,
             hops,
             routes,
-            tables: Tables::new(own_tables(&row.paths)),
+            tables: QuantileTables::new(own_tables(&row.paths)),
             paths: row.paths,
             exclusions: row.exclusions,
             incoming: row.incoming,

@@ -6,5 +6,5 @@ mod switch_history;
 
 pub use error::TimelineError;
 pub use longhaul_core::units::write_moment;
-pub use replay_schedule::{MAX_SWITCHES, MAX_TRACE_RATIO, Repeat, ReplaySchedule, Switch};
+pub use replay_schedule::{MAX_SWITCHES, MAX_TRACE_RATIO, RepeatCount, ReplaySchedule, StepSwitch};
 pub use switch_history::{ActiveStep, ReplayGap, SwitchHistory, SwitchRecord};

@@ -17,19 +17,19 @@ pub const MAX_TRACE_RATIO: u64 = 1_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Repeat {
+pub enum RepeatCount {
     /// A fixed number of passes, at least one.
     Times(u32),
     Forever,
 }
 
-impl Default for Repeat {
+impl Default for RepeatCount {
     fn default() -> Self {
         Self::Times(1)
     }
 }
 
-impl FromStr for Repeat {
+impl FromStr for RepeatCount {
     type Err = TimelineError;
 
     fn from_str(text: &str) -> Result<Self, TimelineError> {
@@ -42,7 +42,7 @@ impl FromStr for Repeat {
     }
 }
 
-impl fmt::Display for Repeat {
+impl fmt::Display for RepeatCount {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Times(times) => write!(f, "{times}"),
@@ -53,7 +53,7 @@ impl fmt::Display for Repeat {
 
 /// A scheduled change to a timeline step, in one particular pass of a replay.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Switch {
+pub struct StepSwitch {
     /// One-based sequence number of the switch, counted across all passes.
     pub number: u64,
     /// Offset from the start of the replay.
@@ -66,7 +66,7 @@ pub struct Switch {
 pub struct ReplaySchedule {
     /// Duration of one pass through the timeline; needed only if the timeline repeats.
     pub length: Option<Span>,
-    pub repeat: Repeat,
+    pub repeat: RepeatCount,
     /// Offset from the start of the replay at which switching stops.
     pub until: Option<Span>,
 }
@@ -74,12 +74,16 @@ pub struct ReplaySchedule {
 impl ReplaySchedule {
     /// Iterates over all step changes, given the steps' `instants` within a pass. The iterator is
     /// infinite if the replay repeats forever and `until` is not set.
-    pub fn switches(self, instants: Vec<Span>) -> impl Iterator<Item = Switch> {
+    pub fn switches(self, instants: Vec<Span>) -> impl Iterator<Item = StepSwitch> {
         self.switches_from(instants, 1)
     }
 
     /// Like [`switches`](Self::switches), starting at the one-based number `first`.
-    pub fn switches_from(self, instants: Vec<Span>, first: u64) -> impl Iterator<Item = Switch> {
+    pub fn switches_from(
+        self,
+        instants: Vec<Span>,
+        first: u64,
+    ) -> impl Iterator<Item = StepSwitch> {
         let length = self.length.map_or(0, Span::as_nanos);
         let count = instants.len() as u64;
         let total = self.passes().saturating_mul(count);
@@ -87,7 +91,7 @@ impl ReplaySchedule {
             .map(move |index| {
                 let step = usize::try_from(index % count).unwrap_or(0);
                 let pass = (index / count).saturating_mul(length);
-                Switch {
+                StepSwitch {
                     number: index + 1,
                     at: Span::from_nanos(pass.saturating_add(instants[step].as_nanos())),
                     step,
@@ -120,8 +124,8 @@ impl ReplaySchedule {
     fn passes(self) -> u64 {
         match self.repeat {
             // Parsing rejects zero passes, but deserializing does not.
-            Repeat::Times(times) => u64::from(times).max(1),
-            Repeat::Forever => u64::MAX,
+            RepeatCount::Times(times) => u64::from(times).max(1),
+            RepeatCount::Forever => u64::MAX,
         }
     }
 }
@@ -149,11 +153,11 @@ mod tests {
             let instants: Vec<Span> = instants.into_iter().map(Span::from_nanos).collect();
             let until = until.map(Span::from_nanos);
             let elapsed = Span::from_nanos(elapsed);
-            let pace = ReplaySchedule { length, repeat: Repeat::Times(times), until };
-            let all: Vec<Switch> = pace.switches(instants.clone()).collect();
+            let pace = ReplaySchedule { length, repeat: RepeatCount::Times(times), until };
+            let all: Vec<StepSwitch> = pace.switches(instants.clone()).collect();
             let due = all.iter().rfind(|switch| switch.at <= elapsed).map_or(0, |switch| switch.number);
             prop_assert_eq!(pace.latest(&instants, elapsed), due);
-            let rest: Vec<Switch> = pace.switches_from(instants, first).collect();
+            let rest: Vec<StepSwitch> = pace.switches_from(instants, first).collect();
             prop_assert_eq!(rest, all.into_iter().filter(|switch| switch.number >= first).collect::<Vec<_>>());
         }
     }
@@ -162,7 +166,7 @@ mod tests {
     fn latest_switch_handles_endless_replay() {
         let pace = ReplaySchedule {
             length: Some(Span::from_nanos(2)),
-            repeat: Repeat::Forever,
+            repeat: RepeatCount::Forever,
             until: None,
         };
         let instants = [Span::ZERO, Span::from_nanos(1)];

@@ -3,16 +3,16 @@
 use nix::errno::Errno;
 
 use crate::bpf::{BpfError, try_on};
-use longhaul_shaping::Capability;
+use longhaul_shaping::CapabilityStatus;
 
 const LOOPBACK: u32 = 1;
 
 /// Loads the capture program, attaches it to the loopback interface of the calling thread's
 /// namespace, and removes it again.
-pub(super) fn tcx() -> Capability {
+pub(super) fn tcx() -> CapabilityStatus {
     match try_on(LOOPBACK) {
-        Ok(()) => Capability::Present,
-        Err(error) => Capability::missing(error.to_string(), remedy(&error)),
+        Ok(()) => CapabilityStatus::Present,
+        Err(error) => CapabilityStatus::missing(error.to_string(), remedy(&error)),
     }
 }
 

@@ -9,22 +9,22 @@ use netlink_packet_route::RouteNetlinkMessage;
 use netlink_packet_route::link::{InfoKind, LinkAttribute, LinkInfo, LinkMessage};
 
 use crate::netlink::{Connection, NetlinkError};
-use longhaul_shaping::Capability;
+use longhaul_shaping::CapabilityStatus;
 
 /// Sysctl with the path of the kernel's module loader.
 const MODPROBE_SYSCTL: &str = "/proc/sys/kernel/modprobe";
 
 /// Loads the driver if necessary, so that creating an IFB leaves no trace on the host. Must be
 /// called in a namespace whose only interface is `lo`.
-pub(super) fn load(connection: &mut Connection) -> Capability {
+pub(super) fn load(connection: &mut Connection) -> CapabilityStatus {
     if !is_loaded(connection).unwrap_or(true) {
         // The result is ignored: another program may have loaded the driver meanwhile.
         let _ = run_modprobe();
     }
     if is_loaded(connection).unwrap_or(true) {
-        return Capability::Present;
+        return CapabilityStatus::Present;
     }
-    Capability::missing(
+    CapabilityStatus::missing(
         "the driver is not loaded, and `modprobe ifb numifbs=0` could not load it as this user",
         "run that command as root (`numifbs=0` avoids creating ifb0 and ifb1 on the host), or use a kernel with CONFIG_IFB",
     )

@@ -5,12 +5,14 @@ use netlink_packet_route::link::InfoKind;
 use netlink_packet_route::tc::TcMessage;
 
 use super::ifb;
-use crate::codec::u32::{KeyMatch, Options, Rule, RuleAction, TOP};
-use crate::codec::{Handle, TcObject, htb, netem, u32};
+use crate::codec::u32_filter::{KeyMatch, RuleAction, TOP, U32Options, U32Rule};
+use crate::codec::{Handle, TcObject, htb, netem, u32_filter};
 use crate::netlink::link::{VethEnd, create_plain, create_veth};
 use crate::netlink::{Connection, NetlinkError, Request};
 use longhaul_core::units::Delay;
-use longhaul_shaping::{Capabilities, Capability, HtbClassParams, Netem, NetemProbability};
+use longhaul_shaping::{
+    CapabilityStatus, HtbClassParams, KernelCapabilities, NetemOptions, NetemProbability,
+};
 
 /// The loopback interface, which every namespace has.
 const LOOPBACK: u32 = 1;
@@ -19,17 +21,17 @@ const EXTRA: &str = "distributions ship the module in kernel-modules-extra or li
 
 /// Runs all feature probes in the calling thread's network namespace, which must be a disposable
 /// one.
-pub(super) fn probe() -> Capabilities {
+pub(super) fn probe() -> KernelCapabilities {
     match Connection::open() {
         Ok(mut connection) => try_all(&mut connection),
-        Err(error) => Capabilities::none(
+        Err(error) => KernelCapabilities::none(
             &error.to_string(),
             "allow this process to open netlink sockets",
         ),
     }
 }
 
-fn try_all(connection: &mut Connection) -> Capabilities {
+fn try_all(connection: &mut Connection) -> KernelCapabilities {
     let driver = ifb::load(connection);
     let [near, far] = ["probe0", "probe1"].map(VethEnd::here);
     let mut attempt = |request: Request, config: &str, module: &str| {
@@ -51,7 +53,7 @@ fn try_all(connection: &mut Connection) -> Capabilities {
     let filters = "CONFIG_NET_CLS_U32 or CONFIG_NET_ACT_MIRRED";
     let [htb_config, netem_config] = ["CONFIG_NET_SCH_HTB", "CONFIG_NET_SCH_NETEM"];
     // Order matters: later probes use objects that earlier ones create.
-    Capabilities {
+    KernelCapabilities {
         ifb: driver.and_then(|| attempt(ifb, "CONFIG_IFB", "ifb")),
         veth: attempt(create_veth(near, far, None), "CONFIG_VETH", "veth"),
         clsact: attempt(clsact, "CONFIG_NET_SCH_INGRESS", "sch_ingress"),
@@ -66,13 +68,13 @@ fn try_all(connection: &mut Connection) -> Capabilities {
         ),
         netem_duplicate: duplicate(attempt(leaf(0x20, double), netem_config, "sch_netem")),
         skbedit: attempt(skbedit, "CONFIG_NET_ACT_SKBEDIT", "act_skbedit"),
-        ..Capabilities::all()
+        ..KernelCapabilities::all()
     }
 }
 
-fn to_ability(result: Result<(), NetlinkError>, config: &str, module: &str) -> Capability {
+fn to_ability(result: Result<(), NetlinkError>, config: &str, module: &str) -> CapabilityStatus {
     let Err(error) = result else {
-        return Capability::Present;
+        return CapabilityStatus::Present;
     };
     let remedy = match error.errno() {
         Some(libc::EPERM | libc::EACCES) => {
@@ -80,17 +82,19 @@ fn to_ability(result: Result<(), NetlinkError>, config: &str, module: &str) -> C
         }
         _ => format!("run `modprobe {module}` as root, or use a kernel with {config}; {EXTRA}"),
     };
-    Capability::missing(error.to_string(), remedy)
+    CapabilityStatus::missing(error.to_string(), remedy)
 }
 
 /// Replaces the suggested remedy if netem works but rejects duplication, since loading a module
 /// cannot fix that.
-fn duplicate(result: Capability) -> Capability {
+fn duplicate(result: CapabilityStatus) -> CapabilityStatus {
     match result {
-        Capability::Missing { why, .. } if why.contains("duplicating") => Capability::missing(
-            why,
-            "only packet duplication needs this; Linux has restricted it since July 2025, so use an older kernel or one without that restriction",
-        ),
+        CapabilityStatus::Missing { why, .. } if why.contains("duplicating") => {
+            CapabilityStatus::missing(
+                why,
+                "only packet duplication needs this; Linux has restricted it since July 2025, so use an older kernel or one without that restriction",
+            )
+        }
         other => other,
     }
 }
@@ -124,9 +128,9 @@ fn class(minor: u16) -> Request {
 
 fn leaf(minor: u16, duplicate: NetemProbability) -> Request {
     let parent = Handle::new(htb::ROOT.major(), minor);
-    let options = netem::options(&Netem {
+    let options = netem::options(&NetemOptions {
         duplicate,
-        ..Netem::delay(Delay::from_millis(1))
+        ..NetemOptions::delay(Delay::from_millis(1))
     });
     let handle = Handle::new(0x1000 + minor, 0);
     qdisc(parent, handle, netem::KIND, Some(options))
@@ -135,7 +139,7 @@ fn leaf(minor: u16, duplicate: NetemProbability) -> Request {
 /// Builds a rule that redirects an unused address to the loopback interface.
 fn redirect(node: u32, priority: Option<Handle>) -> Request {
     let key = KeyMatch::new(u32::MAX, 0xf000_0001, 16);
-    let rule = Rule {
+    let rule = U32Rule {
         location: TOP,
         keys: vec![key],
         verdict: RuleAction::Redirect {
@@ -146,8 +150,8 @@ fn redirect(node: u32, priority: Option<Handle>) -> Request {
     let object = TcObject {
         handle: Handle(node),
         info: TcObject::info(1, 0x0800),
-        kind: u32::KIND.to_owned(),
-        options: Some(Options::Rule(rule).emit()),
+        kind: u32_filter::KIND.to_owned(),
+        options: Some(U32Options::Rule(rule).emit()),
         ..TcObject::at(LOOPBACK, Handle::EGRESS)
     };
     request(RouteNetlinkMessage::NewTrafficFilter, &object)

@@ -16,7 +16,7 @@ use nix::sys::wait::waitpid;
 use nix::unistd::{ForkResult, fork, pipe};
 
 use crate::namespaces::{Namespace, NamespaceSetupError, SystemSettings, diagnose};
-use longhaul_shaping::{Capabilities, Capability};
+use longhaul_shaping::{CapabilityStatus, KernelCapabilities};
 
 /// Sysctls that control who may create user namespaces.
 const SYSCTLS: [&str; 3] = [
@@ -30,13 +30,13 @@ const SYSCTLS: [&str; 3] = [
 /// With the privilege to create a network namespace, the probes run on a separate thread. Otherwise
 /// they run in a child process with its own user and network namespace, and the results apply to an
 /// unprivileged lab.
-pub fn probe() -> Capabilities {
+pub fn probe() -> KernelCapabilities {
     let tried = std::thread::spawn(|| Namespace::Network.create().map(|()| run_probes())).join();
     let mut abilities = match tried {
         Ok(Ok(abilities)) => abilities,
         Ok(Err(failure)) if failure.is_denied() => in_user_namespace(),
         Ok(Err(failure)) => refused(failure, &SystemSettings::read()),
-        Err(_) => Capabilities::none(
+        Err(_) => KernelCapabilities::none(
             "the kernel feature check ended unexpectedly",
             "report this with the output of `dmesg`",
         ),
@@ -52,22 +52,22 @@ pub fn probe() -> Capabilities {
 }
 
 /// Runs all probes. The caller must be in a fresh network namespace.
-fn run_probes() -> Capabilities {
+fn run_probes() -> KernelCapabilities {
     let links = links::probe();
-    Capabilities {
+    KernelCapabilities {
         packet_socket: sockets::packet_socket(),
         large_buffers: sockets::large_buffers(),
         tun: sockets::tun(),
         tcx: bpf::tcx(),
         priority: sockets::priority(),
-        namespace: Capability::Present,
+        namespace: CapabilityStatus::Present,
         ..links
     }
 }
 
 /// Runs the probes in a child process, which can create a user namespace because it is
 /// single-threaded.
-fn in_user_namespace() -> Capabilities {
+fn in_user_namespace() -> KernelCapabilities {
     let facts = SystemSettings::read();
     let Ok((read, write)) = pipe() else {
         return not_probed("cannot create a pipe for the kernel feature check");
@@ -109,13 +109,13 @@ fn in_user_namespace() -> Capabilities {
 
 /// Reports all kernel features as unavailable, for when the network namespace to probe them in
 /// cannot be created.
-fn refused(failure: NamespaceSetupError, facts: &SystemSettings) -> Capabilities {
+fn refused(failure: NamespaceSetupError, facts: &SystemSettings) -> KernelCapabilities {
     let diagnosis = diagnose(failure, facts);
-    Capabilities::none(&diagnosis.problem(), &diagnosis.remedy())
+    KernelCapabilities::none(&diagnosis.problem(), &diagnosis.remedy())
 }
 
-fn not_probed(why: &str) -> Capabilities {
-    Capabilities::none(
+fn not_probed(why: &str) -> KernelCapabilities {
+    KernelCapabilities::none(
         why,
         "check the resource limits with `ulimit -a`, or run as root",
     )
@@ -137,7 +137,7 @@ mod tests {
         assert_eq!(sysctl("kernel.no_such_thing"), None);
     }
 
-    fn kernel_features(abilities: &Capabilities) -> Vec<bool> {
+    fn kernel_features(abilities: &KernelCapabilities) -> Vec<bool> {
         abilities.list()[1..10]
             .iter()
             .map(|(_, ability)| ability.is_present())

@@ -8,7 +8,7 @@ use std::os::fd::AsRawFd;
 use nix::errno::Errno;
 use nix::sys::socket::{AddressFamily, SockFlag, SockType, setsockopt, socket, sockopt};
 
-use longhaul_shaping::Capability;
+use longhaul_shaping::CapabilityStatus;
 
 /// Buffer size above any system's default limit.
 const LARGE: usize = 64 << 20;
@@ -16,14 +16,14 @@ const TUN: &str = "/dev/net/tun";
 /// The nice value that gives a non-real-time task the highest priority.
 const HIGHEST: i32 = -20;
 
-fn to_ability(what: &str, result: Result<(), Errno>, remedy: &str) -> Capability {
+fn to_ability(what: &str, result: Result<(), Errno>, remedy: &str) -> CapabilityStatus {
     match result {
-        Ok(()) => Capability::Present,
-        Err(errno) => Capability::missing(format!("{what}: {}", errno.desc()), remedy),
+        Ok(()) => CapabilityStatus::Present,
+        Err(errno) => CapabilityStatus::missing(format!("{what}: {}", errno.desc()), remedy),
     }
 }
 
-pub(super) fn packet_socket() -> Capability {
+pub(super) fn packet_socket() -> CapabilityStatus {
     let made = socket(
         AddressFamily::Packet,
         SockType::Raw,
@@ -38,7 +38,7 @@ pub(super) fn packet_socket() -> Capability {
 }
 
 /// Checks whether socket buffers may exceed `net.core.rmem_max`.
-pub(super) fn large_buffers() -> Capability {
+pub(super) fn large_buffers() -> CapabilityStatus {
     let set = socket(
         AddressFamily::Inet,
         SockType::Datagram,
@@ -53,7 +53,7 @@ pub(super) fn large_buffers() -> Capability {
     )
 }
 
-pub(super) fn priority() -> Capability {
+pub(super) fn priority() -> CapabilityStatus {
     // SAFETY: the call takes no pointers. It only affects the calling thread, which exits after the
     // probe.
     let result = unsafe { libc::setpriority(libc::PRIO_PROCESS, 0, HIGHEST) };
@@ -64,11 +64,13 @@ pub(super) fn priority() -> Capability {
     )
 }
 
-pub(super) fn tun() -> Capability {
+pub(super) fn tun() -> CapabilityStatus {
     let remedy = "run `modprobe tun` as root and make /dev/net/tun writable, or use a kernel with CONFIG_TUN";
     let file = match OpenOptions::new().read(true).write(true).open(TUN) {
         Ok(file) => file,
-        Err(error) => return Capability::missing(format!("{TUN}: {}", describe(&error)), remedy),
+        Err(error) => {
+            return CapabilityStatus::missing(format!("{TUN}: {}", describe(&error)), remedy);
+        }
     };
     let mut request = [0u8; 40];
     request[..6].copy_from_slice(b"probe3");

@@ -30,7 +30,7 @@ pub(super) enum AccessWidth {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Condition {
+pub(super) enum JumpCondition {
     Equal,
     Differs,
     AtMost,
@@ -92,7 +92,7 @@ impl AccessWidth {
     }
 }
 
-impl Condition {
+impl JumpCondition {
     const fn code(self) -> u8 {
         match self {
             Self::Equal => 0x10,
@@ -199,7 +199,7 @@ impl Assembler {
     pub(super) fn jump_if(
         &mut self,
         register: Register,
-        condition: Condition,
+        condition: JumpCondition,
         immediate: i32,
         to: Label,
     ) {
@@ -216,7 +216,7 @@ impl Assembler {
     pub(super) fn jump_if_both(
         &mut self,
         left: Register,
-        condition: Condition,
+        condition: JumpCondition,
         right: Register,
         to: Label,
     ) {
@@ -289,10 +289,10 @@ pub(super) mod tests {
         code.store_number(AccessWidth::Word, R10, -24, 32);
         code.map(R1, 7);
         code.call(HelperFunction::Redirect);
-        code.jump_if(R0, Condition::Equal, 0, end);
-        code.jump_if(R0, Condition::AtMost, 4, end);
-        code.jump_if(R0, Condition::Shares, 8, end);
-        code.jump_if_both(R0, Condition::Differs, R6, end);
+        code.jump_if(R0, JumpCondition::Equal, 0, end);
+        code.jump_if(R0, JumpCondition::AtMost, 4, end);
+        code.jump_if(R0, JumpCondition::Shares, 8, end);
+        code.jump_if_both(R0, JumpCondition::Differs, R6, end);
         code.jump(end);
         code.label(end);
         code.exit();

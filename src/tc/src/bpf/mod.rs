@@ -14,10 +14,10 @@
 //! `CAP_NET_ADMIN` in the initial user namespace.
 
 mod assembler;
-mod program;
+mod capture_maps;
+mod capture_program;
+mod lpm_trie;
 mod syscall;
-mod tables;
-mod trie;
 
 use std::os::fd::{AsFd, OwnedFd};
 use std::thread::sleep;
@@ -25,9 +25,9 @@ use std::time::{Duration, Instant};
 
 use nix::errno::Errno;
 
-use self::program::ProgramInputs;
+use self::capture_maps::{CaptureMaps, name};
+use self::capture_program::ProgramInputs;
 use self::syscall::AttachedProgram;
-use self::tables::{CaptureMaps, name};
 
 /// Name of the program, which `bpftool` shows and by which longhaul recognises it.
 const PROGRAM_NAME: &str = "longhaul";
@@ -167,7 +167,7 @@ impl CaptureProgram {
             device,
             bare,
         };
-        let instructions = program::assemble(&parts);
+        let instructions = capture_program::assemble(&parts);
         syscall::load(&instructions, name(PROGRAM_NAME), LICENSE).map_err(|refused| {
             BpfError::Verifier {
                 errno: refused.errno,

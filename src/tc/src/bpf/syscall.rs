@@ -47,7 +47,7 @@ pub(super) struct ProgramLoadError {
 
 #[repr(C)]
 #[derive(Default)]
-struct ProgramLoad {
+struct ProgramLoadAttr {
     kind: u32,
     count: u32,
     instructions: u64,
@@ -64,7 +64,7 @@ struct ProgramLoad {
 
 #[repr(C)]
 #[derive(Default)]
-struct LinkCreate {
+struct LinkCreateAttr {
     program: u32,
     interface: u32,
     attach_type: u32,
@@ -75,7 +75,7 @@ struct LinkCreate {
 }
 
 #[repr(C)]
-struct LinkUpdate {
+struct LinkUpdateAttr {
     link: u32,
     program: u32,
     flags: u32,
@@ -177,14 +177,14 @@ fn try_load(
     license: &CStr,
     log: &mut [u8],
 ) -> Result<OwnedFd, Errno> {
-    let mut attributes = ProgramLoad {
+    let mut attributes = ProgramLoadAttr {
         kind: PROGRAM_TYPE_CLASSIFIER,
         count: u32::try_from(instructions.len()).unwrap_or(u32::MAX),
         instructions: instructions.as_ptr() as u64,
         license: license.as_ptr() as u64,
         name,
         attach_type: TCX_EGRESS,
-        ..ProgramLoad::default()
+        ..ProgramLoadAttr::default()
     };
     if !log.is_empty() {
         attributes.log_level = 1;
@@ -226,18 +226,18 @@ pub(super) fn load(
 /// Attaches a program after all others on the egress of an interface in the calling thread's
 /// namespace. Returns a BPF link; closing its last descriptor detaches the program.
 pub(super) fn attach(program: BorrowedFd<'_>, interface: u32) -> Result<OwnedFd, Errno> {
-    let mut attributes = LinkCreate {
+    let mut attributes = LinkCreateAttr {
         program: number(program),
         interface,
         attach_type: TCX_EGRESS,
-        ..LinkCreate::default()
+        ..LinkCreateAttr::default()
     };
     // SAFETY: the structure contains no pointers, and the call returns a new descriptor.
     unsafe { call(LINK_CREATE, &mut attributes).map(|descriptor| own(descriptor)) }
 }
 
 pub(super) fn replace(link: BorrowedFd<'_>, program: BorrowedFd<'_>) -> Result<(), Errno> {
-    let mut attributes = LinkUpdate {
+    let mut attributes = LinkUpdateAttr {
         link: number(link),
         program: number(program),
         flags: 0,

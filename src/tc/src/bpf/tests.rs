@@ -11,11 +11,11 @@ use proptest::test_runner::TestRunner;
 
 use super::*;
 use crate::abilities;
-use crate::oracle::{any_probe, any_row};
+use crate::test_oracle::{any_probe, any_row};
 use ipnet::IpNet;
 use longhaul_shaping::{
-    Backend, Capabilities, Capability, CaptureAction, CaptureDecision, CaptureRuleKey, Key,
-    PortDecisions, RuleSetId, Setting, State, desired,
+    Backend, CapabilityStatus, CaptureAction, CaptureDecision, CaptureRuleKey, KernelCapabilities,
+    KernelObjectConfig, KernelObjectKey, KernelState, PortDecisions, RuleSetId, desired,
 };
 
 /// The `TC_ACT_REDIRECT` verdict. A packet that is not captured gets `TCX_NEXT` (−1).
@@ -26,8 +26,8 @@ const PASSED: i32 = -1;
 /// cannot load BPF programs.
 fn capture() -> Option<CaptureProgram> {
     match abilities::probe().tcx {
-        Capability::Present => Some(CaptureProgram::new().unwrap()),
-        Capability::Missing { why, .. } => {
+        CapabilityStatus::Present => Some(CaptureProgram::new().unwrap()),
+        CapabilityStatus::Missing { why, .. } => {
             assert!(
                 !nix::unistd::geteuid().is_root() || !why.contains("not permitted"),
                 "root may not load programs: {why}"
@@ -106,7 +106,7 @@ fn instructions_match_golden_file() {
         device: 6,
         bare: false,
     };
-    let instructions = assembler::tests::hex(&program::assemble(&parts));
+    let instructions = assembler::tests::hex(&capture_program::assemble(&parts));
     let golden: Vec<&str> = include_str!("program.hex")
         .lines()
         .filter(|line| !line.starts_with('#'))
@@ -284,16 +284,19 @@ fn verdicts_match_oracle() {
         ..ProptestConfig::with_cases(400)
     });
     let checked = runner.run(&(any_row(), probes), |(row, probes)| {
-        let all = Capabilities::all();
-        let state = desired(&row, Backend::Userspace, &all, &State::default()).unwrap();
+        let all = KernelCapabilities::all();
+        let state = desired(&row, Backend::Userspace, &all, &KernelState::default()).unwrap();
         let mut prefixes = Prefixes::new();
         let mut services = Services::new();
         for (key, setting) in state.iter() {
             match (key, setting) {
-                (Key::Caught(caught), Setting::Caught(catch)) => {
+                (KernelObjectKey::Caught(caught), KernelObjectConfig::Caught(catch)) => {
                     prefixes.insert(*caught.prefix(), *catch);
                 }
-                (Key::Service(profile, block), Setting::Service(verdicts)) => {
+                (
+                    KernelObjectKey::Service(profile, block),
+                    KernelObjectConfig::Service(verdicts),
+                ) => {
                     services.insert((*profile, *block), *verdicts);
                 }
                 _ => {}
@@ -363,7 +366,7 @@ fn rejected_program_has_verifier_log() {
         device: 1,
         bare: false,
     };
-    let without_maps = program::assemble(&parts);
+    let without_maps = capture_program::assemble(&parts);
     let mut unset = assembler::Assembler::default();
     let [r0, r5] = [assembler::Register::R0, assembler::Register::R5];
     unset.load(assembler::AccessWidth::Word, r0, r5, 0);

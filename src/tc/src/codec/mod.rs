@@ -7,13 +7,13 @@
 pub(super) mod attributes;
 pub(super) mod htb;
 pub(super) mod netem;
-mod object;
-pub(super) mod u32;
+mod tc_object;
+pub(super) mod u32_filter;
 
-pub(super) use object::{Handle, TcObject};
+pub(super) use tc_object::{Handle, TcObject};
 
 #[cfg(test)]
-mod golden;
+mod golden_tests;
 
 const TICK_NS: u64 = 64;
 

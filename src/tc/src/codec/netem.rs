@@ -4,7 +4,7 @@
 use super::attributes::{AttributeWriter, StructReader, find, long_number, words};
 use super::{TICK_NS, TruncatedError};
 use longhaul_core::units::{Delay, Rate, Span};
-use longhaul_shaping::{LossChain, Netem, NetemProbability, NetemRate};
+use longhaul_shaping::{LossChain, NetemOptions, NetemProbability, NetemRate};
 
 pub(crate) const KIND: &str = "netem";
 
@@ -30,7 +30,7 @@ fn ticks(ns: u64) -> u32 {
     u32::try_from(ns / TICK_NS).unwrap_or(u32::MAX)
 }
 
-pub(crate) fn options(netem: &Netem) -> Vec<u8> {
+pub(crate) fn options(netem: &NetemOptions) -> Vec<u8> {
     let delay = netem.delay.as_nanos();
     let jitter = netem.jitter.as_nanos();
     let mut writer = AttributeWriter::default()
@@ -121,7 +121,7 @@ fn rate_structure(shape: Option<NetemRate>, mark: u32) -> Vec<u8> {
 
 /// Parses the options. Kernels from 6.6 also report a seed that they chose themselves; it is
 /// dropped.
-pub(crate) fn parse(options: &[u8]) -> Result<Netem, TruncatedError> {
+pub(crate) fn parse(options: &[u8]) -> Result<NetemOptions, TruncatedError> {
     let mut fields = StructReader::new("struct tc_netem_qopt", options);
     let [delay, limit, loss, gap, duplicate, jitter] = fields.numbers()?;
     let attributes = &options[QOPT_SIZE..];
@@ -129,7 +129,7 @@ pub(crate) fn parse(options: &[u8]) -> Result<Netem, TruncatedError> {
     let mut correlations = StructReader::new("struct tc_netem_corr", correlations);
     let [delay_correlation, loss_correlation, duplicate_correlation] = correlations.numbers()?;
     let (rate, mark) = parse_rate(attributes)?;
-    let netem = Netem {
+    let netem = NetemOptions {
         delay: Delay::from_nanos(nanos(attributes, TCA_NETEM_LATENCY64, delay)),
         jitter: Span::from_nanos(nanos(attributes, TCA_NETEM_JITTER64, jitter)),
         delay_correlation,
@@ -148,7 +148,7 @@ pub(crate) fn parse(options: &[u8]) -> Result<Netem, TruncatedError> {
         rate,
         seed: find(attributes, TCA_NETEM_PRNG_SEED).and_then(long_number),
         chain: chain(attributes)?,
-        ..Netem::default()
+        ..NetemOptions::default()
     };
     Ok(netem.marked(mark))
 }
@@ -212,7 +212,7 @@ fn parse_rate(attributes: &[u8]) -> Result<(Option<NetemRate>, u32), TruncatedEr
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use longhaul_shaping::{CustomTable, Distribution};
+    use longhaul_shaping::{CustomQuantileTable, Distribution};
     use proptest::prelude::*;
 
     fn any_share() -> impl Strategy<Value = NetemProbability> {
@@ -239,7 +239,7 @@ mod tests {
 
     fn any_distribution() -> impl Strategy<Value = Distribution> {
         // The kernel reports only the tag of a table.
-        let own = Distribution::Own(CustomTable::from_digest(500));
+        let own = Distribution::Own(CustomQuantileTable::from_digest(500));
         prop::sample::select([Distribution::ALL.as_slice(), &[own]].concat())
     }
 
@@ -253,7 +253,7 @@ mod tests {
             chain in any_chain(),
             distribution in any_distribution(),
         ) {
-            let netem = Netem {
+            let netem = NetemOptions {
                 delay: Delay::from_nanos(delay), jitter: Span::from_nanos(jitter), delay_correlation, limit,
                 loss, duplicate, reorder, gap, corrupt, rate, seed, chain, stream, distribution,
             };

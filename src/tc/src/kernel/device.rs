@@ -80,7 +80,7 @@ pub(super) const ALIAS_MARKER: &str = "longhaul";
 const MAX_MTU: u32 = 65_535;
 
 #[derive(Debug, Clone)]
-pub(super) struct Device {
+pub(super) struct CaptureDevice {
     pub(super) link: Link,
     pub(super) kind: DeviceKind,
     pub(super) complete: bool,
@@ -98,7 +98,7 @@ pub(super) fn find(
     connection: &mut Connection,
     names: &DeviceNames,
     interface: &str,
-) -> Result<Option<Device>, TcError> {
+) -> Result<Option<CaptureDevice>, TcError> {
     let Some(link) = link::find(connection, &names.near)? else {
         return Ok(None);
     };
@@ -119,7 +119,7 @@ pub(super) fn find(
         None if alias.is_empty() => (false, false),
         None => return Err(foreign(link)),
     };
-    Ok(Some(Device {
+    Ok(Some(CaptureDevice {
         link,
         kind,
         complete,
@@ -156,7 +156,7 @@ pub(super) fn make(
     kind: DeviceKind,
     names: &DeviceNames,
     interface: &str,
-) -> Result<Device, TcError> {
+) -> Result<CaptureDevice, TcError> {
     if let Some(half_made) = find(connection, names, interface)? {
         connection.execute_one(link::delete(&half_made.link))?;
     }
@@ -195,7 +195,7 @@ pub(super) fn make(
     let link = near.ok_or_else(|| TcError::NoInterface {
         interface: names.near.clone(),
     })?;
-    Ok(Device {
+    Ok(CaptureDevice {
         link,
         kind,
         complete: true,
@@ -218,7 +218,7 @@ pub(super) fn ignore_incoming(device: &str) {
 /// Records in the device's alias whether longhaul owns the interface's `clsact`.
 pub(super) fn note_hook(
     connection: &mut Connection,
-    device: &mut Device,
+    device: &mut CaptureDevice,
     interface: &str,
     owns_hook: bool,
 ) -> Result<(), TcError> {

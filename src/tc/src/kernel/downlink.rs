@@ -11,24 +11,24 @@ use netlink_packet_route::link::LinkAttribute;
 
 use super::device::DeviceNames;
 use super::downlink_filters::{self, DownlinkObjects, MARK};
-use super::medium::{self, Medium};
-use super::objects::filters_at;
-use super::read::Snapshot;
+use super::link_layer::{self, Medium};
+use super::read::TcSnapshot;
+use super::tc_objects::filters_at;
 use super::{KernelTc, device, hook_object, offloads};
 use crate::TcError;
-use crate::codec::u32::{KIND, KeyMatch, Options, Rule, RuleAction, TOP};
+use crate::codec::u32_filter::{KIND, KeyMatch, RuleAction, TOP, U32Options, U32Rule};
 use crate::codec::{Handle, TcObject};
 use crate::netlink::link::{self, VethEnd};
 use crate::netlink::{Connection, Request};
-use longhaul_line::{BARE_RETURN_ADDRESS, Line, LineConfig};
-use longhaul_shaping::{DeviceKind, Key, Operation, Setting};
+use longhaul_line::{BARE_RETURN_ADDRESS, DelayLine, LineConfig};
+use longhaul_shaping::{DeviceKind, KernelObjectConfig, KernelObjectKey, KernelOperation};
 
 /// `ETH_P_ALL`.
 const ALL_PROTOCOLS: u16 = 3;
 
 pub(super) struct RunningDownlink {
-    pub(super) line: Line,
-    setting: Setting,
+    pub(super) line: DelayLine,
+    setting: KernelObjectConfig,
     /// The interface index of the device that the line was started for.
     device: u32,
 }
@@ -37,8 +37,8 @@ impl KernelTc {
     /// Returns the settings of the downlink if its line runs, and its packets can return.
     pub(super) fn working_downlink(
         &mut self,
-        snapshot: &Snapshot,
-    ) -> Result<Option<Setting>, TcError> {
+        snapshot: &TcSnapshot,
+    ) -> Result<Option<KernelObjectConfig>, TcError> {
         let (Some(running), Some(device), Some(interface)) =
             (&self.downlink, &snapshot.inbound.device, snapshot.interface)
         else {
@@ -48,7 +48,7 @@ impl KernelTc {
             return Ok(None);
         }
         let returns = filters_at(&mut self.connection, device.index, Handle::INGRESS)?.iter().any(|filter| {
-            matches!(Options::parse(filter.options()), Ok(Options::Rule(rule)) if rule.verdict == RuleAction::ReceiveOn { interface })
+            matches!(U32Options::parse(filter.options()), Ok(U32Options::Rule(rule)) if rule.verdict == RuleAction::ReceiveOn { interface })
         });
         let address = return_address(&mut self.connection, &self.interface)?;
         let has_address =
@@ -59,11 +59,11 @@ impl KernelTc {
     /// Executes an operation on the downlink or on one of its filters.
     pub(super) fn change_downlink(
         &mut self,
-        operation: &Operation,
-        snapshot: &mut Snapshot,
+        operation: &KernelOperation,
+        snapshot: &mut TcSnapshot,
     ) -> Result<(), TcError> {
         match (operation.key(), operation.setting()) {
-            (Key::Sender(sender), _) => downlink_filters::execute(
+            (KernelObjectKey::Sender(sender), _) => downlink_filters::execute(
                 &mut self.connection,
                 operation,
                 *sender,
@@ -71,7 +71,12 @@ impl KernelTc {
                 snapshot.interface,
                 &self.interface,
             ),
-            (_, Some(setting @ (Setting::Downlink(_) | Setting::Incoming(..)))) => {
+            (
+                _,
+                Some(
+                    setting @ (KernelObjectConfig::Downlink(_) | KernelObjectConfig::Incoming(..)),
+                ),
+            ) => {
                 if self.working_downlink(snapshot)?.is_some()
                     && let Some(running) = &mut self.downlink
                 {
@@ -85,7 +90,7 @@ impl KernelTc {
         }
     }
 
-    fn remove_downlink(&mut self, snapshot: &mut Snapshot) -> Result<(), TcError> {
+    fn remove_downlink(&mut self, snapshot: &mut TcSnapshot) -> Result<(), TcError> {
         // Drop the line first, so that it flushes its queued packets.
         self.downlink = None;
         snapshot.inbound = DownlinkObjects::default();
@@ -97,15 +102,15 @@ impl KernelTc {
     /// the new one.
     fn start_downlink(
         &mut self,
-        setting: &Setting,
-        snapshot: &mut Snapshot,
+        setting: &KernelObjectConfig,
+        snapshot: &mut TcSnapshot,
     ) -> Result<(), TcError> {
         let interface = snapshot.index_of(&self.interface)?;
         let senders = std::mem::take(&mut snapshot.inbound.senders);
         self.remove_downlink(snapshot)?;
         let names = self.names.inbound();
         let device = make_device(&mut self.connection, &names, &self.interface, interface)?;
-        let line = Line::start_downlink(&LineConfig {
+        let line = DelayLine::start_downlink(&LineConfig {
             capture: names.far,
             emit: self.interface.clone(),
             ..LineConfig::default()
@@ -119,7 +124,10 @@ impl KernelTc {
         snapshot.inbound.device = Some(device);
         for sender in senders.keys() {
             self.change_downlink(
-                &Operation::Add(Key::Sender(*sender), Setting::Present),
+                &KernelOperation::Add(
+                    KernelObjectKey::Sender(*sender),
+                    KernelObjectConfig::Present,
+                ),
                 snapshot,
             )?;
         }
@@ -130,10 +138,12 @@ impl KernelTc {
     }
 }
 
-fn configure(delay_line: &Line, setting: &Setting) -> Result<(), TcError> {
+fn configure(delay_line: &DelayLine, setting: &KernelObjectConfig) -> Result<(), TcError> {
     match setting {
-        Setting::Downlink(link) => delay_line.set_incoming(Some(*link), &BTreeMap::new())?,
-        Setting::Incoming(link, paths) => delay_line.set_incoming(*link, paths)?,
+        KernelObjectConfig::Downlink(link) => {
+            delay_line.set_incoming(Some(*link), &BTreeMap::new())?
+        }
+        KernelObjectConfig::Incoming(link, paths) => delay_line.set_incoming(*link, paths)?,
         _ => {}
     }
     Ok(())
@@ -164,7 +174,7 @@ fn make_device(
     }
     offloads::restrict(&names.near)?;
     let near = device::existing(connection, &names.near)?;
-    let rule = Rule {
+    let rule = U32Rule {
         location: TOP,
         keys: vec![KeyMatch::ANY],
         verdict: RuleAction::ReceiveOn { interface: index },
@@ -172,7 +182,7 @@ fn make_device(
     let filter = TcObject {
         info: TcObject::info(1, ALL_PROTOCOLS),
         kind: KIND.to_owned(),
-        options: Some(Options::Rule(rule).emit()),
+        options: Some(U32Options::Rule(rule).emit()),
         ..TcObject::at(near.index, Handle::INGRESS)
     };
     connection.execute(&[
@@ -194,7 +204,7 @@ fn make_device(
 fn return_address(connection: &mut Connection, interface: &str) -> Result<Vec<u8>, TcError> {
     let message =
         link::get(connection, interface)?.ok_or_else(|| TcError::no_interface(interface))?;
-    Ok(match medium::detect_incoming(&message, interface)? {
+    Ok(match link_layer::detect_incoming(&message, interface)? {
         Medium::Ethernet => link::hardware_address(connection, interface)?.unwrap_or_default(),
         Medium::Bare => BARE_RETURN_ADDRESS.to_vec(),
     })

@@ -6,16 +6,16 @@ use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use netlink_packet_route::RouteNetlinkMessage;
 
 use super::device::{self, DeviceNames, INBOUND_NAME};
-use super::objects::{filters_at, unless_absent};
+use super::tc_objects::{filters_at, unless_absent};
 
-use super::rules::protocol;
+use super::u32_rules::protocol;
 use crate::TcError;
-use crate::codec::u32::{KIND, KeyMatch, Options, Rule, RuleAction, TOP};
+use crate::codec::u32_filter::{KIND, KeyMatch, RuleAction, TOP, U32Options, U32Rule};
 use crate::codec::{Handle, TcObject};
 use crate::netlink::link::{self, Link};
 use crate::netlink::{Connection, Request};
 
-use longhaul_shaping::{Family, Key, Operation, Setting};
+use longhaul_shaping::{IpFamily, KernelObjectConfig, KernelObjectKey, KernelOperation};
 
 /// Marker at the start of the downlink device's alias, followed by the interface name.
 pub(super) const MARK: &str = "longhaul-in";
@@ -54,14 +54,16 @@ impl DownlinkObjects {
 
     /// Returns the state of the kernel's objects. The rate and the queue are known only to the
     /// line.
-    pub(super) fn state(&self) -> impl Iterator<Item = (Key, Setting)> {
+    pub(super) fn state(&self) -> impl Iterator<Item = (KernelObjectKey, KernelObjectConfig)> {
         // Filters that have lost their device are a broken downlink, to be repaired or removed.
         let exists = self.device.is_some() || self.is_used();
-        let queue = exists.then_some((Key::Inbound, Setting::Present));
-        let senders = self
-            .senders
-            .keys()
-            .map(|sender| (Key::Sender(*sender), Setting::Present));
+        let queue = exists.then_some((KernelObjectKey::Inbound, KernelObjectConfig::Present));
+        let senders = self.senders.keys().map(|sender| {
+            (
+                KernelObjectKey::Sender(*sender),
+                KernelObjectConfig::Present,
+            )
+        });
         queue.into_iter().chain(senders)
     }
 }
@@ -70,7 +72,7 @@ impl DownlinkObjects {
 /// exists.
 pub(super) fn execute(
     connection: &mut Connection,
-    operation: &Operation,
+    operation: &KernelOperation,
     sender: IpNet,
     inbound: &mut DownlinkObjects,
     index: Option<u32>,
@@ -90,25 +92,26 @@ pub(super) fn execute(
 /// Builds the ingress filter for a sender's packets. If `new` is set, the kernel assigns the
 /// handle.
 fn filter(
-    operation: &Operation,
+    operation: &KernelOperation,
     sender: IpNet,
     new: bool,
     inbound: &mut DownlinkObjects,
     index: Option<u32>,
     interface: &str,
 ) -> Result<TcObject, TcError> {
-    let family = Family::from_prefix(&sender);
+    let family = IpFamily::from_prefix(&sender);
     let device = match &inbound.device {
         Some(device) => device.index,
-        None if new => return Err(TcError::missing(operation, Key::Inbound)),
+        None if new => return Err(TcError::missing(operation, KernelObjectKey::Inbound)),
         None => DELETED,
     };
     let mut handle = 0;
     if !new {
         let known = inbound.senders.remove(&sender);
-        handle = known.ok_or_else(|| TcError::missing(operation, Key::Sender(sender)))?;
+        handle =
+            known.ok_or_else(|| TcError::missing(operation, KernelObjectKey::Sender(sender)))?;
     }
-    let rule = Rule {
+    let rule = U32Rule {
         location: TOP,
         keys: keys(&sender),
         verdict: RuleAction::Redirect {
@@ -120,7 +123,7 @@ fn filter(
         handle: Handle(handle),
         info: TcObject::info(PREFERENCE + family as u16, protocol(family)),
         kind: KIND.to_owned(),
-        options: new.then(|| Options::Rule(rule).emit()),
+        options: new.then(|| U32Options::Rule(rule).emit()),
         ..TcObject::at(
             index.ok_or_else(|| TcError::no_interface(interface))?,
             Handle::INGRESS,
@@ -163,7 +166,7 @@ fn senders(ingress: &[TcObject], device: u32) -> Result<BTreeMap<IpNet, u32>, Tc
     let mut senders = BTreeMap::new();
     for object in ingress.iter().filter(|object| is_ours(object)) {
         if !object.options().is_empty()
-            && let Options::Rule(rule) = Options::parse(object.options())?
+            && let U32Options::Rule(rule) = U32Options::parse(object.options())?
             && let Some(sender) = sender(object, &rule, device)
         {
             senders.insert(sender, object.handle.0);
@@ -173,7 +176,7 @@ fn senders(ingress: &[TcObject], device: u32) -> Result<BTreeMap<IpNet, u32>, Tc
 }
 
 /// Returns the sender network of a filter that redirects to `device`.
-fn sender(object: &TcObject, rule: &Rule, device: u32) -> Option<IpNet> {
+fn sender(object: &TcObject, rule: &U32Rule, device: u32) -> Option<IpNet> {
     if !matches!(rule.verdict, RuleAction::Redirect { priority: None, interface } if interface == device)
     {
         return None;
@@ -198,7 +201,7 @@ fn sender(object: &TcObject, rule: &Rule, device: u32) -> Option<IpNet> {
 
 /// Returns `true` if an ingress filter is in one of longhaul's filter lists.
 pub(super) fn is_ours(object: &TcObject) -> bool {
-    let preferences = Family::ALL.map(|family| PREFERENCE + family as u16);
+    let preferences = IpFamily::ALL.map(|family| PREFERENCE + family as u16);
     object.kind == KIND && preferences.contains(&object.preference())
 }
 
@@ -264,7 +267,7 @@ pub(super) fn remove_stale_filters(
 /// Removes the filters from `interface`, including those whose device is gone.
 pub(super) fn remove_filters(connection: &mut Connection, interface: &str) -> Result<(), TcError> {
     if let Some(outer) = link::find(connection, interface)? {
-        for family in Family::ALL {
+        for family in IpFamily::ALL {
             let list = TcObject {
                 info: TcObject::info(PREFERENCE + family as u16, protocol(family)),
                 kind: KIND.to_owned(),
@@ -286,8 +289,8 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    fn redirect_rule(net: &IpNet, interface: u32) -> Rule {
-        Rule {
+    fn redirect_rule(net: &IpNet, interface: u32) -> U32Rule {
+        U32Rule {
             location: TOP,
             keys: keys(net),
             verdict: RuleAction::Redirect {
@@ -308,7 +311,7 @@ mod tests {
         ] {
             let net: IpNet = text.parse().unwrap();
             let object = TcObject {
-                info: TcObject::info(PREFERENCE + Family::from_prefix(&net) as u16, 0),
+                info: TcObject::info(PREFERENCE + IpFamily::from_prefix(&net) as u16, 0),
                 ..TcObject::default()
             };
             assert_eq!(

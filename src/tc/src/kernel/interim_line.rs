@@ -10,22 +10,22 @@ use std::thread::sleep;
 use netlink_packet_route::RouteNetlinkMessage;
 use netlink_packet_route::link::LinkAttribute;
 
-use super::line::start_line;
-use super::objects::{filters_at, unless_absent};
-use super::qdiscs::QdiscCache;
-use super::rules::{INTERIM_PREFERENCE, family_of, protocol};
+use super::delay_line::start_line;
+use super::qdisc_cache::QdiscCache;
 use super::sweep::delete_hook;
-use super::{device, hook_object, medium, offloads};
+use super::tc_objects::{filters_at, unless_absent};
+use super::u32_rules::{INTERIM_PREFERENCE, family_of, protocol};
+use super::{device, hook_object, link_layer, offloads};
 use crate::TcError;
-use crate::codec::u32::{KIND, KeyMatch, Options, Rule, RuleAction, TOP};
+use crate::codec::u32_filter::{KIND, KeyMatch, RuleAction, TOP, U32Options, U32Rule};
 use crate::codec::{Handle, TcObject};
 use crate::netlink::link::{self, Link, VethEnd};
 use crate::netlink::{Connection, Request};
 use longhaul_core::units::Delay;
-use longhaul_line::Line;
+use longhaul_line::DelayLine;
 use longhaul_shaping::{
-    Backend, Capabilities, DeviceKind, Family, Impairment, Key, Row, Selector, Setting, State,
-    desired,
+    Backend, DeviceKind, Impairment, IpFamily, KernelCapabilities, KernelObjectConfig,
+    KernelObjectKey, KernelState, PacketSelector, Row, desired,
 };
 
 /// Names of the veth pair: the end that packets are redirected to, and the end that the line reads.
@@ -37,7 +37,7 @@ const MARK: &str = "longhaul-interim";
 /// A temporary delay line that keeps packets delayed while the regular one is recreated.
 pub struct InterimLine {
     interface: String,
-    line: Line,
+    line: DelayLine,
     longest: Delay,
 }
 
@@ -48,7 +48,7 @@ impl InterimLine {
     pub fn start(interface: &str, row: &Row) -> Result<Self, TcError> {
         let mut connection = Connection::open()?;
         tidy(interface)?;
-        medium::detect(&mut connection, interface)?;
+        link_layer::detect(&mut connection, interface)?;
         let outer = device::existing(&mut connection, interface)?;
         let has_hook = QdiscCache::list(&mut connection)?
             .under(&mut connection, outer.index, Handle::CLSACT)?
@@ -77,7 +77,7 @@ impl InterimLine {
                 RouteNetlinkMessage::NewQueueDiscipline(hook_object(outer.index).to_message());
             connection.execute_one(Request::create(message, "add a clsact qdisc".to_owned()))?;
         }
-        let filters = Family::ALL.map(|family| {
+        let filters = IpFamily::ALL.map(|family| {
             let message = RouteNetlinkMessage::NewTrafficFilter(
                 filter(outer.index, family, Some(device)).to_message(),
             );
@@ -175,7 +175,7 @@ fn leave_hook(connection: &mut Connection, outer: &Link) -> Result<(), TcError> 
 }
 
 fn delete_filters(connection: &mut Connection, outer: &Link) -> Result<(), TcError> {
-    for family in Family::ALL {
+    for family in IpFamily::ALL {
         let list = filter(outer.index, family, None).to_message();
         let message = RouteNetlinkMessage::DelTrafficFilter(list);
         let what = format!("stop redirecting {family} packets on {}", outer.name);
@@ -186,9 +186,9 @@ fn delete_filters(connection: &mut Connection, outer: &Link) -> Result<(), TcErr
 
 /// Builds the filter that redirects all packets of a family to `device`. If `device` is `None`,
 /// builds the filter list that contains it.
-fn filter(interface: u32, family: Family, device: Option<u32>) -> TcObject {
+fn filter(interface: u32, family: IpFamily, device: Option<u32>) -> TcObject {
     let options = device.map(|interface| {
-        let rule = Rule {
+        let rule = U32Rule {
             location: TOP,
             keys: vec![KeyMatch::ANY],
             verdict: RuleAction::Redirect {
@@ -196,7 +196,7 @@ fn filter(interface: u32, family: Family, device: Option<u32>) -> TcObject {
                 interface,
             },
         };
-        Options::Rule(rule).emit()
+        U32Options::Rule(rule).emit()
     });
     TcObject {
         info: TcObject::info(INTERIM_PREFERENCE + family as u16, protocol(family)),
@@ -206,18 +206,18 @@ fn filter(interface: u32, family: Family, device: Option<u32>) -> TcObject {
     }
 }
 
-fn paths(row: &Row) -> Result<BTreeMap<Selector, Impairment>, TcError> {
+fn paths(row: &Row) -> Result<BTreeMap<PacketSelector, Impairment>, TcError> {
     let state = desired(
         row,
         Backend::Userspace,
-        &Capabilities::all(),
-        &State::default(),
+        &KernelCapabilities::all(),
+        &KernelState::default(),
     )
     .map_err(|error| TcError::Line(format!("cannot configure the delay line: {error}")))?;
     let lines = state
         .iter()
         .filter_map(|(key, setting)| match (key, setting) {
-            (Key::Line(selector), Setting::Line(impairment)) => {
+            (KernelObjectKey::Line(selector), KernelObjectConfig::Line(impairment)) => {
                 Some((*selector, impairment.clone()))
             }
             _ => None,

@@ -1,23 +1,23 @@
 //! [`KernelTc`]: the [`TrafficControl`] of the local kernel, accessed by netlink.
 
+mod bpf_capture;
+mod delay_line;
 mod device;
 mod downlink;
 mod downlink_filters;
 mod interim_line;
-mod line;
-mod match_keys;
-mod medium;
-mod objects;
+mod link_layer;
+mod namespace_cleanup;
+mod netlink_requests;
 mod offloads;
 mod preflight;
-mod program;
-mod qdiscs;
+mod qdisc_cache;
 mod read;
-mod removal;
-mod rules;
 mod sweep;
+mod tc_objects;
 mod traffic_counters;
-mod write;
+mod u32_match_keys;
+mod u32_rules;
 
 use std::collections::BTreeMap;
 use std::thread::sleep;
@@ -25,40 +25,44 @@ use std::time::{Duration, Instant};
 
 use netlink_packet_route::RouteNetlinkMessage;
 
+pub use self::bpf_capture::beside_others;
+pub use self::delay_line::CentralLine;
+use self::delay_line::RunningDelayLine;
 use self::downlink::RunningDownlink;
 pub use self::downlink::follow_hardware_address;
 pub use self::interim_line::{InterimLine, tidy};
-pub use self::line::CentralLine;
-use self::line::RunningLine;
-pub use self::medium::examine_for_line;
+pub use self::link_layer::examine_for_line;
+pub use self::namespace_cleanup::{RemovalReport, remove_all};
+use self::netlink_requests::{ImpliedDeletions, request};
 pub use self::preflight::{examine, is_up};
-pub use self::program::beside_others;
-use self::read::{HookQdisc, Snapshot};
-pub use self::removal::{RemovalReport, remove_all};
+use self::read::{HookQdisc, TcSnapshot};
 pub use self::sweep::sweep;
 pub use self::traffic_counters::TrafficCounters;
-use self::write::{ImpliedDeletions, request};
 use super::bpf::CaptureProgram;
 use super::codec::{Handle, TcObject, htb};
 use super::{TcError, TrafficControl};
 use crate::netlink::{Connection, NetlinkError, Request, link};
 use longhaul_line::Neighbour;
 use longhaul_shaping::{
-    CustomTable, DeviceKind, Distribution, Family, FilterKey, Key, Operation, Setting, State,
+    CustomQuantileTable, DeviceKind, Distribution, FilterKey, IpFamily, KernelObjectConfig,
+    KernelObjectKey, KernelOperation, KernelState,
 };
 
 /// Name of the device that exists while packets are delayed.
 pub const DEVICE: &str = device::NAME;
 
 /// Checks that arbitrary u32 objects are recognised consistently, for [`outside`](super::fuzzing).
-pub(crate) fn recognised(objects: &[(u32, super::codec::u32::Options)]) -> Result<(), String> {
-    for family in Family::ALL {
-        let tables = rules::HashTableIndex::from_list(
+pub(crate) fn recognised(
+    objects: &[(u32, super::codec::u32_filter::U32Options)],
+) -> Result<(), String> {
+    for family in IpFamily::ALL {
+        let tables = u32_rules::HashTableIndex::from_list(
             family,
             objects.iter().map(|(handle, options)| (*handle, options)),
         );
         for (handle, options) in objects {
-            let rules::FilterOwnership::Ours(key, target) = tables.recognise(*handle, options, 1)
+            let u32_rules::FilterOwnership::Ours(key, target) =
+                tables.recognise(*handle, options, 1)
             else {
                 continue;
             };
@@ -88,23 +92,23 @@ pub struct KernelTc {
     connection: Connection,
     interface: String,
     names: device::DeviceNames,
-    line: Option<RunningLine>,
+    line: Option<RunningDelayLine>,
     central: Option<CentralLine>,
     downlink: Option<RunningDownlink>,
     /// The other nodes on the interface's link, if known.
     neighbours: Vec<Neighbour>,
     /// The last snapshot of the kernel state, and the time at which reading it began. It is used at
     /// most once.
-    read: Option<(Instant, Snapshot)>,
+    read: Option<(Instant, TcSnapshot)>,
     capture: Option<CaptureProgram>,
     /// True if packets that the delay line emits may pass through the egress hook again. This
     /// requires BPF capture and a veth interface without a qdisc.
     kernel_segments: bool,
     /// Kernel state that was read in advance for the next call to `execute`.
-    ready: Option<Snapshot>,
+    ready: Option<TcSnapshot>,
     /// The custom jitter table that was last written to each netem qdisc. The kernel reports only
     /// its tag.
-    tables: BTreeMap<Key, CustomTable>,
+    tables: BTreeMap<KernelObjectKey, CustomQuantileTable>,
 }
 
 impl KernelTc {
@@ -152,21 +156,21 @@ impl KernelTc {
         preflight::examine_with(&self.names, &self.interface)
     }
 
-    fn snapshot(&mut self) -> Result<Snapshot, TcError> {
-        Snapshot::read(&mut self.connection, &self.names, &self.interface)
+    fn snapshot(&mut self) -> Result<TcSnapshot, TcError> {
+        TcSnapshot::read(&mut self.connection, &self.names, &self.interface)
     }
 
     /// Replaces the tags of custom jitter tables in `state` by the tables, and frees the others.
-    fn resolve_tables(&mut self, state: &mut State) {
+    fn resolve_tables(&mut self, state: &mut KernelState) {
         self.tables.retain(|key, table| {
-            let Some(Setting::Leaf(mut netem)) = state.get(key).cloned() else {
+            let Some(KernelObjectConfig::Leaf(mut netem)) = state.get(key).cloned() else {
                 return false;
             };
             let is_installed =
                 matches!(&netem.distribution, Distribution::Own(read) if read.tag() == table.tag());
             if is_installed {
                 netem.distribution = Distribution::Own(table.clone());
-                state.insert(*key, Setting::Leaf(netem));
+                state.insert(*key, KernelObjectConfig::Leaf(netem));
             }
             is_installed
         });
@@ -175,8 +179,8 @@ impl KernelTc {
     fn stage(
         &mut self,
         stage: ApplyStage,
-        operations: &[Operation],
-        snapshot: &mut Snapshot,
+        operations: &[KernelOperation],
+        snapshot: &mut TcSnapshot,
         covered: &ImpliedDeletions,
     ) -> Result<(), TcError> {
         for operation in operations {
@@ -202,8 +206,8 @@ impl KernelTc {
 
     fn requests(
         &self,
-        operations: &[Operation],
-        snapshot: &mut Snapshot,
+        operations: &[KernelOperation],
+        snapshot: &mut TcSnapshot,
         covered: &ImpliedDeletions,
     ) -> Result<Vec<Request>, TcError> {
         operations
@@ -241,11 +245,15 @@ impl KernelTc {
         }
     }
 
-    fn device(&mut self, operation: &Operation, snapshot: &mut Snapshot) -> Result<(), TcError> {
-        if let Operation::Add(Key::Device(kind), _) = operation {
+    fn device(
+        &mut self,
+        operation: &KernelOperation,
+        snapshot: &mut TcSnapshot,
+    ) -> Result<(), TcError> {
+        if let KernelOperation::Add(KernelObjectKey::Device(kind), _) = operation {
             if *kind == DeviceKind::Veth {
                 // Reject interfaces that the line cannot serve before creating anything.
-                medium::detect(&mut self.connection, &self.interface)?;
+                link_layer::detect(&mut self.connection, &self.interface)?;
             }
             let made = device::make(&mut self.connection, *kind, &self.names, &self.interface)?;
             snapshot.device = Some(made);
@@ -266,16 +274,20 @@ impl KernelTc {
         Ok(())
     }
 
-    fn hook(&mut self, operation: &Operation, snapshot: &mut Snapshot) -> Result<(), TcError> {
+    fn hook(
+        &mut self,
+        operation: &KernelOperation,
+        snapshot: &mut TcSnapshot,
+    ) -> Result<(), TcError> {
         let clsact = hook_object(snapshot.index_of(&self.interface)?);
         let what = format!("{operation} on {}", self.interface);
         match (operation, snapshot.hook) {
-            (Operation::Add(..), HookQdisc::Clsact) => Ok(()),
-            (Operation::Add(..), HookQdisc::Ingress) => Err(TcError::Foreign {
+            (KernelOperation::Add(..), HookQdisc::Clsact) => Ok(()),
+            (KernelOperation::Add(..), HookQdisc::Ingress) => Err(TcError::Foreign {
                 place: format!("interface {}", self.interface),
                 found: "an ingress qdisc (incompatible with clsact)".to_owned(),
             }),
-            (Operation::Add(..), HookQdisc::Absent) => {
+            (KernelOperation::Add(..), HookQdisc::Absent) => {
                 if let Some(device) = &mut snapshot.device {
                     device::note_hook(&mut self.connection, device, &self.interface, true)?;
                 }
@@ -294,7 +306,7 @@ impl KernelTc {
         &mut self,
         clsact: &TcObject,
         what: String,
-        snapshot: &mut Snapshot,
+        snapshot: &mut TcSnapshot,
     ) -> Result<(), TcError> {
         let Some(device) = snapshot.device.as_mut().filter(|device| device.owns_hook) else {
             return Ok(());
@@ -332,18 +344,22 @@ enum ApplyStage {
 }
 
 impl ApplyStage {
-    fn for_operation(operation: &Operation) -> Self {
+    fn for_operation(operation: &KernelOperation) -> Self {
         match (operation, operation.key()) {
-            (_, Key::Device(_)) => Self::Device,
-            (_, Key::Clsact) => Self::Hook,
-            (_, Key::Line(_)) => Self::Line,
-            (_, Key::Inbound | Key::Sender(_)) => Self::Inbound,
-            (_, Key::Caught(_) | Key::Service(..) | Key::Program) => Self::Program,
-            (Operation::Delete(_), Key::Capture(filter) | Key::Classify(filter))
-                if matches!(filter, FilterKey::Table(_) | FilterKey::Stray(..)) =>
-            {
-                Self::UnusedTables
-            }
+            (_, KernelObjectKey::Device(_)) => Self::Device,
+            (_, KernelObjectKey::Clsact) => Self::Hook,
+            (_, KernelObjectKey::Line(_)) => Self::Line,
+            (_, KernelObjectKey::Inbound | KernelObjectKey::Sender(_)) => Self::Inbound,
+            (
+                _,
+                KernelObjectKey::Caught(_)
+                | KernelObjectKey::Service(..)
+                | KernelObjectKey::Program,
+            ) => Self::Program,
+            (
+                KernelOperation::Delete(_),
+                KernelObjectKey::Capture(filter) | KernelObjectKey::Classify(filter),
+            ) if matches!(filter, FilterKey::Table(_) | FilterKey::Stray(..)) => Self::UnusedTables,
             _ => Self::Requests,
         }
     }
@@ -361,7 +377,7 @@ impl Drop for KernelTc {
 }
 
 impl TrafficControl for KernelTc {
-    fn current(&mut self) -> Result<State, TcError> {
+    fn current(&mut self) -> Result<KernelState, TcError> {
         // A new read invalidates a snapshot that was prepared for earlier operations.
         self.ready = None;
         let begun = Instant::now();
@@ -369,10 +385,15 @@ impl TrafficControl for KernelTc {
         let mut state = snapshot.state();
         if let Some(line) = self.line.as_ref().filter(|line| !line.is_stale(&snapshot)) {
             let paths = line.line.paths().into_iter();
-            state.extend(paths.map(|(prefix, path)| (Key::Line(prefix), Setting::Line(path))));
+            state.extend(paths.map(|(prefix, path)| {
+                (
+                    KernelObjectKey::Line(prefix),
+                    KernelObjectConfig::Line(path),
+                )
+            }));
         }
         if let Some(setting) = self.working_downlink(&snapshot)? {
-            state.insert(Key::Inbound, setting);
+            state.insert(KernelObjectKey::Inbound, setting);
         }
         self.resolve_tables(&mut state);
         self.add_program(&snapshot, &mut state)?;
@@ -380,7 +401,7 @@ impl TrafficControl for KernelTc {
         Ok(state)
     }
 
-    fn execute(&mut self, operations: &[Operation]) -> Result<(), TcError> {
+    fn execute(&mut self, operations: &[KernelOperation]) -> Result<(), TcError> {
         // The operations were computed from the last read, so reuse it if it is recent.
         let read = self
             .read
@@ -392,7 +413,7 @@ impl TrafficControl for KernelTc {
             None => self.snapshot()?,
         };
         for operation in operations {
-            if let Some(Setting::Leaf(netem)) = operation.setting()
+            if let Some(KernelObjectConfig::Leaf(netem)) = operation.setting()
                 && let Distribution::Own(table) = &netem.distribution
             {
                 self.tables.insert(*operation.key(), table.clone());

@@ -1,7 +1,7 @@
 //! Read-only preflight check of whether an interface can be impaired ([`examine`]).
 
 use super::device;
-use super::read::{HookQdisc, Snapshot};
+use super::read::{HookQdisc, TcSnapshot};
 use crate::netlink::link::{self, Link};
 use crate::netlink::{Connection, NetlinkError};
 use crate::{TcError, bpf};
@@ -55,7 +55,7 @@ pub(super) fn examine_with(names: &device::DeviceNames, interface: &str) -> Resu
             ),
         );
     }
-    let snapshot = Snapshot::read(&mut connection, names, interface)?;
+    let snapshot = TcSnapshot::read(&mut connection, names, interface)?;
     if snapshot.hook == HookQdisc::Ingress {
         return Err(TcError::Foreign {
             place: format!("interface {interface}"),

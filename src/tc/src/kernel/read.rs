@@ -1,21 +1,23 @@
-//! Reads a [`Snapshot`] of longhaul's kernel objects, their handles, and foreign objects next to
+//! Reads a [`TcSnapshot`] of longhaul's kernel objects, their handles, and foreign objects next to
 //! them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use netlink_packet_route::RouteNetlinkMessage;
 
-use super::device::{self, Device};
+use super::device::{self, CaptureDevice};
 use super::downlink_filters::{self, DownlinkObjects};
-use super::objects::{dump, filters_at};
-use super::qdiscs::QdiscCache;
-use super::rules::{
+use super::qdisc_cache::QdiscCache;
+use super::tc_objects::{dump, filters_at};
+use super::u32_rules::{
     FilterOwnership, HashTableIndex, TableHandleLookup, class_of, family_of, is_interim_filter,
 };
 use crate::TcError;
-use crate::codec::{Handle, TcObject, htb, netem, u32};
+use crate::codec::{Handle, TcObject, htb, netem, u32_filter};
 use crate::netlink::{Connection, link};
-use longhaul_shaping::{DeviceKind, Family, FilterKey, Key, Setting, State, Table};
+use longhaul_shaping::{
+    DeviceKind, FilterKey, IpFamily, KernelObjectConfig, KernelObjectKey, KernelState, U32HashTable,
+};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum HookQdisc {
@@ -29,7 +31,7 @@ pub(super) enum HookQdisc {
 #[derive(Debug, Default)]
 pub(super) struct FilterIndex {
     pub(super) handles: BTreeMap<FilterKey, u32>,
-    pub(super) settings: BTreeMap<FilterKey, Setting>,
+    pub(super) settings: BTreeMap<FilterKey, KernelObjectConfig>,
     /// Filter handles in use, except those of hash tables.
     pub(super) used: BTreeSet<u32>,
     /// Table numbers in use, by longhaul or other programs.
@@ -44,23 +46,23 @@ pub(super) struct FilterIndex {
 }
 
 #[derive(Debug)]
-pub(super) struct Snapshot {
+pub(super) struct TcSnapshot {
     pub(super) interface: Option<u32>,
-    pub(super) device: Option<Device>,
+    pub(super) device: Option<CaptureDevice>,
     /// The veth end that packets are redirected to, for a delay line that runs alongside netem.
-    pub(super) side: Option<Device>,
+    pub(super) side: Option<CaptureDevice>,
     pub(super) hook: HookQdisc,
     pub(super) capture: FilterIndex,
     /// Foreign filters on the interface's ingress.
     pub(super) ingress: FilterIndex,
     pub(super) inbound: DownlinkObjects,
     pub(super) classify: FilterIndex,
-    pub(super) tree: BTreeMap<Key, Setting>,
+    pub(super) tree: BTreeMap<KernelObjectKey, KernelObjectConfig>,
     /// Handle of the root qdisc on longhaul's device, whether existing or yet to be created.
     pub(super) root: Handle,
 }
 
-impl Snapshot {
+impl TcSnapshot {
     pub(super) fn read(
         connection: &mut Connection,
         names: &device::DeviceNames,
@@ -130,22 +132,25 @@ impl Snapshot {
             return Ok(());
         }
         self.root = root.handle;
-        self.tree.insert(Key::Root, Setting::Present);
+        self.tree
+            .insert(KernelObjectKey::Root, KernelObjectConfig::Present);
         let on = TcObject::at(device, Handle::default());
         for class in dump(connection, &on, RouteNetlinkMessage::GetTrafficClass)? {
             let (htb::KIND, Some(id)) = (class.kind.as_str(), class_of(class.handle)) else {
                 continue;
             };
             self.tree.insert(
-                Key::Class(id),
-                Setting::Class(htb::parse_class(class.options())?),
+                KernelObjectKey::Class(id),
+                KernelObjectConfig::Class(htb::parse_class(class.options())?),
             );
             if let Some(leaf) = qdiscs
                 .leaf(connection, &class)?
                 .filter(|leaf| leaf.kind == netem::KIND)
             {
-                self.tree
-                    .insert(Key::Leaf(id), Setting::Leaf(netem::parse(leaf.options())?));
+                self.tree.insert(
+                    KernelObjectKey::Leaf(id),
+                    KernelObjectConfig::Leaf(netem::parse(leaf.options())?),
+                );
             }
         }
         let under_root = TcObject::at(device, self.root);
@@ -184,24 +189,27 @@ impl Snapshot {
     }
 
     /// Converts the snapshot into a state, without the delay line's paths.
-    pub(super) fn state(&self) -> State {
+    pub(super) fn state(&self) -> KernelState {
         // Chained in key order, which makes building a large state fast.
         let tree = self
             .tree
             .iter()
             .map(|(key, setting)| (*key, setting.clone()));
-        let classify = self.classify.state(Key::Classify);
-        let capture = self.capture.state(Key::Capture);
+        let classify = self.classify.state(KernelObjectKey::Classify);
+        let capture = self.capture.state(KernelObjectKey::Capture);
         let inbound = self.inbound.state();
-        let mut state: State = tree.chain(classify).chain(inbound).chain(capture).collect();
+        let mut state: KernelState = tree.chain(classify).chain(inbound).chain(capture).collect();
         if let Some(device) = self.device.as_ref().filter(|device| device.complete) {
-            state.insert(Key::Device(device.kind), Setting::Present);
+            state.insert(
+                KernelObjectKey::Device(device.kind),
+                KernelObjectConfig::Present,
+            );
         }
         // `clsact` is part of the state while longhaul's rules are on it, even if another program
         // created it.
         let made_by_us = self.device.as_ref().is_some_and(|device| device.owns_hook);
         if self.hook == HookQdisc::Clsact && (made_by_us || self.is_hook_used()) {
-            state.insert(Key::Clsact, Setting::Present);
+            state.insert(KernelObjectKey::Clsact, KernelObjectConfig::Present);
         }
         state
     }
@@ -238,21 +246,21 @@ fn filters(
     location: &str,
 ) -> Result<FilterIndex, TcError> {
     let mut book = FilterIndex::default();
-    let mut own_objects: [Vec<(TcObject, u32::Options)>; 2] = Default::default();
+    let mut own_objects: [Vec<(TcObject, u32_filter::U32Options)>; 2] = Default::default();
     for object in dump(connection, at, RouteNetlinkMessage::GetTrafficFilter)? {
         match family_of(object.preference()).filter(|_| object.chain == 0) {
             None => book.note_other(&object),
-            Some(_) if object.kind != u32::KIND => return Err(foreign(location, &object)),
+            Some(_) if object.kind != u32_filter::KIND => return Err(foreign(location, &object)),
             Some(family) if object.options().is_empty() => {
-                book.insert(FilterKey::Chain(family), 0, Setting::Present);
+                book.insert(FilterKey::Chain(family), 0, KernelObjectConfig::Present);
             }
             Some(family) => {
-                let options = u32::Options::parse(object.options())?;
+                let options = u32_filter::U32Options::parse(object.options())?;
                 own_objects[family as usize].push((object, options));
             }
         }
     }
-    for (family, objects) in Family::ALL.into_iter().zip(&own_objects) {
+    for (family, objects) in IpFamily::ALL.into_iter().zip(&own_objects) {
         let handles = objects
             .iter()
             .map(|(object, options)| (object.handle.0, options));
@@ -260,7 +268,8 @@ fn filters(
         for (object, options) in objects {
             match tables.recognise(object.handle.0, options, device) {
                 FilterOwnership::Ours(key, target) => {
-                    let setting = target.map_or(Setting::Present, Setting::Rule);
+                    let setting =
+                        target.map_or(KernelObjectConfig::Present, KernelObjectConfig::Rule);
                     book.insert(key, object.handle.0, setting);
                 }
                 FilterOwnership::Top | FilterOwnership::Unused => {}
@@ -272,7 +281,7 @@ fn filters(
 }
 
 impl TableHandleLookup for FilterIndex {
-    fn handle(&self, table: Table) -> Option<u32> {
+    fn handle(&self, table: U32HashTable) -> Option<u32> {
         self.handles.get(&FilterKey::Table(table)).copied()
     }
 }
@@ -281,13 +290,16 @@ impl FilterIndex {
     fn note_other(&mut self, object: &TcObject) {
         self.others += 1;
         self.passing += usize::from(is_interim_filter(object));
-        if object.kind == u32::KIND {
+        if object.kind == u32_filter::KIND {
             self.other_u32 = true;
             self.tables.insert(object.handle.0 >> 20);
         }
     }
 
-    fn state(&self, key: fn(FilterKey) -> Key) -> impl Iterator<Item = (Key, Setting)> {
+    fn state(
+        &self,
+        key: fn(FilterKey) -> KernelObjectKey,
+    ) -> impl Iterator<Item = (KernelObjectKey, KernelObjectConfig)> {
         self.settings
             .iter()
             .map(move |(filter, setting)| (key(*filter), setting.clone()))
@@ -304,7 +316,7 @@ impl FilterIndex {
         Some(handle)
     }
 
-    pub(super) fn insert(&mut self, key: FilterKey, handle: u32, setting: Setting) {
+    pub(super) fn insert(&mut self, key: FilterKey, handle: u32, setting: KernelObjectConfig) {
         self.handles.insert(key, handle);
         match key {
             FilterKey::Table(_) | FilterKey::Stray(..) => _ = self.tables.insert(handle >> 20),

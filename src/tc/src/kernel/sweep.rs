@@ -3,13 +3,13 @@
 
 use netlink_packet_route::RouteNetlinkMessage;
 
-use super::objects::{filters_at, unless_absent};
-use super::rules::{preference, protocol};
+use super::tc_objects::{filters_at, unless_absent};
+use super::u32_rules::{preference, protocol};
 use super::{KernelTc, device, downlink_filters, hook_object};
-use crate::codec::{Handle, TcObject, u32};
+use crate::codec::{Handle, TcObject, u32_filter};
 use crate::netlink::{Connection, Request, link};
 use crate::{TcError, bpf, clear};
-use longhaul_shaping::Family;
+use longhaul_shaping::IpFamily;
 
 /// Removes all longhaul state from `interface`, in the calling thread's network namespace.
 ///
@@ -37,7 +37,7 @@ pub fn sweep(interface: &str) -> Result<(), TcError> {
     }
     let index = outer.map(|link| link.index);
     if let Some(index) = index {
-        for family in Family::ALL {
+        for family in IpFamily::ALL {
             delete_list(&mut connection, index, family, interface)?;
         }
     }
@@ -65,7 +65,7 @@ fn detach_programs(interface: &str) {
 fn delete_list(
     connection: &mut Connection,
     index: u32,
-    family: Family,
+    family: IpFamily,
     interface: &str,
 ) -> Result<(), TcError> {
     let message = RouteNetlinkMessage::DelTrafficFilter(list(index, family).to_message());
@@ -73,10 +73,10 @@ fn delete_list(
     unless_absent(connection.execute_one(Request::delete(message, what)))
 }
 
-pub(super) fn list(interface: u32, family: Family) -> TcObject {
+pub(super) fn list(interface: u32, family: IpFamily) -> TcObject {
     TcObject {
         info: TcObject::info(preference(family), protocol(family)),
-        kind: u32::KIND.to_owned(),
+        kind: u32_filter::KIND.to_owned(),
         ..TcObject::at(interface, Handle::EGRESS)
     }
 }

@@ -9,14 +9,14 @@ use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 use std::time::Instant;
 
-use super::super::contract::{ContractFixture, row, suite, wide_row};
+use super::super::contract_tests::{ContractFixture, row, suite, wide_row};
 use super::*;
 use crate::{ApplyError, abilities, clear, impair, sweep};
 use longhaul_core::units::{Delay, Probability, Span};
 use longhaul_harness::{Holder, namespaces, root_or_skip, skip};
 use longhaul_shaping::{
-    Backend, Capabilities, Capability, CorrelatedProbability, GilbertElliott, Impairment, Jitter,
-    Loss, Reorder, Row, RowPath,
+    Backend, CapabilityStatus, CorrelatedProbability, GilbertElliott, Impairment, Jitter,
+    KernelCapabilities, LossModel, ReorderSettings, Row, RowPath,
 };
 
 mod capture;
@@ -67,7 +67,7 @@ fn by_program() -> bool {
 
 fn run_inside(test: &str, (kind, arguments): CaptureMethod) {
     if kind == BY_PROGRAM.0
-        && let Capability::Missing { why, .. } = abilities::probe().tcx
+        && let CapabilityStatus::Missing { why, .. } = abilities::probe().tcx
     {
         // User-Mode Linux has no TCX, and runs only to test netem.
         if std::env::var_os("LONGHAUL_UML").is_none() && root_or_skip() {
@@ -187,7 +187,7 @@ fn apply(tc: &mut dyn TrafficControl, row: &Row, backend: Backend) -> usize {
 /// A kernel adapter that keeps leaf qdiscs in memory if the kernel lacks netem.
 struct Leafless {
     kernel: KernelTc,
-    leaves: Option<State>,
+    leaves: Option<KernelState>,
     fail_after: Option<usize>,
 }
 
@@ -198,7 +198,7 @@ impl Leafless {
             netem || std::env::var_os("LONGHAUL_UML").is_none(),
             "no netem under User-Mode Linux"
         );
-        let leaves = (!netem).then(State::default);
+        let leaves = (!netem).then(KernelState::default);
         Self {
             kernel: KernelTc::open("eth0").unwrap(),
             leaves,
@@ -208,17 +208,17 @@ impl Leafless {
 }
 
 impl TrafficControl for Leafless {
-    fn current(&mut self) -> Result<State, TcError> {
+    fn current(&mut self) -> Result<KernelState, TcError> {
         let mut state = self.kernel.current()?;
         if let Some(leaves) = &self.leaves
-            && state.contains(&Key::Root)
+            && state.contains(&KernelObjectKey::Root)
         {
             state.extend(leaves.iter().map(|(key, setting)| (*key, setting.clone())));
         }
         Ok(state)
     }
 
-    fn execute(&mut self, operations: &[Operation]) -> Result<(), TcError> {
+    fn execute(&mut self, operations: &[KernelOperation]) -> Result<(), TcError> {
         let fail_after = self.fail_after.take();
         if let Some(count) = fail_after.filter(|count| *count < operations.len()) {
             self.execute(&operations[..count])?;
@@ -232,11 +232,11 @@ impl TrafficControl for Leafless {
         };
         for operation in operations {
             match operation {
-                Operation::Add(key @ Key::Leaf(_), setting)
-                | Operation::Change(key @ Key::Leaf(_), setting) => {
+                KernelOperation::Add(key @ KernelObjectKey::Leaf(_), setting)
+                | KernelOperation::Change(key @ KernelObjectKey::Leaf(_), setting) => {
                     leaves.insert(*key, setting.clone());
                 }
-                Operation::Delete(key @ Key::Leaf(_)) => {
+                KernelOperation::Delete(key @ KernelObjectKey::Leaf(_)) => {
                     leaves.remove(key);
                 }
                 _ => {}
@@ -244,20 +244,20 @@ impl TrafficControl for Leafless {
         }
         let rest = operations
             .iter()
-            .filter(|operation| !matches!(operation.key(), Key::Leaf(_)));
+            .filter(|operation| !matches!(operation.key(), KernelObjectKey::Leaf(_)));
         self.kernel.execute(&rest.cloned().collect::<Vec<_>>())
     }
 }
 
 /// Returns this kernel's abilities, with the capture method under test.
-fn this_kernel() -> &'static Capabilities {
-    static FOUND: OnceLock<Capabilities> = OnceLock::new();
+fn this_kernel() -> &'static KernelCapabilities {
+    static FOUND: OnceLock<KernelCapabilities> = OnceLock::new();
     FOUND.get_or_init(|| {
         let found = abilities::probe();
-        let all = Capabilities {
+        let all = KernelCapabilities {
             kernel: found.kernel,
             netem_duplicate: found.netem_duplicate,
-            ..Capabilities::all()
+            ..KernelCapabilities::all()
         };
         if by_program() {
             all
@@ -267,9 +267,9 @@ fn this_kernel() -> &'static Capabilities {
     })
 }
 
-fn without_program(abilities: &Capabilities) -> Capabilities {
-    Capabilities {
-        tcx: Capability::missing("test", "none"),
+fn without_program(abilities: &KernelCapabilities) -> KernelCapabilities {
+    KernelCapabilities {
+        tcx: CapabilityStatus::missing("test", "none"),
         ..abilities.clone()
     }
 }

@@ -5,8 +5,8 @@ use std::fmt;
 
 use nix::errno::Errno;
 
-use super::cause::Cause;
-use super::fixes::{SuggestedFix, cures};
+use super::failure_cause::NamespaceFailureCause;
+use super::suggested_fixes::{SuggestedFix, cures};
 use super::system_settings::Capability;
 use super::{Namespace, NamespaceSetupError, SetupStep, SystemSettings};
 
@@ -22,7 +22,7 @@ const UNLIMITED: u64 = i32::MAX as u64;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Diagnosis {
     failure: NamespaceSetupError,
-    pub(super) cause: Cause,
+    pub(super) cause: NamespaceFailureCause,
     cures: Vec<SuggestedFix>,
 }
 
@@ -39,27 +39,31 @@ pub fn diagnose(failure: NamespaceSetupError, facts: &SystemSettings) -> Diagnos
 fn find_cause(
     NamespaceSetupError { step, errno }: NamespaceSetupError,
     facts: &SystemSettings,
-) -> Cause {
+) -> NamespaceFailureCause {
     match (step, errno) {
-        (_, Errno::ENOENT) if !facts.has_proc => Cause::NoProc,
-        (SetupStep::SystemCall, _) => Cause::Seccomp,
+        (_, Errno::ENOENT) if !facts.has_proc => NamespaceFailureCause::NoProc,
+        (SetupStep::SystemCall, _) => NamespaceFailureCause::Seccomp,
         (SetupStep::Create(namespace), Errno::ENOSPC) => {
             let limit = facts.limits.get(&namespace).copied();
-            Cause::Limit(namespace, limit.filter(|limit| *limit < UNLIMITED))
+            NamespaceFailureCause::Limit(namespace, limit.filter(|limit| *limit < UNLIMITED))
         }
         (SetupStep::Create(namespace), Errno::EINVAL) if facts.unsupported.contains(&namespace) => {
-            Cause::Unsupported(namespace)
+            NamespaceFailureCause::Unsupported(namespace)
         }
         // The root of a chroot need not be a mount point.
-        (SetupStep::Mount, Errno::EINVAL) => Cause::Chroot,
-        (SetupStep::MapIds | SetupStep::WriteSysctl, Errno::EROFS) => Cause::ReadOnlySysctls,
+        (SetupStep::Mount, Errno::EINVAL) => NamespaceFailureCause::Chroot,
+        (SetupStep::MapIds | SetupStep::WriteSysctl, Errno::EROFS) => {
+            NamespaceFailureCause::ReadOnlySysctls
+        }
         (SetupStep::Create(Namespace::User), Errno::EPERM) => {
             cause_of_refused_user_namespace(facts)
         }
         (_, Errno::EPERM | Errno::EACCES) => cause_of_denial(step, errno, facts),
         // A seccomp filter can return any error number.
-        (SetupStep::Create(_) | SetupStep::Mount, _) if facts.has_seccomp_filter => Cause::Seccomp,
-        _ => Cause::Unknown,
+        (SetupStep::Create(_) | SetupStep::Mount, _) if facts.has_seccomp_filter => {
+            NamespaceFailureCause::Seccomp
+        }
+        _ => NamespaceFailureCause::Unknown,
     }
 }
 
@@ -67,38 +71,40 @@ fn find_cause(
 ///
 /// Security modules return `EACCES`, so they cannot be the cause here. A seccomp filter is
 /// considered last because it may allow the call, whereas the sysctl and a chroot always refuse it.
-fn cause_of_refused_user_namespace(facts: &SystemSettings) -> Cause {
+fn cause_of_refused_user_namespace(facts: &SystemSettings) -> NamespaceFailureCause {
     if facts.userns_clone == Some(false) && !facts.is_privileged() {
-        Cause::UsernsClone
+        NamespaceFailureCause::UsernsClone
     } else if facts.in_chroot {
-        Cause::Chroot
+        NamespaceFailureCause::Chroot
     } else if facts.has_seccomp_filter {
-        Cause::Seccomp
+        NamespaceFailureCause::Seccomp
     } else {
-        Cause::Unknown
+        NamespaceFailureCause::Unknown
     }
 }
 
-fn cause_of_denial(step: SetupStep, errno: Errno, facts: &SystemSettings) -> Cause {
+fn cause_of_denial(step: SetupStep, errno: Errno, facts: &SystemSettings) -> NamespaceFailureCause {
     if let Some(capability) = missing_capability(step, errno, facts) {
-        return Cause::MissingCapability(capability);
+        return NamespaceFailureCause::MissingCapability(capability);
     }
     match &facts.apparmor_profile {
-        Some(profile) if profile.contains(RESTRICTED_PROFILE) => return Cause::AppArmorRestriction,
-        Some(profile) => return Cause::AppArmorProfile(profile.clone()),
+        Some(profile) if profile.contains(RESTRICTED_PROFILE) => {
+            return NamespaceFailureCause::AppArmorRestriction;
+        }
+        Some(profile) => return NamespaceFailureCause::AppArmorProfile(profile.clone()),
         None => {}
     }
     let is_filterable = matches!(step, SetupStep::Create(_) | SetupStep::Mount);
     if facts.apparmor_restriction == Some(true) && !facts.is_privileged() {
-        Cause::AppArmorRestriction
+        NamespaceFailureCause::AppArmorRestriction
     } else if let Some(domain) = &facts.selinux_domain {
-        Cause::SeLinux(domain.clone())
+        NamespaceFailureCause::SeLinux(domain.clone())
     } else if facts.has_seccomp_filter && is_filterable {
-        Cause::Seccomp
+        NamespaceFailureCause::Seccomp
     } else if facts.apparmor_restriction.is_none() && !facts.is_privileged() {
-        Cause::LikelyAppArmorRestriction
+        NamespaceFailureCause::LikelyAppArmorRestriction
     } else {
-        Cause::Unknown
+        NamespaceFailureCause::Unknown
     }
 }
 

@@ -3,9 +3,9 @@
 //! The kernel answers most refusals with the same error number, so [`diagnose`] combines the
 //! [`NamespaceSetupError`] with [`SystemSettings`] about the process and its system.
 
-mod cause;
 mod diagnosis;
-mod fixes;
+mod failure_cause;
+mod suggested_fixes;
 mod system_settings;
 #[cfg(test)]
 mod tests;

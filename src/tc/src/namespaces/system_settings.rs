@@ -22,7 +22,7 @@ pub struct SystemSettings {
     pub(super) capabilities: u64,
     pub(super) has_seccomp_filter: bool,
     pub(super) in_chroot: bool,
-    pub(super) launcher: Launcher,
+    pub(super) launcher: ProcessManager,
     /// Kinds of namespaces that the kernel was built without.
     pub(super) unsupported: Vec<Namespace>,
     /// `user.max_*_namespaces`.
@@ -39,7 +39,7 @@ pub struct SystemSettings {
 
 /// The manager that started this process, and that configures its sandbox.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Launcher {
+pub(super) enum ProcessManager {
     Docker,
     Podman,
     Kubernetes,
@@ -148,27 +148,27 @@ fn mounts(mountinfo: &str) -> impl Iterator<Item = (&str, &str)> {
     })
 }
 
-fn launcher(in_pod: bool, read: &dyn Fn(&str) -> Option<String>) -> Launcher {
+fn launcher(in_pod: bool, read: &dyn Fn(&str) -> Option<String>) -> ProcessManager {
     if in_pod {
-        return Launcher::Kubernetes;
+        return ProcessManager::Kubernetes;
     }
     if read("/run/.containerenv").is_some() {
-        return Launcher::Podman;
+        return ProcessManager::Podman;
     }
     if read("/.dockerenv").is_some() {
-        return Launcher::Docker;
+        return ProcessManager::Docker;
     }
     let cgroups = read("/proc/self/cgroup").unwrap_or_default();
     let path = cgroups.lines().find_map(|line| line.strip_prefix("0::"));
     match path.and_then(|path| path.rsplit_once('/')) {
         Some((parents, unit)) if unit.ends_with(".service") => {
             if parents.contains("/user@") {
-                Launcher::UserService(unit.to_owned())
+                ProcessManager::UserService(unit.to_owned())
             } else {
-                Launcher::SystemService(unit.to_owned())
+                ProcessManager::SystemService(unit.to_owned())
             }
         }
-        _ => Launcher::Unknown,
+        _ => ProcessManager::Unknown,
     }
 }
 

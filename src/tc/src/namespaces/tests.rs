@@ -5,7 +5,7 @@ use nix::errno::Errno::{self, EACCES, EINVAL, ENOENT, ENOSPC, ENOSYS, EPERM, ERO
 
 use super::Namespace::{Mount, Network, Pid, User};
 use super::SetupStep::{Create, CreateInterface, MapIds, WriteSysctl};
-use super::cause::Cause;
+use super::failure_cause::NamespaceFailureCause;
 use super::*;
 
 /// A path and its text; `None` if the file is missing.
@@ -111,7 +111,7 @@ fn inapplicable_apparmor_is_not_blamed() {
     for files in [&[file(RESTRICTION, "0\n")][..], &[UBUNTU, ROOT], &[ROOT]] {
         assert_eq!(
             diagnosis(files, SetupStep::Mount, EPERM).cause,
-            Cause::Unknown
+            NamespaceFailureCause::Unknown
         );
     }
 }
@@ -237,7 +237,7 @@ fn diagnoses_selinux() {
     let unconfined = [ENFORCING, file(CONFINED.0, "u:r:unconfined_t:s0\0")];
     for files in [permissive, unconfined] {
         let cause = diagnosis(&files, Create(User), EACCES).cause;
-        assert!(!matches!(cause, Cause::SeLinux(_)));
+        assert!(!matches!(cause, NamespaceFailureCause::SeLinux(_)));
     }
 }
 

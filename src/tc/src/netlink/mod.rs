@@ -9,9 +9,9 @@ mod error;
 #[doc(hidden)]
 pub mod fuzzing;
 pub mod link;
-pub mod monitor;
-pub(crate) mod raw;
-pub mod route;
+pub mod link_monitor;
+pub(crate) mod raw_socket;
+pub mod route_lookup;
 
 pub use connection::{Connection, Request};
 pub use error::{BatchError, NetlinkError, RejectedRequest};

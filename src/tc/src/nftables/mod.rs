@@ -1,6 +1,6 @@
 //! Tables of nftables, written by netlink. The numbers are those of `linux/netfilter/nf_tables.h`.
 
-mod log;
+mod packet_log;
 mod rule;
 mod set;
 
@@ -9,10 +9,10 @@ use std::io;
 
 use nix::sys::socket::SockProtocol;
 
-pub use self::log::{LoggedPacket, PacketLog};
+pub use self::packet_log::{LoggedPacket, PacketLog};
 pub use self::rule::{PacketField, Rule};
 pub use self::set::SetEdit;
-use crate::netlink::raw::{self, DUMP, RawSocket, attribute, nested, number, text};
+use crate::netlink::raw_socket::{self, DUMP, RawSocket, attribute, nested, number, text};
 
 const SUBSYSTEM: u8 = 10;
 const BATCH_BEGIN: u16 = 0x10;
@@ -41,7 +41,7 @@ pub enum TableFamily {
 
 /// Lifetime of a table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Lifetime {
+pub enum TableLifetime {
     /// The table lasts as long as its network namespace.
     WithNamespace,
     /// The table is removed with its [`Table`], even if the process is killed. Needs Linux 5.12.
@@ -69,7 +69,7 @@ pub enum Hook {
 /// A change to a table. Adding a table, chain or counter that exists has no effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TableEdit {
-    AddTable(Lifetime),
+    AddTable(TableLifetime),
     DeleteTable,
     /// Adds a chain, which without a hook is only the target of jumps.
     AddChain(&'static str, Option<Hook>),
@@ -101,9 +101,9 @@ impl Table {
     /// Makes all edits at once, or none.
     pub fn commit(&self, edits: &[TableEdit]) -> io::Result<()> {
         let subsystem = [0, 0, 0, SUBSYSTEM];
-        let mut batch = raw::message(BATCH_BEGIN, 0, &subsystem);
+        let mut batch = raw_socket::message(BATCH_BEGIN, 0, &subsystem);
         batch.extend(edits.iter().flat_map(|edit| self.encode(edit)));
-        batch.extend(raw::message(BATCH_END, 0, &subsystem));
+        batch.extend(raw_socket::message(BATCH_END, 0, &subsystem));
         self.socket.exchange(&batch).map(drop)
     }
 
@@ -119,8 +119,10 @@ impl Table {
 
     fn encode(&self, edit: &TableEdit) -> Vec<u8> {
         match edit {
-            TableEdit::AddTable(Lifetime::WithNamespace) => self.message(NEW_TABLE, CREATE, &[]),
-            TableEdit::AddTable(Lifetime::WithSocket) => {
+            TableEdit::AddTable(TableLifetime::WithNamespace) => {
+                self.message(NEW_TABLE, CREATE, &[])
+            }
+            TableEdit::AddTable(TableLifetime::WithSocket) => {
                 self.message(NEW_TABLE, CREATE, &[number(2, OWNER)])
             }
             TableEdit::DeleteTable => self.message(DELETE_TABLE, 0, &[]),
@@ -144,7 +146,7 @@ impl Table {
     fn message(&self, kind: u8, flags: u16, attributes: &[Vec<u8>]) -> Vec<u8> {
         let header = vec![self.family as u8, 0, 0, 0];
         let body = [header, text(1, &self.name), attributes.concat()].concat();
-        raw::message(u16::from_be_bytes([SUBSYSTEM, kind]), flags, &body)
+        raw_socket::message(u16::from_be_bytes([SUBSYSTEM, kind]), flags, &body)
     }
 }
 
@@ -165,8 +167,8 @@ fn encode_hook(hook: Hook) -> Vec<u8> {
 
 fn parse_counter(body: &[u8]) -> Option<(String, u64)> {
     let attributes = body.get(4..)?;
-    let name = raw::find(attributes, 2)?.strip_suffix(b"\0")?;
-    let packets = raw::field(raw::find(raw::find(attributes, 4)?, 2)?, 0)?;
+    let name = raw_socket::find(attributes, 2)?.strip_suffix(b"\0")?;
+    let packets = raw_socket::field(raw_socket::find(raw_socket::find(attributes, 4)?, 2)?, 0)?;
     Some((
         String::from_utf8_lossy(name).into_owned(),
         u64::from_be_bytes(packets),

@@ -1,13 +1,13 @@
 //! Builds the expressions of a rule. Performs no I/O.
 
-mod field;
+mod packet_field;
 
 use std::net::{IpAddr, SocketAddr};
 
-pub use self::field::PacketField;
+pub use self::packet_field::PacketField;
 use super::COUNTER;
-use crate::netlink::raw::{attribute, nested, number, text};
-use longhaul_shaping::Transport;
+use crate::netlink::raw_socket::{attribute, nested, number, text};
+use longhaul_shaping::TransportProtocol;
 
 /// Registers.
 const VERDICT: u32 = 0;
@@ -70,7 +70,7 @@ impl Rule {
         rule.header(NETWORK_HEADER, offset, &octets(address))
     }
 
-    pub fn transport(self, transport: Transport) -> Self {
+    pub fn transport(self, transport: TransportProtocol) -> Self {
         self.meta(META_TRANSPORT, &[transport.number()])
     }
 

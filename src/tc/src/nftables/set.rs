@@ -3,7 +3,7 @@
 use std::io;
 
 use super::{CREATE, PacketField, Table};
-use crate::netlink::raw::{self, DUMP, attribute, nested, number, text};
+use crate::netlink::raw_socket::{self, DUMP, attribute, nested, number, text};
 
 const NEW_SET: u8 = 9;
 const NEW_ELEMENT: u8 = 12;
@@ -31,7 +31,7 @@ impl Table {
         self.socket
             .exchange(&request)?
             .iter()
-            .filter_map(|body| raw::find(body.get(4..)?, 3))
+            .filter_map(|body| raw_socket::find(body.get(4..)?, 3))
             .flat_map(crate::codec::attributes::read)
             .map(|(_, element)| {
                 parse_element(element).ok_or_else(|| io::ErrorKind::InvalidData.into())
@@ -71,8 +71,8 @@ fn encode_element(key: &[u8]) -> Vec<u8> {
 }
 
 fn parse_element(element: &[u8]) -> Option<(Vec<u8>, u64)> {
-    let key = raw::find(raw::find(element, 1)?, 1)?;
-    let counter = raw::find(raw::find(element, 7)?, 2)?;
-    let packets = raw::field(raw::find(counter, 2)?, 0)?;
+    let key = raw_socket::find(raw_socket::find(element, 1)?, 1)?;
+    let counter = raw_socket::find(raw_socket::find(element, 7)?, 2)?;
+    let packets = raw_socket::field(raw_socket::find(counter, 2)?, 0)?;
     Some((key.to_vec(), u64::from_be_bytes(packets)))
 }

@@ -13,9 +13,9 @@ use nix::unistd::Pid;
 use super::error::command_line;
 use super::results::{JobResults, StepRecord, TestRun};
 use super::timeline::TimelineCursor;
-use super::{CiError, Frontend, SystemUnderTest};
+use super::{CiError, JobFrontend, SystemUnderTest};
 use crate::containers::ProjectReadiness;
-use crate::port::{DelayInput, MonitorEvent, mismatch};
+use crate::port::{MonitorEvent, UnresolvedDelays, mismatch};
 use crate::verification::{MeasurementListener, measure_in_force};
 use longhaul_measure::{Tolerance, Verdict};
 use longhaul_network::intended::IntendedNetwork;
@@ -37,7 +37,7 @@ const TIMED_OUT: u8 = 124;
 pub struct JobConfig {
     /// The test and its arguments.
     pub command: Vec<OsString>,
-    pub delays: DelayInput,
+    pub delays: UnresolvedDelays,
     pub timeline: Option<TableTimeline>,
     pub tolerance: Tolerance,
     pub timeout: Option<Duration>,
@@ -47,13 +47,13 @@ pub struct JobConfig {
 
 impl JobConfig {
     /// Returns the delays of every file that the job uses.
-    pub fn all_delays(&self) -> impl Iterator<Item = DelayInput> {
+    pub fn all_delays(&self) -> impl Iterator<Item = UnresolvedDelays> {
         let files = self.timeline.iter().flat_map(TableTimeline::files);
         std::iter::once(self.delays.clone()).chain(files.map(|file| self.step_delays(file.clone())))
     }
 
-    fn step_delays(&self, (place, table): (String, IntendedNetwork)) -> DelayInput {
-        DelayInput {
+    fn step_delays(&self, (place, table): (String, IntendedNetwork)) -> UnresolvedDelays {
+        UnresolvedDelays {
             table,
             place,
             backends: self.delays.backends.clone(),
@@ -65,7 +65,7 @@ impl JobConfig {
 pub struct Job<'a> {
     config: &'a JobConfig,
     subject: &'a mut dyn SystemUnderTest,
-    frontend: &'a dyn Frontend,
+    frontend: &'a dyn JobFrontend,
     results: &'a mut JobResults,
     /// The largest number of nodes that had delays at once.
     max_nodes: usize,
@@ -96,7 +96,7 @@ impl<'a> Job<'a> {
     pub fn new(
         config: &'a JobConfig,
         subject: &'a mut dyn SystemUnderTest,
-        frontend: &'a dyn Frontend,
+        frontend: &'a dyn JobFrontend,
         results: &'a mut JobResults,
     ) -> Self {
         Self {

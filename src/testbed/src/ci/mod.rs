@@ -2,12 +2,12 @@
 //! whether its result can be trusted.
 //!
 //! A [`Job`] runs the same steps for every [`SystemUnderTest`], and reaches the terminal and the
-//! signals of its process through a [`Frontend`].
+//! signals of its process through a [`JobFrontend`].
 
-mod compose;
+mod compose_system;
 mod error;
 mod job;
-mod lab;
+mod lab_system;
 mod results;
 mod timeline;
 
@@ -15,20 +15,20 @@ use std::ffi::OsString;
 use std::process::Command;
 use std::time::Duration;
 
-pub use self::compose::{CI_PROJECT_VARIABLE, ComposeOptions, ComposeSubject};
+pub use self::compose_system::{CI_PROJECT_VARIABLE, ComposeOptions, ComposeUnderTest};
 pub use self::error::CiError;
 pub use self::job::{Job, JobConfig};
-pub use self::lab::LabSubject;
+pub use self::lab_system::LabUnderTest;
 pub use self::results::{JobResults, remove_earlier};
 
 use crate::containers::ProjectReadiness;
-use crate::port::{ConnectedTestbed, DelayInput, MonitorEvent};
+use crate::port::{ConnectedTestbed, MonitorEvent, UnresolvedDelays};
 use crate::verification::LiveMeasurement;
 use crate::{MeasureOptions, TestbedError};
 use longhaul_matrix::DelayMatrix;
 
 /// The program that runs a job.
-pub trait Frontend {
+pub trait JobFrontend {
     /// Shows a status line.
     fn print(&self, line: &str);
 
@@ -52,19 +52,19 @@ pub trait SystemUnderTest {
     fn target(&mut self) -> &mut ConnectedTestbed;
 
     /// Prepares the start, and returns the command that starts the servers, if one is needed.
-    fn begin(&mut self, _delays: &DelayInput) -> Result<Option<Command>, TestbedError> {
+    fn begin(&mut self, _delays: &UnresolvedDelays) -> Result<Option<Command>, TestbedError> {
         Ok(None)
     }
 
     fn readiness(&self) -> Result<ProjectReadiness, TestbedError>;
 
     /// Applies the delays that could not be applied before all servers were ready.
-    fn complete(&mut self, _delays: &DelayInput) -> Result<(), TestbedError> {
+    fn complete(&mut self, _delays: &UnresolvedDelays) -> Result<(), TestbedError> {
         Ok(())
     }
 
     /// Fails unless `delays` fit the running nodes.
-    fn check(&self, delays: &DelayInput) -> Result<(), TestbedError>;
+    fn check(&self, delays: &UnresolvedDelays) -> Result<(), TestbedError>;
 
     /// Returns the events since the last call. Slow checks may be skipped unless `is_final` is set.
     fn watch(&mut self, is_final: bool) -> Result<Vec<MonitorEvent>, TestbedError>;
@@ -84,5 +84,5 @@ pub trait SystemUnderTest {
     /// Returns advice for a test during which no packet was delayed.
     fn advice_without_packets(&self) -> &'static str;
 
-    fn clean_up(&mut self, frontend: &dyn Frontend) -> Result<(), CiError>;
+    fn clean_up(&mut self, frontend: &dyn JobFrontend) -> Result<(), CiError>;
 }

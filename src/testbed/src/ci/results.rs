@@ -12,7 +12,7 @@ use super::CiError;
 use crate::port::DelayGap;
 use longhaul_core::formats::{self, WithFormat};
 use longhaul_core::storage;
-use longhaul_network::timeline::Switch;
+use longhaul_network::timeline::StepSwitch;
 
 const SUMMARY: &str = "ci.json";
 const JUNIT: &str = "junit.xml";
@@ -54,7 +54,7 @@ pub(super) struct TestRun {
 /// A step of the timeline.
 #[derive(Debug)]
 pub(super) struct StepRecord {
-    pub(super) switch: Switch,
+    pub(super) switch: StepSwitch,
     /// The time into the test at which the step was in force; `None` if it was never reached.
     pub(super) applied: Option<Duration>,
 }

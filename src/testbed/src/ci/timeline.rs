@@ -3,17 +3,17 @@
 use std::iter::Peekable;
 use std::time::Duration;
 
-use longhaul_network::timeline::{Switch, TableTimeline};
+use longhaul_network::timeline::{StepSwitch, TableTimeline};
 
 pub(super) struct TimelineCursor {
-    switches: Peekable<Box<dyn Iterator<Item = Switch>>>,
+    switches: Peekable<Box<dyn Iterator<Item = StepSwitch>>>,
     /// Number of steps that have been due at least once.
     reached: usize,
 }
 
 impl TimelineCursor {
     pub(super) fn new(timeline: Option<&TableTimeline>) -> Self {
-        let switches: Box<dyn Iterator<Item = Switch>> =
+        let switches: Box<dyn Iterator<Item = StepSwitch>> =
             Box::new(timeline.map(TableTimeline::switches).into_iter().flatten());
         Self {
             switches: switches.peekable(),
@@ -22,7 +22,7 @@ impl TimelineCursor {
     }
 
     /// Returns the latest switch that has become due since the previous call.
-    pub(super) fn due(&mut self, elapsed: Duration) -> Option<Switch> {
+    pub(super) fn due(&mut self, elapsed: Duration) -> Option<StepSwitch> {
         let mut latest = None;
         while let Some(switch) = self
             .switches
@@ -35,7 +35,7 @@ impl TimelineCursor {
     }
 
     /// Returns the rest of the first pass.
-    pub(super) fn not_reached(self) -> Vec<Switch> {
+    pub(super) fn not_reached(self) -> Vec<StepSwitch> {
         self.switches
             .zip(self.reached..)
             .map_while(|(switch, step)| (switch.step == step).then_some(switch))

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Deserialize;
 
 use super::Container;
-use super::engine::{ContainerFilter, listed};
+use super::engine_cli::{ContainerFilter, listed};
 use super::error::{self, EngineError, ProjectError};
 use super::inspect::ContainerDetails;
 use crate::inventory::{ContainerName, Engine, Host, Inventory, MAX_HOSTS};
@@ -15,7 +15,7 @@ use crate::{ErrorKind, TestbedError};
 use longhaul_core::sanitize::OneLine;
 use longhaul_core::topology::NodeName;
 use longhaul_core::yaml;
-use longhaul_network::intended::Member;
+use longhaul_network::intended::LookupNode;
 
 pub(super) const PROJECT: &str = "com.docker.compose.project";
 pub(super) const SERVICE: &str = "com.docker.compose.service";
@@ -153,7 +153,7 @@ pub(super) type ContainerList = Vec<(Engine, ContainerDetails)>;
 /// A container that is a node of a project.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct ProjectNode {
-    pub(super) member: Member,
+    pub(super) member: LookupNode,
     pub(super) engine: Engine,
     pub(super) container: Container,
 }
@@ -337,7 +337,7 @@ pub(super) fn residents(
     named
         .into_iter()
         .map(|(name, engine, container)| {
-            let member = Member {
+            let member = LookupNode {
                 name: name.parse().map_err(|cause| ProjectError::Name {
                     container: container.name.clone(),
                     cause,

@@ -10,10 +10,10 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::compose::{self, Labels, NO_REGION};
-use crate::process::{self, StdinSource};
+use crate::bounded_command::{self, StdinSource};
 use crate::{ErrorKind, TestbedError};
 use longhaul_core::yaml;
-use longhaul_network::intended::Member;
+use longhaul_network::intended::LookupNode;
 
 /// Environment variable that overrides `docker compose`; it may include arguments.
 const PROGRAM_VARIABLE: &str = "LONGHAUL_COMPOSE";
@@ -60,7 +60,7 @@ pub struct ComposeCli {
     profiles: Vec<String>,
     pub project: String,
     /// The services of all Compose profiles, except those that a label excludes from the testbed.
-    pub services: Vec<Member>,
+    pub services: Vec<LookupNode>,
     /// The services that `up` is known to start with a network of their own.
     pub(super) starting: BTreeSet<String>,
     /// The services without a network of their own.
@@ -133,7 +133,7 @@ impl ComposeFiles {
     }
 
     /// Returns the services of all profiles, if a compose program can list them.
-    pub(super) fn services(&self) -> Option<Vec<Member>> {
+    pub(super) fn services(&self) -> Option<Vec<LookupNode>> {
         Some(
             ComposeCli::find_with(self, |_| Ok(()))
                 .ok()?
@@ -277,7 +277,7 @@ impl ComposeCli {
     }
 
     /// Returns the services that can become nodes. A rule for another one would have no effect.
-    pub(crate) fn possible_nodes(&self) -> Vec<Member> {
+    pub(crate) fn possible_nodes(&self) -> Vec<LookupNode> {
         let mut services = self.services.clone();
         services.retain(|service| !self.sidecars.contains(service.name.as_str()));
         services
@@ -292,7 +292,8 @@ impl ComposeCli {
     }
 
     fn output(&self, arguments: &[&str]) -> Result<Vec<u8>, ComposeError> {
-        let output = process::output(&mut self.command(arguments), StdinSource::Null, TIMEOUT)?;
+        let output =
+            bounded_command::output(&mut self.command(arguments), StdinSource::Null, TIMEOUT)?;
         if output.status.success() {
             return Ok(output.stdout);
         }
@@ -396,13 +397,13 @@ fn name_in_env_file(text: &str) -> Option<&str> {
         .filter(|name| !name.is_empty())
 }
 
-fn services(services: BTreeMap<String, ComposeService>) -> Vec<Member> {
+fn services(services: BTreeMap<String, ComposeService>) -> Vec<LookupNode> {
     services
         .into_iter()
         .filter_map(|(name, service)| {
             let labels = labels(&service.labels);
             let region = compose::region(&labels);
-            (region != Some(NO_REGION)).then_some(Member {
+            (region != Some(NO_REGION)).then_some(LookupNode {
                 name: name.parse().ok()?,
                 region: region.map(str::to_owned),
                 service: Some(name),

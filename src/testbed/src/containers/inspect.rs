@@ -7,7 +7,7 @@ use ipnet::IpNet;
 use serde::Deserialize;
 
 use super::published_ports::PublishedPort;
-use longhaul_shaping::Transport;
+use longhaul_shaping::TransportProtocol;
 
 /// A container as its engine describes it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -121,8 +121,8 @@ impl NetworkSettings {
 impl PortBinding {
     fn published(&self, port: &str) -> Option<Vec<PublishedPort>> {
         let (port, transport) = match port.split_once('/')? {
-            (port, "tcp") => (port.parse().ok()?, Transport::Tcp),
-            (port, "udp") => (port.parse().ok()?, Transport::Udp),
+            (port, "tcp") => (port.parse().ok()?, TransportProtocol::Tcp),
+            (port, "udp") => (port.parse().ok()?, TransportProtocol::Udp),
             _ => return None,
         };
         let outer_port = self.host_port.parse().ok()?;

@@ -11,12 +11,12 @@ use crate::port::mismatch;
 use ipnet::IpNet;
 use longhaul_agent::protocol::ALL_INTERFACES;
 use longhaul_core::topology::NodeName;
-use longhaul_network::intended::Member;
+use longhaul_network::intended::LookupNode;
 
 /// The local machine as a node of a Compose project, with its region and addresses.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct LocalMachineNode {
-    pub(super) member: Member,
+    pub(super) member: LookupNode,
     networks: Vec<IpNet>,
 }
 
@@ -50,7 +50,7 @@ impl LocalMachineNode {
             .collect();
         networks.sort();
         Ok(Self {
-            member: Member {
+            member: LookupNode {
                 name: name.parse::<NodeName>().map_err(mismatch)?,
                 service: None,
                 region: Some(region.to_owned()),

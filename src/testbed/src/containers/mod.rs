@@ -1,13 +1,14 @@
 //! Finds local containers and their networks, using the engines' command-line tools.
 
-mod adapter;
-mod admission;
 pub mod compose;
+mod compose_adapter;
 mod compose_cli;
 mod connection_snapshot;
+#[doc(hidden)]
+pub mod container_watcher;
 mod control;
 pub mod delay_record;
-mod engine;
+mod engine_cli;
 mod error;
 mod events;
 mod guard;
@@ -15,6 +16,7 @@ mod inspect;
 mod local_machine;
 mod locate;
 mod neighbour_scanner;
+mod network_admission;
 mod networks;
 mod port_redirects;
 mod preflight;
@@ -26,14 +28,12 @@ mod reconciler;
 mod rule_state;
 mod run_tracker;
 mod start_gate;
-#[doc(hidden)]
-pub mod watcher;
 
 #[doc(hidden)]
-pub use self::adapter::ProjectSelector;
+pub use self::compose_adapter::ComposeSelector;
 #[doc(hidden)]
 pub use self::compose_cli::{ComposeCli, ComposeFiles, PROJECT_VARIABLE};
-pub use self::engine::{find, with_label};
+pub use self::engine_cli::{find, with_label};
 pub use self::inspect::Container;
 pub(crate) use self::locate::{ResolvedNamespace, locate};
 #[doc(hidden)]

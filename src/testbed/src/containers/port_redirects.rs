@@ -14,7 +14,7 @@ use super::project_nodes::ProjectNodes;
 use super::published_ports::{PublishedPortRoute, counting, redirecting};
 use crate::port::{DelayGap, MonitorEvent};
 use longhaul_core::topology::NodeName;
-use longhaul_tc::nftables::{Lifetime, Table, TableEdit, TableFamily};
+use longhaul_tc::nftables::{Table, TableEdit, TableFamily, TableLifetime};
 use longhaul_tc::tcp_sockets::TcpSockets;
 
 /// Minimum time between two reports of relayed packets.
@@ -131,10 +131,10 @@ impl RedirectTable {
             .join()
             .unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
         let may_redirect = table
-            .commit(&[TableEdit::AddTable(Lifetime::WithSocket)])
+            .commit(&[TableEdit::AddTable(TableLifetime::WithSocket)])
             .is_ok();
         if !may_redirect {
-            table.commit(&[TableEdit::AddTable(Lifetime::WithNamespace)])?;
+            table.commit(&[TableEdit::AddTable(TableLifetime::WithNamespace)])?;
         }
         Ok(Self {
             name: name.clone(),

@@ -1,11 +1,11 @@
 //! Finds the mistakes that would fail a job, before its project is started.
 
 use super::compose_cli::ComposeCli;
-use super::engine;
+use super::engine_cli;
 use crate::inventory::Engine;
-use crate::port::{DelayInput, is_positional, mismatch, missing_entry};
+use crate::port::{UnresolvedDelays, is_positional, mismatch, missing_entry};
 use crate::{ErrorKind, TestbedError};
-use longhaul_network::intended::{Member, find_region};
+use longhaul_network::intended::{LookupNode, find_region};
 
 impl ComposeCli {
     /// Fails if this user certainly cannot enter the project's containers: they belong to root's
@@ -32,10 +32,10 @@ impl ComposeCli {
     /// notes on the other `members` without an entry, which may be jobs that send nothing.
     pub fn check_regions(
         &self,
-        members: &[Member],
-        delays: &DelayInput,
+        members: &[LookupNode],
+        delays: &UnresolvedDelays,
     ) -> Result<Vec<String>, TestbedError> {
-        let DelayInput { table, place, .. } = delays;
+        let UnresolvedDelays { table, place, .. } = delays;
         let names = table.matrix().names();
         let entries = table.entries(members);
         let has_a_region = members
@@ -66,7 +66,7 @@ impl ComposeCli {
 }
 
 fn is_docker_rootful() -> bool {
-    engine::succeed(
+    engine_cli::succeed(
         Engine::Docker,
         &[
             "info",

@@ -26,7 +26,7 @@ const TRAFFIC: [&str; 10] = [
 
 /// The reason why a process cannot belong to a container.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum IdentityError {
+pub(super) enum ProcessMismatchError {
     #[error("it belongs to another container")]
     OtherContainer,
     #[error("its network namespace does not have the address {0}")]
@@ -49,11 +49,11 @@ pub(super) fn container_ids(pid: u32) -> BTreeSet<String> {
 
 /// Checks that a process belongs to the container. An engine on another machine reports process IDs
 /// of that machine, which may be in use here as well.
-pub(super) fn check_identity(pid: u32, container: &Container) -> Result<(), IdentityError> {
+pub(super) fn check_identity(pid: u32, container: &Container) -> Result<(), ProcessMismatchError> {
     let own_ids = container_ids(std::process::id());
     let ids = container_ids(pid);
     if container.id.len() == ID_LENGTH && !ids.contains(&container.id) && !ids.is_subset(&own_ids) {
-        return Err(IdentityError::OtherContainer);
+        return Err(ProcessMismatchError::OtherContainer);
     }
     let Some(routes) = read(pid, "net/fib_trie") else {
         return Ok(());
@@ -65,7 +65,7 @@ pub(super) fn check_identity(pid: u32, container: &Container) -> Result<(), Iden
         .flatten()
         .find(|address| !addresses.contains(address))
     {
-        Some(address) => Err(IdentityError::MissingAddress(*address)),
+        Some(address) => Err(ProcessMismatchError::MissingAddress(*address)),
         None => Ok(()),
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::compose::{self, NO_REGION, ProjectNode, REGION};
-use super::engine::ContainerFilter;
+use super::engine_cli::ContainerFilter;
 use super::local_machine::LocalMachineNode;
 use super::published_ports::PublishedPort;
 use super::{Container, procfs};
@@ -11,7 +11,7 @@ use crate::ErrorKind;
 use crate::TestbedError;
 use crate::inventory::{Engine, Inventory};
 use crate::port::{TestbedLock, fit_members, mismatch};
-use longhaul_network::intended::{IntendedNetwork, Member};
+use longhaul_network::intended::{IntendedNetwork, LookupNode};
 
 /// The testbed kind under which Compose projects are locked.
 pub(super) const KIND: &str = "project";
@@ -87,7 +87,7 @@ impl ProjectNodes {
     }
 
     /// Returns the nodes in index order.
-    pub(super) fn members(&self) -> Vec<Member> {
+    pub(super) fn members(&self) -> Vec<LookupNode> {
         let containers = self.residents.iter().map(|resident| &resident.member);
         let machine = self.machine.iter().map(|machine| &machine.member);
         containers.chain(machine).cloned().collect()

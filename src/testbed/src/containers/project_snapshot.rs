@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::compose::{self, ContainerList, NO_REGION, ProjectRelation};
-use super::engine::{self, ContainerFilter};
+use super::engine_cli::{self, ContainerFilter};
 use super::inspect::ContainerDetails;
 use crate::inventory::Engine;
 use crate::{ErrorKind, TestbedError};
@@ -60,7 +60,9 @@ impl ProjectSnapshot {
     /// Asks the engine whether the services are ready, as `docker compose up --wait` does.
     pub fn readiness(&self) -> Result<ProjectReadiness, TestbedError> {
         let now = list(&self.project)?;
-        Ok(self.evaluate(&now, |engine, id| engine::log_tail(engine, id, LOG_LINES)))
+        Ok(self.evaluate(&now, |engine, id| {
+            engine_cli::log_tail(engine, id, LOG_LINES)
+        }))
     }
 
     fn evaluate(
@@ -129,7 +131,7 @@ impl ProjectSnapshot {
                 _ if with_volumes => &["rm", "--force", "--volumes"],
                 _ => &["rm", "--force"],
             };
-            let done = engine::succeed(engine, &[arguments, &[&container.id]].concat());
+            let done = engine_cli::succeed(engine, &[arguments, &[&container.id]].concat());
             // The engine may concurrently remove a container that was started with `--rm`.
             if let Err(why) = done
                 && !compose::is_one_off(&container.labels)

@@ -8,7 +8,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use super::Container;
 use longhaul_core::random::fnv1a;
-use longhaul_shaping::Transport;
+use longhaul_shaping::TransportProtocol;
 use longhaul_tc::nftables::{Hook, Rule, TableEdit};
 
 /// The chains for packets to the machine, each with the hooked chain that jumps to it.
@@ -20,7 +20,7 @@ const SOURCE: &str = "srcnat";
 /// A port of a container that is published on the machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct PublishedPort {
-    pub(super) transport: Transport,
+    pub(super) transport: TransportProtocol,
     /// The machine's address, which may be unspecified, and its port.
     pub(super) outer: SocketAddr,
     pub(super) port: u16,
@@ -30,7 +30,7 @@ impl PublishedPort {
     /// Returns `true` if a TCP connection to this address of the machine reaches the port.
     pub(super) fn accepts(&self, address: SocketAddr) -> bool {
         let outer = self.outer;
-        self.transport == Transport::Tcp
+        self.transport == TransportProtocol::Tcp
             && outer.port() == address.port()
             && outer.is_ipv4() == address.is_ipv4()
             && (outer.ip().is_unspecified() || outer.ip() == address.ip())
@@ -108,9 +108,9 @@ pub(super) fn redirecting(
         pairs.insert((source, peer));
         let mut rule = published.rule();
         match published.transport {
-            Transport::Tcp => rule = rule.opening(),
+            TransportProtocol::Tcp => rule = rule.opening(),
             // A flow of datagrams never ends, so only a new zone makes it follow a new route.
-            Transport::Udp => edits.push(TableEdit::AddRule(
+            TransportProtocol::Udp => edits.push(TableEdit::AddRule(
                 ZONE[0],
                 rule.clone().set_zone(zone(peer)),
             )),
@@ -149,8 +149,8 @@ pub(super) fn counting<'a>(
             edits.push(TableEdit::AddCounter(peer.clone()));
         }
         let rule = match published.transport {
-            Transport::Tcp => published.rule().not_resetting(),
-            Transport::Udp => published.rule(),
+            TransportProtocol::Tcp => published.rule().not_resetting(),
+            TransportProtocol::Udp => published.rule(),
         };
         edits.push(TableEdit::AddRule(COUNT[0], rule.count(peer)));
     }

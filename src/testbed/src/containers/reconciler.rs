@@ -2,19 +2,19 @@
 //!
 //! Whenever the engine reports a change, the containers are looked up again, a new connection to
 //! all of them replaces the old one, and each node's impairments are recomputed from the delay
-//! table. Meanwhile, starting containers wait for their [admission](super::admission).
+//! table. Meanwhile, starting containers wait for their [admission](super::network_admission).
 
-mod control_calls;
+mod control_requests;
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use super::admission::AdmissionControl;
 use super::compose::{self, ENGINES, NO_REGION};
 use super::connection_snapshot::ConnectionSnapshot;
 use super::control::Server;
-use super::engine::ContainerFilter;
+use super::engine_cli::ContainerFilter;
 use super::events::{ContainerAction, EventStreams};
+use super::network_admission::NetworkAdmission;
 use super::port_redirects::PortRedirects;
 use super::procfs;
 use super::project_nodes::ProjectNodes;
@@ -22,10 +22,10 @@ use super::rule_state::RuleState;
 use super::run_tracker::{gap, is_relevant, run_of};
 use super::start_gate::StartGate;
 use crate::apply::same_backend;
-use crate::hosts::{Hosts, RemoteShell, is_replaying};
+use crate::hosts::{HostTestbed, RemoteShell, is_replaying};
 use crate::inventory::Engine;
-use crate::operations::failure_of;
-use crate::port::{DelayGap, DelayHolder, DelayInput, MonitorEvent, mismatch, missing_entry};
+use crate::node_operations::failure_of;
+use crate::port::{DelayGap, DelayHolder, MonitorEvent, UnresolvedDelays, mismatch, missing_entry};
 use crate::{Testbed, TestbedError};
 use longhaul_agent::protocol::{Request, Response};
 use longhaul_core::program::version;
@@ -62,8 +62,8 @@ pub(super) struct Reconciler {
     project: String,
     host_region: Option<String>,
     owner: DelayOwner,
-    delays: DelayInput,
-    admission: AdmissionControl,
+    delays: UnresolvedDelays,
+    admission: NetworkAdmission,
     events: EventStreams,
     engines: Vec<Engine>,
     /// The nodes of the current connection; `None` before the first one.
@@ -86,7 +86,7 @@ impl Reconciler {
         project: &str,
         host_region: Option<&str>,
         owner: DelayOwner,
-        delays: DelayInput,
+        delays: UnresolvedDelays,
     ) -> Result<Self, TestbedError> {
         let token = match &owner {
             DelayOwner::Command(holder) => Some(holder.token.as_str()),
@@ -120,7 +120,7 @@ impl Reconciler {
                 .map(str::to_owned),
             owner,
             delays,
-            admission: AdmissionControl::start(project, host_region, gate),
+            admission: NetworkAdmission::start(project, host_region, gate),
             events,
             engines: ENGINES.to_vec(),
             connected: None,
@@ -135,7 +135,7 @@ impl Reconciler {
         })
     }
 
-    pub(super) fn replace_delays(&mut self, delays: DelayInput) {
+    pub(super) fn replace_delays(&mut self, delays: UnresolvedDelays) {
         self.delays = delays;
         self.has_new_table = true;
     }
@@ -296,7 +296,7 @@ impl Reconciler {
         }
         self.hand_over(&mut **testbed, &roster, &interfaces)?;
         let inventory = roster.inventory(&self.project)?;
-        let mut hosts = Hosts::connect(&inventory, &RemoteShell::Here, version(), false)?;
+        let mut hosts = HostTestbed::connect(&inventory, &RemoteShell::Here, version(), false)?;
         if let Some((node, why)) = hosts.lost().next() {
             return Err(format!("container `{}`: {why}", inventory.hosts[node].name).into());
         }
@@ -463,7 +463,7 @@ impl Reconciler {
 
     /// Returns each node's impairments according to the delay table, without manual changes.
     fn baseline(&self, connected: &ConnectionSnapshot) -> Result<Vec<Row>, TestbedError> {
-        let DelayInput { table, place, .. } = &self.delays;
+        let UnresolvedDelays { table, place, .. } = &self.delays;
         let members = connected.roster.members();
         if members.len() < 2 {
             return Ok(vec![Row::default(); members.len()]);

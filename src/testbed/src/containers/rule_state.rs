@@ -7,18 +7,18 @@ use super::project_nodes::ProjectNodes;
 use crate::TestbedError;
 use crate::port::mismatch;
 use longhaul_core::topology::Node;
-use longhaul_network::intended::{Member, Rules, Scope};
+use longhaul_network::intended::{LookupNode, NameScope, Rules};
 use longhaul_shaping::Row;
 
 #[derive(Debug, Default)]
 pub(super) struct RuleState {
     pub(super) rules: Rules,
     /// The services of the compose file, as far as they are known.
-    pub(super) services: Vec<Member>,
+    pub(super) services: Vec<LookupNode>,
     /// True until the first rows are applied, if the agents may have rules of an earlier command.
     pub(super) ignores_agents: bool,
     /// Every member so far that may start again, by the name of its container.
-    seen: BTreeMap<String, Member>,
+    seen: BTreeMap<String, LookupNode>,
 }
 
 impl RuleState {
@@ -34,7 +34,7 @@ impl RuleState {
     }
 
     /// Returns the scope of `roster`, and remembers its members.
-    pub(super) fn scope(&mut self, roster: &ProjectNodes, nodes: &[Node]) -> Scope {
+    pub(super) fn scope(&mut self, roster: &ProjectNodes, nodes: &[Node]) -> NameScope {
         let mut members = roster.members();
         for (member, resident) in members.iter_mut().zip(&roster.residents) {
             *member = self.lasting_member(resident);
@@ -43,11 +43,11 @@ impl RuleState {
                     .insert(resident.container.name.clone(), member.clone());
             }
         }
-        Scope {
+        NameScope {
             nodes: nodes.to_vec(),
             members,
             absent: self.seen.values().chain(&self.services).cloned().collect(),
-            ..Scope::default()
+            ..NameScope::default()
         }
     }
 
@@ -58,7 +58,7 @@ impl RuleState {
         ProjectNode {
             member, container, ..
         }: &ProjectNode,
-    ) -> Member {
+    ) -> LookupNode {
         let mut member = member.clone();
         if member.service.as_deref() == Some(member.name.as_str()) {
             let earlier = self

@@ -4,20 +4,20 @@ use std::net::ToSocketAddrs;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Hosts, RemoteShell, clean_all};
+use super::{HostTestbed, RemoteShell, clean_all};
+use crate::containers::container_watcher::{self, WatchTarget};
 use crate::containers::delay_record::DelayRecord;
-use crate::containers::watcher::{self, WatchTarget};
 use crate::inventory::{HostAccess, Inventory};
 use crate::port::{
-    AdapterStatus, ChangeOutcome, CleanupReport, ConnectPurpose, ConnectedTestbed, DelayHolder,
-    DelayInput, OperationReport, RuleEdit, TestbedAdapter, TestbedIdentity, TestbedSelection,
-    TrialNodes, change_rules, fit_members, keep_for, mismatch, regions_of, wait_for_hold,
+    AdapterStatus, CleanupReport, ConnectPurpose, ConnectedTestbed, DelayHolder, OperationReport,
+    RuleEdit, RuleEditOutcome, TestbedAdapter, TestbedIdentity, TestbedSelection, TrialNodes,
+    UnresolvedDelays, change_rules, fit_members, keep_for, mismatch, regions_of, wait_for_hold,
 };
 use crate::reachability::is_this_machine;
 use crate::{Testbed, TestbedError};
 use longhaul_core::program::version;
 use longhaul_core::topology::{Node, NodeIndex, NodeName};
-use longhaul_network::intended::{Change, IntendedNetwork, Member, Regions};
+use longhaul_network::intended::{IntendedNetwork, LookupNode, Regions, RuleChange};
 
 /// Environment variable that overrides the `ssh` program.
 const SSH_VARIABLE: &str = "LONGHAUL_SSH";
@@ -86,12 +86,12 @@ impl InventorySelection {
         Ok(())
     }
 
-    fn regional_members(&self) -> Option<Vec<Member>> {
+    fn regional_members(&self) -> Option<Vec<LookupNode>> {
         let hosts = &self.inventory.hosts;
         hosts.iter().any(|host| host.region.is_some()).then(|| {
             hosts
                 .iter()
-                .map(|host| Member {
+                .map(|host| LookupNode {
                     name: host.name.clone(),
                     service: None,
                     region: host.region.clone(),
@@ -102,7 +102,7 @@ impl InventorySelection {
 }
 
 impl TestbedSelection for InventorySelection {
-    fn members(&self) -> Result<Option<Vec<Member>>, TestbedError> {
+    fn members(&self) -> Result<Option<Vec<LookupNode>>, TestbedError> {
         Ok(self.regional_members())
     }
 
@@ -162,11 +162,11 @@ impl TestbedAdapter for InventorySelection {
         &mut self,
         testbed: &mut dyn Testbed,
         identity: &TestbedIdentity,
-        change: &Change,
+        change: &RuleChange,
         regions: &Regions,
-    ) -> Result<ChangeOutcome, TestbedError> {
+    ) -> Result<RuleEditOutcome, TestbedError> {
         let scope = self.scope(testbed.nodes());
-        if matches!(change, Change::Partition(_)) {
+        if matches!(change, RuleChange::Partition(_)) {
             // `change_rules` reports an invalid partition.
             let paths = self.rules(testbed)?.record(change, &scope, regions, &[]);
             self.refuse_lockout(&scope.nodes, &paths.unwrap_or_default())?;
@@ -186,7 +186,7 @@ impl TestbedAdapter for InventorySelection {
         &mut self,
         testbed: &mut dyn Testbed,
         identity: &TestbedIdentity,
-        _delays: Option<&DelayInput>,
+        _delays: Option<&UnresolvedDelays>,
         stay: Duration,
     ) -> Result<OperationReport, TestbedError> {
         let report = keep_for(testbed, identity, stay)?;
@@ -195,7 +195,7 @@ impl TestbedAdapter for InventorySelection {
                 inventory: self.inventory.clone(),
                 ssh: self.ssh(),
             };
-            watcher::start(task, stay)?;
+            container_watcher::start(task, stay)?;
         }
         Ok(report)
     }
@@ -208,13 +208,16 @@ pub fn connect_target(
     inventory: &Inventory,
     caller: RemoteShell,
     push: bool,
-    adapter: impl FnOnce(&Hosts) -> Box<dyn TestbedAdapter>,
+    adapter: impl FnOnce(&HostTestbed) -> Box<dyn TestbedAdapter>,
 ) -> Result<ConnectedTestbed, TestbedError> {
-    let hosts = Hosts::connect(inventory, &caller, version(), push)?;
+    let hosts = HostTestbed::connect(inventory, &caller, version(), push)?;
     let adapter = adapter(&hosts);
     let inventory = inventory.clone();
     let connector = Arc::new(move || {
-        Ok(Box::new(Hosts::connect(&inventory, &caller, version(), push)?) as Box<dyn Testbed>)
+        Ok(
+            Box::new(HostTestbed::connect(&inventory, &caller, version(), push)?)
+                as Box<dyn Testbed>,
+        )
     });
     Ok(ConnectedTestbed::new(
         identity,

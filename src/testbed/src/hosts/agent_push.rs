@@ -4,13 +4,13 @@ use std::fs::File;
 use std::io;
 use std::process::Stdio;
 
-use super::command::{by_sh, printed, pushed_file};
 use super::ssh::{OWN_PROGRAM, SshCommandBuilder};
 use super::ssh_diagnosis;
-use crate::digest::sha256;
+use super::ssh_scripts::{by_sh, printed, pushed_file};
+use crate::file_digest::sha256;
 use crate::inventory::{Host, HostAccess, Inventory};
 use crate::{TestbedError, parallel};
-use longhaul_core::shell::always_quoted;
+use longhaul_core::shell_quoting::always_quoted;
 
 #[derive(Debug, thiserror::Error)]
 enum PushError {

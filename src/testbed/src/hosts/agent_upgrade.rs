@@ -7,15 +7,15 @@ use std::sync::mpsc::Sender;
 use std::time::Instant;
 
 use super::clock::MonotonicClock;
-use super::command::AgentChoice;
 use super::session::{Session, SessionEvent};
 use super::ssh::SshCommandBuilder;
-use super::{EXIT_TIMEOUT, HostConnection, Hosts, command};
+use super::ssh_scripts::AgentChoice;
+use super::{EXIT_TIMEOUT, HostConnection, HostTestbed, ssh_scripts};
 use crate::inventory::Inventory;
 use crate::{NodeResponses, Testbed, TestbedError};
-use longhaul_agent::failure::FailureCode;
+use longhaul_agent::peer_version::PeerVersion;
 use longhaul_agent::protocol::{Request, Response};
-use longhaul_agent::version::PeerVersion;
+use longhaul_agent::request_failure::FailureCode;
 use longhaul_core::topology::NodeIndex;
 
 /// Starts sessions with agents.
@@ -41,7 +41,7 @@ impl SessionStarter {
             version: &self.version,
             use_pushed: self.pushed,
         };
-        let mut args = command::session_args(&self.inventory, node, renew);
+        let mut args = ssh_scripts::session_args(&self.inventory, node, renew);
         let keep_awake = longhaul_agent::awake::setting().map_err(|error| error.to_string())?;
         let host = &self.inventory.hosts[node];
         if keep_awake == Some(true) && !host.reach.is_local() && host.pod.is_none() {
@@ -53,7 +53,7 @@ impl SessionStarter {
     }
 }
 
-impl Hosts {
+impl HostTestbed {
     /// Sends requests to agents. If an agent's daemon is too old for a request, it is upgraded and
     /// the request is retried.
     pub(super) fn ask_agents(

@@ -6,12 +6,12 @@ use longhaul_agent::replay::now_ns;
 use longhaul_core::topology::NodeIndex;
 use longhaul_shaping::Backend;
 
-use super::Hosts;
+use super::HostTestbed;
 use crate::{NodeResponses, Testbed, TestbedError};
 
 pub(super) const NO_AGENT: &str = "this host is listed only by its address and has no agent";
 
-impl Hosts {
+impl HostTestbed {
     /// Sends requests to the agents, and answers those for the other nodes.
     pub(super) fn ask_nodes(
         &mut self,
@@ -101,13 +101,13 @@ fn adopt_backend(answers: &mut NodeResponses, is_address: &[bool]) {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use longhaul_shaping::{BackendChoice, Downlink, Link, Queue, Row};
+    use longhaul_shaping::{AccessLink, BackendChoice, Downlink, QueueConfig, Row};
 
     #[test]
     fn address_only_node_rejects_downlink() {
-        let link = Link {
+        let link = AccessLink {
             rate: "1mbit".parse().unwrap(),
-            queue: Queue::DEFAULT,
+            queue: QueueConfig::DEFAULT,
         };
         let row = Row {
             downlink: Some(Downlink::new(link, &[], 0)),

@@ -6,9 +6,9 @@
 
 use std::collections::BTreeSet;
 
-use super::Hosts;
+use super::HostTestbed;
 use crate::apply::same_backend;
-use crate::operations::failure_of;
+use crate::node_operations::failure_of;
 use crate::{NodeResponses, Testbed, TestbedError};
 use longhaul_agent::protocol::{NodeStatus, Request, Response};
 use longhaul_core::topology::{Node, NodeIndex};
@@ -17,13 +17,13 @@ use longhaul_shaping::{Backend, IncomingPath, Row};
 const NO_LINK: &str =
     "this machine cannot have an uplink or a downlink; set `rate` on its paths instead";
 
-type NodeRequests = Vec<(NodeIndex, Request)>;
+type RequestBatch = Vec<(NodeIndex, Request)>;
 
-impl Hosts {
+impl HostTestbed {
     pub(super) fn ask_with_machine(
         &mut self,
         machine: NodeIndex,
-        mut requests: NodeRequests,
+        mut requests: RequestBatch,
     ) -> Result<NodeResponses, TestbedError> {
         let count = requests.len();
         let own = requests.iter().position(|(node, _)| *node == machine);
@@ -71,7 +71,7 @@ impl Hosts {
     }
 
     /// Returns the running nodes that get no request of some kind.
-    fn without(&self, requests: &NodeRequests, is_kind: fn(&Request) -> bool) -> Vec<NodeIndex> {
+    fn without(&self, requests: &RequestBatch, is_kind: fn(&Request) -> bool) -> Vec<NodeIndex> {
         let asked: BTreeSet<NodeIndex> = requests
             .iter()
             .filter(|(_, request)| is_kind(request))
@@ -84,7 +84,7 @@ impl Hosts {
 
     /// Returns requests that apply the current rows of the containers that `requests` leaves
     /// unchanged, to carry the machine's row to them.
-    fn repeat_other_rows(&mut self, requests: &NodeRequests) -> Result<NodeRequests, TestbedError> {
+    fn repeat_other_rows(&mut self, requests: &RequestBatch) -> Result<RequestBatch, TestbedError> {
         let others = self.without(requests, |request| {
             is_apply(request) || *request == Request::Clear
         });
@@ -123,7 +123,7 @@ fn has_link(row: &Row) -> bool {
 }
 
 /// Adds the machine's row to the rows that are applied.
-fn attach(nodes: &[Node], machine: NodeIndex, machine_row: &Row, requests: &mut NodeRequests) {
+fn attach(nodes: &[Node], machine: NodeIndex, machine_row: &Row, requests: &mut RequestBatch) {
     for (node, request) in requests {
         if let Request::Apply { row, .. } = request
             && let Some(address) = nodes[*node].addresses().next()

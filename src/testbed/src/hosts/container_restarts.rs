@@ -8,13 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use super::local_namespaces::LocalNamespaces;
-use super::{HostConnection, Hosts, RESPONSE_TIMEOUT, nodes};
+use super::{HostConnection, HostTestbed, RESPONSE_TIMEOUT, node_list};
 use crate::apply::same_backend;
 use crate::{ContainerChange, Testbed, TestbedError};
-use longhaul_agent::failure::NO_INTERFACE;
 use longhaul_agent::protocol::{
     ALL_INTERFACES, InterfaceInfo, NodeStatus, ReplayPhase, Request, Response,
 };
+use longhaul_agent::request_failure::NO_INTERFACE;
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_network::intended::Rules;
 use longhaul_shaping::{BackendChoice, Row};
@@ -56,7 +56,7 @@ impl ContainerOutage {
 
 type ContainerChanges = Vec<(NodeIndex, ContainerChange)>;
 
-impl Hosts {
+impl HostTestbed {
     /// Detects exited containers, and restores the delays of those that have restarted.
     pub(super) fn follow_containers(&mut self) -> Result<ContainerChanges, TestbedError> {
         // Check this before looking for exits, because an exiting container also loses its
@@ -260,7 +260,7 @@ impl Hosts {
         events: &mut ContainerChanges,
     ) -> Result<(), TestbedError> {
         let joined = self.rejoin(back, outage, events)?;
-        self.nodes = nodes::build(&self.starter.inventory, &self.places)?;
+        self.nodes = node_list::build(&self.starter.inventory, &self.places)?;
         // The lock keeps the rules from changing between reading and applying them.
         self.reserve()?;
         let restored = self.restore_rows(&joined, outage, events);

@@ -3,11 +3,11 @@
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::{Hosts, RESPONSE_TIMEOUT, TimedResponse};
-use crate::{NodeResponses, TestbedError, timeout};
-use longhaul_agent::failure::{FailureCode, RequestFailure};
+use super::{HostTestbed, RESPONSE_TIMEOUT, TimedResponse};
+use crate::{NodeResponses, TestbedError, request_timeouts};
+use longhaul_agent::peer_version::{PeerVersion, ProtocolRange};
 use longhaul_agent::protocol::{ALL_INTERFACES, InterfaceInfo, Request, Response};
-use longhaul_agent::version::{PeerVersion, ProtocolRange};
+use longhaul_agent::request_failure::{FailureCode, RequestFailure};
 use longhaul_core::topology::NodeIndex;
 
 /// The part of a handshake response that a session needs. Fields added by later versions are
@@ -24,7 +24,7 @@ pub(super) struct Handshake {
 /// Advice on replacing an outdated agent.
 const UPGRADE_ADVICE: &str = "update the agent with --push";
 
-impl Hosts {
+impl HostTestbed {
     /// Performs the handshake with these hosts concurrently. Agents that speak protocol version 1
     /// do not support the handshake request, and get a `Hello` instead.
     pub(super) fn handshake(
@@ -61,7 +61,7 @@ impl Hosts {
         &mut self,
         requests: Vec<(NodeIndex, Request)>,
     ) -> Result<NodeResponses, TestbedError> {
-        let timeout = timeout::for_requests(requests.iter().map(|(_, request)| request));
+        let timeout = request_timeouts::for_requests(requests.iter().map(|(_, request)| request));
         let mut refusals = Vec::new();
         let mut values = Vec::new();
         for (node, request) in requests {

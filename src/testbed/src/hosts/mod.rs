@@ -13,19 +13,19 @@ mod agent_push;
 mod agent_upgrade;
 mod agentless_hosts;
 mod clock;
-mod command;
 mod container_host;
 mod container_restarts;
 mod handshake;
+mod host_locking;
 mod local_namespaces;
-mod lock;
-mod nodes;
-mod panic;
-mod programs;
-mod reboot;
+mod node_list;
+mod panic_cleanup;
+mod reboot_recovery;
+mod remote_programs;
 mod session;
 mod ssh;
 mod ssh_diagnosis;
+mod ssh_scripts;
 mod trial_nodes;
 
 use std::collections::BTreeMap;
@@ -36,34 +36,34 @@ use serde_json::Value;
 
 #[doc(hidden)]
 pub use self::adapter::{InventorySelection, connect_target, sweep_hosts};
-pub use self::command::MARK;
-pub use self::panic::{CleanupOutcome, clean_all};
-pub use self::programs::HostPrograms;
+pub use self::panic_cleanup::{CleanupOutcome, clean_all};
+pub use self::remote_programs::RemoteProgramConnections;
 pub use self::ssh::RemoteShell;
+pub use self::ssh_scripts::MARK;
 pub use self::trial_nodes::{AgentLauncher, starts};
 
 pub(crate) use self::container_restarts::is_replaying;
-pub(crate) use self::lock::own_name;
+pub(crate) use self::host_locking::own_name;
 
 use self::agent_upgrade::SessionStarter;
 use self::agentless_hosts::NO_AGENT;
 use self::clock::MonotonicClock;
 use self::container_restarts::ContainerOutage;
 use self::local_namespaces::LocalNamespaces;
-use self::reboot::RebootRecovery;
+use self::reboot_recovery::RebootRecovery;
 use self::session::{Session, SessionEvent};
 use self::ssh::SshCommandBuilder;
 use super::{ContainerChange, NodeResponses, OperationError, Reachability, Testbed, TestbedError};
 use crate::inventory::{Host, HostAccess, Inventory};
-use longhaul_agent::hold::DelayHolder;
+use longhaul_agent::hold_request::DelayHolder;
+use longhaul_agent::peer_version::PeerVersion;
 use longhaul_agent::protocol::{
-    CancelLine, InterfaceInfo, Request, RequestLine, Response, ResponseLine,
+    CancelMessage, InterfaceInfo, Request, RequestMessage, Response, ResponseMessage,
 };
-use longhaul_agent::version::PeerVersion;
 use longhaul_core::sanitize::excerpt;
 use longhaul_core::topology::{Node, NodeIndex};
-use longhaul_measure::Clocks;
-use longhaul_measure::clock::{Clock, ClockReading, HostClock};
+use longhaul_measure::NodeClocks;
+use longhaul_measure::clock_offset::{ClockReading, HostClock, RemoteClock};
 
 /// Timeout from the start of ssh to the first answer.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -97,7 +97,7 @@ struct TimedResponse {
 }
 
 /// A testbed of hosts. Dropping it closes the sessions and waits for them to end.
-pub struct Hosts {
+pub struct HostTestbed {
     nodes: Vec<Node>,
     /// The interface and addresses that each responding host reported.
     places: Vec<Option<InterfaceInfo>>,
@@ -120,7 +120,7 @@ pub struct Hosts {
     checked: Instant,
 }
 
-impl Hosts {
+impl HostTestbed {
     /// Connects to all hosts of an inventory concurrently.
     ///
     /// An agent of this `version` is preferred, but any with a compatible protocol is accepted.
@@ -142,7 +142,7 @@ impl Hosts {
         };
         let (sender, incoming) = channel();
         let mut hosts = Self {
-            nodes: nodes::build(&found, &vec![None; found.hosts.len()])?,
+            nodes: node_list::build(&found, &vec![None; found.hosts.len()])?,
             places: Vec::new(),
             links: Vec::new(),
             boots: Vec::new(),
@@ -176,7 +176,7 @@ impl Hosts {
             hosts.links.push(link);
         }
         hosts.places = hosts.handshake_all()?;
-        hosts.nodes = nodes::build(&hosts.starter.inventory, &hosts.places)?;
+        hosts.nodes = node_list::build(&hosts.starter.inventory, &hosts.places)?;
         Ok(hosts)
     }
 
@@ -235,7 +235,7 @@ impl Hosts {
     fn send(&mut self, node: NodeIndex, request: Value) -> Result<(u64, u64), TestbedError> {
         self.last_id += 1;
         let id = self.last_id;
-        let line = serde_json::to_string(&RequestLine { id, request })?;
+        let line = serde_json::to_string(&RequestMessage { id, request })?;
         let asked_ns = self.timeline.now_ns();
         if let HostConnection::Up(session) = &self.links[node] {
             tracing::debug!(host = %self.nodes[node].name, id, request = %excerpt(&line), "ask");
@@ -268,7 +268,7 @@ impl Hosts {
                 Ok((node, SessionEvent::Line { line, at_ns })) => {
                     // Lines that are not answers come from the host's shell; late answers have no
                     // waiting request.
-                    let Ok(line) = serde_json::from_slice::<ResponseLine<Value>>(&line) else {
+                    let Ok(line) = serde_json::from_slice::<ResponseMessage<Value>>(&line) else {
                         continue;
                     };
                     let asked = waiting.get(&line.id).filter(|(_, asked, _)| *asked == node);
@@ -299,14 +299,14 @@ impl Hosts {
             let why = format!("no answer within {timeout:?}; the host or its agent may be hung");
             answers.insert(index, Err(why));
             if let HostConnection::Up(session) = &self.links[node] {
-                session.send(serde_json::to_string(&CancelLine { cancel })?);
+                session.send(serde_json::to_string(&CancelMessage { cancel })?);
             }
         }
         Ok(answers.into_values().collect())
     }
 }
 
-impl Testbed for Hosts {
+impl Testbed for HostTestbed {
     fn nodes(&self) -> &[Node] {
         &self.nodes
     }
@@ -335,11 +335,11 @@ impl Testbed for Hosts {
         if self.has_agent(to) {
             return self.local.way(from, to, ipv6);
         }
-        nodes::nearest(&self.nodes[from], &self.nodes[to], ipv6)
+        node_list::nearest(&self.nodes[from], &self.nodes[to], ipv6)
             .map_or(Reachability::Usual, Reachability::By)
     }
 
-    fn clocks(&mut self) -> Result<Clocks, TestbedError> {
+    fn clocks(&mut self) -> Result<NodeClocks, TestbedError> {
         let mut readings: Vec<Vec<ClockReading>> = self.nodes.iter().map(|_| Vec::new()).collect();
         let began = Instant::now();
         let ready = serde_json::to_value(Request::Ready).map_err(TestbedError::from)?;
@@ -377,9 +377,9 @@ impl Testbed for Hosts {
                     // known.
                     NO_AGENT.to_owned()
                 },
-                clock: Clock::from_readings(readings),
+                clock: RemoteClock::from_readings(readings),
             });
-        Ok(Clocks::from_hosts(hosts.collect()))
+        Ok(NodeClocks::from_hosts(hosts.collect()))
     }
 
     fn now_ns(&self) -> u64 {
@@ -465,7 +465,7 @@ impl Testbed for Hosts {
     }
 }
 
-impl Drop for Hosts {
+impl Drop for HostTestbed {
     fn drop(&mut self) {
         for link in &mut self.links {
             if let HostConnection::Up(session) = link {

@@ -13,7 +13,7 @@ use nix::sys::signal::SigSet;
 
 use super::clock::MonotonicClock;
 use super::ssh_diagnosis;
-use crate::process::wait_or_kill;
+use crate::bounded_command::wait_or_kill;
 use longhaul_agent::protocol::ALIVE;
 use longhaul_core::topology::NodeIndex;
 

@@ -6,10 +6,10 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use super::command::{AgentChoice, agent_script, arguments};
+use super::ssh_scripts::{AgentChoice, agent_script, arguments};
 use crate::TestbedError;
+use crate::bounded_command::wait_or_kill;
 use crate::inventory::{Host, HostAccess};
-use crate::process::wait_or_kill;
 
 /// Path of this executable; valid even if its file has been replaced since the start.
 pub(super) const OWN_PROGRAM: &str = "/proc/self/exe";
@@ -42,11 +42,11 @@ pub enum RemoteShell {
 pub(super) struct SshCommandBuilder {
     pub(super) name: String,
     leading_args: Vec<String>,
-    transport: Transport,
+    transport: HostTransport,
 }
 
 #[derive(Debug, Clone)]
-enum Transport {
+enum HostTransport {
     /// Hosts are reached by ssh. Contains the options that disable interactive-use settings, as far
     /// as this ssh version supports them.
     Ssh(Vec<&'static str>),
@@ -59,16 +59,16 @@ impl SshCommandBuilder {
     pub(super) fn new(caller: &RemoteShell) -> Self {
         let here = vec!["longhaul-agent".to_owned()];
         let (RemoteShell::Ssh(program) | RemoteShell::Exec(program)) = caller else {
-            return Self::with_transport(&here, Transport::Here);
+            return Self::with_transport(&here, HostTransport::Here);
         };
         let transport = match caller {
-            RemoteShell::Ssh(_) => Transport::Ssh(neutral_options(&version(program))),
-            _ => Transport::Exec,
+            RemoteShell::Ssh(_) => HostTransport::Ssh(neutral_options(&version(program))),
+            _ => HostTransport::Exec,
         };
         Self::with_transport(program, transport)
     }
 
-    fn with_transport(program: &[String], transport: Transport) -> Self {
+    fn with_transport(program: &[String], transport: HostTransport) -> Self {
         Self {
             name: program.first().cloned().unwrap_or_default(),
             leading_args: program.iter().skip(1).cloned().collect(),
@@ -87,9 +87,9 @@ impl SshCommandBuilder {
         }
         let agent = host.agent.as_deref().unwrap_or("longhaul-agent");
         let mut command = match self.transport {
-            Transport::Ssh(_) => return self.command(host, &agent_script(host, choice, args)),
-            Transport::Here => Command::new(agent),
-            Transport::Exec => {
+            HostTransport::Ssh(_) => return self.command(host, &agent_script(host, choice, args)),
+            HostTransport::Here => Command::new(agent),
+            HostTransport::Exec => {
                 let mut command = Command::new(&self.name);
                 command
                     .args(&self.leading_args)
@@ -107,7 +107,7 @@ impl SshCommandBuilder {
     /// Builds the ssh command that runs the shell command `remote` on `host`.
     pub(super) fn command(&self, host: &Host, remote: &str) -> Command {
         let neutral = match &self.transport {
-            Transport::Ssh(neutral) => neutral.as_slice(),
+            HostTransport::Ssh(neutral) => neutral.as_slice(),
             _ => &[],
         };
         let mut command = Command::new(&self.name);

@@ -2,12 +2,12 @@
 
 use std::process::Command;
 
-use super::command::AgentChoice;
 use super::ssh::SshCommandBuilder;
+use super::ssh_scripts::AgentChoice;
 use super::{InventorySelection, MARK, RemoteShell};
 use crate::TestbedError;
 use crate::inventory::{Host, HostAccess, Inventory};
-use crate::port::{ConnectPurpose, Launcher, TestbedSelection, TrialNodes, mismatch};
+use crate::port::{ConnectPurpose, ProgramLauncher, TestbedSelection, TrialNodes, mismatch};
 use longhaul_core::program::version;
 use longhaul_core::topology::NodeName;
 
@@ -57,7 +57,7 @@ pub(super) fn connect(
     list.inventory.hosts = hosts;
     Ok(TrialNodes {
         target: list.connect(ConnectPurpose::Apply)?,
-        launcher: Launcher::Remote {
+        launcher: ProgramLauncher::Remote {
             starts: starts(&list.inventory, &list.caller(), version(), list.push),
             mark: Some(MARK),
         },

@@ -7,7 +7,7 @@ use crate::MeasurementData;
 use longhaul_agent::protocol::NodeStatus;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Span;
-use longhaul_measure::{ClockBasis, Clocks, ProbeReport, overtaken};
+use longhaul_measure::{ComparisonBasis, NodeClocks, ProbeReport, overtaken};
 
 /// Threshold for a probe's send delay behind schedule, beyond which the machine counts as
 /// overloaded.
@@ -127,11 +127,11 @@ pub fn drops_note(statuses: &[NodeStatus]) -> Option<String> {
 
 /// Returns notes on whether one-way or round-trip times are verified, and on the accuracy of
 /// one-way times.
-fn clock_notes(clocks: &Clocks, addresses: &BTreeSet<NodeIndex>) -> Vec<String> {
-    let Clocks::Apart(hosts) = clocks else {
+fn clock_notes(clocks: &NodeClocks, addresses: &BTreeSet<NodeIndex>) -> Vec<String> {
+    let NodeClocks::Apart(hosts) = clocks else {
         return Vec::new();
     };
-    if clocks.basis() == ClockBasis::OneWay {
+    if clocks.basis() == ComparisonBasis::OneWay {
         return vec![
             "note: all hosts share one kernel and clock, so one-way delays are exact and the \
              verdicts use them"
@@ -142,8 +142,8 @@ fn clock_notes(clocks: &Clocks, addresses: &BTreeSet<NodeIndex>) -> Vec<String> 
         .iter()
         .enumerate()
         .filter(|(node, _)| !addresses.contains(node));
-    let agents = Clocks::from_hosts(agents.map(|(_, host)| host.clone()).collect());
-    if !addresses.is_empty() && agents.basis() == ClockBasis::OneWay {
+    let agents = NodeClocks::from_hosts(agents.map(|(_, host)| host.clone()).collect());
+    if !addresses.is_empty() && agents.basis() == ComparisonBasis::OneWay {
         return vec![
             "note: a host without an agent cannot timestamp probes, so the verdicts use \
              round-trip times"
@@ -187,8 +187,8 @@ fn late_note(measured: &MeasurementData) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use longhaul_measure::Lateness;
-    use longhaul_measure::clock::HostClock;
+    use longhaul_measure::SendLateness;
+    use longhaul_measure::clock_offset::HostClock;
 
     #[test]
     fn count_of_one_uses_singular_noun() {
@@ -211,7 +211,7 @@ mod tests {
     }
 
     fn note(boots: [&str; 3]) -> String {
-        let clocks = Clocks::from_hosts(
+        let clocks = NodeClocks::from_hosts(
             boots
                 .map(|boot| HostClock {
                     boot: boot.to_owned(),
@@ -229,9 +229,9 @@ mod tests {
     }
 
     fn note_for_lateness(ms: u64) -> Option<String> {
-        let lateness = Lateness {
+        let lateness = SendLateness {
             max: Span::from_millis(ms),
-            ..Lateness::default()
+            ..SendLateness::default()
         };
         late_note(&MeasurementData::from_report(ProbeReport {
             lateness: Some(lateness),

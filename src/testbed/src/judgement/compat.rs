@@ -2,9 +2,9 @@
 
 use serde::Serialize;
 
-use super::coverage::{NetworkProperty, PropertyOwner};
-use super::expectation::ExpectedResults;
-use longhaul_measure::{Comparison, ImpairmentCheck, PathRateResult};
+use super::expected_results::ExpectedResults;
+use super::verification_coverage::{NetworkProperty, PropertyOwner};
+use longhaul_measure::{DelayComparison, ImpairmentCheck, PathRateResult};
 
 /// A configured path property that a measurement does not verify.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -40,7 +40,7 @@ impl ExpectedResults {
     }
 
     /// Returns the configured path properties that the measurement does not verify.
-    pub fn unproved(&self, comparison: &Comparison) -> Vec<Unproved> {
+    pub fn unproved(&self, comparison: &DelayComparison) -> Vec<Unproved> {
         self.unjudged(comparison, &ImpairmentCheck::default())
             .into_iter()
             .filter_map(|entry| {

@@ -77,7 +77,7 @@ pub(super) fn bounds_notes(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use longhaul_measure::Judgement;
+    use longhaul_measure::RangeVerdict;
 
     fn notes(intended: f64) -> Vec<String> {
         let lost = MeasuredFraction {
@@ -87,7 +87,7 @@ mod tests {
             intended_most: intended,
             low: 0.445_88,
             high: 0.548_63,
-            judgement: Judgement::Inside,
+            judgement: RangeVerdict::Inside,
         };
         let beyond = ImpairmentCheck {
             lost: Some(lost),

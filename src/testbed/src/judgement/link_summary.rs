@@ -8,7 +8,7 @@ use longhaul_agent::protocol::NodeStatus;
 use longhaul_core::topology::{Node, NodeIndex, NodeName};
 use longhaul_core::units::Span;
 use longhaul_network::intended::IntendedNetwork;
-use longhaul_shaping::{Impairment, Link, Topology};
+use longhaul_shaping::{AccessLink, Impairment, Topology};
 
 /// Threshold above which a path's maximum queueing delay is reported in a note.
 const LONG: Span = Span::from_millis(1_000);
@@ -119,7 +119,7 @@ pub fn queue_note_of(
         .filter_map(|(from, to, path)| {
             let rate = path.rate.filter(|_| path.queue.is_none())?;
             let queue = path.effective_queue();
-            let wait = Link { rate, queue }.longest_wait();
+            let wait = AccessLink { rate, queue }.longest_wait();
             (wait > LONG).then_some((wait, rate, from, to))
         })
         .collect();
@@ -142,9 +142,9 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use longhaul_formats::{ReadOptions, parse};
-    use longhaul_shaping::Queue;
+    use longhaul_shaping::QueueConfig;
 
-    fn note(rate: &str, queue: Option<Queue>) -> Option<String> {
+    fn note(rate: &str, queue: Option<QueueConfig>) -> Option<String> {
         let matrix = parse("m", b",a,b\na,0,10\nb,10,0\n", ReadOptions::default()).unwrap();
         let beyond = Impairment::default()
             .with_rate(Some(rate.parse().unwrap()))
@@ -160,6 +160,6 @@ mod tests {
             "{long}"
         );
         assert_eq!(note("100mbit", None), None);
-        assert_eq!(note("1mbit", Some(Queue::DEFAULT)), None);
+        assert_eq!(note("1mbit", Some(QueueConfig::DEFAULT)), None);
     }
 }

@@ -5,20 +5,20 @@ mod caveats;
 #[doc(hidden)]
 pub mod compat;
 mod confidence_notes;
-mod coverage;
-mod expectation;
+mod expected_results;
 mod link_summary;
 mod testbed_status;
+mod verification_coverage;
 
 pub use caveats::{EmulationFaults, caveats, drops_note};
 
-#[doc(hidden)]
-pub use coverage::{NetworkProperty, UnjudgedProperty, VerificationCoverage};
-pub use expectation::{ExpectedResults, lost_as_intended_note};
+pub use expected_results::{ExpectedResults, lost_as_intended_note};
 #[doc(hidden)]
 pub use link_summary::shared_link_lines;
 pub use link_summary::{link_lines, queue_note, queue_note_of};
 pub use testbed_status::TestbedStatus;
+#[doc(hidden)]
+pub use verification_coverage::{NetworkProperty, UnverifiedProperty, VerificationCoverage};
 
 /// Formats a count with the right grammatical number, as in `3 packets were lost` and `1 packet was
 /// lost`. `what` must begin with a plural noun.

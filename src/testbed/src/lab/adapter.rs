@@ -2,21 +2,21 @@
 
 use std::sync::Arc;
 
-use super::{Lab, SharedLinks, TcpState, control, find_running, folder};
+use super::{EffectiveTcpSettings, Lab, SharedLinks, find_running, folder, program_control};
 use crate::port::{
-    AdapterStatus, ConnectPurpose, ConnectedTestbed, DelayHolder, OwnerSettings, TestbedAdapter,
-    TestbedIdentity, TestbedLock, TestbedSelection,
+    AdapterStatus, ConnectPurpose, ConnectedTestbed, DelayHolder, LockOwnerSettings,
+    TestbedAdapter, TestbedIdentity, TestbedLock, TestbedSelection,
 };
 use crate::{Testbed, TestbedError};
 
 /// Selects a running lab by name. Defaults to the lab named by `LONGHAUL_LAB`, and then to the only
 /// running lab.
 #[derive(Debug, Clone, Default)]
-pub struct RunningLab {
+pub struct LabSelector {
     pub name: Option<String>,
 }
 
-impl TestbedSelection for RunningLab {
+impl TestbedSelection for LabSelector {
     fn connect(&self, _purpose: ConnectPurpose) -> Result<ConnectedTestbed, TestbedError> {
         Ok(find_running(self.name.as_deref())?.into())
     }
@@ -58,8 +58,8 @@ impl TestbedAdapter for LabAdapter {
         SharedLinks::from_lab(&self.name)
     }
 
-    fn tcp(&self) -> Option<TcpState> {
-        TcpState::from_lab(&self.name)
+    fn tcp(&self) -> Option<EffectiveTcpSettings> {
+        EffectiveTcpSettings::from_lab(&self.name)
     }
 
     fn delays_all_addresses(&self) -> bool {
@@ -67,10 +67,10 @@ impl TestbedAdapter for LabAdapter {
     }
 
     fn survey(&self) -> Result<AdapterStatus, TestbedError> {
-        let failures: Vec<String> = control::list(&self.name)?
+        let failures: Vec<String> = program_control::list(&self.name)?
             .into_iter()
-            .filter(|program| program.state == control::ProgramState::Ended)
-            .filter_map(|control::ProgramStatus { program: name, node, exit_code, .. }| {
+            .filter(|program| program.state == program_control::ProgramState::Ended)
+            .filter_map(|program_control::ProgramStatus { program: name, node, exit_code, .. }| {
                 let code = exit_code.filter(|code| *code != 0)?;
                 Some(format!("program `{name}` on `{node}` has ended with exit code {code}; see `longhaul lab programs`"))
             })
@@ -78,7 +78,7 @@ impl TestbedAdapter for LabAdapter {
         Ok(AdapterStatus {
             has_failed: !failures.is_empty(),
             kept: failures,
-            rejections: super::reject::rejections(&folder(&self.name)?)?,
+            rejections: super::connection_rejection::rejections(&folder(&self.name)?)?,
             ..AdapterStatus::default()
         })
     }
@@ -88,7 +88,7 @@ impl TestbedAdapter for LabAdapter {
         _testbed: &mut dyn Testbed,
         holder: &DelayHolder,
     ) -> Result<(), TestbedError> {
-        self.lock = TestbedLock::acquire("lab", &self.name, holder, OwnerSettings::default())?;
+        self.lock = TestbedLock::acquire("lab", &self.name, holder, LockOwnerSettings::default())?;
         Ok(())
     }
 }

@@ -11,21 +11,21 @@ use std::time::{Duration, Instant};
 use nix::sys::socket::MsgFlags;
 
 use super::addressing::{self, MAX_LAB_NODES};
-use super::lab_process::{HOLDER_COMMAND, own_program};
-use super::lookup::running_labs;
-use super::namespaces::NodeNamespaces;
-use super::preflight::{killed_by_seccomp, require_proc};
-pub use super::protocol::OutsideAccess;
-use super::protocol::{
-    ClientLine, LabConfig, LabInfo, LabOptions, LabRequest, LabResponse, LabResponseLine,
+pub use super::control_protocol::HostNetworkAccess;
+use super::control_protocol::{
+    ClientMessage, LabConfig, LabInfo, LabOptions, LabRequest, LabResponse, LabResponseMessage,
     StartResult,
 };
-use super::{holder_error, registry, resolver, uplink};
-use crate::{EndWaiter, ErrorKind, NodeResponses, OperationError, Testbed, TestbedError};
-use longhaul_agent::lines::write_json;
-use longhaul_agent::process::receive_files;
+use super::lab_lookup::running_labs;
+use super::lab_process::{HOLDER_COMMAND, own_program};
+use super::namespaces::NodeNamespaces;
+use super::preflight::{killed_by_seccomp, require_proc};
+use super::{holder_error, name_servers, registry, uplink};
+use crate::{ErrorKind, NodeResponses, OperationError, Testbed, TestbedError, WaitForEndFn};
+use longhaul_agent::line_io::write_json;
+use longhaul_agent::peer_version::PeerVersion;
+use longhaul_agent::process_control::receive_files;
 use longhaul_agent::protocol::{Request, Response};
-use longhaul_agent::version::PeerVersion;
 use longhaul_core::sanitize::excerpt;
 use longhaul_core::topology::{Node, NodeIndex, NodeName};
 use longhaul_core::units::Span;
@@ -76,7 +76,7 @@ impl Lab {
         names: &[NodeName],
         source: &str,
         environment: Vec<(String, String)>,
-        outside: Option<OutsideAccess>,
+        outside: Option<HostNetworkAccess>,
     ) -> Result<Self, TestbedError> {
         let options = LabOptions {
             outside,
@@ -194,7 +194,7 @@ impl Lab {
         if line.is_empty() {
             return Err(gone());
         }
-        let answer: LabResponseLine =
+        let answer: LabResponseMessage =
             serde_json::from_slice(&line).map_err(|error| lost(error.into()))?;
         match answer.tell {
             LabResponse::Namespaces if answer.id == id => {
@@ -272,13 +272,13 @@ impl Lab {
     fn send(&mut self, ask: LabRequest) -> Result<u64, TestbedError> {
         self.next_id += 1;
         let id = self.next_id;
-        write_json(self.reader.get_mut(), &ClientLine { id, ask }).map_err(lost)?;
+        write_json(self.reader.get_mut(), &ClientMessage { id, ask }).map_err(lost)?;
         Ok(id)
     }
 
     /// Waits for the next message from the lab's holder process, without a time limit as long as it
     /// responds to pings.
-    fn receive(&mut self) -> Result<LabResponseLine, TestbedError> {
+    fn receive(&mut self) -> Result<LabResponseMessage, TestbedError> {
         self.reader
             .get_ref()
             .set_read_timeout(Some(TIMEOUT))
@@ -312,13 +312,13 @@ impl Lab {
     }
 }
 
-impl OutsideAccess {
+impl HostNetworkAccess {
     /// Returns the host's network settings for a lab with outside access. Fails if this user cannot
     /// set up that access.
     pub fn here() -> Result<Self, TestbedError> {
         uplink::check()?;
         Ok(Self {
-            resolver: resolver::settings(|file| std::fs::read_to_string(file).ok()),
+            resolver: name_servers::settings(|file| std::fs::read_to_string(file).ok()),
         })
     }
 }
@@ -396,7 +396,7 @@ impl Testbed for Lab {
         Ok(self.stop()?)
     }
 
-    fn end_waiter(&self) -> Result<Option<EndWaiter>, TestbedError> {
+    fn end_waiter(&self) -> Result<Option<WaitForEndFn>, TestbedError> {
         // Use a separate, idle connection, on which the only event is the end of the lab.
         let mut lab = Self::connect(&self.info.name)?;
         Ok(Some(Box::new(move || lab.wait_for_end())))

@@ -1,12 +1,12 @@
 //! Fuzzing entry points for the lab's control protocol.
 
-use super::protocol::{ClientLine, LabResponseLine};
+use super::control_protocol::{ClientMessage, LabResponseMessage};
 
 /// Checks that a control request or response survives a serialisation round trip, if it parses at
 /// all.
 pub fn line(bytes: &[u8]) -> Result<(), String> {
-    round_trip::<ClientLine>(bytes)?;
-    round_trip::<LabResponseLine>(bytes)
+    round_trip::<ClientMessage>(bytes)?;
+    round_trip::<LabResponseMessage>(bytes)
 }
 
 fn round_trip<T: serde::Serialize + serde::de::DeserializeOwned>(

@@ -18,15 +18,15 @@ use netlink_packet_route::route::{
 use netlink_packet_route::{AddressFamily, RouteNetlinkMessage};
 
 use super::addressing::{IPV4_PREFIX, LAB_NETWORK};
-use super::interfaces::{find, quiet_ipv6};
+use super::interface_setup::{find, quiet_ipv6};
 use super::masquerade::masquerade;
 use super::namespaces::with_new_network;
 use super::system;
 use crate::TestbedError;
-use longhaul_agent::command::NODE_INTERFACE;
+use longhaul_agent::entry_points::NODE_INTERFACE;
 use longhaul_tc::netlink::link::{self, Link, VethEnd};
 use longhaul_tc::netlink::{Connection, Request};
-use longhaul_tc::nftables::Lifetime;
+use longhaul_tc::nftables::TableLifetime;
 
 /// The gateway's address on the lab's bridge. All nodes have lower addresses.
 pub(super) const ADDRESS: Ipv4Addr = Ipv4Addr::new(LAB_NETWORK[0], LAB_NETWORK[1], 255, 254);
@@ -49,7 +49,7 @@ pub(super) fn build(
         quiet_ipv6()?;
         let forward = "/proc/sys/net/ipv4/ip_forward";
         fs::write(forward, "1").map_err(system(format!("cannot write {forward}")))?;
-        masquerade(TABLE, &LAB_NETWORK, Lifetime::WithNamespace).map_err(no_masquerading)?;
+        masquerade(TABLE, &LAB_NETWORK, TableLifetime::WithNamespace).map_err(no_masquerading)?;
         Ok::<_, TestbedError>(Connection::open()?)
     })?;
     let mut gateway = connection?;

@@ -24,18 +24,18 @@ use nix::sys::signalfd::{SfdFlags, SignalFd};
 use nix::sys::wait::waitpid;
 use nix::unistd::{Pid, dup2_stderr, setsid};
 
+use super::control_protocol::{LabConfig, LabInfo, StartResult};
 use super::namespaces::{
     NodeNamespaces, explain, fork_child, isolate, lab_namespaces, mount_lab_files, refused,
 };
-use super::protocol::{LabConfig, LabInfo, StartResult};
-use super::registry::{FolderWatch, RegistryEntry, in_folder};
-use super::relay::{LabHost, Relay};
-use super::{addressing, holder_error, network, system, tcp};
+use super::registry::{LabFolderWatcher, RegistryEntry, in_folder};
+use super::request_relay::{NodeOperations, RequestRelay};
+use super::{addressing, holder_error, network, system, tcp_settings};
 use crate::{ErrorKind, TestbedError};
 use longhaul_agent::awake::{AwakeGuard, AwakePolicy};
 use longhaul_agent::central_line;
-use longhaul_agent::lines::{read_only_line, write_json};
-use longhaul_agent::process::{Process, ready};
+use longhaul_agent::line_io::{read_only_line, write_json};
+use longhaul_agent::process_control::{ProcessHandle, ready};
 use longhaul_core::topology::NodeIndex;
 use longhaul_tc::namespaces::SystemSettings;
 
@@ -51,11 +51,11 @@ pub const AGENT_COMMAND: &str = "agent-session";
 
 /// Removes a node's delays after its agent died; called on a thread in the node's network
 /// namespace.
-pub(super) type NodeCleanup = dyn Fn() + Sync;
+pub(super) type NodeCleanupFn = dyn Fn() + Sync;
 
 /// Runs a holder and returns its exit code. Standard input is a socket to the client that started
 /// it.
-pub fn main(rescue: &NodeCleanup) -> i32 {
+pub fn main(rescue: &NodeCleanupFn) -> i32 {
     close_inherited_files();
     let Ok(client) = io::stdin().as_fd().try_clone_to_owned() else {
         return 2;
@@ -90,7 +90,7 @@ fn announce_failure(client: &UnixStream, error: TestbedError, facts: &SystemSett
 
 fn hold(
     client: &UnixStream,
-    rescue: &NodeCleanup,
+    rescue: &NodeCleanupFn,
     facts: &SystemSettings,
 ) -> Result<i32, TestbedError> {
     let _ = setsid();
@@ -133,13 +133,13 @@ fn hold(
     let own_user_namespace = isolate().map_err(refused)?;
     let signals = block_signals().map_err(system("cannot block signals"))?;
     let outer =
-        Process::open(Pid::this()).map_err(system("cannot open a pidfd for this process"))?;
+        ProcessHandle::open(Pid::this()).map_err(system("cannot open a pidfd for this process"))?;
     let watch = entry
         .watch()
         .map_err(system("cannot watch the lab's folder"))?;
     let inner = fork_child(|| {
         mount_lab_files(&hosts, resolver.as_deref());
-        let process = InnerProcess {
+        let process = InnerLabProcess {
             config: &config,
             folder: entry.folder(),
             outer: &outer,
@@ -156,7 +156,7 @@ fn hold(
 
 /// Waits for the lab's init process `inner` and returns its exit code. Kills it on a termination
 /// signal, or if the lab's directory is removed (as when a logout clears the runtime directory).
-fn supervise(inner: Pid, signals: &SignalFd, folder: &FolderWatch) -> i32 {
+fn supervise(inner: Pid, signals: &SignalFd, folder: &LabFolderWatcher) -> i32 {
     loop {
         // The tag is `true` for the signal descriptor.
         let files = vec![
@@ -214,7 +214,7 @@ fn redirect_errors(entry: &RegistryEntry) -> io::Result<()> {
 
 /// Makes the calling process receive `signal` when its parent dies. Fails if the parent is already
 /// dead.
-pub(super) fn die_with(parent: &Process, signal: Signal) -> io::Result<()> {
+pub(super) fn die_with(parent: &ProcessHandle, signal: Signal) -> io::Result<()> {
     prctl::set_pdeathsig(signal)?;
     if parent.ends_within(Duration::ZERO) {
         Err(io::Error::other("the parent process has already exited"))
@@ -223,15 +223,15 @@ pub(super) fn die_with(parent: &Process, signal: Signal) -> io::Result<()> {
     }
 }
 
-struct InnerProcess<'a> {
+struct InnerLabProcess<'a> {
     config: &'a LabConfig,
     folder: &'a Path,
-    outer: &'a Process,
+    outer: &'a ProcessHandle,
     own_user_namespace: bool,
-    rescue: &'a NodeCleanup,
+    rescue: &'a NodeCleanupFn,
 }
 
-impl InnerProcess<'_> {
+impl InnerLabProcess<'_> {
     fn run(
         &self,
         client: &UnixStream,
@@ -242,7 +242,7 @@ impl InnerProcess<'_> {
             .map_err(system("cannot set the parent-death signal"))?;
         let nodes = &self.config.info.nodes;
         let networks = network::build(nodes, &self.config.options)?;
-        tcp::configure(
+        tcp_settings::configure(
             &networks[..nodes.len()],
             &self.config.options.tcp,
             self.folder,
@@ -281,7 +281,7 @@ impl InnerProcess<'_> {
         fcntl(signals.as_fd(), nonblocking)
             .map_err(|errno| system("cannot set up signal handling")(errno.into()))?;
         let lease = Duration::from_millis(self.config.lease_ms);
-        Relay::new(info, &host, listener, client, agents, lease)
+        RequestRelay::new(info, &host, listener, client, agents, lease)
             .and_then(|mut relay| {
                 let ran = relay.run(signals);
                 // The agents then close the line's sockets in parallel.
@@ -293,11 +293,11 @@ impl InnerProcess<'_> {
     }
 
     /// Forks the process of the central delay line, which idles unless agents connect to it.
-    fn start_central_line(&self) -> Result<Process, TestbedError> {
+    fn start_central_line(&self) -> Result<ProcessHandle, TestbedError> {
         let socket = self.folder.join(central_line::SOCKET);
         let listener = UnixListener::bind(&socket).map_err(in_folder(&socket))?;
         let line = fork_child(|| central_line::main(&listener))?;
-        Process::open(line).map_err(system("cannot start the lab's central delay line"))
+        ProcessHandle::open(line).map_err(system("cannot start the lab's central delay line"))
     }
 
     /// Spawns this executable as the agent of `node`, in the namespace `network`.
@@ -305,7 +305,7 @@ impl InnerProcess<'_> {
         &self,
         node: NodeIndex,
         network: BorrowedFd<'_>,
-    ) -> io::Result<(UnixStream, Process)> {
+    ) -> io::Result<(UnixStream, ProcessHandle)> {
         let (local, remote) = UnixStream::pair()?;
         let remote = OwnedFd::from(remote);
         let mut command = own_program();
@@ -342,7 +342,7 @@ impl InnerProcess<'_> {
         // Not waited for here: the relay reaps every child.
         let child = command.spawn()?;
         let pid = i32::try_from(child.id()).map_err(io::Error::other)?;
-        Ok((local, Process::open(Pid::from_raw(pid))?))
+        Ok((local, ProcessHandle::open(Pid::from_raw(pid))?))
     }
 }
 
@@ -370,10 +370,10 @@ pub fn set_own_name(name: &'static str) {
 struct NodeNetworks<'a> {
     nodes: Vec<OwnedFd>,
     own_user_namespace: bool,
-    rescue: &'a NodeCleanup,
+    rescue: &'a NodeCleanupFn,
 }
 
-impl LabHost for NodeNetworks<'_> {
+impl NodeOperations for NodeNetworks<'_> {
     fn namespaces(&self, node: NodeIndex) -> io::Result<NodeNamespaces> {
         let network = self
             .nodes

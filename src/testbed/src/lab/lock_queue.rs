@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use longhaul_agent::lease::Moment;
+use longhaul_agent::lease::LeaseTime;
 
 /// The client that holds the lab's lock, and those waiting for it.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -18,12 +18,12 @@ pub(super) struct LockQueue {
 struct Waiter {
     client: u64,
     id: u64,
-    last_seen: Moment,
+    last_seen: LeaseTime,
 }
 
 impl LockQueue {
     /// Queues a client's request for the lock.
-    pub(super) fn reserve(&mut self, client: u64, id: u64, now: Moment) {
+    pub(super) fn reserve(&mut self, client: u64, id: u64, now: LeaseTime) {
         self.queue.push_back(Waiter {
             client,
             id,
@@ -32,7 +32,7 @@ impl LockQueue {
     }
 
     /// Releases a client's lock, or removes it from the queue.
-    pub(super) fn leave(&mut self, client: u64, now: Moment) {
+    pub(super) fn leave(&mut self, client: u64, now: LeaseTime) {
         let first = self
             .queue
             .front()
@@ -43,7 +43,7 @@ impl LockQueue {
         }
     }
 
-    pub(super) fn touch(&mut self, client: u64, now: Moment) {
+    pub(super) fn touch(&mut self, client: u64, now: LeaseTime) {
         for waiter in self
             .queue
             .iter_mut()
@@ -55,7 +55,7 @@ impl LockQueue {
 
     /// Revokes the lock if its owner has been silent for `lease`, unless it is `busy` waiting for
     /// responses.
-    pub(super) fn expire(&mut self, lease: Duration, now: Moment, busy: impl Fn(u64) -> bool) {
+    pub(super) fn expire(&mut self, lease: Duration, now: LeaseTime, busy: impl Fn(u64) -> bool) {
         let Some(first) = self.queue.front_mut() else {
             return;
         };
@@ -67,7 +67,7 @@ impl LockQueue {
         }
     }
 
-    fn pass(&mut self, now: Moment) {
+    fn pass(&mut self, now: LeaseTime) {
         self.is_announced = false;
         if let Some(next) = self.queue.front_mut() {
             next.last_seen = now;
@@ -93,7 +93,7 @@ impl LockQueue {
 mod tests {
     use super::*;
 
-    const fn at(seconds: u64) -> Moment {
+    const fn at(seconds: u64) -> LeaseTime {
         Duration::from_secs(seconds)
     }
 

@@ -2,13 +2,13 @@
 
 use std::io;
 
-use longhaul_tc::nftables::{Hook, Lifetime, Rule, Table, TableEdit, TableFamily};
+use longhaul_tc::nftables::{Hook, Rule, Table, TableEdit, TableFamily, TableLifetime};
 
 const CHAIN: &str = "out";
 
 /// Masquerades packets whose IPv4 source address starts with the bytes `source`, in the calling
 /// thread's network namespace.
-pub(super) fn masquerade(name: &str, source: &[u8], lifetime: Lifetime) -> io::Result<Table> {
+pub(super) fn masquerade(name: &str, source: &[u8], lifetime: TableLifetime) -> io::Result<Table> {
     let table = Table::open(TableFamily::Ipv4, name)?;
     table.commit(&[
         TableEdit::AddTable(lifetime),

@@ -12,34 +12,34 @@
 
 mod adapter;
 pub mod addressing;
-mod checker;
 mod client;
-#[doc(hidden)]
-pub mod control;
+mod connection_rejection;
+mod control_protocol;
+mod delay_gap_log;
 #[doc(hidden)]
 pub mod exec;
 #[doc(hidden)]
-pub mod forward;
-#[doc(hidden)]
 pub mod fuzzing;
-mod gap_journal;
 mod gateway;
-mod interfaces;
+mod health_check;
+mod interface_setup;
+mod lab_lookup;
 mod lab_process;
+mod link_counters;
 mod lock_queue;
-mod lookup;
 mod masquerade;
+mod name_servers;
 mod namespaces;
 mod network;
+#[doc(hidden)]
+pub mod port_forward;
 mod preflight;
 pub mod program;
-mod protocol;
+#[doc(hidden)]
+pub mod program_control;
 pub(crate) mod registry;
-mod reject;
-mod relay;
-mod resolver;
-mod shared_links;
-mod tcp;
+mod request_relay;
+mod tcp_settings;
 mod uplink;
 mod uplink_main;
 
@@ -49,32 +49,32 @@ use crate::TestbedError;
 use longhaul_agent::awake::{self, AwakeGuard, AwakePolicy};
 
 #[doc(hidden)]
-pub use adapter::RunningLab;
+pub use adapter::LabSelector;
+pub use client::{HostNetworkAccess, Lab};
 #[doc(hidden)]
-pub use checker::{LabChecker, LabProblem};
-pub use client::{Lab, OutsideAccess};
+pub use connection_rejection::{ConnectionRejecter, RejectError, RejectRule};
+pub use control_protocol::LabInfo;
+#[doc(hidden)]
+pub use control_protocol::LabOptions;
+#[doc(hidden)]
+pub use health_check::{LabHealthChecker, LabProblem};
+pub use lab_lookup::find_running;
+#[doc(hidden)]
+pub use lab_lookup::{LAB_VARIABLE, temporary_name};
 #[doc(hidden)]
 pub use lab_process::set_own_name;
 pub use lab_process::{AGENT_COMMAND, HOLDER_COMMAND, main as holder_main, own_program};
-pub use longhaul_agent::command::NODE_INTERFACE;
-pub use lookup::find_running;
 #[doc(hidden)]
-pub use lookup::{LAB_VARIABLE, temporary_name};
+pub use link_counters::{LinkLoad, LinkUsage, SharedLinks};
+pub use longhaul_agent::entry_points::NODE_INTERFACE;
 pub use namespaces::{
     NodeNamespaces, enter, enter_network, enter_user, name_host, place_in, settle_in,
 };
 #[doc(hidden)]
 pub use preflight::preflight;
-pub use protocol::LabInfo;
-#[doc(hidden)]
-pub use protocol::LabOptions;
 pub use registry::{MOUNT_POINT, check_name, folder, living};
 #[doc(hidden)]
-pub use reject::{ConnectionRejecter, RejectError, RejectRule};
-#[doc(hidden)]
-pub use shared_links::{LinkLoad, LinkUsage, SharedLinks};
-#[doc(hidden)]
-pub use tcp::{TcpState, unapplied_tcp_note};
+pub use tcp_settings::{EffectiveTcpSettings, unapplied_tcp_note};
 pub use uplink::UPLINK_COMMAND;
 #[doc(hidden)]
 pub use uplink::firewall_warning;

@@ -12,13 +12,13 @@ use netlink_packet_route::neighbour::{
 use netlink_packet_route::{AddressFamily, RouteNetlinkMessage};
 use nix::errno::Errno;
 
-use longhaul_agent::command::NODE_INTERFACE;
+use longhaul_agent::entry_points::NODE_INTERFACE;
 
 use super::addressing::{IPV4_PREFIX, IPV6_PREFIX, hardware_address};
+use super::control_protocol::LabOptions;
 use super::gateway;
-use super::interfaces::{find, quiet_ipv6};
+use super::interface_setup::{find, quiet_ipv6};
 use super::namespaces::{refused, with_new_network};
-use super::protocol::LabOptions;
 use crate::TestbedError;
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_tc::namespaces::{NamespaceSetupError, SetupStep};

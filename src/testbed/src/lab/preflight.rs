@@ -6,8 +6,8 @@ use std::io::{self, PipeWriter, Write};
 use nix::sys::signal::Signal;
 use nix::sys::wait::{WaitStatus, waitpid};
 
+use super::control_protocol::LabOptions;
 use super::namespaces::{explain, fork_child, isolate, mount_system, refused};
-use super::protocol::LabOptions;
 use super::{network, system};
 use crate::TestbedError;
 use longhaul_tc::namespaces::{NamespaceSetupError, SetupStep, SystemSettings};

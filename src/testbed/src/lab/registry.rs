@@ -17,7 +17,7 @@ use super::program::MountPoint;
 use super::system;
 use crate::TestbedError;
 use crate::port::lock_file_name;
-use longhaul_agent::version::PeerVersion;
+use longhaul_agent::peer_version::PeerVersion;
 
 /// Format version of a lab's directory. It also applies to directories without `lab.json`, which
 /// contain only `control`, `hosts`, `lock` and `log`.
@@ -169,7 +169,7 @@ impl RegistryEntry {
             return Ok(None);
         }
         let _ = fs::remove_file(folder.join("control"));
-        let _ = fs::remove_file(folder.join(super::reject::REJECTIONS));
+        let _ = fs::remove_file(folder.join(super::connection_rejection::REJECTIONS));
         Ok(Some(Self {
             folder: folder.to_owned(),
             _lock: ManuallyDrop::new(lock),
@@ -177,12 +177,12 @@ impl RegistryEntry {
     }
 
     /// Watches for the removal of the folder or its contents.
-    pub(super) fn watch(&self) -> io::Result<FolderWatch> {
+    pub(super) fn watch(&self) -> io::Result<LabFolderWatcher> {
         let notify = Inotify::init(InitFlags::IN_CLOEXEC | InitFlags::IN_NONBLOCK)?;
         let gone =
             AddWatchFlags::IN_DELETE | AddWatchFlags::IN_MOVED_FROM | AddWatchFlags::IN_MOVE_SELF;
         notify.add_watch(&self.folder, gone | AddWatchFlags::IN_DELETE_SELF)?;
-        Ok(FolderWatch {
+        Ok(LabFolderWatcher {
             notify,
             socket: self.folder.join("control"),
         })
@@ -200,12 +200,12 @@ impl RegistryEntry {
     }
 }
 
-pub(super) struct FolderWatch {
+pub(super) struct LabFolderWatcher {
     notify: Inotify,
     socket: PathBuf,
 }
 
-impl FolderWatch {
+impl LabFolderWatcher {
     /// Returns a descriptor that becomes readable when a file is removed.
     pub(super) fn as_fd(&self) -> BorrowedFd<'_> {
         self.notify.as_fd()

@@ -17,18 +17,18 @@ use nix::sys::signal::Signal;
 use nix::unistd::{Pid, pause};
 
 use super::gateway::{OUTSIDE, default_route, no_masquerading};
-use super::interfaces::find;
+use super::interface_setup::find;
 use super::lab_process::die_with;
 use super::masquerade::masquerade;
 use super::namespaces::{NodeNamespaces, enter_network, enter_user, fork_child};
 use super::program::find as find_program;
 use super::system;
 use crate::TestbedError;
-use longhaul_agent::process::{Process, leave_starter};
+use longhaul_agent::process_control::{ProcessHandle, leave_starter};
 use longhaul_core::sanitize::excerpt;
 use longhaul_tc::netlink::Connection;
 use longhaul_tc::netlink::link::{self, VethEnd};
-use longhaul_tc::nftables::{Lifetime, Table};
+use longhaul_tc::nftables::{Table, TableLifetime};
 
 /// The hidden subcommand that runs a lab's uplink process. Its argument is the lab's name.
 pub const UPLINK_COMMAND: &str = "lab-uplink";
@@ -76,9 +76,9 @@ pub fn firewall_warning() -> Option<String> {
         return None;
     }
     let mut iptables = Command::new("iptables");
-    let output = crate::process::output(
+    let output = crate::bounded_command::output(
         iptables.arg("-S"),
-        crate::process::StdinSource::Null,
+        crate::bounded_command::StdinSource::Null,
         CONNECT_TIMEOUT,
     )
     .ok()?;
@@ -162,7 +162,8 @@ fn connect_veth(gateway: &OwnedFd) -> Result<Table, TestbedError> {
         link::add_address(&near, own.into(), LINK_PREFIX),
         link::set_up(&near),
     ])?;
-    let table = masquerade(&name, &peer.octets(), Lifetime::WithSocket).map_err(no_masquerading)?;
+    let table =
+        masquerade(&name, &peer.octets(), TableLifetime::WithSocket).map_err(no_masquerading)?;
     let configured = std::thread::scope(|scope| {
         let inside = scope.spawn(|| {
             enter_network(gateway)?;
@@ -195,7 +196,8 @@ fn link_addresses(index: u32) -> (Ipv4Addr, Ipv4Addr) {
 /// Starts `pasta` for a gateway, and waits until the gateway has an outside address.
 fn start_pasta(user: &OwnedFd, gateway: &OwnedFd) -> Result<Child, TestbedError> {
     let (mut progress, progress_writer) = io::pipe().map_err(system("cannot create a pipe"))?;
-    let own = Process::open(Pid::this()).map_err(system("cannot open a pidfd for this process"))?;
+    let own =
+        ProcessHandle::open(Pid::this()).map_err(system("cannot open a pidfd for this process"))?;
     // `pasta` identifies namespaces by the PID of a process in them.
     let anchor = fork_child(|| i32::from(anchor(&own, user, gateway, progress_writer).is_err()))?;
     let mut byte = [0];
@@ -258,7 +260,7 @@ fn is_readable(pipe: &io::PipeReader) -> bool {
 /// byte after entering them and another once the gateway has an outside address, then sleeps until
 /// the uplink process exits.
 fn anchor(
-    uplink: &Process,
+    uplink: &ProcessHandle,
     user: &OwnedFd,
     gateway: &OwnedFd,
     mut progress_writer: io::PipeWriter,

@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use super::client::Lab;
 use super::uplink::{READY, Uplink};
 use crate::TestbedError;
-use longhaul_agent::process::leave_starter;
+use longhaul_agent::process_control::leave_starter;
 
 /// Runs an uplink until its lab ends, and returns an exit code.
 pub fn main(lab: Option<&str>) -> i32 {

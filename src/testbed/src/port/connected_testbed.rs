@@ -5,19 +5,19 @@ use std::fmt;
 use std::time::{Duration, Instant, SystemTime};
 
 use super::delay_monitor::{DelayMonitor, has_delays};
-use super::rule_edit::{ChangeOutcome, UNDELAYED, replace_base};
+use super::rule_edit::{RuleEditOutcome, UNDELAYED, replace_base};
 use super::{
-    AdapterStatus, Connector, DelayGap, DelayHolder, DelayInput, MonitorEvent, OperationReport,
-    TestbedAdapter, TestbedIdentity, in_order, mismatch,
+    AdapterStatus, DelayGap, DelayHolder, MonitorEvent, OperationReport, TestbedAdapter,
+    TestbedConnector, TestbedIdentity, UnresolvedDelays, in_order, mismatch,
 };
-use crate::lab::{SharedLinks, TcpState};
-use crate::{EndWaiter, ErrorKind, NodeFailure, OperationError, Testbed, TestbedError};
+use crate::lab::{EffectiveTcpSettings, SharedLinks};
+use crate::{ErrorKind, NodeFailure, OperationError, Testbed, TestbedError, WaitForEndFn};
 use longhaul_agent::awake::{self, AwakeGuard};
 use longhaul_agent::protocol::{NodeStatus, Request, Response};
 use longhaul_core::sanitize::OneLine;
 use longhaul_core::topology::{Node, NodeIndex, NodeName};
-use longhaul_network::intended::{Change, IntendedNetwork, Regions, Rules, Scope};
-use longhaul_shaping::{Row, Selector};
+use longhaul_network::intended::{IntendedNetwork, NameScope, Regions, RuleChange, Rules};
+use longhaul_shaping::{PacketSelector, Row};
 
 /// Minimum interval between checks that the applied delays are still in place.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -35,7 +35,7 @@ pub struct ConnectedTestbed {
     // Declared first so that it is dropped first: its sessions must end before the adapter releases
     // a lock.
     testbed: Box<dyn Testbed>,
-    connector: Connector,
+    connector: TestbedConnector,
     adapter: Box<dyn TestbedAdapter>,
     monitor: DelayMonitor,
     next_check: Instant,
@@ -54,7 +54,7 @@ impl ConnectedTestbed {
     pub fn new(
         identity: TestbedIdentity,
         testbed: Box<dyn Testbed>,
-        connector: Connector,
+        connector: TestbedConnector,
         adapter: Box<dyn TestbedAdapter>,
     ) -> Self {
         Self {
@@ -80,13 +80,13 @@ impl ConnectedTestbed {
         self.nodes().iter().map(|node| node.name.clone()).collect()
     }
 
-    pub fn connector(&self) -> Connector {
+    pub fn connector(&self) -> TestbedConnector {
         self.connector.clone()
     }
 
     /// Returns a function that blocks until the whole testbed has ended, or `None` if this kind of
     /// testbed cannot end as a whole.
-    pub fn end_waiter(&self) -> Result<Option<EndWaiter>, TestbedError> {
+    pub fn end_waiter(&self) -> Result<Option<WaitForEndFn>, TestbedError> {
         self.testbed.end_waiter()
     }
 
@@ -123,7 +123,7 @@ impl ConnectedTestbed {
     }
 
     /// Returns, for each node, selectors for the incoming packets that are never impaired.
-    pub fn protected(&self) -> Vec<Vec<Selector>> {
+    pub fn protected(&self) -> Vec<Vec<PacketSelector>> {
         self.adapter.protected()
     }
 
@@ -182,7 +182,7 @@ impl ConnectedTestbed {
     }
 
     /// Returns the nodes' TCP settings, if the testbed controls them.
-    pub fn tcp(&self) -> Option<TcpState> {
+    pub fn tcp(&self) -> Option<EffectiveTcpSettings> {
         self.adapter.tcp()
     }
 
@@ -205,7 +205,7 @@ impl ConnectedTestbed {
     /// replay.
     pub fn detach(
         &mut self,
-        delays: Option<&DelayInput>,
+        delays: Option<&UnresolvedDelays>,
         stay: Duration,
     ) -> Result<OperationReport, TestbedError> {
         self.adapter
@@ -273,9 +273,9 @@ impl ConnectedTestbed {
     /// for the routes to converge.
     pub fn change(
         &mut self,
-        change: &Change,
+        change: &RuleChange,
         regions: &Regions,
-    ) -> Result<ChangeOutcome, TestbedError> {
+    ) -> Result<RuleEditOutcome, TestbedError> {
         let testbed = &mut *self.testbed;
         let changed = self
             .adapter
@@ -309,13 +309,13 @@ impl ConnectedTestbed {
     }
 
     /// Returns the nodes with the names by which rules select them.
-    pub fn scope(&self) -> Scope {
+    pub fn scope(&self) -> NameScope {
         self.adapter.scope(self.nodes())
     }
 
     /// Makes these delays the base beneath the rules: at once in a lab, and elsewhere for the nodes
     /// that later calls of [`watch`](Self::watch) find.
-    pub fn follow(&mut self, delays: &DelayInput) -> Result<(), TestbedError> {
+    pub fn follow(&mut self, delays: &UnresolvedDelays) -> Result<(), TestbedError> {
         if self.testbed.keeps_delays() {
             let base = self
                 .fit(delays.table.clone(), &delays.place)?
@@ -420,7 +420,7 @@ impl ConnectedTestbed {
                     "note: `{}` is unreachable ({}) and was not cleared; its agent removes the \
                      delays when its lease expires",
                     self.nodes()[node].name,
-                    OneLine(crate::operations::failure_of(failed))
+                    OneLine(crate::node_operations::failure_of(failed))
                 )),
             }
         }

@@ -15,12 +15,12 @@
 mod connected_testbed;
 mod delay_check;
 mod delay_monitor;
-mod launcher;
-mod lock;
+mod network_partition;
 mod node_matching;
-mod partition;
+mod program_launcher;
 mod proof;
 mod rule_edit;
+mod testbed_lock;
 mod unreachable_nodes;
 
 use std::fmt;
@@ -32,26 +32,30 @@ use serde_json::Value;
 pub use self::connected_testbed::{ConnectedTestbed, NodeListing, keep_for, writes};
 pub(crate) use self::delay_monitor::{CLEARED, follow_restarts};
 pub use self::delay_monitor::{DelayGap, MonitorEvent};
-pub use self::launcher::{FixedNodes, LaunchCommand, Launcher, TrialNodes};
-pub use self::lock::{HOLDER_VARIABLE, TestbedLock, held_error, this_command, wait_for_hold};
-pub(crate) use self::lock::{OwnerSettings, lock_file_name};
 pub(crate) use self::node_matching::missing_entry;
 pub use self::node_matching::{
     fit_members, in_order, is_positional, mismatch, refuse_node_settings, regions_of,
 };
+pub use self::program_launcher::{FixedNodesAdapter, LaunchCommand, ProgramLauncher, TrialNodes};
 pub use self::proof::{CutState, PartitionCheck, PathCutCheck, prove_cut};
-pub use self::rule_edit::{ChangeOutcome, RuleEdit, change_rules};
-pub use longhaul_agent::hold::DelayHolder;
+pub use self::rule_edit::{RuleEdit, RuleEditOutcome, change_rules};
+pub use self::testbed_lock::{
+    HOLDER_VARIABLE, TestbedLock, held_error, this_command, wait_for_hold,
+};
+pub(crate) use self::testbed_lock::{LockOwnerSettings, lock_file_name};
+pub use longhaul_agent::hold_request::DelayHolder;
 
 use crate::hosts::CleanupOutcome;
-use crate::lab::{SharedLinks, TcpState};
+use crate::lab::{EffectiveTcpSettings, SharedLinks};
 use crate::{ErrorKind, Testbed, TestbedError};
 use longhaul_core::topology::{Node, NodeName};
-use longhaul_network::intended::{Change, IntendedNetwork, Member, Regions, Rules, Scope};
-use longhaul_shaping::{BackendChoice, Row, Selector};
+use longhaul_network::intended::{
+    IntendedNetwork, LookupNode, NameScope, Regions, RuleChange, Rules,
+};
+use longhaul_shaping::{BackendChoice, PacketSelector, Row};
 
 /// Opens another connection to the nodes of a [`ConnectedTestbed`].
-pub type Connector = Arc<dyn Fn() -> Result<Box<dyn Testbed>, TestbedError> + Send + Sync>;
+pub type TestbedConnector = Arc<dyn Fn() -> Result<Box<dyn Testbed>, TestbedError> + Send + Sync>;
 
 /// Identifies a testbed: a lab, an inventory, a compose project, or nodes or pods of a cluster.
 pub trait TestbedSelection {
@@ -74,7 +78,7 @@ pub trait TestbedSelection {
     /// Returns the nodes with their services and regions, for matching against a delay table of
     /// regions or services. Returns `None` if the testbed does not accept such tables, for example
     /// because no node has a region.
-    fn members(&self) -> Result<Option<Vec<Member>>, TestbedError> {
+    fn members(&self) -> Result<Option<Vec<LookupNode>>, TestbedError> {
         Ok(None)
     }
 
@@ -82,14 +86,18 @@ pub trait TestbedSelection {
     /// this kind of testbed needs a connection for that.
     fn declare(
         &self,
-        _delays: &DelayInput,
+        _delays: &UnresolvedDelays,
         _stay: Duration,
     ) -> Result<Option<OperationReport>, TestbedError> {
         Ok(None)
     }
 
     /// Returns the Kubernetes objects that would maintain these delays.
-    fn objects(&self, _delays: &DelayInput, _lifetime: DelayExpiry) -> Result<Value, TestbedError> {
+    fn objects(
+        &self,
+        _delays: &UnresolvedDelays,
+        _lifetime: DelayExpiry,
+    ) -> Result<Value, TestbedError> {
         Err(TestbedError::new(
             ErrorKind::Unsupported,
             "--objects needs --kube",
@@ -137,7 +145,7 @@ pub trait TestbedAdapter: Send {
     }
 
     /// Returns, for each node, selectors for the incoming packets that are never impaired.
-    fn protected(&self) -> Vec<Vec<Selector>> {
+    fn protected(&self) -> Vec<Vec<PacketSelector>> {
         Vec::new()
     }
 
@@ -180,7 +188,7 @@ pub trait TestbedAdapter: Send {
     }
 
     /// Returns the nodes' TCP settings, if the testbed controls them.
-    fn tcp(&self) -> Option<TcpState> {
+    fn tcp(&self) -> Option<EffectiveTcpSettings> {
         None
     }
 
@@ -197,10 +205,10 @@ pub trait TestbedAdapter: Send {
     }
 
     /// Returns the `nodes` with the names by which rules select them.
-    fn scope(&self, nodes: &[Node]) -> Scope {
-        Scope {
+    fn scope(&self, nodes: &[Node]) -> NameScope {
+        NameScope {
             protected: self.protected(),
-            ..Scope::new(nodes, &self.regions())
+            ..NameScope::new(nodes, &self.regions())
         }
     }
 
@@ -215,9 +223,9 @@ pub trait TestbedAdapter: Send {
         &mut self,
         testbed: &mut dyn Testbed,
         identity: &TestbedIdentity,
-        change: &Change,
+        change: &RuleChange,
         regions: &Regions,
-    ) -> Result<ChangeOutcome, TestbedError> {
+    ) -> Result<RuleEditOutcome, TestbedError> {
         let edit = RuleEdit::new(change, regions, self.scope(testbed.nodes()));
         change_rules(testbed, identity, &edit)
     }
@@ -228,14 +236,14 @@ pub trait TestbedAdapter: Send {
         &mut self,
         testbed: &mut dyn Testbed,
         identity: &TestbedIdentity,
-        _delays: Option<&DelayInput>,
+        _delays: Option<&UnresolvedDelays>,
         stay: Duration,
     ) -> Result<OperationReport, TestbedError> {
         keep_for(testbed, identity, stay)
     }
 
     /// Sets the delays that are applied to nodes that appear later.
-    fn follow(&mut self, _delays: &DelayInput) -> Result<(), TestbedError> {
+    fn follow(&mut self, _delays: &UnresolvedDelays) -> Result<(), TestbedError> {
         Ok(())
     }
 
@@ -298,7 +306,7 @@ impl fmt::Display for TestbedIdentity {
 
 /// Delays as read from a file, before they are matched to nodes.
 #[derive(Debug, Clone)]
-pub struct DelayInput {
+pub struct UnresolvedDelays {
     pub table: IntendedNetwork,
     /// The name of the file that the delays were read from, for error messages.
     pub place: String,

@@ -5,7 +5,7 @@ use std::fmt::Display;
 use crate::containers::compose::{NO_REGION, REGION};
 use crate::{ErrorKind, TestbedError};
 use longhaul_core::topology::{NodeIndex, NodeName};
-use longhaul_network::intended::{IntendedNetwork, Member, Regions, find_region};
+use longhaul_network::intended::{IntendedNetwork, LookupNode, Regions, find_region};
 
 /// Maximum number of entries listed in an error message.
 const SHOWN_ENTRIES: usize = 20;
@@ -61,7 +61,7 @@ pub fn in_order(
 /// (`members`). A table that already covers exactly these nodes, by name or position, is returned
 /// unchanged.
 pub fn fit_members(
-    members: &[Member],
+    members: &[LookupNode],
     table: IntendedNetwork,
     source: &str,
 ) -> Result<IntendedNetwork, TestbedError> {
@@ -109,7 +109,7 @@ pub fn refuse_node_settings(table: &IntendedNetwork, source: &str) -> Result<(),
 }
 
 /// Returns an error message that explains why `table` has no entry for the node `member`.
-pub(crate) fn missing_entry(member: &Member, table: &IntendedNetwork, source: &str) -> String {
+pub(crate) fn missing_entry(member: &LookupNode, table: &IntendedNetwork, source: &str) -> String {
     let name = &member.name;
     let known: Vec<&str> = table
         .matrix()
@@ -133,7 +133,7 @@ pub(crate) fn missing_entry(member: &Member, table: &IntendedNetwork, source: &s
 
 /// Groups the nodes by region, so that commands can accept region names. A region with the same
 /// name as a node is omitted, so that the name refers to the node.
-pub fn regions_of(members: &[Member]) -> Regions {
+pub fn regions_of(members: &[LookupNode]) -> Regions {
     let mut names: Vec<&str> = members
         .iter()
         .filter_map(|member| member.region.as_deref())

@@ -9,12 +9,12 @@ use super::delay_monitor::has_delays;
 use super::{TestbedIdentity, mismatch, unreachable_nodes};
 use crate::apply::{backend_note, restore_request, same_backend};
 use crate::hosts::is_replaying;
-use crate::operations::failure_of;
+use crate::node_operations::failure_of;
 use crate::{ErrorKind, NodeFailure, OperationError, Testbed, TestbedError};
 use longhaul_agent::protocol::{ApplyOutcome, NodeStatus, Request, Response};
 use longhaul_core::topology::{Node, NodeIndex, NodeName};
 use longhaul_core::units::Span;
-use longhaul_network::intended::{Change, PathOverride, Regions, Rules, Scope};
+use longhaul_network::intended::{NameScope, PathOverride, Regions, RuleChange, Rules};
 use longhaul_shaping::{Row, Topology};
 
 /// The message for a node without delays in a testbed that should have some.
@@ -24,9 +24,9 @@ pub(super) const UNDELAYED: &str =
 /// A change of the rules, with everything that its names refer to.
 #[derive(Debug)]
 pub struct RuleEdit<'a> {
-    pub change: &'a Change,
+    pub change: &'a RuleChange,
     pub regions: &'a Regions,
-    pub scope: Scope,
+    pub scope: NameScope,
     /// The rules so far, unless an agent has newer ones.
     pub known: Rules,
     /// Adapts the computed rows to the testbed. It cannot open a partition.
@@ -35,7 +35,7 @@ pub struct RuleEdit<'a> {
 
 /// The result of `Target::change`.
 #[derive(Debug, Default)]
-pub struct ChangeOutcome {
+pub struct RuleEditOutcome {
     /// The nodes at the time of the change, to which `paths` and `rows` refer.
     pub nodes: Vec<Node>,
     /// All paths that the change selects, including those that it leaves as they were.
@@ -60,7 +60,7 @@ type RowFinalizer = fn(&[Node], &mut [Row]);
 type NodePair = (NodeIndex, NodeIndex);
 
 impl<'a> RuleEdit<'a> {
-    pub fn new(change: &'a Change, regions: &'a Regions, scope: Scope) -> Self {
+    pub fn new(change: &'a RuleChange, regions: &'a Regions, scope: NameScope) -> Self {
         Self {
             change,
             regions,
@@ -112,9 +112,11 @@ impl<'a> RuleEdit<'a> {
     /// Edits rows that an earlier version has changed or stored, and that therefore carry no rules.
     fn without_rules(&self, before: &[Row]) -> Result<(Vec<Row>, Vec<NodePair>), TestbedError> {
         let rule = match self.change {
-            Change::Set(rule) => rule,
-            Change::Heal(None) | Change::Converge(_) => return Ok((before.to_vec(), Vec::new())),
-            Change::Partition(_) | Change::Heal(Some(_)) => {
+            RuleChange::Set(rule) => rule,
+            RuleChange::Heal(None) | RuleChange::Converge(_) => {
+                return Ok((before.to_vec(), Vec::new()));
+            }
+            RuleChange::Partition(_) | RuleChange::Heal(Some(_)) => {
                 let message = "this testbed has changes that an older longhaul made with `set`; update the \
                      agents, and apply the delays again";
                 return Err(TestbedError::new(ErrorKind::Unsupported, message));
@@ -129,7 +131,7 @@ impl<'a> RuleEdit<'a> {
     }
 }
 
-impl ChangeOutcome {
+impl RuleEditOutcome {
     /// Returns the links before and after the change, if there are any.
     pub fn topologies(&self) -> Option<[&Topology; 2]> {
         self.rows
@@ -138,10 +140,10 @@ impl ChangeOutcome {
     }
 
     /// Returns the change that lets routes converge, and the time until it is due.
-    pub(super) fn convergence(&self) -> Option<(Span, Change)> {
+    pub(super) fn convergence(&self) -> Option<(Span, RuleChange)> {
         let links = self.rules.converging();
         let [_, topology] = self.topologies().filter(|_| !links.is_empty())?;
-        Some((topology.convergence, Change::Converge(links)))
+        Some((topology.convergence, RuleChange::Converge(links)))
     }
 
     /// Combines this change with the convergence of routes that followed it.
@@ -182,7 +184,7 @@ pub fn change_rules(
     testbed: &mut dyn Testbed,
     identity: &TestbedIdentity,
     edit: &RuleEdit<'_>,
-) -> Result<ChangeOutcome, TestbedError> {
+) -> Result<RuleEditOutcome, TestbedError> {
     locked(testbed, |testbed, mut statuses| {
         require_delays(testbed, identity, &statuses)?;
         let mut before = vec![Row::default(); testbed.nodes().len()];
@@ -211,7 +213,7 @@ pub fn change_rules(
                 .is_ok()
         };
         paths.retain(|(from, to)| is_present(from) && is_present(to));
-        let changed = ChangeOutcome {
+        let changed = RuleEditOutcome {
             leaks: Vec::new(),
             nodes: edit.scope.nodes.clone(),
             paths: Vec::new(),
@@ -229,7 +231,7 @@ pub fn change_rules(
 /// Replaces the base of all rows, and keeps the rules on top of it.
 pub(super) fn replace_base(
     testbed: &mut dyn Testbed,
-    scope: &Scope,
+    scope: &NameScope,
     base: &[Row],
 ) -> Result<(), TestbedError> {
     locked(testbed, |testbed, statuses| {

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use super::RuleEdit;
 use crate::Testbed;
 use longhaul_core::topology::{Node, NodeIndex, NodeName};
-use longhaul_network::intended::{Change, Rules};
-use longhaul_shaping::{Row, RowPath, Selector};
+use longhaul_network::intended::{RuleChange, Rules};
+use longhaul_shaping::{PacketSelector, Row, RowPath};
 
 /// Makes `row` keep its paths to addresses that none of `nodes` has, such as those of a host that
 /// is down. Rules cannot select them, so they would otherwise fall back to the base.
@@ -15,7 +15,7 @@ pub(super) fn keep_other_paths(row: &mut Row, before: &Row, nodes: &[Node]) {
     let is_other = |path: &RowPath| {
         path.selectors
             .iter()
-            .all(|Selector { prefix, .. }| !known.contains(prefix))
+            .all(|PacketSelector { prefix, .. }| !known.contains(prefix))
     };
     let kept: Vec<&RowPath> = before.paths.iter().filter(|path| is_other(path)).collect();
     if row
@@ -38,7 +38,7 @@ pub(super) fn pending_paths(
     mut rules: Rules,
     is_present: impl Fn(&NodeIndex) -> bool,
 ) -> Vec<[NodeName; 2]> {
-    if !matches!(edit.change, Change::Partition(_)) {
+    if !matches!(edit.change, RuleChange::Partition(_)) {
         return Vec::new();
     }
     let mut scope = edit.scope.clone();

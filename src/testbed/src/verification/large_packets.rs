@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use super::rates::{NodePair, limiters, links_of};
+use super::link_rates::{NodePair, limiters, links_of};
 use crate::{OperationError, Testbed};
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Rate;
 use longhaul_measure::{LargePacketReport, LargePacketResult};
 use longhaul_network::intended::{IntendedNetwork, Mtu};
-use longhaul_shaping::{CorrelatedProbability, Link, Loss};
+use longhaul_shaping::{AccessLink, CorrelatedProbability, LossModel};
 
 /// Maximum loss fraction of a path that is tested.
 const MAX_LOSS: f64 = 0.5;
@@ -18,14 +18,14 @@ const MIN_RATE: Rate = Rate::from_bits_per_second(500_000);
 const MIN_RETURN_RATE: Rate = Rate::from_bits_per_second(50_000);
 /// Number of full packets that a queue must hold, so that the check's own bursts fit.
 const BURST: u64 = 44;
-/// Minimum number of bursts that must be lost entirely for [`LargePacketTest::AnyArrives`] to fail.
+/// Minimum number of bursts that must be lost entirely for [`LargePacketTestMode::AnyArrives`] to fail.
 const MIN_ATTEMPTS: i32 = 2;
 /// Permitted probability of failing a correct path.
 const BY_CHANCE: f64 = 1.0 / 16_000.0;
 
 /// The way in which a path can be tested.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum LargePacketTest {
+enum LargePacketTestMode {
     /// Compare the share of lost packets with the intended loss.
     Count,
     /// The path may drop most of a burst, but an idle link accepts any packet. It fails only if no
@@ -66,7 +66,7 @@ fn run(
     let mut pending = Vec::new();
     for (from, to) in selected {
         let path = (indices[from], indices[to]);
-        if let LargePacketTest::Skip(why) = method(intended, path) {
+        if let LargePacketTestMode::Skip(why) = method(intended, path) {
             let report = LargePacketReport {
                 problems: vec![why.to_owned()],
                 ..LargePacketReport::default()
@@ -112,7 +112,7 @@ fn judge(
     attempt: i32,
 ) -> Option<LargePacketResult> {
     let loss = loss(intended, path);
-    if method(intended, path) == LargePacketTest::Count {
+    if method(intended, path) == LargePacketTestMode::Count {
         return Some(LargePacketResult::judge(path, report, loss));
     }
     let all_lost = report.udp.filter(|udp| udp.lost == udp.sent);
@@ -139,30 +139,30 @@ fn loss(intended: &IntendedNetwork, (from, to): NodePair) -> f64 {
         .fold(intent.all.expected_lost().most, f64::max)
 }
 
-fn method(intended: &IntendedNetwork, (from, to): NodePair) -> LargePacketTest {
+fn method(intended: &IntendedNetwork, (from, to): NodePair) -> LargePacketTestMode {
     if loss(intended, (from, to)).max(loss(intended, (to, from))) > MAX_LOSS {
-        return LargePacketTest::Skip(
+        return LargePacketTestMode::Skip(
             "the path or its return path loses more than half of its packets",
         );
     }
     if limiters(intended, (from, to)).any(|(link, _)| link.rate < MIN_RATE) {
-        return LargePacketTest::Skip("the path is slower than 500kbit");
+        return LargePacketTestMode::Skip("the path is slower than 500kbit");
     }
     if limiters(intended, (to, from)).any(|(link, _)| link.rate < MIN_RETURN_RATE) {
-        return LargePacketTest::Skip("the return path is slower than 50kbit");
+        return LargePacketTestMode::Skip("the return path is slower than 50kbit");
     }
     let intent = intended.path_intent(from, to).map(|path| path.collapsed());
     let burst = BURST * u64::from(intended.mtu().map_or(1_500, Mtu::bytes));
     let drops_bursts = limiters(intended, (from, to)).any(|(link, _)| link.queue.is_managed() || link.room() < burst)
         || intent.services.iter().any(|(_, service)| service.has_memory())
-        || !matches!(intent.all.loss, Loss::None | Loss::Random(_))
+        || !matches!(intent.all.loss, LossModel::None | LossModel::Random(_))
         || intent.all.corrupt != CorrelatedProbability::default()
         // TCP retransmits segments that were overtaken, which would count as loss.
         || intent.all.reorder.is_some();
     if drops_bursts {
-        LargePacketTest::AnyArrives
+        LargePacketTestMode::AnyArrives
     } else {
-        LargePacketTest::Count
+        LargePacketTestMode::Count
     }
 }
 
@@ -190,7 +190,7 @@ fn select(
                 .collapsed();
             Some((
                 (*from, *to),
-                Link {
+                AccessLink {
                     rate: path.rate?,
                     queue: path.queue?,
                 },
@@ -223,7 +223,7 @@ fn first_testable(
         .find(|(from, to)| {
             !matches!(
                 method(intended, (indices[*from], indices[*to])),
-                LargePacketTest::Skip(_)
+                LargePacketTestMode::Skip(_)
             )
         })
         .or(paths.first())

@@ -12,15 +12,15 @@ use crate::{ErrorKind, MeasureOptions, TestbedError};
 use longhaul_agent::protocol::NodeStatus;
 use longhaul_core::topology::Node;
 use longhaul_matrix::DelayMatrix;
-use longhaul_measure::{Comparison, ImpairmentCheck, Tolerance, Verdict};
-use longhaul_shaping::{Impairment, NetworkIntent, PathIntent, Row, Service};
+use longhaul_measure::{DelayComparison, ImpairmentCheck, Tolerance, Verdict};
+use longhaul_shaping::{Impairment, NetworkImpairments, PathImpairments, ProtocolPorts, Row};
 
 /// A measurement of the currently applied delays.
 pub struct LiveMeasurement {
     pub applied: DelayMatrix,
     pub statuses: Vec<NodeStatus>,
     pub expectation: ExpectedResults,
-    pub comparison: Comparison,
+    pub comparison: DelayComparison,
     pub beyond: ImpairmentCheck,
     /// True if some paths cannot be measured: those of nodes without an agent, and those between
     /// containers without a common network.
@@ -124,15 +124,15 @@ pub fn expectation(
     options: MeasureOptions,
 ) -> ExpectedResults {
     let count = applied.len();
-    let mut network = NetworkIntent {
-        paths: vec![PathIntent::default(); count * count],
-        ..NetworkIntent::default()
+    let mut network = NetworkImpairments {
+        paths: vec![PathImpairments::default(); count * count],
+        ..NetworkImpairments::default()
     };
     for (from, to) in applied.paths() {
         let address = nodes.get(to).and_then(|node| node.address(options.ipv6));
         network.paths[from * count + to] = match address.zip(statuses.get(from)) {
             Some((address, status)) => intent_toward(&status.row, address),
-            None => PathIntent::all(Impairment::delay(applied.delay(from, to))),
+            None => PathImpairments::all(Impairment::delay(applied.delay(from, to))),
         };
     }
     for (node, status) in statuses.iter().enumerate() {
@@ -145,8 +145,8 @@ pub fn expectation(
 }
 
 /// Collects the rules of `row` for one address.
-fn intent_toward(row: &Row, address: IpAddr) -> PathIntent {
-    let mut intent = PathIntent::all(row.pings_to(address));
+fn intent_toward(row: &Row, address: IpAddr) -> PathImpairments {
+    let mut intent = PathImpairments::all(row.pings_to(address));
     if !row.has_rules_for_services_to(address) {
         return intent;
     }
@@ -158,7 +158,7 @@ fn intent_toward(row: &Row, address: IpAddr) -> PathIntent {
             .filter(|selector| selector.canonical().prefix == prefix)
         {
             match selector.service {
-                Service::All => intent.all = path.impairment.clone(),
+                ProtocolPorts::All => intent.all = path.impairment.clone(),
                 service => intent.services.push((service, path.impairment.clone())),
             }
         }

@@ -1,31 +1,31 @@
 //! The measurements of a verification: delays, full-size packets and link rates.
 
-mod batches;
+mod delay_measurement;
 mod large_packets;
+mod link_rates;
 mod links;
 mod live_measurement;
-mod measurement;
+mod measurement_batches;
 mod path_subset;
 mod probe_interval;
-mod rates;
 mod remeasurement;
-mod sequence;
+mod verify_steps;
 
 use std::time::Duration;
 
-pub use batches::{MeasurementListener, in_turns};
+pub use delay_measurement::{Measurement, MeasurementOutcome, VerificationInput, pace};
 pub use large_packets::check_large;
+pub use link_rates::{check_rates, rates_take};
 #[doc(hidden)]
 pub use links::check_links;
 #[doc(hidden)]
 pub use live_measurement::{LiveMeasurement, applied_matrix, expectation, measure_in_force};
-pub use measurement::{Measurement, MeasurementOutcome, VerificationInput, pace};
+pub use measurement_batches::{MeasurementListener, in_turns};
 #[doc(hidden)]
 pub use probe_interval::default_probes;
 pub use probe_interval::expected_duration;
-pub use rates::{check_rates, rates_take};
 #[doc(hidden)]
-pub use sequence::{
+pub use verify_steps::{
     BASE_PROBES, VerifyOutcome, VerifySettings, apply_intended, require_untouched, verify,
     verify_applied,
 };

@@ -7,15 +7,18 @@ use crate::{NodeResponses, Reachability, Testbed, TestbedError};
 use longhaul_agent::protocol::Request;
 use longhaul_core::random::RandomStreams;
 use longhaul_core::topology::{Node, NodeIndex};
-use longhaul_measure::{Cause, Clocks, Comparison};
+use longhaul_measure::{DelayComparison, NodeClocks, VerdictReason};
 
 /// Number of probes per path whose median a few disturbed ones do not move.
 pub(super) const ENOUGH_PROBES: u32 = 5;
 
 /// Returns the paths that another measurement might judge differently.
-pub(super) fn doubtful(comparison: &Comparison) -> NodePairs {
+pub(super) fn doubtful(comparison: &DelayComparison) -> NodePairs {
     let paths = comparison.paths.iter();
-    let paths = paths.filter(|path| path.cause.is_some_and(|cause| cause != Cause::NotHeld));
+    let paths = paths.filter(|path| {
+        path.cause
+            .is_some_and(|cause| cause != VerdictReason::NotHeld)
+    });
     paths.map(|path| (path.from, path.to)).collect()
 }
 
@@ -40,7 +43,7 @@ impl Testbed for PathSubset<'_> {
         self.whole.ask(requests)
     }
 
-    fn clocks(&mut self) -> Result<Clocks, TestbedError> {
+    fn clocks(&mut self) -> Result<NodeClocks, TestbedError> {
         self.whole.clocks()
     }
 
@@ -75,16 +78,16 @@ mod tests {
 
     use super::*;
     use longhaul_core::units::Span;
-    use longhaul_measure::{Pattern, Plan};
+    use longhaul_measure::{ProbePattern, ProbePlan};
 
     #[test]
     fn paths_of_one_round_are_spread_over_many() {
-        let plan = Plan {
+        let plan = ProbePlan {
             nodes: 200,
             probes: 1,
             warm_up: 0,
             interval: Span::from_millis(1),
-            pattern: Pattern::Rounds,
+            pattern: ProbePattern::Rounds,
         };
         let mut order: Vec<NodeIndex> = (0..plan.nodes).collect();
         scatter(&mut order);

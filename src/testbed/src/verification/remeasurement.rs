@@ -7,7 +7,7 @@ use super::{MANY_NODES, Measurement, MeasurementListener};
 use crate::reachability::NodePairs;
 use crate::{MeasureOptions, OperationError, Testbed};
 use longhaul_core::topology::NodeIndex;
-use longhaul_measure::Comparison;
+use longhaul_measure::DelayComparison;
 
 /// Maximum number of measurements of a path.
 pub(super) const ATTEMPTS: u32 = 3;
@@ -19,7 +19,7 @@ pub(super) fn repeats(nodes: usize) -> Range<u32> {
 }
 
 /// Returns the paths that were not measured because the machine was too busy.
-pub(super) fn unmeasured(comparison: &Comparison) -> NodePairs {
+pub(super) fn unmeasured(comparison: &DelayComparison) -> NodePairs {
     let paths = comparison.paths.iter();
     paths
         .filter(|path| path.met_busy_machine())
@@ -38,7 +38,7 @@ pub(super) struct Remeasurement {
 impl Remeasurement {
     /// Returns the repeat that `comparison` needs, if any.
     pub(super) fn after(
-        comparison: &Comparison,
+        comparison: &DelayComparison,
         attempt: u32,
         listener: &MeasurementListener<'_>,
     ) -> Option<Self> {

@@ -33,7 +33,7 @@ impl World {
         world
     }
 
-    fn manager(&self) -> &Manager {
+    fn manager(&self) -> &DomainManager {
         self.trio.managers.iter().flatten().next().unwrap()
     }
 

@@ -16,7 +16,7 @@ use super::{LoadOptions, RequestMix, RequestSource, RequestTrace, run_from, writ
 use crate::serving::Clock;
 use longhaul_core::program::{YEAR, finish, time, version};
 use longhaul_core::units::Span;
-use longhaul_core::{formats, host, input, storage};
+use longhaul_core::{formats, host_info, limited_reader, storage};
 use longhaul_policies::balance::Qos;
 
 /// Maximum length of the start-time line in bytes: twenty digits plus whitespace.
@@ -61,7 +61,7 @@ struct TraceReplayCli {
 pub fn command() -> ExitCode {
     let args = TraceReplayCli::parse();
     finish(|out| {
-        let text = input::read(&args.trace)
+        let text = limited_reader::read(&args.trace)
             .with_context(|| format!("cannot read {}", args.trace.display()))?;
         let text = String::from_utf8(text)?;
         let authority = args
@@ -103,7 +103,7 @@ pub fn command() -> ExitCode {
             .parse()
             .context("cannot parse the start time from standard input")?;
         let clock = Clock::start();
-        let ahead = wanted.saturating_sub(host::monotonic_ns()?);
+        let ahead = wanted.saturating_sub(host_info::monotonic_ns()?);
         let records = run_from(&options, clock, clock.now() + Span::from_nanos(ahead))?;
         let qos = Qos {
             within: args.within,
@@ -129,6 +129,6 @@ pub fn start_line() -> io::Result<String> {
 /// request's kind.
 fn mix(path: &Path) -> anyhow::Result<RequestMix> {
     let name = path.display().to_string();
-    let bytes = input::read(path).with_context(|| format!("cannot read {name}"))?;
+    let bytes = limited_reader::read(path).with_context(|| format!("cannot read {name}"))?;
     Ok(RequestMix::read(&name, &bytes, None, 0)?)
 }

@@ -24,13 +24,13 @@ pub struct RequestWeights(BTreeMap<String, u32>);
 #[derive(Debug, Clone)]
 pub struct RequestMix {
     /// All request kinds that the application defines.
-    kinds: Arc<[MixEntry]>,
+    kinds: Arc<[RequestMixEntry]>,
     seed: u64,
 }
 
 /// One of an application's request kinds, as its clients send it.
 #[derive(Debug)]
-struct MixEntry {
+struct RequestMixEntry {
     name: Arc<str>,
     /// Relative frequency; 0 if the kind is never drawn at random and is sent only when a trace
     /// names it.
@@ -127,7 +127,7 @@ impl RequestMix {
                 let weight = weights.map_or(Some(1), |RequestWeights(weights)| {
                     weights.get(&kind.name).copied()
                 });
-                MixEntry::new(&graph, kind, weight.unwrap_or_default())
+                RequestMixEntry::new(&graph, kind, weight.unwrap_or_default())
             })
             .collect::<Result<_, _>>()?;
         Ok(Self { kinds, seed })
@@ -191,7 +191,7 @@ impl RequestMix {
     }
 }
 
-impl MixEntry {
+impl RequestMixEntry {
     fn new(graph: &ServiceGraph, kind: &RequestKind, weight: u32) -> Result<Self, MixError> {
         let call = &kind.calls[0];
         let service = &graph.services[call.to].name;

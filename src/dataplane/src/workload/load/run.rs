@@ -14,7 +14,9 @@ use hyper::{Method, Request, Response, Uri};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use super::{RequestLogEntry, RequestMix, RequestOutcome, RequestSource, ScheduledRequest, pacer};
+use super::{
+    RequestLogEntry, RequestMix, RequestOutcome, RequestSource, ScheduledRequest, request_pacer,
+};
 use crate::serving::{self, Clock};
 use crate::workload::connection_pool::{ConnectionPool, SendError};
 use crate::workload::{INSTANCE_HEADER, PROCESSING_HEADER, WORK_HEADER};
@@ -126,7 +128,7 @@ async fn send(
         clients.push(Arc::new(connections));
     }
     let (sender, mut slots) = mpsc::unbounded_channel();
-    pacer::start(options.source.clone(), clock, start, sender)?;
+    request_pacer::start(options.source.clone(), clock, start, sender)?;
     let mut records = Vec::new();
     let mut under_way = JoinSet::new();
     let mut draw = options.mix.as_ref().map(RequestMix::draws);

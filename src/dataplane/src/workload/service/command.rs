@@ -12,11 +12,11 @@ use hyper::header::HeaderValue;
 
 use crate::serving::ConnectionLimits;
 use crate::workload::ServiceTime;
-use crate::workload::service::{self, Application, ServiceOptions, WorkMode};
+use crate::workload::service::{self, ApplicationContext, ServiceOptions, ServiceTimeMode};
 use longhaul_application::ServiceGraph;
 use longhaul_core::program::{YEAR, finish, time, version};
 use longhaul_core::units::Span;
-use longhaul_core::{formats, input};
+use longhaul_core::{formats, limited_reader};
 
 /// Answers HTTP requests after a configurable service time.
 #[derive(Debug, Parser)]
@@ -50,8 +50,8 @@ pub struct ServiceArgs {
     #[arg(long)]
     asked_work: bool,
     /// Whether requests use real or simulated CPU time
-    #[arg(long, value_enum, default_value_t = WorkMode::Virtual)]
-    work: WorkMode,
+    #[arg(long, value_enum, default_value_t = ServiceTimeMode::Virtual)]
+    work: ServiceTimeMode,
     /// Number of cores, each of which processes one request at a time
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=1_024))]
     cores: u16,
@@ -89,13 +89,13 @@ pub fn run(args: ServiceArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let mut application = None;
     if let (Some(file), Some(proxy)) = (&args.application, args.proxy) {
         let name = file.display().to_string();
-        let text = input::read(file).with_context(|| format!("cannot read {name}"))?;
+        let text = limited_reader::read(file).with_context(|| format!("cannot read {name}"))?;
         let graph = Arc::new(ServiceGraph::parse(&name, &text)?);
         anyhow::ensure!(
             !graph.requests.is_empty(),
             "{name} has no `requests`, so the calls between services are unknown; add them"
         );
-        application = Some(Application {
+        application = Some(ApplicationContext {
             graph,
             proxy,
             timeout: args.call_timeout,

@@ -11,7 +11,7 @@ use hyper::{Request, StatusCode};
 
 use crate::workload::connection_pool::{ConnectionPool, SendError};
 use crate::workload::{CALLER_HEADER, REQUEST_HEADER, SERVICE_HEADER};
-use longhaul_application::{Call, RequestKind, ServiceGraph};
+use longhaul_application::{RequestKind, ServiceCall, ServiceGraph};
 use longhaul_core::units::Span;
 
 /// Maximum number of connections to the proxy, and thus of concurrent calls.
@@ -19,7 +19,7 @@ const MAX_CONNECTIONS: usize = 4_096;
 
 /// The application that a service is part of.
 #[derive(Debug, Clone)]
-pub struct Application {
+pub struct ApplicationContext {
     /// The services and the call tree of each request kind.
     pub graph: Arc<ServiceGraph>,
     /// Address of the proxy through which other services are called.
@@ -47,7 +47,7 @@ pub(super) struct CallError {
 /// response body.
 #[derive(Debug, thiserror::Error)]
 #[error("the application has no request `{0}`\n")]
-pub(super) struct UnknownRequest(String);
+pub(super) struct UnknownCallError(String);
 
 #[derive(Debug, thiserror::Error)]
 enum CallFailure {
@@ -63,14 +63,14 @@ enum CallFailure {
 
 #[derive(Debug)]
 pub(super) struct DownstreamCaller {
-    application: Application,
+    application: ApplicationContext,
     connections: ConnectionPool,
     /// Padding from which bodies are sliced. Its length is that of the largest request or response.
     bytes: Bytes,
 }
 
 impl DownstreamCaller {
-    pub(super) fn new(application: Application) -> Self {
+    pub(super) fn new(application: ApplicationContext) -> Self {
         let max_len = application
             .graph
             .requests
@@ -91,7 +91,7 @@ impl DownstreamCaller {
     pub(super) fn identify<B>(
         &self,
         request: &Request<B>,
-    ) -> Result<Option<CallId>, UnknownRequest> {
+    ) -> Result<Option<CallId>, UnknownCallError> {
         let Some(value) = request.headers().get(REQUEST_HEADER) else {
             return Ok(None);
         };
@@ -100,7 +100,7 @@ impl DownstreamCaller {
             .application
             .graph
             .call(&text)
-            .ok_or_else(|| UnknownRequest(text.to_string()))?;
+            .ok_or_else(|| UnknownCallError(text.to_string()))?;
         Ok(Some(CallId { kind, index }))
     }
 
@@ -125,7 +125,7 @@ impl DownstreamCaller {
         Ok(())
     }
 
-    fn lookup(&self, CallId { kind, index }: CallId) -> (&RequestKind, &Call) {
+    fn lookup(&self, CallId { kind, index }: CallId) -> (&RequestKind, &ServiceCall) {
         let kind = &self.application.graph.requests[kind];
         (kind, &kind.calls[index])
     }

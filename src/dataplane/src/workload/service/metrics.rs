@@ -6,8 +6,8 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 
-use crate::callers::PerCallerMap;
-use crate::metrics::Registry;
+use crate::metrics_registry::MetricsRegistry;
+use crate::per_caller_map::PerCallerMap;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct CallerLabels {
@@ -31,12 +31,12 @@ pub(super) struct Metrics {
     received: Family<CallerLabels, Counter>,
     sent: Family<CallerLabels, Counter>,
     callers: PerCallerMap<ByteCounters>,
-    pub(super) registry: Registry,
+    pub(super) registry: MetricsRegistry,
 }
 
 impl Metrics {
     pub(super) fn new() -> Self {
-        let mut registry = Registry::new("longhaul_service");
+        let mut registry = MetricsRegistry::new("longhaul_service");
         Self {
             answered: registry.add("answered", "Requests that were answered"),
             refused: registry.add("refused", "Requests rejected because the queue was full"),

@@ -4,12 +4,12 @@
 
 pub mod command;
 mod core_queue;
+mod cpu_overhead;
 mod cpu_workers;
 mod downstream_calls;
 mod metrics;
-mod overhead;
 mod server;
 
 pub use core_queue::{CoreQueue, QueueFull};
-pub use downstream_calls::Application;
-pub use server::{ReadyCallback, ServiceError, ServiceOptions, WorkMode, serve};
+pub use downstream_calls::ApplicationContext;
+pub use server::{ReadyCallback, ServiceError, ServiceOptions, ServiceTimeMode, serve};

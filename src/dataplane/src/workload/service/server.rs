@@ -14,10 +14,10 @@ use hyper::{Method, Request, Response, StatusCode};
 use parking_lot::Mutex;
 
 use super::CoreQueue;
+use super::cpu_overhead::CpuOverheadEstimator;
 use super::cpu_workers::{CpuWorkerPool, thread_cpu_time};
-use super::downstream_calls::{Application, CallId, DownstreamCaller};
+use super::downstream_calls::{ApplicationContext, CallId, DownstreamCaller};
 use super::metrics::{ByteCounters, Metrics};
-use super::overhead::CpuOverheadEstimator;
 use crate::serving::{self, Clock, ConnectionLimits, HttpListener, PreciseTimers, ShutdownSender};
 use crate::workload::{
     CALLER_HEADER, INSTANCE_HEADER, PROCESSING_HEADER, ServiceTime, WORK_HEADER,
@@ -30,7 +30,7 @@ const MAX_REQUESTED_WORK: Span = Span::from_secs(600);
 
 /// Use of the service time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum WorkMode {
+pub enum ServiceTimeMode {
     /// Wait on simulated cores, without using the CPU
     // Many services fit on one machine, and no neighbour slows them.
     Virtual,
@@ -45,7 +45,7 @@ pub struct ServiceOptions {
     pub time: ServiceTime,
     /// True if requests may set their own service time.
     pub asked_work: bool,
-    pub work: WorkMode,
+    pub work: ServiceTimeMode,
     pub cores: usize,
     /// Maximum number of queued requests.
     pub queue: usize,
@@ -54,7 +54,7 @@ pub struct ServiceOptions {
     pub seed: u64,
     pub bounds: ConnectionLimits,
     /// The application that this service belongs to, if any. It defines the downstream calls.
-    pub application: Option<Application>,
+    pub application: Option<ApplicationContext>,
 }
 
 /// Callback that receives the bound address once the service is listening.
@@ -69,7 +69,7 @@ pub enum ServiceError {
     System(#[from] io::Error),
 }
 
-struct Service {
+struct SyntheticService {
     clock: Clock,
     alarms: PreciseTimers,
     burner: Option<CpuWorkerPool>,
@@ -89,7 +89,7 @@ pub fn serve(options: &ServiceOptions, ready: ReadyCallback<'_>) -> Result<(), S
         let signalled = serving::signalled()?;
         let listener = serving::bind(options.listen)
             .map_err(|error| ServiceError::Listen(options.listen, error))?;
-        let service = Arc::new(Service::new(options, clock)?);
+        let service = Arc::new(SyntheticService::new(options, clock)?);
         let driver = Arc::clone(&service);
         let (stopper, stop) = ShutdownSender::new();
         tokio::spawn(async move { driver.alarms.run().await });
@@ -109,10 +109,10 @@ pub fn serve(options: &ServiceOptions, ready: ReadyCallback<'_>) -> Result<(), S
     })
 }
 
-impl Service {
+impl SyntheticService {
     fn new(options: &ServiceOptions, clock: Clock) -> io::Result<Self> {
         let stream = RandomStreams::new(options.seed).stream("service", 0);
-        let burner = (options.work == WorkMode::Cpu)
+        let burner = (options.work == ServiceTimeMode::Cpu)
             .then(|| CpuWorkerPool::start(options.cores))
             .transpose()?;
         Ok(Self {
@@ -276,12 +276,12 @@ impl Service {
 
 /// A guard that attributes the server's CPU overhead to a request while it is being handled.
 struct ActiveRequest {
-    service: Arc<Service>,
+    service: Arc<SyntheticService>,
     overhead: Span,
 }
 
 impl ActiveRequest {
-    fn begin(service: &Arc<Service>, calls: usize) -> Self {
+    fn begin(service: &Arc<SyntheticService>, calls: usize) -> Self {
         Self {
             service: Arc::clone(service),
             overhead: service.overhead.lock().begin(calls),

@@ -8,10 +8,11 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::manifest::{self, CONTAINER, PodOptions};
-use super::pod::{self, END, PLAN_KEY, PROGRESS, RESULTS, WAITING};
+use super::job_manifest::{self, CONTAINER, PodOptions};
+use super::pod_shard_runner::{self, END, PLAN_KEY, PROGRESS, RESULTS, WAITING};
 use super::{
-    EngineError, Job, JobEngine, JobHandle, JobRequest, JobStatus, LOGS, PLAN, SHARDS, archive,
+    EngineError, JobEngine, JobHandle, JobRequest, JobStatus, LOGS, PLAN, SHARDS, SubmittedJob,
+    folder_archive,
 };
 use crate::run::{file_error, remove, write_atomic};
 use longhaul_kubernetes::kubectl::{Kubectl, KubectlError};
@@ -51,7 +52,8 @@ impl JobEngine for KubernetesEngine {
     fn submit(&self, run: &Path, request: &JobRequest) -> Result<JobHandle, EngineError> {
         let options = PodOptions::parse(&request.engine_options)?;
         let path = run.join(PLAN);
-        let plan = archive::pack(&path).map_err(|error| EngineError::Archive { path, error })?;
+        let plan =
+            folder_archive::pack(&path).map_err(|error| EngineError::Archive { path, error })?;
         if plan.len() > MAX_PLAN_BYTES {
             return Err(EngineError::TooLarge(plan.len() / 1_000));
         }
@@ -62,7 +64,7 @@ impl JobEngine for KubernetesEngine {
             "data": {PLAN_KEY: plan},
         });
         let name = create(kubectl, &map)?.name;
-        let created = create(kubectl, &manifest::job(&name, request, &options))
+        let created = create(kubectl, &job_manifest::job(&name, request, &options))
             .inspect_err(|_| drop(kubectl.run(&["delete", "configmap", &name], None)))?;
         // Make the job own the `ConfigMap`, so that deleting the job manually deletes the plan too.
         let owner = json!({"metadata": {"ownerReferences": [
@@ -93,7 +95,7 @@ impl JobEngine for KubernetesEngine {
         })
     }
 
-    fn poll(&self, job: &Job) -> Result<JobStatus, EngineError> {
+    fn poll(&self, job: &SubmittedJob) -> Result<JobStatus, EngineError> {
         // Read the job first. If it has ended, the pod list that is read afterwards is final.
         let object = find(job)?;
         let pods = pods(job)?;
@@ -118,7 +120,7 @@ impl JobEngine for KubernetesEngine {
         Ok(status)
     }
 
-    fn cancel(&self, job: &Job) -> Result<JobStatus, EngineError> {
+    fn cancel(&self, job: &SubmittedJob) -> Result<JobStatus, EngineError> {
         let mut notes = Vec::new();
         for pod in pods(job)?.iter().filter(|pod| pod.is_running()) {
             let partial = pod.folder().with_extension("partial");
@@ -143,7 +145,7 @@ impl JobEngine for KubernetesEngine {
         Ok(status)
     }
 
-    fn remove(&self, job: &Job) -> Result<(), EngineError> {
+    fn remove(&self, job: &SubmittedJob) -> Result<(), EngineError> {
         if find(job)?.is_some() {
             let id = &job.handle.id;
             let delete = [
@@ -160,7 +162,7 @@ impl JobEngine for KubernetesEngine {
 }
 
 /// Returns the Job, or `None` if it was deleted. Fails if `kubectl` looks in another place.
-fn find(job: &Job) -> Result<Option<cluster::Job>, EngineError> {
+fn find(job: &SubmittedJob) -> Result<Option<cluster::Job>, EngineError> {
     let kubectl = scoped(job);
     let selector = format!("--field-selector=metadata.name={}", job.handle.id);
     let found = kubectl
@@ -174,11 +176,11 @@ fn find(job: &Job) -> Result<Option<cluster::Job>, EngineError> {
 }
 
 /// Returns `true` if `uid` belongs to another Job with the same name.
-fn is_other_uid(job: &Job, uid: &str) -> bool {
+fn is_other_uid(job: &SubmittedJob, uid: &str) -> bool {
     !uid.is_empty() && job.handle.uid.as_ref().is_some_and(|own| own != uid)
 }
 
-fn pods(job: &Job) -> Result<Vec<ShardPod<'_>>, KubectlError> {
+fn pods(job: &SubmittedJob) -> Result<Vec<ShardPod<'_>>, KubectlError> {
     let selector = format!("--selector=job-name={}", job.handle.id);
     let pods = scoped(job).list::<Pod>(&["pods", &selector])?;
     Ok(pods
@@ -189,14 +191,14 @@ fn pods(job: &Job) -> Result<Vec<ShardPod<'_>>, KubectlError> {
 
 /// One attempt to run a shard.
 struct ShardPod<'a> {
-    job: &'a Job,
+    job: &'a SubmittedJob,
     pod: Pod,
     /// The shard's number, from 1.
     number: usize,
 }
 
 impl<'a> ShardPod<'a> {
-    fn new(job: &'a Job, pod: Pod) -> Option<Self> {
+    fn new(job: &'a SubmittedJob, pod: Pod) -> Option<Self> {
         let metadata = &pod.metadata;
         if is_other_uid(job, metadata.label("controller-uid").unwrap_or_default()) {
             return None;
@@ -275,7 +277,11 @@ impl<'a> ShardPod<'a> {
         if last.trim() == WAITING {
             self.fetch_by_exec(&self.folder())?;
             // The pod may exit before `exec` returns.
-            let _ = self.run("exec", &["--", "longhaul", pod::COMMAND, "release"], None);
+            let _ = self.run(
+                "exec",
+                &["--", "longhaul", pod_shard_runner::COMMAND, "release"],
+                None,
+            );
         } else if let Some(trials) = last.trim().strip_prefix(PROGRESS) {
             status.remote_trials += trials.parse().unwrap_or(0);
         }
@@ -330,7 +336,7 @@ impl<'a> ShardPod<'a> {
         if self.folder().exists() {
             return Ok(());
         }
-        let command = ["--", "longhaul", pod::COMMAND, "results"];
+        let command = ["--", "longhaul", pod_shard_runner::COMMAND, "results"];
         self.unpack(&self.run("exec", &command, Some(EXEC_TIMEOUT))?, folder)
     }
 
@@ -346,7 +352,7 @@ impl<'a> ShardPod<'a> {
         let partial = self.job.run.join("job/partial");
         remove(&partial)?;
         fs::create_dir(&partial).map_err(file_error("create", &partial))?;
-        archive::unpack(&results, &partial).map_err(|error| EngineError::Archive {
+        folder_archive::unpack(&results, &partial).map_err(|error| EngineError::Archive {
             path: folder.to_path_buf(),
             error,
         })?;
@@ -375,7 +381,7 @@ fn is_complete(printed: &str) -> bool {
     printed.lines().any(|line| line == END)
 }
 
-fn scoped(job: &Job) -> Kubectl {
+fn scoped(job: &SubmittedJob) -> Kubectl {
     Kubectl {
         // Later arguments win, so the command line can name a configuration file that has moved.
         arguments: [&job.handle.scope[..], &job.kubectl.arguments].concat(),

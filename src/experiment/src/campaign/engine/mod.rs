@@ -8,12 +8,12 @@
 //! shard-logs/      the output of each shard
 //! ```
 
-mod archive;
-mod kubernetes;
-mod manifest;
+mod folder_archive;
 #[doc(hidden)]
-pub mod outside;
-pub mod pod;
+pub mod fuzz_hooks;
+mod job_manifest;
+mod kubernetes;
+pub mod pod_shard_runner;
 mod slurm;
 mod slurm_output;
 
@@ -107,13 +107,13 @@ pub trait JobEngine: Sync {
 
     /// Polls the job's status and fetches the shards that have finished. Fails if it is unknown
     /// whether the job has ended.
-    fn poll(&self, job: &Job) -> Result<JobStatus, EngineError>;
+    fn poll(&self, job: &SubmittedJob) -> Result<JobStatus, EngineError>;
 
     /// Stops the job and keeps its finished trials. The job may stay active for a while.
-    fn cancel(&self, job: &Job) -> Result<JobStatus, EngineError>;
+    fn cancel(&self, job: &SubmittedJob) -> Result<JobStatus, EngineError>;
 
     /// Removes the resources of an ended job from the cluster.
-    fn remove(&self, job: &Job) -> Result<(), EngineError>;
+    fn remove(&self, job: &SubmittedJob) -> Result<(), EngineError>;
 }
 
 #[derive(Debug, Clone)]
@@ -173,14 +173,14 @@ struct JobRecord {
 }
 
 /// A job that was submitted, and whose results are not merged yet.
-pub struct Job {
+pub struct SubmittedJob {
     pub engine: &'static dyn JobEngine,
     pub handle: JobHandle,
     run: PathBuf,
     kubectl: Kubectl,
 }
 
-impl Job {
+impl SubmittedJob {
     pub fn submit(
         engine: &'static dyn JobEngine,
         directory: &RunDirectory,

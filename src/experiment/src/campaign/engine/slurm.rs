@@ -15,11 +15,11 @@ use nix::unistd::getuid;
 
 use super::slurm_output::{self, ArrayTask, TASK_FORMAT, setting};
 use super::{
-    DONE, EngineError, Job, JobEngine, JobHandle, JobRequest, JobStatus, LOGS, MAX_RETRIES, PLAN,
-    SHARDS,
+    DONE, EngineError, JobEngine, JobHandle, JobRequest, JobStatus, LOGS, MAX_RETRIES, PLAN,
+    SHARDS, SubmittedJob,
 };
-use longhaul_core::shell::quoted;
-use longhaul_testbed::process::{self, StdinSource};
+use longhaul_core::shell_quoting::quoted;
+use longhaul_testbed::bounded_command::{self, StdinSource};
 
 const TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -78,7 +78,7 @@ impl JobEngine for SlurmEngine {
         })
     }
 
-    fn poll(&self, job: &Job) -> Result<JobStatus, EngineError> {
+    fn poll(&self, job: &SubmittedJob) -> Result<JobStatus, EngineError> {
         // A preempted shard may mark its end and then be requeued, so an active task comes first.
         let listed = match own_tasks(job) {
             Ok(Some(tasks)) if tasks.iter().any(ArrayTask::is_active) => return Ok(status(&tasks)),
@@ -96,7 +96,7 @@ impl JobEngine for SlurmEngine {
         }
     }
 
-    fn cancel(&self, job: &Job) -> Result<JobStatus, EngineError> {
+    fn cancel(&self, job: &SubmittedJob) -> Result<JobStatus, EngineError> {
         job.check_origin(|| origin(&job.handle.scope))?;
         let tasks = own_tasks(job)?.unwrap_or_default();
         let active = tasks.iter().filter(|task| task.is_active());
@@ -106,13 +106,13 @@ impl JobEngine for SlurmEngine {
         self.poll(job)
     }
 
-    fn remove(&self, _: &Job) -> Result<(), EngineError> {
+    fn remove(&self, _: &SubmittedJob) -> Result<(), EngineError> {
         Ok(())
     }
 }
 
 /// Lists the job's tasks, or returns `None` if Slurm states that it has no job with this ID.
-fn own_tasks(job: &Job) -> Result<Option<Vec<ArrayTask>>, EngineError> {
+fn own_tasks(job: &SubmittedJob) -> Result<Option<Vec<ArrayTask>>, EngineError> {
     // Version 0.3.0 stored the whole output of `sbatch` as the ID.
     let filter = match slurm_output::submitted(&job.handle.id) {
         Some((id, _)) => format!("--jobs={id}"),
@@ -138,7 +138,7 @@ fn own_tasks(job: &Job) -> Result<Option<Vec<ArrayTask>>, EngineError> {
     Ok(Some(tasks))
 }
 
-fn have_shards_ended(job: &Job) -> Result<bool, EngineError> {
+fn have_shards_ended(job: &SubmittedJob) -> Result<bool, EngineError> {
     let Some(shards) = job.handle.shards else {
         // The shards of version 0.3.0 leave no mark.
         return Ok(job.has_tried_all_trials()?);
@@ -272,7 +272,7 @@ fn run(
             command.env_remove(&name);
         }
     }
-    let output = process::output(&mut command, input, TIMEOUT)
+    let output = bounded_command::output(&mut command, input, TIMEOUT)
         .map_err(|error| EngineError::Missing { program, error })?;
     if !output.status.success() {
         let message = String::from_utf8_lossy(&output.stderr).trim().to_owned();

@@ -4,8 +4,8 @@
 //! The guest reads the plan from a copy of the run directory, always at the same path, so that
 //! neither later edits nor the directory's name can affect a trial.
 
-mod guest;
-mod message;
+mod guest_messages;
+mod guest_trial;
 
 use std::fs;
 use std::path::Path;
@@ -14,19 +14,19 @@ use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context, bail};
 
-pub use self::guest::{COMMAND, main};
-use self::message::{ANSWER, GuestRequest, GuestResponse};
-use super::{LiveScenario, recorder};
-use crate::outcome::Outcome;
+use self::guest_messages::{ANSWER, GuestRequest, GuestResponse};
+pub use self::guest_trial::{COMMAND, main};
+use super::{RealProcessScenario, packet_and_log_recorder};
 use crate::plan::{Plan, Trial, TrialId};
 use crate::run::{
-    ExecuteError, Executor, InputDigests, ProgramFailure, RunDirectory, failed, write_atomic,
+    ExecuteError, InputDigests, ProgramFailure, RunDirectory, TrialExecutor, failed, write_atomic,
 };
 use crate::time_scale::TimeScale;
+use crate::trial_outcome::TrialOutcome;
 use longhaul_core::random::fnv1a;
 use longhaul_core::storage::remove_all;
 use longhaul_core::units::Span;
-use longhaul_uml::{FinishedJob, Job, UmlError, UmlMachine, WORK, copy_tree};
+use longhaul_uml::{FinishedJob, GuestJob, UmlError, UmlMachine, WORK, copy_tree};
 
 /// Name of the run directory inside the guest.
 const RUN: &str = "run";
@@ -54,7 +54,7 @@ pub enum RecordingMode {
 }
 
 /// An executor that runs each trial in a new guest kernel. It may be used from several threads.
-pub struct VirtualExecutor<'a> {
+pub struct VirtualTimeExecutor<'a> {
     pub machine: &'a UmlMachine,
     pub recording: RecordingMode,
     /// True if the run stops at the first trial that fails.
@@ -66,7 +66,7 @@ pub struct VirtualExecutor<'a> {
     shared_files: Mutex<()>,
 }
 
-impl<'a> VirtualExecutor<'a> {
+impl<'a> VirtualTimeExecutor<'a> {
     pub fn new(
         machine: &'a UmlMachine,
         plan: &'a Plan,
@@ -84,13 +84,13 @@ impl<'a> VirtualExecutor<'a> {
         }
     }
 
-    fn job(&self, trial: &Trial) -> anyhow::Result<Job> {
+    fn job(&self, trial: &Trial) -> anyhow::Result<GuestJob> {
         let request = GuestRequest {
             trial: trial.id.to_string(),
             settings: self.plan.settings.clone(),
             records: self.recording != RecordingMode::None,
         };
-        Ok(Job {
+        Ok(GuestJob {
             arguments: vec![COMMAND.into(), serde_json::to_string(&request)?.into()],
             directory: WORK.into(),
             inputs: READ
@@ -113,7 +113,7 @@ impl<'a> VirtualExecutor<'a> {
         })
     }
 
-    fn trial(&self, trial: &Trial) -> anyhow::Result<Outcome> {
+    fn trial(&self, trial: &Trial) -> anyhow::Result<TrialOutcome> {
         let mut errors = Vec::new();
         let options = &self.plan.options[trial.id.point].kernel;
         let finished = match self.machine.run_with(
@@ -141,7 +141,7 @@ impl<'a> VirtualExecutor<'a> {
         let folder = self.directory.failure_folder(trial.id);
         match answer {
             GuestResponse::Done(outcome) => {
-                let mut outcome = Outcome::from(outcome);
+                let mut outcome = TrialOutcome::from(outcome);
                 outcome.caveats.extend(finished.caveats.iter().cloned());
                 Ok(outcome)
             }
@@ -168,7 +168,7 @@ impl<'a> VirtualExecutor<'a> {
         let own =
             Path::new(if has_failed { "failed" } else { "trials" }).join(trial.id.to_string());
         if !has_failed && self.recording != RecordingMode::All {
-            for name in recorder::FILES {
+            for name in packet_and_log_recorder::FILES {
                 let _ = fs::remove_file(from.join(&own).join(name));
             }
         }
@@ -208,7 +208,7 @@ impl<'a> VirtualExecutor<'a> {
 
 fn explain(trial: &Trial, folder: &Path, finished: &FinishedJob, why: &str) -> String {
     let why = why.replace(
-        &guest::failure_folder(trial.id)
+        &guest_trial::failure_folder(trial.id)
             .to_string_lossy()
             .into_owned(),
         &folder.to_string_lossy(),
@@ -225,12 +225,12 @@ fn time_limit(trial: &Trial, scale: TimeScale) -> Span {
         .point
         .scenario
         .live()
-        .map_or(Span::ZERO, LiveScenario::duration);
+        .map_or(Span::ZERO, RealProcessScenario::duration);
     scale.on_testbed(duration) + MAX_OVERHEAD
 }
 
-impl Executor for VirtualExecutor<'_> {
-    fn execute(&self, trial: &Trial) -> Result<Outcome, ExecuteError> {
+impl TrialExecutor for VirtualTimeExecutor<'_> {
+    fn execute(&self, trial: &Trial) -> Result<TrialOutcome, ExecuteError> {
         self.trial(trial).map_err(|error| {
             if matches!(error.downcast_ref(), Some(UmlError::Interrupted)) {
                 return ExecuteError::Interrupted;

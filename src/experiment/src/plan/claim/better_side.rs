@@ -2,15 +2,15 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Claim, Expectation};
-use crate::outcome::{Metric, MetricDirection};
+use super::{Claim, ExpectedResult};
 use crate::plan::document::ClaimDocument;
-use crate::plan::error::{LocatedProblem, PlanProblem};
+use crate::plan::error::{LocatedPlanError, PlanErrorKind};
+use crate::trial_outcome::{MetricDirection, MetricSpec};
 
 /// The side of its bounds on which a claim is exceeded instead of refuted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum BetterSide {
+pub enum FavourableBoundSide {
     Above,
     Below,
     Never,
@@ -20,46 +20,50 @@ impl Claim {
     /// Returns the bounds of the mean, ratio or difference.
     fn bounds(&self) -> Option<(f64, f64)> {
         match &self.expectation {
-            Expectation::Between { bounds, .. }
-            | Expectation::Growth { bounds, .. }
-            | Expectation::Rise { bounds, .. }
-            | Expectation::Ratio { bounds, .. } => Some(*bounds),
-            Expectation::Above { .. } | Expectation::Below { .. } => self.margin,
-            Expectation::Crossing { .. } | Expectation::NotTestable(_) => None,
+            ExpectedResult::Between { bounds, .. }
+            | ExpectedResult::Growth { bounds, .. }
+            | ExpectedResult::Rise { bounds, .. }
+            | ExpectedResult::Ratio { bounds, .. } => Some(*bounds),
+            ExpectedResult::Above { .. } | ExpectedResult::Below { .. } => self.margin,
+            ExpectedResult::Crossing { .. } | ExpectedResult::NotTestable(_) => None,
         }
     }
 
     /// Returns the side that the plan names, or else the better side of a published figure.
-    pub(crate) fn better_side(&self, better: MetricDirection) -> BetterSide {
+    pub(crate) fn better_side(&self, better: MetricDirection) -> FavourableBoundSide {
         if let Some(side) = self.exceeded {
             return side;
         }
         let Some((low, high)) = self.bounds() else {
-            return BetterSide::Never;
+            return FavourableBoundSide::Never;
         };
         let is_figure = self.source.is_some() && low < high && (high - low).is_finite();
         if !is_figure && !self.up_to {
-            return BetterSide::Never;
+            return FavourableBoundSide::Never;
         }
         let is_ratio = match self.expectation {
-            Expectation::Ratio { .. } => true,
-            Expectation::Between { .. } => false,
+            ExpectedResult::Ratio { .. } => true,
+            ExpectedResult::Between { .. } => false,
             _ => self.up_to,
         };
         // The side of a larger effect, and the direction in which that moves the metric.
         let (side, direction) = match (&self.expectation, better) {
-            (Expectation::Above { .. }, _) => (BetterSide::Above, MetricDirection::More),
-            (Expectation::Below { .. }, _) => (BetterSide::Above, MetricDirection::Less),
-            _ if is_ratio && low >= 1.0 => (BetterSide::Above, MetricDirection::More),
-            _ if is_ratio && high <= 1.0 => (BetterSide::Below, MetricDirection::Less),
-            (_, MetricDirection::More) => (BetterSide::Above, better),
-            (_, MetricDirection::Less) => (BetterSide::Below, better),
+            (ExpectedResult::Above { .. }, _) => {
+                (FavourableBoundSide::Above, MetricDirection::More)
+            }
+            (ExpectedResult::Below { .. }, _) => {
+                (FavourableBoundSide::Above, MetricDirection::Less)
+            }
+            _ if is_ratio && low >= 1.0 => (FavourableBoundSide::Above, MetricDirection::More),
+            _ if is_ratio && high <= 1.0 => (FavourableBoundSide::Below, MetricDirection::Less),
+            (_, MetricDirection::More) => (FavourableBoundSide::Above, better),
+            (_, MetricDirection::Less) => (FavourableBoundSide::Below, better),
         };
         // A claim that `of` is worse may state an overhead, or the gain of the other side.
         if direction == better || self.up_to {
             side
         } else {
-            BetterSide::Never
+            FavourableBoundSide::Never
         }
     }
 }
@@ -68,23 +72,23 @@ impl Claim {
 pub(super) fn check(
     claim: &Claim,
     document: &ClaimDocument,
-    metrics: &[Metric],
-) -> Result<(), LocatedProblem> {
+    metrics: &[MetricSpec],
+) -> Result<(), LocatedPlanError> {
     if let Some(at) = &document.exceeded
         && (claim.bounds().is_none() || claim.up_to)
     {
         let field = "`exceeded`";
         let to = "claims with `about`, `between`, `atLeast` or `atMost`";
-        return Err((at.spot, PlanProblem::Belongs { field, to }));
+        return Err((at.spot, PlanErrorKind::Belongs { field, to }));
     }
     if let Some(at) = &document.up_to
-        && let Expectation::Between { metric: name, .. } = &claim.expectation
+        && let ExpectedResult::Between { metric: name, .. } = &claim.expectation
         && metrics
             .iter()
             .any(|metric| metric.name == *name && metric.better == MetricDirection::Less)
     {
         let text = "`upTo` is for the largest improvement that a paper claims; for an upper limit, use `atMost`";
-        return Err((at.spot, PlanProblem::Form(text.to_owned())));
+        return Err((at.spot, PlanErrorKind::Form(text.to_owned())));
     }
     Ok(())
 }

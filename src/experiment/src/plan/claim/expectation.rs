@@ -7,7 +7,7 @@ use crate::plan::infinite_bounds;
 /// The expected result of a claim. An open bound is infinite, and is stored as `null` in files.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Expectation {
+pub enum ExpectedResult {
     /// A strategy's mean lies within inclusive bounds.
     Between {
         metric: String,
@@ -64,13 +64,13 @@ pub enum Expectation {
     NotTestable(String),
 }
 
-impl Default for Expectation {
+impl Default for ExpectedResult {
     fn default() -> Self {
         Self::NotTestable(String::new())
     }
 }
 
-impl Expectation {
+impl ExpectedResult {
     /// Returns the metric's name, or `None` for an untestable claim.
     pub fn metric(&self) -> Option<&str> {
         match self {

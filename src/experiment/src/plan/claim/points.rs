@@ -1,32 +1,32 @@
 //! Resolves the sweep points that a claim refers to.
 
-use super::{KnownNames, PointSelection, known};
+use super::{ReferenceableNames, SweepPointSelection, known};
 use crate::plan::document::{ClaimDocument, PointSelectionDocument};
-use crate::plan::error::{LocatedProblem, PlanProblem};
-use crate::plan::value_text::plain_text;
+use crate::plan::error::{LocatedPlanError, PlanErrorKind};
+use crate::plan::value_conversion::plain_text;
 use longhaul_core::sanitize::excerpt;
 use longhaul_core::yaml::{Located, OrderedMap, YamlLocation};
 
 /// Resolves the sweep points that a claim's `at` selects.
 pub(super) fn points(
     claim: &ClaimDocument,
-    all: &KnownNames,
-) -> Result<Option<PointSelection>, LocatedProblem> {
+    all: &ReferenceableNames,
+) -> Result<Option<SweepPointSelection>, LocatedPlanError> {
     let Some(Located { value, spot }) = &claim.at else {
         return Ok(None);
     };
     if claim.crossing.is_some() || claim.not_testable.is_some() {
         let field = "`at`";
         let to = "claims about the means of strategies";
-        return Err((*spot, PlanProblem::Belongs { field, to }));
+        return Err((*spot, PlanErrorKind::Belongs { field, to }));
     }
     match value {
         PointSelectionDocument::Everywhere if all.varied.is_empty() => {
-            Err((*spot, PlanProblem::NoSweep))
+            Err((*spot, PlanErrorKind::NoSweep))
         }
-        PointSelectionDocument::Everywhere => Ok(Some(PointSelection::Everywhere)),
+        PointSelectionDocument::Everywhere => Ok(Some(SweepPointSelection::Everywhere)),
         PointSelectionDocument::With(values) => {
-            point(values, *spot, all).map(|found| Some(PointSelection::With(found)))
+            point(values, *spot, all).map(|found| Some(SweepPointSelection::With(found)))
         }
     }
 }
@@ -35,13 +35,13 @@ pub(super) fn points(
 pub(super) fn point(
     values: &OrderedMap<serde_json::Value>,
     spot: YamlLocation,
-    all: &KnownNames,
-) -> Result<Vec<(String, String)>, LocatedProblem> {
+    all: &ReferenceableNames,
+) -> Result<Vec<(String, String)>, LocatedPlanError> {
     if all.varied.is_empty() {
-        return Err((spot, PlanProblem::NoSweep));
+        return Err((spot, PlanErrorKind::NoSweep));
     }
     if values.0.is_empty() {
-        return Err((spot, PlanProblem::NoneOf("sweep label with a value")));
+        return Err((spot, PlanErrorKind::NoneOf("sweep label with a value")));
     }
     let mut found = Vec::new();
     for (label, value) in &values.0 {
@@ -50,7 +50,7 @@ pub(super) fn point(
         let varied = all.varied.iter().find(|varied| varied.label == name);
         let values = varied.map_or(&[][..], |varied| &varied.values);
         if !values.contains(&text) {
-            let problem = PlanProblem::Unknown {
+            let problem = PlanErrorKind::Unknown {
                 what: "value",
                 name: text,
                 known: format!(

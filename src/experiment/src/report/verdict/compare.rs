@@ -1,24 +1,26 @@
 //! Compares a claim with the trials at one sweep point, using the whole 95 % confidence interval.
 
-mod crossing;
+mod curve_crossing;
 
 use super::expectation_text::values_in_words;
-use super::{Finding, Verdict};
-use crate::plan::{BetterSide, Claim, Expectation};
-use crate::report::results::{MissingValues, Results};
+use super::{Verdict, VerdictWithEvidence};
+use crate::plan::{Claim, ExpectedResult, FavourableBoundSide};
+use crate::report::results::{MissingValues, RunResults};
 use crate::report::trial_counts::TrialCounts;
 use crate::run::MetricDescription;
-use longhaul_report::statistics::{Assumption, Interval, IntervalMethod, Ratio, TrialValues};
+use longhaul_report::statistics::{
+    ConfidenceInterval, DistributionAssumption, IntervalMethod, RatioOfMeans, TrialValues,
+};
 
 /// Judges a claim at one sweep point, where 0 is the plan as written. Claims that two curves cross
 /// use all points.
 pub(super) fn compare(
     claim: &Claim,
     metric: &MetricDescription,
-    results: &Results,
+    results: &RunResults,
     point: usize,
     method: IntervalMethod,
-) -> Finding {
+) -> VerdictWithEvidence {
     let judge = ClaimEvaluator {
         metric,
         method,
@@ -37,8 +39,10 @@ pub(super) fn compare(
         counted(judge.ordered(order, claim.margin, &sides), &sides)
     };
     match &claim.expectation {
-        Expectation::NotTestable(why) => Finding::new(Verdict::NotTestable, why.clone()),
-        Expectation::Between { of, bounds, .. } => {
+        ExpectedResult::NotTestable(why) => {
+            VerdictWithEvidence::new(Verdict::NotTestable, why.clone())
+        }
+        ExpectedResult::Between { of, bounds, .. } => {
             let side = side(of);
             let finding = match side.absent {
                 Some(absent) => judge.unreached(absent, *bounds),
@@ -46,7 +50,7 @@ pub(super) fn compare(
             };
             counted(finding, [&side])
         }
-        Expectation::Growth {
+        ExpectedResult::Growth {
             of, from, bounds, ..
         } => {
             let mut sides = [side(of), side_on(of, Some(from))];
@@ -55,14 +59,14 @@ pub(super) fn compare(
                 .unwrap_or_else(|| judge.growth(*bounds, (&sides[0].cells, &sides[1].cells)));
             counted(finding, &sides)
         }
-        Expectation::Ratio {
+        ExpectedResult::Ratio {
             of, over, bounds, ..
         } => quotient(*bounds, [side(of), side(over)]),
-        Expectation::Rise {
+        ExpectedResult::Rise {
             of, from, bounds, ..
         } => {
             let Some(earlier) = counterpart(results, point, from) else {
-                return Finding::new(
+                return VerdictWithEvidence::new(
                     Verdict::Unclear,
                     "this run does not include the sweep point that the claim names",
                 );
@@ -71,27 +75,31 @@ pub(super) fn compare(
             baseline.name = format!("{of} at {}", values_in_words(from));
             quotient(*bounds, [side(of), baseline])
         }
-        Expectation::Crossing {
+        ExpectedResult::Crossing {
             of,
             with,
             over,
             bounds,
             ..
         } => {
-            let sides = crossing::sides(results, topology, &metric.name, (of, with), over);
-            let finding = crossing::judge(*bounds, (of, with), &sides, method);
+            let sides = curve_crossing::sides(results, topology, &metric.name, (of, with), over);
+            let finding = curve_crossing::judge(*bounds, (of, with), &sides, method);
             counted(finding, sides.iter().flat_map(|(_, sides)| sides))
         }
-        Expectation::Above { of, than, .. } => ordered(ClaimedOrder::Above, [side(of), side(than)]),
-        Expectation::Below { of, than, .. } => ordered(ClaimedOrder::Below, [side(of), side(than)]),
+        ExpectedResult::Above { of, than, .. } => {
+            ordered(ClaimedOrder::Above, [side(of), side(than)])
+        }
+        ExpectedResult::Below { of, than, .. } => {
+            ordered(ClaimedOrder::Below, [side(of), side(than)])
+        }
     }
 }
 
 /// Adds the counts of trials to a finding, and withdraws its verdict unless each has a result.
 fn counted<'a>(
-    mut finding: Finding,
+    mut finding: VerdictWithEvidence,
     sides: impl IntoIterator<Item = &'a ComparisonOperand>,
-) -> Finding {
+) -> VerdictWithEvidence {
     let mut trials = TrialCounts::default();
     let mut gaps = Vec::new();
     for side in sides {
@@ -106,9 +114,9 @@ fn counted<'a>(
         } else {
             gaps.join("; ")
         };
-        finding = Finding::new(Verdict::Unclear, format!("{}; {gaps}", finding.seen));
+        finding = VerdictWithEvidence::new(Verdict::Unclear, format!("{}; {gaps}", finding.seen));
     }
-    Finding { trials, ..finding }
+    VerdictWithEvidence { trials, ..finding }
 }
 
 /// Claimed order of two means.
@@ -131,7 +139,7 @@ struct ComparisonOperand {
 
 impl ComparisonOperand {
     fn new(
-        results: &Results,
+        results: &RunResults,
         number: usize,
         metric: &str,
         strategy: &str,
@@ -153,15 +161,15 @@ impl ComparisonOperand {
 }
 
 /// Returns an unclear finding if either mean would omit trials that have no value.
-fn incomparable(sides: &[ComparisonOperand; 2]) -> Option<Finding> {
+fn incomparable(sides: &[ComparisonOperand; 2]) -> Option<VerdictWithEvidence> {
     let absent = sides.iter().filter_map(|side| side.absent);
     let reasons: Vec<String> = absent.map(|absent| absent.to_string()).collect();
-    (!reasons.is_empty()).then(|| Finding::new(Verdict::Unclear, reasons.join("; ")))
+    (!reasons.is_empty()).then(|| VerdictWithEvidence::new(Verdict::Unclear, reasons.join("; ")))
 }
 
 /// Finds the sweep point that has the values `from` and otherwise matches `point`. If `point` is
 /// the plan as written, returns the first point with these values.
-fn counterpart(results: &Results, point: usize, from: &[(String, String)]) -> Option<usize> {
+fn counterpart(results: &RunResults, point: usize, from: &[(String, String)]) -> Option<usize> {
     let points = &results.description.points;
     let own = &points[point].varied;
     points.iter().position(|point| {
@@ -187,10 +195,10 @@ fn infinite_side([first, second]: &[ComparisonOperand; 2]) -> Option<(bool, Stri
 }
 
 /// Returns the interval of a result that follows from a value that is absent in all trials.
-fn limit(value: f64) -> Interval {
-    Interval {
+fn limit(value: f64) -> ConfidenceInterval {
+    ConfidenceInterval {
         ends: (value, value),
-        assumption: Some(Assumption::Deterministic),
+        assumption: Some(DistributionAssumption::Deterministic),
     }
 }
 
@@ -198,7 +206,7 @@ fn limit(value: f64) -> Interval {
 struct ClaimEvaluator<'a> {
     metric: &'a MetricDescription,
     method: IntervalMethod,
-    better: BetterSide,
+    better: FavourableBoundSide,
     /// Whether an interval may reach beyond the bounds on their better side.
     up_to: bool,
 }
@@ -206,34 +214,34 @@ struct ClaimEvaluator<'a> {
 impl ClaimEvaluator<'_> {
     fn against(
         &self,
-        interval: Option<Interval>,
+        interval: Option<ConfidenceInterval>,
         (low, high): (f64, f64),
         seen: String,
-    ) -> Finding {
-        let Some(Interval {
+    ) -> VerdictWithEvidence {
+        let Some(ConfidenceInterval {
             ends: (from, to),
             assumption,
         }) = interval
         else {
-            return Finding::new(Verdict::Unclear, seen);
+            return VerdictWithEvidence::new(Verdict::Unclear, seen);
         };
         let verdict = match self.better {
-            BetterSide::Above if high < from => Verdict::Exceeded,
-            BetterSide::Below if to < low => Verdict::Exceeded,
-            BetterSide::Above if self.up_to && low <= from => Verdict::Held,
-            BetterSide::Below if self.up_to && to <= high => Verdict::Held,
+            FavourableBoundSide::Above if high < from => Verdict::Exceeded,
+            FavourableBoundSide::Below if to < low => Verdict::Exceeded,
+            FavourableBoundSide::Above if self.up_to && low <= from => Verdict::Held,
+            FavourableBoundSide::Below if self.up_to && to <= high => Verdict::Held,
             _ if low <= from && to <= high => Verdict::Held,
             _ if to < low || high < from => Verdict::NotHeld,
             _ => Verdict::Unclear,
         };
-        Finding::new(verdict, seen)
+        VerdictWithEvidence::new(verdict, seen)
             .with_side(from, (low, high))
             .assuming(assumption)
     }
 
-    fn between(&self, bounds: (f64, f64), cells: &TrialValues) -> Finding {
+    fn between(&self, bounds: (f64, f64), cells: &TrialValues) -> VerdictWithEvidence {
         let Some(estimate) = cells.estimate() else {
-            return Finding::new(Verdict::Unclear, "no value");
+            return VerdictWithEvidence::new(Verdict::Unclear, "no value");
         };
         let interval = self.method.mean(cells);
         let mean = self.metric.with_interval(estimate.mean, interval, false);
@@ -245,7 +253,7 @@ impl ClaimEvaluator<'_> {
     }
 
     /// Judges a value that is absent, which counts as infinite if it is so in all trials.
-    fn unreached(&self, absent: MissingValues, bounds: (f64, f64)) -> Finding {
+    fn unreached(&self, absent: MissingValues, bounds: (f64, f64)) -> VerdictWithEvidence {
         let interval = absent.is_certain().then(|| limit(f64::INFINITY));
         self.against(interval, bounds, absent.to_string())
     }
@@ -255,7 +263,7 @@ impl ClaimEvaluator<'_> {
         order: ClaimedOrder,
         margin: Option<(f64, f64)>,
         sides: &[ComparisonOperand; 2],
-    ) -> Finding {
+    ) -> VerdictWithEvidence {
         let (interval, seen) = match (infinite_side(sides), incomparable(sides)) {
             (Some((true, seen)), _) => (Some(limit(f64::INFINITY)), seen),
             (Some((false, seen)), _) => (Some(limit(f64::NEG_INFINITY)), seen),
@@ -264,7 +272,7 @@ impl ClaimEvaluator<'_> {
         };
         let lead = interval.map(|interval| match order {
             ClaimedOrder::Above => interval,
-            ClaimedOrder::Below => Interval {
+            ClaimedOrder::Below => ConfidenceInterval {
                 ends: (-interval.ends.1, -interval.ends.0),
                 ..interval
             },
@@ -274,7 +282,11 @@ impl ClaimEvaluator<'_> {
         self.against(lead, (low.max(f64::MIN_POSITIVE), high), seen)
     }
 
-    fn difference(&self, first: &TrialValues, second: &TrialValues) -> (Option<Interval>, String) {
+    fn difference(
+        &self,
+        first: &TrialValues,
+        second: &TrialValues,
+    ) -> (Option<ConfidenceInterval>, String) {
         let differences = first.minus(second);
         let Some(estimate) = differences.estimate() else {
             return (
@@ -292,7 +304,7 @@ impl ClaimEvaluator<'_> {
         )
     }
 
-    fn quotient(&self, bounds: (f64, f64), sides: &[ComparisonOperand; 2]) -> Finding {
+    fn quotient(&self, bounds: (f64, f64), sides: &[ComparisonOperand; 2]) -> VerdictWithEvidence {
         match infinite_side(sides) {
             Some((true, seen)) => self.against(Some(limit(f64::INFINITY)), bounds, seen),
             Some((false, seen)) => self.against(Some(limit(0.0)), bounds, seen),
@@ -302,20 +314,29 @@ impl ClaimEvaluator<'_> {
     }
 
     /// Judges the ratio of a metric between two topologies, pairing their trials by repetition.
-    fn growth(&self, bounds: (f64, f64), sides: (&TrialValues, &TrialValues)) -> Finding {
+    fn growth(
+        &self,
+        bounds: (f64, f64),
+        sides: (&TrialValues, &TrialValues),
+    ) -> VerdictWithEvidence {
         self.times(bounds, &sides.0.by_repetition(), &sides.1.by_repetition())
     }
 
     /// Judges the ratio of the means of `first` and `second`.
-    fn times(&self, bounds: (f64, f64), first: &TrialValues, second: &TrialValues) -> Finding {
+    fn times(
+        &self,
+        bounds: (f64, f64),
+        first: &TrialValues,
+        second: &TrialValues,
+    ) -> VerdictWithEvidence {
         let Some(ratio) = first.over(second) else {
-            return Finding::new(
+            return VerdictWithEvidence::new(
                 Verdict::Unclear,
                 "no pair of matching trials has values to compare",
             );
         };
         let interval = self.method.ratio(first, second);
-        let ratio = Ratio {
+        let ratio = RatioOfMeans {
             interval: interval.map(|interval| interval.ends),
             ..ratio
         };
@@ -337,7 +358,7 @@ impl ClaimEvaluator<'_> {
 }
 
 /// Formats the sample size, with the number of trials if that is larger.
-fn count(n: usize, cells: &TrialValues, interval: Option<Interval>) -> String {
+fn count(n: usize, cells: &TrialValues, interval: Option<ConfidenceInterval>) -> String {
     let of = if cells.trials() > n {
         format!(" topologies, {} trials", cells.trials())
     } else {
@@ -357,7 +378,7 @@ fn count(n: usize, cells: &TrialValues, interval: Option<Interval>) -> String {
 mod tests {
     use super::Verdict::{Held, NotHeld, Unclear};
     use super::*;
-    use crate::outcome::{MetricDirection, MetricUnit};
+    use crate::trial_outcome::{MetricDirection, MetricUnit};
 
     fn metric() -> MetricDescription {
         MetricDescription {
@@ -371,13 +392,13 @@ mod tests {
     fn student(metric: &MetricDescription) -> ClaimEvaluator<'_> {
         ClaimEvaluator {
             metric,
-            method: IntervalMethod::new((0.0, 1.0), Some(Assumption::Normal), 0),
-            better: BetterSide::Never,
+            method: IntervalMethod::new((0.0, 1.0), Some(DistributionAssumption::Normal), 0),
+            better: FavourableBoundSide::Never,
             up_to: false,
         }
     }
 
-    fn above(first: &TrialValues, second: &TrialValues) -> Finding {
+    fn above(first: &TrialValues, second: &TrialValues) -> VerdictWithEvidence {
         let sides = [first, second].map(|cells| ComparisonOperand {
             cells: cells.clone(),
             ..ComparisonOperand::default()
@@ -434,7 +455,8 @@ mod tests {
     fn ratio_between_topologies_pairs_trials_by_repetition() {
         let small = on(0, &[0.1, 0.12, 0.1]);
         let large = on(1, &[0.2, 0.245, 0.2]);
-        let Finding { verdict, seen, .. } = student(&metric()).growth((1.5, 2.5), (&large, &small));
+        let VerdictWithEvidence { verdict, seen, .. } =
+            student(&metric()).growth((1.5, 2.5), (&large, &small));
         assert_eq!(verdict, Held);
         assert_eq!(seen, "2.02 [1.93–2.07] times (21.5 % and 10.7 %; n = 3)");
         for (bounds, small, verdict) in [
@@ -480,7 +502,7 @@ mod tests {
     fn difference_uses_paired_trials() {
         let first = on(0, &[0.50, 0.71, 0.92]);
         let second = on(0, &[0.48, 0.70, 0.90]);
-        let Finding { verdict, seen, .. } = above(&first, &second);
+        let VerdictWithEvidence { verdict, seen, .. } = above(&first, &second);
         assert_eq!(verdict, Held);
         let expected = "difference +1.7 ± 1.4 points (71.0 % and 69.3 %; paired, n = 3)";
         assert_eq!(seen, expected);

@@ -1,6 +1,6 @@
 //! Describes the result that a claim expects.
 
-use crate::plan::{Claim, Expectation, PointSelection, decimal};
+use crate::plan::{Claim, ExpectedResult, SweepPointSelection, decimal};
 use crate::run::MetricDescription;
 
 /// Describes the expected result in a sentence.
@@ -17,53 +17,55 @@ pub(super) fn expected(claim: &Claim, metric: &MetricDescription) -> String {
         format!(", by {}", range(bounds, &|bound| metric.value(bound)))
     });
     let sentence = match &claim.expectation {
-        Expectation::NotTestable(_) => String::new(),
-        Expectation::Between { of, bounds, .. } => {
+        ExpectedResult::NotTestable(_) => String::new(),
+        ExpectedResult::Between { of, bounds, .. } => {
             let range = range(*bounds, &|bound| metric.value(bound));
             format!("{of}{on}: {what} is {range}")
         }
-        Expectation::Growth {
+        ExpectedResult::Growth {
             of, from, bounds, ..
         } => format!(
             "{of}{on}: {what} is {} times its value on {from}",
             ratio_range(*bounds)
         ),
-        Expectation::Rise {
+        ExpectedResult::Rise {
             of, from, bounds, ..
         } => format!(
             "{of}{on}: {what} is {} times its value at {}",
             ratio_range(*bounds),
             values_in_words(from)
         ),
-        Expectation::Ratio {
+        ExpectedResult::Ratio {
             of, over, bounds, ..
         } => format!(
             "{of}{on}: {what} is {} times that of {over}",
             ratio_range(*bounds)
         ),
-        Expectation::Crossing {
+        ExpectedResult::Crossing {
             of,
             with,
             over,
             bounds: (low, high),
             ..
         } => format!("{of} and {with}{on}: the curves of {what} cross at {low} to {high} {over}"),
-        Expectation::Above { of, than, .. } => {
+        ExpectedResult::Above { of, than, .. } => {
             format!("{of}{on}: {what} is greater than that of {than}{by}")
         }
-        Expectation::Below { of, than, .. } => {
+        ExpectedResult::Below { of, than, .. } => {
             format!("{of}{on}: {what} is less than that of {than}{by}")
         }
     };
     match &claim.at {
-        Some(PointSelection::With(values)) if claim.up_to => format!(
+        Some(SweepPointSelection::With(values)) if claim.up_to => format!(
             "{sentence} or better, at the best point with {}",
             values_in_words(values)
         ),
         _ if claim.up_to => format!("{sentence} or better, at the best point"),
         None => sentence,
-        Some(PointSelection::Everywhere) => format!("{sentence}, at every point of the sweep"),
-        Some(PointSelection::With(values)) => format!("{sentence}, at {}", values_in_words(values)),
+        Some(SweepPointSelection::Everywhere) => format!("{sentence}, at every point of the sweep"),
+        Some(SweepPointSelection::With(values)) => {
+            format!("{sentence}, at {}", values_in_words(values))
+        }
     }
 }
 

@@ -1,7 +1,7 @@
 //! Tests for tool options, pasted terminal output, and multiple runs and files.
 
 use super::{HALVES, addresses, log, read};
-use crate::ping::atlas::parse_atlas;
+use crate::ping::ripe_atlas::parse_atlas;
 use crate::{AddressList, parse_pings};
 use longhaul_matrix::DelayMatrix;
 

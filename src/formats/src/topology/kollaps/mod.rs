@@ -3,7 +3,7 @@
 //! Latency and jitter are in milliseconds, `drop` is a fraction, and a link with `download` is
 //! bidirectional. Routing and the normal jitter distribution follow Kollaps.
 
-mod elements;
+mod element_validation;
 mod schedule;
 
 use std::collections::HashSet;
@@ -15,10 +15,10 @@ pub use schedule::{TopologySchedule, TopologyStep, parse_schedule, parse_schedul
 use super::{
     ErrorAtLine, JitterShape, Link, LinkEffects, NodeTable, Topology, TopologyProblem, is_quantity,
 };
-use crate::csv::cell::{self, excerpt};
+use crate::csv::delay_cell::{self, excerpt};
 use crate::error::Kind;
 use crate::graph::{LineEnds, parse_xml};
-use crate::notes::counted;
+use crate::interpretation_notes::counted;
 use longhaul_core::sheet::NumberFormatDetector;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Delay, DelayUnit, Probability, Rate, Span, scaled_decimal};
@@ -151,8 +151,8 @@ impl<'a, 'input> KollapsReader<'a, 'input> {
     }
 
     fn topology(self) -> Result<Topology, ErrorAtLine> {
-        let mut remarks = elements::check(self.root, &self.lines)?;
-        let routing = elements::routing(self.root, &self.lines)?;
+        let mut remarks = element_validation::check(self.root, &self.lines)?;
+        let routing = element_validation::routing(self.root, &self.lines)?;
         let mut links = Vec::new();
         for link in self.elements("link") {
             self.add_link(link, &mut links)?;
@@ -308,7 +308,7 @@ impl LinkProperties {
 }
 
 fn milliseconds(text: &str) -> Result<u64, crate::Problem> {
-    cell::parse(text, Kind::OneWay, DelayUnit::Ms)
+    delay_cell::parse(text, Kind::OneWay, DelayUnit::Ms)
 }
 
 fn share(text: &str) -> Result<Probability, crate::Problem> {

@@ -4,10 +4,10 @@
 use roxmltree::Node;
 
 use super::{KollapsReader, LinkProperties, recognises};
-use crate::csv::cell::excerpt;
+use crate::csv::delay_cell::excerpt;
 use crate::error::ReadError;
 use crate::graph::parse_xml;
-use crate::notes::counted;
+use crate::interpretation_notes::counted;
 use crate::routes::LinkGraph;
 use crate::topology::{
     ErrorAtLine, Link, LinkEffects, Topology, TopologyPaths, TopologyProblem, error,

@@ -4,9 +4,9 @@ use std::io::Cursor;
 
 use calamine::{Data, DataRef, ExcelDateTime, Style, Xlsx};
 
+use super::cell_position::CellPosition;
 use super::number_format::NumberFormat;
-use super::position::CellPosition;
-use super::scan::SheetScan;
+use super::sheet_scanner::SheetScan;
 use super::{MAX_CELLS, MAX_UNPACKED, WorkbookProblem, decimal, malformed};
 use longhaul_core::sanitize::excerpt;
 use longhaul_core::sheet::{ColumnHeader, ColumnMeaning};

@@ -5,10 +5,10 @@ use std::io::{BufReader, Cursor, Read};
 
 use zip::ZipArchive;
 
-use super::scan::{self, SheetScan};
+use super::sheet_scanner::{self, SheetScan};
 use super::{WorkbookProblem, malformed};
 
-type Archive<'a> = ZipArchive<Cursor<&'a [u8]>>;
+type WorkbookArchive<'a> = ZipArchive<Cursor<&'a [u8]>>;
 
 /// Size limit for the archive's XML files that list sheets and relationships, which are parsed into
 /// DOM trees.
@@ -27,7 +27,7 @@ pub(super) struct SheetEntry {
 }
 
 pub(super) struct WorkbookPackage<'a> {
-    archive: Archive<'a>,
+    archive: WorkbookArchive<'a>,
     sheets: Vec<SheetEntry>,
     /// True if the program that wrote the workbook did not evaluate its formulas.
     is_uncalculated: bool,
@@ -88,7 +88,7 @@ impl<'a> WorkbookPackage<'a> {
             return Ok(false);
         };
         let xml = self.archive.by_index(part).map_err(malformed)?;
-        scan::has_cells(BufReader::new(xml))
+        sheet_scanner::has_cells(BufReader::new(xml))
     }
 
     pub(super) fn survey(&mut self, sheet: &SheetEntry) -> Result<SheetScan, WorkbookProblem> {
@@ -113,7 +113,7 @@ fn is_uncalculated(properties: roxmltree::Node<'_, '_>) -> bool {
 /// central directory records every size, even for streamed files, and the `zip` crate never reads
 /// more than that.
 fn index_parts(
-    archive: &mut Archive<'_>,
+    archive: &mut WorkbookArchive<'_>,
     limit: u64,
 ) -> Result<HashMap<String, usize>, WorkbookProblem> {
     let mut parts = HashMap::new();
@@ -140,7 +140,7 @@ fn normalise(name: &str) -> String {
 }
 
 fn read_part(
-    archive: &mut Archive<'_>,
+    archive: &mut WorkbookArchive<'_>,
     parts: &HashMap<String, usize>,
     name: &str,
 ) -> Result<Option<String>, WorkbookProblem> {
@@ -159,7 +159,7 @@ fn read_part(
 /// Returns the relationships of a file in the archive, by id. The empty name denotes the package
 /// itself.
 fn relationships(
-    archive: &mut Archive<'_>,
+    archive: &mut WorkbookArchive<'_>,
     parts: &HashMap<String, usize>,
     part: &str,
 ) -> Result<HashMap<String, Relationship>, WorkbookProblem> {

@@ -7,7 +7,7 @@
 //! ```
 
 mod process_config;
-mod records;
+mod request_records;
 #[cfg(test)]
 mod tests;
 mod trial_schedule;
@@ -16,24 +16,24 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use self::process_config::{instances, proxy, service};
-use self::records::{outcome, requests};
+use self::request_records::{outcome, requests};
 use self::trial_schedule::TrialSchedule;
 use super::steps::{BalancingBackend, play};
 use super::{BalancingScenario, QueueDiscipline, TimelineEvent};
 use crate::trial_backend::TrialBackend;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Moment, Span};
-use longhaul_experiment::lab::LiveScenario;
+use longhaul_experiment::lab::RealProcessScenario;
+use longhaul_experiment::lab::balancer_query_counts::{BalancerQueryCounts, asked};
 use longhaul_experiment::lab::external_program::provide;
 use longhaul_experiment::lab::instance_changes::{PendingInstanceChange, followed};
-use longhaul_experiment::lab::process::start_timeout;
-use longhaul_experiment::lab::programs::{LEAD, TrialPrograms, load_args};
-use longhaul_experiment::lab::query_counts::{BalancerQueryCounts, asked};
-use longhaul_experiment::lab::trial::LabTrial;
-use longhaul_experiment::link::LinkChangeEvent;
-use longhaul_experiment::outcome::Outcome;
-use longhaul_experiment::plan::{PlanProblem, Trial};
+use longhaul_experiment::lab::lab_trial::LabTrial;
+use longhaul_experiment::lab::trial_process::start_timeout;
+use longhaul_experiment::lab::trial_programs::{LEAD, TrialPrograms, load_args};
+use longhaul_experiment::link_change_event::LinkChangeEvent;
+use longhaul_experiment::plan::{PlanErrorKind, Trial};
 use longhaul_experiment::time_scale::TimeScale;
+use longhaul_experiment::trial_outcome::TrialOutcome;
 use longhaul_matrix::DelayMatrix;
 
 /// Polling interval for signals and processes.
@@ -49,10 +49,10 @@ const FIRST_PROBES: Duration = Duration::from_secs(1);
 /// every 10 ms.
 const PROBING: (Span, Span) = (Span::from_millis(50), Span::from_secs(3_600));
 
-impl LiveScenario for BalancingScenario {
-    fn check(&self, scale: TimeScale) -> Result<(), PlanProblem> {
+impl RealProcessScenario for BalancingScenario {
+    fn check(&self, scale: TimeScale) -> Result<(), PlanErrorKind> {
         if self.service.discipline == QueueDiscipline::Sharing {
-            return Err(PlanProblem::Unplayable(
+            return Err(PlanErrorKind::Unplayable(
                 "services in a lab handle requests in arrival order; set `discipline: fifo` or `testbed: simulation`",
             ));
         }
@@ -69,7 +69,7 @@ impl LiveScenario for BalancingScenario {
                 "probeEvery is {probing}; it must be from {} to {}",
                 PROBING.0, PROBING.1
             );
-            return Err(PlanProblem::Pace { what });
+            return Err(PlanErrorKind::Pace { what });
         }
         Ok(())
     }
@@ -78,7 +78,7 @@ impl LiveScenario for BalancingScenario {
         self.duration
     }
 
-    fn play(&self, trial: &Trial, lab: LabTrial) -> anyhow::Result<Outcome> {
+    fn play(&self, trial: &Trial, lab: LabTrial) -> anyhow::Result<TrialOutcome> {
         let scale = lab.scale;
         let script = TrialSchedule::new(self, trial, scale);
         let mut world = LabBackend {

@@ -10,7 +10,7 @@ use crate::balancing::BalancingScenario;
 use crate::balancing::simulate::{phases, seed};
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_core::units::Span;
-use longhaul_experiment::lab::programs::{address, ipv4, proxy_config, service_args};
+use longhaul_experiment::lab::trial_programs::{address, ipv4, proxy_config, service_args};
 use longhaul_experiment::plan::Trial;
 use longhaul_experiment::time_scale::TimeScale;
 use longhaul_policies::balance::{Setting, build};

@@ -7,16 +7,16 @@ use longhaul_core::topology::{Node, NodeName};
 use longhaul_core::units::{Delay, Moment, Probability, Span};
 use longhaul_dataplane::proxy::{BalancerConfig, parse, parse_instances};
 use longhaul_dataplane::workload::load::RequestTrace;
-use longhaul_shaping::{CorrelatedProbability, Impairment, Loss, PathIntent};
+use longhaul_shaping::{CorrelatedProbability, Impairment, LossModel, PathImpairments};
 use serde_json::{Value, json};
 
-use super::records::Request;
+use super::request_records::RecordedRequest;
 use super::*;
 use crate::balancing::simulate;
-use crate::balancing::steps::Action;
-use crate::balancing::tables::{ClientRow, InstanceRow, PerSecondRow};
+use crate::balancing::steps::StepAction;
+use crate::balancing::table_rows::{ClientRow, InstanceRow, PerSecondRow};
 use longhaul_experiment::lab::desired_network::DesiredNetwork;
-use longhaul_experiment::lab::programs::{RequestRecord, parse_records};
+use longhaul_experiment::lab::trial_programs::{RequestRecord, parse_records};
 use longhaul_experiment::plan::Plan;
 
 const POLICIES: [&str; 6] = [
@@ -87,10 +87,10 @@ fn nodes() -> Vec<Node> {
 
 /// Returns a record for every scheduled request, as if the first instance had answered it after 10
 /// ms.
-fn answered(script: &TrialSchedule, scale: TimeScale, lateness: Span) -> Vec<Request> {
+fn answered(script: &TrialSchedule, scale: TimeScale, lateness: Span) -> Vec<RecordedRequest> {
     let mut requests = Vec::new();
     for (trace, members) in script.traces.iter().zip(&script.members) {
-        requests.extend(trace.slots().iter().map(|slot| Request {
+        requests.extend(trace.slots().iter().map(|slot| RecordedRequest {
             client: members[slot.client as usize],
             instance: Some(0),
             record: RequestRecord {
@@ -180,14 +180,14 @@ fn instances_start_before_balancers_learn_of_them() {
         .map(|step| (step.at.as_nanos() / 1_000_000, step.action))
         .collect();
     let expected = [
-        (4_000, Action::Load(0)),
-        (6_000, Action::Fail(1)),
-        (7_750, Action::Deploy(2)),
-        (8_000, Action::Announce(2, 2)),
-        (9_000, Action::Load(3)),
-        (10_000, Action::Cut(1, true)),
-        (12_000, Action::Cut(1, false)),
-        (13_000, Action::Withdraw(0)),
+        (4_000, StepAction::Load(0)),
+        (6_000, StepAction::Fail(1)),
+        (7_750, StepAction::Deploy(2)),
+        (8_000, StepAction::Announce(2, 2)),
+        (9_000, StepAction::Load(3)),
+        (10_000, StepAction::Cut(1, true)),
+        (12_000, StepAction::Cut(1, false)),
+        (13_000, StepAction::Withdraw(0)),
     ];
     assert_eq!(steps, expected);
     let instances: Vec<_> = script
@@ -210,9 +210,10 @@ fn delays_follow_time_scale_and_cut_off_nodes_lose_all_packets() {
     let path = situation.path(0, 1).all;
     assert_eq!(path.delay.as_nanos(), 4 * delay.as_nanos());
     assert_eq!(path.jitter.span, Span::from_millis(4));
-    let slower = Impairment::delay(Delay::from_millis(30))
-        .with_loss(Loss::Random(CorrelatedProbability::new(Probability::ONE)));
-    let changed = [((0, 3), PathIntent::all(slower.clone()))];
+    let slower = Impairment::delay(Delay::from_millis(30)).with_loss(LossModel::Random(
+        CorrelatedProbability::new(Probability::ONE),
+    ));
+    let changed = [((0, 3), PathImpairments::all(slower.clone()))];
     situation.set_paths(&changed).expect("delays");
     assert_eq!(situation.path(0, 3).all.to_string(), "120ms loss 100%");
     situation

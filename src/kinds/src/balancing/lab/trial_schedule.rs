@@ -3,9 +3,9 @@
 //! Clients, instances and random draws are the same as in simulation. Unless noted, times are in
 //! testbed time, that is, with the plan's time scale applied.
 
-use crate::balancing::layout::{self, crowd};
+use crate::balancing::node_assignment::{self, crowd};
 use crate::balancing::request_generator::{ClientId, RequestGenerator};
-use crate::balancing::steps::{Action, BalancingStep, steps};
+use crate::balancing::steps::{BalancingStep, StepAction, steps};
 use crate::balancing::{BalancingScenario, TimelineEvent};
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Moment, Span};
@@ -27,13 +27,13 @@ pub(super) struct TrialSchedule {
     /// The requests to send, per node.
     pub(super) traces: Vec<RequestTrace>,
     /// All instances of the trial, including those added later.
-    pub(super) instances: Vec<Instance>,
+    pub(super) instances: Vec<ScheduledInstance>,
     /// Timeline steps in chronological order. Their times are the plan's, without time scaling.
     pub(super) steps: Vec<BalancingStep>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Instance {
+pub(super) struct ScheduledInstance {
     /// Name used in generated files, zero-padded so that names sort numerically.
     pub(super) name: String,
     pub(super) node: NodeIndex,
@@ -141,12 +141,12 @@ fn instances(
     plan: &BalancingScenario,
     trial: &Trial,
     scale: TimeScale,
-) -> (Vec<Instance>, Vec<BalancingStep>) {
+) -> (Vec<ScheduledInstance>, Vec<BalancingStep>) {
     let matrix = &trial.topology.matrix;
-    let from_start = layout::instances(plan, matrix, trial.layout);
+    let from_start = node_assignment::instances(plan, matrix, trial.layout);
     let steps = steps(plan, matrix, from_start.len(), scale.in_plan(START_LEAD));
     let later = steps.iter().filter_map(|step| match step.action {
-        Action::Announce(_, node) => Some(node),
+        StepAction::Announce(_, node) => Some(node),
         _ => None,
     });
     let nodes: Vec<NodeIndex> = from_start.iter().copied().chain(later).collect();
@@ -155,12 +155,12 @@ fn instances(
         nodes
             .iter()
             .enumerate()
-            .map(|(number, node)| Instance {
+            .map(|(number, node)| ScheduledInstance {
                 name: format!("i{:0digits$}", number + 1),
                 node: *node,
                 started: !steps
                     .iter()
-                    .any(|step| step.action == Action::Deploy(number)),
+                    .any(|step| step.action == StepAction::Deploy(number)),
                 announced: number < from_start.len(),
             })
             .collect(),

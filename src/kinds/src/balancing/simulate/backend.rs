@@ -10,15 +10,15 @@ use longhaul_matrix::DelayMatrix;
 use longhaul_policies::balance::InstanceId;
 use longhaul_sim::unit_interval;
 
-use super::instance::Instance;
-use super::requests::Client;
+use super::instance::SimulatedInstance;
+use super::requests::SimulatedClient;
 use super::{ExternalBalancer, SimulationEvent, SimulationState, index};
-use crate::balancing::layout::{self, crowd};
+use crate::balancing::node_assignment::{self, crowd};
 use crate::balancing::request_generator::{ClientId, RequestGenerator};
 use crate::balancing::steps::BalancingBackend;
 use crate::balancing::{BalancingScenario, TimelineEvent};
 use crate::trial_backend::TrialBackend;
-use longhaul_experiment::link::LinkChangeEvent;
+use longhaul_experiment::link_change_event::LinkChangeEvent;
 use longhaul_experiment::plan::Trial;
 
 impl SimulationState<'_> {
@@ -32,7 +32,7 @@ impl SimulationState<'_> {
     fn add_instance(&mut self, now: Moment, node: NodeIndex) {
         let number = self.tally.instance(node);
         let service = self.plan.service_of(number);
-        self.instances.push(Instance::new(node, service));
+        self.instances.push(SimulatedInstance::new(node, service));
         for (from, balancer) in self.balancers.iter_mut().enumerate() {
             let round_trip = self.network.round_trip(from, node);
             balancer.add(now, InstanceId(index(number)), Some(round_trip));
@@ -48,7 +48,7 @@ impl SimulationState<'_> {
         if let Some(first) = sending.due() {
             self.queue.at(first, SimulationEvent::Send(index(number)));
         }
-        self.clients.push(Client {
+        self.clients.push(SimulatedClient {
             node,
             left: false,
             sending,
@@ -62,7 +62,7 @@ impl TrialBackend for SimulationState<'_> {
     /// Creates the initial instances and clients instantly.
     fn start_load(&mut self) -> Result<(), Infallible> {
         let matrix = &self.trial.topology.matrix;
-        for node in layout::instances(self.plan, matrix, self.trial.layout) {
+        for node in node_assignment::instances(self.plan, matrix, self.trial.layout) {
             self.add_instance(Moment::START, node);
         }
         for (node, name) in matrix.names().iter().enumerate() {

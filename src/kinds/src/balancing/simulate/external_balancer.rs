@@ -7,8 +7,10 @@ use std::collections::VecDeque;
 
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::{Moment, Rtt, Span};
-use longhaul_external::balancing::{self as lines, CompletionStats, InstanceChanges, QueryKind};
-use longhaul_external::message::parameters;
+use longhaul_external::balancing_protocol::{
+    self as lines, CompletionStats, InstanceChanges, QueryKind,
+};
+use longhaul_external::common_messages::parameters;
 use longhaul_external::{PolicyConnection, ReplyError};
 use longhaul_policies::balance::{Completion, InstanceId, Qos, RequestId, Shares};
 use longhaul_sim::EventQueue;

@@ -2,12 +2,12 @@
 
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Moment, Span};
-use longhaul_sim::{FifoServer, ProcessorSharing};
+use longhaul_sim::{FifoServer, ProcessorSharingServer};
 
-use crate::balancing::{QueueDiscipline, Service};
+use crate::balancing::{QueueDiscipline, ServiceSettings};
 
 #[derive(Debug)]
-pub(super) struct Instance {
+pub(super) struct SimulatedInstance {
     pub(super) node: NodeIndex,
     server: QueueModel,
     open: bool,
@@ -20,14 +20,16 @@ pub(super) struct Instance {
 #[derive(Debug)]
 enum QueueModel {
     Fifo(FifoServer),
-    Sharing(ProcessorSharing),
+    Sharing(ProcessorSharingServer),
 }
 
-impl Instance {
-    pub(super) fn new(node: NodeIndex, service: Service) -> Self {
+impl SimulatedInstance {
+    pub(super) fn new(node: NodeIndex, service: ServiceSettings) -> Self {
         let server = match service.discipline {
             QueueDiscipline::Fifo => QueueModel::Fifo(FifoServer::new(service.cores)),
-            QueueDiscipline::Sharing => QueueModel::Sharing(ProcessorSharing::new(service.cores)),
+            QueueDiscipline::Sharing => {
+                QueueModel::Sharing(ProcessorSharingServer::new(service.cores))
+            }
         };
         Self {
             node,

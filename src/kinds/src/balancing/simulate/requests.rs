@@ -8,7 +8,7 @@ use longhaul_core::units::{Moment, Span};
 use longhaul_policies::balance::RequestId;
 
 #[derive(Debug)]
-pub(super) struct Client<'a> {
+pub(super) struct SimulatedClient<'a> {
     pub(super) node: NodeIndex,
     pub(super) left: bool,
     pub(super) sending: RequestGenerator<'a>,

@@ -7,8 +7,10 @@ use std::collections::VecDeque;
 
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::{Moment, Span};
-use longhaul_external::chains::{self as lines, Instance, QueryKind, TrialConfig};
-use longhaul_external::message::parameters;
+use longhaul_external::chains_protocol::{
+    self as lines, InstanceProperties, QueryKind, TrialConfig,
+};
+use longhaul_external::common_messages::parameters;
 use longhaul_external::{PolicyConnection, ReplyError};
 use longhaul_policies::chains::{Central, Place, Sidecars, Solver};
 
@@ -60,7 +62,7 @@ impl<'a> ExternalScheduler<'a> {
                 .enumerate()
                 .map(|(replica, name)| {
                     let region = replica % regions.len();
-                    let instance = Instance {
+                    let instance = InstanceProperties {
                         region: regions[region],
                         places: plan.actors,
                         carbon: plan.carbon[region],

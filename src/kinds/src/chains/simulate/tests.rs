@@ -6,7 +6,7 @@ use std::path::Path;
 use longhaul_external::{PolicyConnection, ReplyError};
 use serde_json::{Value, json};
 
-use longhaul_experiment::kind::{SimulationResult, TrialClockReading, TrialError};
+use longhaul_experiment::kind_traits::{SimulationResult, TrialClockReading, TrialError};
 use longhaul_experiment::plan::Plan;
 
 /// A program that picks the least loaded instance, or the first of them on a tie.

@@ -1,13 +1,13 @@
 //! Runs domain managers as real processes, one per node.
 
-mod files;
+mod manager_files;
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 
-use self::files::{application, config, log_name, logged};
+use self::manager_files::{application, config, log_name, logged};
 use super::DomainsScenario;
 use super::manager_group::{
     LogEntry, LogEvent, ManagerGroup, domains, leader, play, seed, settings,
@@ -15,29 +15,29 @@ use super::manager_group::{
 use super::metrics::outcome;
 use super::policy::SAGA;
 use crate::trial_backend::TrialBackend;
-use longhaul_consensus::Domains;
-use longhaul_core::host::monotonic_ns;
+use longhaul_consensus::DomainModel;
+use longhaul_core::host_info::monotonic_ns;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Moment, Span};
-use longhaul_experiment::lab::LiveScenario;
-use longhaul_experiment::lab::process::{TrialProcess, start_timeout};
-use longhaul_experiment::lab::trial::LabTrial;
-use longhaul_experiment::link::LinkChangeEvent;
-use longhaul_experiment::outcome::Outcome;
-use longhaul_experiment::plan::{PlanProblem, Trial};
+use longhaul_experiment::lab::RealProcessScenario;
+use longhaul_experiment::lab::lab_trial::LabTrial;
+use longhaul_experiment::lab::trial_process::{TrialProcess, start_timeout};
+use longhaul_experiment::link_change_event::LinkChangeEvent;
+use longhaul_experiment::plan::{PlanErrorKind, Trial};
 use longhaul_experiment::run::ProgramFailure;
 use longhaul_experiment::time_scale::TimeScale;
+use longhaul_experiment::trial_outcome::TrialOutcome;
 use longhaul_matrix::DelayMatrix;
 
 /// Polling interval for signals.
 const TICK: Duration = Duration::from_millis(20);
 
-impl LiveScenario for DomainsScenario {
-    fn check(&self, scale: TimeScale) -> Result<(), PlanProblem> {
+impl RealProcessScenario for DomainsScenario {
+    fn check(&self, scale: TimeScale) -> Result<(), PlanErrorKind> {
         if scale.is_one() {
             return Ok(());
         }
-        Err(PlanProblem::Unplayable(
+        Err(PlanErrorKind::Unplayable(
             "`timeScale` cannot scale the managers' Raft timeouts; remove it",
         ))
     }
@@ -46,7 +46,7 @@ impl LiveScenario for DomainsScenario {
         self.duration
     }
 
-    fn play(&self, trial: &Trial, lab: LabTrial) -> anyhow::Result<Outcome> {
+    fn play(&self, trial: &Trial, lab: LabTrial) -> anyhow::Result<TrialOutcome> {
         if trial.strategy.policy.name == SAGA {
             bail!("policy `{SAGA}` has no managers to run on a testbed; set `testbed: simulation`");
         }
@@ -76,7 +76,7 @@ impl LiveScenario for DomainsScenario {
 struct LabManagers<'a> {
     plan: &'a DomainsScenario,
     trial: &'a Trial<'a>,
-    domains: Domains,
+    domains: DomainModel,
     lab: LabTrial<'a>,
     managers: BTreeMap<NodeIndex, TrialProcess>,
     /// Log of the kills, restarts and network cuts applied to managers.
@@ -132,7 +132,7 @@ impl TrialBackend for LabManagers<'_> {
             let node = settings.own;
             let config = config(&settings, self.lab.nodes(), seed(self.trial, node));
             let files = &self.lab.files;
-            files.write(node, files::APPLICATION, &application)?;
+            files.write(node, manager_files::APPLICATION, &application)?;
             files.write(node, &config_name(node), &config.to_string())?;
         }
         let nodes = 0..self.domains.names.len();

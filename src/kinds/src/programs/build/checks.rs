@@ -1,15 +1,15 @@
 //! Builds the commands that ask about the system under test: its checks and roles.
 
-use super::super::Role;
-use super::super::command::Command;
-use super::super::document::{CheckDocument, CommandDocument};
+use super::super::NodeRole;
 use super::super::history::ConsistencyCheck;
+use super::super::node_command::NodeCommand;
+use super::super::plan_schema::{CheckDocument, CommandDocument};
 use super::commands::{command, refused_fields};
 use super::invalid;
-use crate::shared_fields::unknown;
+use crate::shared_plan_fields::unknown;
 use longhaul_core::topology::NodeName;
 use longhaul_core::yaml::{Located, YamlLocation};
-use longhaul_experiment::plan::{LocatedProblem, PlanProblem, Topology, folder_name};
+use longhaul_experiment::plan::{LocatedPlanError, PlanErrorKind, Topology, folder_name};
 
 fn entries(document: &Located<CheckDocument>) -> Vec<&Located<CheckDocument>> {
     match &document.value {
@@ -31,7 +31,7 @@ pub(super) fn commands(
 pub(super) fn checks(
     document: Option<&Located<CheckDocument>>,
     topologies: &[Topology],
-) -> Result<(Vec<Command>, Vec<ConsistencyCheck>), LocatedProblem> {
+) -> Result<(Vec<NodeCommand>, Vec<ConsistencyCheck>), LocatedPlanError> {
     let mut checks = Vec::new();
     let mut properties = Vec::new();
     for Located { value, spot } in document.into_iter().flat_map(entries) {
@@ -49,7 +49,7 @@ pub(super) fn checks(
     Ok((checks, properties))
 }
 
-fn property(name: &str, spot: YamlLocation) -> Result<ConsistencyCheck, LocatedProblem> {
+fn property(name: &str, spot: YamlLocation) -> Result<ConsistencyCheck, LocatedPlanError> {
     let mut known = ConsistencyCheck::ALL.into_iter();
     known
         .find(|known| known.to_string() == name)
@@ -65,8 +65,8 @@ fn property(name: &str, spot: YamlLocation) -> Result<ConsistencyCheck, LocatedP
 pub(super) fn roles(
     documents: &[Located<CommandDocument>],
     topologies: &[Topology],
-) -> Result<Vec<Role>, LocatedProblem> {
-    let mut roles: Vec<Role> = Vec::new();
+) -> Result<Vec<NodeRole>, LocatedPlanError> {
+    let mut roles: Vec<NodeRole> = Vec::new();
     for Located { value, spot } in documents {
         refused_fields(value, &["ready", "mayFail"], "start")?;
         refused_fields(value, &["after"], "prepare")?;
@@ -81,10 +81,10 @@ pub(super) fn roles(
             .any(|other| other == name)
         {
             let what = "nodes and roles";
-            return Err((at.spot, PlanProblem::Twice { what, name }));
+            return Err((at.spot, PlanErrorKind::Twice { what, name }));
         }
         let command = command(value, *spot, &format!("role-{name}"), topologies)?;
-        roles.push(Role { name, command });
+        roles.push(NodeRole { name, command });
     }
     Ok(roles)
 }

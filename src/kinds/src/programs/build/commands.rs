@@ -2,15 +2,15 @@
 
 use std::path::{Component, Path, PathBuf};
 
-use super::super::command::{Command, CommandLine};
-use super::super::document::{CommandDocument, NodeNameList};
-use super::super::template::{split, whole};
+use super::super::command_template::{split, whole};
+use super::super::node_command::{CommandLine, NodeCommand};
+use super::super::plan_schema::{CommandDocument, NodeNameList};
 use super::{invalid, number};
-use crate::shared_fields::unknown;
+use crate::shared_plan_fields::unknown;
 use longhaul_core::sanitize::shown_path;
 use longhaul_core::topology::NodeName;
 use longhaul_core::yaml::{Located, YamlLocation};
-use longhaul_experiment::plan::{LocatedProblem, PlanProblem, Topology};
+use longhaul_experiment::plan::{LocatedPlanError, PlanErrorKind, Topology};
 use longhaul_policies::placement::files::parse_amount;
 use longhaul_testbed::lab::program::ResourceLimits;
 
@@ -20,7 +20,7 @@ pub(super) fn command(
     entry: YamlLocation,
     name: &str,
     topologies: &[Topology],
-) -> Result<Command, LocatedProblem> {
+) -> Result<NodeCommand, LocatedPlanError> {
     let Some(run) = &document.run else {
         return Err(invalid(entry, "the command is missing; add `run`"));
     };
@@ -30,7 +30,7 @@ pub(super) fn command(
         CommandLine::Words(split(&run.value).map_err(|error| invalid(run.spot, error.to_string()))?)
     };
     if run.value.trim().is_empty() {
-        return Err((run.spot, PlanProblem::NoneOf("word")));
+        return Err((run.spot, PlanErrorKind::NoneOf("word")));
     }
     let mut environment = Vec::new();
     for (variable, value) in &document.env.0 {
@@ -41,7 +41,7 @@ pub(super) fn command(
         .memory
         .as_ref()
         .map(|at| parse_amount("memory", &at.value).map_err(|message| invalid(at.spot, message)));
-    Ok(Command {
+    Ok(NodeCommand {
         name: name.to_owned(),
         text: run.value.split_whitespace().collect::<Vec<_>>().join(" "),
         line,
@@ -65,7 +65,7 @@ pub(super) fn refused_fields(
     document: &CommandDocument,
     fields: &[&'static str],
     to: &'static str,
-) -> Result<(), LocatedProblem> {
+) -> Result<(), LocatedPlanError> {
     let spots = [
         ("name", document.name.as_ref().map(|at| at.spot)),
         ("ready", document.ready.as_ref().map(|at| at.spot)),
@@ -74,7 +74,7 @@ pub(super) fn refused_fields(
     ];
     for (field, spot) in spots {
         if let Some(spot) = spot.filter(|_| fields.contains(&field)) {
-            return Err((spot, PlanProblem::Belongs { field, to }));
+            return Err((spot, PlanErrorKind::Belongs { field, to }));
         }
     }
     Ok(())
@@ -84,12 +84,12 @@ pub(super) fn refused_fields(
 pub(super) fn resolve_nodes(
     on: Option<&Located<NodeNameList>>,
     topologies: &[Topology],
-) -> Result<Option<Vec<NodeName>>, LocatedProblem> {
+) -> Result<Option<Vec<NodeName>>, LocatedPlanError> {
     let Some(Located { value, spot }) = on else {
         return Ok(None);
     };
     if value.0.is_empty() {
-        return Err((*spot, PlanProblem::NoneOf("node")));
+        return Err((*spot, PlanErrorKind::NoneOf("node")));
     }
     let mut nodes = Vec::new();
     for name in &value.0 {
@@ -110,7 +110,7 @@ pub(super) fn resolve_nodes(
         if nodes.contains(&node) {
             let name = name.clone();
             let what = "nodes";
-            return Err((*spot, PlanProblem::Twice { what, name }));
+            return Err((*spot, PlanErrorKind::Twice { what, name }));
         }
         nodes.push(node);
     }
@@ -120,7 +120,7 @@ pub(super) fn resolve_nodes(
 /// Collects the paths of all `files:` fields, which must be inside the plan's folder.
 pub(super) fn files<'a>(
     commands: impl Iterator<Item = &'a CommandDocument>,
-) -> Result<Vec<PathBuf>, LocatedProblem> {
+) -> Result<Vec<PathBuf>, LocatedPlanError> {
     let mut files: Vec<PathBuf> = Vec::new();
     for file in commands.flat_map(|command| &command.files) {
         if !is_below(&file.value) {

@@ -2,14 +2,14 @@
 
 use serde_json::Value;
 
-use super::super::document::{CommandDocument, EventDocument, NodeNameList, WordList};
 use super::super::events::{ActionKind, ProgramEvent, TimelineEvent};
 use super::super::fault::{Fault, FaultEffect, FaultTarget};
+use super::super::plan_schema::{CommandDocument, EventDocument, NodeNameList, WordList};
 use super::commands::{command, resolve_nodes};
 use super::{EventScope, invalid, service};
 use longhaul_core::yaml::{Located, YamlLocation};
-use longhaul_experiment::link::LinkChangeEvent;
-use longhaul_experiment::plan::{LocatedProblem, PlanProblem, plain_text};
+use longhaul_experiment::link_change_event::LinkChangeEvent;
+use longhaul_experiment::plan::{LocatedPlanError, PlanErrorKind, plain_text};
 
 /// Builds the timeline event with this number.
 pub(super) fn change(
@@ -17,7 +17,7 @@ pub(super) fn change(
     number: usize,
     spot: YamlLocation,
     context: &EventScope,
-) -> Result<TimelineEvent, LocatedProblem> {
+) -> Result<TimelineEvent, LocatedPlanError> {
     check_fields(event, spot)?;
     let verbs = [
         (ActionKind::Kill, &event.kill),
@@ -59,7 +59,7 @@ pub(super) fn change(
     })
 }
 
-fn check_fields(event: &EventDocument, spot: YamlLocation) -> Result<(), LocatedProblem> {
+fn check_fields(event: &EventDocument, spot: YamlLocation) -> Result<(), LocatedPlanError> {
     let has_more = event.shell || event.user.is_some() || !event.env.0.is_empty();
     let has_nodes = event.partition.is_some() || event.power_loss.is_some();
     let message = if has_more && event.run.is_none() {
@@ -85,7 +85,7 @@ fn action(
     name: &Located<String>,
     on: Option<&Located<NodeNameList>>,
     context: &EventScope,
-) -> Result<TimelineEvent, LocatedProblem> {
+) -> Result<TimelineEvent, LocatedPlanError> {
     let program = service(name, context.programs)?;
     let mut names = on.iter().flat_map(|on| &on.value.0);
     let has_role = names.any(|name| role(name, context).is_some());
@@ -110,7 +110,7 @@ fn run_command(
     run: &Located<String>,
     number: usize,
     context: &EventScope,
-) -> Result<TimelineEvent, LocatedProblem> {
+) -> Result<TimelineEvent, LocatedPlanError> {
     let document = CommandDocument {
         run: Some(run.clone()),
         shell: event.shell,
@@ -129,7 +129,7 @@ fn begin(
     effect: FaultEffect,
     on: Option<&Located<NodeNameList>>,
     context: &EventScope,
-) -> Result<TimelineEvent, LocatedProblem> {
+) -> Result<TimelineEvent, LocatedPlanError> {
     let victims = on
         .map(|on| targets(on, context))
         .transpose()?
@@ -141,7 +141,7 @@ fn partition(
     Located { value, spot }: &Located<Value>,
     is_one_way: bool,
     context: &EventScope,
-) -> Result<Fault, LocatedProblem> {
+) -> Result<Fault, LocatedPlanError> {
     let sides = entries(value).iter().map(|side| {
         let value = WordList(entries(side).iter().map(plain_text).collect());
         targets(&Located { value, spot: *spot }, context)
@@ -183,9 +183,9 @@ fn role(name: &str, context: &EventScope) -> Option<usize> {
 pub(super) fn targets(
     at: &Located<NodeNameList>,
     context: &EventScope,
-) -> Result<Vec<FaultTarget>, LocatedProblem> {
+) -> Result<Vec<FaultTarget>, LocatedPlanError> {
     if at.value.0.is_empty() {
-        return Err((at.spot, PlanProblem::NoneOf("node")));
+        return Err((at.spot, PlanErrorKind::NoneOf("node")));
     }
     let mut targets = Vec::new();
     for name in &at.value.0 {
@@ -199,7 +199,7 @@ pub(super) fn targets(
         };
         if found.iter().any(|target| targets.contains(target)) {
             let (what, name) = ("nodes", name.clone());
-            return Err((at.spot, PlanProblem::Twice { what, name }));
+            return Err((at.spot, PlanErrorKind::Twice { what, name }));
         }
         targets.extend(found);
     }

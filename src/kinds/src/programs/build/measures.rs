@@ -3,14 +3,18 @@
 use std::borrow::Cow;
 use std::path::Component;
 
-use super::super::document::MetricDocument;
-use super::super::metric_definition::{Column, MetricDefinition, MetricSource, Statistic};
+use super::super::metric_definition::{
+    MetricDefinition, MetricSource, ResultFileColumn, Statistic,
+};
+use super::super::plan_schema::MetricDocument;
 use super::invalid;
-use crate::shared_fields::{unknown, word};
+use crate::shared_plan_fields::{unknown, word};
 use longhaul_core::sanitize::excerpt;
 use longhaul_core::yaml::Located;
-use longhaul_experiment::outcome::{Metric, MetricDirection, MetricUnit};
-use longhaul_experiment::plan::{LocatedProblem, PlanBuildError, PlanProblem, all, folder_name};
+use longhaul_experiment::plan::{
+    LocatedPlanError, PlanBuildError, PlanErrorKind, all, folder_name,
+};
+use longhaul_experiment::trial_outcome::{MetricDirection, MetricSpec, MetricUnit};
 
 /// The units that a plan may name.
 const UNITS: [MetricUnit; 13] = [
@@ -31,7 +35,7 @@ const UNITS: [MetricUnit; 13] = [
 
 pub(super) fn measures(
     at: Option<&Located<Vec<Located<MetricDocument>>>>,
-) -> Result<(Vec<MetricDefinition>, Vec<Metric>), PlanBuildError> {
+) -> Result<(Vec<MetricDefinition>, Vec<MetricSpec>), PlanBuildError> {
     let Some(at) = at else {
         return Ok((Vec::new(), Vec::new()));
     };
@@ -44,14 +48,14 @@ pub(super) fn measures(
 fn metrics(
     measures: &[MetricDefinition],
     at: &Located<Vec<Located<MetricDocument>>>,
-) -> Result<Vec<Metric>, LocatedProblem> {
-    let mut all: Vec<Metric> = Vec::new();
+) -> Result<Vec<MetricSpec>, LocatedPlanError> {
+    let mut all: Vec<MetricSpec> = Vec::new();
     for (measure, document) in measures.iter().zip(&at.value) {
         for (metric, _) in &measure.metrics {
             if all.iter().any(|other| other.name == metric.name) {
                 let name = metric.name.to_string();
                 let what = "metrics";
-                return Err((document.spot, PlanProblem::Twice { what, name }));
+                return Err((document.spot, PlanErrorKind::Twice { what, name }));
             }
             all.push(metric.clone());
         }
@@ -59,7 +63,7 @@ fn metrics(
     Ok(all)
 }
 
-fn measure(document: &MetricDocument) -> Result<MetricDefinition, LocatedProblem> {
+fn measure(document: &MetricDocument) -> Result<MetricDefinition, LocatedPlanError> {
     let name = &document.name;
     folder_name(name)?;
     let takes = takes(document)?;
@@ -78,7 +82,7 @@ fn measure(document: &MetricDocument) -> Result<MetricDefinition, LocatedProblem
         } else {
             (name.value.clone(), document.what.clone())
         };
-        let metric = Metric {
+        let metric = MetricSpec {
             name: Cow::Owned(name),
             what: Cow::Owned(what),
             unit,
@@ -103,8 +107,8 @@ fn measure(document: &MetricDocument) -> Result<MetricDefinition, LocatedProblem
 fn factor(
     document: &MetricDocument,
     unit: Option<MetricUnit>,
-    metrics: &[(Metric, Statistic)],
-) -> Result<f64, LocatedProblem> {
+    metrics: &[(MetricSpec, Statistic)],
+) -> Result<f64, LocatedPlanError> {
     let Some(source) = &document.source_unit else {
         return Ok(1.0);
     };
@@ -125,7 +129,7 @@ fn factor(
         })
 }
 
-fn unit_of(at: &Located<String>) -> Result<MetricUnit, LocatedProblem> {
+fn unit_of(at: &Located<String>) -> Result<MetricUnit, LocatedPlanError> {
     UNITS
         .into_iter()
         .find(|unit| unit.name() == at.value)
@@ -137,7 +141,7 @@ fn unit_of(at: &Located<String>) -> Result<MetricUnit, LocatedProblem> {
 }
 
 /// Parses a metric's statistics, and returns each with its keyword.
-fn takes(document: &MetricDocument) -> Result<Vec<(String, Statistic)>, LocatedProblem> {
+fn takes(document: &MetricDocument) -> Result<Vec<(String, Statistic)>, LocatedPlanError> {
     let of = document.of.as_ref();
     let Some(Located { value, spot }) = &document.take else {
         if let Some(of) = of {
@@ -146,7 +150,7 @@ fn takes(document: &MetricDocument) -> Result<Vec<(String, Statistic)>, LocatedP
         return Ok(vec![("mean".to_owned(), Statistic::Mean)]);
     };
     if value.0.is_empty() {
-        return Err((*spot, PlanProblem::NoneOf("statistic")));
+        return Err((*spot, PlanErrorKind::NoneOf("statistic")));
     }
     let mut takes = Vec::new();
     for word in &value.0 {
@@ -179,13 +183,16 @@ fn takes(document: &MetricDocument) -> Result<Vec<(String, Statistic)>, LocatedP
     }
 }
 
-fn misplaced(of: &Located<String>) -> LocatedProblem {
+fn misplaced(of: &Located<String>) -> LocatedPlanError {
     let field = "of";
     let to = "take: share";
-    (of.spot, PlanProblem::Belongs { field, to })
+    (of.spot, PlanErrorKind::Belongs { field, to })
 }
 
-fn better(document: &MetricDocument, unit: MetricUnit) -> Result<MetricDirection, LocatedProblem> {
+fn better(
+    document: &MetricDocument,
+    unit: MetricUnit,
+) -> Result<MetricDirection, LocatedPlanError> {
     let usual = match unit {
         MetricUnit::Share | MetricUnit::PerSecond | MetricUnit::Count => MetricDirection::More,
         _ if unit.is_bit_rate() => MetricDirection::More,
@@ -201,7 +208,7 @@ fn better(document: &MetricDocument, unit: MetricUnit) -> Result<MetricDirection
     }
 }
 
-fn source(document: &MetricDocument) -> Result<MetricSource, LocatedProblem> {
+fn source(document: &MetricDocument) -> Result<MetricSource, LocatedPlanError> {
     if let (Some(_), Some(path)) = (&document.column, &document.path) {
         return Err(invalid(
             path.spot,
@@ -221,7 +228,7 @@ fn source(document: &MetricDocument) -> Result<MetricSource, LocatedProblem> {
             let over = document.over.as_ref().map(|over| ("over", over.spot));
             if let Some((field, spot)) = only.or(over) {
                 let to = "metrics with `from`";
-                return Err((spot, PlanProblem::Belongs { field, to }));
+                return Err((spot, PlanErrorKind::Belongs { field, to }));
             }
             Ok(MetricSource::Output(document.name.value.clone()))
         }
@@ -236,7 +243,7 @@ fn source(document: &MetricDocument) -> Result<MetricSource, LocatedProblem> {
                 return Err(invalid(file.spot, message));
             }
             let only = document.only.0.iter();
-            Ok(MetricSource::Column(Column {
+            Ok(MetricSource::Column(ResultFileColumn {
                 file: file.value.display().to_string(),
                 name: column.value.clone(),
                 is_json: document.path.is_some(),

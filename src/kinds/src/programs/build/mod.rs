@@ -4,25 +4,25 @@
 mod checks;
 mod commands;
 mod events;
-mod faults;
+mod fault_limits;
 mod measures;
 mod placeholders;
 
-use super::command::{Command, ReadinessCheck, ReadyCondition};
-use super::document::{
+use super::events::impossible;
+use super::node_command::{NodeCommand, ReadinessCheck, ReadyCondition};
+use super::plan_schema::{
     CommandDocument, LabProgramsDocument, NodeNameList, PlanSections, ProgramsDocument,
     ReadinessDocument,
 };
-use super::events::impossible;
-use super::{LongRunningProgram, ProgramsScenario, Role, SetupCommand};
-use crate::shared_fields::{MAX_DURATION, bounded, unknown};
+use super::{LongRunningProgram, NodeRole, ProgramsScenario, SetupCommand};
+use crate::shared_plan_fields::{MAX_DURATION, bounded, unknown};
 use crate::timeline::timeline;
 use commands::{command, refused_fields};
 use longhaul_core::units::{Moment, Span};
 use longhaul_core::yaml::{Located, YamlLocation};
 use longhaul_experiment::plan::{
-    LocatedProblem, PlanBuildError, PlanProblem, PlanSection, Topology, all, both, folder_name,
-    out_of_range,
+    LocatedPlanError, PlanBuildError, PlanErrorKind, ScenarioInput, Topology, all, both,
+    folder_name, out_of_range,
 };
 use regex::Regex;
 
@@ -30,26 +30,26 @@ use regex::Regex;
 const DEFAULT_READY_TIMEOUT: Span = Span::from_secs(60);
 
 /// Returns an error with a free-form message.
-fn invalid(spot: YamlLocation, message: impl Into<String>) -> LocatedProblem {
-    (spot, PlanProblem::Form(message.into()))
+fn invalid(spot: YamlLocation, message: impl Into<String>) -> LocatedPlanError {
+    (spot, PlanErrorKind::Form(message.into()))
 }
 
 /// The programs, roles and topologies that events and faults may refer to.
 struct EventScope<'a> {
     programs: &'a [&'a str],
-    roles: Vec<Role>,
+    roles: Vec<NodeRole>,
     topologies: &'a [Topology],
 }
 
 /// Builds the scenario from a plan. Fails if any topology or strategy does not support it.
-pub(super) fn programs(part: &PlanSection) -> Result<ProgramsScenario, PlanBuildError> {
+pub(super) fn programs(part: &ScenarioInput) -> Result<ProgramsScenario, PlanBuildError> {
     let own: PlanSections = part.parse()?;
     let Located {
         value: document,
         spot,
     } = &own.programs;
     if document.start.is_empty() && document.load.is_empty() {
-        return Err((*spot, PlanProblem::NoneOf("program in `start` or `load`")).into());
+        return Err((*spot, PlanErrorKind::NoneOf("program in `start` or `load`")).into());
     }
     let (duration, warm_up) = times(document);
     let programs = names_of(&document.start)?;
@@ -87,7 +87,7 @@ pub(super) fn programs(part: &PlanSection) -> Result<ProgramsScenario, PlanBuild
         both(commands, rest)?;
     let ((measures, metrics), (checks, properties)) = judging;
     let limits = own.faults.as_ref();
-    let faults = limits.map(|at| faults::limits(at, duration, &start, &context));
+    let faults = limits.map(|at| fault_limits::limits(at, duration, &start, &context));
     let built = ProgramsScenario {
         prepare,
         warm_up,
@@ -113,7 +113,10 @@ pub(super) fn programs(part: &PlanSection) -> Result<ProgramsScenario, PlanBuild
 /// Returns the duration and the warm-up.
 fn times(
     document: &ProgramsDocument,
-) -> (Result<Span, LocatedProblem>, Result<Span, LocatedProblem>) {
+) -> (
+    Result<Span, LocatedPlanError>,
+    Result<Span, LocatedPlanError>,
+) {
     let bounds = (Span::from_secs(1), MAX_DURATION);
     let duration = bounded(
         &document.duration,
@@ -130,7 +133,7 @@ fn times(
 
 /// Validates and returns the program names in the `start` section. This is done first, since other
 /// entries refer to them.
-fn names_of(documents: &[Located<CommandDocument>]) -> Result<Vec<&str>, LocatedProblem> {
+fn names_of(documents: &[Located<CommandDocument>]) -> Result<Vec<&str>, LocatedPlanError> {
     let mut names = Vec::new();
     for Located { value, spot } in documents {
         let Some(name) = &value.name else {
@@ -140,7 +143,7 @@ fn names_of(documents: &[Located<CommandDocument>]) -> Result<Vec<&str>, Located
         if names.contains(&name.value.as_str()) {
             let name = name.value.clone();
             let what = "programs";
-            return Err((*spot, PlanProblem::Twice { what, name }));
+            return Err((*spot, PlanErrorKind::Twice { what, name }));
         }
         names.push(&name.value);
     }
@@ -149,10 +152,10 @@ fn names_of(documents: &[Located<CommandDocument>]) -> Result<Vec<&str>, Located
 
 /// Checks that each event is valid for its program's state at the time of the event.
 fn check_order(
-    part: &PlanSection,
+    part: &ScenarioInput,
     own: &PlanSections,
     built: &ProgramsScenario,
-) -> Result<(), LocatedProblem> {
+) -> Result<(), LocatedPlanError> {
     for topology in part.topologies {
         let names = topology.matrix.names();
         if let Some((at, message)) = impossible(&built.start, &built.events, names) {
@@ -183,7 +186,7 @@ pub(super) fn in_lab(
     nodes: &Topology,
 ) -> Result<ProgramsScenario, PlanBuildError> {
     if document.start.is_empty() {
-        return Err((*spot, PlanProblem::NoneOf("program in `start`")).into());
+        return Err((*spot, PlanErrorKind::NoneOf("program in `start`")).into());
     }
     let nodes = std::slice::from_ref(nodes);
     let programs = names_of(&document.start)?;
@@ -222,7 +225,7 @@ fn start_entry(
     Located { value, spot }: &Located<CommandDocument>,
     name: &str,
     topologies: &[Topology],
-) -> Result<LongRunningProgram, LocatedProblem> {
+) -> Result<LongRunningProgram, LocatedPlanError> {
     refused_fields(value, &["after"], "prepare")?;
     let ready = value.ready.as_ref().map(|at| ready(at, value, topologies));
     Ok(LongRunningProgram {
@@ -236,7 +239,7 @@ fn ready(
     at: &Located<ReadinessDocument>,
     service: &CommandDocument,
     topologies: &[Topology],
-) -> Result<ReadinessCheck, LocatedProblem> {
+) -> Result<ReadinessCheck, LocatedPlanError> {
     let ready = &at.value;
     let test = match (&ready.run, &ready.port, &ready.log) {
         (Some(run), None, None) => {
@@ -303,7 +306,7 @@ fn preparations(
 fn loads(
     document: &ProgramsDocument,
     topologies: &[Topology],
-) -> Result<Vec<Command>, PlanBuildError> {
+) -> Result<Vec<NodeCommand>, PlanBuildError> {
     all(document
         .load
         .iter()
@@ -315,7 +318,7 @@ fn loads(
         }))
 }
 
-fn service(name: &Located<String>, services: &[&str]) -> Result<usize, LocatedProblem> {
+fn service(name: &Located<String>, services: &[&str]) -> Result<usize, LocatedPlanError> {
     let found = services.iter().position(|service| *service == name.value);
     found.ok_or_else(|| {
         let known = format!(" in `start`; expected one of {}", services.join(", "));
@@ -328,7 +331,7 @@ fn number(
     at: &Located<f64>,
     what: &'static str,
     wanted: &'static str,
-) -> Result<f64, LocatedProblem> {
+) -> Result<f64, LocatedPlanError> {
     if (0.01..=1_024.0).contains(&at.value) {
         Ok(at.value)
     } else {

@@ -4,20 +4,20 @@
 use std::collections::BTreeMap;
 
 use super::super::ProgramsScenario;
-use super::super::command::{
-    ALL_RESULTS, Command, CommandLine, NAMES, NAMES_IN_LABS, START, TRIAL_NAMES, variable,
-};
-use super::super::document::PlanSections;
 use super::super::events::TimelineEvent;
+use super::super::node_command::{
+    ALL_RESULTS, CommandLine, NAMES, NAMES_IN_LABS, NodeCommand, START, TRIAL_NAMES, variable,
+};
+use super::super::plan_schema::PlanSections;
 use super::invalid;
 use longhaul_core::sanitize::excerpt;
 use longhaul_core::yaml::{Located, YamlLocation};
-use longhaul_experiment::plan::LocatedProblem;
+use longhaul_experiment::plan::LocatedPlanError;
 
 type Parameters = BTreeMap<String, String>;
 
 /// Checks the parameters of all strategies against the commands.
-pub(super) fn check(own: &PlanSections, built: &ProgramsScenario) -> Result<(), LocatedProblem> {
+pub(super) fn check(own: &PlanSections, built: &ProgramsScenario) -> Result<(), LocatedPlanError> {
     let commands = built.commands();
     let mut all: BTreeMap<String, Parameters> = BTreeMap::new();
     for Located { value, spot } in &own.strategies {
@@ -64,7 +64,7 @@ pub(super) fn check(own: &PlanSections, built: &ProgramsScenario) -> Result<(), 
 }
 
 /// Returns `true` if the command runs after the trial's clock has started.
-fn follows_start(command: &Command, built: &ProgramsScenario) -> bool {
+fn follows_start(command: &NodeCommand, built: &ProgramsScenario) -> bool {
     let events = built.events.iter().filter_map(|(_, change)| match change {
         TimelineEvent::Run(command, _) => Some(command),
         _ => None,
@@ -83,7 +83,7 @@ fn follows_start(command: &Command, built: &ProgramsScenario) -> bool {
 pub(super) fn check_in_lab(
     spot: YamlLocation,
     built: &ProgramsScenario,
-) -> Result<(), LocatedProblem> {
+) -> Result<(), LocatedPlanError> {
     let known = KnownPlaceholders {
         names: &NAMES_IN_LABS,
         parameters: &Parameters::new(),
@@ -106,7 +106,7 @@ struct KnownPlaceholders<'a> {
 
 /// Returns `true` if a command uses the placeholder `name`. For shell lines, any occurrence of the
 /// variable's name counts.
-fn uses(command: &Command, name: &str) -> bool {
+fn uses(command: &NodeCommand, name: &str) -> bool {
     let is_in_line = match &command.line {
         CommandLine::Shell(text) => text.contains(&variable(name)),
         CommandLine::Words(_) => false,
@@ -116,7 +116,7 @@ fn uses(command: &Command, name: &str) -> bool {
 
 /// Returns an error message if a command uses an undefined placeholder.
 fn unknown_name(
-    command: &Command,
+    command: &NodeCommand,
     known: &KnownPlaceholders,
     built: &ProgramsScenario,
 ) -> Option<String> {

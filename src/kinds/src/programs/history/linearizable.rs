@@ -9,7 +9,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Action, JsonValue, KeyHistory, Operation, Outcome, Violation, is_set};
+use super::{
+    ClientOperation, ConsistencyViolation, JsonValue, KeyHistory, OperationAction, Outcome, is_set,
+};
 
 /// Maximum work for one history, in steps of the search, and further steps for each operation.
 const MAX_STEPS: usize = 50_000_000;
@@ -25,7 +27,7 @@ const INITIAL: ValueId = 0;
 /// An operation that has or may have taken effect.
 struct RegisterOperation<'a> {
     index: usize,
-    operation: &'a Operation,
+    operation: &'a ClientOperation,
     /// The value that the register must have before, and the one that is written.
     needs: Option<ValueId>,
     writes: Option<ValueId>,
@@ -46,7 +48,7 @@ struct Linearization {
     optional: BTreeSet<usize>,
 }
 
-pub(super) fn check(keys: &[KeyHistory]) -> Result<(), Violation> {
+pub(super) fn check(keys: &[KeyHistory]) -> Result<(), ConsistencyViolation> {
     let mut budget = budget_for(keys);
     let mut has_evidence = false;
     for operations in keys {
@@ -59,12 +61,15 @@ pub(super) fn check(keys: &[KeyHistory]) -> Result<(), Violation> {
     if has_evidence {
         Ok(())
     } else {
-        Err(Violation::NoRead)
+        Err(ConsistencyViolation::NoRead)
     }
 }
 
 /// Checks the operations on one register.
-pub(super) fn check_key(operations: &KeyHistory, budget: &mut usize) -> Result<(), Violation> {
+pub(super) fn check_key(
+    operations: &KeyHistory,
+    budget: &mut usize,
+) -> Result<(), ConsistencyViolation> {
     check_register(&steps(operations), budget)
 }
 
@@ -92,10 +97,12 @@ fn steps<'a>(operations: &KeyHistory<'a>) -> Vec<RegisterOperation<'a>> {
     let mut steps = Vec::new();
     for &(index, operation) in operations {
         let values = match (&operation.action, operation.outcome) {
-            (Action::Read(value, _), Outcome::Ok) => [Some(value), None],
-            (Action::Read(..) | Action::Add(_), _) | (_, Outcome::Failed) => continue,
-            (Action::Write(value), _) => [None, Some(value)],
-            (Action::Cas { expected, value }, _) => [Some(expected), Some(value)],
+            (OperationAction::Read(value, _), Outcome::Ok) => [Some(value), None],
+            (OperationAction::Read(..) | OperationAction::Add(_), _) | (_, Outcome::Failed) => {
+                continue;
+            }
+            (OperationAction::Write(value), _) => [None, Some(value)],
+            (OperationAction::Cas { expected, value }, _) => [Some(expected), Some(value)],
         };
         let [needs, writes] = values.map(|datum| {
             let next = numbers.len() + 1;
@@ -134,7 +141,7 @@ fn events(steps: &[RegisterOperation]) -> Vec<(bool, usize)> {
     }
     let mut events = Vec::new();
     for (number, step) in steps.iter().enumerate() {
-        let Operation { start, end, .. } = *step.operation;
+        let ClientOperation { start, end, .. } = *step.operation;
         let end = match step.writes.filter(|_| step.is_optional()) {
             Some(value) => observed_until.get(&value).copied(),
             None => Some(end),
@@ -169,7 +176,10 @@ struct LinearizationSearch<'a> {
 /// Operations of unknown outcome multiply the ways. So the search first keeps few of them: if one
 /// reaches the end, the history is linearizable. If none does even when such operations may take
 /// effect again and again, it is not. Only other histories need more ways.
-fn check_register(steps: &[RegisterOperation], budget: &mut usize) -> Result<(), Violation> {
+fn check_register(
+    steps: &[RegisterOperation],
+    budget: &mut usize,
+) -> Result<(), ConsistencyViolation> {
     let events = events(steps);
     let mut width = FIRST_WIDTH;
     loop {
@@ -184,7 +194,10 @@ fn check_register(steps: &[RegisterOperation], budget: &mut usize) -> Result<(),
     }
 }
 
-fn follow(search: &mut LinearizationSearch, events: &[(bool, usize)]) -> Result<(), Violation> {
+fn follow(
+    search: &mut LinearizationSearch,
+    events: &[(bool, usize)],
+) -> Result<(), ConsistencyViolation> {
     let steps = search.steps;
     let mut possible = vec![Linearization {
         value: INITIAL,
@@ -208,7 +221,7 @@ fn follow(search: &mut LinearizationSearch, events: &[(bool, usize)]) -> Result<
             let operation = step.index;
             possible = search
                 .complete(number, possible)
-                .ok_or(Violation::TooConcurrent { operation })?;
+                .ok_or(ConsistencyViolation::TooConcurrent { operation })?;
             if possible.is_empty() {
                 return Err(violation(step, steps));
             }
@@ -346,8 +359,8 @@ impl<'a> LinearizationSearch<'a> {
 }
 
 /// Explains why `offending` cannot have taken effect.
-fn violation(offending: &RegisterOperation, steps: &[RegisterOperation]) -> Violation {
-    let Operation { start, end, .. } = *offending.operation;
+fn violation(offending: &RegisterOperation, steps: &[RegisterOperation]) -> ConsistencyViolation {
+    let ClientOperation { start, end, .. } = *offending.operation;
     // The last operation before it that shows another value.
     let newer = steps
         .iter()
@@ -361,8 +374,8 @@ fn violation(offending: &RegisterOperation, steps: &[RegisterOperation]) -> Viol
             .any(|step| step.writes == offending.needs && step.operation.start <= end);
     let index = offending.index;
     match offending.writes {
-        Some(_) => Violation::WrongCas { cas: index, newer },
-        None if was_written => Violation::Stale { read: index, newer },
-        None => Violation::Unwritten { read: index },
+        Some(_) => ConsistencyViolation::WrongCas { cas: index, newer },
+        None if was_written => ConsistencyViolation::Stale { read: index, newer },
+        None => ConsistencyViolation::Unwritten { read: index },
     }
 }

@@ -3,14 +3,16 @@
 use std::collections::BTreeSet;
 
 use super::linearizable::{self, budget_for};
-use super::{Action, JsonValue, KeyHistory, Operation, Outcome, Violation, is_set};
+use super::{
+    ClientOperation, ConsistencyViolation, JsonValue, KeyHistory, OperationAction, Outcome, is_set,
+};
 
-pub(super) fn check(keys: &[KeyHistory]) -> Result<(), Violation> {
+pub(super) fn check(keys: &[KeyHistory]) -> Result<(), ConsistencyViolation> {
     let mut budget = budget_for(keys);
     let mut undecided = None;
     for operations in keys {
         match check_key(operations, &mut budget) {
-            Err(violation @ Violation::NoFinalRead { .. }) => {
+            Err(violation @ ConsistencyViolation::NoFinalRead { .. }) => {
                 undecided.get_or_insert(violation);
             }
             checked => checked?,
@@ -19,12 +21,14 @@ pub(super) fn check(keys: &[KeyHistory]) -> Result<(), Violation> {
     undecided.map_or(Ok(()), Err)
 }
 
-fn acknowledged<'a>(operations: &KeyHistory<'a>) -> impl Iterator<Item = (usize, &'a Operation)> {
+fn acknowledged<'a>(
+    operations: &KeyHistory<'a>,
+) -> impl Iterator<Item = (usize, &'a ClientOperation)> {
     let all = operations.iter().copied();
     all.filter(|(_, operation)| operation.is_acknowledged_write())
 }
 
-fn check_key(operations: &KeyHistory, budget: &mut usize) -> Result<(), Violation> {
+fn check_key(operations: &KeyHistory, budget: &mut usize) -> Result<(), ConsistencyViolation> {
     let is_set = is_set(operations)?;
     let last = acknowledged(operations).max_by(|a, b| a.1.end.total_cmp(&b.1.end));
     let Some((write, last_write)) = last else {
@@ -38,23 +42,23 @@ fn check_key(operations: &KeyHistory, budget: &mut usize) -> Result<(), Violatio
         .map(|(_, read)| read.start)
         .reduce(f64::max)
         .filter(|start| *start >= last_write.end)
-        .ok_or(Violation::NoFinalRead { write })?;
+        .ok_or(ConsistencyViolation::NoFinalRead { write })?;
     for &(index, read) in reads.filter(|(_, read)| read.start >= latest) {
         let writes = match &read.action {
-            Action::Read(value, _) if !is_set => {
+            OperationAction::Read(value, _) if !is_set => {
                 replaced(value, (index, read), operations, budget)?
             }
-            Action::Read(value, elements) if elements.is_some() || value.is_null() => {
+            OperationAction::Read(value, elements) if elements.is_some() || value.is_null() => {
                 let elements: BTreeSet<&JsonValue> = elements.iter().flatten().collect();
                 acknowledged(operations)
                     .filter(|(_, add)| add.written().is_some_and(|one| !elements.contains(one)))
                     .map(|(index, _)| index)
                     .collect()
             }
-            _ => return Err(Violation::NotASet { operation: index }),
+            _ => return Err(ConsistencyViolation::NotASet { operation: index }),
         };
         if !writes.is_empty() {
-            return Err(Violation::Lost {
+            return Err(ConsistencyViolation::Lost {
                 writes,
                 read: index,
             });
@@ -66,27 +70,29 @@ fn check_key(operations: &KeyHistory, budget: &mut usize) -> Result<(), Violatio
 /// Returns the acknowledged writes that have replaced the `value` of a register's last `read`.
 fn replaced(
     value: &JsonValue,
-    read: (usize, &Operation),
+    read: (usize, &ClientOperation),
     operations: &KeyHistory,
     budget: &mut usize,
-) -> Result<Vec<usize>, Violation> {
+) -> Result<Vec<usize>, ConsistencyViolation> {
     let stored = stored_by(value, read.1, operations);
     let later = acknowledged(operations).filter(|(_, write)| write.start > stored);
     let later: Vec<usize> = later.map(|(index, _)| index).collect();
     let mut actions = operations.iter().map(|(_, operation)| &operation.action);
-    if !later.is_empty() || !actions.any(|action| matches!(action, Action::Cas { .. })) {
+    if !later.is_empty() || !actions.any(|action| matches!(action, OperationAction::Cas { .. })) {
         return Ok(later);
     }
     // The expected values order the writes further than their times do.
     let writes = operations.iter().filter(|(_, one)| one.written().is_some());
     match linearizable::check_key(&writes.copied().chain([read]).collect(), budget) {
-        Err(Violation::Stale { newer, .. }) if newer.is_some() => Ok(Vec::from_iter(newer)),
+        Err(ConsistencyViolation::Stale { newer, .. }) if newer.is_some() => {
+            Ok(Vec::from_iter(newer))
+        }
         checked => checked.map(|()| Vec::new()),
     }
 }
 
 /// Returns the latest time at which the `value` that `read` has returned can have been stored.
-fn stored_by(value: &JsonValue, read: &Operation, operations: &KeyHistory) -> f64 {
+fn stored_by(value: &JsonValue, read: &ClientOperation, operations: &KeyHistory) -> f64 {
     let writes = operations.iter().map(|(_, operation)| operation);
     writes
         .filter(|write| write.written() == Some(value) && write.start <= read.end)

@@ -19,8 +19,8 @@ pub const MAX_OPERATIONS: usize = 1_000_000;
 const MAX_SHOWN_CHARS: usize = 40;
 
 #[derive(Debug, Clone, PartialEq)]
-pub struct Operation {
-    pub action: Action,
+pub struct ClientOperation {
+    pub action: OperationAction,
     pub key: JsonValue,
     /// Unix times in seconds.
     pub start: f64,
@@ -31,7 +31,7 @@ pub struct Operation {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Action {
+pub enum OperationAction {
     /// The value, and its elements if it is a list.
     Read(JsonValue, Option<Vec<JsonValue>>),
     Write(JsonValue),
@@ -80,12 +80,14 @@ impl fmt::Display for JsonValue {
     }
 }
 
-impl Operation {
+impl ClientOperation {
     /// Returns the value that the operation writes or adds.
     fn written(&self) -> Option<&JsonValue> {
         match &self.action {
-            Action::Write(value) | Action::Add(value) | Action::Cas { value, .. } => Some(value),
-            Action::Read(..) => None,
+            OperationAction::Write(value)
+            | OperationAction::Add(value)
+            | OperationAction::Cas { value, .. } => Some(value),
+            OperationAction::Read(..) => None,
         }
     }
 
@@ -98,17 +100,17 @@ impl Operation {
     }
 }
 
-impl fmt::Display for Operation {
+impl fmt::Display for ClientOperation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.action {
-            Action::Read(..) if self.outcome != Outcome::Ok => f.write_str("read")?,
-            Action::Read(value, Some(elements)) if value.0.len() > MAX_SHOWN_CHARS => {
+            OperationAction::Read(..) if self.outcome != Outcome::Ok => f.write_str("read")?,
+            OperationAction::Read(value, Some(elements)) if value.0.len() > MAX_SHOWN_CHARS => {
                 write!(f, "read a list of {}", elements.len())?;
             }
-            Action::Read(value, _) => write!(f, "read {value}")?,
-            Action::Write(value) => write!(f, "write {value}")?,
-            Action::Cas { expected, value } => write!(f, "cas {expected} to {value}")?,
-            Action::Add(value) => write!(f, "add {value}")?,
+            OperationAction::Read(value, _) => write!(f, "read {value}")?,
+            OperationAction::Write(value) => write!(f, "write {value}")?,
+            OperationAction::Cas { expected, value } => write!(f, "cas {expected} to {value}")?,
+            OperationAction::Add(value) => write!(f, "add {value}")?,
         }
         if !self.key.is_null() {
             write!(f, " (key {})", self.key)?;
@@ -168,7 +170,7 @@ enum HistoryLineError {
 }
 
 /// Parses a history. Blank lines and unknown fields are ignored.
-pub fn parse(text: &str) -> Result<Vec<Operation>, HistoryError> {
+pub fn parse(text: &str) -> Result<Vec<ClientOperation>, HistoryError> {
     let mut operations = Vec::new();
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     for (line, text) in (1..).zip(text.lines()) {
@@ -183,7 +185,7 @@ pub fn parse(text: &str) -> Result<Vec<Operation>, HistoryError> {
     Ok(operations)
 }
 
-fn parse_line(text: &str) -> Result<Operation, HistoryLineError> {
+fn parse_line(text: &str) -> Result<ClientOperation, HistoryLineError> {
     let line: HistoryLine = serde_json::from_str(text)?;
     let values = line.value.iter().chain(&line.expected);
     if values.chain([&line.key]).any(is_inexact) {
@@ -207,16 +209,16 @@ fn parse_line(text: &str) -> Result<Operation, HistoryLineError> {
             let elements = value
                 .as_array()
                 .map(|list| list.iter().map(JsonValue::new).collect());
-            Action::Read(datum, elements)
+            OperationAction::Read(datum, elements)
         }
-        OperationKind::Write => Action::Write(datum),
-        OperationKind::Add => Action::Add(datum),
-        OperationKind::Cas => Action::Cas {
+        OperationKind::Write => OperationAction::Write(datum),
+        OperationKind::Add => OperationAction::Add(datum),
+        OperationKind::Cas => OperationAction::Cas {
             expected: JsonValue::new(&line.expected.ok_or(HistoryLineError::Missing("expected"))?),
             value: datum,
         },
     };
-    Ok(Operation {
+    Ok(ClientOperation {
         action,
         key: JsonValue::new(&line.key),
         start: line.start,
@@ -245,7 +247,7 @@ pub enum ConsistencyCheck {
 
 /// The reason why a history does not pass a check. Operations are given by their indices.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Violation {
+pub enum ConsistencyViolation {
     #[error("an acknowledged write is lost")]
     Lost { writes: Vec<usize>, read: usize },
     #[error("a read returned a stale value")]
@@ -272,7 +274,7 @@ pub enum Violation {
     TooConcurrent { operation: usize },
 }
 
-impl Violation {
+impl ConsistencyViolation {
     /// Returns the operation at which the check has failed.
     pub fn offending(&self) -> Option<usize> {
         match *self {
@@ -298,15 +300,15 @@ impl Violation {
 }
 
 /// The operations on one key, with their indices in the history.
-type KeyHistory<'a> = Vec<(usize, &'a Operation)>;
+type KeyHistory<'a> = Vec<(usize, &'a ClientOperation)>;
 
 /// Returns `true` for the operations on a set, and `false` for those on a register.
-fn is_set(operations: &KeyHistory) -> Result<bool, Violation> {
+fn is_set(operations: &KeyHistory) -> Result<bool, ConsistencyViolation> {
     let mut writes = operations.iter().filter(|(_, one)| one.written().is_some());
-    let is_add = |operation: &Operation| matches!(operation.action, Action::Add(_));
+    let is_add = |operation: &ClientOperation| matches!(operation.action, OperationAction::Add(_));
     let is_set = writes.next().is_some_and(|(_, first)| is_add(first));
     match writes.find(|(_, other)| is_add(other) != is_set) {
-        Some(&(operation, _)) => Err(Violation::NotASet { operation }),
+        Some(&(operation, _)) => Err(ConsistencyViolation::NotASet { operation }),
         None => Ok(is_set),
     }
 }
@@ -315,9 +317,9 @@ impl ConsistencyCheck {
     pub const ALL: [Self; 2] = [Self::NoLostWrites, Self::Linearizable];
 
     /// Checks a history. One that cannot show a violation does not pass.
-    pub fn check(self, history: &[Operation]) -> Result<(), Violation> {
+    pub fn check(self, history: &[ClientOperation]) -> Result<(), ConsistencyViolation> {
         if history.is_empty() {
-            return Err(Violation::Empty);
+            return Err(ConsistencyViolation::Empty);
         }
         let mut keys: BTreeMap<&JsonValue, KeyHistory> = BTreeMap::new();
         for (index, operation) in history.iter().enumerate() {
@@ -329,10 +331,10 @@ impl ConsistencyCheck {
             Self::NoLostWrites => lost_writes::check(&keys)?,
             Self::Linearizable => linearizable::check(&keys)?,
         }
-        if history.iter().any(Operation::is_acknowledged_write) {
+        if history.iter().any(ClientOperation::is_acknowledged_write) {
             Ok(())
         } else {
-            Err(Violation::NoWrite)
+            Err(ConsistencyViolation::NoWrite)
         }
     }
 }

@@ -10,7 +10,7 @@ use serde_json::json;
 use super::*;
 
 /// Parses operations such as `write 1 0 2 ok; cas 1>2 3 4 unknown; read [1,2] 5 6 ok`.
-fn history(text: &str) -> Vec<Operation> {
+fn history(text: &str) -> Vec<ClientOperation> {
     let mut lines = String::new();
     for operation in text.split(';').filter(|text| !text.trim().is_empty()) {
         let words: Vec<&str> = operation.split_whitespace().collect();
@@ -25,9 +25,9 @@ fn history(text: &str) -> Vec<Operation> {
     parse(&lines).unwrap()
 }
 
-fn stale(read: usize, newer: usize) -> Result<(), Violation> {
+fn stale(read: usize, newer: usize) -> Result<(), ConsistencyViolation> {
     let newer = Some(newer);
-    Err(Violation::Stale { read, newer })
+    Err(ConsistencyViolation::Stale { read, newer })
 }
 
 #[test]
@@ -50,11 +50,11 @@ fn known_histories_get_their_verdict_on_linearizability() {
         ),
         (
             "write 2 0 1 ok; read 1 2 3 ok; write 1 4 5 unknown",
-            Err(Violation::Unwritten { read: 1 }),
+            Err(ConsistencyViolation::Unwritten { read: 1 }),
         ),
         (
             "write 1 0 1 failed; read 1 2 3 ok",
-            Err(Violation::Unwritten { read: 1 }),
+            Err(ConsistencyViolation::Unwritten { read: 1 }),
         ),
         ("write 1 0 1 ok; read 7 2 3 unknown; read 1 4 5 ok", Ok(())),
         (
@@ -63,7 +63,7 @@ fn known_histories_get_their_verdict_on_linearizability() {
         ),
         (
             "write 1 0 1 ok; cas 1>2 2 3 ok; cas 1>3 4 5 ok",
-            Err(Violation::WrongCas {
+            Err(ConsistencyViolation::WrongCas {
                 cas: 2,
                 newer: Some(1),
             }),
@@ -72,21 +72,30 @@ fn known_histories_get_their_verdict_on_linearizability() {
             "write 1 0 1 ok 1; read null 2 3 ok 2; read 1 2 3 ok 1",
             Ok(()),
         ),
-        ("read null 0 1 ok; write 1 2 3 ok", Err(Violation::NoRead)),
+        (
+            "read null 0 1 ok; write 1 2 3 ok",
+            Err(ConsistencyViolation::NoRead),
+        ),
         (
             "write 1 0 1 ok; add 2 2 3 failed",
-            Err(Violation::NotASet { operation: 1 }),
+            Err(ConsistencyViolation::NotASet { operation: 1 }),
         ),
-        ("", Err(Violation::Empty)),
-        ("write 1 0 1 ok; read 1 2 3 failed", Err(Violation::NoRead)),
+        ("", Err(ConsistencyViolation::Empty)),
+        (
+            "write 1 0 1 ok; read 1 2 3 failed",
+            Err(ConsistencyViolation::NoRead),
+        ),
         (
             "write 1 0 1 ok 1; read null 2 3 ok 2",
-            Err(Violation::NoRead),
+            Err(ConsistencyViolation::NoRead),
         ),
-        ("add 1 0 1 ok; read [1] 2 3 ok", Err(Violation::NoRead)),
+        (
+            "add 1 0 1 ok; read [1] 2 3 ok",
+            Err(ConsistencyViolation::NoRead),
+        ),
         (
             "write 1 0 1 unknown; read null 2 3 ok",
-            Err(Violation::NoWrite),
+            Err(ConsistencyViolation::NoWrite),
         ),
     ] {
         assert_eq!(
@@ -100,7 +109,7 @@ fn known_histories_get_their_verdict_on_linearizability() {
 #[test]
 fn known_histories_get_their_verdict_on_lost_writes() {
     let lost = |write, read| {
-        Err(Violation::Lost {
+        Err(ConsistencyViolation::Lost {
             writes: vec![write],
             read,
         })
@@ -137,14 +146,17 @@ fn known_histories_get_their_verdict_on_lost_writes() {
         ),
         (
             "add 1 0 1 ok; read [1] 2 3 ok; add 2 4 5 ok; read [1] 6 7 unknown",
-            Err(Violation::NoFinalRead { write: 2 }),
+            Err(ConsistencyViolation::NoFinalRead { write: 2 }),
         ),
         (
             "add 1 0 1 ok; read 1 2 3 ok",
-            Err(Violation::NotASet { operation: 1 }),
+            Err(ConsistencyViolation::NotASet { operation: 1 }),
         ),
-        ("add 1 0 1 unknown; read [] 2 3 ok", Err(Violation::NoWrite)),
-        ("", Err(Violation::Empty)),
+        (
+            "add 1 0 1 unknown; read [] 2 3 ok",
+            Err(ConsistencyViolation::NoWrite),
+        ),
+        ("", Err(ConsistencyViolation::Empty)),
     ] {
         assert_eq!(
             ConsistencyCheck::NoLostWrites.check(&history(text)),
@@ -196,7 +208,7 @@ fn invalid_lines_are_reported_with_their_number() {
 }
 
 /// Tries every order of the operations.
-fn is_linearizable(rest: &[&Operation], value: &JsonValue) -> bool {
+fn is_linearizable(rest: &[&ClientOperation], value: &JsonValue) -> bool {
     let required = rest.iter().filter(|one| one.outcome == Outcome::Ok);
     let Some(deadline) = required.map(|one| one.end).reduce(f64::min) else {
         return true;
@@ -204,8 +216,8 @@ fn is_linearizable(rest: &[&Operation], value: &JsonValue) -> bool {
     rest.iter().enumerate().any(|(index, first)| {
         let next = match &first.action {
             _ if first.start > deadline || first.outcome == Outcome::Failed => None,
-            Action::Read(read, _) => (read == value).then_some(value),
-            Action::Cas { expected, .. } if expected != value => None,
+            OperationAction::Read(read, _) => (read == value).then_some(value),
+            OperationAction::Cas { expected, .. } if expected != value => None,
             _ => first.written(),
         };
         let others = [&rest[..index], &rest[index + 1..]].concat();
@@ -215,7 +227,7 @@ fn is_linearizable(rest: &[&Operation], value: &JsonValue) -> bool {
 
 /// Returns the history of a correct register with `values` different values. One operation in ten
 /// times out, and may take effect much later.
-fn correct_history(rng: &mut ChaCha8Rng, count: usize, values: usize) -> Vec<Operation> {
+fn correct_history(rng: &mut ChaCha8Rng, count: usize, values: usize) -> Vec<ClientOperation> {
     let mut value = json!(null);
     let mut lines = String::new();
     for instant in (0..count).map(|number| 100 + 2 * number) {
@@ -262,7 +274,7 @@ fn verdicts_agree_with_an_exhaustive_search() {
         let verdict = ConsistencyCheck::Linearizable.check(&history);
         let found = matches!(
             verdict,
-            Ok(()) | Err(Violation::NoRead | Violation::NoWrite)
+            Ok(()) | Err(ConsistencyViolation::NoRead | ConsistencyViolation::NoWrite)
         );
         assert_eq!(found, expected, "{text}: {verdict:?}");
         // A lost write is never linearizable.
@@ -271,7 +283,7 @@ fn verdicts_agree_with_an_exhaustive_search() {
             .iter()
             .any(|a| history.iter().any(|b| a.start.total_cmp(&b.end).is_eq()));
         assert!(
-            touches || !expected || !matches!(lost, Err(Violation::Lost { .. })),
+            touches || !expected || !matches!(lost, Err(ConsistencyViolation::Lost { .. })),
             "{text}"
         );
         verdicts[usize::from(found)] += 1;
@@ -294,11 +306,11 @@ fn long_histories_with_timeouts_are_decided() {
         );
         let last = history
             .iter()
-            .rposition(Operation::is_successful_read)
+            .rposition(ClientOperation::is_successful_read)
             .unwrap();
-        history[last].action = Action::Read(JsonValue::new(&json!(null)), None);
+        history[last].action = OperationAction::Read(JsonValue::new(&json!(null)), None);
         let violation = ConsistencyCheck::Linearizable.check(&history).unwrap_err();
-        assert!(matches!(violation, Violation::Stale { read, .. } if read == last));
+        assert!(matches!(violation, ConsistencyViolation::Stale { read, .. } if read == last));
     }
 }
 
@@ -311,7 +323,7 @@ fn too_many_overlapping_writes_do_not_pass() {
     let history = history(&text);
     let verdict = linearizable::check_key(&history.iter().enumerate().collect(), &mut 100_000);
     assert!(
-        matches!(verdict, Err(Violation::TooConcurrent { .. })),
+        matches!(verdict, Err(ConsistencyViolation::TooConcurrent { .. })),
         "{verdict:?}"
     );
 }
@@ -321,8 +333,8 @@ proptest! {
     fn written_operations_are_read_back(key in ".*", value in any::<i64>(), start in 0u32.., took in 0u16..) {
         let [start, end] = [f64::from(start), f64::from(start) + f64::from(took)];
         let line = json!({"op": "write", "key": key, "value": value, "start": start, "end": end, "outcome": "ok", "more": 1});
-        let expected = Operation {
-            action: Action::Write(JsonValue(value.to_string())),
+        let expected = ClientOperation {
+            action: OperationAction::Write(JsonValue(value.to_string())),
             key: JsonValue(json!(key).to_string()),
             start,
             end,

@@ -19,14 +19,14 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 
 use super::super::ProgramsScenario;
-use super::super::command::{ALL_RESULTS, Command, START, seconds, values};
-use super::super::template::{PlaceholderScope, PlaceholderValues};
+use super::super::command_template::{PlaceholderScope, PlaceholderValues};
+use super::super::node_command::{ALL_RESULTS, NodeCommand, START, seconds, values};
 use longhaul_core::sanitize::short;
 use longhaul_core::topology::{Node, NodeIndex, NodeName};
 use longhaul_core::units::Span;
-use longhaul_experiment::lab::process::MAX_QUOTED_CHARS;
-use longhaul_experiment::lab::trial::LabTrial;
-use longhaul_testbed::hosts::HostPrograms;
+use longhaul_experiment::lab::lab_trial::LabTrial;
+use longhaul_experiment::lab::trial_process::MAX_QUOTED_CHARS;
+use longhaul_testbed::hosts::RemoteProgramConnections;
 use longhaul_testbed::lab::addressing::{hosts_file, known_names, prefer_ipv4};
 use longhaul_testbed::lab::program::{
     BindMount, INPUTS, LOGS, MountPoint, ProgramConfig, ProgramFolders, RESULTS,
@@ -45,7 +45,7 @@ pub(super) struct TrialEnvironment {
     /// The bind-mounted file that makes host names in a lab resolve to IPv4 addresses first.
     address_order: Option<BindMount>,
     /// The program supervisors on remote nodes.
-    pub(super) remote: Option<RefCell<HostPrograms>>,
+    pub(super) remote: Option<RefCell<RemoteProgramConnections>>,
     /// Node names as used for folders and host names.
     pub(super) names: Vec<String>,
     addresses: Vec<Ipv4Addr>,
@@ -86,7 +86,7 @@ impl TrialEnvironment {
             fs::create_dir_all(kept.join(folder)).context("create the trial's folders")?;
         }
         let (folders, at, remote) = if let Some(calls) = lab.stewards() {
-            let stewards = HostPrograms::connect(calls, folder_names.clone())?;
+            let stewards = RemoteProgramConnections::connect(calls, folder_names.clone())?;
             let (folders, stewards) = prepare_remote(lab, stewards, &nodes)?;
             (folders, None, Some(RefCell::new(stewards)))
         } else {
@@ -171,7 +171,7 @@ impl TrialEnvironment {
         )
     }
 
-    fn values_of(&self, command: &Command) -> Vec<PlaceholderValues> {
+    fn values_of(&self, command: &NodeCommand) -> Vec<PlaceholderValues> {
         command
             .nodes(&self.nodes)
             .into_iter()
@@ -195,7 +195,7 @@ impl TrialEnvironment {
     }
 
     /// Returns the nodes that a command runs on.
-    pub(super) fn nodes_of(&self, command: &Command) -> Vec<NodeIndex> {
+    pub(super) fn nodes_of(&self, command: &NodeCommand) -> Vec<NodeIndex> {
         command.nodes(&self.nodes)
     }
 
@@ -218,22 +218,27 @@ impl TrialEnvironment {
     }
 
     /// Returns the local path of a command's log. Remote logs arrive there after the trial.
-    pub(super) fn log(&self, command: &Command, node: NodeIndex) -> PathBuf {
+    pub(super) fn log(&self, command: &NodeCommand, node: NodeIndex) -> PathBuf {
         self.kept.join(LOGS).join(self.log_name(command, node))
     }
 
-    fn log_name(&self, command: &Command, node: NodeIndex) -> String {
+    fn log_name(&self, command: &NodeCommand, node: NodeIndex) -> String {
         format!("{}-{}.log", command.name, self.names[node])
     }
 
     /// Returns a command's output so far, which is empty if it has no log yet.
-    pub(super) fn output(&self, lab: &LabTrial, command: &Command, node: NodeIndex) -> String {
+    pub(super) fn output(&self, lab: &LabTrial, command: &NodeCommand, node: NodeIndex) -> String {
         let name = format!("{LOGS}/{}", self.log_name(command, node));
         self.followed(lab, node, &name, &self.log(command, node))
     }
 
     /// Quotes the last line of a command's output, as the end of a message.
-    pub(super) fn last_output(&self, lab: &LabTrial, command: &Command, node: NodeIndex) -> String {
+    pub(super) fn last_output(
+        &self,
+        lab: &LabTrial,
+        command: &NodeCommand,
+        node: NodeIndex,
+    ) -> String {
         self.output(lab, command, node)
             .lines()
             .rfind(|line| !line.trim().is_empty())
@@ -335,7 +340,7 @@ impl TrialEnvironment {
     }
 
     /// Builds the launch specification of a command on a node.
-    pub(super) fn order(&self, command: &Command, node: NodeIndex) -> ProgramConfig {
+    pub(super) fn order(&self, command: &NodeCommand, node: NodeIndex) -> ProgramConfig {
         let each = self.values_of(command);
         let scope = PlaceholderScope {
             own: &self.current_values(node),
@@ -410,9 +415,9 @@ fn prepare_local(
 /// Uploads the plan's files to remote nodes and creates their folders.
 fn prepare_remote(
     lab: &LabTrial,
-    mut stewards: HostPrograms,
+    mut stewards: RemoteProgramConnections,
     nodes: &[Node],
-) -> anyhow::Result<(Vec<ProgramFolders>, HostPrograms)> {
+) -> anyhow::Result<(Vec<ProgramFolders>, RemoteProgramConnections)> {
     let folders = stewards
         .places()
         .iter()

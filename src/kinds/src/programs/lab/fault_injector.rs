@@ -14,8 +14,8 @@ use crate::programs::fault::{Fault, FaultEffect, FaultKind};
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Moment, Span};
 use longhaul_experiment::lab::fault_tables::FaultRow;
-use longhaul_experiment::lab::trial::LabTrial;
-use longhaul_uml::{Disk, DiskImage, clocks};
+use longhaul_experiment::lab::lab_trial::LabTrial;
+use longhaul_uml::{DiskImage, GuestDisk, skewed_clocks};
 
 /// Interval at which the commands of roles are polled.
 const ROLE_TICK: Span = Span::from_millis(2);
@@ -39,7 +39,7 @@ pub(super) struct FaultInjector {
     holds: ActiveFaults,
     /// The states that the programs are in.
     states: BTreeMap<ProgramInstance, ExpectedProgramState>,
-    disks: BTreeMap<NodeIndex, Disk>,
+    disks: BTreeMap<NodeIndex, GuestDisk>,
     rows: Vec<FaultRow>,
     /// The number in `rows` of each numbered fault in force, and of each lasting kill or stop.
     open_faults: BTreeMap<usize, usize>,
@@ -64,18 +64,18 @@ impl FaultInjector {
         events: &[(Moment, TimelineEvent)],
     ) -> anyhow::Result<()> {
         if fault_kinds(events).any(|kind| kind == FaultKind::Skew) {
-            let limit = clocks::COUNT;
+            let limit = skewed_clocks::COUNT;
             ensure!(
                 stage.site.names.len() <= limit,
                 "`skew` supports at most {limit} nodes"
             );
-            clocks::set(&[0])?;
+            skewed_clocks::set(&[0])?;
             stage.has_clocks = true;
         }
         if fault_kinds(events).any(|kind| kind == FaultKind::PowerLoss) {
             let empty = DiskImage::format()?;
             for node in stage.nodes_with(&FaultEffect::PowerLoss) {
-                let disk = Disk::mount(&empty, &stage.site.scratch(node))?;
+                let disk = GuestDisk::mount(&empty, &stage.site.scratch(node))?;
                 self.disks.insert(node, disk);
             }
         }
@@ -84,7 +84,7 @@ impl FaultInjector {
 
     /// Makes all that the programs have written so far durable.
     pub(super) fn sync_disks(&self) -> anyhow::Result<()> {
-        Ok(self.disks.values().try_for_each(Disk::sync)?)
+        Ok(self.disks.values().try_for_each(GuestDisk::sync)?)
     }
 
     /// Waits until a plan time, and meanwhile begins the faults whose nodes become known.
@@ -280,7 +280,7 @@ impl FaultInjector {
             FaultEffect::Skew(_) => {
                 let nodes = 0..stage.site.names.len();
                 let skews: Vec<i64> = nodes.map(|node| self.holds.skew_ns(node)).collect();
-                Ok(clocks::set(&skews)?)
+                Ok(skewed_clocks::set(&skews)?)
             }
             FaultEffect::Kill(_) | FaultEffect::Pause(_) | FaultEffect::PowerLoss => {
                 self.settle(stage, lab)

@@ -6,13 +6,13 @@ use std::time::{Duration, Instant};
 use anyhow::bail;
 
 use super::TrialProcesses;
-use super::running::RunningProgram;
+use super::running_program::RunningProgram;
 use crate::programs::active_faults::ActiveFault;
-use crate::programs::command::Command;
 use crate::programs::fault::{Fault, FaultEffect, FaultKind, FaultTarget};
+use crate::programs::node_command::NodeCommand;
 use longhaul_core::sanitize::excerpt;
 use longhaul_core::topology::NodeIndex;
-use longhaul_experiment::lab::trial::LabTrial;
+use longhaul_experiment::lab::lab_trial::LabTrial;
 
 /// The time in which the command of a role must name a node.
 const ROLE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -135,7 +135,7 @@ impl RoleQuery<'_> {
         &self,
         stage: &TrialProcesses,
         lab: &LabTrial,
-        command: &Command,
+        command: &NodeCommand,
     ) -> anyhow::Result<Option<NodeIndex>> {
         let output = stage.site.output(lab, command, self.node);
         let lines = output.get(self.old_output..).unwrap_or_default().lines();

@@ -9,17 +9,17 @@ use anyhow::{Context, bail, ensure};
 
 use super::TrialProcesses;
 use super::environment::TrialEnvironment;
-use super::running::TICK;
+use super::running_program::TICK;
 use super::startup::ReadinessWait;
 use crate::programs::ProgramsScenario;
 use crate::programs::active_faults::ProgramInstance;
 use crate::programs::events::{ActionKind, ProgramEvent, TimelineEvent};
 use longhaul_core::formats::{LAB_PROGRAMS, WithFormat};
 use longhaul_core::topology::{NodeIndex, NodeName};
-use longhaul_experiment::lab::trial::LabTrial;
+use longhaul_experiment::lab::lab_trial::LabTrial;
 use longhaul_experiment::run::write_atomic;
 use longhaul_testbed::lab::MOUNT_POINT;
-use longhaul_testbed::lab::control::{
+use longhaul_testbed::lab::program_control::{
     ControlRequest, ControlSocket, LIST, ProgramAction, ProgramList, ProgramState, ProgramStatus,
     WaitingClient,
 };
@@ -51,7 +51,7 @@ impl ProgramsScenario {
         stage.first_retry = TICK;
         stage.start_all(&lab)?;
         lab.start = Instant::now();
-        let mut supervisor = Supervisor {
+        let mut supervisor = LabFileSupervisor {
             stage,
             lab_folder,
             paused: BTreeSet::new(),
@@ -72,7 +72,7 @@ impl ProgramsScenario {
     }
 }
 
-struct Supervisor<'a> {
+struct LabFileSupervisor<'a> {
     stage: TrialProcesses<'a>,
     lab_folder: &'a Path,
     paused: BTreeSet<ProgramInstance>,
@@ -82,17 +82,17 @@ struct Supervisor<'a> {
     crashes: Vec<String>,
     /// The restarts that wait for readiness. They do not block other requests, as a member of a
     /// cluster may become ready only when another is back.
-    restarts: Vec<Restart<'a>>,
+    restarts: Vec<PendingRestart<'a>>,
 }
 
-struct Restart<'a> {
+struct PendingRestart<'a> {
     program: usize,
     nodes: Vec<NodeIndex>,
     startup: ReadinessWait<'a>,
     client: WaitingClient,
 }
 
-impl Supervisor<'_> {
+impl LabFileSupervisor<'_> {
     fn serve(&mut self, lab: &LabTrial, socket: &ControlSocket) -> anyhow::Result<()> {
         loop {
             let request = socket.receive(self.poll_interval());
@@ -177,7 +177,7 @@ impl Supervisor<'_> {
         }
         self.write_list()?;
         match startup.filter(|_| outcome.is_ok()) {
-            Some(startup) => self.restarts.push(Restart {
+            Some(startup) => self.restarts.push(PendingRestart {
                 program,
                 nodes,
                 startup,
@@ -249,7 +249,7 @@ impl Supervisor<'_> {
         }
     }
 
-    fn require_running(&self, lab: &LabTrial, restart: &Restart) -> anyhow::Result<()> {
+    fn require_running(&self, lab: &LabTrial, restart: &PendingRestart) -> anyhow::Result<()> {
         for instance in restart.nodes.iter().map(|node| (restart.program, *node)) {
             ensure!(
                 self.stage.services.contains_key(&instance),

@@ -1,16 +1,16 @@
 //! Runs a trial with real programs: preparation, startup, load, events and measurement.
 
-mod actions;
-mod checks;
+mod apply_events;
 mod environment;
 mod fault_injector;
 mod fault_targets;
 mod lab_file_programs;
-mod results;
-mod running;
+mod post_trial_checks;
+mod program_versions;
+mod result_metrics;
+mod running_program;
 mod startup;
 mod trial_run;
-mod versions;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant, UNIX_EPOCH};
@@ -20,38 +20,38 @@ use nix::sys::signal::Signal;
 use serde::{Deserialize, Serialize};
 
 use self::environment::TrialEnvironment;
-pub(super) use self::results::CourseRow;
-use self::running::{RunningProgram, TICK};
+pub(super) use self::result_metrics::CourseRow;
+use self::running_program::{RunningProgram, TICK};
 use self::trial_run::TrialRun;
 use super::ProgramsScenario;
 use super::active_faults::ProgramInstance;
-use super::command::{ReadyCondition, TRIAL_NAMES};
 use super::metric_definition::LOAD_GRACE;
-use longhaul_core::host::monotonic_ns;
+use super::node_command::{ReadyCondition, TRIAL_NAMES};
+use longhaul_core::host_info::monotonic_ns;
 use longhaul_core::random::below;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Moment, Span};
 use longhaul_experiment::lab::fault_tables::{OperationOutcome, OperationRow};
-use longhaul_experiment::lab::programs::LEAD;
-use longhaul_experiment::lab::trial::LabTrial;
-use longhaul_experiment::lab::{Interrupted, LiveScenario};
-use longhaul_experiment::outcome::Outcome;
-use longhaul_experiment::plan::{PlanProblem, Trial};
+use longhaul_experiment::lab::lab_trial::LabTrial;
+use longhaul_experiment::lab::trial_programs::LEAD;
+use longhaul_experiment::lab::{InterruptedError, RealProcessScenario};
+use longhaul_experiment::plan::{PlanErrorKind, Trial};
+use longhaul_experiment::result_table::{FixedDecimals, TableRow};
 use longhaul_experiment::run::ProgramFailure;
-use longhaul_experiment::table::{FixedDecimals, TableRow};
 use longhaul_experiment::time_scale::TimeScale;
+use longhaul_experiment::trial_outcome::TrialOutcome;
 use longhaul_testbed::lab::program::DOMAIN_VARIABLE;
-use longhaul_uml::clocks;
+use longhaul_uml::skewed_clocks;
 
 /// Additional grace period for commands started by events.
 const EVENT_GRACE: Duration = Duration::from_secs(5);
 
-impl LiveScenario for ProgramsScenario {
-    fn check(&self, scale: TimeScale) -> Result<(), PlanProblem> {
+impl RealProcessScenario for ProgramsScenario {
+    fn check(&self, scale: TimeScale) -> Result<(), PlanErrorKind> {
         if scale.is_one() {
             return Ok(());
         }
-        Err(PlanProblem::Unplayable(
+        Err(PlanErrorKind::Unplayable(
             "`timeScale` cannot scale the clocks of real programs; remove it",
         ))
     }
@@ -60,10 +60,10 @@ impl LiveScenario for ProgramsScenario {
         self.warm_up + self.duration
     }
 
-    fn play(&self, trial: &Trial, lab: LabTrial) -> anyhow::Result<Outcome> {
+    fn play(&self, trial: &Trial, lab: LabTrial) -> anyhow::Result<TrialOutcome> {
         let logs = lab.kept().to_path_buf();
         self.run(trial, lab).map_err(|error| {
-            if error.is::<Interrupted>() || error.is::<ProgramFailure>() {
+            if error.is::<InterruptedError>() || error.is::<ProgramFailure>() {
                 return error;
             }
             anyhow::anyhow!("{error:#}; logs and results are in {}", logs.display())
@@ -72,7 +72,7 @@ impl LiveScenario for ProgramsScenario {
 }
 
 impl ProgramsScenario {
-    fn run(&self, trial: &Trial, mut lab: LabTrial) -> anyhow::Result<Outcome> {
+    fn run(&self, trial: &Trial, mut lab: LabTrial) -> anyhow::Result<TrialOutcome> {
         let names = trial.topology.matrix.names();
         // Many programs take only seeds that fit a signed 32-bit integer.
         let seed = below(&mut trial.streams.stream("programs", 0), i32::MAX as usize);
@@ -309,7 +309,7 @@ impl<'a> TrialProcesses<'a> {
             order.lasts = true;
             order.port = port;
             if self.has_clocks {
-                let clock = (DOMAIN_VARIABLE.to_owned(), clocks::domain_name(node));
+                let clock = (DOMAIN_VARIABLE.to_owned(), skewed_clocks::domain_name(node));
                 order.environment.push(clock);
             }
         })

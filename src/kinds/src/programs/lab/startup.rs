@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 use anyhow::bail;
 
 use super::TrialProcesses;
-use super::running::{RunningProgram, TICK};
-use crate::programs::command::{Command, ReadinessCheck, ReadyCondition};
+use super::running_program::{RunningProgram, TICK};
+use crate::programs::node_command::{NodeCommand, ReadinessCheck, ReadyCondition};
 use longhaul_core::topology::NodeIndex;
-use longhaul_experiment::lab::trial::LabTrial;
+use longhaul_experiment::lab::lab_trial::LabTrial;
 use longhaul_experiment::run::ProgramFailure;
 
 /// Longest interval between runs of a readiness command.
@@ -217,7 +217,7 @@ impl<'a> ReadinessAttempt<'a> {
         &mut self,
         lab: &LabTrial,
         stage: &TrialProcesses<'a>,
-        command: &Command,
+        command: &NodeCommand,
     ) -> anyhow::Result<bool> {
         let Some(running) = &mut self.running else {
             if Instant::now() >= self.next {

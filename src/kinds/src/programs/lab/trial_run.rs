@@ -1,23 +1,23 @@
 //! [`TrialRun`]: one trial from its first command to its verdict.
 
 use super::TrialProcesses;
-use super::checks::History;
 use super::environment::TrialEnvironment;
 use super::fault_injector::FaultInjector;
-use super::results::outcome;
-use super::{UnexpectedExitRow, versions};
+use super::post_trial_checks::OperationHistory;
+use super::result_metrics::outcome;
+use super::{UnexpectedExitRow, program_versions};
 use crate::programs::ProgramsScenario;
 use crate::programs::events::TimelineEvent;
 use crate::programs::fault::Fault;
 use crate::programs::random_faults::{FaultCandidates, ScheduledFault};
 use longhaul_core::units::Moment;
-use longhaul_experiment::lab::Interrupted;
+use longhaul_experiment::lab::InterruptedError;
 use longhaul_experiment::lab::fault_tables::{OperationRow, SampledFaults};
-use longhaul_experiment::lab::trial::LabTrial;
-use longhaul_experiment::outcome::Outcome;
+use longhaul_experiment::lab::lab_trial::LabTrial;
 use longhaul_experiment::plan::{FixedFault, Trial};
+use longhaul_experiment::result_table::ResultTable;
 use longhaul_experiment::run::ProgramFailure;
-use longhaul_experiment::table::Table;
+use longhaul_experiment::trial_outcome::TrialOutcome;
 
 /// Caveat of a trial in which a program exited that may do so.
 const ENDED: &str =
@@ -36,7 +36,7 @@ pub(super) struct TrialRun<'a> {
     plan: &'a ProgramsScenario,
     drawn: Vec<ScheduledFault>,
     injector: FaultInjector,
-    history: Option<History>,
+    history: Option<OperationHistory>,
     ends: Vec<UnexpectedExitRow>,
     /// The unplanned end that has failed the trial.
     crash: Option<OperationRow>,
@@ -80,7 +80,7 @@ impl<'a> TrialRun<'a> {
         mut self,
         site: &TrialEnvironment,
         lab: &mut LabTrial,
-    ) -> anyhow::Result<Outcome> {
+    ) -> anyhow::Result<TrialOutcome> {
         let mut stage = TrialProcesses::new(self.plan, site);
         let played = self.play(&mut stage, lab);
         self.end = lab.now();
@@ -88,8 +88,11 @@ impl<'a> TrialRun<'a> {
         self.crash = stage.crash.take();
         // This stops all programs, which may write results until then.
         drop(stage);
-        if played.as_ref().is_err_and(anyhow::Error::is::<Interrupted>) {
-            return Err(Interrupted.into());
+        if played
+            .as_ref()
+            .is_err_and(anyhow::Error::is::<InterruptedError>)
+        {
+            return Err(InterruptedError.into());
         }
         // Logs matter most after an error. If fetching them fails too, report the first error.
         let fetched = site.fetch(lab);
@@ -105,7 +108,7 @@ impl<'a> TrialRun<'a> {
 
     fn play(&mut self, stage: &mut TrialProcesses, lab: &mut LabTrial) -> anyhow::Result<()> {
         let events = self.events();
-        versions::note(self.plan, lab, stage.site)?;
+        program_versions::note(self.plan, lab, stage.site)?;
         self.injector.prepare(stage, &events)?;
         stage.start_all(lab)?;
         stage.warm_up(lab)?;
@@ -138,19 +141,21 @@ impl<'a> TrialRun<'a> {
         Ok(())
     }
 
-    fn judge(&mut self, site: &TrialEnvironment) -> anyhow::Result<Outcome> {
+    fn judge(&mut self, site: &TrialEnvironment) -> anyhow::Result<TrialOutcome> {
         if !self.plan.properties.is_empty() {
-            let history = self.history.insert(History::read(site)?);
+            let history = self.history.insert(OperationHistory::read(site)?);
             history.check(&self.plan.properties)?;
         }
         let mut outcome =
             outcome(self.plan, site).map_err(|error| ProgramFailure::new(format!("{error:#}")))?;
         if !self.ends.is_empty() {
-            outcome.tables.push(Table::from_rows(self.ends.clone()));
+            outcome
+                .tables
+                .push(ResultTable::from_rows(self.ends.clone()));
         }
         let faults = self.injector.rows(self.end);
         if !faults.is_empty() {
-            outcome.tables.push(Table::from_rows(faults));
+            outcome.tables.push(ResultTable::from_rows(faults));
         }
         outcome.caveats = std::mem::take(&mut self.injector.caveats);
         Ok(outcome)
@@ -158,12 +163,15 @@ impl<'a> TrialRun<'a> {
 
     fn keep_failure(&mut self, site: &TrialEnvironment, lab: &LabTrial) -> anyhow::Result<()> {
         // A client that was stopped may have left half a line. The picture then lacks operations.
-        let history = self.history.take().or_else(|| History::read(site).ok());
+        let history = self
+            .history
+            .take()
+            .or_else(|| OperationHistory::read(site).ok());
         let mut operations = history.unwrap_or_default().rows();
         operations.extend(self.crash.take());
         let tables = [
-            Table::from_rows(self.injector.rows(self.end)),
-            Table::from_rows(operations),
+            ResultTable::from_rows(self.injector.rows(self.end)),
+            ResultTable::from_rows(operations),
         ];
         let mut faults = SampledFaults::default();
         for (number, drawn) in (FIRST_DRAWN..).zip(&self.drawn) {

@@ -11,14 +11,14 @@ use super::invalid;
 use crate::rescheduling::metrics::FinishedRequest;
 use crate::rescheduling::request_generator::RequestGenerator;
 use crate::rescheduling::{RequestSource, ReschedulingScenario};
-use crate::shared_fields::profile;
-use longhaul_experiment::outcome::{Metric, MetricUnit, Outcome};
+use crate::shared_plan_fields::profile;
 use longhaul_experiment::plan::PlanBuildError;
-use longhaul_experiment::table::{FixedDecimals, Table, TableRow};
+use longhaul_experiment::result_table::{FixedDecimals, ResultTable, TableRow};
+use longhaul_experiment::trial_outcome::{MetricSpec, MetricUnit, TrialOutcome};
 
 const MAX_STEPS: usize = 100;
 
-pub(super) const METRICS: [Metric; 2] = [
+pub(super) const METRICS: [MetricSpec; 2] = [
     MetricUnit::PerSecond.more(
         "throughput",
         "successful responses in the load test's best step",
@@ -99,7 +99,11 @@ impl TableRow for StepRow {
 
 /// Adds the metrics and the table of a load test. An answer counts in the step in which it arrives,
 /// so that a growing queue does not pass for throughput.
-pub(super) fn add_results(outcome: &mut Outcome, steps: &[Step], requests: &[FinishedRequest]) {
+pub(super) fn add_results(
+    outcome: &mut TrialOutcome,
+    steps: &[Step],
+    requests: &[FinishedRequest],
+) {
     if requests.is_empty() {
         return;
     }
@@ -122,5 +126,5 @@ pub(super) fn add_results(outcome: &mut Outcome, steps: &[Step], requests: &[Fin
         ("throughput".to_owned(), throughput),
         ("goodput".to_owned(), goodput),
     ]);
-    outcome.tables.push(Table::from_rows(rows));
+    outcome.tables.push(ResultTable::from_rows(rows));
 }

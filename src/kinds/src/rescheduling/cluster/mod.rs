@@ -2,7 +2,7 @@
 //! cluster.
 
 mod load_test;
-mod running;
+mod run_trial;
 #[cfg(test)]
 mod tests;
 
@@ -13,34 +13,34 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
-use longhaul_application::{Call, GraphService, RequestKind, ServiceGraph};
+use longhaul_application::{GraphService, RequestKind, ServiceCall, ServiceGraph};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::{Rtt, Span};
 use longhaul_core::yaml::{FromStrValue, Located, OrderedMap};
 use longhaul_dataplane::workload::ServiceTime;
 use longhaul_matrix::DelayMatrix;
-use longhaul_rescheduler::time::Period;
+use longhaul_rescheduler::time::DurationWithUnit;
 
 use self::load_test::{LoadTestDocument, Step};
-use super::build::{load, start, times, watch};
-use super::document::{
+use super::build_scenario::{load, start, times, watch};
+use super::metrics::METRICS;
+use super::plan_schema::{
     EventDocument, LoadDocument, OneOrMoreNames, PinnedServices, TriggerDocument,
 };
-use super::layout::{ServiceLayout, node};
-use super::metrics::METRICS;
-use super::{Capacities, InitialPlacement, ReschedulingScenario, TimelineEvent, TrafficUnit};
-use crate::shared_fields::{delays_only, event_matrix};
+use super::service_layout::{ServiceLayout, node};
+use super::{InitialPlacement, NodeCapacities, ReschedulingScenario, TimelineEvent, TrafficUnit};
+use crate::shared_plan_fields::{delays_only, event_matrix};
 use crate::timeline::timeline;
-use longhaul_experiment::kind::{
+use longhaul_experiment::kind_traits::{
     ReportParameters, Scenario, ScenarioDescription, SimulationResult, TrialClock,
 };
-use longhaul_experiment::lab::LiveScenario;
-use longhaul_experiment::link::LinkChangeEvent;
-use longhaul_experiment::outcome::{Metric, MetricUnit};
+use longhaul_experiment::lab::RealProcessScenario;
+use longhaul_experiment::link_change_event::LinkChangeEvent;
 use longhaul_experiment::plan::{
-    LocatedProblem, PlanBuildError, PlanProblem, PlanSection, Strategy, Testbed, TestbedLabels,
-    TimelineEntryDocument, Trial,
+    LocatedPlanError, PlanBuildError, PlanErrorKind, ScenarioInput, Strategy, TestbedKind,
+    TestbedLabels, TimelineEntryDocument, Trial,
 };
+use longhaul_experiment::trial_outcome::{MetricSpec, MetricUnit};
 
 const ONLY_IN_CLUSTERS: &str = "manifests run only in a cluster; set `testbed: kubernetes`";
 
@@ -48,7 +48,7 @@ const ONLY_IN_CLUSTERS: &str = "manifests run only in a cluster; set `testbed: k
 /// report.
 const SHARED_METRICS: usize = 10;
 
-const OWN_METRICS: [Metric; 3] = [
+const OWN_METRICS: [MetricSpec; 3] = [
     MetricUnit::Seconds.less("moveTime", "mean duration of a move"),
     MetricUnit::Count.less("rollbacks", "rescheduling rounds that were rolled back"),
     MetricUnit::Share.less(
@@ -92,7 +92,7 @@ struct ApplicationDocument {
 }
 
 /// Returns `true` if the plan's application is given as Kubernetes manifests.
-pub(super) fn has_manifests(part: &PlanSection) -> bool {
+pub(super) fn has_manifests(part: &ScenarioInput) -> bool {
     #[derive(Deserialize)]
     struct Plan {
         rescheduling: Section,
@@ -124,16 +124,16 @@ pub(super) struct ClusterScenario {
     paths: Vec<String>,
     pinned: BTreeMap<String, Option<NodeName>>,
     clients: Option<NodeName>,
-    metrics: Vec<Metric>,
+    metrics: Vec<MetricSpec>,
 }
 
-fn invalid<T>(at: &Located<T>, message: &str) -> LocatedProblem {
-    (at.spot, PlanProblem::Form(message.to_owned()))
+fn invalid<T>(at: &Located<T>, message: &str) -> LocatedPlanError {
+    (at.spot, PlanErrorKind::Form(message.to_owned()))
 }
 
 impl ApplicationDocument {
     /// Returns the service graph, which has one request kind per URL path, together with the paths.
-    fn requests(&self) -> Result<(ServiceGraph, Vec<String>), LocatedProblem> {
+    fn requests(&self) -> Result<(ServiceGraph, Vec<String>), LocatedPlanError> {
         let mut requests = Vec::new();
         for (name, path) in &self.requests.0 {
             if !path.value.starts_with('/')
@@ -150,7 +150,7 @@ impl ApplicationDocument {
             requests.push(("get".to_owned(), "/".to_owned()));
         }
         let (names, paths): (Vec<String>, _) = requests.into_iter().unzip();
-        let call = Call {
+        let call = ServiceCall {
             to: 0,
             request_bytes: 0,
             response_bytes: 0,
@@ -173,7 +173,7 @@ impl ApplicationDocument {
 /// Reads the named files and, from named folders, the files that `kubectl apply --filename` would
 /// read.
 fn read_manifests(
-    part: &PlanSection,
+    part: &ScenarioInput,
     names: &[Located<String>],
 ) -> Result<Vec<(PathBuf, String)>, PlanBuildError> {
     let mut manifests = Vec::new();
@@ -212,7 +212,7 @@ fn workload(name: String) -> GraphService {
 }
 
 impl ClusterScenario {
-    pub(super) fn read(part: &PlanSection) -> Result<Self, PlanBuildError> {
+    pub(super) fn read(part: &ScenarioInput) -> Result<Self, PlanBuildError> {
         let own: PlanSections = part.parse()?;
         let document = &own.rescheduling.value;
         let application = &document.application;
@@ -241,7 +241,7 @@ impl ClusterScenario {
             EventDocument::Link(rule) => Ok(TimelineEvent::Link(LinkChangeEvent::new(rule))),
             EventDocument::FailMove(_) => Err((
                 spot,
-                PlanProblem::Form(
+                PlanErrorKind::Form(
                     "`failMove` works only with synthetic services, not with manifests".to_owned(),
                 ),
             )
@@ -260,7 +260,7 @@ impl ClusterScenario {
             warm_up,
             file: names.join(", "),
             text: String::new(),
-            capacities: Capacities::default(),
+            capacities: NodeCapacities::default(),
             pinned: Vec::new(),
             start: start(document.start.as_ref())?,
             load: load(&document.load, duration, &graph, part)?,
@@ -338,7 +338,7 @@ impl ClusterScenario {
             watch.rule.target,
             watch.rule.cool_down,
         ]
-        .map(|span| Period(span.as_duration()));
+        .map(|span| DurationWithUnit(span.as_duration()));
         let parameters: BTreeMap<&str, String> = strategy
             .parameters
             .iter()
@@ -372,7 +372,7 @@ impl ClusterScenario {
 }
 
 impl Scenario for ClusterScenario {
-    fn metrics(&self) -> &[Metric] {
+    fn metrics(&self) -> &[MetricSpec] {
         &self.metrics
     }
 
@@ -419,12 +419,12 @@ impl Scenario for ClusterScenario {
     }
 
     fn refusal(&self, testbed: TestbedLabels) -> Option<&'static str> {
-        (Testbed::from(testbed) != Testbed::Kubernetes).then_some(ONLY_IN_CLUSTERS)
+        (TestbedKind::from(testbed) != TestbedKind::Kubernetes).then_some(ONLY_IN_CLUSTERS)
     }
 
-    fn check(&self, strategy: &Strategy) -> Result<(), PlanProblem> {
+    fn check(&self, strategy: &Strategy) -> Result<(), PlanErrorKind> {
         match strategy.program {
-            Some(_) => Err(PlanProblem::Unplayable(
+            Some(_) => Err(PlanErrorKind::Unplayable(
                 "the controller in a cluster runs built-in policies only",
             )),
             None => Ok(()),
@@ -439,7 +439,7 @@ impl Scenario for ClusterScenario {
         Err(ONLY_IN_CLUSTERS.to_owned())
     }
 
-    fn live(&self) -> Option<&dyn LiveScenario> {
+    fn live(&self) -> Option<&dyn RealProcessScenario> {
         Some(self)
     }
 }

@@ -10,9 +10,9 @@ use longhaul_formats::read_bytes;
 
 use super::{ClusterScenario, load_test};
 use crate::rescheduling::metrics::FinishedRequest;
-use longhaul_experiment::lab::LiveScenario;
-use longhaul_experiment::outcome::Outcome;
+use longhaul_experiment::lab::RealProcessScenario;
 use longhaul_experiment::plan::Plan;
+use longhaul_experiment::trial_outcome::TrialOutcome;
 
 const PLAN: &str = "
 apiVersion: longhaul/v1
@@ -68,7 +68,7 @@ fn load_test_finds_the_capacity_of_a_queue() {
     let trial = plan.trials().next().unwrap();
     let scenario: &dyn Any = &*trial.point.scenario;
     let scenario: &ClusterScenario = scenario.downcast_ref().unwrap();
-    assert_eq!(LiveScenario::duration(scenario), Span::from_secs(80));
+    assert_eq!(RealProcessScenario::duration(scenario), Span::from_secs(80));
 
     // A server that answers 20 requests a second, and rejects those that would wait for 2 s.
     let mut free = Moment::START;
@@ -85,7 +85,7 @@ fn load_test_finds_the_capacity_of_a_queue() {
         });
         requests.push(FinishedRequest { kind, sent, took });
     }
-    let mut outcome = Outcome::new([], Vec::new());
+    let mut outcome = TrialOutcome::new([], Vec::new());
     load_test::add_results(&mut outcome, &scenario.steps, &requests);
     // The queue holds 40 requests at the end.
     for (name, expected) in [

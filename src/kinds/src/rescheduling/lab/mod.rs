@@ -2,8 +2,8 @@
 //! under load.
 
 mod process_config;
-pub(super) mod records;
-mod running;
+mod running_application;
+pub(super) mod trial_outcome;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
@@ -12,26 +12,26 @@ use anyhow::Context;
 use serde_json::Value;
 
 use self::process_config::{APPLICATION, instance_name, instances, loads, proxy, service};
-use self::records::{outcome, requests};
-use super::driver::{HistoryEntry, PlacementDecider, TrialDriver};
+use self::trial_outcome::{outcome, requests};
 use super::initial_placement::{begin, overload_caveat};
 use super::migration::{InstanceEvent, ServiceInstanceId};
+use super::trial_driver::{HistoryEntry, PlacementDecider, TrialDriver};
 use super::{ReschedulingScenario, TimelineEvent};
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Span;
-use longhaul_experiment::lab::LiveScenario;
+use longhaul_experiment::lab::RealProcessScenario;
 use longhaul_experiment::lab::instance_changes::PendingInstanceChange;
-use longhaul_experiment::lab::process::TrialProcess;
-use longhaul_experiment::lab::programs::{TrialPrograms, load_args};
-use longhaul_experiment::lab::trial::LabTrial;
-use longhaul_experiment::outcome::Outcome;
-use longhaul_experiment::plan::{PlanProblem, Trial};
+use longhaul_experiment::lab::lab_trial::LabTrial;
+use longhaul_experiment::lab::trial_process::TrialProcess;
+use longhaul_experiment::lab::trial_programs::{TrialPrograms, load_args};
+use longhaul_experiment::plan::{PlanErrorKind, Trial};
 use longhaul_experiment::run::{reading, with_program};
 use longhaul_experiment::time_scale::TimeScale;
+use longhaul_experiment::trial_outcome::TrialOutcome;
 use longhaul_policies::placement::{self, Placement};
 
-impl LiveScenario for ReschedulingScenario {
-    fn check(&self, scale: TimeScale) -> Result<(), PlanProblem> {
+impl RealProcessScenario for ReschedulingScenario {
+    fn check(&self, scale: TimeScale) -> Result<(), PlanErrorKind> {
         self.changes
             .iter()
             .try_for_each(|(_, change)| match change {
@@ -45,7 +45,7 @@ impl LiveScenario for ReschedulingScenario {
         self.duration
     }
 
-    fn play(&self, trial: &Trial, lab: LabTrial) -> anyhow::Result<Outcome> {
+    fn play(&self, trial: &Trial, lab: LabTrial) -> anyhow::Result<TrialOutcome> {
         let scale = lab.scale;
         let nodes = lab.nodes().len();
         let mut lab = LabApplication {

@@ -5,17 +5,17 @@ use std::collections::BTreeMap;
 use std::os::unix::net::UnixListener;
 use std::time::SystemTime;
 
-use longhaul_agent::{hold, pod_start_gate};
+use longhaul_agent::{hold_request, pod_start_gate};
 use longhaul_shaping::{BackendChoice, Row};
 use tokio::task::JoinSet;
 
-use crate::cluster::conditions::rfc3339;
 use crate::cluster::delay_session::DelaySession;
+use crate::cluster::status_conditions::rfc3339;
+use crate::delay_verification::VerificationOutcome;
 use crate::region_pod::RegionPod;
-use crate::verification::VerificationOutcome;
 
 pub(super) struct DelayedPods {
-    claim: hold::DelayHolder,
+    claim: hold_request::DelayHolder,
     /// The agent session that keeps each pod's delays applied, by pod UID.
     holders: BTreeMap<String, DelaySession>,
     gates: BTreeMap<String, UnixListener>,
@@ -34,7 +34,7 @@ impl DelayedPods {
     /// error that others get when they try to delay the same pods.
     pub(super) fn new(object: String) -> Self {
         Self {
-            claim: hold::DelayHolder {
+            claim: hold_request::DelayHolder {
                 by: object.clone(),
                 token: object,
             },

@@ -24,7 +24,7 @@ use tokio::task::JoinHandle;
 
 use self::reconciler::{DelayedNamespaces, PodDelaysReconciler};
 use super::delay_cleanup::sweep_pods;
-use super::node_watch::{UnknownKindTimer, watch_config};
+use super::node_resource_watch::{MissingCrdTimer, watch_config};
 use crate::node_latencies::{GROUP, VERSION};
 use crate::pod_delays::{POD_DELAYS_KIND, POD_DELAYS_PLURAL};
 
@@ -81,7 +81,7 @@ impl ReconcilerTasks {
         let api: Api<DynamicObject> = Api::all_with(self.client.clone(), &kind());
         let mut events = watcher(api, watch_config()).default_backoff().boxed();
         let mut listed = BTreeSet::new();
-        let mut unknown_kind = UnknownKindTimer::default();
+        let mut unknown_kind = MissingCrdTimer::default();
         while let Some(event) = events.next().await {
             let is_kind_deleted = unknown_kind.record(event.as_ref().err());
             match event {

@@ -12,12 +12,12 @@ use tokio::sync::watch;
 use super::ObjectKey;
 use super::delayed_pods::DelayedPods;
 use super::selection_watcher::{SelectionSnapshot, SelectionWatcher, selector_error};
-use super::status::{NodeReport, Phase, VerificationResult};
+use super::status::{NodeReport, PodDelaysPhase, VerificationResult};
 use super::status_writer::{StatusWriter, status};
-use crate::cluster::conditions::rfc3339;
-use crate::cluster::delays::version;
+use crate::cluster::node_delays_reconciler::version;
+use crate::cluster::status_conditions::rfc3339;
 use crate::pod_delays::{NodeState, POD_DELAYS_KIND, PodDelaysStatus};
-use crate::pod_spec::ValidatedPodDelays;
+use crate::pod_delays_validation::ValidatedPodDelays;
 use crate::pod_start_sync::{peers, starting};
 use crate::region_pod::RegionPod;
 
@@ -195,7 +195,12 @@ impl PodDelaysReconciler {
             ..NodeReport::default()
         };
         let is_written = self.writer.report(object, Some(report)).await;
-        pause(self.writer.summarise(object, Phase::Invalid(why)).await && is_written)
+        pause(
+            self.writer
+                .summarise(object, PodDelaysPhase::Invalid(why))
+                .await
+                && is_written,
+        )
     }
 
     /// Updates the pods' delays and the status. Returns the time until the next check.
@@ -208,9 +213,9 @@ impl PodDelaysReconciler {
         let now = SystemTime::now();
         if !task.is_active(now) {
             let phase = if task.has_expired(now) {
-                Phase::Expired
+                PodDelaysPhase::Expired
             } else {
-                Phase::Suspended
+                PodDelaysPhase::Suspended
             };
             let is_done = self
                 .stand_by(snapshot.unwrap_or_default().pods, object)
@@ -222,7 +227,7 @@ impl PodDelaysReconciler {
             Some(snapshot) => {
                 let is_done = self.apply(task, &snapshot, object).await;
                 self.writer
-                    .summarise(object, Phase::Active(&snapshot))
+                    .summarise(object, PodDelaysPhase::Active(&snapshot))
                     .await
                     && is_done
             }

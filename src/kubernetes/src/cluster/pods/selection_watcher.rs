@@ -19,11 +19,11 @@ use serde_json::{Value, json};
 use longhaul_rescheduler::cluster as model;
 
 use crate::cluster::endpoint_slices::slices;
-use crate::cluster::node_watch::watch_config;
+use crate::cluster::node_resource_watch::watch_config;
 use crate::cluster_ip_delays::{self, ClusterIpService};
 use crate::kubectl::{by_name, node_name};
-use crate::pod_spec::{ALLOW_DELAYS, ValidatedPodDelays, not_allowed};
-use crate::pods::{node_region, read_pod};
+use crate::pod_delays_validation::{ALLOW_DELAYS, ValidatedPodDelays, not_allowed};
+use crate::pod_discovery::{node_region, read_pod};
 use crate::region_pod::RegionPod;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

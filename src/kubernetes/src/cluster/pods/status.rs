@@ -8,7 +8,7 @@ use std::time::SystemTime;
 use serde::{Deserialize, Serialize};
 
 use super::selection_watcher::SelectionSnapshot;
-use crate::cluster::conditions::condition;
+use crate::cluster::status_conditions::condition;
 use crate::node_latencies::Condition;
 use crate::pod_delays::NodeState;
 use crate::pod_start_sync::peers;
@@ -48,7 +48,7 @@ pub(super) struct StatusSummary {
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
-pub(super) struct Status {
+pub(super) struct AggregatedStatus {
     #[serde(default)]
     pub(super) nodes: BTreeMap<String, NodeReport>,
     #[serde(flatten)]
@@ -57,19 +57,19 @@ pub(super) struct Status {
 
 /// The current phase of a `PodDelays` object.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Phase<'a> {
+pub(super) enum PodDelaysPhase<'a> {
     Invalid(&'a str),
     Expired,
     Suspended,
     Active(&'a SelectionSnapshot),
 }
 
-impl Status {
+impl AggregatedStatus {
     /// Derives the cluster-wide part of the status, including its conditions, for this generation
     /// of the object.
     pub(super) fn summarise(
         &self,
-        phase: Phase<'_>,
+        phase: PodDelaysPhase<'_>,
         generation: i64,
         now: SystemTime,
     ) -> StatusSummary {
@@ -86,7 +86,7 @@ impl Status {
         let mut accepted = ("True", "Valid", String::new());
         let mut others = Vec::new();
         let applied = match phase {
-            Phase::Invalid(why) => {
+            PodDelaysPhase::Invalid(why) => {
                 accepted = ("False", "Invalid", why.to_owned());
                 (
                     "False",
@@ -94,9 +94,9 @@ impl Status {
                     "the PodDelays object is invalid, so no delays are applied".to_owned(),
                 )
             }
-            Phase::Expired => ("False", "Expired", String::new()),
-            Phase::Suspended => ("False", "Suspended", String::new()),
-            Phase::Active(snapshot) => {
+            PodDelaysPhase::Expired => ("False", "Expired", String::new()),
+            PodDelaysPhase::Suspended => ("False", "Suspended", String::new()),
+            PodDelaysPhase::Active(snapshot) => {
                 let nodes: BTreeSet<&str> = snapshot.pods.iter().map(|pod| &*pod.node).collect();
                 let current = || reports.iter().filter(|(node, _)| nodes.contains(*node));
                 summary.selected = snapshot.pods.len() + snapshot.problems.len();
@@ -206,10 +206,10 @@ fn effective<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::pod_spec::tests::pod;
+    use crate::pod_delays_validation::tests::pod;
 
     /// Applies `change` to a healthy state and returns the status and reason of each condition.
-    fn conditions(change: impl FnOnce(&mut Status, &mut SelectionSnapshot)) -> String {
+    fn conditions(change: impl FnOnce(&mut AggregatedStatus, &mut SelectionSnapshot)) -> String {
         let mut snapshot = SelectionSnapshot {
             pods: vec![pod("a", "eu", 1), pod("b", "us", 2)],
             ..SelectionSnapshot::default()
@@ -224,14 +224,15 @@ mod tests {
             proof: Some(proof("True")),
             ..NodeReport::default()
         };
-        let mut status = Status {
+        let mut status = AggregatedStatus {
             nodes: ["node-eu", "node-us"]
                 .map(|node| (node.to_owned(), report.clone()))
                 .into(),
-            ..Status::default()
+            ..AggregatedStatus::default()
         };
         change(&mut status, &mut snapshot);
-        let summary = status.summarise(Phase::Active(&snapshot), 3, SystemTime::UNIX_EPOCH);
+        let summary =
+            status.summarise(PodDelaysPhase::Active(&snapshot), 3, SystemTime::UNIX_EPOCH);
         let all = summary.conditions[1..]
             .iter()
             .map(|condition| format!("{} {}", condition.status, condition.reason));
@@ -250,7 +251,7 @@ mod tests {
         }
     }
 
-    fn us(status: &mut Status) -> &mut NodeReport {
+    fn us(status: &mut AggregatedStatus) -> &mut NodeReport {
         status.nodes.entry("node-us".to_owned()).or_default()
     }
 

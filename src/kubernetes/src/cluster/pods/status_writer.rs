@@ -7,7 +7,7 @@ use kube::runtime::events::{Event, EventType, Recorder};
 use kube::{Api, Client, Resource};
 use serde_json::{Value, json};
 
-use super::status::{NodeReport, Phase, Status, StatusSummary};
+use super::status::{AggregatedStatus, NodeReport, PodDelaysPhase, StatusSummary};
 use super::{ObjectKey, kind};
 use crate::cluster::timeout_client::{ConflictPolicy, patch_status};
 use crate::node_latencies::Condition;
@@ -25,7 +25,7 @@ pub(super) struct StatusWriter {
     stale_since: Option<Instant>,
 }
 
-pub(super) fn status(object: &DynamicObject) -> Status {
+pub(super) fn status(object: &DynamicObject) -> AggregatedStatus {
     let status = object.data.get("status").cloned().unwrap_or_default();
     serde_json::from_value(status).unwrap_or_default()
 }
@@ -52,7 +52,11 @@ impl StatusWriter {
 
     /// Updates the cluster-wide part of the status if it is stale. Returns `true` if it was already
     /// up to date.
-    pub(super) async fn summarise(&mut self, object: &DynamicObject, phase: Phase<'_>) -> bool {
+    pub(super) async fn summarise(
+        &mut self,
+        object: &DynamicObject,
+        phase: PodDelaysPhase<'_>,
+    ) -> bool {
         let status = status(object);
         let generation = object.metadata.generation.unwrap_or_default();
         let summary = status.summarise(phase, generation, SystemTime::now());

@@ -13,7 +13,7 @@ use kube::api::{ApiResource, DynamicObject, GroupVersionKind, Patch, PatchParams
 use kube::{Api, Client, ResourceExt};
 use serde_json::{Value, json};
 
-use crate::topology::LATENCY_GROUP;
+use crate::zone_latencies::LATENCY_GROUP;
 
 /// Name of the `ConfigMap` that enables the metrics add-on, and of the metrics Service.
 pub(super) const METRICS: &str = "longhaul-metrics";

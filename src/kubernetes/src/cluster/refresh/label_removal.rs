@@ -14,7 +14,7 @@ use kube::{Api, Client, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 
 use super::add_ons::{ADDON_NAMESPACE, LABELS, label};
-use crate::topology::LATENCY_GROUP;
+use crate::zone_latencies::LATENCY_GROUP;
 
 const SETTLE_TIME: Duration = Duration::from_secs(1);
 

@@ -3,7 +3,7 @@
 
 mod add_ons;
 mod label_removal;
-mod outputs;
+mod output_publisher;
 mod proxy_alias;
 
 use std::collections::BTreeMap;
@@ -21,15 +21,15 @@ use serde_json::json;
 
 use self::label_removal::removals;
 pub(super) use self::label_removal::remove_labels;
-use self::outputs::OutputPublisher;
+use self::output_publisher::OutputPublisher;
 use longhaul_core::units::Span;
 
 use super::endpoint_slices::slices;
-use crate::matrix::latencies;
+use crate::latency_matrix::latencies;
 use crate::node_latencies::{
     GROUP, KIND, LatenciesObject, NodeLatencies, NodeLatenciesSpec, VERSION, read_row,
 };
-use crate::peers::{MAX_FULL_MESH_NODES, MeasuringAgent, peers_of};
+use crate::peer_selection::{MAX_FULL_MESH_NODES, MeasuringAgent, peers_of};
 use crate::proxy_files::{is_ready, read_slice};
 
 /// Label selector for the endpoint slices of the agents' headless Service.

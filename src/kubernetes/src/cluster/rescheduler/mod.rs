@@ -1,7 +1,7 @@
 //! The rescheduler process. Its HTTP servers run on the async runtime, and its control loops on
 //! dedicated threads.
 
-mod api;
+mod blocking_client;
 mod prometheus;
 mod wakeups;
 mod webhook;
@@ -22,16 +22,16 @@ use longhaul_rescheduler::TRIAL_NAMESPACE;
 use longhaul_rescheduler::api::parse_name;
 use longhaul_rescheduler::cluster::ClusterCache;
 use longhaul_rescheduler::controller::{Controller, DataSources, Metrics};
-use longhaul_rescheduler::moves::{Executor, Lease, Webhook};
+use longhaul_rescheduler::moves::{LeaderLease, PodMoveExecutor, SharedWebhookState};
 use longhaul_rescheduler::time::Timestamp;
-use longhaul_rescheduler::traffic::prometheus::Prometheus;
+use longhaul_rescheduler::traffic::prometheus::PrometheusClient;
 
-use self::api::BlockingClient;
+use self::blocking_client::BlockingClient;
 use self::prometheus::PrometheusArgs;
-use self::wakeups::Wakeups;
+use self::wakeups::WakeupRegistry;
 use self::webhook::TlsIdentity;
-use super::health::answer_probes;
-use super::server::{TextResponse, any_address, serve};
+use super::health_probes::answer_probes;
+use super::http_server::{TextResponse, any_address, serve};
 use crate::workloads::measured_delays;
 
 const WEBHOOK_PORT: u16 = 9443;
@@ -56,12 +56,12 @@ pub(super) struct ReschedulerArgs {
 
 struct SharedState {
     api: BlockingClient,
-    wakeups: Wakeups,
+    wakeups: WakeupRegistry,
     namespaces: Vec<String>,
-    prometheus: Option<Prometheus>,
-    lease: Lease,
+    prometheus: Option<PrometheusClient>,
+    lease: LeaderLease,
     identity: TlsIdentity,
-    webhook: Webhook,
+    webhook: SharedWebhookState,
     metrics: Metrics,
 }
 
@@ -83,12 +83,12 @@ pub(super) async fn run(
             runtime: tokio::runtime::Handle::current(),
             cache: ClusterCache::default(),
         },
-        wakeups: Wakeups::new(&namespaces),
+        wakeups: WakeupRegistry::new(&namespaces),
         namespaces,
         prometheus: args.prometheus.open()?,
         identity: TlsIdentity::generate(&own_namespace)?,
-        lease: Lease::new(own_namespace, pod),
-        webhook: Webhook::default(),
+        lease: LeaderLease::new(own_namespace, pod),
+        webhook: SharedWebhookState::default(),
         metrics: Metrics::default(),
     });
     start_servers(&shared, health).await?;
@@ -180,7 +180,7 @@ impl SharedState {
     }
 
     fn execute(&self, namespace: &str) {
-        let mut executor = Executor::new(&self.api, namespace, &self.webhook, &self.metrics);
+        let mut executor = PodMoveExecutor::new(&self.api, namespace, &self.webhook, &self.metrics);
         loop {
             sleep(MOVE_INTERVAL);
             if !self.lease.is_held() {

@@ -11,10 +11,10 @@ use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use tokio_rustls::rustls::{self, ClientConfig, RootCertStore};
 
-use longhaul_rescheduler::http::{self, HttpError};
-use longhaul_rescheduler::traffic::Queries;
+use longhaul_rescheduler::http_client::{self, HttpError};
+use longhaul_rescheduler::traffic::MetricSourceQueries;
 use longhaul_rescheduler::traffic::prometheus::{
-    ClusterSelector, Credentials, Endpoint, HttpReply, Prometheus, QueryError, TIMEOUT,
+    ClusterSelector, Credentials, Endpoint, HttpReply, PrometheusClient, QueryError, TIMEOUT,
 };
 
 use super::webhook::crypto_provider;
@@ -44,7 +44,7 @@ pub(super) struct PrometheusArgs {
 }
 
 impl PrometheusArgs {
-    pub(super) fn open(self) -> anyhow::Result<Option<Prometheus>> {
+    pub(super) fn open(self) -> anyhow::Result<Option<PrometheusClient>> {
         let Some(address) = self.address else {
             return Ok(None);
         };
@@ -58,15 +58,15 @@ impl PrometheusArgs {
             Some(file) => {
                 let name = file.display().to_string();
                 let bytes = std::fs::read(file).with_context(|| format!("cannot read {name}"))?;
-                vec![Queries::parse(&name, &bytes)?]
+                vec![MetricSourceQueries::parse(&name, &bytes)?]
             }
-            None => Queries::built_in(None)?,
+            None => MetricSourceQueries::built_in(None)?,
         };
-        Ok(Some(Prometheus {
+        Ok(Some(PrometheusClient {
             credentials: self.credentials,
             cluster: self.cluster,
             https: get,
-            ..Prometheus::new(endpoint.from_inside(), sources)
+            ..PrometheusClient::new(endpoint.from_inside(), sources)
         }))
     }
 }
@@ -75,10 +75,11 @@ fn get(url: &str, credentials: &Credentials) -> Result<HttpReply, QueryError> {
     let config =
         config(credentials).map_err(|error| QueryError::Transport(format!("{error:#}")))?;
     let connector = TlsConnector::from(Arc::new(config));
-    let response = http::get_over(url, &credentials.headers, TIMEOUT, async |host, stream| {
-        let name = ServerName::try_from(host).map_err(io::Error::other)?;
-        connector.connect(name, stream).await
-    });
+    let response =
+        http_client::get_over(url, &credentials.headers, TIMEOUT, async |host, stream| {
+            let name = ServerName::try_from(host).map_err(io::Error::other)?;
+            connector.connect(name, stream).await
+        });
     match response {
         Err(HttpError::Io(error)) if is_untrusted(&error) => {
             Err(QueryError::Untrusted(error.to_string()))
@@ -133,7 +134,7 @@ mod tests {
     use tokio_rustls::TlsAcceptor;
 
     use super::*;
-    use crate::cluster::server::{TextResponse, accept, serve_connection};
+    use crate::cluster::http_server::{TextResponse, accept, serve_connection};
     use crate::kubectl::Kubectl;
 
     const TENANT: &str = r#"a"b\c"#;
@@ -175,7 +176,7 @@ mod tests {
         TextResponse::json(json!({"status": "success", "data": {"result": [series]}}).to_string())
     }
 
-    async fn observe(prometheus: &Prometheus) -> String {
+    async fn observe(prometheus: &PrometheusClient) -> String {
         let prometheus = prometheus.clone();
         let task = tokio::task::spawn_blocking(move || {
             match prometheus.observe(&Kubectl::default(), "shop", Duration::from_secs(60)) {
@@ -202,8 +203,8 @@ mod tests {
                     }
                 }
             });
-            let sources = Queries::built_in(Some("opentelemetry")).unwrap();
-            let mut prometheus = Prometheus::new(url.parse().unwrap(), sources);
+            let sources = MetricSourceQueries::built_in(Some("opentelemetry")).unwrap();
+            let mut prometheus = PrometheusClient::new(url.parse().unwrap(), sources);
             prometheus.credentials = Some(directory.to_owned());
             if uses_rustls {
                 prometheus.https = get;

@@ -49,9 +49,9 @@ struct NamespaceSignals {
 
 /// The signals of each namespace.
 #[derive(Debug)]
-pub(super) struct Wakeups(BTreeMap<String, NamespaceSignals>);
+pub(super) struct WakeupRegistry(BTreeMap<String, NamespaceSignals>);
 
-impl Wakeups {
+impl WakeupRegistry {
     pub(super) fn new(namespaces: &[String]) -> Self {
         Self(
             namespaces

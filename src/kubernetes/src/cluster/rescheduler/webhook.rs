@@ -13,12 +13,12 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::pki_types::PrivatePkcs8KeyDer;
 use tokio_rustls::rustls::{ServerConfig, crypto};
 
-use longhaul_rescheduler::api::{Api, ApiError, Patch, WEBHOOKS, find};
+use longhaul_rescheduler::api::{ApiClient, ApiError, PatchKind, WEBHOOKS, find};
 use longhaul_rescheduler::moves::NAME;
 use longhaul_rescheduler::time::Timestamp;
 
 use super::SharedState;
-use crate::cluster::server::{TextResponse, accept, serve_connection};
+use crate::cluster::http_server::{TextResponse, accept, serve_connection};
 
 /// Maximum size of an admission review. An object takes at most 3 MiB, and a review holds two
 /// versions of it.
@@ -52,7 +52,7 @@ impl TlsIdentity {
     }
 
     /// Makes the API server trust the certificate, unless it does already.
-    pub(super) fn register(&self, api: &dyn Api) -> Result<(), ApiError> {
+    pub(super) fn register(&self, api: &dyn ApiClient) -> Result<(), ApiError> {
         let address = WEBHOOKS.named(None, NAME);
         let configuration = find::<Value>(api, address)?.unwrap_or_default();
         let stale: Vec<Value> = configuration["webhooks"]
@@ -65,7 +65,7 @@ impl TlsIdentity {
         if stale.is_empty() {
             return Ok(());
         }
-        api.patch(address, Patch::Strategic, &json!({"webhooks": stale}))
+        api.patch(address, PatchKind::Strategic, &json!({"webhooks": stale}))
     }
 }
 

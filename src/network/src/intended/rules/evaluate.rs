@@ -3,39 +3,39 @@
 //! A rule is validated against the base at the time of its command. On a later base it applies as
 //! far as it can: delays end at zero, and jitter at the delay.
 
-use super::links::routes;
-use super::{Effect, Rules, Scope, Setting, signed};
-use crate::intended::field_types::DistributionSpec;
-use crate::intended::fields::Rule;
+use super::link_rules::routes;
+use super::{NameScope, PathSetting, Rules, SettingEffect, signed};
 use crate::intended::impairment_builder::{FieldSourceLocation, ImpairmentBuilder};
 use crate::intended::path_rule::set_uplink;
-use crate::intended::resolved_rule::{Path, ResolvedRule};
-use crate::intended::{FileProblem, LinkChange, PathRule};
+use crate::intended::resolved_rule::{NodePair, ResolvedRule};
+use crate::intended::rule_field_types::DistributionSpec;
+use crate::intended::rule_fields::Rule;
+use crate::intended::{ImpairmentFileErrorKind, LinkChange, PathRule};
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Delay;
 use longhaul_core::yaml::YamlLocation;
 use longhaul_matrix::MAX_DELAY;
 use longhaul_shaping::{
-    CorrelatedProbability, Downlink, Impairment, ImpairmentError, ImpairmentField, Jitter, Link,
-    Loss, PathIntent, Route, Row, Service, Topology,
+    AccessLink, CorrelatedProbability, Downlink, Impairment, ImpairmentError, ImpairmentField,
+    Jitter, LossModel, PathImpairments, ProtocolPorts, Route, Row, Topology,
 };
 
 /// The settings that concern the row of one node.
 struct SenderSettings<'a> {
-    scope: &'a Scope,
+    scope: &'a NameScope,
     from: NodeIndex,
     base: &'a Row,
-    settings: Vec<&'a Setting>,
+    settings: Vec<&'a PathSetting>,
     /// The uplink and downlink of the base.
-    base_links: [Option<Link>; 2],
-    links: [Option<Link>; 2],
+    base_links: [Option<AccessLink>; 2],
+    links: [Option<AccessLink>; 2],
     /// The links and the route to each node, if rules have changed any link.
     rerouted: Option<(Topology, Vec<Option<Route>>)>,
 }
 
 impl Rules {
     /// Returns the rows of all nodes, as [`row`](Self::row) does.
-    pub fn rows(&self, scope: &Scope, base: &[Row]) -> Vec<Row> {
+    pub fn rows(&self, scope: &NameScope, base: &[Row]) -> Vec<Row> {
         let stored = self.stored();
         let rows = base.iter().enumerate().map(|(from, base)| Row {
             rules: stored.clone(),
@@ -45,14 +45,14 @@ impl Rules {
     }
 
     /// Returns the row of node `from`. It remembers `base`, and carries a copy of the rules.
-    pub fn row(&self, scope: &Scope, from: NodeIndex, base: &Row) -> Row {
+    pub fn row(&self, scope: &NameScope, from: NodeIndex, base: &Row) -> Row {
         Row {
             rules: self.stored(),
             ..self.evaluate(scope, from, base)
         }
     }
 
-    fn evaluate(&self, scope: &Scope, from: NodeIndex, base: &Row) -> Row {
+    fn evaluate(&self, scope: &NameScope, from: NodeIndex, base: &Row) -> Row {
         let base = Row {
             rules: None,
             ..base.as_applied().clone()
@@ -88,11 +88,11 @@ impl Rules {
 
     fn sender<'a>(
         &'a self,
-        scope: &'a Scope,
+        scope: &'a NameScope,
         from: NodeIndex,
         base: &'a Row,
     ) -> SenderSettings<'a> {
-        let settings: Vec<&Setting> = self
+        let settings: Vec<&PathSetting> = self
             .settings
             .iter()
             .filter(|setting| setting.paths.starts_at(scope, from))
@@ -106,8 +106,8 @@ impl Rules {
             let is_selected = |to| setting.paths.contains(scope, (from, to));
             match &setting.effect {
                 // All paths of a node share its links, so they are only reset together.
-                Effect::Reset if scope.peers(from).all(is_selected) => links = base_links,
-                Effect::Fields(fields) => links = change_links(&fields.0, links, base_links),
+                SettingEffect::Reset if scope.peers(from).all(is_selected) => links = base_links,
+                SettingEffect::Fields(fields) => links = change_links(&fields.0, links, base_links),
                 _ => {}
             }
         }
@@ -132,10 +132,10 @@ impl Rules {
     pub(super) fn check(
         &self,
         rule: &PathRule,
-        paths: &[Path],
-        scope: &Scope,
+        paths: &[NodePair],
+        scope: &NameScope,
         base: &[Row],
-    ) -> Result<(), FileProblem> {
+    ) -> Result<(), ImpairmentFileErrorKind> {
         if rule.puts_back() || paths.is_empty() {
             return Ok(());
         }
@@ -153,19 +153,23 @@ impl Rules {
             }
             let [uplink, downlink] = change_links(&rule.0, sender.links, sender.base_links);
             if let Some(link) = rule.0.downlink.and(downlink) {
-                link.checked().map_err(FileProblem::Link)?;
+                link.checked().map_err(ImpairmentFileErrorKind::Link)?;
             }
             has_link |= uplink.or(downlink).is_some();
         }
         let mut changes = [rule.0.uplink, rule.0.downlink].into_iter().flatten();
         if !has_link && changes.any(|change| change.queue.is_some()) {
-            return Err(FileProblem::QueueAlone);
+            return Err(ImpairmentFileErrorKind::QueueAlone);
         }
         Ok(())
     }
 }
 
-fn change_links(rule: &Rule, now: [Option<Link>; 2], base: [Option<Link>; 2]) -> [Option<Link>; 2] {
+fn change_links(
+    rule: &Rule,
+    now: [Option<AccessLink>; 2],
+    base: [Option<AccessLink>; 2],
+) -> [Option<AccessLink>; 2] {
     let changed = |change: Option<LinkChange>, now, base| {
         change.map_or(now, |change| change.on(change.base(now, base)))
     };
@@ -177,11 +181,11 @@ fn change_links(rule: &Rule, now: [Option<Link>; 2], base: [Option<Link>; 2]) ->
 
 impl SenderSettings<'_> {
     /// Returns the impairments of the path to `to`, or `None` if no setting concerns it.
-    fn intent(&self, to: NodeIndex) -> Option<PathIntent> {
+    fn intent(&self, to: NodeIndex) -> Option<PathImpairments> {
         let mut settings = self.settings.clone();
         settings.retain(|setting| setting.paths.contains(self.scope, (self.from, to)));
         let settings = settings
-            .rsplit(|setting| setting.effect == Effect::Reset)
+            .rsplit(|setting| setting.effect == SettingEffect::Reset)
             .next()?;
         let has_new_uplink = self.links[0] != self.base_links[0];
         let route = self
@@ -202,7 +206,7 @@ impl SenderSettings<'_> {
         for service in settings.iter().filter_map(|setting| setting.service) {
             intent.set_apart(service);
         }
-        intent.all = impair(intent.all, Service::All, settings);
+        intent.all = impair(intent.all, ProtocolPorts::All, settings);
         for (service, impairment) in &mut intent.services {
             *impairment = impair(impairment.clone(), *service, settings);
         }
@@ -211,7 +215,11 @@ impl SenderSettings<'_> {
 }
 
 /// Applies the settings that cover `service` to its impairment in the base.
-fn impair(mut impairment: Impairment, service: Service, settings: &[&Setting]) -> Impairment {
+fn impair(
+    mut impairment: Impairment,
+    service: ProtocolPorts,
+    settings: &[&PathSetting],
+) -> Impairment {
     let uplink = impairment.uplink;
     let fixed = signed(impairment.fixed_delay());
     let mut nanos = signed(impairment.delay) - fixed;
@@ -220,10 +228,10 @@ fn impair(mut impairment: Impairment, service: Service, settings: &[&Setting]) -
             continue;
         }
         match &setting.effect {
-            Effect::Delay(delay) => nanos = signed(*delay),
-            Effect::Shift(shift) => nanos = nanos.saturating_add(*shift),
-            Effect::Fields(fields) => impairment = with_fields(impairment, &fields.0),
-            Effect::Reset => {}
+            SettingEffect::Delay(delay) => nanos = signed(*delay),
+            SettingEffect::Shift(shift) => nanos = nanos.saturating_add(*shift),
+            SettingEffect::Fields(fields) => impairment = with_fields(impairment, &fields.0),
+            SettingEffect::Reset => {}
         }
     }
     impairment.uplink = uplink;
@@ -275,7 +283,7 @@ fn made_valid(mut impairment: Impairment) -> Impairment {
             Err(error) => match error.aspect() {
                 ImpairmentField::Delay => impairment.fit_to_delay(),
                 ImpairmentField::Jitter => impairment.jitter = Jitter::default(),
-                ImpairmentField::Loss => impairment.loss = Loss::None,
+                ImpairmentField::Loss => impairment.loss = LossModel::None,
                 ImpairmentField::Duplicate => {
                     impairment.duplicate = CorrelatedProbability::default();
                 }

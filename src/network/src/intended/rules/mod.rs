@@ -6,12 +6,12 @@
 //! base (the file, or the current step of a timeline) ──► `set` rules, in order ──► partitions
 //! ```
 
-mod compact;
+mod apply_to_network;
+mod compaction;
 mod evaluate;
-mod links;
-mod network;
-mod scope;
-mod stored;
+mod link_rules;
+mod node_selection;
+mod serialization;
 #[cfg(test)]
 mod tests;
 
@@ -20,13 +20,13 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use self::links::{LinkRules, rerouted_paths};
-pub use self::scope::Scope;
-use self::scope::{PathSelection, RuleEndpoint};
-pub use self::stored::ReplayRules;
-use super::fields::Rule;
-use super::resolved_rule::Path;
-use super::{DelayChange, FileProblem, IntendedNetwork, PathRule, Regions};
+use self::link_rules::{LinkRules, rerouted_paths};
+pub use self::node_selection::NameScope;
+use self::node_selection::{PathSelection, RuleEndpoint};
+pub use self::serialization::ReplayRules;
+use super::resolved_rule::NodePair;
+use super::rule_fields::Rule;
+use super::{DelayChange, ImpairmentFileErrorKind, IntendedNetwork, PathRule, Regions};
 use longhaul_core::sanitize::OneLine;
 use longhaul_core::units::Delay;
 use longhaul_shaping::Row;
@@ -45,8 +45,8 @@ pub struct Partition {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[allow(clippy::large_enum_variant)] // A command has only one.
-pub enum Change {
-    Set(#[serde(with = "stored::as_text")] PathRule),
+pub enum RuleChange {
+    Set(#[serde(with = "serialization::as_text")] PathRule),
     Partition(Partition),
     /// Ends the partition with these sides, or all partitions.
     Heal(Option<Partition>),
@@ -57,7 +57,7 @@ pub enum Change {
 #[derive(Debug, thiserror::Error)]
 pub enum RuleError {
     #[error(transparent)]
-    Invalid(#[from] FileProblem),
+    Invalid(#[from] ImpairmentFileErrorKind),
     #[error("a partition {0} cuts no path; name two different sides")]
     CutsNothing(Partition),
     #[error("there is no partition {0}; {known}", known = list(.1))]
@@ -77,7 +77,7 @@ pub struct Rules {
     version: u64,
     /// The regions that the applied file defines, with their nodes.
     regions: BTreeMap<String, RuleEndpoint>,
-    settings: Vec<Setting>,
+    settings: Vec<PathSetting>,
     cuts: Vec<ResolvedPartition>,
     #[serde(skip_serializing_if = "LinkRules::is_empty")]
     links: LinkRules,
@@ -85,22 +85,22 @@ pub struct Rules {
 
 /// One effect of a `set` command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct Setting {
+struct PathSetting {
     paths: PathSelection,
-    service: Option<longhaul_shaping::Service>,
-    effect: Effect,
+    service: Option<longhaul_shaping::ProtocolPorts>,
+    effect: SettingEffect,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum Effect {
+enum SettingEffect {
     /// Restores the base.
     Reset,
     Delay(Delay),
     /// Adds this many nanoseconds to the delay.
     Shift(i64),
     /// Sets fields other than the delay.
-    Fields(#[serde(with = "stored::as_text")] Box<PathRule>),
+    Fields(#[serde(with = "serialization::as_text")] Box<PathRule>),
 }
 
 /// A partition with its names resolved.
@@ -149,7 +149,7 @@ fn list(partitions: &[Partition]) -> String {
 
 impl Rules {
     /// Returns rules without changes, to which later commands can name the regions of `intended`.
-    pub fn for_file(intended: &IntendedNetwork, scope: &Scope) -> Self {
+    pub fn for_file(intended: &IntendedNetwork, scope: &NameScope) -> Self {
         let regions = intended.regions().iter();
         Self {
             regions: regions
@@ -210,7 +210,7 @@ impl Rules {
     }
 
     /// Returns the paths between the nodes of `scope` that partitions cut.
-    pub fn cut_paths(&self, scope: &Scope) -> Vec<Path> {
+    pub fn cut_paths(&self, scope: &NameScope) -> Vec<NodePair> {
         paths_cut_by(&self.cuts, scope)
     }
 
@@ -220,25 +220,25 @@ impl Rules {
     /// `regions` are further groups of these nodes that the change may name.
     pub fn record(
         &mut self,
-        change: &Change,
-        scope: &Scope,
+        change: &RuleChange,
+        scope: &NameScope,
         regions: &Regions,
         base: &[Row],
-    ) -> Result<Vec<Path>, RuleError> {
+    ) -> Result<Vec<NodePair>, RuleError> {
         let topology = base
             .iter()
             .find_map(|row| row.as_applied().topology.as_deref());
         let links_before = topology.map(|base| self.links.on(base));
         let mut paths = match change {
-            Change::Set(rule) if rule.link().is_some() => {
+            RuleChange::Set(rule) if rule.link().is_some() => {
                 self.links.set(rule, topology)?;
                 Vec::new()
             }
-            Change::Converge(names) => {
+            RuleChange::Converge(names) => {
                 self.links.converge(names);
                 Vec::new()
             }
-            Change::Set(rule) => {
+            RuleChange::Set(rule) => {
                 let paths = self.set(rule, scope, regions, base)?;
                 let is_reset =
                     rule.puts_back() && rule.0.names().iter().all(|names| names == &["*"]);
@@ -247,8 +247,8 @@ impl Rules {
                 }
                 paths
             }
-            Change::Partition(partition) => self.partition(partition, scope, regions)?,
-            Change::Heal(partition) => paths_cut_by(&self.heal(partition.as_ref())?, scope),
+            RuleChange::Partition(partition) => self.partition(partition, scope, regions)?,
+            RuleChange::Heal(partition) => paths_cut_by(&self.heal(partition.as_ref())?, scope),
         };
         if let Some((before, base)) = links_before.zip(topology).filter(|_| paths.is_empty()) {
             paths = rerouted_paths(&before, &self.links.on(base), scope);
@@ -260,10 +260,10 @@ impl Rules {
     fn set(
         &mut self,
         rule: &PathRule,
-        scope: &Scope,
+        scope: &NameScope,
         regions: &Regions,
         base: &[Row],
-    ) -> Result<Vec<Path>, FileProblem> {
+    ) -> Result<Vec<NodePair>, ImpairmentFileErrorKind> {
         rule.check()?;
         rule.0.check().map_err(|(_, problem)| problem)?;
         let [from, to] = rule.0.names();
@@ -272,25 +272,25 @@ impl Rules {
             to: scope.resolve(&to, regions, &self.regions)?,
             both_ways: rule.0.between.is_some(),
         };
-        let selected: Vec<Path> = scope
+        let selected: Vec<NodePair> = scope
             .paths()
             .filter(|path| paths.contains(scope, *path))
             .collect();
         if selected.is_empty() && !scope.may_gain(&paths) {
             return Err(if paths.both_ways {
-                FileProblem::NoPathBetween
+                ImpairmentFileErrorKind::NoPathBetween
             } else {
-                FileProblem::NoPath
+                ImpairmentFileErrorKind::NoPath
             });
         }
         self.check(rule, &selected, scope, base)?;
         for effect in effects(rule) {
-            let setting = Setting {
+            let setting = PathSetting {
                 paths: paths.clone(),
                 service: rule.0.service.map(|service| service.value),
                 effect,
             };
-            compact::push(&mut self.settings, setting);
+            compaction::push(&mut self.settings, setting);
         }
         Ok(selected)
     }
@@ -298,9 +298,9 @@ impl Rules {
     fn partition(
         &mut self,
         partition: &Partition,
-        scope: &Scope,
+        scope: &NameScope,
         regions: &Regions,
-    ) -> Result<Vec<Path>, RuleError> {
+    ) -> Result<Vec<NodePair>, RuleError> {
         let paths = PathSelection {
             from: scope.resolve(&partition.a, regions, &self.regions)?,
             to: match &partition.b {
@@ -336,7 +336,7 @@ impl Rules {
     }
 }
 
-fn paths_cut_by(cuts: &[ResolvedPartition], scope: &Scope) -> Vec<Path> {
+fn paths_cut_by(cuts: &[ResolvedPartition], scope: &NameScope) -> Vec<NodePair> {
     scope
         .paths()
         .filter(|path| cuts.iter().any(|cut| cut.paths.separates(scope, *path)))
@@ -344,14 +344,14 @@ fn paths_cut_by(cuts: &[ResolvedPartition], scope: &Scope) -> Vec<Path> {
 }
 
 /// Splits a rule into its change of the delay and that of the other fields.
-fn effects(rule: &PathRule) -> Vec<Effect> {
+fn effects(rule: &PathRule) -> Vec<SettingEffect> {
     if rule.puts_back() {
-        return vec![Effect::Reset];
+        return vec![SettingEffect::Reset];
     }
     let delay = rule.0.delay.map(|change| match change.value.0 {
-        DelayChange::To(delay) => Effect::Delay(delay),
-        DelayChange::Plus(more) => Effect::Shift(signed(more)),
-        DelayChange::Minus(less) => Effect::Shift(-signed(less)),
+        DelayChange::To(delay) => SettingEffect::Delay(delay),
+        DelayChange::Plus(more) => SettingEffect::Shift(signed(more)),
+        DelayChange::Minus(less) => SettingEffect::Shift(-signed(less)),
     });
     let fields = PathRule(Rule {
         from: None,
@@ -362,7 +362,7 @@ fn effects(rule: &PathRule) -> Vec<Effect> {
         delay: None,
         ..rule.0.clone()
     });
-    let fields = (!fields.puts_back()).then(|| Effect::Fields(Box::new(fields)));
+    let fields = (!fields.puts_back()).then(|| SettingEffect::Fields(Box::new(fields)));
     delay.into_iter().chain(fields).collect()
 }
 

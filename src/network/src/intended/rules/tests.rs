@@ -4,10 +4,10 @@
 use std::net::Ipv4Addr;
 
 use super::*;
-use crate::intended::{LinkChange, Member, PathChanges, RULE_FIELDS, RuleField};
+use crate::intended::{LinkChange, LookupNode, PathChanges, RULE_FIELDS, RuleField};
 use longhaul_core::random::fnv1a;
 use longhaul_core::topology::Node;
-use longhaul_shaping::{Impairment, PathIntent, Selector, Service};
+use longhaul_shaping::{Impairment, PacketSelector, PathImpairments, ProtocolPorts};
 
 /// The name, service and region of every member.
 const MEMBERS: [[&str; 3]; 5] = [
@@ -44,8 +44,8 @@ impl Dice {
     }
 }
 
-fn scope(running: &[usize]) -> Scope {
-    let member = |index: &usize| Member {
+fn scope(running: &[usize]) -> NameScope {
+    let member = |index: &usize| LookupNode {
         name: MEMBERS[*index][0].parse().unwrap(),
         service: Some(MEMBERS[*index][1].to_owned()),
         region: Some(MEMBERS[*index][2].to_owned()),
@@ -56,11 +56,11 @@ fn scope(running: &[usize]) -> Scope {
         ipv6: None,
         networks: Vec::new(),
     });
-    Scope {
+    NameScope {
         nodes: nodes.collect(),
         members: running.iter().map(member).collect(),
         absent: ALL.iter().map(member).collect(),
-        ..Scope::default()
+        ..NameScope::default()
     }
 }
 
@@ -68,7 +68,7 @@ fn delay(millis: u64) -> Impairment {
     Impairment::delay(Delay::from_nanos(millis * 1_000_000))
 }
 
-fn base(scope: &Scope, millis: u64) -> Vec<Row> {
+fn base(scope: &NameScope, millis: u64) -> Vec<Row> {
     (0..scope.nodes.len())
         .map(|from| Row::from_paths(&scope.nodes, from, |_| delay(millis)))
         .collect()
@@ -100,7 +100,7 @@ fn partition(a: &str, b: Option<&str>, one_way: bool) -> Partition {
     }
 }
 
-fn record(rules: &mut Rules, change: &Change) -> Result<Vec<Path>, RuleError> {
+fn record(rules: &mut Rules, change: &RuleChange) -> Result<Vec<NodePair>, RuleError> {
     let scope = scope(&ALL);
     rules.record(change, &scope, &Regions::default(), &base(&scope, 50))
 }
@@ -118,7 +118,7 @@ fn seeded_sequences_agree_with_model() {
         let mut dice = Dice(seed);
         let mut rules = Rules::default();
         let mut model = [[ModelPath::default(); 5]; 5];
-        let mut cuts: Vec<(Partition, Vec<Path>)> = Vec::new();
+        let mut cuts: Vec<(Partition, Vec<NodePair>)> = Vec::new();
         for step in 0..100 {
             // Every step has other members and another base.
             let running: Vec<usize> = ALL.into_iter().filter(|_| dice.below(4) > 0).collect();
@@ -130,20 +130,22 @@ fn seeded_sequences_agree_with_model() {
                 continue;
             }
             let leads = |x, y| in_a.contains(&x) && in_b.contains(&y);
-            let mut paths: Vec<Path> = scope(&ALL).paths().collect();
+            let mut paths: Vec<NodePair> = scope(&ALL).paths().collect();
             paths.retain(|&(x, y)| leads(x, y) || both_ways && leads(y, x));
             let change = match dice.below(10) {
                 0 => {
                     cuts.clear();
-                    Change::Heal(None)
+                    RuleChange::Heal(None)
                 }
-                1 if !cuts.is_empty() => Change::Heal(Some(cuts.remove(dice.below(cuts.len())).0)),
+                1 if !cuts.is_empty() => {
+                    RuleChange::Heal(Some(cuts.remove(dice.below(cuts.len())).0))
+                }
                 2 | 3 if a != b => {
                     let new = partition(a, (b != "*").then_some(b), !both_ways);
                     paths.retain(|&(x, y)| !(leads(x, y) && leads(y, x)));
                     cuts.retain(|(known, _)| !known.is_same(&new));
                     cuts.push((new.clone(), paths));
-                    Change::Partition(new)
+                    RuleChange::Partition(new)
                 }
                 _ => {
                     let fields = dice.pick(&["", "delay=7ms", "delay=+3ms", "loss=0%", "loss=50%"]);
@@ -156,7 +158,7 @@ fn seeded_sequences_agree_with_model() {
                             loss => path.is_lossy = loss == "loss=50%",
                         }
                     }
-                    Change::Set(rule([a, b], both_ways, fields))
+                    RuleChange::Set(rule([a, b], both_ways, fields))
                 }
             };
             let base = base(&now, millis);
@@ -208,7 +210,7 @@ fn long_sequences_stay_small_and_match_stepwise_edits() {
         }
         let rule = rule(ends, false, fields);
         let expected = rule.on_rows(&scope.nodes, &edited, &none);
-        let recorded = rules.record(&Change::Set(rule), &scope, &none, &base);
+        let recorded = rules.record(&RuleChange::Set(rule), &scope, &none, &base);
         assert_eq!(recorded.is_ok(), expected.is_ok(), "step {step}: {fields}");
         edited = expected.map_or(edited, |set| set.rows);
         let rows = rules.rows(&scope, &base);
@@ -219,31 +221,39 @@ fn long_sequences_stay_small_and_match_stepwise_edits() {
         }
         assert!(rules.settings.len() < 80, "step {step}");
     }
-    record(&mut rules, &Change::Set(rule(["*", "*"], false, ""))).unwrap();
+    record(&mut rules, &RuleChange::Set(rule(["*", "*"], false, ""))).unwrap();
     assert!(rules.is_empty());
 }
 
 #[test]
 fn partition_lets_only_protected_traffic_pass() {
-    let [ssh, web, dns]: [Service; 3] =
+    let [ssh, web, dns]: [ProtocolPorts; 3] =
         ["tcp:22", "tcp:80", "udp:53"].map(|text| text.parse().unwrap());
     let mut scope = scope(&[2, 3]);
-    let protected = Selector {
+    let protected = PacketSelector {
         prefix: scope.nodes[1].prefixes()[0],
         service: ssh,
     };
     scope.protected = vec![Vec::new(), vec![protected]];
     let mut with_network = scope.nodes.clone();
     with_network[1].networks = vec!["10.9.0.0/16".parse().unwrap()];
-    let base = Row::from_intents(&with_network, 0, |_| PathIntent {
+    let base = Row::from_intents(&with_network, 0, |_| PathImpairments {
         all: delay(10),
         services: vec![(web, delay(5))],
         except: vec![dns],
     });
     let mut rules = Rules::default();
-    record(&mut rules, &Change::Partition(partition("db", None, false))).unwrap();
+    record(
+        &mut rules,
+        &RuleChange::Partition(partition("db", None, false)),
+    )
+    .unwrap();
     for fields in ["delay=0ms", "loss=0%;duplicate=50%", ""] {
-        record(&mut rules, &Change::Set(rule(["*", "*"], false, fields))).unwrap();
+        record(
+            &mut rules,
+            &RuleChange::Set(rule(["*", "*"], false, fields)),
+        )
+        .unwrap();
         let row = rules.row(&scope, 0, &base);
         assert_eq!(row.exclusions, [protected]);
         assert_eq!(row.paths.len(), 1);
@@ -251,7 +261,7 @@ fn partition_lets_only_protected_traffic_pass() {
         assert!(row.paths[0].impairment.to_string().ends_with("loss 100%"));
     }
     let cut = rules.row(&scope, 0, &base);
-    record(&mut rules, &Change::Heal(None)).unwrap();
+    record(&mut rules, &RuleChange::Heal(None)).unwrap();
     let healed = rules.row(&scope, 0, &cut);
     assert_eq!(
         Row {
@@ -270,7 +280,7 @@ fn rule_applies_as_far_as_later_base_allows() {
         false,
         "delay=-20ms;jitter=10ms;reorder=5%;loss=1%",
     );
-    record(&mut rules, &Change::Set(set)).unwrap();
+    record(&mut rules, &RuleChange::Set(set)).unwrap();
     let scope = scope(&ALL);
     for (millis, delay_ms, jitter_ms) in [(100, 80, 10), (24, 4, 4), (5, 0, 0)] {
         let path = rules.rows(&scope, &base(&scope, millis))[0].to_node(&scope.nodes[1]);
@@ -286,27 +296,33 @@ fn mistakes_are_refused_and_change_nothing() {
     let mut rules = Rules::default();
     record(
         &mut rules,
-        &Change::Partition(partition("eu,ap", Some("us"), false)),
+        &RuleChange::Partition(partition("eu,ap", Some("us"), false)),
     )
     .unwrap();
     let before = rules.clone();
     for (change, message) in [
         (
-            Change::Set(rule(["apy", "db"], false, "loss=1%")),
+            RuleChange::Set(rule(["apy", "db"], false, "loss=1%")),
             "called `apy`",
         ),
-        (Change::Set(rule(["db", "db"], false, "loss=1%")), "no path"),
-        (Change::Set(rule(["eu", "db"], false, "delay=-1s")), "api-1"),
         (
-            Change::Partition(partition("x*", None, false)),
+            RuleChange::Set(rule(["db", "db"], false, "loss=1%")),
+            "no path",
+        ),
+        (
+            RuleChange::Set(rule(["eu", "db"], false, "delay=-1s")),
+            "api-1",
+        ),
+        (
+            RuleChange::Partition(partition("x*", None, false)),
             "called `x*`",
         ),
         (
-            Change::Partition(partition("*", None, false)),
+            RuleChange::Partition(partition("*", None, false)),
             "cuts no path",
         ),
         (
-            Change::Heal(Some(partition("eu", Some("us"), false))),
+            RuleChange::Heal(Some(partition("eu", Some("us"), false))),
             "between eu,ap and us",
         ),
     ] {
@@ -316,7 +332,7 @@ fn mistakes_are_refused_and_change_nothing() {
     }
     record(
         &mut rules,
-        &Change::Heal(Some(partition("us", Some("ap,eu"), false))),
+        &RuleChange::Heal(Some(partition("us", Some("ap,eu"), false))),
     )
     .unwrap();
     assert!(rules.is_empty());
@@ -342,9 +358,9 @@ fn every_field_survives_serialization() {
         for text in samples {
             let mut rule = rule(["a,b", "c"], true, "up=none;down=30ms");
             accepted += usize::from(rule.set(*field, text).is_ok());
-            let change = Change::Set(rule);
+            let change = RuleChange::Set(rule);
             let json = serde_json::to_string(&change).unwrap();
-            assert_eq!(serde_json::from_str::<Change>(&json).unwrap(), change);
+            assert_eq!(serde_json::from_str::<RuleChange>(&json).unwrap(), change);
         }
         assert!(accepted > 0, "no sample for {}", field.name);
     }

@@ -1,6 +1,6 @@
 //! Errors in the links of a network, and in changes of them.
 
-use crate::intended::FileProblem;
+use crate::intended::ImpairmentFileErrorKind;
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::Delay;
 use longhaul_formats::internal::MAX_DIRECTED_LINKS;
@@ -72,7 +72,7 @@ pub(crate) enum SharedLinkError {
     InPathRule,
 }
 
-impl From<SharedLinkError> for FileProblem {
+impl From<SharedLinkError> for ImpairmentFileErrorKind {
     fn from(problem: SharedLinkError) -> Self {
         Self::Form(problem.to_string())
     }

@@ -7,13 +7,14 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use crate::intended::IntendedNetwork;
-use crate::intended::topology::impairment;
+use crate::intended::from_topology::impairment;
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::Span;
 use longhaul_formats::internal::LinkGraph;
 use longhaul_formats::topology::JitterShape;
 use longhaul_shaping::{
-    Attachment, CorrelatedProbability, Hop, Impairment, Jitter, Loss, Queue, Topology,
+    CorrelatedProbability, Hop, Impairment, Jitter, LossModel, NodeAttachment, QueueConfig,
+    Topology,
 };
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,7 +28,7 @@ pub(in crate::intended) struct ImportedLinks {
 
 /// The effects that can move from the paths to their links.
 #[derive(Debug, Clone, Copy)]
-struct MovableEffects {
+struct PerLinkImpairments {
     jitter: bool,
     loss: bool,
     corrupt: bool,
@@ -42,7 +43,7 @@ impl IntendedNetwork {
         if let Some(remark) = &graph.unshared_remark {
             self.matrix.withdraw_remark(remark);
         }
-        let nodes = self.matrix.names().iter().map(|node| Attachment {
+        let nodes = self.matrix.names().iter().map(|node| NodeAttachment {
             node: node.clone(),
             end: Some(node.to_string()),
         });
@@ -120,7 +121,9 @@ impl ImportedLinks {
         let default_queue = intended.default_queue;
         for hop in topology.hops.iter_mut().map(Arc::make_mut) {
             let link = &mut hop.impairment;
-            link.queue = link.rate.map(|_| default_queue.unwrap_or(Queue::DEFAULT));
+            link.queue = link
+                .rate
+                .map(|_| default_queue.unwrap_or(QueueConfig::DEFAULT));
             movable.remove_from(link, false);
         }
         topology.seed(intended.paths.values().find_map(|path| path.all.seed));
@@ -154,8 +157,8 @@ impl ImportedLinks {
 }
 
 /// Finds the effects that no rule has changed on any path. The others stay with the paths.
-fn movable(topology: &Topology, intended: &IntendedNetwork) -> MovableEffects {
-    let mut movable = MovableEffects {
+fn movable(topology: &Topology, intended: &IntendedNetwork) -> PerLinkImpairments {
+    let mut movable = PerLinkImpairments {
         jitter: true,
         loss: true,
         corrupt: true,
@@ -183,14 +186,14 @@ fn movable(topology: &Topology, intended: &IntendedNetwork) -> MovableEffects {
     movable
 }
 
-impl MovableEffects {
+impl PerLinkImpairments {
     /// Removes the effects that move if `moved` is set, and else those that do not.
     fn remove_from(self, impairment: &mut Impairment, moved: bool) {
         if self.jitter == moved {
             impairment.jitter = Jitter::default();
         }
         if self.loss == moved {
-            impairment.loss = Loss::None;
+            impairment.loss = LossModel::None;
         }
         if self.corrupt == moved {
             impairment.corrupt = CorrelatedProbability::default();

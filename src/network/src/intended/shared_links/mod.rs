@@ -1,24 +1,24 @@
 //! The links of a network: from `links:` or from another tool's topology, and their effect on
 //! paths.
 
-mod change;
-mod document;
 mod error;
+mod file_syntax;
 mod import;
+mod link_changes;
 #[cfg(test)]
 mod tests;
 
 use std::sync::Arc;
 
-pub use self::change::LinkState;
-pub(crate) use self::change::converge;
-pub(super) use self::document::{LinkDocument, RoutingDocument, topology_of};
 pub(crate) use self::error::SharedLinkError;
+pub(super) use self::file_syntax::{LinkDocument, RoutingDocument, topology_of};
 pub(super) use self::import::ImportedLinks;
-use super::resolved_rule::Path;
-use super::{FileProblem, IntendedNetwork};
+pub use self::link_changes::LinkState;
+pub(crate) use self::link_changes::converge;
+use super::resolved_rule::NodePair;
+use super::{ImpairmentFileErrorKind, IntendedNetwork};
 use longhaul_core::topology::{NodeIndex, NodeName};
-use longhaul_shaping::{Impairment, PathIntent, Topology};
+use longhaul_shaping::{Impairment, PathImpairments, Topology};
 
 const UNSHARED_NOTE: &str = "note: link rates are shared only in labs; on this testbed, each path gets the full rate of \
      its slowest link";
@@ -82,7 +82,10 @@ impl IntendedNetwork {
     }
 
     /// Routes all paths over `topology`, and returns those that change.
-    pub(super) fn reroute(&mut self, topology: Topology) -> Result<Vec<Path>, FileProblem> {
+    pub(super) fn reroute(
+        &mut self,
+        topology: Topology,
+    ) -> Result<Vec<NodePair>, ImpairmentFileErrorKind> {
         let n = self.matrix.len();
         let mut delays = self.matrix.delays().to_vec();
         let mut changed = Vec::new();
@@ -106,7 +109,10 @@ impl IntendedNetwork {
     /// Keeps the links that routes avoid as they are in `previous`, until they converge. Returns
     /// the paths that differ from those of `previous`.
     #[doc(hidden)]
-    pub fn keep_routes_of(&mut self, previous: &Self) -> Result<Vec<Path>, FileProblem> {
+    pub fn keep_routes_of(
+        &mut self,
+        previous: &Self,
+    ) -> Result<Vec<NodePair>, ImpairmentFileErrorKind> {
         if let Some((now, before)) = self.topology.as_deref().zip(previous.topology.as_deref())
             && now.convergence.as_nanos() > 0
         {
@@ -124,7 +130,7 @@ impl IntendedNetwork {
 
     /// Makes the routes take notice of the state of the link `name`. Returns the paths that change.
     #[doc(hidden)]
-    pub fn converge(&mut self, name: &str) -> Result<Vec<Path>, FileProblem> {
+    pub fn converge(&mut self, name: &str) -> Result<Vec<NodePair>, ImpairmentFileErrorKind> {
         let Some(mut topology) = self.topology.as_deref().cloned() else {
             return Ok(Vec::new());
         };
@@ -146,7 +152,7 @@ impl IntendedNetwork {
 
     fn map_paths(&mut self, change: impl Fn(Impairment) -> Impairment) {
         for intent in self.paths.values_mut() {
-            *intent = PathIntent::map(std::mem::take(intent), &change);
+            *intent = PathImpairments::map(std::mem::take(intent), &change);
         }
     }
 }

@@ -17,7 +17,7 @@ links:
   east: {between: [ix, us], delay: 30ms, loss: 10%}
 ";
 
-fn load(text: &str) -> Result<IntendedNetwork, crate::intended::IntendedError> {
+fn load(text: &str) -> Result<IntendedNetwork, crate::intended::NetworkLoadError> {
     let text = format!("apiVersion: longhaul/v1\n{text}");
     IntendedNetwork::load(Path::new("net.yaml"), ReadOptions::default(), |_| {
         Ok(text.clone().into())

@@ -1,8 +1,8 @@
 //! Interprets the header of a trace and the comments above it.
 
-use super::super::trace_error::{TraceError, TraceProblem};
-use super::fields::FieldColumns;
-use super::links::{self, LinkColumns};
+use super::super::trace_error::{TraceError, TraceErrorKind};
+use super::impairment_columns::ImpairmentColumns;
+use super::link_columns::{self, LinkColumns};
 use longhaul_core::sheet::{
     ColumnHeader, ColumnMeaning, DelayKind, DirectiveKey, HeaderRow, Row, Sheet, SheetErrorKind,
     SheetNote, way_of,
@@ -27,7 +27,7 @@ pub(super) struct TraceHeader {
     /// The columns of [`FIELDS`]. A column of round trips may take the place of the delays.
     pub(super) columns: HeaderRow,
     pub(super) links: LinkColumns,
-    pub(super) further: FieldColumns,
+    pub(super) further: ImpairmentColumns,
     /// The indices of the columns that are ignored with a note.
     pub(super) unused: Vec<usize>,
 }
@@ -84,7 +84,7 @@ pub(super) fn header_error(
     sheet: &Sheet<'_>,
     header: &Row,
     index: usize,
-    problem: TraceProblem,
+    problem: TraceErrorKind,
 ) -> TraceError {
     TraceError {
         column: Some((sheet.column(index), "header")),
@@ -93,7 +93,7 @@ pub(super) fn header_error(
 }
 
 fn missing_header(sheet: &Sheet<'_>, header: &Row, field: ColumnMeaning) -> TraceError {
-    let problem = TraceProblem::NoHeader(field.name());
+    let problem = TraceErrorKind::NoHeader(field.name());
     TraceError::at_line(sheet.file(), header.line, problem)
 }
 
@@ -109,7 +109,7 @@ pub(super) fn parse_header(
         .filter(|columns| columns.find(ColumnMeaning::Time).is_some() && !sheet.repeats_names())
         .ok_or_else(|| missing_header(sheet, header, ColumnMeaning::Time))?;
     let links = LinkColumns::from_header(&all).map_err(error)?;
-    let further = FieldColumns::find(&all).map_err(error)?;
+    let further = ImpairmentColumns::find(&all).map_err(error)?;
     let taken: Vec<usize> = further.indices().chain(links.indices()).collect();
     let columns = all.without(&taken);
     let mut unused: Vec<usize> = columns
@@ -124,7 +124,7 @@ pub(super) fn parse_header(
         split,
     ) {
         (Some(rtt), None, None) => {
-            let problem = TraceProblem::RoundTripColumn(rtt.text.clone());
+            let problem = TraceErrorKind::RoundTripColumn(rtt.text.clone());
             return Err(error((rtt.place, problem)));
         }
         (Some(other), Some(_), None) | (Some(_), Some(other), Some(_)) => unused.push(other.place),
@@ -134,7 +134,7 @@ pub(super) fn parse_header(
     let rtt = columns.find(ColumnMeaning::Rtt).map(|column| column.place);
     if let Err((index, mut problem)) = columns.without(rtt.as_slice()).check(&FIELDS) {
         if let SheetErrorKind::UnusedColumn { known, .. } = &mut problem {
-            *known = format!("{known}, {}", links::NAMES);
+            *known = format!("{known}, {}", link_columns::NAMES);
         }
         return Err(error((index, problem.into())));
     }

@@ -5,10 +5,10 @@ use std::path::Path;
 
 use super::*;
 use crate::intended::IntendedNetwork;
-use crate::timeline::{TableTimeline, Timeline, TimelineBuilder, TraceBase, parse_deliveries};
+use crate::timeline::{TableTimeline, Timeline, TimelineBuilder, TraceBaseline, parse_deliveries};
 use longhaul_core::topology::Node;
 use longhaul_formats::ReadOptions;
-use longhaul_shaping::{Loss, Row};
+use longhaul_shaping::{LossModel, Row};
 
 /// Returns a network of `a` and `b`, 20 ms apart.
 fn network(rules: &str) -> IntendedNetwork {
@@ -27,7 +27,7 @@ fn parse(text: &str) -> Trace {
 
 fn replay(trace: &Trace, base: &IntendedNetwork) -> Result<Timeline, TraceError> {
     let names = base.matrix().names().to_vec();
-    Timeline::from_trace_over(names, trace, &TraceBase::from_intended(base))
+    Timeline::from_trace_over(names, trace, &TraceBaseline::from_intended(base))
 }
 
 /// Describes the path from node `from` in each step.
@@ -139,8 +139,8 @@ fn loss_keeps_the_bursts_of_the_base() {
                 "{percent}: {path}"
             );
             let recovery = match path.loss {
-                Loss::Gilbert(model) => Some(model.to_good),
-                Loss::States(model) => Some(model.p31),
+                LossModel::Gilbert(model) => Some(model.to_good),
+                LossModel::States(model) => Some(model.p31),
                 _ => None,
             };
             assert!(percent != 10 || recovery == "20%".parse().ok(), "{path}");
@@ -193,8 +193,8 @@ fn a_rate_of_zero_is_an_outage() {
 #[test]
 fn each_access_link_keeps_its_queue() {
     let mut base =
-        TraceBase::from_intended(&network("nodes: {a: {up: 1mbit, down: 1mbit, queue: 5ms}}"));
-    base.network.downlinks.get_mut(&0).unwrap().queue = Queue::packets(7);
+        TraceBaseline::from_intended(&network("nodes: {a: {up: 1mbit, down: 1mbit, queue: 5ms}}"));
+    base.network.downlinks.get_mut(&0).unwrap().queue = QueueConfig::packets(7);
     let trace = parse("time,node,up,down\n0,a,2mbit,3kbit\n");
     let network = Timeline::from_trace_over(ends().to_vec(), &trace, &base)
         .unwrap()
@@ -269,12 +269,15 @@ fn delays_play_beside_deliveries() {
     let path = &replay(&exact, &base).unwrap().intent(1).paths[1];
     assert_eq!(path.all.delay.to_string(), "80ms");
     assert_eq!(path.all.deliveries, Some(times.clone()));
-    assert_eq!(path.services[0].1.clone().with_loss(Loss::None), path.all);
+    assert_eq!(
+        path.services[0].1.clone().with_loss(LossModel::None),
+        path.all
+    );
 
     let mut rates = parse("time,from,to,rate\n1,a,b,1mbit\n");
     rates.add_deliveries(ends(), times, delays.length());
     assert!(matches!(
         *replay(&rates, &base).unwrap_err().problem,
-        TraceProblem::TwoRates
+        TraceErrorKind::TwoRates
     ));
 }

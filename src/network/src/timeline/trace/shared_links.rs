@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use super::super::trace_error::TraceProblem;
+use super::super::trace_error::TraceErrorKind;
 use crate::intended::{PathRule, converge};
 use longhaul_core::units::Span;
 use longhaul_shaping::Topology;
 
 /// A trace line that changes a link. Values that it leaves empty stay as they are.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct LinkLine {
+pub(super) struct LinkTraceLine {
     pub(super) line: u64,
     pub(super) at: Span,
     pub(super) rule: PathRule,
@@ -18,7 +18,7 @@ pub(super) struct LinkLine {
 
 /// The links of a trace's base, after the lines applied so far.
 pub(super) struct LinkStates<'a> {
-    lines: &'a [LinkLine],
+    lines: &'a [LinkTraceLine],
     base: Option<&'a Topology>,
     now: Option<Arc<Topology>>,
     /// The times at which routes take notice of links, in order.
@@ -26,7 +26,7 @@ pub(super) struct LinkStates<'a> {
 }
 
 impl<'a> LinkStates<'a> {
-    pub(super) fn new(lines: &'a [LinkLine], base: Option<&'a Arc<Topology>>) -> Self {
+    pub(super) fn new(lines: &'a [LinkTraceLine], base: Option<&'a Arc<Topology>>) -> Self {
         let convergence = base.map_or(Span::ZERO, |base| base.convergence);
         let mut failed = BTreeSet::new();
         // A line that repeats the state of its link is not an event that routes follow.
@@ -57,7 +57,7 @@ impl<'a> LinkStates<'a> {
 
     /// Applies everything that is due `at` a time. Returns `true` if the links have changed, or the
     /// number of the line with an error.
-    pub(super) fn advance(&mut self, at: Span) -> Result<bool, (u64, TraceProblem)> {
+    pub(super) fn advance(&mut self, at: Span) -> Result<bool, (u64, TraceErrorKind)> {
         let (due, later) = self
             .lines
             .split_at(self.lines.partition_point(|line| line.at == at));
@@ -65,7 +65,7 @@ impl<'a> LinkStates<'a> {
         let Some((base, now)) = self.base.zip(self.now.as_mut()) else {
             return due
                 .first()
-                .map_or(Ok(false), |line| Err((line.line, TraceProblem::NoLinks)));
+                .map_or(Ok(false), |line| Err((line.line, TraceErrorKind::NoLinks)));
         };
         let before = Arc::clone(now);
         while let Some((_, name)) = self.converging.front().filter(|(time, _)| *time == at) {
@@ -81,7 +81,7 @@ impl<'a> LinkStates<'a> {
                 let link = line.rule.link().unwrap_or_default().to_owned();
                 return Err((
                     line.line,
-                    TraceProblem::LinkTwice {
+                    TraceErrorKind::LinkTwice {
                         link,
                         first: first.line,
                     },

@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 
 use super::*;
-use crate::timeline::{DeliveryTracePath, Timeline, TraceBase, parse_deliveries, write_moment};
+use crate::timeline::{DeliveryTracePath, Timeline, TraceBaseline, parse_deliveries, write_moment};
 use longhaul_core::topology::Node;
 use longhaul_core::units::Delay;
-use longhaul_shaping::{Link, Row};
+use longhaul_shaping::{AccessLink, Row};
 
 fn describe(text: &str) -> Result<Vec<String>, String> {
     let trace = parse_trace("t.csv", text).map_err(|error| error.to_string())?;
@@ -192,16 +192,16 @@ fn base_applies_until_first_line() {
 }
 
 /// Returns baseline impairments for two nodes, with 10 ms, `rate` and `queue` from a to b.
-fn base(rate: Option<&str>, queue: Option<&str>) -> TraceBase {
+fn base(rate: Option<&str>, queue: Option<&str>) -> TraceBaseline {
     let mut paths = vec![Impairment::default(); 4];
     paths[1] = Impairment::delay(Delay::from_millis(10))
         .with_rate(rate.map(|rate| rate.parse().unwrap()))
         .with_queue(queue.map(|queue| queue.parse().unwrap()));
-    TraceBase::from_paths(paths)
+    TraceBaseline::from_paths(paths)
 }
 
 /// Describes, for each step, the path from a to b and the downlink in a's row.
-fn rows(trace: &Trace, base: &TraceBase) -> Result<Vec<String>, String> {
+fn rows(trace: &Trace, base: &TraceBaseline) -> Result<Vec<String>, String> {
     let nodes = [("a", 1), ("b", 2)].map(|(name, host)| Node {
         name: name.parse().unwrap(),
         ipv4: Some([10, 0, 0, host].into()),
@@ -272,7 +272,7 @@ fn trace_rates_get_default_queue() {
 #[test]
 fn node_lines_change_access_links() {
     let mut base = base(None, None);
-    let link = Link {
+    let link = AccessLink {
         rate: "4mbit".parse().unwrap(),
         queue: "50ms".parse().unwrap(),
     };

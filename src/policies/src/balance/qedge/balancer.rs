@@ -12,8 +12,8 @@ use crate::balance::{Balancer, Completion, InstanceId, Qos, RequestId, weights};
 use longhaul_core::units::{Moment, Rtt, Span};
 
 use super::QEdgeConfig;
+use super::exploit_explore_pool::{PoolRole, SuccessEstimate};
 use super::instance_stats::{InstanceStats, drop_before};
-use super::pool::{PoolRole, SuccessEstimate};
 
 #[derive(Debug)]
 pub(super) struct QEdge {

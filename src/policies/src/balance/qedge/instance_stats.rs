@@ -3,15 +3,15 @@
 use std::collections::VecDeque;
 
 use crate::balance::kernel_density;
-use longhaul_core::statistics::interpolated;
+use longhaul_core::percentiles::interpolated;
 use longhaul_core::units::{Moment, Rtt, Span};
 
 use super::QEdgeConfig;
-use super::pool::SuccessEstimate;
+use super::exploit_explore_pool::SuccessEstimate;
 
 /// A completed request.
 #[derive(Debug, Clone, Copy)]
-struct Sample {
+struct LatencySample {
     at: Moment,
     latency: Span,
     /// Latency minus RTT, if the RTT was known.
@@ -34,7 +34,7 @@ pub(super) struct InstanceStats {
     pub(super) estimate: SuccessEstimate,
     /// Current share of the requests.
     pub(super) share: f64,
-    samples: VecDeque<Sample>,
+    samples: VecDeque<LatencySample>,
     /// Times of recent late or failed requests, either consecutive ones or all within the window.
     /// Only as many are kept as are needed to trigger a cooldown.
     violations: VecDeque<Moment>,
@@ -74,7 +74,7 @@ impl InstanceStats {
         if self.samples.len() >= rule.sample_cap {
             self.samples.pop_front();
         }
-        self.samples.push_back(Sample {
+        self.samples.push_back(LatencySample {
             at: now,
             latency,
             processing: self.rtt.map(|rtt| latency.saturating_sub(rtt.into())),

@@ -11,8 +11,8 @@
 //! their place is a parameter.
 
 mod balancer;
+mod exploit_explore_pool;
 mod instance_stats;
-mod pool;
 
 use crate::parameters::{Definition, Kind, Parameters, Value};
 use longhaul_core::units::Span;

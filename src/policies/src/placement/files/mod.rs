@@ -7,9 +7,9 @@
 //!   n1: {capacity: {cpu: 4, memory: 16Gi}, used: {cpu: 500m}}
 //! ```
 
-mod document;
-mod quantity;
-mod traffic;
+mod resource_quantity;
+mod traffic_table;
+mod yaml_schema;
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,7 @@ use longhaul_matrix::DelayMatrix;
 
 use super::problem::{Draft, Host, Resource, Service};
 
-pub use quantity::{parse as parse_amount, shown};
+pub use resource_quantity::{parse as parse_amount, shown};
 
 /// An error in an input file, with its position and a suggested fix.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -74,19 +74,21 @@ impl Files<'_> {
         &self,
         matrix: &DelayMatrix,
     ) -> Result<(Draft, Option<String>), FileError> {
-        let nodes = document::nodes(self.nodes.bytes).map_err(|error| self.nodes.error(error))?;
+        let nodes =
+            yaml_schema::nodes(self.nodes.bytes).map_err(|error| self.nodes.error(error))?;
         let resources = resources(&nodes);
         let hosts = parse_hosts(&nodes, &resources).map_err(|error| self.nodes.error(error))?;
         let delays = delays(&nodes, &hosts, matrix).map_err(|error| self.nodes.error(error))?;
-        let entries =
-            document::services(self.services.bytes).map_err(|error| self.services.error(error))?;
+        let entries = yaml_schema::services(self.services.bytes)
+            .map_err(|error| self.services.error(error))?;
         let mut services =
             services(&entries, &resources, &hosts).map_err(|error| self.services.error(error))?;
         if let Some(source) = &self.current {
-            let entries = document::current(source.bytes).map_err(|error| source.error(error))?;
+            let entries =
+                yaml_schema::current(source.bytes).map_err(|error| source.error(error))?;
             set_current(&mut services, &entries, &hosts).map_err(|error| source.error(error))?;
         }
-        let (edges, note) = traffic::edges(self.traffic.bytes, &services)
+        let (edges, note) = traffic_table::edges(self.traffic.bytes, &services)
             .map_err(|error| self.traffic.error(error))?;
         let draft = Draft {
             resources,
@@ -103,20 +105,20 @@ impl Files<'_> {
 
 /// Reads a nodes file and returns its resources and nodes.
 pub fn hosts(source: Source) -> Result<(Vec<Resource>, Vec<Host>), FileError> {
-    let nodes = document::nodes(source.bytes).map_err(|error| source.error(error))?;
+    let nodes = yaml_schema::nodes(source.bytes).map_err(|error| source.error(error))?;
     let resources = resources(&nodes);
     let hosts = parse_hosts(&nodes, &resources).map_err(|error| source.error(error))?;
     Ok((resources, hosts))
 }
 
 /// Returns the resources in order of first appearance.
-fn resources(nodes: &document::NodeEntries) -> Vec<Resource> {
+fn resources(nodes: &yaml_schema::NodeEntries) -> Vec<Resource> {
     let mut resources: Vec<Resource> = Vec::new();
     for (name, _) in nodes.0.iter().flat_map(|(_, node)| &node.capacity.0) {
         if resources.iter().all(|known| known.name != name.value) {
             resources.push(Resource {
                 name: name.value.clone(),
-                unit: quantity::unit(&name.value),
+                unit: resource_quantity::unit(&name.value),
             });
         }
     }
@@ -125,7 +127,7 @@ fn resources(nodes: &document::NodeEntries) -> Vec<Resource> {
 
 /// Parses quantities into a list indexed by resource. Missing resources are 0.
 fn quantities(
-    given: &document::Quantities,
+    given: &yaml_schema::ResourceQuantities,
     resources: &[Resource],
     owner: &str,
 ) -> Result<Vec<u64>, LocatedError> {
@@ -143,14 +145,14 @@ fn quantities(
             );
             return Err((name.spot, message));
         };
-        quantities[index] =
-            quantity::parse(&name.value, &text.value).map_err(|message| (text.spot, message))?;
+        quantities[index] = resource_quantity::parse(&name.value, &text.value)
+            .map_err(|message| (text.spot, message))?;
     }
     Ok(quantities)
 }
 
 fn parse_hosts(
-    nodes: &document::NodeEntries,
+    nodes: &yaml_schema::NodeEntries,
     resources: &[Resource],
 ) -> Result<Vec<Host>, LocatedError> {
     nodes
@@ -171,7 +173,7 @@ fn parse_hosts(
 }
 
 fn delays(
-    nodes: &document::NodeEntries,
+    nodes: &yaml_schema::NodeEntries,
     hosts: &[Host],
     matrix: &DelayMatrix,
 ) -> Result<Vec<longhaul_core::units::Delay>, LocatedError> {
@@ -201,7 +203,7 @@ fn delays(
 }
 
 fn services(
-    entries: &document::ServiceEntries,
+    entries: &yaml_schema::ServiceEntries,
     resources: &[Resource],
     hosts: &[Host],
 ) -> Result<Vec<Service>, LocatedError> {
@@ -265,7 +267,7 @@ fn host_index(name: &Located<String>, hosts: &[Host]) -> Result<usize, LocatedEr
 
 fn set_current(
     services: &mut [Service],
-    entries: &document::CurrentPlacement,
+    entries: &yaml_schema::CurrentPlacement,
     hosts: &[Host],
 ) -> Result<(), LocatedError> {
     let mut by_name = BTreeMap::new();

@@ -7,7 +7,7 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::parameters::{Definition, Kind, Value};
 use crate::placement::problem::ServiceIndex;
-use crate::placement::scheduling::{Cluster, Scorer};
+use crate::placement::sequential_scheduling::{Cluster, Scorer};
 use crate::placement::{Policy, Setting, TimeUp};
 use longhaul_core::random::unit_interval;
 use longhaul_core::topology::NodeIndex;

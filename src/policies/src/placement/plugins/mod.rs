@@ -5,8 +5,8 @@
 //! Each [`Plugin`] is listed in [`PLUGINS`] and in the list of policies. It provides
 //!
 //! - a [`Scorer`] for the loop that takes services one by one
-//!   ([`scheduling::schedule`](super::scheduling::schedule),
-//!   [`OneByOne`](super::scheduling::OneByOne)), as kube-scheduler calls it, and
+//!   ([`scheduling::schedule`](super::sequential_scheduling::schedule),
+//!   [`OneByOne`](super::sequential_scheduling::OneByOne)), as kube-scheduler calls it, and
 //! - a [`GroupScheduler`] that gives all services of a group their nodes at once ([`pending`],
 //!   [`schedule_group`]).
 //!
@@ -14,7 +14,7 @@
 
 pub(super) mod annealing;
 pub(super) mod ant_colony;
-pub(super) mod argmax;
+pub(super) mod best_node;
 mod group_evaluator;
 pub(super) mod ilp;
 pub(super) mod nsga2;
@@ -24,10 +24,10 @@ mod placer;
 mod score_conversion;
 #[cfg(test)]
 mod tests;
-pub mod tiered;
+pub mod tiered_scoring;
 
 use super::problem::ServiceIndex;
-use super::scheduling::{Cluster, Scorer};
+use super::sequential_scheduling::{Cluster, Scorer};
 use super::{Policy, Setting, TimeUp};
 use longhaul_core::topology::NodeIndex;
 
@@ -46,12 +46,12 @@ pub struct Plugin {
 
 /// All plug-ins. Add new ones here.
 pub const PLUGINS: &[&Plugin] = &[
-    &argmax::PLUGIN,
+    &best_node::PLUGIN,
     &annealing::PLUGIN,
     &ant_colony::PLUGIN,
     &ilp::PLUGIN,
     &nsga2::PLUGIN,
-    &tiered::PLUGIN,
+    &tiered_scoring::PLUGIN,
 ];
 
 pub fn find(name: &str) -> Option<&'static Plugin> {

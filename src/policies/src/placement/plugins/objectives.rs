@@ -3,7 +3,7 @@
 
 use crate::parameters::Parameters;
 use crate::placement::problem::ServiceIndex;
-use crate::placement::scheduling::Cluster;
+use crate::placement::sequential_scheduling::Cluster;
 use crate::placement::{Loads, Problem};
 use longhaul_core::topology::NodeIndex;
 

@@ -1,7 +1,7 @@
 //! The parameters that all plug-ins have.
 
 use crate::parameters::{Definition, Kind, Value};
-use crate::placement::kubernetes::{ANEW, TIES};
+use crate::placement::kubernetes_scorer::{ANEW, TIES};
 use longhaul_core::units::Span;
 
 pub(super) const MODE: Definition = Definition {

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::placement::kubernetes::{ANEW, ties};
+use crate::placement::kubernetes_scorer::{ANEW, ties};
 use crate::placement::problem::ServiceIndex;
-use crate::placement::scheduling::{Cluster, OneByOne};
+use crate::placement::sequential_scheduling::{Cluster, OneByOne};
 use crate::placement::{Placed, Placer, Problem, Setting, TimeUp};
 
 use super::parameters::MODE;

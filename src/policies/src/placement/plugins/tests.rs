@@ -8,7 +8,7 @@ use rand_chacha::ChaCha8Rng;
 use crate::parameters::Parameters;
 use crate::placement::contract_tests::{placed, placer, problems};
 use crate::placement::problem::{Draft, Host, Resource, Service, ServiceIndex};
-use crate::placement::scheduling::{Cluster, Ties, schedule};
+use crate::placement::sequential_scheduling::{Cluster, Ties, schedule};
 use crate::placement::{Evaluator, NO_DEADLINE, Placed, Problem, Setting};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::Delay;

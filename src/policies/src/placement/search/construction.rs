@@ -10,12 +10,12 @@ use rand_chacha::ChaCha8Rng;
 
 use super::best_placement::BestPlacement;
 use super::cycles::{LANES, cycles};
-use super::multilevel::{CoarseningLevels, LevelTemperatures, SearchContext};
+use super::multilevel_annealing::{CoarseningLevels, LevelTemperatures, SearchContext};
 use super::population::Population;
 use super::region_assignment::outline;
+use super::region_clustering::{REGION_PART, RegionProblem};
 use super::region_refinement::resettle;
-use super::regions::{REGION_PART, RegionProblem};
-use super::space::{SearchSpace, lanes};
+use super::search_space::{SearchSpace, lanes};
 use crate::placement::{IGNORE_PROGRESS, Placement, TimeUp, start};
 use longhaul_core::random::unit_interval;
 

@@ -4,11 +4,11 @@ use rand_chacha::ChaCha8Rng;
 
 use super::anneal::Annealer;
 use super::best_placement::BestPlacement;
-use super::multilevel::{CoarseningLevels, LevelTemperatures, SearchContext};
+use super::multilevel_annealing::{CoarseningLevels, LevelTemperatures, SearchContext};
 use super::problem_properties::may_regroup;
 use super::recombine::recombine;
-use super::regions::REGION_PART;
-use super::space::{SearchSpace, lanes};
+use super::region_clustering::REGION_PART;
+use super::search_space::{SearchSpace, lanes};
 use crate::placement::{IGNORE_PROGRESS, Placement};
 use longhaul_core::random::{below, unit_interval};
 

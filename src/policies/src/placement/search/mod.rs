@@ -30,14 +30,14 @@ mod cycles;
 mod delay_table;
 mod kick;
 mod local_search;
-mod multilevel;
+mod multilevel_annealing;
 mod population;
 mod problem_properties;
 mod recombine;
 mod region_assignment;
+mod region_clustering;
 mod region_refinement;
-mod regions;
-mod space;
+mod search_space;
 mod subproblem;
 mod tables;
 #[cfg(test)]
@@ -48,15 +48,15 @@ use rand_chacha::ChaCha8Rng;
 use crate::parameters::{Definition, Kind, Value};
 
 use super::branch_and_bound::prove_within_reach;
-use super::pga::Pga;
+use super::parallel_greedy::Pga;
 use super::{
     Evaluator, IGNORE_PROGRESS, OnProgress, Placed, Placement, Placer, Policy, Problem, TimeUp,
     start,
 };
 use best_placement::{BestPlacement, descend, revert_useless_moves};
 use local_search::LocalSearch;
-use multilevel::SearchContext;
-use space::SearchSpace;
+use multilevel_annealing::SearchContext;
+use search_space::SearchSpace;
 
 const EFFORT: Definition = Definition {
     name: "effort",

@@ -4,8 +4,8 @@ use rand_chacha::ChaCha8Rng;
 
 use super::best_placement::BestPlacement;
 use super::cycles::cycles;
-use super::multilevel::SearchContext;
-use super::space::{SearchSpace, lanes};
+use super::multilevel_annealing::SearchContext;
+use super::search_space::{SearchSpace, lanes};
 use crate::placement::{IGNORE_PROGRESS, OnProgress, Placement, Problem};
 
 /// Candidate placements for one problem, each with its rank (violations, then cost).

@@ -12,10 +12,10 @@ use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 
 use super::delay_table::FastRng;
-use super::multilevel::SearchContext;
+use super::multilevel_annealing::SearchContext;
 use super::problem_properties::may_regroup;
-use super::regions::RegionProblem;
-use super::space::SearchSpace;
+use super::region_clustering::RegionProblem;
+use super::search_space::SearchSpace;
 use super::tables::{
     Evolution, Graph, Growth, NodeData, evolve, grow, in_parallel, solve_by_agreement,
 };

@@ -9,8 +9,8 @@ use rand_chacha::ChaCha8Rng;
 
 use super::best_placement::BestPlacement;
 use super::delay_table::FastRng;
-use super::multilevel::SearchContext;
-use super::space::{SearchSpace, lanes};
+use super::multilevel_annealing::SearchContext;
+use super::search_space::{SearchSpace, lanes};
 use super::subproblem::Subproblem;
 use super::tables::{Evolution, Graph, NodeData, evolve};
 use crate::placement::{IGNORE_PROGRESS, Placement};

@@ -1,18 +1,18 @@
-//! Lists everything that moves pods in a cluster, and suspends its `Rescheduler` objects.
+//! Lists everything that moves pods in a cluster, and suspends its `UntypedRescheduler` objects.
 
 use serde_json::{Value, json};
 
 use longhaul_core::sanitize::OneLine;
 
 use super::{CleanupReport, open_moves};
-use crate::api::{Api, ApiError, Patch, RESCHEDULERS, decode, list};
+use crate::api::{ApiClient, ApiError, PatchKind, RESCHEDULERS, decode, list};
 use crate::moves::release::released_pods;
 
-/// A `Rescheduler`, untyped so that an invalid one can still be suspended.
+/// A `UntypedRescheduler`, untyped so that an invalid one can still be suspended.
 #[derive(serde::Deserialize)]
-struct Rescheduler(Value);
+struct UntypedRescheduler(Value);
 
-impl Rescheduler {
+impl UntypedRescheduler {
     fn text(&self, pointer: &str) -> &str {
         self.0
             .pointer(pointer)
@@ -36,7 +36,7 @@ impl Rescheduler {
     }
 }
 
-fn reschedulers(api: &dyn Api) -> Result<Vec<Rescheduler>, ApiError> {
+fn reschedulers(api: &dyn ApiClient) -> Result<Vec<UntypedRescheduler>, ApiError> {
     match list(api, &RESCHEDULERS.path(None)) {
         Err(ApiError::NotFound(_)) => Ok(Vec::new()),
         // The server checks rights before it checks that the kind exists.
@@ -45,7 +45,7 @@ fn reschedulers(api: &dyn Api) -> Result<Vec<Rescheduler>, ApiError> {
     }
 }
 
-fn is_installed(api: &dyn Api) -> Result<bool, ApiError> {
+fn is_installed(api: &dyn ApiClient) -> Result<bool, ApiError> {
     let path = format!("/apis/{}/{}", RESCHEDULERS.group, RESCHEDULERS.version);
     let group: Value = match api.get(&path) {
         Err(ApiError::NotFound(_)) => return Ok(false),
@@ -55,8 +55,8 @@ fn is_installed(api: &dyn Api) -> Result<bool, ApiError> {
     Ok(kinds.any(|kind| kind["name"] == RESCHEDULERS.plural))
 }
 
-/// Sets every `Rescheduler` to the mode `Recommend`. `kubectl` begins the suggested commands.
-pub fn suspend(api: &dyn Api, kubectl: &str, dry_run: bool) -> CleanupReport {
+/// Sets every `UntypedRescheduler` to the mode `Recommend`. `kubectl` begins the suggested commands.
+pub fn suspend(api: &dyn ApiClient, kubectl: &str, dry_run: bool) -> CleanupReport {
     let mut cleared = CleanupReport::default();
     let objects = reschedulers(api).unwrap_or_else(|error| {
         cleared.remaining.push(format!(
@@ -80,7 +80,7 @@ pub fn suspend(api: &dyn Api, kubectl: &str, dry_run: bool) -> CleanupReport {
             ));
             continue;
         }
-        match api.patch(address, Patch::Merge, &patch("Recommend")) {
+        match api.patch(address, PatchKind::Merge, &patch("Recommend")) {
             Ok(()) => cleared.undone.push(format!(
                 "suspended the Rescheduler in namespace {namespace}{rollback}; to resume it: \
                  {kubectl} --namespace {namespace} patch rescheduler {name} --type=merge --patch \
@@ -99,7 +99,7 @@ pub fn suspend(api: &dyn Api, kubectl: &str, dry_run: bool) -> CleanupReport {
 
 /// Describes the moving or degraded Reschedulers, the unfinished moves and the released pods that
 /// the user may see.
-pub fn activity(api: &dyn Api) -> Vec<String> {
+pub fn activity(api: &dyn ApiClient) -> Vec<String> {
     let mut lines = Vec::new();
     for object in visible(reschedulers(api), "Reschedulers", &mut lines) {
         let namespace = object.namespace();

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use super::measurement::{ProbeMeasurement, times};
-use super::probe::{ProbeSeries, Sample};
+use super::external_probe::{ProbeSample, ProbeSeries};
+use super::probe_comparison::{ProbeMeasurement, times};
 use super::{Clock, MoveError, POLL_INTERVAL, follow_until, request};
-use crate::api::{Api, ApiError, POD_MOVES, PODS, find, list};
-use crate::cluster::{Pod, Snapshot};
+use crate::api::{ApiClient, ApiError, POD_MOVES, PODS, find, list};
+use crate::cluster::{ClusterSnapshot, Pod};
 use crate::controller::response_stats::RollbackVerdict;
 use crate::moves::rollback::{Rollback, RollbackProgress, WorkloadCheckpoint, is_steered};
 use crate::moves::{MoveSpec, MoveStatus, Phase, PodMove};
@@ -84,7 +84,7 @@ pub struct BatchReport {
 }
 
 pub struct MoveBatch<'a> {
-    pub api: &'a dyn Api,
+    pub api: &'a dyn ApiClient,
     pub namespace: &'a str,
     pub clock: &'a dyn Clock,
     /// Receives lines that describe the progress.
@@ -158,8 +158,8 @@ impl MoveBatch<'_> {
         ));
         let failure = || {
             samples.all().into_iter().find_map(|sample| match sample {
-                Sample::Failed(why) | Sample::Unknown(why) => Some(why),
-                Sample::Answered { .. } => None,
+                ProbeSample::Failed(why) | ProbeSample::Unknown(why) => Some(why),
+                ProbeSample::Answered { .. } => None,
             })
         };
         match (
@@ -191,7 +191,7 @@ impl MoveBatch<'_> {
         let first = samples.all().len();
         while !stop() && self.clock.now().since(start) < MEASURE_TIMEOUT {
             let window = &samples.all()[first..];
-            let is_current = !matches!(window.last(), Some(Sample::Unknown(_)));
+            let is_current = !matches!(window.last(), Some(ProbeSample::Unknown(_)));
             if self.clock.now().since(start) >= time
                 && is_current
                 && times(window).len() >= MIN_PROBES
@@ -217,7 +217,7 @@ impl MoveBatch<'_> {
         } = *self;
         for spec in moves {
             if let Some(guard) = &mut guard {
-                let snapshot = Snapshot::read(api, namespace)?;
+                let snapshot = ClusterSnapshot::read(api, namespace)?;
                 match guard.burst() {
                     Some(burst) if records.is_empty() => return Err(MoveError::ProbeFails(burst)),
                     Some(_) => break,
@@ -306,7 +306,7 @@ impl MoveBatch<'_> {
                 }
                 RollbackProgress::Moving(why) | RollbackProgress::Blocked(why) => {
                     judgement.unreversed = guard.checkpoints.iter().rev().cloned().collect();
-                    if let Ok(snapshot) = Snapshot::read(self.api, self.namespace) {
+                    if let Ok(snapshot) = ClusterSnapshot::read(self.api, self.namespace) {
                         judgement
                             .unreversed
                             .retain(|moved| moved.misplaced_pod(&snapshot).is_some());

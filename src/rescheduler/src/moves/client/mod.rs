@@ -2,9 +2,9 @@
 
 mod activity;
 mod batch;
-mod measurement;
+mod external_probe;
 mod preflight;
-mod probe;
+mod probe_comparison;
 #[cfg(test)]
 mod tests;
 
@@ -15,14 +15,14 @@ use serde_json::{Value, json};
 
 pub use self::activity::{activity, suspend};
 pub use self::batch::{BatchEvaluation, BatchOutcome, BatchReport, MoveBatch, MoveRecord};
+pub use self::external_probe::{ProbeError, ProbeSample, ProbeSeries, ProbeTarget, Prober};
 pub use self::preflight::{
     PreflightResult, RecommendationFileError, SavedRecommendation, check, is_waived_by_rollback,
 };
-pub use self::probe::{ProbeError, ProbeSeries, ProbeTarget, Prober, Sample};
 use super::NAME;
 use super::pod_move::{MoveSpec, MoveStatus, PodMove};
 use super::release::{released_pods, restore, restore_once_serving};
-use crate::api::{Api, ApiError, POD_MOVES, PODS, ROLE_BINDINGS, decode, find, list};
+use crate::api::{ApiClient, ApiError, POD_MOVES, PODS, ROLE_BINDINGS, decode, find, list};
 use crate::cluster::Pod;
 use crate::time::Timestamp;
 
@@ -94,7 +94,7 @@ pub enum MoveError {
 }
 
 /// Checks that a rescheduler manages a namespace.
-pub fn check_installed(api: &dyn Api, namespace: &str) -> Result<(), MoveError> {
+pub fn check_installed(api: &dyn ApiClient, namespace: &str) -> Result<(), MoveError> {
     // If the user may not read role bindings, a missing installation shows up as a timeout instead.
     if find::<Value>(api, ROLE_BINDINGS.named(Some(namespace), NAME)) == Ok(None) {
         return Err(MoveError::NotInstalled(namespace.to_owned()));
@@ -103,7 +103,7 @@ pub fn check_installed(api: &dyn Api, namespace: &str) -> Result<(), MoveError> 
 }
 
 /// Creates a `PodMove`, and returns its name.
-pub fn request(api: &dyn Api, namespace: &str, spec: &MoveSpec) -> Result<String, MoveError> {
+pub fn request(api: &dyn ApiClient, namespace: &str, spec: &MoveSpec) -> Result<String, MoveError> {
     check_installed(api, namespace)?;
     let path = POD_MOVES.path(Some(namespace));
     let object = spec.object(&json!({"generateName": format!("{}-", spec.workload)}));
@@ -116,7 +116,7 @@ pub fn request(api: &dyn Api, namespace: &str, spec: &MoveSpec) -> Result<String
 
 /// Waits for the end of a move, and calls `on_change` with every new phase or message.
 pub fn follow(
-    api: &dyn Api,
+    api: &dyn ApiClient,
     namespace: &str,
     name: &str,
     on_change: impl FnMut(&MoveStatus),
@@ -133,7 +133,7 @@ pub fn follow(
 
 /// Like [`follow`], but returns the current status as soon as `stop` returns `true`.
 fn follow_until(
-    api: &dyn Api,
+    api: &dyn ApiClient,
     clock: &dyn Clock,
     namespace: &str,
     name: &str,
@@ -189,7 +189,7 @@ enum PodState {
     Gone,
 }
 
-fn pod_state(api: &dyn Api, namespace: &str, name: &str) -> Result<PodState, ApiError> {
+fn pod_state(api: &dyn ApiClient, namespace: &str, name: &str) -> Result<PodState, ApiError> {
     // The observer's role may list pods, but not get them.
     let path = format!(
         "{}?fieldSelector=metadata.name%3D{name}",
@@ -210,7 +210,7 @@ fn pod_state(api: &dyn Api, namespace: &str, name: &str) -> Result<PodState, Api
 
 /// Gives the rescheduler time to undo a deleted move, and describes the state of its pod.
 fn aftermath(
-    api: &dyn Api,
+    api: &dyn ApiClient,
     clock: &dyn Clock,
     namespace: &str,
     last: &MoveStatus,
@@ -238,7 +238,7 @@ fn aftermath(
     }
 }
 
-fn open_moves(api: &dyn Api, namespace: Option<&str>) -> Result<Vec<PodMove>, ApiError> {
+fn open_moves(api: &dyn ApiClient, namespace: Option<&str>) -> Result<Vec<PodMove>, ApiError> {
     let objects: Vec<Value> = match list(api, &POD_MOVES.path(namespace)) {
         Err(ApiError::NotFound(_)) => Vec::new(),
         objects => objects?,
@@ -261,7 +261,7 @@ pub struct CleanupReport {
 /// Deletes unfinished moves and returns the pods that they detached to their `ReplicaSet`, in one
 /// namespace or in all. This works without a running rescheduler.
 pub fn clear(
-    api: &dyn Api,
+    api: &dyn ApiClient,
     namespace: Option<&str>,
     dry_run: bool,
 ) -> Result<CleanupReport, ApiError> {
@@ -269,7 +269,7 @@ pub fn clear(
 }
 
 fn clear_with(
-    api: &dyn Api,
+    api: &dyn ApiClient,
     clock: &dyn Clock,
     namespace: Option<&str>,
     dry_run: bool,
@@ -315,7 +315,7 @@ fn clear_with(
 
 /// Restores `released` and any pods that are released meanwhile, and reports their observed state.
 fn return_pods(
-    api: &dyn Api,
+    api: &dyn ApiClient,
     clock: &dyn Clock,
     namespace: Option<&str>,
     mut released: Vec<Pod>,

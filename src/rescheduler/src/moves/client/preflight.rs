@@ -7,10 +7,10 @@ use longhaul_core::formats::RECOMMENDATION;
 use longhaul_core::sanitize::short;
 
 use crate::api::{InvalidName, parse_name};
-use crate::cluster::{MoveBlocker, Snapshot};
+use crate::cluster::{ClusterSnapshot, MoveBlocker};
 use crate::moves::MoveSpec;
-use crate::moves::admission::{AdmissionError, admit};
-use crate::recommend::Move;
+use crate::moves::move_validation::{AdmissionError, admit};
+use crate::recommend::RecommendedMove;
 
 /// The executor's expected answer to a move.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -23,7 +23,7 @@ pub struct PreflightResult {
 }
 
 /// Checks each move in the state that the preceding ones leave.
-pub fn check(mut snapshot: Snapshot, moves: &[MoveSpec]) -> Vec<PreflightResult> {
+pub fn check(mut snapshot: ClusterSnapshot, moves: &[MoveSpec]) -> Vec<PreflightResult> {
     let mut checks = Vec::new();
     for spec in moves {
         checks.push(match admit(spec, &snapshot) {
@@ -45,7 +45,11 @@ pub fn check(mut snapshot: Snapshot, moves: &[MoveSpec]) -> Vec<PreflightResult>
     checks
 }
 
-fn explain(snapshot: &Snapshot, spec: &MoveSpec, refusal: &AdmissionError) -> PreflightResult {
+fn explain(
+    snapshot: &ClusterSnapshot,
+    spec: &MoveSpec,
+    refusal: &AdmissionError,
+) -> PreflightResult {
     let replicas = snapshot
         .workloads()
         .remove(&spec.workload)
@@ -102,7 +106,7 @@ pub enum RecommendationFileError {
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 pub struct SavedRecommendation {
     pub namespace: String,
-    pub moves: Vec<Move>,
+    pub moves: Vec<RecommendedMove>,
     /// The symbol of the gains' unit.
     #[serde(default)]
     pub unit: String,

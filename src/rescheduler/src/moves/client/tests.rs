@@ -6,13 +6,13 @@ use proptest::prelude::*;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use super::measurement::ProbeMeasurement;
+use super::probe_comparison::ProbeMeasurement;
 use super::*;
-use crate::api::{ObjectAddress, Patch};
+use crate::api::{ObjectAddress, PatchKind};
 use crate::cluster::{LEAVING, STEERED_TO, TEMPLATE_HASH};
-use crate::fixtures::{at, deployment, object, pod, shop};
-use crate::moves::admission::admit;
-use crate::moves::{Phase, zones};
+use crate::moves::move_validation::admit;
+use crate::moves::{Phase, zone_migration};
+use crate::test_fixtures::{at, deployment, object, pod, shop};
 
 const MOVE_SECONDS: u64 = 10;
 
@@ -27,15 +27,15 @@ fn cart(from: &str, to: &str) -> MoveSpec {
 }
 
 /// A response from a cluster that is 500 ms away.
-fn answer(ms: f64) -> Sample {
-    Sample::Answered {
+fn answer(ms: f64) -> ProbeSample {
+    ProbeSample::Answered {
         ms: 500.0 + ms,
         access_ms: 500.0,
     }
 }
 
-fn failure() -> Sample {
-    Sample::Failed("status 503".to_owned())
+fn failure() -> ProbeSample {
+    ProbeSample::Failed("status 503".to_owned())
 }
 
 fn released() -> Value {
@@ -57,7 +57,7 @@ struct State {
     cordoned: &'static str,
     /// The verb that is forbidden for Reschedulers.
     forbidden: &'static str,
-    samples: Vec<Sample>,
+    samples: Vec<ProbeSample>,
 }
 
 impl State {
@@ -71,7 +71,7 @@ impl State {
 }
 
 /// Answers a probe, and may change the cluster.
-type Application = fn(&mut State) -> Sample;
+type Application = fn(&mut State) -> ProbeSample;
 
 struct World(Mutex<State>, Application);
 
@@ -119,7 +119,7 @@ impl Clock for World {
                 &json!({"metadata": {"annotations": {STEERED_TO: to}}}),
             );
         }
-        for _ in 0..time.as_millis() / probe::INTERVAL.as_millis() {
+        for _ in 0..time.as_millis() / external_probe::INTERVAL.as_millis() {
             let sample = self.1(state);
             state.samples.push(sample);
         }
@@ -127,12 +127,12 @@ impl Clock for World {
 }
 
 impl ProbeSeries for World {
-    fn all(&self) -> Vec<Sample> {
+    fn all(&self) -> Vec<ProbeSample> {
         self.0.lock().samples.clone()
     }
 }
 
-impl Api for World {
+impl ApiClient for World {
     fn get(&self, path: &str) -> Result<Vec<u8>, ApiError> {
         let state = self.0.lock();
         let node = |name| {
@@ -190,7 +190,7 @@ impl Api for World {
     fn patch(
         &self,
         address: ObjectAddress<'_>,
-        patch: Patch,
+        patch: PatchKind,
         body: &Value,
     ) -> Result<(), ApiError> {
         let mut state = self.0.lock();
@@ -198,7 +198,7 @@ impl Api for World {
             return Err(ApiError::Forbidden("no".to_owned()));
         }
         if address.kind != PODS {
-            assert_eq!(patch, Patch::Merge);
+            assert_eq!(patch, PatchKind::Merge);
             state.reschedulers[0] = object(state.reschedulers[0].clone(), body);
         }
         Ok(())
@@ -300,7 +300,7 @@ fn only_observed_outcomes_are_reported() {
 
     let world = World::new(|state| {
         if state.second > 35 {
-            Sample::Unknown(String::new())
+            ProbeSample::Unknown(String::new())
         } else {
             answer(1.0)
         }
@@ -316,7 +316,7 @@ fn stalls_do_not_hide_a_slowdown() {
     for seed in 0..1_000 {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         let mut measure = |ms: f64, count: usize| {
-            let samples: Vec<Sample> = (0..count)
+            let samples: Vec<ProbeSample> = (0..count)
                 .map(|index| {
                     let noise = if index % 20 == 0 { 3_000 } else { 30 };
                     answer(ms + f64::from(random.next_u32() % noise))
@@ -339,7 +339,7 @@ fn changes_on_the_way_to_the_cluster_are_no_harm() {
     let before = ProbeMeasurement::new(&[answer(0.6)]).unwrap();
     for after in [
         answer(1.2),
-        Sample::Answered {
+        ProbeSample::Answered {
             ms: 900.6,
             access_ms: 900.0,
         },
@@ -454,9 +454,9 @@ fn each_check_assumes_the_earlier_moves() {
 fn unready_workload_returns_to_its_zone_only_in_a_rollback() {
     let mut snapshot = shop();
     snapshot.deploy("api", &["n1"], &json!({"status": {"conditions": []}}));
-    let refusal = zones::next_move(&snapshot, "api", "b", false).unwrap_err();
+    let refusal = zone_migration::next_move(&snapshot, "api", "b", false).unwrap_err();
     assert!(is_waived_by_rollback(&refusal.to_string()));
-    let back = zones::next_move(&snapshot, "api", "b", true)
+    let back = zone_migration::next_move(&snapshot, "api", "b", true)
         .unwrap()
         .unwrap();
     assert!(back.rollback && back.to == "n2");

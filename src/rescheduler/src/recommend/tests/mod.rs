@@ -15,10 +15,10 @@ use longhaul_policies::placement::files::{Files, Source};
 use longhaul_policies::placement::{Evaluator, NO_DEADLINE, Problem, start};
 
 use super::*;
-use crate::fixtures::{CHAIN, cluster, delays, placer, shop, traffic};
+use crate::test_fixtures::{CHAIN, cluster, delays, placer, shop, traffic};
 
 /// Returns traffic that a mesh spreads evenly over the replicas.
-fn balanced(edges: &str) -> Traffic {
+fn balanced(edges: &str) -> TrafficGraph {
     let mut traffic = traffic(edges);
     for edge in traffic.edges.values_mut() {
         edge.is_balanced = true;
@@ -28,7 +28,7 @@ fn balanced(edges: &str) -> Traffic {
 
 /// Computes a recommendation with `front` pinned and a one-way delay of 20 ms between all nodes.
 fn advise(
-    snapshot: &Snapshot,
+    snapshot: &ClusterSnapshot,
     edges: &str,
     by: CostObjective,
 ) -> Result<Recommendation, RecommendError> {
@@ -217,7 +217,7 @@ impl World {
         }
     }
 
-    fn snapshot(&self) -> Snapshot {
+    fn snapshot(&self) -> ClusterSnapshot {
         let mut snapshot = cluster(&self.zones);
         for (index, (rule, nodes)) in self.workloads.iter().enumerate() {
             let patch = match rule {
@@ -269,7 +269,7 @@ impl World {
     }
 
     /// Applies a move, and returns `true` if it satisfies every constraint.
-    fn apply(&mut self, pod_move: &Move) -> bool {
+    fn apply(&mut self, pod_move: &RecommendedMove) -> bool {
         let [workload, from, to] = [&pod_move.workload, &pod_move.from, &pod_move.to]
             .map(|name| name[1..].parse::<usize>().unwrap());
         let [from, to] = [from - 1, to - 1];

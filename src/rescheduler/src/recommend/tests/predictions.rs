@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::*;
-use crate::fixtures::object;
-use crate::traffic::{Edge, TrafficEndpoint};
+use crate::test_fixtures::object;
+use crate::traffic::{TrafficEdge, TrafficEndpoint};
 
 const REQUESTS: f64 = 600.0;
 
@@ -134,11 +134,11 @@ impl Application {
         times.sum::<f64>() / REQUESTS
     }
 
-    fn observe(&self, has_pairs: bool) -> Traffic {
-        let mut traffic = Traffic::new("model", Duration::from_secs(60));
-        let requests = Edge {
+    fn observe(&self, has_pairs: bool) -> TrafficGraph {
+        let mut traffic = TrafficGraph::new("model", Duration::from_secs(60));
+        let requests = TrafficEdge {
             calls: Some(REQUESTS),
-            ..Edge::default()
+            ..TrafficEdge::default()
         };
         traffic.add(
             TrafficEndpoint::Unknown,
@@ -147,7 +147,7 @@ impl Application {
         );
         for (call, client, server, count) in self.flows() {
             let segments = count * call.overcount;
-            let edge = Edge {
+            let edge = TrafficEdge {
                 request: Some(count * 150.0),
                 calls: call.is_counted.then_some(segments),
                 excess_calls: if call.overcount > 1.0 {
@@ -156,7 +156,7 @@ impl Application {
                     0.0
                 },
                 connections: (call.client == Client::Short).then_some(count),
-                ..Edge::default()
+                ..TrafficEdge::default()
             };
             let [from, to] =
                 [call.from, call.to].map(|index| TrafficEndpoint::Workload(format!("w{index}")));
@@ -210,7 +210,7 @@ impl Application {
     }
 
     /// Replaces a pod, and reopens its connections to random replicas.
-    fn apply(&mut self, step: &Move, rng: &mut ChaCha8Rng) {
+    fn apply(&mut self, step: &RecommendedMove, rng: &mut ChaCha8Rng) {
         let (workload, replica) = step.pod.as_ref().unwrap()[1..].split_once("-h-").unwrap();
         let [workload, replica, to] =
             [workload, replica, &step.to[1..]].map(|text| text.parse::<usize>().unwrap());
@@ -231,7 +231,7 @@ impl Application {
     }
 }
 
-fn contains(estimate: Estimate, value: f64) -> bool {
+fn contains(estimate: RangeEstimate, value: f64) -> bool {
     (estimate.low - 1e-5..=estimate.high + 1e-5).contains(&value)
 }
 

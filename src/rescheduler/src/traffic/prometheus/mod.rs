@@ -1,11 +1,11 @@
 //! Reads traffic from the HTTP API of Prometheus.
 
-mod clusters;
+mod cluster_filter;
 mod credentials;
-mod curl;
+mod curl_client;
 mod endpoint;
 
-pub use clusters::{ClusterError, ClusterSelector, InvalidCluster};
+pub use cluster_filter::{ClusterError, ClusterSelector, InvalidCluster};
 pub use credentials::{Credentials, CredentialsError, parse_headers};
 pub use endpoint::{Endpoint, InvalidEndpoint};
 
@@ -19,12 +19,12 @@ use serde::Deserialize;
 
 use longhaul_core::sanitize::{excerpt, short};
 
-use self::clusters::ClusterFilter;
-use super::promql::{Queries, QueryScope, Sample, WorkloadNameMap};
-use super::{Traffic, TrafficError};
-use crate::api::{Api, ApiError, SERVICES};
-use crate::http::{self, HttpError};
-use crate::time::Period;
+use self::cluster_filter::ClusterFilter;
+use super::promql::{MetricSourceQueries, QueryScope, Sample, WorkloadNameMap};
+use super::{TrafficError, TrafficGraph};
+use crate::api::{ApiClient, ApiError, SERVICES};
+use crate::http_client::{self, HttpError};
+use crate::time::DurationWithUnit;
 
 /// Time limit of one query.
 pub const TIMEOUT: Duration = Duration::from_secs(30);
@@ -105,8 +105,8 @@ pub struct HttpReply {
     body: Vec<u8>,
 }
 
-impl From<http::Response> for HttpReply {
-    fn from(response: http::Response) -> Self {
+impl From<http_client::Response> for HttpReply {
+    fn from(response: http_client::Response) -> Self {
         Self {
             status: response.status,
             body: response.body.into(),
@@ -191,9 +191,9 @@ fn samples(
 
 /// A Prometheus server, and the metric sources to look for in it.
 #[derive(Debug, Clone)]
-pub struct Prometheus {
+pub struct PrometheusClient {
     pub endpoint: Endpoint,
-    pub sources: Vec<Queries>,
+    pub sources: Vec<MetricSourceQueries>,
     pub names: WorkloadNameMap,
     /// Directory of the [`Credentials`]. Each observation reads it, so that they can rotate.
     pub credentials: Option<PathBuf>,
@@ -202,15 +202,15 @@ pub struct Prometheus {
     pub https: fn(&str, &Credentials) -> Result<HttpReply, QueryError>,
 }
 
-impl Prometheus {
-    pub fn new(endpoint: Endpoint, sources: Vec<Queries>) -> Self {
+impl PrometheusClient {
+    pub fn new(endpoint: Endpoint, sources: Vec<MetricSourceQueries>) -> Self {
         Self {
             endpoint,
             sources,
             names: WorkloadNameMap::default(),
             credentials: None,
             cluster: None,
-            https: curl::get,
+            https: curl_client::get,
         }
     }
 
@@ -230,7 +230,7 @@ impl Prometheus {
 
     fn send(
         &self,
-        api: &dyn Api,
+        api: &dyn ApiClient,
         credentials: &Credentials,
         query: &str,
     ) -> Result<HttpReply, QueryError> {
@@ -239,12 +239,12 @@ impl Prometheus {
             Endpoint::Url(url) if self.endpoint.has_tls() || self.endpoint.has_password() => {
                 (self.https)(&format!("{url}{target}"), credentials)
             }
-            Endpoint::Url(url) => {
-                Ok(
-                    http::get_with(&format!("{url}{target}"), &credentials.headers, TIMEOUT)?
-                        .into(),
-                )
-            }
+            Endpoint::Url(url) => Ok(http_client::get_with(
+                &format!("{url}{target}"),
+                &credentials.headers,
+                TIMEOUT,
+            )?
+            .into()),
             Endpoint::Service {
                 namespace,
                 name,
@@ -268,10 +268,10 @@ impl Prometheus {
     /// Returns the traffic from the first metric source that has time series for the namespace.
     pub fn observe(
         &self,
-        api: &dyn Api,
+        api: &dyn ApiClient,
         namespace: &str,
         window: Duration,
-    ) -> Result<Traffic, TrafficError> {
+    ) -> Result<TrafficGraph, TrafficError> {
         let scope = QueryScope {
             namespace,
             window,
@@ -314,7 +314,7 @@ impl Prometheus {
         Err(TrafficError::NoSeries {
             sources: names.join(", "),
             namespace: namespace.to_owned(),
-            window: Period(window).to_string(),
+            window: DurationWithUnit(window).to_string(),
         })
     }
 }

@@ -4,8 +4,8 @@
 //! segments in each direction, depending on timing. Socket counters do not show the protocol, so it
 //! is taken from the Services or, failing that, from the size of the segments.
 
-use super::history::Flow;
-use crate::cluster::{Pod, Snapshot};
+use super::traffic_history::FlowTotals;
+use crate::cluster::{ClusterSnapshot, Pod};
 
 const MAX_SEGMENTS_PER_CALL: u64 = 3;
 
@@ -16,7 +16,7 @@ const MIN_REQUEST_BYTES: u64 = 40;
 const SMALL_BYTES: u64 = 140;
 
 /// Returns the largest number of counted calls that may not be calls.
-pub(super) fn excess(flow: &Flow, snapshot: &Snapshot, server: Option<&Pod>) -> u64 {
+pub(super) fn excess(flow: &FlowTotals, snapshot: &ClusterSnapshot, server: Option<&Pod>) -> u64 {
     let amounts = flow.amounts;
     let calls = amounts.calls.max(1);
     let is_http2 = server
@@ -35,7 +35,7 @@ pub(super) fn excess(flow: &Flow, snapshot: &Snapshot, server: Option<&Pod>) -> 
 }
 
 /// Returns whether a pod's port serves HTTP/2, if its Services agree on a known protocol.
-fn declares_http2(snapshot: &Snapshot, pod: &Pod, number: Option<u16>) -> Option<bool> {
+fn declares_http2(snapshot: &ClusterSnapshot, pod: &Pod, number: Option<u16>) -> Option<bool> {
     if pod.metadata.namespace != snapshot.namespace {
         return None;
     }
@@ -64,7 +64,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::fixtures::{object, shop};
+    use crate::test_fixtures::{object, shop};
 
     #[test]
     fn grpc_gets_a_range_and_plain_http_stays_exact() {

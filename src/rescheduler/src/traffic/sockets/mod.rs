@@ -5,15 +5,15 @@
 //! the Service. An agent on each node dumps the sockets of every pod periodically, and listens for
 //! close events to catch the sockets that dumps would miss.
 
-mod agents;
+mod agent_discovery;
 mod call_count_error;
-mod collect;
-mod history;
+mod collect_reports;
 mod sock_diag;
 mod socket_tracker;
 mod traffic_agent;
+mod traffic_history;
 
-pub use collect::observe;
+pub use collect_reports::observe;
 pub use traffic_agent::TrafficAgent;
 
 /// The name of the traffic agents' pods.

@@ -43,7 +43,7 @@ const RECEIVE_BYTES: usize = 32 << 10;
 
 /// A TCP socket's cumulative counters since its creation.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Counters {
+pub(super) struct SocketCounters {
     pub(super) bytes_in: u64,
     pub(super) bytes_out: u64,
     /// Number of received segments that carried data. The kernel's counter has 32 bits.
@@ -60,7 +60,7 @@ pub(super) struct TcpSocket {
     pub(super) port: u16,
     pub(super) peer: IpAddr,
     pub(super) is_listening: bool,
-    pub(super) counters: Counters,
+    pub(super) counters: SocketCounters,
 }
 
 fn field<const N: usize>(bytes: &[u8], offset: usize) -> Option<[u8; N]> {
@@ -68,12 +68,12 @@ fn field<const N: usize>(bytes: &[u8], offset: usize) -> Option<[u8; N]> {
 }
 
 /// Parses a `struct tcp_info` of Linux 4.19 or later.
-fn parse_counters(info: &[u8], state: u8) -> Option<Counters> {
+fn parse_counters(info: &[u8], state: u8) -> Option<SocketCounters> {
     let received = u64::from_ne_bytes(field(info, 128)?);
     let sent = u64::from_ne_bytes(field(info, 200)?);
     let retransmitted = u64::from_ne_bytes(field(info, 208)?);
     let retransmissions = u32::from_ne_bytes(field(info, 100)?);
-    Some(Counters {
+    Some(SocketCounters {
         // The kernel counts a FIN as one byte. For a closed socket, there is no way to tell whether
         // it received one.
         bytes_in: received.saturating_sub(AFTER_FIN.contains(&state).into()),
@@ -244,7 +244,7 @@ mod tests {
             panic!("{sockets:?}");
         };
         assert!(listening.is_listening);
-        let expected = Counters {
+        let expected = SocketCounters {
             bytes_in: 2_000,
             bytes_out: 50_000,
             segments_in: 10,

@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use super::history::{Flows, TrafficTotals};
-use super::sock_diag::{Counters, TcpSocket};
+use super::sock_diag::{SocketCounters, TcpSocket};
+use super::traffic_history::{TrafficByServerAndCaller, TrafficTotals};
 
 /// The mean payload size at or above which TCP segments count as full-sized. A call then spans
 /// several segments in both directions, so counting segments overestimates the calls.
@@ -12,7 +12,7 @@ const FULL_SEGMENT_BYTES: u64 = 1_000;
 
 #[derive(Debug, Default)]
 struct TrackedSocket {
-    counters: Counters,
+    counters: SocketCounters,
     /// Number of received segments, extended to 64 bits so that it does not wrap.
     segments_in: u64,
     segments_out: u64,
@@ -40,7 +40,11 @@ impl SocketTracker {
     }
 
     /// Processes a `sock_diag` dump of all open sockets, and adds their new traffic to `flows`.
-    pub(super) fn record_dump(&mut self, sockets: &[TcpSocket], flows: &mut Flows) {
+    pub(super) fn record_dump(
+        &mut self,
+        sockets: &[TcpSocket],
+        flows: &mut TrafficByServerAndCaller,
+    ) {
         self.dumps += 1;
         self.add_listeners(sockets);
         for socket in sockets {
@@ -51,12 +55,16 @@ impl SocketTracker {
         self.entries.retain(|_, entry| self.dumps - entry.dump < 3);
     }
 
-    pub(super) fn record_closed(&mut self, socket: &TcpSocket, flows: &mut Flows) {
+    pub(super) fn record_closed(
+        &mut self,
+        socket: &TcpSocket,
+        flows: &mut TrafficByServerAndCaller,
+    ) {
         self.record(socket, flows);
         self.entries.remove(&socket.cookie);
     }
 
-    fn record(&mut self, socket: &TcpSocket, flows: &mut Flows) {
+    fn record(&mut self, socket: &TcpSocket, flows: &mut TrafficByServerAndCaller) {
         // A connection that is redirected to the pod's own sidecar has a local loopback address.
         let is_internal = socket.local.is_loopback()
             || socket.peer.is_loopback()
@@ -113,7 +121,7 @@ mod tests {
             port,
             peer: CLIENT.into(),
             is_listening: cookie == 0,
-            counters: Counters {
+            counters: SocketCounters {
                 bytes_in: u64::from(calls) * 200,
                 bytes_out: u64::from(calls) * 5_000,
                 segments_in: calls,
@@ -125,7 +133,7 @@ mod tests {
     #[test]
     fn call_seen_in_both_dump_and_close_event_is_counted_once() {
         let mut ledger = SocketTracker::default();
-        let mut flows = Flows::default();
+        let mut flows = TrafficByServerAndCaller::default();
         let outgoing = socket(9, 40_000, 1_000);
         ledger.record_dump(&[socket(1, 80, 10), socket(0, 80, 0), outgoing], &mut flows);
         ledger.record_dump(&[socket(1, 80, 30)], &mut flows);

@@ -15,9 +15,9 @@ use nix::sched::{CloneFlags, setns};
 
 use longhaul_core::units::{Moment, Span};
 
-use super::history::{Flows, History};
 use super::sock_diag::{LISTENING, OPEN, SockDiagHandle, TcpSocket};
 use super::socket_tracker::SocketTracker;
+use super::traffic_history::{TrafficByServerAndCaller, TrafficHistory};
 
 /// The time between `sock_diag` dumps of all sockets. It bounds the error at the start of an
 /// observation window.
@@ -40,7 +40,7 @@ struct PodNetwork {
 }
 
 impl PodNetwork {
-    fn read_closed(&mut self, flows: &mut Flows) -> io::Result<()> {
+    fn read_closed(&mut self, flows: &mut TrafficByServerAndCaller) -> io::Result<()> {
         let mut closed = Vec::new();
         flows.gaps += u64::from(self.diag.read_closed(&mut closed)?);
         for socket in closed {
@@ -53,7 +53,7 @@ impl PodNetwork {
         Ok(())
     }
 
-    fn decide(&mut self, flows: &mut Flows) -> io::Result<()> {
+    fn decide(&mut self, flows: &mut TrafficByServerAndCaller) -> io::Result<()> {
         if !self.undecided.is_empty() {
             self.ledger.add_listeners(&self.diag.dump(LISTENING)?);
             for socket in std::mem::take(&mut self.undecided) {
@@ -63,7 +63,7 @@ impl PodNetwork {
         Ok(())
     }
 
-    fn dump(&mut self, flows: &mut Flows) -> io::Result<()> {
+    fn dump(&mut self, flows: &mut TrafficByServerAndCaller) -> io::Result<()> {
         self.ledger.record_dump(&self.diag.dump(OPEN)?, flows);
         self.read_closed(flows)?;
         self.decide(flows)
@@ -107,7 +107,7 @@ pub struct TrafficAgent {
     folder: PathBuf,
     /// The observed pod networks, by the inode number of their network namespace.
     networks: BTreeMap<u64, PodNetwork>,
-    history: History,
+    history: TrafficHistory,
     start: Instant,
     last_scan: Instant,
     last_dump: Instant,
@@ -123,14 +123,14 @@ impl TrafficAgent {
         let mut observer = Self {
             folder: folder.to_owned(),
             networks: BTreeMap::new(),
-            history: History::new(Moment::from_nanos(0)),
+            history: TrafficHistory::new(Moment::from_nanos(0)),
             start,
             last_scan: start,
             last_dump: start,
         };
         observer.scan()?;
         observer.for_each(PodNetwork::dump);
-        observer.history = History::new(observer.now());
+        observer.history = TrafficHistory::new(observer.now());
         Ok(observer)
     }
 
@@ -174,7 +174,10 @@ impl TrafficAgent {
         self.last_dump = Instant::now();
     }
 
-    fn for_each(&mut self, work: fn(&mut PodNetwork, &mut Flows) -> io::Result<()>) {
+    fn for_each(
+        &mut self,
+        work: fn(&mut PodNetwork, &mut TrafficByServerAndCaller) -> io::Result<()>,
+    ) {
         for network in self.networks.values_mut() {
             if let Err(error) = work(network, &mut self.history.open) {
                 tracing::warn!(%error, file = %network.file.display(), "cannot read TCP counters");

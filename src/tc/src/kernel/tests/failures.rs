@@ -19,8 +19,11 @@ fn error_includes_kernel_message() {
     let Some(_lab) = lab(FILTERS) else { return };
     let before = everything();
     let wrong = [
-        Operation::Add(Key::Device(DeviceKind::Ifb), Setting::Present),
-        Operation::Delete(Key::Root),
+        KernelOperation::Add(
+            KernelObjectKey::Device(DeviceKind::Ifb),
+            KernelObjectConfig::Present,
+        ),
+        KernelOperation::Delete(KernelObjectKey::Root),
     ];
     let mut tc = KernelTc::open("eth0").unwrap();
     let error = tc.execute(&wrong).unwrap_err().to_string();

@@ -1,13 +1,13 @@
 //! Tests of the downlink's queue.
 
 use super::*;
-use longhaul_shaping::{Downlink, Link, Queue};
+use longhaul_shaping::{AccessLink, Downlink, QueueConfig};
 
 /// Adds a downlink of `rate`, shared by all other nodes, to `row`.
 fn with_downlink(rate: &str, row: Row) -> Row {
-    let link = Link {
+    let link = AccessLink {
         rate: rate.parse().unwrap(),
-        queue: Queue::time(Span::from_millis(1_000)),
+        queue: QueueConfig::time(Span::from_millis(1_000)),
     };
     let senders = ["10.77.0.2/32", "10.77.0.3/32", "fd77::2/128"]
         .map(|sender| sender.parse().unwrap())
@@ -113,7 +113,7 @@ fn downlink_can_be_applied_before_clsact_exists() {
     let mut tc = KernelTc::open("eth0").unwrap();
     let row = with_downlink("1mbit", some_row());
     let prepared = crate::prepare_device(&mut tc, &row, Backend::Userspace, this_kernel()).unwrap();
-    assert!(prepared.contains(&longhaul_shaping::Key::Inbound));
+    assert!(prepared.contains(&longhaul_shaping::KernelObjectKey::Inbound));
     clear(&mut tc).unwrap();
     assert_eq!(everything(), before);
 }

@@ -68,12 +68,12 @@ fn qdiscs_missing_from_dump_are_queried_directly() {
     let mut connection = Connection::open().unwrap();
     let mut states = || {
         let names = device::DeviceNames::only();
-        let whole = Snapshot::read(&mut connection, &names, "eth0").unwrap();
-        let lacking = Snapshot::read_beside(
+        let whole = TcSnapshot::read(&mut connection, &names, "eth0").unwrap();
+        let lacking = TcSnapshot::read_beside(
             &mut connection,
             &names,
             "eth0",
-            qdiscs::QdiscCache::default(),
+            qdisc_cache::QdiscCache::default(),
         )
         .unwrap();
         assert_eq!(whole.hook, lacking.hook);

@@ -40,20 +40,20 @@ fn foreign_programs_are_untouched() {
     assert_eq!(filters(), before);
 }
 
-fn usable_tcx() -> Capability {
+fn usable_tcx() -> CapabilityStatus {
     beside_others("eth0", this_kernel().clone()).tcx
 }
 
 #[test]
 fn foreign_egress_filters_disable_tcx() {
     let Some(_lab) = lab(PROGRAM) else { return };
-    assert_eq!(usable_tcx(), Capability::Present);
+    assert_eq!(usable_tcx(), CapabilityStatus::Present);
     run("tc qdisc add dev eth0 clsact");
     run("tc filter add dev eth0 ingress protocol ip pref 7 u32 match ip dst 10.88.0.1 classid 1:1");
     // Ingress filters do not conflict.
-    assert_eq!(usable_tcx(), Capability::Present);
+    assert_eq!(usable_tcx(), CapabilityStatus::Present);
     run("tc filter add dev eth0 egress protocol ip pref 7 u32 match ip dst 10.88.0.1 classid 1:1");
-    let expected = Capability::missing(
+    let expected = CapabilityStatus::missing(
         "`eth0` has egress filters from other programs, which must see packets first",
         "no action is needed: longhaul uses tc filters instead, which run after the existing ones",
     );
@@ -82,10 +82,10 @@ fn agent_capabilities_are_sufficient() {
     run("ip link set eth0 up");
     let mut tc = KernelTc::open("eth0").unwrap();
     // Probing needs more capabilities than these.
-    let abilities = Capabilities::all();
+    let abilities = KernelCapabilities::all();
     for row in [some_row(), row(&[("10.77.0.2/32", 30)])] {
         impair(&mut tc, &row, Backend::Userspace, &abilities).unwrap();
-        assert!(tc.current().unwrap().contains(&Key::Program));
+        assert!(tc.current().unwrap().contains(&KernelObjectKey::Program));
     }
     clear(&mut tc).unwrap();
     sweep("eth0").unwrap();
@@ -99,11 +99,17 @@ fn recreated_interface_is_captured_again() {
     let wanted = tc.current().unwrap();
     run("ip link delete eth0");
     let gone = tc.current().unwrap();
-    assert!(!gone.contains(&Key::Program), "the kernel took it off");
+    assert!(
+        !gone.contains(&KernelObjectKey::Program),
+        "the kernel took it off"
+    );
     lab.connect();
     let again = tc.current().unwrap();
     assert!(
-        !again.contains(&Key::Program) && !again.iter().any(|(key, _)| matches!(key, Key::Line(_)))
+        !again.contains(&KernelObjectKey::Program)
+            && !again
+                .iter()
+                .any(|(key, _)| matches!(key, KernelObjectKey::Line(_)))
     );
     assert!(fastest_ping("10.77.0.2") < 20.0);
     apply(&mut tc, &some_row(), Backend::Userspace);
@@ -112,7 +118,7 @@ fn recreated_interface_is_captured_again() {
     // The veth pair may be deleted as well.
     run("ip link delete lh0");
     let gone = tc.current().unwrap();
-    assert!(!gone.contains(&Key::Device(DeviceKind::Veth)));
+    assert!(!gone.contains(&KernelObjectKey::Device(DeviceKind::Veth)));
     apply(&mut tc, &some_row(), Backend::Userspace);
     assert_eq!(tc.current().unwrap(), wanted);
     assert!(fastest_ping("10.77.0.2") > 20.0);
@@ -133,7 +139,12 @@ fn forced_cleanup_detaches_program_of_hung_process() {
     assert_eq!(names_on("eth0"), Vec::<String>::new());
     assert_eq!(everything(), before);
     assert!(fastest_ping("10.77.0.2") < 20.0);
-    assert!(!silent.current().unwrap().contains(&Key::Program));
+    assert!(
+        !silent
+            .current()
+            .unwrap()
+            .contains(&KernelObjectKey::Program)
+    );
     apply(&mut silent, &some_row(), Backend::Userspace);
     for dry in [true, false] {
         let removal = remove_all(None, dry).unwrap();

@@ -14,7 +14,7 @@ use proptest::strategy::{Strategy, ValueTree};
 use proptest::test_runner::TestRunner;
 
 use super::*;
-use crate::oracle::{TestPacket, any_probe, any_row};
+use crate::test_oracle::{TestPacket, any_probe, any_row};
 
 fn counts(interface: &str) -> [u64; 2] {
     let all = std::fs::read_to_string("/proc/thread-self/net/dev").unwrap();
@@ -64,14 +64,14 @@ fn takes_multicast(row: &Row) -> bool {
 }
 
 /// Compares the packets expected per delay with the class counters of the device.
-fn assert_classes(state: &State, expected: &BTreeMap<Delay, u64>, row: &Row) {
+fn assert_classes(state: &KernelState, expected: &BTreeMap<Delay, u64>, row: &Row) {
     let shown = run("tc -s class show dev lh0");
     let mut found: BTreeMap<Delay, u64> = BTreeMap::new();
     for class in shown.split("class htb ").skip(1) {
         let minor = class.split([':', ' ']).nth(1).unwrap();
         let id =
             longhaul_shaping::ClassId::from_minor(u16::from_str_radix(minor, 16).unwrap()).unwrap();
-        let Some(Setting::Leaf(netem)) = state.get(&Key::Leaf(id)) else {
+        let Some(KernelObjectConfig::Leaf(netem)) = state.get(&KernelObjectKey::Leaf(id)) else {
             panic!("no leaf for {minor}")
         };
         let packets = number_after(class, " bytes ");
@@ -142,7 +142,7 @@ fn try_packets(
     backend: Backend,
     sockets: &RawSockets,
     runner: &mut TestRunner,
-    state: &State,
+    state: &KernelState,
 ) {
     // An IFB counts redirected packets as received, a veth pair as sent.
     let side = usize::from(backend == Backend::Userspace);

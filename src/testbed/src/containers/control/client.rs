@@ -5,19 +5,20 @@ use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 
 use super::{
-    ChangeCall, ControlCall, ControlReply, ProjectDescription, TIMEOUT, addresses, is_trusted, peer,
+    ChangeRequest, ControlReply, ControlRequest, ProjectDescription, TIMEOUT, addresses,
+    is_trusted, peer,
 };
-use crate::containers::ProjectSelector;
-use crate::containers::adapter::identity;
+use crate::containers::ComposeSelector;
+use crate::containers::compose_adapter::identity;
 use crate::port::{
-    ChangeOutcome, ConnectedTestbed, DelayInput, HOLDER_VARIABLE, TestbedAdapter, TestbedIdentity,
-    fit_members, mismatch,
+    ConnectedTestbed, HOLDER_VARIABLE, RuleEditOutcome, TestbedAdapter, TestbedIdentity,
+    UnresolvedDelays, fit_members, mismatch,
 };
 use crate::{NodeResponses, Reachability, Testbed, TestbedError};
-use longhaul_agent::lines::write_json;
+use longhaul_agent::line_io::write_json;
 use longhaul_agent::protocol::Request;
 use longhaul_core::topology::{Node, NodeIndex};
-use longhaul_network::intended::{Change, IntendedNetwork, Member, Regions, Rules};
+use longhaul_network::intended::{IntendedNetwork, LookupNode, Regions, RuleChange, Rules};
 
 #[derive(Clone)]
 pub(in crate::containers) struct Client(Arc<UnixStream>);
@@ -36,7 +37,7 @@ impl Client {
 
     pub(in crate::containers) fn into_target(
         self,
-        project: &ProjectSelector,
+        project: &ComposeSelector,
     ) -> Result<ConnectedTestbed, TestbedError> {
         let testbed = self.clone().into_testbed()?;
         let name = testbed.description.inventory.testbed.clone();
@@ -61,7 +62,7 @@ impl Client {
     }
 
     fn into_testbed(self) -> Result<RelayedTestbed, TestbedError> {
-        match self.call(&ControlCall::Describe)? {
+        match self.call(&ControlRequest::Describe)? {
             ControlReply::Description(description) => Ok(RelayedTestbed {
                 client: self,
                 description,
@@ -72,15 +73,18 @@ impl Client {
     }
 
     /// Makes the holder keep `delays` instead of its own table and rules.
-    pub(in crate::containers) fn apply(&self, delays: &DelayInput) -> Result<(), TestbedError> {
-        let call = ControlCall::Apply {
+    pub(in crate::containers) fn apply(
+        &self,
+        delays: &UnresolvedDelays,
+    ) -> Result<(), TestbedError> {
+        let call = ControlRequest::Apply {
             table: Box::new((&delays.table).into()),
             place: delays.place.clone(),
         };
         self.call(&call).map(drop)
     }
 
-    fn call(&self, call: &ControlCall) -> Result<ControlReply, TestbedError> {
+    fn call(&self, call: &ControlRequest) -> Result<ControlReply, TestbedError> {
         match self.exchange(call) {
             Ok(ControlReply::Failed(message)) => Err(message.into()),
             Ok(ControlReply::Mismatch(message)) => Err(mismatch(message)),
@@ -93,7 +97,7 @@ impl Client {
         }
     }
 
-    fn exchange(&self, call: &ControlCall) -> io::Result<ControlReply> {
+    fn exchange(&self, call: &ControlRequest) -> io::Result<ControlReply> {
         let mut stream = &*self.0;
         stream.set_read_timeout(Some(TIMEOUT))?;
         // A refusal can be read even if the holder has closed the connection already.
@@ -124,7 +128,7 @@ impl Testbed for RelayedTestbed {
     }
 
     fn ask(&mut self, requests: Vec<(NodeIndex, Request)>) -> Result<NodeResponses, TestbedError> {
-        match self.client.call(&ControlCall::Ask(requests))? {
+        match self.client.call(&ControlRequest::Ask(requests))? {
             ControlReply::Answers(answers, stopped) => {
                 self.stopped = stopped;
                 Ok(answers)
@@ -152,8 +156,8 @@ impl Testbed for RelayedTestbed {
 
 struct RelayedProjectAdapter {
     client: Client,
-    project: ProjectSelector,
-    members: Vec<Member>,
+    project: ComposeSelector,
+    members: Vec<LookupNode>,
 }
 
 impl TestbedAdapter for RelayedProjectAdapter {
@@ -166,7 +170,7 @@ impl TestbedAdapter for RelayedProjectAdapter {
     }
 
     fn rules(&self, _testbed: &mut dyn Testbed) -> Result<Rules, TestbedError> {
-        match self.client.call(&ControlCall::Rules)? {
+        match self.client.call(&ControlRequest::Rules)? {
             ControlReply::Rules(rules) => Ok(rules),
             _ => Err(unexpected()),
         }
@@ -176,9 +180,9 @@ impl TestbedAdapter for RelayedProjectAdapter {
         &mut self,
         _testbed: &mut dyn Testbed,
         _identity: &TestbedIdentity,
-        change: &Change,
+        change: &RuleChange,
         regions: &Regions,
-    ) -> Result<ChangeOutcome, TestbedError> {
+    ) -> Result<RuleEditOutcome, TestbedError> {
         let names = |inside: &[bool]| {
             let members = self
                 .members
@@ -188,14 +192,15 @@ impl TestbedAdapter for RelayedProjectAdapter {
             members.map(|(member, _)| member.name.to_string()).collect()
         };
         let reply = self.project.try_with_services(|services| {
-            self.client.call(&ControlCall::Change(Box::new(ChangeCall {
-                change: change.clone(),
-                regions: regions
-                    .iter()
-                    .map(|(name, inside)| (name.to_owned(), names(inside)))
-                    .collect(),
-                services,
-            })))
+            self.client
+                .call(&ControlRequest::Change(Box::new(ChangeRequest {
+                    change: change.clone(),
+                    regions: regions
+                        .iter()
+                        .map(|(name, inside)| (name.to_owned(), names(inside)))
+                        .collect(),
+                    services,
+                })))
         })?;
         let ControlReply::Changed {
             nodes,
@@ -210,7 +215,7 @@ impl TestbedAdapter for RelayedProjectAdapter {
         else {
             return Err(unexpected());
         };
-        let changed = ChangeOutcome {
+        let changed = RuleEditOutcome {
             leaks: Vec::new(),
             nodes,
             paths: Vec::new(),

@@ -25,17 +25,17 @@ use crate::{NodeResponses, Reachability};
 use longhaul_agent::protocol::Request;
 use longhaul_core::random::fnv1a;
 use longhaul_core::topology::{Node, NodeIndex, NodeName};
-use longhaul_network::intended::{Change, EncodedTable, Member, Rules};
+use longhaul_network::intended::{EncodedTable, LookupNode, RuleChange, Rules};
 use longhaul_shaping::Row;
 
 /// Timeout for the holder's reply. It may first have to wait for the engine or a measurement.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum ControlCall {
+pub(super) enum ControlRequest {
     Describe,
     Rules,
-    Change(Box<ChangeCall>),
+    Change(Box<ChangeRequest>),
     /// Replaces the delay table and drops the rules, after an `apply` by the test of `ci`.
     Apply {
         table: Box<EncodedTable>,
@@ -46,12 +46,12 @@ pub(super) enum ControlCall {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct ChangeCall {
-    pub(super) change: Change,
+pub(super) struct ChangeRequest {
+    pub(super) change: RuleChange,
     /// The regions given with the command, each with the names of its nodes.
     pub(super) regions: Vec<(String, Vec<String>)>,
     /// Services of the compose file that the holder may not know.
-    pub(super) services: Vec<Member>,
+    pub(super) services: Vec<LookupNode>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -80,7 +80,7 @@ pub(super) enum ControlReply {
 pub(super) struct ProjectDescription {
     pub(super) inventory: Inventory,
     pub(super) nodes: Vec<Node>,
-    pub(super) members: Vec<Member>,
+    pub(super) members: Vec<LookupNode>,
     pub(super) machine: Option<NodeIndex>,
     /// The ways from each node to each node, over IPv4 and IPv6.
     pub(super) ways: Vec<Vec<[Reachability; 2]>>,

@@ -7,10 +7,10 @@ use std::sync::mpsc::{self, Receiver, Sender};
 
 use nix::unistd::Uid;
 
-use super::{ControlCall, ControlReply, ProjectDescription, addresses, is_trusted, peer};
-use crate::hosts::{Hosts, RemoteShell};
+use super::{ControlReply, ControlRequest, ProjectDescription, addresses, is_trusted, peer};
+use crate::hosts::{HostTestbed, RemoteShell};
 use crate::{Testbed, TestbedError};
-use longhaul_agent::lines::{InputLine, MAX_LINE, read_line, write_json};
+use longhaul_agent::line_io::{InputLine, MAX_LINE, read_line, write_json};
 use longhaul_agent::protocol::Request;
 use longhaul_core::program::version;
 use longhaul_core::topology::{Node, NodeIndex};
@@ -18,14 +18,14 @@ use longhaul_core::topology::{Node, NodeIndex};
 /// Maximum number of clients accepted at a time, so that a flood cannot stall the holder.
 const MAX_ACCEPTS: usize = 64;
 
-type PendingCall = (ControlCall, Sender<ControlReply>);
+type PendingRequest = (ControlRequest, Sender<ControlReply>);
 
 pub(in crate::containers) struct Server {
     listeners: Vec<UnixListener>,
     /// The user who may call besides root and the holder's own.
     guest: Option<Uid>,
-    sender: Sender<PendingCall>,
-    calls: Receiver<PendingCall>,
+    sender: Sender<PendingRequest>,
+    calls: Receiver<PendingRequest>,
 }
 
 impl Server {
@@ -50,7 +50,7 @@ impl Server {
     }
 
     /// Accepts new clients, and returns the calls that wait for the holder.
-    pub(in crate::containers) fn pending(&self) -> Vec<PendingCall> {
+    pub(in crate::containers) fn pending(&self) -> Vec<PendingRequest> {
         for listener in &self.listeners {
             for stream in listener.incoming().map_while(Result::ok).take(MAX_ACCEPTS) {
                 // The client reports a connection that ends without a reply.
@@ -82,10 +82,10 @@ impl Server {
 
 struct Session {
     user: Uid,
-    holder: Sender<PendingCall>,
+    holder: Sender<PendingRequest>,
     description: Option<ProjectDescription>,
     /// The session's own connection to the described nodes, opened on first use.
-    hosts: Option<Hosts>,
+    hosts: Option<HostTestbed>,
 }
 
 impl Session {
@@ -109,8 +109,8 @@ impl Session {
             )
         })?;
         match call {
-            ControlCall::Ask(requests) => self.ask(requests),
-            ControlCall::Apply { .. } if !is_trusted(self.user) => {
+            ControlRequest::Ask(requests) => self.ask(requests),
+            ControlRequest::Apply { .. } if !is_trusted(self.user) => {
                 Err("this user may not replace the project's delays"
                     .to_owned()
                     .into())
@@ -151,7 +151,7 @@ impl Session {
         };
         let hosts = match &mut self.hosts {
             Some(hosts) => hosts,
-            none => none.insert(Hosts::connect(
+            none => none.insert(HostTestbed::connect(
                 inventory,
                 &RemoteShell::Here,
                 version(),

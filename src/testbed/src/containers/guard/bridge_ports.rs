@@ -11,7 +11,7 @@ use netlink_packet_route::address::{AddressAttribute, AddressMessage};
 use netlink_packet_route::link::{InfoPortKind, LinkAttribute, LinkInfo, LinkMessage};
 use nix::sched::{CloneFlags, setns};
 
-use super::bypass::BridgePortIndex;
+use super::bypass_detection::BridgePortIndex;
 use longhaul_tc::netlink::Connection;
 
 #[derive(Debug, Default)]

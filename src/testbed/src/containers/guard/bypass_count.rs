@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use super::BridgeMonitor;
 use super::bridge_ports::BridgePorts;
-use super::bypass::{
+use super::bypass_detection::{
     BridgeEndpoint, BridgePortIndex, BypassCause, FlowKey, UndelayedTraffic, judge,
 };
 use super::nft_table::MAX_FLOWS;
@@ -18,7 +18,7 @@ use crate::port::MonitorEvent;
 /// Time for which the packets of a finding are added up before it is first reported.
 const REPORT_DELAY: Duration = Duration::from_secs(3);
 
-pub(super) struct BypassCount {
+pub(super) struct UndelayedPacketCount {
     /// Packets that have not been reported yet.
     packets: u64,
     /// `None` after the first report; the rest is reported at the end.
@@ -106,7 +106,7 @@ impl BridgeMonitor {
         let due = Some(Instant::now() + REPORT_DELAY);
         self.tallies
             .entry(bypass)
-            .or_insert(BypassCount { packets: 0, due })
+            .or_insert(UndelayedPacketCount { packets: 0, due })
             .packets += packets;
     }
 

@@ -7,7 +7,7 @@ use nix::sys::socket::{
     AddressFamily, MsgFlags, SockFlag, SockProtocol, SockType, SockaddrStorage, sendto, socket,
 };
 
-use super::bypass::BridgePortIndex;
+use super::bypass_detection::BridgePortIndex;
 
 pub(super) const TCP: u8 = 6;
 pub(super) const UDP: u8 = 17;

@@ -5,8 +5,8 @@
 //! them. The counters outlive the ports, so a container is judged even if it ran only for a moment.
 
 mod bridge_ports;
-mod bypass;
 mod bypass_count;
+mod bypass_detection;
 mod held_packet;
 mod nft_table;
 
@@ -15,15 +15,15 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use self::bridge_ports::{BridgePorts, in_network_of, machine_addresses};
-use self::bypass::{
+use self::bypass_count::UndelayedPacketCount;
+use self::bypass_detection::{
     BridgeEndpoint, BridgePortIndex, BypassCause, EndpointRole, FlowKey, MACHINE, UndelayedTraffic,
 };
-use self::bypass_count::BypassCount;
 use self::held_packet::HeldPacket;
 use self::nft_table::{NftSets, NftTable};
 use super::compose::{self, NO_REGION, PROJECT, ProjectNode};
 use super::project_nodes::ProjectNodes;
-use super::{Container, engine, procfs};
+use super::{Container, engine_cli, procfs};
 use crate::inventory::Engine;
 use crate::port::MonitorEvent;
 use longhaul_core::topology::NodeIndex;
@@ -56,7 +56,7 @@ pub(super) struct BridgeMonitor {
     held: Vec<(Instant, HeldPacket)>,
     /// The number of packets of each flow that have been judged.
     judged: BTreeMap<FlowKey, u64>,
-    tallies: BTreeMap<UndelayedTraffic, BypassCount>,
+    tallies: BTreeMap<UndelayedTraffic, UndelayedPacketCount>,
     next_count: Instant,
     next_scan: Instant,
     /// The time at which each port was first seen.
@@ -306,7 +306,7 @@ impl BridgeMonitor {
         // If an engine fails, its containers are named by their addresses.
         let found: Vec<_> = engines
             .iter()
-            .flat_map(|engine| engine::running(*engine).unwrap_or_default())
+            .flat_map(|engine| engine_cli::running(*engine).unwrap_or_default())
             .collect();
         let ports = BridgePorts::read()?;
         for container in found.iter().map(|details| &details.container) {

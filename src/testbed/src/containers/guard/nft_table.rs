@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::IpAddr;
 
-use super::bypass::{BridgePortIndex, FlowKey};
+use super::bypass_detection::{BridgePortIndex, FlowKey};
 use super::held_packet::{HeldPacket, TCP, UDP, address};
-use longhaul_shaping::Family;
+use longhaul_shaping::IpFamily;
 use longhaul_tc::nftables::PacketField::{
     Destination, DestinationPort, EtherType, HardwareDestination, IcmpType, InputInterface,
     OutputInterface, Protocol, Source, SourcePort,
 };
 use longhaul_tc::nftables::{
-    self, Hook, Lifetime, PacketField, PacketLog, Rule, SetEdit, TableEdit, TableFamily,
+    self, Hook, PacketField, PacketLog, Rule, SetEdit, TableEdit, TableFamily, TableLifetime,
 };
 
 /// Capacity of the counters for each version of IP.
@@ -27,7 +27,7 @@ const PATH: [PacketField; 2] = [InputInterface, OutputInterface];
 
 /// The constants of a version of IP, and the names of its sets.
 struct IpVersion {
-    family: Family,
+    family: IpFamily,
     ether_type: [u8; 2],
     addresses: &'static str,
     machine: &'static str,
@@ -37,7 +37,7 @@ struct IpVersion {
 
 const VERSIONS: [IpVersion; 2] = [
     IpVersion {
-        family: Family::V4,
+        family: IpFamily::V4,
         ether_type: [0x08, 0x00],
         addresses: "addresses4",
         machine: "machine4",
@@ -45,7 +45,7 @@ const VERSIONS: [IpVersion; 2] = [
         flows: "flows4",
     },
     IpVersion {
-        family: Family::V6,
+        family: IpFamily::V6,
         ether_type: [0x86, 0xdd],
         addresses: "addresses6",
         machine: "machine6",
@@ -151,7 +151,7 @@ impl NftTable {
         let kernel =
             nftables::Table::open(TableFamily::Bridge, &format!("longhaul-{}", log.group()))?;
         let mut edits = vec![
-            TableEdit::AddTable(Lifetime::WithSocket),
+            TableEdit::AddTable(TableLifetime::WithSocket),
             TableEdit::Set("cut", SetEdit::Create(PATH.to_vec())),
             TableEdit::AddChain("between", Some(Hook::BridgeForward)),
             TableEdit::AddChain("to_machine", Some(Hook::BridgePrerouting)),

@@ -15,22 +15,22 @@
 //! On remote nodes, a `remote_launcher` starts the holders. Pods cannot create namespaces, so
 //! there the holder and init track the program's processes as their descendants.
 
-mod account;
 mod cgroup_tree;
 mod folders;
 mod getent;
-mod init;
+mod init_process;
 mod launcher_protocol;
-mod limits;
 mod mount_point;
 mod pod_restore;
 mod process_tree;
 mod program_log;
 mod remote_launcher;
+mod resource_limits;
 mod state_report;
 mod supervisor;
 mod suspend;
 mod tools;
+mod user_account;
 
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
@@ -38,8 +38,6 @@ use std::path::PathBuf;
 use nix::sys::signal::Signal;
 use serde::{Deserialize, Serialize};
 
-#[doc(hidden)]
-pub use account::UserAccount;
 pub use folders::{INPUTS, LOGS, ProgramFolders, RESULTS};
 pub(crate) use launcher_protocol::LauncherNotice;
 pub use launcher_protocol::{
@@ -51,6 +49,8 @@ pub use remote_launcher::serve;
 pub use state_report::StateReport;
 pub use supervisor::main as hold_main;
 pub use tools::{Executable, digests, find};
+#[doc(hidden)]
+pub use user_account::UserAccount;
 
 /// The hidden subcommand that runs a program's holder. Its argument is a [`ProgramConfig`] in JSON.
 pub const HOLD_COMMAND: &str = "program-holder";

@@ -32,7 +32,7 @@ use crate::TestbedError;
 use crate::lab::lab_process::own_program;
 use crate::lab::namespaces::{allow_namespaces, place_here};
 use crate::lab::system;
-use longhaul_agent::process::{Process, ready};
+use longhaul_agent::process_control::{ProcessHandle, ready};
 use longhaul_core::storage::remove_all;
 
 /// Time without input after which `longhaul run` is assumed to have died. Equal to the time after
@@ -82,7 +82,7 @@ struct RemoteLauncher {
 /// The supervisor process (holder) of a running program.
 struct SupervisorProcess {
     child: Child,
-    process: Process,
+    process: ProcessHandle,
     /// The supervisor's standard output, on which it prints reports.
     output: Option<ChildStdout>,
     /// The incomplete last line of that output.
@@ -347,7 +347,7 @@ fn hold(config: &ProgramConfig) -> io::Result<SupervisorProcess> {
     let mut child = command.spawn()?;
     let pid = i32::try_from(child.id()).map_err(io::Error::other)?;
     Ok(SupervisorProcess {
-        process: Process::open(Pid::from_raw(pid))?,
+        process: ProcessHandle::open(Pid::from_raw(pid))?,
         output: child.stdout.take(),
         partial: Vec::new(),
         child,

@@ -16,16 +16,16 @@ use nix::sys::statvfs::{FsFlags, statvfs};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{Pid, pipe2};
 
-use super::init;
-use super::limits::ProgramCgroups;
+use super::init_process;
 use super::process_tree;
 use super::program_log::ProgramLog;
+use super::resource_limits::ProgramCgroups;
 use super::{BindMount, DOMAIN_VARIABLE, NOT_HELD, PAUSE, ProgramConfig, RESUME, StateReport};
 use crate::TestbedError;
 use crate::lab::lab_process::die_with;
 use crate::lab::namespaces::{fork_child, keep_mounts_inside, name_host};
 use crate::lab::system;
-use longhaul_agent::process::{Process, ready};
+use longhaul_agent::process_control::{ProcessHandle, ready};
 use longhaul_tc::namespaces::{Namespace, NamespaceSetupError, SystemSettings, diagnose};
 
 /// Interval between readiness probes of a port.
@@ -78,11 +78,11 @@ fn hold(config: &ProgramConfig) -> Result<i32, TestbedError> {
         Signal::SIGKILL
     };
     let holder =
-        Process::open(Pid::this()).map_err(system("cannot open a pidfd for this process"))?;
+        ProcessHandle::open(Pid::this()).map_err(system("cannot open a pidfd for this process"))?;
     let init = fork_child(|| {
         die_with(&holder, end).map_or_else(
-            |error| init::report_failure("cannot set the parent-death signal", &error),
-            |()| init::run(config, write, group.as_ref()),
+            |error| init_process::report_failure("cannot set the parent-death signal", &error),
+            |()| init_process::run(config, write, group.as_ref()),
         )
     })?;
     let mut held = RunningProgram {

@@ -14,15 +14,15 @@ use std::time::{Duration, Instant};
 use serde::{Deserialize, Serialize};
 
 use self::probe_round::{ClockReading, CutEvidence, ProbeRound};
-use crate::operations::failure_of;
+use crate::node_operations::failure_of;
 use crate::reachability::is_this_machine;
 use crate::{ErrorKind, Testbed, TestbedError, nanos};
+use longhaul_agent::peer_version::ProtocolRange;
 use longhaul_agent::protocol::{NodeStatus, Request, Response};
 use longhaul_agent::replay::now_ns;
-use longhaul_agent::version::ProtocolRange;
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_measure::{IcmpProber, ProbeError, ProbeReport, ProbeRequest, Prober, StopSignal};
-use longhaul_shaping::{Backend, Impairment, Link, PathIntent, PathOverride};
+use longhaul_shaping::{AccessLink, Backend, Impairment, PathImpairments, PathOverride};
 
 /// The time allowed for scheduling in successive rounds. A busy machine needs the later ones.
 const MARGINS_MS: [u64; 6] = [8, 25, 75, 250, 750, 2_000];
@@ -344,7 +344,7 @@ fn time_in_flight(
 }
 
 /// Returns the maximum of `time` over all services of a path.
-fn longest(intent: &PathIntent, time: fn(&Impairment) -> Duration) -> Duration {
+fn longest(intent: &PathImpairments, time: fn(&Impairment) -> Duration) -> Duration {
     let services = intent.services.iter().map(|(_, service)| time(service));
     services.fold(time(&intent.all), Duration::max)
 }
@@ -357,6 +357,6 @@ fn queueing(impairment: &Impairment) -> Duration {
     let impairment = impairment.collapsed();
     let queue = impairment.effective_queue();
     impairment.rate.map_or(Duration::ZERO, |rate| {
-        Link { rate, queue }.longest_wait().as_duration()
+        AccessLink { rate, queue }.longest_wait().as_duration()
     })
 }

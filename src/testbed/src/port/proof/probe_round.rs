@@ -9,7 +9,7 @@ use crate::nanos;
 use crate::reachability::unspecified;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Span;
-use longhaul_measure::{Pattern, ProbeRequest};
+use longhaul_measure::{ProbePattern, ProbeRequest};
 
 /// The end of the message for `ENETUNREACH`.
 const NO_ROUTE: &str = "(os error 101)";
@@ -95,7 +95,7 @@ impl ProbeRound {
                 warm_up: 0,
                 // The window follows the first interval, in which each path gets a probe.
                 interval: Span::from_nanos(window / (probes - 1)),
-                pattern: Pattern::Steady,
+                pattern: ProbePattern::Steady,
                 start_realtime_ns: *start,
                 grace: Span::ZERO,
             };

@@ -72,8 +72,8 @@ fn netem_is_given_time_to_empty_a_full_queue() {
     let paths = [PathOverride {
         from: 0,
         to: 1,
-        before: PathIntent::all(slow),
-        now: PathIntent::default(),
+        before: PathImpairments::all(slow),
+        now: PathImpairments::default(),
     }];
     for (backend, left_ms) in [(Backend::Userspace, None), (Backend::Netem, Some(1_201))] {
         let status = NodeStatus {

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use self::plan::{SaturationStreams, plan, rounds};
-use super::rates::{LimiterPosition, NodePair, TOO_BUSY, limiters};
+use super::link_rates::{LimiterPosition, NodePair, TOO_BUSY, limiters};
 use crate::judgement::{EmulationFaults, TestbedStatus};
 use crate::reachability::{addresses, unspecified};
 use crate::{OperationError, Testbed, nanos};
@@ -18,8 +18,8 @@ use longhaul_agent::protocol::{Request, Response};
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Rate, Span};
 use longhaul_measure::{
-    LargePacketReport, LinkVerdict, Pattern, ProbeReport, ProbeRequest, QueueWait, StreamRequest,
-    probe_length, rate_in_sum,
+    LargePacketReport, LinkVerdict, ProbePattern, ProbeReport, ProbeRequest, QueueWait,
+    RateTestRequest, probe_length, rate_in_sum,
 };
 use longhaul_network::intended::IntendedNetwork;
 use longhaul_shaping::{Hop, QueueLimit};
@@ -117,7 +117,7 @@ fn run(
 ) -> Result<Vec<LinkVerdict>, OperationError> {
     let addresses = addresses(testbed.nodes(), ipv6)?;
     let streams = round.iter().flat_map(|fill| fill.streams.iter().copied());
-    let (paths, orders): (Vec<NodePair>, Vec<StreamRequest>) = streams.unzip();
+    let (paths, orders): (Vec<NodePair>, Vec<RateTestRequest>) = streams.unzip();
     let before = TestbedStatus::query(testbed)?;
     let (reports, answers) = testbed.send_large_beside(ipv6, &paths, &orders, |now_ns| {
         round
@@ -173,7 +173,7 @@ impl SaturationStreams {
             probes: u32::try_from(probes).unwrap_or(1),
             warm_up: 0,
             interval: Span::from_nanos(PROBE_TIME.as_nanos() / probes),
-            pattern: Pattern::Steady,
+            pattern: ProbePattern::Steady,
             start_realtime_ns: now_ns + nanos(self.takes().saturating_sub(PROBE_LEAD)),
             grace: idle_round_trip(intended, (from, to)).0 + stream.queue + stream.queue,
         };
@@ -258,7 +258,7 @@ fn idle_round_trip(intended: &IntendedNetwork, (from, to): NodePair) -> (Span, S
     for path in [(from, to), (to, from)] {
         let pings = intended.path_intent(path.0, path.1).pings().collapsed();
         delay = delay + pings.delay.into();
-        uncertainty = uncertainty + super::rates::spread(&pings);
+        uncertainty = uncertainty + super::link_rates::spread(&pings);
         for (link, _) in limiters(intended, path) {
             uncertainty = uncertainty + sending_time(link.rate, FRAME);
         }

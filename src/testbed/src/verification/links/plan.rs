@@ -6,12 +6,14 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
-use crate::verification::rates::{self, LimiterPosition, MAX_QUEUE, MAX_RATE, NodePair, limiters};
+use crate::verification::link_rates::{
+    self, LimiterPosition, MAX_QUEUE, MAX_RATE, NodePair, limiters,
+};
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Rate, Span};
-use longhaul_measure::StreamRequest;
+use longhaul_measure::RateTestRequest;
 use longhaul_network::intended::IntendedNetwork;
-use longhaul_shaping::{CorrelatedProbability, Hop, Link, QueueLimit};
+use longhaul_shaping::{AccessLink, CorrelatedProbability, Hop, QueueLimit};
 
 /// The load that the streams offer together, and the least that is enough, relative to the link's
 /// rate.
@@ -61,21 +63,21 @@ pub(super) enum SaturationObstacle {
 #[derive(Debug, Clone)]
 pub(super) struct SaturationStreams {
     pub(super) hop: Arc<Hop>,
-    pub(super) limit: Link,
-    pub(super) streams: Vec<(NodePair, StreamRequest)>,
+    pub(super) limit: AccessLink,
+    pub(super) streams: Vec<(NodePair, RateTestRequest)>,
     /// True if the link has a FIFO, and the streams last long enough to fill it.
     pub(super) fills_queue: bool,
 }
 
 /// A direction of a link that has a rate, with its streams.
-pub(super) type LinkPlan = (Arc<Hop>, Result<SaturationStreams, SaturationObstacle>);
+pub(super) type LinkSaturationPlan = (Arc<Hop>, Result<SaturationStreams, SaturationObstacle>);
 
 /// A limiter, identified by its kind and the nodes that it belongs to.
 type LimiterId = (LimiterPosition, Option<NodeIndex>, Option<NodeIndex>);
 
 /// Returns the streams for each direction of each shared link that has a rate, in file order. Only
 /// `nodes` send and receive.
-pub(super) fn plan(intended: &IntendedNetwork, nodes: &[NodeIndex]) -> Vec<LinkPlan> {
+pub(super) fn plan(intended: &IntendedNetwork, nodes: &[NodeIndex]) -> Vec<LinkSaturationPlan> {
     let Some(topology) = intended.topology().filter(|topology| topology.is_shared()) else {
         return Vec::new();
     };
@@ -109,7 +111,7 @@ pub(super) fn plan(intended: &IntendedNetwork, nodes: &[NodeIndex]) -> Vec<LinkP
 fn fill(
     intended: &IntendedNetwork,
     hop: &Arc<Hop>,
-    limit: Link,
+    limit: AccessLink,
     mut paths: Vec<NodePair>,
 ) -> Result<SaturationStreams, SaturationObstacle> {
     let is_unused = paths.is_empty();
@@ -137,7 +139,7 @@ fn fill(
         return Err(SaturationObstacle::SlowNeighbours);
     }
     // A stream fills for twice this time, and the queue grows by the excess of the load.
-    let wait = rates::usual_wait(limit).as_millis_f64();
+    let wait = link_rates::usual_wait(limit).as_millis_f64();
     let to_fill =
         Span::from_millis_f64(wait * ((wanted - 1.0) / (load - 1.0)).max(1.0)).unwrap_or(MAX_QUEUE);
     let queue = to_fill.max(skew(intended, hop, &offers)).min(MAX_QUEUE);
@@ -145,7 +147,7 @@ fn fill(
         hop: Arc::clone(hop),
         limit,
         streams: (offers.into_iter())
-            .map(|(path, offered)| (path, StreamRequest::offering(to_rate(offered), queue)))
+            .map(|(path, offered)| (path, RateTestRequest::offering(to_rate(offered), queue)))
             .collect(),
         fills_queue: !limit.queue.is_managed() && to_fill <= MAX_QUEUE,
     })
@@ -156,12 +158,12 @@ fn to_rate(bits_per_second: f64) -> Rate {
     Rate::from_bits_per_second(bits_per_second as u64)
 }
 
-fn runs_dry(limit: Link) -> bool {
+fn runs_dry(limit: AccessLink) -> bool {
     let frames = if let QueueLimit::Packets(packets) = limit.queue.limit() {
         u64::from(packets)
     } else {
         let fastest = to_rate(LOAD * limit.rate.bits_per_second() as f64);
-        limit.room() / StreamRequest::offering(fastest, Span::ZERO).frame_size(true) as u64
+        limit.room() / RateTestRequest::offering(fastest, Span::ZERO).frame_size(true) as u64
     };
     frames < MIN_QUEUE_FRAMES || limit.longest_wait() < MIN_QUEUE
 }
@@ -175,7 +177,7 @@ fn is_undisturbed(intended: &IntendedNetwork, (from, to): NodePair) -> bool {
         && back.expected_lost().most <= 0.5
         && path.duplicate == CorrelatedProbability::default()
         && path.deliveries.is_none()
-        && rates::spread(&path) <= rates::MAX_SPREAD
+        && link_rates::spread(&path) <= link_rates::MAX_SPREAD
         && !intent.has_rules_for_services()
 }
 
@@ -248,7 +250,7 @@ fn skew(intended: &IntendedNetwork, hop: &Arc<Hop>, offers: &[(NodePair, f64)]) 
     });
     let apart = arrivals.clone().max().unwrap_or(0) - arrivals.min().unwrap_or(0);
     let spread = paths
-        .map(|path| rates::spread(&path.collapsed()).as_nanos())
+        .map(|path| link_rates::spread(&path.collapsed()).as_nanos())
         .max();
     Span::from_nanos((2 * apart).max(3 * spread.unwrap_or(0)))
 }
@@ -268,7 +270,7 @@ pub(super) fn rounds(
                 return false;
             }
             let paths = fill.streams.iter().map(|(path, _)| *path);
-            let is_free = rates::occupy(&mut busy, intended, paths);
+            let is_free = link_rates::occupy(&mut busy, intended, paths);
             rate = if is_free { sum } else { rate };
             is_free
         });

@@ -6,7 +6,7 @@ use std::path::Path as FilePath;
 use super::plan::SaturationObstacle;
 use super::*;
 use longhaul_formats::ReadOptions;
-use longhaul_measure::StreamReport;
+use longhaul_measure::RateTestReport;
 
 const DUMBBELL: &str = "\
 routers: [r, s]
@@ -97,7 +97,7 @@ fn link_fails_if_each_stream_arrives_whole() {
             let counted = (offered as f64 * share / 8.0 / 1_274.0) as u32;
             let offered = Rate::from_bits_per_second(offered);
             LargePacketReport {
-                stream: Some(StreamReport {
+                stream: Some(RateTestReport {
                     offered,
                     received: None,
                     missed: 0,

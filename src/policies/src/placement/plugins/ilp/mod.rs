@@ -2,19 +2,19 @@
 //! mean of usage and proximity. It is solved as an LP relaxation, as in the network-aware scheduler
 //! study, or exactly.
 
-mod assignment;
-mod pairs;
+mod assignment_program;
+mod pairwise_program;
 mod solver;
 
 use crate::parameters::{Definition, Kind, Value};
 use crate::placement::problem::ServiceIndex;
-use crate::placement::scheduling::{Cluster, Scorer};
+use crate::placement::sequential_scheduling::{Cluster, Scorer};
 use crate::placement::{Policy, Setting, TimeUp};
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Span;
 
-use self::assignment::AssignmentProgram;
-use self::pairs::PairwiseProgram;
+use self::assignment_program::AssignmentProgram;
+use self::pairwise_program::PairwiseProgram;
 use self::solver::SolverBackend;
 use super::group_evaluator::greedy;
 use super::objectives::{Objectives, highest};

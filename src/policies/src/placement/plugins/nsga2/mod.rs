@@ -1,19 +1,19 @@
 //! NSGA-II: a genetic search for the Pareto front of CPU usage, memory usage and delay.
 
-mod operators;
+mod genetic_operators;
+mod non_dominated_sort;
 mod population;
-mod sort;
 
 use rand_chacha::ChaCha8Rng;
 
 use crate::parameters::{Definition, Kind, Value};
 use crate::placement::problem::ServiceIndex;
-use crate::placement::scheduling::{Cluster, Scorer};
+use crate::placement::sequential_scheduling::{Cluster, Scorer};
 use crate::placement::{NO_DEADLINE, Policy, Setting, TimeUp};
 use longhaul_core::topology::NodeIndex;
 
+use self::non_dominated_sort::Fitness;
 use self::population::{GenerationLoop, Genome, Individual};
-use self::sort::Fitness;
 use super::group_evaluator::{GroupEvaluator, greedy, settled};
 use super::objectives::{Objectives, highest};
 use super::parameters::{BENEFIT, with_shared};

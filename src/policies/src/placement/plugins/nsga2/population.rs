@@ -5,8 +5,8 @@ use rand_chacha::ChaCha8Rng;
 use crate::placement::TimeUp;
 use longhaul_core::random::{below, unit_interval};
 
-use super::operators::{crossover, mutation, nearest};
-use super::sort::{Fitness, crowding, fronts};
+use super::genetic_operators::{crossover, mutation, nearest};
+use super::non_dominated_sort::{Fitness, crowding, fronts};
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) struct GenerationLoop {

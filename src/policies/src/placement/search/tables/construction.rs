@@ -8,18 +8,18 @@
 //! not depend on the temperature, and a random size limit bounds the clusters instead.
 //!
 //! Replacing hard capacities with resource prices until the temperature is low
-//! ([`gibbs`](super::gibbs)) is faster and suits a connected traffic graph. It is worse for
+//! ([`gibbs`](super::gibbs_sampling)) is faster and suits a connected traffic graph. It is worse for
 //! separate applications on nearly full nodes.
 
 use super::anneal::tolerance;
+use super::compact_service_graph::Graph;
 use super::cost_table::CostTable;
-use super::gibbs::ResourcePrices;
-use super::graph::Graph;
+use super::gibbs_sampling::ResourcePrices;
 use super::graph_hierarchy::CoarsenedGraph;
 use super::node_data::NodeData;
 use crate::placement::search::anneal::CoolingSchedule;
 use crate::placement::search::delay_table::FastRng;
-use crate::placement::search::multilevel::SearchContext;
+use crate::placement::search::multilevel_annealing::SearchContext;
 
 /// Trials per cooling step and service with hard capacities. `PRICED_STEP` is the number per
 /// cluster of services when resource prices replace the capacities.

@@ -1,6 +1,6 @@
 //! [`CostTable`]: a placement with the cost of every service on every node.
 
-use super::graph::Graph;
+use super::compact_service_graph::Graph;
 use super::node_data::{DelayRows, NodeData, VECTOR};
 use crate::placement::Placement;
 use crate::placement::search::delay_table::FastRng;

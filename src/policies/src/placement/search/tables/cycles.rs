@@ -3,13 +3,13 @@
 
 use std::collections::HashMap;
 
+use super::compact_service_graph::Graph;
 use super::cost_table::CostTable;
-use super::graph::Graph;
 use super::graph_hierarchy::{CoarsenedGraph, GraphHierarchy};
 use super::node_data::NodeData;
 use crate::placement::search::anneal::CoolingSchedule;
 use crate::placement::search::delay_table::FastRng;
-use crate::placement::search::multilevel::SearchContext;
+use crate::placement::search::multilevel_annealing::SearchContext;
 
 /// Initial number of trials in a cycle, per service and node. It grows by one every
 /// `CYCLES_PER_INCREMENT` cycles.

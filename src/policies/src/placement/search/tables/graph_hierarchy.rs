@@ -1,11 +1,11 @@
 //! [`GraphHierarchy`]: a hierarchy of coarsened graphs, annealed from the coarsest to the original.
 
+use super::compact_service_graph::Graph;
 use super::cost_table::CostTable;
-use super::graph::Graph;
 use super::node_data::NodeData;
 use crate::placement::search::anneal::CoolingSchedule;
 use crate::placement::search::delay_table::FastRng;
-use crate::placement::search::multilevel::SearchContext;
+use crate::placement::search::multilevel_annealing::SearchContext;
 
 /// A coarser graph, and the merged service that each original service belongs to.
 #[derive(Debug)]

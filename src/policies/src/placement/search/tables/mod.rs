@@ -3,7 +3,7 @@
 //!
 //! A table holds the cost of every service on every node ([`cost_table`]). An annealing trial
 //! ([`anneal`]) looks up a few entries, or one row when resource prices replace hard capacities
-//! ([`gibbs`]). Coarsening ([`graph`], [`construction`], [`graph_hierarchy`], [`ensemble`]) works
+//! ([`gibbs_sampling`]). Coarsening ([`compact_service_graph`], [`construction`], [`graph_hierarchy`], [`ensemble_coarsening`]) works
 //! on plain arrays.
 //!
 //! Every move updates the row of each communicating service, so this only pays off for few nodes.
@@ -11,23 +11,23 @@
 //! [`anneal`](super::anneal) on the problem itself.
 
 mod anneal;
+mod compact_service_graph;
 mod construction;
 mod cost_table;
 mod cycles;
-mod ensemble;
-mod evolve;
-mod gibbs;
-mod graph;
+mod ensemble_coarsening;
+mod evolutionary_search;
+mod gibbs_sampling;
 mod graph_hierarchy;
 mod node_data;
 #[cfg(test)]
 #[allow(clippy::cast_possible_truncation)] // Few services and nodes.
 mod tests;
 
+pub(super) use compact_service_graph::Graph;
 pub(super) use construction::{Growth, grow};
-pub(super) use ensemble::solve_by_agreement;
-pub(super) use evolve::{Evolution, evolve};
-pub(super) use graph::Graph;
+pub(super) use ensemble_coarsening::solve_by_agreement;
+pub(super) use evolutionary_search::{Evolution, evolve};
 pub(super) use node_data::NodeData;
 
 use rayon::prelude::*;

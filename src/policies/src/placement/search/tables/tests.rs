@@ -14,7 +14,7 @@ use crate::placement::generate::{Shape, generate};
 use crate::placement::problem::{Draft, Edge, Host, Resource, Service};
 use crate::placement::search::anneal::CoolingSchedule;
 use crate::placement::search::delay_table::FastRng;
-use crate::placement::search::multilevel::SearchContext;
+use crate::placement::search::multilevel_annealing::SearchContext;
 use crate::placement::search::subproblem::Subproblem;
 use crate::placement::{Evaluator, IGNORE_PROGRESS, NO_DEADLINE, Placement, Problem};
 use longhaul_core::random::below;

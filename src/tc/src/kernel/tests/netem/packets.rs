@@ -1,7 +1,7 @@
 //! Observes each impairment with `ping`, and checks the class of delayed packets on the interface.
 
 use super::*;
-use longhaul_shaping::{CustomTable, Distribution, FourState};
+use longhaul_shaping::{CustomQuantileTable, Distribution, FourStateLoss};
 
 /// Each available backend delays the configured paths and no others.
 #[test]
@@ -161,9 +161,9 @@ fn percent(text: &str) -> Probability {
     text.parse().unwrap()
 }
 
-fn bursts_of_losses() -> Loss {
+fn bursts_of_losses() -> LossModel {
     let [to_bad, to_good, bad_loss, good_loss] = ["10%", "30%", "100%", "0%"].map(percent);
-    Loss::Gilbert(GilbertElliott {
+    LossModel::Gilbert(GilbertElliott {
         to_bad,
         to_good,
         bad_loss,
@@ -192,10 +192,10 @@ fn every_impairment_shows_in_pings() {
     const MANY: &str = "-c 500 -l 30";
     let Some(lab) = lab(BOTH) else { return };
     let [base, longer, long] = [5, 40, 50].map(|ms| Impairment::delay(Delay::from_millis(ms)));
-    let random = Loss::Random(CorrelatedProbability::new(percent("30%")));
+    let random = LossModel::Random(CorrelatedProbability::new(percent("30%")));
     let half = CorrelatedProbability::new(percent("50%"));
     let all = CorrelatedProbability::new(percent("100%"));
-    let reorder = Some(Reorder { share: all, gap: 5 });
+    let reorder = Some(ReorderSettings { share: all, gap: 5 });
     for (backend, mut tc) in real_backends() {
         let cases = [
             (with(base.clone(), |path| path.loss = random), MANY),
@@ -270,14 +270,14 @@ fn loss_models_and_jitter_tables_affect_pings() {
     // Stationary weights relative to state 1: 1/2 for state 3, 1/4 for state 2, 1/20 for state 4.
     // So 11 of 36 are lost.
     let [p13, p31, p32, p23, p14] = ["10%", "20%", "20%", "40%", "5%"].map(percent);
-    let states = FourState {
+    let states = FourStateLoss {
         p13,
         p31,
         p32,
         p23,
         p14,
     };
-    let alone = FourState {
+    let alone = FourStateLoss {
         p14: percent("100%"),
         p13: percent("0%"),
         ..states
@@ -287,15 +287,15 @@ fn loss_models_and_jitter_tables_affect_pings() {
     for (backend, mut tc) in real_backends() {
         let cases = [
             (
-                with(base.clone(), |path| path.loss = Loss::States(states)),
+                with(base.clone(), |path| path.loss = LossModel::States(states)),
                 MANY,
             ),
             (
-                with(base.clone(), |path| path.loss = Loss::States(alone)),
+                with(base.clone(), |path| path.loss = LossModel::States(alone)),
                 "-c 100 -l 30",
             ),
             (
-                with(base.clone(), |path| path.loss = Loss::Random(third)),
+                with(base.clone(), |path| path.loss = LossModel::Random(third)),
                 MANY,
             ),
             (
@@ -316,7 +316,8 @@ fn loss_models_and_jitter_tables_affect_pings() {
             ],
         );
         // A third arrives after 10 ms, two thirds after 40 ms.
-        let table = CustomTable::new("pings", [vec![-8192; 32], vec![4096; 64]].concat()).unwrap();
+        let table =
+            CustomQuantileTable::new("pings", [vec![-8192; 32], vec![4096; 64]].concat()).unwrap();
         let jitter = Jitter {
             span: Span::from_millis(20),
             distribution: Distribution::Own(table),

@@ -1,0 +1,257 @@
+//! Forwards the requests of sessions to the worker, and its responses back.
+
+use std::time::Duration;
+
+use serde_json::Value;
+
+use super::saved_replay::continues_replay;
+use super::{AgentDaemon, LeaseTime};
+use crate::protocol::{
+    CancelMessage, HeartbeatMessage, Request, RequestMessage, Response, ResponseMessage, is_alive,
+};
+use crate::request_failure::RequestFailure;
+
+/// A request that the worker has yet to answer.
+#[derive(Debug, Clone, PartialEq)]
+pub(super) enum PendingRequest {
+    Forwarded {
+        session: u64,
+        id: u64,
+        /// The part of the request that the keeper needs to handle the response.
+        kind: RequestKind,
+    },
+    /// The keeper's own request to reapply the node's impairments.
+    Reapply,
+    /// The keeper's own request to check that the delays are intact.
+    Check,
+    /// The keeper's own request to clear the node, sent once all leases have ended.
+    Clear,
+}
+
+/// The kind of a session's request, with the data that the keeper needs from it.
+#[derive(Debug, Clone, PartialEq)]
+pub(super) enum RequestKind {
+    /// Applies impairments to the node. Contains the whole request as JSON.
+    Apply(Value),
+    Clear,
+    Replay(String),
+    /// Starts the most recently accepted timeline at this time.
+    Begin(u64),
+    Stop,
+    /// Queries the progress of a replay.
+    Switches,
+    /// Queries the status. The keeper adds the list of worker restarts to the response.
+    Status,
+    Other,
+}
+
+impl RequestKind {
+    fn classify(request: &Value) -> Self {
+        let Some((name, body)) = request.as_object().and_then(|object| object.iter().next()) else {
+            return match request.as_str() {
+                Some("clear") => Self::Clear,
+                Some("status") => Self::Status,
+                Some("stop_replay") => Self::Stop,
+                _ => Self::Other,
+            };
+        };
+        match (name.as_str(), body["start_realtime_ns"].as_u64()) {
+            ("apply", _) => Self::Apply(request.clone()),
+            ("switches", _) => Self::Switches,
+            ("replay", _) => Self::Replay(body.to_string()),
+            ("begin_replay", Some(start_ns)) => Self::Begin(start_ns),
+            _ => Self::Other,
+        }
+    }
+}
+
+impl PendingRequest {
+    pub(super) const fn session(&self) -> Option<u64> {
+        match self {
+            Self::Forwarded { session, .. } => Some(*session),
+            _ => None,
+        }
+    }
+
+    pub(super) const fn id(&self) -> Option<u64> {
+        match self {
+            Self::Forwarded { id, .. } => Some(*id),
+            _ => None,
+        }
+    }
+}
+
+impl AgentDaemon<'_> {
+    /// Handles a line from a session that has completed the handshake.
+    pub(super) fn handle_line(&mut self, session: u64, line: &[u8]) {
+        if is_alive(line) {
+            return;
+        }
+        if let Some(beat) = HeartbeatMessage::read(line) {
+            return self.send_line(session, &beat);
+        }
+        if let Some(line) = CancelMessage::read(line) {
+            return self.cancel(session, line.cancel);
+        }
+        match serde_json::from_str::<RequestMessage<Value>>(&String::from_utf8_lossy(line)) {
+            Ok(line) => self.handle_request(session, line),
+            Err(error) => {
+                let failure = RequestFailure::unknown_request(error);
+                self.answer(session, 0, Response::Failed(failure));
+            }
+        }
+    }
+
+    fn cancel(&mut self, session: u64, id: u64) {
+        self.cancel_pending(|pending| {
+            pending.session() == Some(session) && pending.id() == Some(id)
+        });
+    }
+
+    /// Makes the worker cancel the pending requests that match `is_cancelled`.
+    pub(super) fn cancel_pending(&mut self, is_cancelled: impl Fn(&PendingRequest) -> bool) {
+        let Some(worker) = &mut self.worker else {
+            return;
+        };
+        for (number, pending) in &self.pending {
+            if is_cancelled(pending) {
+                // As with requests, a write error is detected later as the worker's exit.
+                let _ = worker.lines.write_json(&CancelMessage { cancel: *number });
+            }
+        }
+    }
+
+    fn handle_request(&mut self, session: u64, line: RequestMessage<Value>) {
+        let id = line.id;
+        if let Some(response) = self.answer_lock_request(session, &line.request) {
+            return self.answer(session, id, response);
+        }
+        if line.request.get("detach").is_some() {
+            let response = match serde_json::from_value(line.request) {
+                Ok(Request::Detach { seconds }) => {
+                    let stay = Duration::from_secs(seconds);
+                    let stay = self.leases.detach(session, stay);
+                    Response::Detached {
+                        seconds: stay.as_secs(),
+                    }
+                }
+                Ok(_) => Response::Failed(RequestFailure::unknown_request("detach")),
+                Err(error) => Response::Failed(RequestFailure::unknown_request(error)),
+            };
+            return self.answer(session, id, response);
+        }
+        if line.request == "hand_over" {
+            let response = self.hand_over();
+            return self.answer(session, id, response);
+        }
+        let kind = RequestKind::classify(&line.request);
+        self.send(
+            PendingRequest::Forwarded { session, id, kind },
+            line.request,
+        );
+    }
+
+    /// Returns a response with the node's desired impairments, and makes the keeper exit.
+    fn hand_over(&mut self) -> Response {
+        let left = self
+            .leases
+            .detached_until()
+            .and_then(|until| until.checked_sub(self.now()));
+        self.leases.cleared();
+        self.shutdown_reason = Some("the container's networks have changed");
+        let wanted = self.upkeep.hand_over();
+        Response::HandedOver {
+            wanted: wanted.and_then(|request| serde_json::from_value(request).ok()),
+            seconds: left.map(|left| left.as_secs()),
+        }
+    }
+
+    pub(super) fn send(&mut self, pending: PendingRequest, request: Value) {
+        if self.worker.is_none() {
+            let _ = self.start_worker();
+        }
+        self.next_request += 1;
+        let line = RequestMessage {
+            id: self.next_request,
+            request,
+        };
+        if let Some(worker) = &mut self.worker {
+            // A write failure shows up as the worker's exit in the next iteration.
+            let _ = worker.lines.write_json(&line);
+            self.pending.insert(self.next_request, pending);
+        } else if let PendingRequest::Forwarded { session, id, .. } = pending {
+            let why = "the agent's subprocess is not running and could not be restarted";
+            self.answer(session, id, Response::Failed(why.into()));
+        }
+    }
+
+    pub(super) fn handle_response(&mut self, line: &[u8], now: LeaseTime) {
+        let Ok(line) = serde_json::from_slice::<ResponseMessage<Value>>(line) else {
+            return;
+        };
+        let Some(pending) = self.pending.remove(&line.id) else {
+            return;
+        };
+        let mut response = line.response;
+        match pending {
+            PendingRequest::Reapply => self.upkeep.reapplied(&response, now + self.limit),
+            PendingRequest::Check => self.handle_check(&response),
+            PendingRequest::Clear => {
+                if failure(&response).is_some() {
+                    self.clear_without_worker();
+                }
+                self.upkeep.cleared();
+            }
+            PendingRequest::Forwarded { session, id, kind } => {
+                self.track_response(kind, &mut response);
+                self.send_line(session, &ResponseMessage { id, response });
+                self.close_if_answered(session);
+            }
+        }
+    }
+
+    /// Updates the desired state from the response to a session's request, and adds the keeper's
+    /// own information to the response.
+    fn track_response(&mut self, kind: RequestKind, response: &mut Value) {
+        match (kind, failure(response)) {
+            (RequestKind::Apply(request), None) => self.upkeep.applied(request),
+            // A failed apply may have made partial changes, so check that the delays are intact.
+            (RequestKind::Apply(request), Some(_)) => {
+                if !continues_replay(&request) {
+                    self.upkeep.stopped(response);
+                }
+                self.upkeep.needs_check = true;
+            }
+            (RequestKind::Clear, None) => {
+                self.upkeep.stopped(response);
+                self.upkeep.wanted = None;
+                self.leases.cleared();
+            }
+            (RequestKind::Replay(order), _) => self.upkeep.ordered(order, response),
+            (RequestKind::Begin(start_ns), None) => self.upkeep.begun(start_ns),
+            (RequestKind::Stop, _) | (RequestKind::Clear, Some(_)) => self.upkeep.stopped(response),
+            (RequestKind::Switches, _) => {
+                if let Some(why) = self.upkeep.unresumed_replay() {
+                    let message = format!(
+                        "{}: the replay has not resumed yet: {why}",
+                        self.config.interface
+                    );
+                    *response = serde_json::json!({ "failed": { "message": message } });
+                }
+            }
+            (RequestKind::Status, _) => self.upkeep.extend_status(response),
+            (RequestKind::Begin(_), Some(_)) | (RequestKind::Other, _) => {}
+        }
+    }
+}
+
+/// Returns the worker's error message if `response` is a failure.
+pub(super) fn failure(response: &Value) -> Option<String> {
+    response.get("failed").map(|failed| {
+        failed
+            .get("message")
+            .and_then(Value::as_str)
+            .unwrap_or("failed")
+            .to_owned()
+    })
+}

@@ -1,0 +1,279 @@
+//! The interfaces of a node: usually one, or one per network of a container.
+//!
+//! All of the node's impairments are applied to each interface, which delays the packets that leave
+//! through it.
+
+use super::error::NodeError;
+use super::interface::ShapedInterface;
+use crate::lab_link::LabLink;
+use crate::protocol::{
+    ALL_INTERFACES, ApplyOutcome, BackendCounters, NodeStatus, ReplayRequest, ReplayResumption,
+    Response, RowDiff,
+};
+use crate::replay::ImpairmentSwitcher;
+use longhaul_network::intended::ReplayRules;
+use longhaul_shaping::{BackendChoice, KernelCapabilities, Row};
+use longhaul_tc::KernelTc;
+use longhaul_tc::netlink::link::{self, Link};
+use longhaul_tc::netlink::{Connection, NetlinkError};
+
+/// The link kinds that container engines use to attach a container to a network.
+const ENDPOINTS: [&str; 3] = ["veth", "macvlan", "ipvlan"];
+
+/// Returns the links that `name` refers to: one interface, or [`ALL_INTERFACES`].
+pub(crate) fn links(kernel: &mut Connection, name: &str) -> Result<Vec<Link>, NetlinkError> {
+    if name != ALL_INTERFACES {
+        return Ok(Vec::from_iter(link::find(kernel, name)?));
+    }
+    let mut links = link::list(kernel)?;
+    links.retain(is_endpoint);
+    Ok(links)
+}
+
+/// Returns `true` if a link attaches the container to a network.
+///
+/// Engines rename an interface before bringing it up, so only links that are up count. Bridge ports
+/// lead to nested containers, and longhaul's own devices get their alias before they are up.
+fn is_endpoint(link: &Link) -> bool {
+    let kind = link.kind.as_deref().unwrap_or_default();
+    let is_longhaul = link
+        .alias
+        .as_deref()
+        .is_some_and(|alias| alias.starts_with("longhaul"));
+    ENDPOINTS.contains(&kind) && link.up && link.controller.is_none() && !is_longhaul
+}
+
+/// The interfaces of a node, used by one thread at a time.
+pub(super) struct NodeInterfaces {
+    pub(super) name: String,
+    abilities: Option<KernelCapabilities>,
+    all: Vec<ShapedInterface>,
+    /// The rules on top of the steps of the replay.
+    overlay: Option<ReplayRules>,
+    /// The step of the replay that is prepared, without the rules.
+    next_step: Option<Row>,
+}
+
+impl NodeInterfaces {
+    pub(super) fn new(name: String, abilities: Option<KernelCapabilities>) -> Self {
+        Self {
+            all: Vec::from_iter(
+                (name != ALL_INTERFACES)
+                    .then(|| ShapedInterface::new(name.clone(), KernelTc::open, abilities.clone())),
+            ),
+            name,
+            abilities,
+            overlay: None,
+            next_step: None,
+        }
+    }
+
+    pub(super) fn set_link(&mut self, link: Option<LabLink>) {
+        if let Some(first) = self.all.first_mut() {
+            first.link = link;
+        }
+    }
+
+    pub(super) fn abilities(&mut self) -> KernelCapabilities {
+        match self.all.first_mut() {
+            Some(first) => first.abilities(),
+            None => self
+                .abilities
+                .get_or_insert_with(longhaul_tc::abilities::probe)
+                .clone(),
+        }
+    }
+
+    /// Looks up a container's interfaces again, unless delays are applied. In that case the agent's
+    /// daemon replaces this process when the interfaces change.
+    fn refresh(&mut self) -> Result<(), NodeError> {
+        if self.name != ALL_INTERFACES || !self.all.iter().all(ShapedInterface::is_unused) {
+            return Ok(());
+        }
+        self.all = links(&mut Connection::open()?, &self.name)?
+            .into_iter()
+            .map(|link| {
+                ShapedInterface::new(
+                    link.name,
+                    KernelTc::open_one_of_several,
+                    self.abilities.clone(),
+                )
+            })
+            .collect();
+        Ok(())
+    }
+
+    /// Runs `work` on each interface until one fails, and combines the results with `join`.
+    fn each<T>(
+        &mut self,
+        mut work: impl FnMut(&mut ShapedInterface) -> Result<T, NodeError>,
+        join: fn(T, T) -> T,
+    ) -> Result<T, NodeError> {
+        let (first, others) = self.all.split_first_mut().ok_or(NodeError::NoNetwork)?;
+        others
+            .iter_mut()
+            .try_fold(work(first)?, |sum, next| Ok(join(sum, work(next)?)))
+    }
+
+    /// Rejects uplink and downlink limits if there are several interfaces, as the limit would apply
+    /// to each interface separately instead of being shared.
+    fn check(&self, row: &Row) -> Result<(), NodeError> {
+        let has_uplink = row
+            .paths
+            .iter()
+            .any(|path| path.impairment.uplink.is_some());
+        if self.name == ALL_INTERFACES && (has_uplink || row.downlink.is_some()) {
+            return Err(NodeError::SharedLink);
+        }
+        Ok(())
+    }
+
+    pub(super) fn apply(
+        &mut self,
+        row: &Row,
+        backend: BackendChoice,
+    ) -> Result<ApplyOutcome, NodeError> {
+        self.refresh()?;
+        self.check(row)?;
+        self.each(|interface| interface.apply(row, backend), merge_applied)
+    }
+
+    /// Replaces the rules of a running replay with `overlay`, which `row` has brought.
+    pub(super) fn set_overlay(
+        &mut self,
+        row: &Row,
+        overlay: ReplayRules,
+    ) -> Result<ApplyOutcome, NodeError> {
+        self.check(row)?;
+        let applied = self.each(|interface| interface.overlay(&overlay), merge_applied);
+        if applied.is_ok() {
+            self.overlay = Some(overlay);
+        }
+        if let Some(step) = self.next_step.take() {
+            // A step that cannot be prepared is recorded as failed when it is due.
+            let _ = self.prepare(&step);
+        }
+        applied
+    }
+
+    /// Clears all interfaces. With `may_be_gone`, a deleted interface is not an error.
+    pub(super) fn clear(&mut self, may_be_gone: bool) -> Result<usize, NodeError> {
+        self.refresh()?;
+        // Try all interfaces, even if one fails.
+        let cleared: Vec<_> = self
+            .all
+            .iter_mut()
+            .map(|interface| match interface.clear() {
+                Err(_) if may_be_gone && interface.sweep_without_interface() => Ok(0),
+                cleared => cleared,
+            })
+            .collect();
+        cleared.into_iter().sum()
+    }
+
+    pub(super) fn status(&mut self) -> Result<NodeStatus, NodeError> {
+        self.refresh()?;
+        self.each(ShapedInterface::status, merge_statuses)
+    }
+
+    pub(super) fn compare(
+        &mut self,
+        row: &Row,
+        backend: BackendChoice,
+    ) -> Result<RowDiff, NodeError> {
+        self.refresh()?;
+        self.check(row)?;
+        self.each(
+            |interface| interface.compare(row, backend),
+            |mut sum, next| {
+                sum.operations.extend(next.operations);
+                sum.differences.extend(next.differences);
+                sum
+            },
+        )
+    }
+
+    /// Checks a timeline and prepares for its first step.
+    pub(super) fn accept(&mut self, order: &ReplayRequest) -> Result<Response, NodeError> {
+        self.refresh()?;
+        self.overlay = order.overlay()?;
+        self.next_step = None;
+        order
+            .steps
+            .iter()
+            .try_for_each(|step| self.check(step.change.row()))?;
+        let (backend, reason, operations) = self.each(
+            |interface| interface.accept(order),
+            |mut sum, next| {
+                sum.2
+                    .iter_mut()
+                    .zip(next.2)
+                    .for_each(|(sum, next)| *sum += next);
+                sum
+            },
+        )?;
+        Ok(Response::Replaying {
+            backend,
+            reason,
+            operations,
+        })
+    }
+
+    pub(super) fn take_up(&mut self, taken: &ReplayResumption) -> Result<(), NodeError> {
+        self.refresh()?;
+        self.overlay = taken.order.overlay()?;
+        self.each(|interface| interface.take_up(taken), |(), ()| ())
+    }
+
+    pub(super) fn end_replay(&mut self) {
+        self.all.iter_mut().for_each(ShapedInterface::end_replay);
+    }
+}
+
+impl ImpairmentSwitcher for NodeInterfaces {
+    fn prepare(&mut self, row: &Row) -> Result<usize, String> {
+        self.next_step = Some(row.clone());
+        let ruled = self.overlay.as_ref().map(|overlay| overlay.on(row));
+        let row = ruled.as_ref().unwrap_or(row);
+        self.each(|interface| interface.prepare(row), usize::saturating_add)
+            .map_err(|error| error.to_string())
+    }
+
+    fn switch(&mut self) -> Result<u64, String> {
+        self.next_step = None;
+        self.each(ShapedInterface::switch, u64::max)
+            .map_err(|error| error.to_string())
+    }
+}
+
+fn merge_applied(
+    ApplyOutcome { operations, .. }: ApplyOutcome,
+    second: ApplyOutcome,
+) -> ApplyOutcome {
+    ApplyOutcome {
+        operations: operations + second.operations,
+        ..second
+    }
+}
+
+/// Merges the statuses of two interfaces of a node.
+fn merge_statuses(mut first: NodeStatus, second: NodeStatus) -> NodeStatus {
+    if (first.backend, &first.row) != (second.backend, &second.row) {
+        let difference = "the node's interfaces do not all have the same delays";
+        first.differences.push(difference.to_owned());
+    }
+    first.differences.extend(second.differences);
+    if let Some((a, b)) = first.traffic.zip(second.traffic) {
+        first.traffic = Some(BackendCounters {
+            packets: a.packets + b.packets,
+            dropped: a.dropped + b.dropped,
+            queue_drops: a.queue_drops + b.queue_drops,
+            early_drops: a.early_drops + b.early_drops,
+            ecn_marks: a.ecn_marks + b.ecn_marks,
+            late: a.late + b.late,
+            cut_wait_ns: a.cut_wait_ns.max(b.cut_wait_ns),
+            ..a
+        });
+    }
+    first
+}

@@ -1,0 +1,246 @@
+//! Parses and validates the file format of a [`ServiceGraph`].
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+
+use longhaul_core::sanitize::{OneLine, excerpt};
+use longhaul_core::yaml::{self, Located, OrderedMap, YamlLocation};
+use longhaul_policies::placement::problem::{Edge, MAX_SERVICES};
+
+use super::call_tree_builder::{CallTreeBuilder, StepDocument};
+use super::mubench;
+use super::request_kind::RequestKind;
+use super::service_graph::{GraphService, KILOBYTE, ServiceGraph};
+
+/// The version of the file's format.
+const VERSION: &str = "longhaul/v1";
+
+/// An error in a service graph file.
+#[derive(Debug, thiserror::Error)]
+#[error("{file}{}", OneLine(format_args!("{}: {}", .spot, .message)))]
+pub struct GraphError {
+    file: String,
+    spot: YamlLocation,
+    message: String,
+}
+
+impl GraphError {
+    #[doc(hidden)]
+    #[deprecated(since = "0.3.0", note = "renamed to `message`")]
+    pub fn words(&self) -> &str {
+        self.message()
+    }
+
+    /// Returns the error message without the file and position.
+    pub fn message(&self) -> &str {
+        &self.message
+    }
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+struct GraphDocument {
+    api_version: Located<String>,
+    services: Located<Vec<ServiceDocument>>,
+    /// Traffic between services. Defaults to the traffic caused by one request of each kind.
+    calls: Option<Vec<Located<CallDocument>>>,
+    /// Named steps that several requests can reuse.
+    #[serde(default)]
+    parts: OrderedMap<Located<StepDocument>>,
+    #[serde(default)]
+    requests: OrderedMap<Located<StepDocument>>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ServiceDocument {
+    name: Located<String>,
+    cpu: u64,
+    memory: u64,
+}
+
+/// A call from one service to another, with the request and response traffic in kilobytes.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct CallDocument {
+    from: String,
+    to: String,
+    request: u32,
+    response: u32,
+}
+
+impl ServiceGraph {
+    /// Parses a service graph or a muBench work model. `file` is used in errors.
+    pub fn parse(file: &str, bytes: &[u8]) -> Result<Self, GraphError> {
+        let with_file = |(spot, message): (YamlLocation, String)| GraphError {
+            file: file.to_owned(),
+            spot,
+            message,
+        };
+        if mubench::recognises(bytes) {
+            return mubench::parse(bytes).map_err(with_file);
+        }
+        let document: GraphDocument =
+            yaml::parse(bytes).map_err(|complaint| with_file((complaint.spot, complaint.words)))?;
+        let version = &document.api_version;
+        if version.value != VERSION {
+            let message = format!(
+                "unsupported apiVersion `{}`; expected {VERSION}",
+                excerpt(&version.value)
+            );
+            return Err(with_file((version.spot, message)));
+        }
+        Self::from_document(&document).map_err(with_file)
+    }
+
+    fn from_document(document: &GraphDocument) -> Result<Self, (YamlLocation, String)> {
+        let services = &document.services.value;
+        if !(1..=MAX_SERVICES).contains(&services.len()) {
+            return Err((
+                document.services.spot,
+                format!("a service graph must have 1 to {MAX_SERVICES} services"),
+            ));
+        }
+        let mut indices = BTreeMap::new();
+        for (index, service) in services.iter().enumerate() {
+            if indices.insert(service.name.value.as_str(), index).is_some() {
+                let message = format!(
+                    "there are two services called `{}`",
+                    excerpt(&service.name.value)
+                );
+                return Err((service.name.spot, message));
+            }
+        }
+        let services = services.iter().map(|service| GraphService {
+            name: service.name.value.clone(),
+            cpu: service.cpu,
+            memory: service.memory,
+        });
+        let mut builder = CallTreeBuilder::new(&indices, &document.parts)?;
+        let requests = document
+            .requests
+            .0
+            .iter()
+            .map(|(name, kind)| builder.request(name, kind))
+            .collect::<Result<Vec<_>, _>>()?;
+        let edges = match &document.calls {
+            Some(calls) => calls
+                .iter()
+                .map(|call| edge(call, &indices))
+                .collect::<Result<_, _>>()?,
+            None if requests.is_empty() => {
+                let message =
+                    "the graph has no traffic between services; add `calls`, or `requests`";
+                return Err((document.services.spot, message.to_owned()));
+            }
+            None => derive_edges(&requests),
+        };
+        Ok(Self {
+            services: services.collect(),
+            edges,
+            requests,
+        })
+    }
+}
+
+fn edge(
+    call: &Located<CallDocument>,
+    indices: &BTreeMap<&str, usize>,
+) -> Result<Edge, (YamlLocation, String)> {
+    let index_of = |name: &str| {
+        indices.get(name).copied().ok_or_else(|| {
+            (
+                call.spot,
+                format!("there is no service `{}`", excerpt(name)),
+            )
+        })
+    };
+    let from = index_of(&call.value.from)?;
+    let to = index_of(&call.value.to)?;
+    if from == to {
+        let message = format!(
+            "service `{}` calls itself; remove this call",
+            excerpt(&call.value.from)
+        );
+        return Err((call.spot, message));
+    }
+    Ok(Edge {
+        from,
+        to,
+        request: u64::from(call.value.request) * KILOBYTE,
+        response: u64::from(call.value.response) * KILOBYTE,
+    })
+}
+
+/// Returns the traffic of one request of each kind. Self-calls are omitted, since they do not use
+/// the network.
+fn derive_edges(requests: &[RequestKind]) -> Vec<Edge> {
+    let mut sums: BTreeMap<(usize, usize), (u64, u64)> = BTreeMap::new();
+    for kind in requests {
+        for call in &kind.calls {
+            for inner in call.steps.iter().flatten() {
+                let inner = &kind.calls[*inner];
+                let (request, response) = sums.entry((call.to, inner.to)).or_default();
+                *request += u64::from(inner.request_bytes);
+                *response += u64::from(inner.response_bytes);
+            }
+        }
+    }
+    sums.into_iter()
+        .filter(|((from, to), _)| from != to)
+        .map(|((from, to), (request, response))| Edge {
+            from,
+            to,
+            request,
+            response,
+        })
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    #[test]
+    fn invalid_graphs_report_position() {
+        let error_of = |text: &str| {
+            ServiceGraph::parse("g.yaml", text.as_bytes())
+                .expect_err("wrong")
+                .to_string()
+        };
+        let head = "apiVersion: longhaul/v1\nservices: [{name: a, cpu: 1, memory: 1}, {name: b, cpu: 1, memory: 1}]\n";
+        let call = |from: &str, to: &str| {
+            format!("{head}calls: [{{from: {from}, to: {to}, request: 1, response: 1}}]\n")
+        };
+        assert_eq!(
+            error_of(&call("a", "c")),
+            "g.yaml:3:9: there is no service `c`"
+        );
+        assert_eq!(
+            error_of(&call("b", "b")),
+            "g.yaml:3:9: service `b` calls itself; remove this call"
+        );
+        let twice = call("a", "b").replace("name: b", "name: a");
+        assert_eq!(
+            error_of(&twice),
+            "g.yaml:2:49: there are two services called `a`"
+        );
+        let version = call("a", "b").replace("longhaul/v1", "longhaul/v2");
+        assert_eq!(
+            error_of(&version),
+            "g.yaml:1:13: unsupported apiVersion `longhaul/v2`; expected longhaul/v1"
+        );
+        let graph = ServiceGraph::parse("g.yaml", call("a", "b").as_bytes()).expect("a graph");
+        assert_eq!(
+            graph.edges,
+            [Edge {
+                from: 0,
+                to: 1,
+                request: 1000,
+                response: 1000
+            }]
+        );
+    }
+}

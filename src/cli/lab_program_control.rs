@@ -1,0 +1,80 @@
+//! `longhaul lab kill`, `pause`, `resume` and `restart`: act on the programs of a lab file.
+
+use std::io::Write;
+use std::process::ExitCode;
+
+use clap::{Args, Subcommand};
+
+use super::shell_completion;
+use longhaul_testbed::lab;
+use longhaul_testbed::lab::program_control::{self, ControlRequest, ProgramAction};
+
+#[derive(Debug, Subcommand)]
+pub(super) enum ProgramControlCommand {
+    /// Kill a program from the lab file, to simulate a crash
+    #[command(after_help = "\
+Examples:
+  longhaul lab run lab.yaml -- longhaul lab kill web --on paris
+
+Sends SIGKILL to all processes of the program, and waits until they have exited. The program's files
+are kept.")]
+    Kill(ProgramControlArgs),
+    /// Suspend a program from the lab file
+    #[command(after_help = "\
+Examples:
+  longhaul lab run lab.yaml -- longhaul lab pause web
+
+Returns when all processes of the program are suspended. Its connections stay open.")]
+    Pause(ProgramControlArgs),
+    /// Resume a paused program
+    #[command(after_help = "\
+Examples:
+  longhaul lab run lab.yaml -- longhaul lab resume web")]
+    Resume(ProgramControlArgs),
+    /// Restart a program from the lab file
+    #[command(after_help = "\
+Examples:
+  longhaul lab run lab.yaml -- longhaul lab restart web --on paris
+
+Kills the program if it is running, starts it again with its existing files, and waits until it is
+ready.")]
+    Restart(ProgramControlArgs),
+}
+
+#[derive(Debug, Args)]
+pub(super) struct ProgramControlArgs {
+    /// Name of the program in the lab file
+    program: String,
+    /// Act only on the program's instance on this node; may be given several times [default: all
+    /// nodes that run the program]
+    #[arg(long, value_name = "NODE", add = shell_completion::nodes())]
+    on: Vec<String>,
+    /// Name of the lab [default: the only running lab]
+    #[arg(long, add = shell_completion::labs())]
+    name: Option<String>,
+}
+
+pub(super) fn run(
+    command: &ProgramControlCommand,
+    out: &mut dyn Write,
+) -> anyhow::Result<ExitCode> {
+    let (args, control, done) = match command {
+        ProgramControlCommand::Kill(args) => (args, ProgramAction::Kill, "killed"),
+        ProgramControlCommand::Pause(args) => (args, ProgramAction::Pause, "paused"),
+        ProgramControlCommand::Resume(args) => (args, ProgramAction::Resume, "resumed"),
+        ProgramControlCommand::Restart(args) => (args, ProgramAction::Restart, "restarted"),
+    };
+    let lab = lab::find_running(args.name.as_deref())?;
+    let request = ControlRequest::Act {
+        control,
+        program: args.program.clone(),
+        nodes: args
+            .on
+            .iter()
+            .map(|node| lab.find_node(node))
+            .collect::<Result<_, _>>()?,
+    };
+    let nodes = program_control::ask(&lab.info().name, &request)?;
+    writeln!(out, "{done} `{}` on {}", args.program, nodes.join(", "))?;
+    Ok(ExitCode::SUCCESS)
+}

@@ -1,0 +1,465 @@
+//! Input and output of matrices: files, standard streams and formats.
+
+use std::io::{IsTerminal, Write};
+use std::path::{Path, PathBuf};
+
+use anyhow::bail;
+use clap::{Args, ValueEnum};
+
+use super::external_formats;
+use super::input_notes::{noted, print_note};
+use super::worksheet_option::SheetArg;
+use crate::cli::output_helpers::stem;
+use crate::cli::terminal::EscapingWriter;
+use longhaul_core::storage;
+use longhaul_formats::csv::{CsvOptions, Delimiter, to_csv};
+use longhaul_formats::{
+    DelayUnit, Problem, ReadError, ReadOptions, RegionTable, RowEnds, RttSplit, parse_table,
+};
+use longhaul_matrix::DelayMatrix;
+use longhaul_network::intended::{
+    ImpairmentTableFiles, IntendedNetwork, LookupNode, NetworkLoadError, is_impairment_file,
+};
+
+/// The built-in example matrix.
+const EXAMPLE: &str = include_str!("../../../matrices/trade.csv");
+const EXAMPLE_NAME: &str = "example.csv";
+
+/// Returns the built-in matrix that `--example` selects.
+pub fn example_matrix() -> anyhow::Result<DelayMatrix> {
+    let options = ReadOptions::default();
+    Ok(longhaul_formats::parse(
+        EXAMPLE_NAME,
+        EXAMPLE.as_bytes(),
+        options,
+    )?)
+}
+
+/// A delay matrix on a command line.
+#[derive(Debug, Clone, Args)]
+pub struct MatrixSource {
+    /// Delay matrix (CSV, Excel, JSON, GML or GraphML), impairment file (.yaml), or containerlab or
+    /// Kollaps topology; - reads standard input
+    #[arg(value_name = "MATRIX", required_unless_present = "example")]
+    matrix: Option<PathBuf>,
+    /// Use the built-in example matrix: nine nodes, 3 to 40 ms apart
+    #[arg(long, conflicts_with = "matrix")]
+    example: bool,
+    #[command(flatten)]
+    split: SplitRtt,
+}
+
+impl MatrixSource {
+    /// Creates a source that reads `file`.
+    pub(in crate::cli) fn from_file(file: PathBuf, split: SplitRtt) -> Self {
+        Self {
+            matrix: Some(file),
+            example: false,
+            split,
+        }
+    }
+
+    /// Reads the matrix, or only the delays of an impairment file or a topology.
+    pub fn load(&self) -> anyhow::Result<DelayMatrix> {
+        Ok(self
+            .intended(&ImpairmentTableFiles::default())?
+            .into_matrix())
+    }
+
+    /// Reads a matrix or an impairment file, together with tables of jitter, loss and rate.
+    pub fn intended(&self, side_files: &ImpairmentTableFiles) -> anyhow::Result<IntendedNetwork> {
+        let intended = IntendedNetwork::load_beside(
+            self.file(),
+            side_files,
+            self.split.options(),
+            |file: &Path| {
+                let is_example = self.matrix.is_none() && file == Path::new(EXAMPLE_NAME);
+                if is_example {
+                    Ok(EXAMPLE.as_bytes().to_vec())
+                } else {
+                    self.split.read_file(file)
+                }
+            },
+        )?;
+        self.split.sheet.check_used()?;
+        Ok(noted(intended, IntendedNetwork::matrix))
+    }
+
+    /// Like [`Self::intended`], but for a file that gives delays between regions instead of nodes.
+    pub fn between_regions(
+        &self,
+        side_files: &ImpairmentTableFiles,
+    ) -> anyhow::Result<IntendedNetwork> {
+        let Some(file) = &self.matrix else {
+            return self.intended(side_files);
+        };
+        let intended = self.split.between_regions(file, side_files)?;
+        self.split.sheet.check_used()?;
+        Ok(intended)
+    }
+
+    /// Like [`Self::between_regions`], but the rules of an impairment file may also name `members`.
+    pub(in crate::cli) fn for_members(
+        &self,
+        side_files: &ImpairmentTableFiles,
+        members: &[LookupNode],
+    ) -> anyhow::Result<IntendedNetwork> {
+        let Some(file) = &self.matrix else {
+            return self.intended(side_files);
+        };
+        let intended = self.split.for_members(file, side_files, members)?;
+        self.split.sheet.check_used()?;
+        Ok(intended)
+    }
+
+    fn file(&self) -> &Path {
+        self.matrix.as_deref().unwrap_or(Path::new(EXAMPLE_NAME))
+    }
+
+    /// Returns the path of the input if it is an impairment file.
+    pub fn impairment_file(&self) -> Option<&Path> {
+        self.matrix
+            .as_deref()
+            .filter(|file| is_impairment_file(file))
+    }
+
+    /// Returns the default name of a lab or run, derived from the file name.
+    pub fn stem(&self) -> String {
+        stem(self.file(), "lab")
+    }
+
+    /// Returns the file name of the matrix, for messages and records.
+    pub fn source_name(&self) -> String {
+        self.file().display().to_string()
+    }
+
+    #[doc(hidden)]
+    #[deprecated(since = "0.3.0", note = "renamed to `source_name`")]
+    pub fn place(&self) -> String {
+        self.source_name()
+    }
+}
+
+/// Options for tables that do not say everything themselves.
+#[derive(Debug, Clone, Args)]
+#[allow(clippy::struct_field_names)] // `--split-rtt` is the name of the option
+pub struct SplitRtt {
+    /// Method for converting a table of round-trip times (`# kind: rtt`) to one-way delays
+    #[arg(long, value_name = "METHOD")]
+    split_rtt: Option<RttSplitArg>,
+    /// Whether the rows of a table (or the outer keys in JSON) are senders or receivers [default:
+    /// as declared in the file, or senders]
+    #[arg(long, value_name = "ROLE")]
+    rows: Option<RowOrientationArg>,
+    #[command(flatten)]
+    pub(in crate::cli) sheet: SheetArg,
+}
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum RowOrientationArg {
+    /// Each row lists the delays from one sender
+    Senders,
+    /// Each row lists the delays to one receiver
+    Receivers,
+}
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum RttSplitArg {
+    /// Each one-way delay is half of the round-trip time in its cell
+    Halves,
+}
+
+impl SplitRtt {
+    /// Reads a matrix from a file, or from standard input for `-`.
+    pub fn load(&self, path: &Path) -> anyhow::Result<DelayMatrix> {
+        self.read(path, self.options())
+    }
+
+    /// Reads a matrix with explicit options.
+    pub(super) fn read(&self, path: &Path, options: ReadOptions) -> anyhow::Result<DelayMatrix> {
+        let matrix = longhaul_formats::parse(&shown(path), &self.read_file(path)?, options)?;
+        Ok(noted(matrix, |matrix| matrix))
+    }
+
+    /// Reads a file, or standard input for `-`. For an Excel workbook, returns the selected sheet
+    /// as a table.
+    pub(in crate::cli) fn read_file(&self, path: &Path) -> Result<Vec<u8>, ReadError> {
+        self.sheet.read_matrix(path)
+    }
+
+    /// Reads a matrix or an impairment file.
+    pub fn intended(&self, path: &Path) -> anyhow::Result<IntendedNetwork> {
+        Ok(noted(
+            IntendedNetwork::load(path, self.options(), |file| self.read_file(file))?,
+            IntendedNetwork::matrix,
+        ))
+    }
+
+    /// Like [`Self::intended`], for a file whose `bytes` have been read already.
+    pub(in crate::cli) fn intended_from(
+        &self,
+        path: &Path,
+        bytes: &[u8],
+    ) -> anyhow::Result<IntendedNetwork> {
+        let intended = IntendedNetwork::load(path, self.options(), |file| {
+            if file == path {
+                Ok(bytes.to_vec())
+            } else {
+                self.read_file(file)
+            }
+        })?;
+        Ok(noted(intended, IntendedNetwork::matrix))
+    }
+
+    /// Reads a matrix or an impairment file that gives delays between regions. The diagonal of a
+    /// table may give the delay within each region.
+    pub fn between_regions(
+        &self,
+        path: &Path,
+        side_files: &ImpairmentTableFiles,
+    ) -> anyhow::Result<IntendedNetwork> {
+        // Read only once, as the path may be standard input.
+        let table = self.read_file(path)?;
+        let load = |table: &[u8], options| {
+            let bytes = |file: &Path| {
+                if file == path {
+                    return Ok(table.to_vec());
+                }
+                self.read_file(file)
+            };
+            IntendedNetwork::load_beside(path, side_files, options, bytes)
+        };
+        let intended = load(&table, self.options());
+        let has_diagonal = !is_impairment_file(path)
+            && matches!(&intended, Err(NetworkLoadError::Matrix(error)) if matches!(*error.problem, Problem::Diagonal { .. }));
+        if !has_diagonal {
+            return Ok(noted(intended?, IntendedNetwork::matrix));
+        }
+        let name = path.display().to_string();
+        let has_side_files = [&side_files.jitter, &side_files.loss, &side_files.rate]
+            .into_iter()
+            .any(Option::is_some);
+        if self.rows.is_some() && has_side_files {
+            bail!(
+                "--rows cannot be combined with --jitter, --loss or --rate, because {name} has \
+                 latencies within regions; transpose all the tables so that their rows are senders"
+            );
+        }
+        let regions = RegionTable::parse(&name, &table, self.options())?;
+        let within = (0..regions.names.len()).map(|region| regions.within(region));
+        let between = parse_table(&name, &table, self.options())?;
+        let between = to_csv(&noted(between, |matrix| matrix), CsvOptions::default());
+        let intended = load(between.as_bytes(), ReadOptions::default())?;
+        Ok(noted(intended, IntendedNetwork::matrix).with_within(within.collect()))
+    }
+
+    /// Like [`Self::between_regions`], but the rules of an impairment file may also name `members`.
+    pub(in crate::cli) fn for_members(
+        &self,
+        path: &Path,
+        side_files: &ImpairmentTableFiles,
+        members: &[LookupNode],
+    ) -> anyhow::Result<IntendedNetwork> {
+        if !is_impairment_file(path) {
+            return self.between_regions(path, side_files);
+        }
+        let intended = IntendedNetwork::load_for_members(
+            path,
+            side_files,
+            self.options(),
+            members,
+            |file: &Path| self.read_file(file),
+        )?;
+        Ok(noted(intended, IntendedNetwork::matrix))
+    }
+
+    /// Returns the error message for using table options with a file that has no tables, or `None`
+    /// if no table option is set.
+    pub fn without_tables(&self) -> Option<&'static str> {
+        if self.split_rtt.is_some() {
+            return Some(
+                "--split-rtt only applies to round-trip times, but these are one-way delays",
+            );
+        }
+        self.rows.is_some().then_some(
+            "--rows only applies to tables, but this file gives `from` and `to` for each path",
+        )
+    }
+
+    /// Returns the options without `--split-rtt`.
+    pub(in crate::cli) fn for_one_way_delays(&self) -> Self {
+        Self {
+            split_rtt: None,
+            ..self.clone()
+        }
+    }
+
+    pub(in crate::cli) fn options(&self) -> ReadOptions {
+        let split_rtt = self.split_rtt.map(|RttSplitArg::Halves| RttSplit::Halves);
+        let rows = self.rows.map(|rows| match rows {
+            RowOrientationArg::Senders => RowEnds::Senders,
+            RowOrientationArg::Receivers => RowEnds::Receivers,
+        });
+        ReadOptions {
+            split_rtt,
+            rows,
+            ..ReadOptions::default()
+        }
+    }
+
+    /// Formats the given options as flags, each preceded by a space. They become part of the
+    /// command that is recorded in a generated matrix.
+    pub(in crate::cli) fn as_flags(&self) -> String {
+        let split = if self.split_rtt.is_some() {
+            " --split-rtt halves"
+        } else {
+            ""
+        };
+        let rows = match self.rows {
+            Some(RowOrientationArg::Senders) => " --rows senders",
+            Some(RowOrientationArg::Receivers) => " --rows receivers",
+            None => "",
+        };
+        format!("{split}{rows}{}", self.sheet.as_flag())
+    }
+}
+
+/// Returns the name of a file for error messages.
+pub(super) fn shown(path: &Path) -> String {
+    if path == Path::new("-") {
+        "<stdin>".to_owned()
+    } else {
+        path.display().to_string()
+    }
+}
+
+const DEFAULT_DEVICE: &str = "eth0";
+
+/// Output file and format of a matrix.
+#[derive(Debug, Clone, Args)]
+pub(super) struct MatrixOutputArgs {
+    /// File to write, or - for standard output
+    #[arg(long, short, alias = "out", value_name = "FILE", default_value = "-")]
+    pub(super) output: PathBuf,
+    /// Output format [default: from the file extension (.json, .gml, .graphml), otherwise csv]
+    #[arg(long, value_name = "FORMAT")]
+    to: Option<MatrixFileFormat>,
+    /// Node whose outgoing delays are written, for --to tcconfig
+    #[arg(long, value_name = "NAME")]
+    node: Option<String>,
+    /// File of `name,address` lines with the nodes' addresses [default: the addresses that a lab
+    /// assigns]
+    #[arg(long, value_name = "FILE")]
+    pub(super) addresses: Option<PathBuf>,
+    /// Network interface of the node, for --to tcconfig
+    #[arg(long, value_name = "NAME", default_value = DEFAULT_DEVICE)]
+    device: String,
+    /// Unit of the delays in CSV output: ms, us, s or ns
+    #[arg(long, default_value = "ms")]
+    unit: DelayUnit,
+    /// Omit the node names from CSV
+    #[arg(long)]
+    no_names: bool,
+    /// Field separator in CSV
+    #[arg(long, value_name = "DELIMITER", default_value = "comma")]
+    delimiter: DelimiterArg,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum MatrixFileFormat {
+    /// Comma-separated values, with metadata in `#` lines
+    Csv,
+    /// JSON object: `{"names": …, "unit": "ns", "delays_ns": …}`
+    Json,
+    /// Complete directed graph, with a `latency` on each edge
+    Gml,
+    /// The same graph as `gml`, in XML
+    Graphml,
+    /// Settings file for tcconfig, with the outgoing delays of --node
+    Tcconfig,
+}
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum DelimiterArg {
+    Comma,
+    Semicolon,
+    Tab,
+}
+
+impl MatrixOutputArgs {
+    /// Prints a note if `--addresses` is given but the output format ignores it. Call this only for
+    /// input that has no addresses.
+    pub(super) fn note_unused_addresses(&self) {
+        if self.format() != MatrixFileFormat::Tcconfig && self.addresses.is_some() {
+            print_note(
+                "--addresses has no effect: it only applies to --to tcconfig and to input that \
+                 identifies nodes by address",
+            );
+        }
+    }
+
+    /// Writes the matrix; `out` is standard output.
+    pub(super) fn write(&self, matrix: &DelayMatrix, out: &mut dyn Write) -> anyhow::Result<()> {
+        if self.format() != MatrixFileFormat::Csv && self.csv_options() != CsvOptions::default() {
+            bail!(
+                "--unit, --delimiter and --no-names only apply to CSV; remove them, or add --to csv"
+            );
+        }
+        if self.format() != MatrixFileFormat::Tcconfig && self.node.is_some() {
+            bail!("--node only applies to --to tcconfig; remove the option");
+        }
+        if self.format() != MatrixFileFormat::Tcconfig && self.device != DEFAULT_DEVICE {
+            print_note("--device has no effect: it only applies to --to tcconfig");
+        }
+        let text = match self.format() {
+            MatrixFileFormat::Csv => to_csv(matrix, self.csv_options()),
+            MatrixFileFormat::Json => longhaul_formats::to_json(matrix),
+            MatrixFileFormat::Gml => longhaul_formats::to_gml(matrix),
+            MatrixFileFormat::Graphml => longhaul_formats::to_graphml(matrix),
+            MatrixFileFormat::Tcconfig => external_formats::row(
+                matrix,
+                self.node.as_deref(),
+                self.addresses.as_deref(),
+                &self.device,
+            )?,
+        };
+        if self.output == Path::new("-") {
+            // Pipes get the exact bytes; on a terminal, control characters are escaped.
+            let is_terminal = std::io::stdout().is_terminal();
+            let written = if is_terminal {
+                EscapingWriter::new(out).write_all(text.as_bytes())
+            } else {
+                out.write_all(text.as_bytes())
+            };
+            return Ok(written?);
+        }
+        Ok(storage::write(&self.output, text)?)
+    }
+
+    fn format(&self) -> MatrixFileFormat {
+        let by_name = match self
+            .output
+            .extension()
+            .and_then(|extension| extension.to_str())
+        {
+            Some("json") => MatrixFileFormat::Json,
+            Some("gml") => MatrixFileFormat::Gml,
+            Some("graphml") => MatrixFileFormat::Graphml,
+            _ => MatrixFileFormat::Csv,
+        };
+        self.to.unwrap_or(by_name)
+    }
+
+    fn csv_options(&self) -> CsvOptions {
+        let delimiter = match self.delimiter {
+            DelimiterArg::Comma => Delimiter::Comma,
+            DelimiterArg::Semicolon => Delimiter::Semicolon,
+            DelimiterArg::Tab => Delimiter::Tab,
+        };
+        CsvOptions {
+            unit: self.unit,
+            names: !self.no_names,
+            delimiter,
+        }
+    }
+}

@@ -1,0 +1,299 @@
+//! One verification: starts a lab, measures the baseline, applies the matrix and measures again.
+
+use std::io::{self, IsTerminal, Write};
+use std::num::NonZero;
+use std::time::{Duration, SystemTime};
+
+use super::VerifyArgs;
+use crate::cli::interrupt_handler::InterruptHandler;
+use crate::cli::lab_programs::{ProgramFileLifetime, ProgramsSection};
+use crate::cli::progress::Progress;
+use crate::cli::terminal;
+use longhaul_agent::entry_points::lab_environment;
+use longhaul_agent::protocol::ApplyOutcome;
+use longhaul_core::host_info::NoiseMeter;
+use longhaul_core::topology::NodeIndex;
+use longhaul_core::units::Span;
+use longhaul_matrix::DelayMatrix;
+use longhaul_measure::{DelayComparison, ImpairmentCheck, LinkVerdict, ProbeSample};
+use longhaul_network::intended::IntendedNetwork;
+use longhaul_report::{HostNoise, ProbeQuality};
+use longhaul_shaping::KernelCapabilities;
+use longhaul_testbed::MeasurementData;
+use longhaul_testbed::judgement::{EmulationFaults, UnverifiedProperty, caveats, drops_note};
+use longhaul_testbed::lab::{EffectiveTcpSettings, Lab, LabOptions, unapplied_tcp_note};
+use longhaul_testbed::port::{ConnectedTestbed, this_command};
+use longhaul_testbed::verification::{
+    MeasurementListener, MeasurementOutcome, VerifyOutcome, VerifySettings, expected_duration,
+    require_untouched, verify,
+};
+
+pub(super) struct VerifyResult {
+    /// Result of applying the matrix, per node in index order.
+    pub(super) applied: Vec<(NodeIndex, ApplyOutcome)>,
+    /// Capabilities of the first reachable node's kernel; all nodes of a lab share one.
+    pub(super) abilities: KernelCapabilities,
+    /// The samples, with the baseline subtracted if that was requested.
+    pub(super) samples: Vec<ProbeSample>,
+    /// Time between consecutive probes on each path in the final measurement.
+    pub(super) interval: Span,
+    /// Duration of the measurement if the probe interval had to be increased for a slow machine
+    /// or link, and `None` otherwise.
+    slowed: Option<Duration>,
+    /// True if the baseline median is subtracted in `comparison`.
+    subtracted: bool,
+    pub(super) comparison: DelayComparison,
+    /// Comparison of loss, duplication and jitter with their intended values.
+    pub(super) beyond: ImpairmentCheck,
+    pub(super) links: Vec<LinkVerdict>,
+    /// Further notes for the user, such as caveats on the verdicts and the location of program
+    /// logs.
+    expectation: Vec<String>,
+    /// Configured properties that the measurement could not verify.
+    pub(super) unjudged: Vec<UnverifiedProperty>,
+    /// Baseline delays, measured without impairments.
+    pub(super) base: DelayComparison,
+    /// Emulation errors that the backends reported.
+    faults: EmulationFaults,
+    /// The raw samples, and statistics on how reliably they were taken.
+    pub(super) measured: MeasurementData,
+    /// Load of the host during the measurement.
+    pub(super) noise: Option<HostNoise>,
+    /// The TCP settings in force, if the nodes were a lab.
+    pub(super) tcp: Option<EffectiveTcpSettings>,
+}
+
+impl VerifyResult {
+    /// Returns statistics on the quality of the probing.
+    pub(super) fn probing(&self) -> ProbeQuality {
+        let collected = &self.measured.collected;
+        let reports = &self.measured.reports;
+        let lateness = reports.iter().filter_map(|report| report.lateness);
+        ProbeQuality {
+            user_stamped: reports
+                .iter()
+                .map(|report| u64::from(report.user_stamped))
+                .sum(),
+            duplicates: collected.duplicates,
+            backwards: collected.backwards,
+            unexpected: collected.unexpected,
+            refused: reports.iter().map(|report| u64::from(report.refused)).sum(),
+            lateness_p50: lateness
+                .map(|late| late.p50)
+                .max()
+                .map(|p50| p50.to_string()),
+            emulation_drops: self.faults.dropped,
+        }
+    }
+
+    /// Returns caveats on the results; empty if there are none.
+    pub(super) fn caveats(&self) -> Vec<String> {
+        let slowed = self.slowed.map(|took| {
+            let interval = self.interval;
+            let took = took.as_secs();
+            format!(
+                "note: the probe interval was raised to {interval}, the shortest that this \
+                 machine and the rate limits allow; measuring took {took} s"
+            )
+        });
+        let tolerance = self.comparison.tolerance.absolute;
+        let count = self
+            .comparison
+            .paths
+            .iter()
+            .filter(|path| {
+                path.intended.as_nanos() > 0 && path.intended.as_nanos() < tolerance.as_nanos()
+            })
+            .count();
+        let paths = match count {
+            0 => None,
+            1 => Some("1 path is".to_owned()),
+            count => Some(format!("{count} paths are")),
+        };
+        let short = paths.map(|paths| {
+            format!(
+                "note: {paths} shorter than the tolerance of {tolerance} and would pass even \
+                 without a delay; check the error column instead of the verdict"
+            )
+        });
+        let base = self.subtracted.then(|| {
+            "note: each path's baseline (its median without delays) was subtracted".to_owned()
+        });
+        caveats(&self.measured, self.faults)
+            .into_iter()
+            .chain(slowed)
+            .chain(short)
+            .chain(base)
+            .chain(self.expectation.iter().cloned())
+            .collect()
+    }
+}
+
+/// Returns a unique lab name. The PID alone is not enough, as it repeats across PID namespaces.
+fn unique_name() -> String {
+    let now = SystemTime::now()
+        .duration_since(SystemTime::UNIX_EPOCH)
+        .unwrap_or_default();
+    format!("verify-{}-{:08x}", std::process::id(), now.subsec_nanos())
+}
+
+/// Minimum expected duration for which a notice is printed when there is no progress bar.
+const MIN_ANNOUNCED_DURATION: Duration = Duration::from_secs(5);
+
+/// Prints the expected duration of a long verification if standard error is not a terminal.
+fn announce_duration(args: &VerifyArgs, matrix: &DelayMatrix) {
+    let cpus = std::thread::available_parallelism().map_or(1, NonZero::get);
+    let duration = expected_duration(matrix.len(), args.probes.options(matrix), cpus);
+    if duration >= MIN_ANNOUNCED_DURATION && !args.is_virtual && !io::stderr().is_terminal() {
+        let paths = matrix.len() * matrix.len().saturating_sub(1);
+        // Standard error may be closed.
+        let _ = writeln!(
+            terminal::errors(),
+            "verifying {paths} paths with {} probes each; this takes about {} s",
+            args.probes.probes(matrix),
+            duration.as_secs()
+        );
+    }
+}
+
+/// Verifies `intended` on `hosts`, or in a new lab. The trial is `None` if it was interrupted
+/// before the delays were measured.
+pub(super) fn run(
+    args: &VerifyArgs,
+    intended: &IntendedNetwork,
+    hosts: Option<ConnectedTestbed>,
+) -> anyhow::Result<(Option<VerifyResult>, InterruptHandler)> {
+    let matrix = intended.matrix();
+    let progress = Progress::new();
+    announce_duration(args, matrix);
+    let is_own_lab = hosts.is_none();
+    let programs = programs(args, matrix, !is_own_lab)?;
+    let mut target = match hosts {
+        Some(mut hosts) => {
+            // Check before taking the lock, which stops the process that maintains detached delays.
+            require_untouched(&mut hosts)?;
+            hosts.claim(&this_command("verify"))?;
+            hosts
+        }
+        None => bring_up(args, intended, &progress)?,
+    };
+    let awake = target.keep_awake()?;
+    let interrupt = InterruptHandler::watch(target.connector())?;
+    let noise = NoiseMeter::start();
+    let settings = VerifySettings {
+        probes: args.probes.options(matrix),
+        is_interval_fixed: args.probes.interval_is_given(),
+        tolerance: args.tolerance.0,
+        subtract_base: args.subtract_base,
+        only_probes: false,
+        backends: args.backend.choices(target.nodes())?,
+        listener: MeasurementListener {
+            steps: &|what, duration| progress.run(what, duration),
+            begins: &|run| interrupt.set_run(run),
+            is_interrupted: &|| interrupt.is_triggered(),
+        },
+        progress: &|what| progress.set_step(what),
+    };
+    let name = target.identity.name.clone();
+    let mut logs = None;
+    let tcp = target.tcp();
+    let verified = verify(&mut target, intended, &settings, || {
+        logs = programs
+            .map(|programs| programs.start(&name, ProgramFileLifetime::Kept))
+            .transpose()?;
+        anyhow::Ok(())
+    })?;
+    let noise = noise.stop();
+    drop(awake);
+    progress.set_step("removing the delays");
+    target.end()?;
+    progress.finish();
+    let Some(VerifyOutcome {
+        applied,
+        abilities,
+        base,
+        mut outcome,
+        notes: left_out,
+    }) = verified
+    else {
+        return Ok((None, interrupt));
+    };
+    if is_own_lab {
+        outcome.expectation.confirm_lab(intended, &outcome.beyond);
+    }
+    let mut expectation = notes(&outcome, intended);
+    expectation.extend(tcp.as_ref().map(|tcp| format!("TCP: {tcp}")));
+    expectation.extend(unapplied_tcp_note(intended.tcp(), tcp.as_ref()));
+    expectation.extend(left_out);
+    expectation.extend(logs.map(|logs| format!("program logs: {}", logs.display())));
+    let trial = VerifyResult {
+        slowed: (outcome.interval > args.probes.options(matrix).interval)
+            .then_some(outcome.measurement.took),
+        interval: outcome.interval,
+        subtracted: args.subtract_base,
+        applied,
+        abilities,
+        samples: outcome.samples,
+        unjudged: outcome
+            .expectation
+            .unjudged(&outcome.comparison, &outcome.beyond),
+        expectation,
+        comparison: outcome.comparison,
+        beyond: outcome.beyond,
+        links: outcome.links,
+        base,
+        faults: outcome.measurement.faults,
+        measured: outcome.measurement.measured,
+        noise,
+        tcp,
+    };
+    Ok((Some(trial), interrupt))
+}
+
+/// Reads the `programs:` section of the input file. Fails if programs are to run on remote hosts,
+/// since only labs can start them.
+fn programs(
+    args: &VerifyArgs,
+    matrix: &DelayMatrix,
+    on_hosts: bool,
+) -> anyhow::Result<Option<ProgramsSection>> {
+    let programs = ProgramsSection::from_input(&args.matrix, matrix.names())?;
+    anyhow::ensure!(
+        programs.is_none() || !on_hosts,
+        "`programs:` only works in labs; to run programs on hosts, use a plan \
+         (docs/experiments/programs.md)"
+    );
+    Ok(programs)
+}
+
+/// Returns notes on dropped packets and on the expected values.
+fn notes(outcome: &MeasurementOutcome, intended: &IntendedNetwork) -> Vec<String> {
+    let mut notes = Vec::from_iter(drops_note(&outcome.measurement.known.statuses));
+    notes.extend(
+        outcome
+            .expectation
+            .notes(&outcome.comparison, &outcome.beyond),
+    );
+    notes.extend(intended.notes());
+    notes
+}
+
+fn bring_up(
+    args: &VerifyArgs,
+    intended: &IntendedNetwork,
+    progress: &Progress,
+) -> anyhow::Result<ConnectedTestbed> {
+    let matrix = intended.matrix();
+    let name = args.name.clone().unwrap_or_else(unique_name);
+    progress.set_step(&format!("starting {} nodes", matrix.len()));
+    Ok(ConnectedTestbed::from(Lab::start_with_options(
+        &name,
+        matrix.names(),
+        &args.matrix.source_name(),
+        lab_environment(matrix.len()),
+        LabOptions {
+            line: args.line.choice(),
+            ..LabOptions::from_intended(intended)
+        },
+    )?))
+}

@@ -1,0 +1,240 @@
+//! A recommendation as text and as JSON.
+
+use std::io::{self, Write};
+
+use longhaul_core::shell_quoting::quoted;
+use longhaul_rescheduler::cluster::MoveBlocker;
+use longhaul_rescheduler::recommend::{CostUnit, MoveDetails, Recommendation, RecommendedMove};
+use longhaul_rescheduler::time::DurationWithUnit;
+use serde_json::{Value, json};
+
+use super::place::PlacementAdvice;
+use crate::cli::output_helpers;
+use crate::cli::terminal::hanging;
+
+/// Maximum number of unmoved workloads for which the reasons are shown without `--explain`.
+const SHOWN_STAYS: usize = 30;
+
+const COLUMNS: usize = 100;
+
+/// Returns the command that adds `annotations` to a Deployment.
+pub(super) fn consent_command(kubectl_flags: &str, workload: &str, annotations: &str) -> String {
+    format!(
+        "kubectl {kubectl_flags} annotate --overwrite deployment {} {annotations}",
+        quoted(workload)
+    )
+}
+
+impl PlacementAdvice {
+    pub(super) fn costs(&self) -> String {
+        let found = &self.recommendation;
+        let unit = &found.unit;
+        let [cost, gain] = [found.cost, found.gain].map(|estimate| unit.range(estimate));
+        if found.moves.is_empty() {
+            format!("{unit}: {cost}")
+        } else if cost == unit.amount(found.before) && gain == unit.amount(found.gain.expected) {
+            format!("{unit}: {cost} → {}, {gain} less", unit.amount(found.after))
+        } else {
+            format!("{unit}: {cost} now, {gain} less after the moves")
+        }
+    }
+
+    /// Prints the source of the traffic data, the costs, and the moves that are recommended or
+    /// blocked.
+    pub(super) fn print(&self, out: &mut dyn Write) -> io::Result<()> {
+        let found = &self.recommendation;
+        writeln!(
+            out,
+            "traffic of {} over {}, from {}; {:.1} % unassigned",
+            self.snapshot.namespace,
+            DurationWithUnit(self.traffic.window),
+            self.traffic.source,
+            100.0 * found.unassigned
+        )?;
+        writeln!(out, "{}\n", self.costs())?;
+        print_moves(found, out)?;
+        for warning in self.warnings() {
+            writeln!(out, "{}", hanging("warning: ", &warning, 2, COLUMNS))?;
+        }
+        if let Some(possible) = &self.possible {
+            let gain = possible.unit.range(possible.gain);
+            writeln!(
+                out,
+                "\nIf these blocked moves were allowed, the total gain would be {gain}:"
+            )?;
+        }
+        for (step, detail) in self.blocked() {
+            let gain = found.unit.amount(step.gain);
+            writeln!(
+                out,
+                "  {} from {} to {}: {gain}",
+                step.workload, step.from, step.to
+            )?;
+            for blocker in &detail.blockers {
+                writeln!(out, "{}", hanging("    ", &blocker.to_string(), 4, COLUMNS))?;
+            }
+            if let Some(command) = self.consent(step, detail) {
+                writeln!(out, "    to allow it: {command}")?;
+            }
+        }
+        Ok(())
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        let found = &self.recommendation;
+        let mut warnings: Vec<String> = steps(found)
+            .filter_map(|(step, detail)| {
+                Some(format!(
+                    "moving {} discards {}",
+                    step.workload,
+                    detail.local_data.as_ref()?
+                ))
+            })
+            .collect();
+        if !found.lengthened.is_empty() {
+            let edges: Vec<String> = found
+                .lengthened
+                .iter()
+                .map(|ends| ends.join(" → "))
+                .collect();
+            warnings.push(format!(
+                "the moves may add latency to {}. Requests that depend mainly on these calls may \
+                 get slower. `move --probe SERVICE/PATH` detects this and rolls back.",
+                edges.join(", ")
+            ));
+        }
+        warnings
+    }
+
+    fn blocked(&self) -> impl Iterator<Item = (&RecommendedMove, &MoveDetails)> {
+        self.possible
+            .iter()
+            .flat_map(steps)
+            .filter(|(_, detail)| !detail.blockers.is_empty())
+    }
+
+    /// Returns the command that allows a blocked move, if annotations lift all of its blockers.
+    fn consent(&self, step: &RecommendedMove, detail: &MoveDetails) -> Option<String> {
+        let annotations: Vec<&str> = detail
+            .blockers
+            .iter()
+            .map(MoveBlocker::consent)
+            .collect::<Option<_>>()?;
+        Some(consent_command(
+            &self.kubectl_flags,
+            &step.workload,
+            &annotations.join(" "),
+        ))
+    }
+
+    pub(super) fn print_stays(&self, explain: bool, out: &mut dyn Write) -> io::Result<()> {
+        let stays: Vec<_> = self
+            .recommendation
+            .stays
+            .iter()
+            .filter(|stay| {
+                self.blocked()
+                    .all(|(step, _)| step.workload != stay.workload)
+            })
+            .collect();
+        if stays.len() > SHOWN_STAYS && !explain {
+            return writeln!(
+                out,
+                "\n{} workloads stay on their nodes; use --explain to see why.",
+                stays.len()
+            );
+        }
+        if !stays.is_empty() {
+            writeln!(out, "\nWhy the other workloads are not moved:")?;
+        }
+        let width = stays
+            .iter()
+            .map(|stay| stay.workload.len())
+            .max()
+            .unwrap_or_default();
+        for stay in stays {
+            let name = format!("  {:width$}  ", stay.workload);
+            writeln!(
+                out,
+                "{}",
+                hanging(&name, &stay.why, name.len().min(40), COLUMNS)
+            )?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn document(&self) -> Value {
+        let found = &self.recommendation;
+        let possible = self.possible.as_ref().unwrap_or(found);
+        let moves = steps(found).map(|(step, detail)| {
+            let mut entry = json!(step);
+            entry["totalGainRange"] = json!(detail.total_gain.range());
+            entry["localData"] = json!(detail.local_data);
+            entry
+        });
+        let blocked = self.blocked().map(|(step, detail)| {
+            let mut entry = json!(step);
+            entry["blockers"] = detail.blockers.iter().map(ToString::to_string).collect();
+            entry["command"] = json!(self.consent(step, detail));
+            entry["localData"] = json!(detail.local_data);
+            entry
+        });
+        let lengthened = found
+            .lengthened
+            .iter()
+            .map(|[from, to]| json!({"from": from, "to": to}));
+        json!({
+            "namespace": self.snapshot.namespace,
+            "source": self.traffic.source,
+            "seconds": self.traffic.window.as_secs(),
+            "unassigned": found.unassigned,
+            "complete": !self.traffic.is_incomplete,
+            "cost": found.unit.to_string(),
+            "unit": found.unit.symbol(),
+            "before": found.before,
+            "beforeRange": found.cost.range(),
+            "after": found.after,
+            "gain": found.gain.expected,
+            "gainRange": found.gain.range(),
+            "possibleGain": possible.gain.expected,
+            "possibleGainRange": possible.gain.range(),
+            "moves": moves.collect::<Value>(),
+            "blocked": blocked.collect::<Value>(),
+            "lengthened": lengthened.collect::<Value>(),
+            "stays": found.stays,
+            "warnings": self.warnings(),
+            "notes": self.traffic.notes.iter().chain(&found.notes).collect::<Vec<_>>(),
+        })
+    }
+}
+
+fn steps(found: &Recommendation) -> impl Iterator<Item = (&RecommendedMove, &MoveDetails)> {
+    found.moves.iter().zip(&found.details)
+}
+
+fn print_moves(found: &Recommendation, out: &mut dyn Write) -> io::Result<()> {
+    if found.moves.is_empty() {
+        return writeln!(out, "No moves are recommended.");
+    }
+    let mut table = output_helpers::table(["WORKLOAD", "FROM", "TO", "GAIN", "CUMULATIVE"]);
+    for (step, detail) in steps(found) {
+        table.add_row([
+            &step.workload,
+            &step.from,
+            &step.to,
+            &found.unit.amount(step.gain),
+            &found.unit.range(detail.total_gain),
+        ]);
+    }
+    writeln!(out, "{}", table.trim_fmt())?;
+    if found.moves.len() > 1 {
+        writeln!(out, "Each gain assumes that the moves above it were made.")?;
+    }
+    if matches!(found.unit, CostUnit::PerRequest(_)) {
+        writeln!(
+            out,
+            "Response times will improve less than this if calls are parallel or asynchronous."
+        )?;
+    }
+    Ok(())
+}

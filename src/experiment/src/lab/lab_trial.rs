@@ -1,0 +1,295 @@
+//! [`LabTrial`]: a trial's access to its lab: nodes, programs, files, delays and the clock.
+
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Instant;
+
+use anyhow::Context;
+
+use super::desired_network::DesiredNetwork;
+use super::fault_tables::{DRAWN, SampledFaults};
+use super::link_traffic_table::{self, LinkTrafficRow};
+use super::testbed_health::{EmulationCounters, EventTimingRow, TestbedHealth};
+use super::testbed_setup::PreparedTestbed;
+use super::trial_files::TrialFiles;
+use super::trial_process::TrialProcess;
+use super::{InterruptedError, KEPT};
+use crate::link_change_event::LinkChangeEvent;
+use crate::plan::Topology;
+use crate::result_table::ResultTable;
+use crate::run::{TcpRecord, write_atomic};
+use crate::time_scale::TimeScale;
+use longhaul_core::host_info::NoiseMeter;
+use longhaul_core::topology::{Node, NodeIndex};
+use longhaul_core::units::{Delay, Moment, Span};
+use longhaul_kubernetes::kubectl::Kubectl;
+use longhaul_matrix::{DelayMatrix, MAX_DELAY};
+use longhaul_testbed::lab::SharedLinks;
+use longhaul_testbed::lab::program::LOGS;
+
+/// A trial that runs in a local lab or on the nodes of a cluster.
+pub struct LabTrial<'a> {
+    setup: &'a mut PreparedTestbed,
+    /// Folder for the programs' standard error.
+    folder: PathBuf,
+    /// Folder for logs and results.
+    kept: PathBuf,
+    /// The plan's folder, in which the strategies' external programs start.
+    pub plan_folder: PathBuf,
+    pub files: TrialFiles,
+    /// Access to the cluster; `None` unless the nodes are cluster nodes.
+    pub kubectl: Option<Kubectl>,
+    pub scale: TimeScale,
+    /// The instant at which the load starts.
+    pub start: Instant,
+    /// True if the output of all programs is merged into one log.
+    pub(super) is_recorded: bool,
+    stop: &'a AtomicBool,
+    situation: DesiredNetwork,
+    noise: NoiseMeter,
+    /// The emulation counters from before the load started.
+    before: Vec<EmulationCounters>,
+    events: Vec<EventTimingRow>,
+    /// The shared links, and the time at which their history began.
+    links: Option<(SharedLinks, Instant)>,
+}
+
+impl<'a> LabTrial<'a> {
+    /// Creates a trial whose files go to `folder`, which must exist and be empty.
+    pub(super) fn new(
+        setup: &'a mut PreparedTestbed,
+        topology: &Topology,
+        (folder, plan_folder): (PathBuf, PathBuf),
+        scale: TimeScale,
+        stop: &'a AtomicBool,
+    ) -> anyhow::Result<Self> {
+        Ok(Self {
+            noise: NoiseMeter::start(),
+            situation: DesiredNetwork::new(topology, scale)?,
+            files: TrialFiles::new(folder.clone(), setup.launcher.file_servers())?,
+            setup,
+            kubectl: None,
+            is_recorded: false,
+            kept: folder.join(KEPT),
+            folder,
+            plan_folder,
+            scale,
+            start: Instant::now(),
+            stop,
+            before: Vec::new(),
+            events: Vec::new(),
+            links: None,
+        })
+    }
+
+    pub fn nodes(&self) -> &[Node] {
+        self.setup.target.nodes()
+    }
+
+    /// Returns the TCP settings in force on the nodes.
+    pub(super) fn tcp(&self) -> Option<TcpRecord> {
+        if self.files.are_local() {
+            return self.setup.tcp.clone().map(TcpRecord::Uniform);
+        }
+        let states = self
+            .nodes()
+            .iter()
+            .enumerate()
+            .map(|(index, node)| (node.name.to_string(), self.files.tcp(index)));
+        Some(TcpRecord::from_nodes(states.collect()))
+    }
+
+    /// Returns the local folder for the trial's files, which is initially empty.
+    pub fn folder(&self) -> &Path {
+        &self.folder
+    }
+
+    /// Returns the local folder for logs and results.
+    pub fn kept(&self) -> &Path {
+        &self.kept
+    }
+
+    /// Sets the folder for logs and results to `kept`.
+    pub(super) fn keeping_in(self, kept: PathBuf) -> Self {
+        Self { kept, ..self }
+    }
+
+    /// Returns the flag that is set when the user asks to stop.
+    pub fn stop_flag(&self) -> &'a AtomicBool {
+        self.stop
+    }
+
+    /// Fails if the user asked to stop.
+    pub fn check_stop(&self) -> anyhow::Result<()> {
+        if self.stop.load(Ordering::Relaxed) {
+            Err(InterruptedError.into())
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Fails if a node has been lost.
+    pub fn check_nodes(&mut self) -> anyhow::Result<()> {
+        Ok(self.setup.target.testbed().check_connection()?)
+    }
+
+    /// Starts longhaul with `args` on a node.
+    pub fn program(
+        &self,
+        name: &str,
+        args: &[String],
+        node: NodeIndex,
+    ) -> anyhow::Result<TrialProcess> {
+        let call = self
+            .setup
+            .launcher
+            .command(node, args)
+            .with_context(|| format!("cannot build the command for {name}"))?;
+        TrialProcess::start(name, call, &self.folder)
+    }
+
+    /// Returns the commands that start a program supervisor on each node, or `None` in a local lab.
+    pub fn stewards(&self) -> Option<Vec<Command>> {
+        self.setup.launcher.stewards()
+    }
+
+    /// Returns the time since the start of the load, in plan time.
+    pub fn now(&self) -> Moment {
+        let passed = u64::try_from(self.start.elapsed().as_nanos()).unwrap_or(u64::MAX);
+        Moment::START + self.scale.in_plan(Span::from_nanos(passed))
+    }
+
+    /// Converts plan time to an instant of this machine's clock.
+    pub fn instant(&self, at: Moment) -> Instant {
+        self.start + self.scale.on_testbed(at.since(Moment::START)).as_duration()
+    }
+
+    pub fn set_delays(&mut self, matrix: &DelayMatrix) -> anyhow::Result<()> {
+        self.situation.set_delays(matrix)?;
+        self.setup.set(&self.situation)
+    }
+
+    pub fn set_link(&mut self, link: &LinkChangeEvent) -> anyhow::Result<()> {
+        let (_, topology) = self.setup.key;
+        self.situation.set_paths(link.paths(topology))?;
+        self.situation.set_links(link.links(topology));
+        self.setup.set(&self.situation)
+    }
+
+    pub fn cut(&mut self, node: NodeIndex, apart: bool) -> anyhow::Result<()> {
+        self.situation.cut(node, apart);
+        self.setup.set(&self.situation)
+    }
+
+    /// Cuts exactly these paths, whatever their other impairments are.
+    pub fn set_partitions(
+        &mut self,
+        paths: BTreeSet<(NodeIndex, NodeIndex)>,
+    ) -> anyhow::Result<()> {
+        self.situation.partitioned = paths;
+        self.setup.set(&self.situation)
+    }
+
+    /// Measures the row-major delay matrix in plan time. If events have changed links, paths that
+    /// lose all probes get the delay `unreachable`.
+    pub fn measure(&mut self, probes: u32, unreachable: Delay) -> anyhow::Result<Vec<Delay>> {
+        let unreachable = self.scale.on_testbed(unreachable.into()).as_nanos();
+        let unreachable = Delay::from_nanos(unreachable).min(MAX_DELAY);
+        let unreachable = self.situation.has_changed_links().then_some(unreachable);
+        let intended = &self.situation.matrix;
+        let measured = self.setup.measured(intended, probes, unreachable)?;
+        Ok(self.scale.matrix_in_plan(&measured)?.delays().to_vec())
+    }
+
+    /// Records the timing of a plan event that began at `begun` and has just finished.
+    pub fn note(&mut self, what: String, planned: Moment, begun: Moment) {
+        self.log(&what);
+        self.events.push(EventTimingRow {
+            what,
+            at_s: planned.as_secs_f64(),
+            late_ms: begun.since(planned).as_millis_f64(),
+            took_ms: self.now().since(begun).as_millis_f64(),
+        });
+    }
+
+    /// Adds a line to the merged log, if the trial is recorded.
+    pub fn log(&self, line: &str) {
+        if self.is_recorded {
+            let path = self.kept.join(LOGS).join("timeline.log");
+            let file = File::options().create(true).append(true).open(path);
+            // As with the logs of programs, a full disk does not end the trial.
+            let _ = file.and_then(|mut file| file.write_all(format!("{line}\n").as_bytes()));
+        }
+    }
+
+    /// Stores what explains a failed trial: its events so far, `tables` and the `drawn` faults.
+    pub fn keep_failure(
+        &self,
+        tables: &[ResultTable],
+        drawn: &SampledFaults,
+    ) -> anyhow::Result<()> {
+        let events = ResultTable::from_rows(self.events.clone());
+        for table in tables.iter().chain([&events]) {
+            let path = self.kept.join(format!("{}.csv", table.name));
+            write_atomic(&path, table.to_csv().as_bytes())?;
+        }
+        if !drawn.faults.is_empty() {
+            write_atomic(&self.kept.join(DRAWN), &serde_json::to_vec(drawn)?)?;
+        }
+        Ok(())
+    }
+
+    /// Records the current emulation counters as the baseline for this trial.
+    pub fn reset_counters(&mut self) -> anyhow::Result<()> {
+        self.before = self.setup.emulations()?;
+        if let Some(links) = self
+            .setup
+            .target
+            .shared_links()
+            .filter(|_| self.situation.shares_links())
+        {
+            links.record(self.scale.on_testbed(link_traffic_table::STEP))?;
+            self.links = Some((links, Instant::now()));
+        }
+        Ok(())
+    }
+
+    fn link_rows(&self) -> anyhow::Result<Vec<LinkTrafficRow>> {
+        let Some((links, began)) = &self.links else {
+            return Ok(Vec::new());
+        };
+        let after = began.saturating_duration_since(self.start).as_secs_f64();
+        let before = self.start.saturating_duration_since(*began).as_secs_f64();
+        let first_s = (after - before) * self.scale.plan_seconds();
+        Ok(link_traffic_table::rows(
+            &links.history()?,
+            first_s,
+            self.scale,
+        ))
+    }
+
+    /// Returns how closely the testbed followed the plan.
+    pub fn conduct(self) -> anyhow::Result<TestbedHealth> {
+        let links = self.link_rows()?;
+        let emulation = self
+            .setup
+            .emulations()?
+            .into_iter()
+            .zip(self.before)
+            .map(|(after, before)| after.since(before))
+            .reduce(EmulationCounters::and);
+        let noise = self.noise.stop();
+        Ok(TestbedHealth {
+            steal: noise.map(|noise| noise.steal),
+            load1: noise.map(|noise| noise.load1),
+            emulation: emulation.unwrap_or_default(),
+            events: self.events,
+            links,
+            delays: self.setup.caveats(),
+        })
+    }
+}

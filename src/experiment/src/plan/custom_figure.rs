@@ -1,0 +1,151 @@
+//! Custom figures that a plan defines. Each plots a metric over one dimension, such as the
+//! strategy, and shows other dimensions as series or panels.
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::claim::{ReferenceableNames, known};
+use super::document::{AxisScaleDocument, FigureDimensions, FigureDocument};
+use super::error::{LocatedPlanError, PlanBuildError, PlanErrorKind, all};
+use super::name_validation::folder_name;
+use super::value_conversion::plain_text;
+use longhaul_core::yaml::Located;
+
+/// Name of a figure dimension that every plan has, in addition to the labels of its sweep axes.
+pub(crate) const STRATEGY: &str = "strategy";
+pub(crate) const TOPOLOGY: &str = "topology";
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct CustomFigure {
+    /// Base name of the figure's files.
+    pub(crate) name: String,
+    pub(crate) x: String,
+    /// The metric on the y axis.
+    pub(crate) y: String,
+    /// The dimensions that distinguish lines. The first selects the colour, and the others the dash
+    /// pattern.
+    pub(crate) series: Vec<String>,
+    pub(crate) panels: Option<String>,
+    /// Filters that restrict a dimension to the listed values.
+    pub(crate) at: Vec<(String, Vec<String>)>,
+    pub(crate) x_scale: Option<AxisScaleDocument>,
+    pub(crate) y_scale: Option<AxisScaleDocument>,
+    pub(crate) x_label: Option<String>,
+    pub(crate) y_label: Option<String>,
+    pub(crate) title: Option<String>,
+}
+
+impl FigureDocument {
+    pub(super) fn figure(&self) -> CustomFigure {
+        let series = self
+            .series
+            .as_ref()
+            .map_or_else(Vec::new, |series| match &series.value {
+                FigureDimensions::One(name) => vec![name.clone()],
+                FigureDimensions::Many(names) => names.clone(),
+            });
+        CustomFigure {
+            name: self.name.as_ref().unwrap_or(&self.y).value.clone(),
+            x: self.x.value.clone(),
+            y: self.y.value.clone(),
+            series,
+            panels: self.panels.as_ref().map(|panels| panels.value.clone()),
+            at: self
+                .at
+                .0
+                .iter()
+                .map(|(name, values)| (name.value.clone(), texts(values)))
+                .collect(),
+            x_scale: self.x_scale,
+            y_scale: self.y_scale,
+            x_label: self.x_label.clone(),
+            y_label: self.y_label.clone(),
+            title: self.title.clone(),
+        }
+    }
+
+    fn check(&self, names: &ReferenceableNames) -> Result<(), LocatedPlanError> {
+        names.metric(&self.y)?;
+        self.name.as_ref().map(folder_name).transpose()?;
+        let dimensions = [&[STRATEGY, TOPOLOGY][..], &names.labels()].concat();
+        let mut used = vec![self.x.clone()];
+        if let Some(Located { spot, .. }) = self.series {
+            used.extend(
+                self.figure()
+                    .series
+                    .into_iter()
+                    .map(|value| Located { value, spot }),
+            );
+        }
+        used.extend(self.panels.clone());
+        for (index, name) in used.iter().enumerate() {
+            known(name, "dimension", &dimensions)?;
+            if used[..index].iter().any(|other| other.value == name.value) {
+                return Err(twice("dimensions of a figure", name));
+            }
+        }
+        for (name, values) in &self.at.0 {
+            let possible = match known(name, "dimension", &dimensions)?.as_str() {
+                STRATEGY => names.strategies.as_ref(),
+                TOPOLOGY => names.topologies.as_ref(),
+                label => names
+                    .varied
+                    .iter()
+                    .find(|varied| varied.label == label)
+                    .map(|varied| &varied.values),
+            };
+            let Some(possible) = possible else {
+                continue;
+            };
+            let possible: Vec<&str> = possible.iter().map(String::as_str).collect();
+            for value in texts(values) {
+                known(
+                    &Located {
+                        value,
+                        spot: name.spot,
+                    },
+                    "value",
+                    &possible,
+                )?;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn texts(values: &Value) -> Vec<String> {
+    match values {
+        Value::Array(values) => values.iter().map(plain_text).collect(),
+        value => vec![plain_text(value)],
+    }
+}
+
+fn twice(what: &'static str, name: &Located<String>) -> LocatedPlanError {
+    (
+        name.spot,
+        PlanErrorKind::Twice {
+            what,
+            name: name.value.clone(),
+        },
+    )
+}
+
+/// Checks that the figures refer only to names defined in the plan, and that their file names are
+/// unique.
+pub(super) fn check(
+    documents: &[FigureDocument],
+    names: &ReferenceableNames,
+) -> Result<(), PlanBuildError> {
+    all(documents.iter().map(|document| document.check(names)))?;
+    let files: Vec<_> = documents
+        .iter()
+        .map(|document| document.name.as_ref().unwrap_or(&document.y))
+        .collect();
+    for (index, name) in files.iter().enumerate() {
+        if files[..index].iter().any(|other| other.value == name.value) {
+            return Err(twice("figures", name).into());
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,219 @@
+//! [`ScenarioInput`]: the view of a plan from which an experiment kind builds its scenario.
+
+use std::path::{Path, PathBuf};
+
+use serde::Deserialize;
+use serde::de::{DeserializeOwned, IgnoredAny};
+
+use super::document::{FIELDS, REQUIRED, TIMELINE};
+use super::error::{LocatedPlanError, PlanBuildError, PlanErrorKind, joined};
+use super::topology::{PlanFileReader, Topology};
+use crate::folder_listing;
+use crate::kind_registry::kinds;
+use crate::kind_traits::ExperimentKind;
+use longhaul_core::sanitize::excerpt;
+use longhaul_core::yaml::{self, Located, MAX_ERRORS, OrderedMap, YamlLocation};
+
+/// The input from which an experiment kind builds its scenario.
+#[derive(Clone, Copy)]
+pub struct ScenarioInput<'a> {
+    pub(super) bytes: &'a [u8],
+    pub(super) fields: &'a TopLevelFields,
+    pub topologies: &'a [Topology],
+    pub(crate) read: PlanFileReader<'a>,
+    pub(crate) seed: u64,
+    /// True if trials draw other nodes for `between: random` than this copy of the plan.
+    pub(crate) redraws: bool,
+    /// True if trials are simulated, possibly in addition to a testbed.
+    pub(crate) simulated: bool,
+}
+
+impl ScenarioInput<'_> {
+    /// Deserializes the fields of `T` from the plan and ignores the others. Reports all errors in
+    /// these fields.
+    pub fn parse<T: DeserializeOwned>(&self) -> Result<T, PlanBuildError> {
+        parse_all(self.bytes)
+    }
+
+    pub fn spot(&self, field: &str) -> YamlLocation {
+        self.fields.value(field).unwrap_or_default()
+    }
+
+    /// Fails if the plan has a timeline, jitter or loss. Used by kinds that compute their results
+    /// instead of simulating traffic.
+    pub fn undisturbed(&self) -> Result<(), PlanBuildError> {
+        let timeline: Timeline = self.parse()?;
+        let impaired = self.topologies.iter().any(Topology::has_impairments);
+        let (spot, field) = match timeline.timeline.first() {
+            Some(entry) => (entry.spot, "timeline"),
+            None if impaired => (self.spot("topologies"), "jitter or loss"),
+            None => return Ok(()),
+        };
+        let to = "balancing";
+        Err((spot, PlanErrorKind::Belongs { field, to }).into())
+    }
+
+    /// Reads a file that the plan names.
+    pub fn read(&self, path: &Path) -> Result<Vec<u8>, PlanBuildError> {
+        Ok((self.read)(path)?)
+    }
+
+    /// Returns the files in a folder that the plan names, or `None` if it is not a folder.
+    pub fn list(&self, folder: &Path) -> Option<Vec<PathBuf>> {
+        let names = (self.read)(&folder.join(folder_listing::NAME)).ok()?;
+        let names = String::from_utf8_lossy(&names);
+        Some(names.lines().map(|name| folder.join(name)).collect())
+    }
+}
+
+#[derive(Deserialize)]
+struct Timeline {
+    #[serde(default)]
+    timeline: Vec<Located<IgnoredAny>>,
+}
+
+/// The version field, with which every plan starts.
+#[derive(Deserialize)]
+struct ApiVersionField {
+    #[serde(rename = "apiVersion")]
+    _api_version: IgnoredAny,
+}
+
+/// Deserializes a plan as `T`, stopping at the first error.
+pub(super) fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, LocatedPlanError> {
+    yaml::parse(bytes).map_err(|complaint| (complaint.spot, PlanErrorKind::Form(complaint.words)))
+}
+
+/// Deserializes a plan as `T`, reporting all errors.
+pub fn parse_all<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, PlanBuildError> {
+    let checked = yaml::check(bytes);
+    match (checked.value, mistakes(checked.complaints)) {
+        (_, Some(error)) => Err(error),
+        (Some(value), None) => Ok(value),
+        (None, None) => Ok(parse(bytes)?),
+    }
+}
+
+/// Combines the parser's errors into one, or returns `None` if there are none.
+pub(super) fn mistakes(complaints: Vec<yaml::YamlError>) -> Option<PlanBuildError> {
+    let errors = complaints.into_iter().map(|complaint| {
+        let problem = PlanErrorKind::Form(complaint.words);
+        PlanBuildError::from((complaint.spot, problem))
+    });
+    joined(errors)
+}
+
+/// The top-level fields of a plan with their locations.
+pub(super) struct TopLevelFields(OrderedMap<Located<IgnoredAny>>);
+
+impl TopLevelFields {
+    /// Parses the top-level fields, and returns them with any errors about unknown or missing ones.
+    /// Fails if there are no fields.
+    pub(super) fn parse(bytes: &[u8]) -> Result<(Self, Option<PlanBuildError>), PlanBuildError> {
+        let checked = yaml::check(bytes);
+        let complaints = mistakes(checked.complaints);
+        let fields = Self(checked.value.unwrap_or_default());
+        if fields.0.0.is_empty() {
+            // Let the parser report the reason.
+            parse::<ApiVersionField>(bytes)?;
+        }
+        let errors = fields
+            .unknown()
+            .take(MAX_ERRORS)
+            .chain(fields.missing())
+            .map(PlanBuildError::from)
+            .chain(complaints);
+        let errors = joined(errors);
+        Ok((fields, errors))
+    }
+
+    /// Returns an error for each top-level field that is neither a common field nor the section of
+    /// an experiment kind.
+    fn unknown(&self) -> impl Iterator<Item = LocatedPlanError> {
+        let mut known = FIELDS.to_vec();
+        let timeline = FIELDS
+            .iter()
+            .position(|field| *field == TIMELINE)
+            .unwrap_or(0);
+        known.splice(timeline..timeline, kinds().map(ExperimentKind::name));
+        self.0
+            .0
+            .iter()
+            .map(|(name, _)| name)
+            .filter_map(move |name| {
+                let is_known = known.contains(&name.value.as_str());
+                (!is_known).then(|| {
+                    let message = format!(
+                        "unknown field `{}`, expected one of {}",
+                        excerpt(&name.value),
+                        known.join(", ")
+                    );
+                    (name.spot, PlanErrorKind::Form(message))
+                })
+            })
+    }
+
+    /// Returns an error for each missing required field, located at the plan's last field.
+    fn missing(&self) -> impl Iterator<Item = LocatedPlanError> {
+        let last = self.0.0.last().map(|(name, _)| name.spot);
+        REQUIRED
+            .iter()
+            .filter(|field| self.value(field).is_none())
+            .map(move |field| {
+                let message = format!("missing field `{field}`");
+                (last.unwrap_or_default(), PlanErrorKind::Form(message))
+            })
+    }
+
+    pub(super) fn value(&self, field: &str) -> Option<YamlLocation> {
+        let (_, value) = self.0.0.iter().find(|(name, _)| name.value == field)?;
+        Some(value.spot)
+    }
+
+    /// Returns the plan's experiment kind. If there is none, the error points to the source
+    /// location `name`.
+    pub(super) fn kind(
+        &self,
+        name: YamlLocation,
+    ) -> Result<&'static dyn ExperimentKind, LocatedPlanError> {
+        let found: Vec<(&dyn ExperimentKind, YamlLocation)> = kinds()
+            .filter_map(|kind| Some((kind, self.value(kind.name())?)))
+            .collect();
+        match found.as_slice() {
+            [(kind, _)] => Ok(*kind),
+            [] => {
+                let names: Vec<_> = kinds().map(|kind| format!("`{}:`", kind.name())).collect();
+                Err((name, PlanErrorKind::NoKind(listed(&names, "or"))))
+            }
+            [.., (_, spot)] => {
+                let names: Vec<_> = kinds().map(|kind| kind.name().to_owned()).collect();
+                Err((*spot, PlanErrorKind::Kinds(listed(&names, "and"))))
+            }
+        }
+    }
+}
+
+/// Joins names as in `a, b and c`.
+pub(super) fn listed(names: &[String], last: &str) -> String {
+    match names {
+        [before @ .., end] if !before.is_empty() => format!("{} {last} {end}", before.join(", ")),
+        names => names.concat(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    #[test]
+    fn number_of_unknown_field_errors_is_limited() {
+        let text = (0..10 * MAX_ERRORS)
+            .map(|number| format!("x{number}: 1\n"))
+            .collect::<Vec<_>>()
+            .concat();
+        let (_, errors) = TopLevelFields::parse(text.as_bytes()).unwrap();
+        let count = errors.unwrap().each().len();
+        assert_eq!(count, MAX_ERRORS + REQUIRED.len());
+    }
+}

@@ -1,0 +1,259 @@
+//! [`PlanOverride`]: overrides a value of a plan for one run, for example to shorten it.
+
+use std::fmt;
+use std::str::FromStr;
+
+use serde_json::Value;
+
+use super::document::PlanValueOverrides;
+use super::document_tree::DocumentTree;
+use super::error::{PlanBuildError, PlanErrorKind};
+use super::error_collector::ErrorCollector;
+use super::kind_section::parse;
+use super::topology::PlanFileReader;
+use super::value_conversion::plain_text;
+use super::{Plan, build, sweep};
+use longhaul_core::sanitize::excerpt;
+use longhaul_core::yaml::{self, YamlLocation};
+
+/// Top-level fields that can be set even if the plan omits them.
+const OPTIONAL: [&str; 14] = [
+    "trial",
+    "redraw",
+    "faults",
+    "tcp",
+    "backend",
+    "virtual",
+    "seed",
+    "repetitions",
+    "timeScale",
+    "timeline",
+    "sweep",
+    "crossCheck",
+    "claims",
+    "figures",
+];
+
+/// An override of a plan value by its path, such as `balancing.duration=60s`.
+#[derive(Debug, Clone, PartialEq)]
+pub struct PlanOverride {
+    path: String,
+    value: Value,
+}
+
+impl PlanOverride {
+    /// Creates a setting that overrides the field at `path`.
+    pub fn new(path: &str, value: impl Into<Value>) -> Self {
+        Self {
+            path: path.to_owned(),
+            value: value.into(),
+        }
+    }
+
+    /// Returns path and value as text that [`Self::from_words`] can parse.
+    pub(super) fn words(&self) -> (String, String) {
+        let plain = plain_text(&self.value);
+        let is_exact =
+            yaml::parse::<Value>(plain.as_bytes()).is_ok_and(|value| value == self.value);
+        (
+            self.path.clone(),
+            if is_exact {
+                plain
+            } else {
+                self.value.to_string()
+            },
+        )
+    }
+
+    /// Parses a setting that was recorded in a run directory.
+    #[doc(hidden)]
+    pub fn from_words((path, text): &(String, String)) -> Self {
+        Self::new(
+            path,
+            yaml::parse(text.as_bytes()).unwrap_or_else(|_| Value::from(text.as_str())),
+        )
+    }
+
+    #[doc(hidden)]
+    pub fn path(&self) -> &str {
+        &self.path
+    }
+
+    fn apply(&self, tree: &mut DocumentTree) -> Result<(), PlanErrorKind> {
+        if matches!(tree, DocumentTree::Fields(_)) && OPTIONAL.contains(&self.path.as_str()) {
+            tree.insert(&self.path, self.value.clone());
+            return Ok(());
+        }
+        if matches!(self.path.split_once('.'), Some(("tcp" | "virtual", _)))
+            && tree.put(&self.path, self.value.clone()).is_some()
+        {
+            return Ok(());
+        }
+        // Omitted fields are added and validated with the plan. Parameter names are not validated,
+        // so a typo there would go unnoticed.
+        if let Some((parent, field)) = self.path.rsplit_once('.')
+            && !self.path.contains("parameters")
+            && let Some(fields @ DocumentTree::Fields(_)) = parent
+                .split('.')
+                .try_fold(&mut *tree, DocumentTree::part_mut)
+        {
+            fields.insert(field, self.value.clone());
+            return Ok(());
+        }
+        sweep::set(tree, &self.path, &self.value).map_err(|missing| {
+            let path = self.path.clone();
+            PlanErrorKind::NothingToSet {
+                path,
+                missing: missing.to_string(),
+            }
+        })
+    }
+}
+
+impl FromStr for PlanOverride {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let parts = text.split_once('=');
+        let (path, value) = parts
+            .map(|(path, value)| (path.trim(), value.trim()))
+            .filter(|(path, value)| !path.is_empty() && !value.is_empty())
+            .ok_or("expected PATH=VALUE for a field of the plan, such as balancing.duration=60s")?;
+        let value: Value = yaml::parse(value.as_bytes())
+            .map_err(|complaint| format!("`{}`: {}", excerpt(value), complaint.words))?;
+        Ok(Self::new(path, value))
+    }
+}
+
+impl fmt::Display for PlanOverride {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}={}", self.path, plain_text(&self.value))
+    }
+}
+
+/// Builds and validates a plan with `settings` applied.
+pub(super) fn plan(
+    bytes: &[u8],
+    settings: &[PlanOverride],
+    read: PlanFileReader,
+) -> Result<Plan, PlanBuildError> {
+    let tree: DocumentTree = parse(bytes)?;
+    let text = applied(&tree, settings).map_err(|problem| (YamlLocation::File, problem))?;
+    let plan = match as_overrides(settings) {
+        Some(overrides) => build::plan(bytes, overrides, read),
+        None => build::plan(text.as_bytes(), PlanValueOverrides::default(), read),
+    };
+    let plan = plan.map_err(|error| locate(error, bytes, read, settings))?;
+    Ok(Plan {
+        text: String::from_utf8_lossy(bytes).into_owned(),
+        settings: settings.iter().map(PlanOverride::words).collect(),
+        ..plan
+    })
+}
+
+/// Converts the settings to [`PlanValueOverrides`] if all of them can be applied without rewriting the
+/// plan's text. Rewriting could reformat numbers.
+fn as_overrides(settings: &[PlanOverride]) -> Option<PlanValueOverrides> {
+    let mut overrides = PlanValueOverrides::default();
+    for PlanOverride { path, value } in settings {
+        match path.as_str() {
+            "seed" => overrides.seed = Some(value.as_u64()?),
+            "repetitions" => overrides.repetitions = Some(u32::try_from(value.as_u64()?).ok()?),
+            "redraw" => overrides.redraw = Some(value.as_bool()?),
+            _ => return None,
+        }
+    }
+    Some(overrides)
+}
+
+/// Attributes each error to the plan or to the settings. Errors that the original plan also has
+/// keep their source location.
+fn locate(
+    error: PlanBuildError,
+    bytes: &[u8],
+    read: PlanFileReader,
+    settings: &[PlanOverride],
+) -> PlanBuildError {
+    let mut base_errors = build::plan(bytes, PlanValueOverrides::default(), read)
+        .err()
+        .map(PlanBuildError::each)
+        .unwrap_or_default();
+    let mut found = ErrorCollector::default();
+    for error in error.each() {
+        if let Some(index) = base_errors.iter().position(|base| base.is_same(&error)) {
+            found.add(base_errors.swap_remove(index));
+        } else {
+            let values: Vec<_> = settings.iter().map(PlanOverride::words).collect();
+            found.at_point(YamlLocation::File, &values, error);
+        }
+    }
+    found
+        .finish()
+        .err()
+        .unwrap_or_else(|| (YamlLocation::File, PlanErrorKind::Incomplete).into())
+}
+
+/// Returns the plan's text with `settings` applied.
+pub(super) fn applied(
+    plan: &DocumentTree,
+    settings: &[PlanOverride],
+) -> Result<String, PlanErrorKind> {
+    let mut tree = plan.clone();
+    for (number, setting) in settings.iter().enumerate() {
+        if settings[..number]
+            .iter()
+            .any(|earlier| earlier.path == setting.path)
+        {
+            return Err(PlanErrorKind::SetTwice(setting.path.clone()));
+        }
+        setting.apply(&mut tree)?;
+    }
+    Ok(tree.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn set(texts: &[&str]) -> Result<Value, String> {
+        let plan = json!({"name": "it", "balancing": {"clients": [{"each": 1}]}});
+        let settings: Result<Vec<PlanOverride>, String> =
+            texts.iter().map(|text| text.parse()).collect();
+        let text = applied(&plan.into(), &settings?).map_err(|problem| problem.to_string())?;
+        Ok(serde_json::from_str(&text).expect("JSON"))
+    }
+
+    #[test]
+    fn settings_replace_values_by_path() {
+        let changed = set(&["balancing.clients.0.each=3", "seed=7"]);
+        let expected = json!({"name": "it", "balancing": {"clients": [{"each": 3}]}, "seed": 7});
+        assert_eq!(changed, Ok(expected));
+        let listed = set(&["balancing.clients=[a, 5ms]"]).expect("a list");
+        assert_eq!(listed["balancing"]["clients"], json!(["a", "5ms"]));
+    }
+
+    #[test]
+    fn invalid_settings_are_rejected() {
+        for (text, message) in [
+            (
+                "balancing.clients.1.each=3",
+                "cannot set `balancing.clients.1.each`: the plan has no `1`",
+            ),
+            (
+                "seed",
+                "expected PATH=VALUE for a field of the plan, such as balancing.duration=60s",
+            ),
+            (
+                "seed=",
+                "expected PATH=VALUE for a field of the plan, such as balancing.duration=60s",
+            ),
+            ("seed=[", "`[`: unclosed bracket '['"),
+        ] {
+            assert_eq!(set(&[text]), Err(message.to_owned()), "{text}");
+        }
+        let twice = set(&["seed=1", "seed=2"]);
+        assert_eq!(twice, Err("`seed` is set twice; keep one value".to_owned()));
+    }
+}

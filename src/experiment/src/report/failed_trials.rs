@@ -1,0 +1,270 @@
+//! The failed trials of a run by strategy and reason, and the faults that were injected.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use super::page_helpers::{capital, counted, section, table};
+use super::results::RunResults;
+use crate::lab::fault_tables::{FaultRow, OperationOutcome, OperationRow};
+use crate::plan::TrialId;
+use crate::result_table::{ResultTable, TableRow};
+use crate::run::RunDirectory;
+use crate::search::reason;
+use longhaul_core::sanitize::OneLine;
+use longhaul_report::page::{Block, Cell, CellStyle, Section, SectionFigure};
+use longhaul_report::plot::{BarKind, LaneBar, SwimlaneChart, lanes};
+
+const TITLE: &str = "Failures";
+/// Maximum number of reasons per strategy in the terminal, and of pictures.
+const MAX_LISTED: usize = 8;
+const MAX_PICTURES: usize = 6;
+
+/// Returns the path of the picture of a failed trial, if it is the first with its reason.
+pub fn failure_picture(run: &Path, trial: TrialId) -> PathBuf {
+    run.join(format!("figures/failure-{trial}.svg"))
+}
+
+/// The trials of each strategy, over all topologies and sweep points.
+pub(super) struct FailureSummary {
+    strategies: Vec<StrategyTrials>,
+    noun: &'static str,
+}
+
+#[derive(Default)]
+struct StrategyTrials {
+    name: String,
+    passed: usize,
+    groups: Vec<FailureGroup>,
+    /// The number of faults of each kind.
+    injected: BTreeMap<String, usize>,
+}
+
+/// The trials that have failed for one reason.
+struct FailureGroup {
+    reason: String,
+    count: usize,
+    first: TrialId,
+    /// The message of the first trial.
+    message: String,
+}
+
+/// Reads a table of a trial's folder. It is empty if the trial has none.
+fn rows<R: TableRow>(folder: &Path) -> Vec<R> {
+    let text = fs::read_to_string(folder.join(format!("{}.csv", R::TABLE))).unwrap_or_default();
+    let rows = ResultTable::from_csv(R::TABLE, &text).and_then(|table| table.read());
+    rows.unwrap_or_default()
+}
+
+impl StrategyTrials {
+    fn failed(&self) -> usize {
+        self.groups.iter().map(|group| group.count).sum()
+    }
+
+    fn add_faults(&mut self, folder: &Path) {
+        let faults = rows::<FaultRow>(folder).into_iter();
+        for (_, kind) in faults
+            .map(|row| (row.fault, row.kind))
+            .collect::<BTreeSet<_>>()
+        {
+            *self.injected.entry(kind).or_default() += 1;
+        }
+    }
+
+    fn add_failure(&mut self, id: TrialId, folder: &Path) {
+        self.add_faults(folder);
+        let message = fs::read_to_string(folder.join("failure.txt")).unwrap_or_default();
+        let reason = reason(&message);
+        match self.groups.iter_mut().find(|group| group.reason == reason) {
+            Some(group) => group.count += 1,
+            None => self.groups.push(FailureGroup {
+                reason,
+                count: 1,
+                first: id,
+                message,
+            }),
+        }
+    }
+
+    fn headline(&self, noun: &str) -> String {
+        let failed = self.failed();
+        let all = counted(failed + self.passed, noun);
+        let kinds: Vec<String> = self
+            .injected
+            .iter()
+            .map(|(kind, count)| match kind.strip_suffix("ss") {
+                Some(_) if *count > 1 => format!("{count} {kind}es"),
+                _ => counted(*count, kind),
+            })
+            .collect();
+        let faults = if kinds.is_empty() {
+            "no faults were injected".to_owned()
+        } else {
+            format!("injected: {}", kinds.join(", "))
+        };
+        format!(
+            "{}: {failed} of {all} failed; {faults}",
+            OneLine(&self.name)
+        )
+    }
+}
+
+impl FailureSummary {
+    pub(super) fn read(directory: &RunDirectory, results: &RunResults) -> Self {
+        let points = &results.description.points;
+        let is_single = points.len() == 1 && points[0].topologies.len() == 1;
+        let mut failures = Self {
+            strategies: Vec::new(),
+            noun: if is_single && results.is_virtual() {
+                "seed"
+            } else {
+                "trial"
+            },
+        };
+        // A sweep point that equals the plan as written has copies of its trials.
+        let is_own = |id: &TrialId| directory.outline().original(*id) == *id;
+        for record in &results.records {
+            let id = record.trial_id();
+            if let Some(strategy) = failures.strategy_of(results, id).filter(|_| is_own(&id)) {
+                strategy.passed += 1;
+                if record.tables.iter().any(|name| name == FaultRow::TABLE) {
+                    strategy.add_faults(&directory.path().join("trials").join(&record.id));
+                }
+            }
+        }
+        for id in results.conditions.failed.iter().copied().filter(is_own) {
+            if let Some(strategy) = failures.strategy_of(results, id) {
+                strategy.add_failure(id, &directory.failure_folder(id));
+            }
+        }
+        let planned = &points[0];
+        failures
+            .strategies
+            .sort_by_key(|strategy| planned.strategy(&strategy.name));
+        failures
+    }
+
+    fn strategy_of(&mut self, results: &RunResults, id: TrialId) -> Option<&mut StrategyTrials> {
+        let point = results.description.points.get(id.point)?;
+        let name = &point.strategies.get(id.strategy)?.name;
+        if self.strategies.iter().all(|known| known.name != *name) {
+            self.strategies.push(StrategyTrials {
+                name: name.clone(),
+                ..StrategyTrials::default()
+            });
+        }
+        self.strategies.iter_mut().find(|known| known.name == *name)
+    }
+
+    fn groups(&self) -> impl Iterator<Item = (&StrategyTrials, &FailureGroup)> {
+        let strategies = self.strategies.iter();
+        strategies.flat_map(|strategy| strategy.groups.iter().map(move |group| (strategy, group)))
+    }
+
+    /// Returns `true` if passing and failing is a result of the run.
+    pub(super) fn matter(&self, results: &RunResults) -> bool {
+        self.groups().next().is_some() || results.description.metrics.is_empty()
+    }
+
+    /// Returns a line for each strategy, followed by one for each of its reasons.
+    pub(super) fn lines(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for strategy in &self.strategies {
+            lines.push(strategy.headline(self.noun));
+            for group in strategy.groups.iter().take(MAX_LISTED) {
+                let FailureGroup { count, first, .. } = group;
+                let reason = OneLine(&group.reason);
+                lines.push(format!("  {count} × {reason} (first: {first})"));
+            }
+            if let Some(more @ 1..) = strategy.groups.len().checked_sub(MAX_LISTED) {
+                lines.push(format!(
+                    "  and {} in the report",
+                    counted(more, "more reason")
+                ));
+            }
+        }
+        lines
+    }
+
+    pub(super) fn section(&self) -> Section {
+        let headlines = self
+            .strategies
+            .iter()
+            .map(|strategy| strategy.headline(self.noun));
+        let mut blocks = vec![Block::List(headlines.collect())];
+        let rows: Vec<Vec<Cell>> = self
+            .groups()
+            .map(|(strategy, group)| {
+                vec![
+                    Cell::new(&strategy.name, CellStyle::Short),
+                    Cell::plain(&group.reason).with_note(group.message.trim()),
+                    Cell::new(group.count.to_string(), CellStyle::Alarm),
+                    Cell::new(group.first.to_string(), CellStyle::Short),
+                ]
+            })
+            .collect();
+        if !rows.is_empty() {
+            let caption = "Failure reasons, each with its first trial's error message (the trial's files are in failed/)";
+            let head = ["strategy", "reason", "trials", "first trial"];
+            blocks.push(Block::Table(table(caption, &head, rows)));
+        }
+        section(TITLE, blocks)
+    }
+
+    /// Draws the first trial of each reason. `nodes` returns the nodes of a trial.
+    pub(super) fn pictures(
+        &self,
+        directory: &RunDirectory,
+        nodes: impl Fn(TrialId) -> Vec<String>,
+    ) -> Vec<SectionFigure> {
+        let pictures = self.groups().filter_map(|(strategy, group)| {
+            let id = group.first;
+            let names = nodes(id);
+            let bars = bars(&directory.failure_folder(id), &names);
+            let mut message = group.message.lines();
+            let picture = SwimlaneChart {
+                title: capital(message.next()?),
+                subtitle: [strategy.name.clone(), format!("trial {id}")]
+                    .into_iter()
+                    .chain(message.next().map(str::to_owned))
+                    .collect(),
+                names,
+                bars,
+            };
+            (!picture.bars.is_empty()).then(|| SectionFigure {
+                section: TITLE,
+                name: format!("failure-{id}"),
+                caption: format!("The faults and operations on each node in trial {id}."),
+                svg: lanes(&picture),
+            })
+        });
+        pictures.take(MAX_PICTURES).collect()
+    }
+}
+
+fn bars(folder: &Path, names: &[String]) -> Vec<LaneBar> {
+    let faults = rows::<FaultRow>(folder)
+        .into_iter()
+        .map(|row| (row.node, row.from_s..row.until_s, BarKind::Fault, row.what));
+    let operations = rows::<OperationRow>(folder).into_iter().map(|row| {
+        let kind = match row.mark {
+            OperationOutcome::Ok => BarKind::Succeeded,
+            OperationOutcome::Failed => BarKind::Failed,
+            OperationOutcome::Unknown => BarKind::Unknown,
+            OperationOutcome::Contradicted => BarKind::Contradicted,
+            OperationOutcome::Offending => BarKind::Offending,
+        };
+        (row.node, row.from_s..row.until_s, kind, row.what)
+    });
+    faults
+        .chain(operations)
+        .filter_map(|(node, seconds, kind, label)| {
+            Some(LaneBar {
+                lane: names.iter().position(|name| *name == node)?,
+                seconds,
+                kind,
+                label,
+            })
+        })
+        .collect()
+}

@@ -1,0 +1,171 @@
+//! Shared building blocks for report pages and plots.
+
+use crate::run::MetricDescription;
+use longhaul_report::page::{Block, Cell, PageFigure, PageTable, Section};
+use longhaul_report::plot::{Axis, Bar, Line, LineChart, LinePoint, Picture};
+use longhaul_report::statistics::TrialValues;
+
+pub(super) fn section(title: &str, blocks: Vec<Block>) -> Section {
+    Section {
+        title: title.to_owned(),
+        blocks,
+    }
+}
+
+pub fn table(caption: impl Into<String>, head: &[&str], rows: Vec<Vec<Cell>>) -> PageTable {
+    PageTable {
+        caption: caption.into(),
+        head: head.iter().map(|&name| name.to_owned()).collect(),
+        rows,
+    }
+}
+
+/// Returns a figure block with its file name and caption.
+pub fn figure(name: &str, caption: String, picture: impl Into<Picture>) -> Block {
+    Block::Figure(Box::new(PageFigure {
+        name: name.to_owned(),
+        caption,
+        picture: picture.into(),
+    }))
+}
+
+/// Returns a line chart without event markers or bound lines.
+pub fn picture(
+    title: &str,
+    subtitle: Vec<String>,
+    (x, y): (Axis, Axis),
+    lines: Vec<Line>,
+) -> LineChart {
+    LineChart {
+        title: title.to_owned(),
+        subtitle,
+        x,
+        y,
+        lines,
+        events: Vec::new(),
+        bounds: Vec::new(),
+        signs: false,
+    }
+}
+
+/// Returns the y values of all points.
+pub fn heights(lines: &[Line]) -> Vec<f64> {
+    lines
+        .iter()
+        .flat_map(|line| &line.points)
+        .map(|point| point.at.1)
+        .collect()
+}
+
+/// Returns the upper end of each point's interval.
+pub fn tops(lines: &[Line]) -> Vec<f64> {
+    lines
+        .iter()
+        .flat_map(|line| &line.points)
+        .map(|point| point.edges.1.1)
+        .collect()
+}
+
+/// Returns the minimum and maximum of non-negative values.
+pub fn extent(values: impl IntoIterator<Item = f64>) -> (f64, f64) {
+    values
+        .into_iter()
+        .fold((f64::INFINITY, 0.0), |(low, high), value| {
+            (value.min(low), value.max(high))
+        })
+}
+
+/// Returns the plot point at `x` for the mean of the trial values `cells`, with its confidence
+/// interval clamped to `min..=max`. Without trials, the point is a gap in the line.
+pub fn mean_point(x: f64, cells: &TrialValues, (min, max): (f64, f64)) -> LinePoint {
+    match cells.estimate() {
+        Some(estimate) => {
+            let (low, high) = estimate.bounds();
+            // Axes are fitted to the interval, so it must contain the mean even if the mean is
+            // outside the limits.
+            let interval = (
+                low.max(min).min(estimate.mean),
+                high.min(max).max(estimate.mean),
+            );
+            LinePoint::upright(x, estimate.mean, interval)
+        }
+        None => LinePoint::upright(x, f64::NAN, (f64::NAN, f64::NAN)),
+    }
+}
+
+/// Returns a bar for the mean of the trial values `cells`, with its confidence interval and one dot
+/// per trial.
+pub(super) fn bar(metric: &MetricDescription, category: usize, cells: &TrialValues) -> Bar {
+    let estimate = cells.estimate();
+    let interval = estimate.filter(|estimate| estimate.half.is_some());
+    Bar {
+        category,
+        value: estimate.map(|estimate| estimate.mean),
+        interval: interval.map(|estimate| metric.possible(estimate.bounds())),
+        dots: cells.values(),
+        text: estimate.map_or_else(String::new, |estimate| metric.estimate(estimate)),
+    }
+}
+
+/// Returns the y values that a bar's axis must cover: its per-trial dots and the top of its
+/// confidence interval.
+pub(super) fn marks(bar: &Bar) -> Vec<f64> {
+    let interval = bar.interval.map(|(_, high)| high);
+    bar.dots.iter().copied().chain(interval).collect()
+}
+
+/// Formats a count with its noun: `1 trial`, `2 trials`.
+pub(crate) fn counted(count: usize, what: &str) -> String {
+    format!("{count} {what}{}", if count == 1 { "" } else { "s" })
+}
+
+/// Capitalizes the first letter.
+pub fn capital(text: &str) -> String {
+    let mut chars = text.chars();
+    chars.next().map_or_else(String::new, |first| {
+        first.to_uppercase().chain(chars).collect()
+    })
+}
+
+/// Ratio of largest to smallest value above which an axis is logarithmic.
+const WIDE: f64 = 30.0;
+
+/// Returns a logarithmic axis if `values` span orders of magnitude, and otherwise a linear axis
+/// that starts at zero.
+pub fn wide_axis(title: &str, values: impl IntoIterator<Item = f64>) -> Axis {
+    let values: Vec<f64> = values
+        .into_iter()
+        .filter(|value| value.is_finite())
+        .collect();
+    if is_wide(&values) {
+        Axis::log(title, values)
+    } else {
+        Axis::from_zero(title, values, false)
+    }
+}
+
+/// Returns `true` if the numbers span orders of magnitude.
+pub(super) fn is_wide(values: &[f64]) -> bool {
+    let positive = values.iter().copied().filter(|value| *value > 0.0);
+    positive.clone().fold(0.0, f64::max) > WIDE * positive.fold(f64::INFINITY, f64::min)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::trial_outcome::{MetricUnit, limits};
+
+    #[test]
+    fn means_above_100_percent_keep_their_interval() {
+        let cells = TrialValues::new(
+            [1.1, 1.2, 1.3]
+                .into_iter()
+                .zip(0..)
+                .map(|(value, trial)| ((0, trial), value)),
+        );
+        let missed = mean_point(0.0, &cells, limits("missed", MetricUnit::Share));
+        assert!(missed.edges.1.1 > 1.4, "{missed:?}");
+        let capped = mean_point(0.0, &cells, (0.0, 1.0));
+        assert!(capped.edges.1.1 >= capped.at.1, "{capped:?}");
+    }
+}

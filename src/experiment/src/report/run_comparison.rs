@@ -1,0 +1,448 @@
+//! Compares two runs trial by trial.
+//!
+//! Trials are paired by their swept values, topology, strategy and repetition. With equal seeds,
+//! both trials of a pair use the same random numbers.
+
+mod change_verdicts;
+mod plot;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::str::FromStr;
+
+use serde::Serialize;
+
+use super::results::RunResults;
+use super::{ReportError, TrialCounts, results};
+use crate::plan::number_and_unit;
+use crate::run::{MetricDescription, RunDirectory};
+use longhaul_core::sanitize::{excerpt, shown_path};
+use longhaul_report::statistics::{DistributionAssumption, TrialValues};
+
+#[derive(Debug, thiserror::Error)]
+pub enum ComparisonError {
+    #[error(transparent)]
+    Report(#[from] ReportError),
+    #[error("metric `{}` is missing from one of the runs, or its units differ; their common metrics are: {}", excerpt(.0), .1)]
+    Metric(String, String),
+    #[error("{} and {} have no trials with the same strategy, topology and swept values", shown_path(.0), shown_path(.1))]
+    Disjoint(PathBuf, PathBuf),
+    #[error(
+        "--tolerance does not match the unit of `{0}`, which is {1}; use a percentage, or choose \
+         metrics with --metric"
+    )]
+    Unit(String, &'static str),
+    #[error(
+        "{0} has only one pair of trials, too few for a confidence interval; run both plans with \
+         --repetitions 3 or more"
+    )]
+    TooFew(String),
+}
+
+/// The largest deterioration that does not count as a regression.
+#[derive(Debug, Clone, PartialEq)]
+pub enum RegressionTolerance {
+    /// A fraction of the baseline run's mean.
+    Relative(f64),
+    /// An absolute amount and its unit. An empty unit means the metric's own.
+    Absolute(f64, String),
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "expected a percentage of the earlier mean, such as 5%, or an absolute amount, such as 2ms"
+)]
+pub struct InvalidTolerance;
+
+impl FromStr for RegressionTolerance {
+    type Err = InvalidTolerance;
+
+    fn from_str(text: &str) -> Result<Self, InvalidTolerance> {
+        match number_and_unit(text).ok_or(InvalidTolerance)? {
+            (percent, "%") => Ok(Self::Relative(percent / 100.0)),
+            (size, unit) => Ok(Self::Absolute(size, unit.to_owned())),
+        }
+    }
+}
+
+impl RegressionTolerance {
+    fn size(&self, metric: &MetricDescription, before: f64) -> Result<f64, ComparisonError> {
+        match self {
+            Self::Relative(share) => Ok(share * before.abs()),
+            Self::Absolute(size, unit) if unit.is_empty() || unit == metric.unit.name() => {
+                Ok(*size)
+            }
+            Self::Absolute(size, unit) => {
+                let factor = metric.unit.factor_from(unit).ok_or_else(|| {
+                    ComparisonError::Unit(metric.name.clone(), metric.unit.name())
+                })?;
+                Ok(size * factor)
+            }
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum ChangeVerdict {
+    Better,
+    /// The whole confidence interval of the change is within the tolerance.
+    Same,
+    /// The metric got worse, but possibly by no more than the tolerance.
+    Worse,
+    /// The metric got worse, and the whole confidence interval of the change is beyond the
+    /// tolerance.
+    Regression,
+    /// Trials or values that the earlier run has are missing in the later one.
+    Missing,
+    Unclear,
+}
+
+impl ChangeVerdict {
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::Better => "better",
+            Self::Same => "same",
+            Self::Worse => "worse",
+            Self::Regression => "REGRESSION",
+            Self::Missing => "MISSING",
+            Self::Unclear => "unclear",
+        }
+    }
+
+    /// Judges the confidence interval of a change, where higher values are worse.
+    fn judge((low, high): (f64, f64), tolerance: Option<f64>) -> Self {
+        match tolerance {
+            Some(tolerance) if low > tolerance => Self::Regression,
+            _ if high < 0.0 => Self::Better,
+            _ if high <= tolerance.unwrap_or(0.0) => Self::Same,
+            _ if low > 0.0 => Self::Worse,
+            _ => Self::Unclear,
+        }
+    }
+}
+
+/// The comparison of one metric for one strategy at one sweep point. Numbers are in the metric's
+/// unit.
+#[derive(Debug, Clone, Serialize)]
+pub struct MetricComparison {
+    pub metric: String,
+    pub unit: &'static str,
+    pub strategy: String,
+    pub varied: String,
+    pub pairs: usize,
+    pub before: Option<f64>,
+    pub after: Option<f64>,
+    /// The 95 % confidence interval of the difference, after minus before.
+    pub interval: Option<(f64, f64)>,
+    pub change: ChangeVerdict,
+    /// The difference beyond which a change is a regression.
+    pub tolerance: Option<f64>,
+    pub assumes: Option<DistributionAssumption>,
+    /// The trials of the earlier and of the later run.
+    pub trials: [TrialCounts; 2],
+    #[serde(skip)]
+    p_value: f64,
+    /// The formatted values before and after, and their difference.
+    #[serde(skip)]
+    pub texts: [String; 3],
+}
+
+impl MetricComparison {
+    /// Returns the assumption and the trials without a value, as text.
+    pub fn remarks(&self) -> String {
+        let assumes = self
+            .assumes
+            .map(|assumption| format!("assumes {}", assumption.name()));
+        let gaps = ["before", "after"]
+            .into_iter()
+            .zip(self.trials)
+            .filter(|(_, counts)| !counts.is_complete())
+            .map(|(run, counts)| format!("{run}: {counts}"));
+        let equal = (self.pairs > 1 && self.interval.is_none())
+            .then(|| "all differences are equal".to_owned());
+        assumes
+            .into_iter()
+            .chain(equal)
+            .chain(gaps)
+            .collect::<Vec<_>>()
+            .join("; ")
+    }
+
+    pub fn case(&self) -> String {
+        if self.varied.is_empty() {
+            self.strategy.clone()
+        } else {
+            format!("{}, {}", self.strategy, self.varied)
+        }
+    }
+}
+
+#[derive(Debug, Clone, Serialize)]
+pub struct RunComparison {
+    pub rows: Vec<MetricComparison>,
+    pub notes: Vec<String>,
+}
+
+/// Compares two runs on `metrics`, which default to all metrics of the earlier run.
+pub fn compare(
+    before: &Path,
+    after: &Path,
+    metrics: &[String],
+    tolerance: Option<&RegressionTolerance>,
+    assume: Option<DistributionAssumption>,
+) -> Result<RunComparison, ComparisonError> {
+    let earlier = RunDirectory::existing(before).map_err(ReportError::from)?;
+    let later = RunDirectory::existing(after).map_err(ReportError::from)?;
+    let runs = [
+        results(&earlier.0, &earlier.1, None)?,
+        results(&later.0, &later.1, None)?,
+    ];
+    let comparison = compare_results(&runs, metrics, tolerance, assume)?;
+    if comparison.rows.is_empty() {
+        return Err(ComparisonError::Disjoint(
+            before.to_path_buf(),
+            after.to_path_buf(),
+        ));
+    }
+    Ok(comparison)
+}
+
+/// Returns no rows if the runs have no trials in common.
+pub(super) fn compare_results(
+    runs: &[RunResults; 2],
+    names: &[String],
+    tolerance: Option<&RegressionTolerance>,
+    assume: Option<DistributionAssumption>,
+) -> Result<RunComparison, ComparisonError> {
+    let [old, new] = runs;
+    let new_cases: BTreeMap<_, _> = cases(new, false).into_iter().collect();
+    let metrics = choose_metrics(runs, names)?;
+    let fits = |metric: &MetricDescription| {
+        tolerance.is_none_or(|tolerance| tolerance.size(metric, 0.0).is_ok())
+    };
+    let may_misfit = names.is_empty() && metrics.iter().any(|metric| fits(metric));
+    let mut rows = Vec::new();
+    let mut misfits = Vec::new();
+    let mut is_disjoint = true;
+    for metric in metrics {
+        let tolerance = if may_misfit && !fits(metric) {
+            misfits.push(metric.name.as_str());
+            Some(&RegressionTolerance::Relative(0.0))
+        } else {
+            tolerance
+        };
+        for (key, old_case) in cases(old, true) {
+            let new_case = new_cases
+                .get(&key)
+                .copied()
+                .filter(|_| has_metric(new, metric));
+            let (cells, shared) = paired_cells(runs, old_case, new_case, &metric.name);
+            is_disjoint &= shared == 0;
+            let counts = |run: &RunResults, (point, strategy)| {
+                run.counts(point, strategy, &metric.name, None)
+            };
+            let trials = [
+                counts(old, old_case),
+                new_case.map(|case| counts(new, case)).unwrap_or_default(),
+            ];
+            let is_unmeasured =
+                |counts: &TrialCounts| counts.empty + counts.not_run == counts.planned;
+            if trials.iter().all(is_unmeasured) {
+                continue;
+            }
+            let row = change_verdicts::row(metric, &key, &cells, trials, tolerance, assume)?;
+            if tolerance.is_some()
+                && row.pairs == 1
+                && row.change != ChangeVerdict::Missing
+                && trials
+                    .iter()
+                    .any(|counts| counts.planned - counts.not_run == 1)
+            {
+                return Err(ComparisonError::TooFew(excerpt(&row.strategy)));
+            }
+            rows.push(row);
+        }
+    }
+    if is_disjoint {
+        rows.clear();
+    }
+    let mut notes = Vec::new();
+    if old.description.seed != new.description.seed {
+        notes.push(
+            "the runs used different seeds, so the confidence intervals are wider than necessary"
+                .to_owned(),
+        );
+    }
+    if !misfits.is_empty() {
+        notes.push(format!(
+            "the tolerance is 0 for these metrics, whose unit differs from that of --tolerance: {}",
+            misfits.join(", ")
+        ));
+    }
+    let discounted = change_verdicts::discount_chance(&mut rows);
+    if discounted > 0 {
+        notes.push(format!("another {discounted} of the {} changes exceed the tolerance, but may be due to chance; add repetitions, or choose metrics with --metric", rows.len()));
+    }
+    let assumptions: BTreeSet<_> = rows.iter().filter_map(|row| row.assumes).collect();
+    notes.extend(
+        assumptions
+            .iter()
+            .map(|assumption| format!("assumes {}: {}", assumption.name(), assumption.meaning())),
+    );
+    Ok(RunComparison { rows, notes })
+}
+
+fn has_metric(run: &RunResults, metric: &MetricDescription) -> bool {
+    run.metric(&metric.name)
+        .is_some_and(|own| own.unit == metric.unit)
+}
+
+fn choose_metrics<'a>(
+    [old, new]: &'a [RunResults; 2],
+    names: &[String],
+) -> Result<Vec<&'a MetricDescription>, ComparisonError> {
+    let shared: Vec<&MetricDescription> = old
+        .description
+        .metrics
+        .iter()
+        .filter(|metric| has_metric(new, metric))
+        .collect();
+    if names.is_empty() {
+        let headlines = old.written().facts.report().headlines();
+        let mut all: Vec<_> = old.description.metrics.iter().collect();
+        all.sort_by_key(|metric| {
+            headlines
+                .iter()
+                .position(|name| *name == metric.name)
+                .unwrap_or(usize::MAX)
+        });
+        return Ok(all);
+    }
+    names
+        .iter()
+        .map(String::as_str)
+        .map(|name| {
+            shared
+                .iter()
+                .copied()
+                .find(|metric| metric.name == name)
+                .ok_or_else(|| {
+                    let known: Vec<&str> =
+                        shared.iter().map(|metric| metric.name.as_str()).collect();
+                    ComparisonError::Metric(
+                        name.to_owned(),
+                        if known.is_empty() {
+                            "none".to_owned()
+                        } else {
+                            known.join(", ")
+                        },
+                    )
+                })
+        })
+        .collect()
+}
+
+/// Identifies a case to compare by its swept values and its strategy's name.
+type ComparisonKey = (String, String);
+
+/// Returns every combination of sweep point and strategy, with its key. If `once` is set, a sweep
+/// point that duplicates the plan as written is skipped.
+fn cases(results: &RunResults, once: bool) -> Vec<(ComparisonKey, (usize, usize))> {
+    let twin = results.conditions.outline.twin().filter(|_| once);
+    let mut cases = Vec::new();
+    for (index, point) in results
+        .description
+        .points
+        .iter()
+        .enumerate()
+        .filter(|(index, _)| Some(*index) != twin)
+    {
+        let varied: Vec<String> = point
+            .varied
+            .iter()
+            .map(|(label, value)| format!("{label} {value}"))
+            .collect();
+        cases.extend(
+            point
+                .strategies
+                .iter()
+                .enumerate()
+                .map(|(strategy, description)| {
+                    (
+                        (varied.join(", "), description.name.clone()),
+                        (index, strategy),
+                    )
+                }),
+        );
+    }
+    cases
+}
+
+/// Returns the values of both runs, indexed as in the earlier run, and the number of earlier values
+/// whose trials also exist in the later plan.
+///
+/// Repetitions beyond those of the later run are left out. A strategy, point or topology that the
+/// later plan lacks is kept, so that it is reported as missing.
+fn paired_cells(
+    [old, new]: &[RunResults; 2],
+    (old_point, old_strategy): (usize, usize),
+    new_case: Option<(usize, usize)>,
+    metric: &str,
+) -> ([TrialValues; 2], usize) {
+    let topologies = &old.description.points[old_point].topologies;
+    let new_values = new_case.map(|(point, strategy)| {
+        (
+            &new.description.points[point],
+            new.cells(point, strategy, metric),
+        )
+    });
+    let mut before = Vec::new();
+    let mut after = Vec::new();
+    let mut shared = 0;
+    for (cell @ (topology, repetition), value) in old.cells(old_point, old_strategy, metric).iter()
+    {
+        if repetition >= new.description.repetitions {
+            continue;
+        }
+        before.push((cell, value));
+        let name = topologies
+            .get(topology)
+            .map_or("", |topology| &topology.name);
+        if let Some((point, values)) = &new_values
+            && let Some(topology) = point.topology(name)
+        {
+            shared += 1;
+            after.extend(
+                values
+                    .get((topology, repetition))
+                    .map(|value| (cell, value)),
+            );
+        }
+    }
+    ([before, after].map(TrialValues::new), shared)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn regression_needs_interval_beyond_tolerance() {
+        for (interval, tolerance, expected) in [
+            ((2.1, 3.0), Some(2.0), ChangeVerdict::Regression),
+            ((1.9, 3.0), Some(2.0), ChangeVerdict::Worse),
+            ((0.5, 1.0), Some(2.0), ChangeVerdict::Same),
+            ((-1.0, 3.0), Some(2.0), ChangeVerdict::Unclear),
+            ((-3.0, -1.0), Some(2.0), ChangeVerdict::Better),
+            ((2.1, 3.0), None, ChangeVerdict::Worse),
+            ((0.0, 0.0), None, ChangeVerdict::Same),
+        ] {
+            assert_eq!(
+                ChangeVerdict::judge(interval, tolerance),
+                expected,
+                "{interval:?}"
+            );
+        }
+    }
+}

@@ -1,0 +1,204 @@
+//! Combines the findings at the points of a sweep.
+
+use super::{Verdict, VerdictWithEvidence};
+
+/// Returns the best finding, for a claim of "up to". Failed or empty trials at any point leave it
+/// unclear.
+pub(super) fn at_best_point(judged: &[(String, VerdictWithEvidence)]) -> VerdictWithEvidence {
+    let best = judged
+        .iter()
+        .min_by_key(|(_, finding)| match finding.verdict {
+            _ if finding.trials.has_losses() => 0,
+            Verdict::Exceeded => 1,
+            Verdict::Held => 2,
+            Verdict::Unclear => 3,
+            _ => 4,
+        });
+    let Some((point, finding)) = best else {
+        return VerdictWithEvidence::new(
+            Verdict::Unclear,
+            "this run does not include the sweep point that the claim names",
+        );
+    };
+    let seen = match (judged.len(), finding.verdict) {
+        (1, _) => finding.seen.clone(),
+        (count, Verdict::NotHeld) => {
+            format!(
+                "held at none of the {count} sweep points; at {point}: {}",
+                finding.seen
+            )
+        }
+        _ => format!("at {point}: {}", finding.seen),
+    };
+    VerdictWithEvidence::new(finding.verdict, seen)
+}
+
+/// Combines the findings at several sweep points into one.
+///
+/// The first point's verdict is used, unless the claim held there and failed elsewhere. If `all` is
+/// set, the claim applies to every point. The verdict is then `Depends` if the claim held at any
+/// point and failed at another. One unclear point turns `Held` into `Unclear`, and one failure
+/// turns `Unclear` into `NotHeld`.
+pub(super) fn over_points(
+    mut judged: Vec<(String, VerdictWithEvidence)>,
+    all: bool,
+) -> VerdictWithEvidence {
+    if judged.is_empty() {
+        return VerdictWithEvidence::new(
+            Verdict::Unclear,
+            "this run does not include the sweep point that the claim names",
+        );
+    }
+    let count = judged.len();
+    let (first_point, first) = judged.remove(0);
+    let with = |verdict| {
+        let mut others = judged.iter().filter(|(_, other)| {
+            other.verdict == verdict || verdict == Verdict::Held && other.verdict.confirms()
+        });
+        let (point, finding) = others.next()?;
+        Some((point, finding, others.count()))
+    };
+    let worst = match first.verdict {
+        Verdict::Held | Verdict::Exceeded => with(Verdict::NotHeld)
+            .map(|found| (Verdict::Depends, found))
+            .or_else(|| {
+                let found = with(Verdict::Unclear).filter(|_| all)?;
+                Some((Verdict::Unclear, found))
+            })
+            .or_else(|| {
+                // The lost trials could have refuted the claim at their point.
+                let (point, finding) =
+                    judged.iter().find(|(_, other)| other.trials.has_losses())?;
+                Some((Verdict::Unclear, (point, finding, 0)))
+            })
+            .or_else(|| {
+                let (point, finding) = judged
+                    .iter()
+                    .find(|(_, other)| all && other.verdict != first.verdict)?;
+                Some((Verdict::Held, (point, finding, 0)))
+            }),
+        Verdict::NotHeld if all => {
+            // If one point is above the bounds and another below, the claim holds somewhere between
+            // them.
+            let opposite = judged.iter().find(|(_, other)| {
+                first
+                    .is_above
+                    .zip(other.is_above)
+                    .is_some_and(|(own, other)| own != other)
+            });
+            with(Verdict::Held)
+                .or(opposite.map(|(point, finding)| (point, finding, 0)))
+                .map(|found| (Verdict::Depends, found))
+        }
+        Verdict::Unclear if all => with(Verdict::NotHeld).map(|found| {
+            let turns = with(Verdict::Held).is_some();
+            let verdict = if turns {
+                Verdict::Depends
+            } else {
+                Verdict::NotHeld
+            };
+            (verdict, found)
+        }),
+        _ => None,
+    };
+    let Some((verdict, (point, finding, others))) = worst else {
+        let seen = match first.verdict {
+            Verdict::Held | Verdict::Exceeded if all && count > 1 => {
+                format!("at all {count} points; at {first_point}: {}", first.seen)
+            }
+            _ if all && count > 1 => format!("at {first_point}: {}", first.seen),
+            _ => first.seen,
+        };
+        return VerdictWithEvidence::new(first.verdict, seen);
+    };
+    let word = match (first.is_above, finding.is_above) {
+        (Some(true), Some(false)) => "below the claimed range",
+        (Some(false), Some(true)) => "above the claimed range",
+        _ => finding.verdict.word(),
+    };
+    let more = match others {
+        0 => String::new(),
+        1 => ", and at another point".to_owned(),
+        _ => format!(", and at {others} other points"),
+    };
+    let prefix = if all {
+        format!("at {first_point}: ")
+    } else {
+        String::new()
+    };
+    let seen = format!(
+        "{prefix}{}; {word} at {point}: {}{more}",
+        first.seen, finding.seen
+    );
+    VerdictWithEvidence::new(verdict, seen)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Verdict::{Depends, Exceeded, Held, NotHeld, Unclear};
+    use super::*;
+
+    #[test]
+    fn verdict_is_depends_if_results_lie_on_both_sides_of_bounds() {
+        let finding = over_points(failed_points([99.4, 39.5]), true);
+        assert_eq!(
+            (finding.verdict, finding.seen.as_str()),
+            (
+                Verdict::Depends,
+                "at 99.4: seen; below the claimed range at 39.5: seen"
+            )
+        );
+        assert_eq!(
+            over_points(failed_points([99.4, 99.9]), true).verdict,
+            Verdict::NotHeld
+        );
+    }
+
+    fn failed_points(values: [f64; 2]) -> Vec<(String, VerdictWithEvidence)> {
+        values
+            .map(|value| {
+                (
+                    format!("{value}"),
+                    VerdictWithEvidence::new(Verdict::NotHeld, "seen")
+                        .with_side(value, (81.0, 99.0)),
+                )
+            })
+            .to_vec()
+    }
+
+    #[test]
+    fn verdicts_at_sweep_points_are_combined() {
+        for (verdicts, claimed_for_all, expected) in [
+            (&[Held][..], false, Held),
+            (&[Held, Unclear], false, Held),
+            (&[Held, Unclear], true, Unclear),
+            (&[Held, Unclear, NotHeld], false, Depends),
+            (&[Held, Unclear, NotHeld], true, Depends),
+            (&[Held, Held], true, Held),
+            (&[NotHeld, Held], false, NotHeld),
+            (&[NotHeld, Held], true, Depends),
+            (&[NotHeld, Unclear], true, NotHeld),
+            (&[Unclear, Held, NotHeld], true, Depends),
+            (&[Unclear, NotHeld], false, Unclear),
+            (&[Unclear, NotHeld], true, NotHeld),
+            (&[Exceeded, Exceeded], true, Exceeded),
+            (&[Exceeded, Held], true, Held),
+            (&[Exceeded, NotHeld], false, Depends),
+            (&[NotHeld, Exceeded], true, Depends),
+            (&[], true, Unclear),
+        ] {
+            let judged = verdicts.iter().enumerate().map(|(number, verdict)| {
+                (
+                    format!("rate {number}"),
+                    VerdictWithEvidence::new(*verdict, "so"),
+                )
+            });
+            let found = over_points(judged.collect(), claimed_for_all);
+            assert_eq!(found.verdict, expected, "{verdicts:?} {claimed_for_all}");
+        }
+        let judged = [Held, NotHeld, Held, NotHeld]
+            .map(|verdict| ("here".to_owned(), VerdictWithEvidence::new(verdict, "so")));
+        let seen = over_points(judged.to_vec(), false).seen;
+        assert_eq!(seen, "so; not held at here: so, and at another point");
+    }
+}

@@ -1,0 +1,37 @@
+//! Manages an external policy program for the duration of a trial.
+
+use std::path::Path;
+
+use super::program_failure::ProgramFailure;
+use longhaul_external::policy_process::{PolicyProcess, REPLY_TIMEOUT};
+use longhaul_external::{PolicyConnection, ProgramError, ReplyError};
+
+/// Starts a program, runs `work` with it and shuts it down. Protocol errors become a
+/// [`ProgramFailure`].
+pub fn with_program<T>(
+    command: &[String],
+    folder: &Path,
+    work: impl FnOnce(&mut dyn PolicyConnection) -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
+    let mut program = PolicyProcess::start(command, folder, REPLY_TIMEOUT)
+        .map_err(|failure| described(&failure, &[]))?;
+    let done = work(&mut program).and_then(|done| {
+        program.end()?;
+        Ok(done)
+    });
+    done.map_err(|error| match error.downcast::<ReplyError>() {
+        Ok(error) => {
+            let failure = program.failure(error);
+            described(&failure, program.conversation()).into()
+        }
+        Err(error) => error,
+    })
+}
+
+fn described(failure: &ProgramError, conversation: &[u8]) -> ProgramFailure {
+    ProgramFailure {
+        why: failure.to_string(),
+        conversation: conversation.to_vec(),
+        errors: failure.errors.clone(),
+    }
+}

@@ -1,0 +1,126 @@
+//! A trial's record: `trial.json`, and the file of wall-clock metrics next to it.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+
+use super::error::{DirectoryError, UnusableFolderReason};
+use super::file_operations::read_json;
+use crate::plan::{CampaignMetadata, TrialId};
+use longhaul_core::random::fnv1a;
+
+/// Name of the file of wall-clock metrics.
+pub(super) const CLOCK: &str = "clock.json";
+
+/// Content of `trial.json`.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct TrialRecord {
+    pub id: String,
+    /// The longhaul version that ran the trial. It is omitted if it equals the version in
+    /// `plan.json`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
+    /// Index of the sweep point.
+    pub point: usize,
+    pub topology: usize,
+    pub repetition: u32,
+    pub strategy: usize,
+    /// Metric values. An undefined one, such as a percentile of no values, is `None`.
+    pub metrics: BTreeMap<String, Option<f64>>,
+    pub caveats: Vec<String>,
+    pub tables: Vec<String>,
+    /// Hash of the files that make up the strategy's external program.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub program: Option<String>,
+    /// The digest of the trial's inputs. Earlier versions wrote none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub digest: Option<String>,
+}
+
+impl TrialRecord {
+    /// Returns a metric's value, if it has one.
+    pub fn metric(&self, name: &str) -> Option<f64> {
+        *self.metrics.get(name)?
+    }
+
+    pub(crate) fn trial_id(&self) -> TrialId {
+        TrialId {
+            point: self.point,
+            topology: self.topology,
+            repetition: self.repetition,
+            strategy: self.strategy,
+        }
+    }
+
+    /// Returns the topology and repetition, by which trials of different strategies are paired.
+    pub fn place(&self) -> (usize, u32) {
+        (self.topology, self.repetition)
+    }
+}
+
+/// Reads a trial's record, including its wall-clock metrics. Fails if its input digest does not
+/// match `outline`.
+pub(super) fn read(
+    folder: &Path,
+    outline: &CampaignMetadata,
+) -> Result<TrialRecord, DirectoryError> {
+    let mut record: TrialRecord = read_json(&folder.join("trial.json"))?;
+    if record.digest.is_some()
+        && !outline.digests.is_empty()
+        && (record.digest != outline.digest(record.trial_id()) || !folder.ends_with(&record.id))
+    {
+        return Err(UnusableFolderReason::OtherInputs.at(folder));
+    }
+    let clock = folder.join(CLOCK);
+    if clock.exists() {
+        record
+            .metrics
+            .extend(read_json::<BTreeMap<String, Option<f64>>>(&clock)?);
+    }
+    Ok(record)
+}
+
+/// Hashes the files in the plan's folder that a command names.
+pub(super) fn program_hash(folder: &Path, command: &[String]) -> String {
+    let contents = command
+        .iter()
+        .filter(|word| Path::new(word).is_relative())
+        .filter_map(|word| fs::read(folder.join(word)).ok());
+    format!("{:016x}", fnv1a(contents.flatten()))
+}
+
+/// Finds a trial that ran a different version of its strategy's external program than an earlier
+/// trial did.
+pub(crate) fn with_other_program<'a>(
+    records: impl IntoIterator<Item = &'a TrialRecord>,
+) -> Option<&'a TrialRecord> {
+    let mut programs = BTreeMap::new();
+    records.into_iter().find(|record| {
+        *programs
+            .entry((record.point, record.strategy))
+            .or_insert(&record.program)
+            != &record.program
+    })
+}
+
+/// Returns the longhaul versions that ran trials, with their trial counts. Records without a
+/// version are attributed to the version `began`.
+pub fn versions<'a>(began: &'a str, records: &'a [TrialRecord]) -> Vec<(&'a str, usize)> {
+    let versions = records.iter().map(|record| record.version.as_deref());
+    occurrences(versions.map(|version| version.unwrap_or(began)))
+}
+
+/// Counts each distinct text, in order of first occurrence.
+pub(crate) fn occurrences<'a>(texts: impl Iterator<Item = &'a str>) -> Vec<(&'a str, usize)> {
+    let mut all: Vec<(&str, usize)> = Vec::new();
+    for text in texts {
+        match all.iter_mut().find(|(known, _)| *known == text) {
+            Some((_, count)) => *count += 1,
+            None => all.push((text, 1)),
+        }
+    }
+    all
+}

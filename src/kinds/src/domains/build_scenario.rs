@@ -1,0 +1,185 @@
+//! Builds [`DomainsScenario`] from its plan section and validates it against every topology.
+
+use std::path::Path;
+
+use longhaul_consensus::DomainModel;
+use longhaul_consensus::manager::MAX_ROUND_TRIP;
+use longhaul_core::units::{Rtt, Span};
+use longhaul_core::yaml::{Located, YamlLocation};
+
+use super::plan_schema::{ApplicationDocument, EventDocument, PlanSections};
+use super::{ApplicationSource, DomainsScenario, ManagerSelector, TimelineEvent};
+use crate::shared_plan_fields::{MAX_DURATION, bounded, delays_only, unknown};
+use crate::timeline::timeline;
+use longhaul_experiment::link_change_event::LinkChangeEvent;
+use longhaul_experiment::plan::{
+    LocatedPlanError, PlanBuildError, PlanErrorKind, ScenarioInput, Topology, both, check_all,
+    failure_of, out_of_range,
+};
+
+/// Maximum number of managers. It is limited because every manager sends messages to all others.
+pub const MAX_DOMAINS: usize = 200;
+
+#[doc(hidden)]
+#[deprecated(since = "0.3.0", note = "renamed to `MAX_DOMAINS`")]
+pub const MOST_DOMAINS: usize = MAX_DOMAINS;
+
+/// Builds the scenario from a plan. Fails if any topology does not support it.
+pub(super) fn managing(part: &ScenarioInput) -> Result<DomainsScenario, PlanBuildError> {
+    let own: PlanSections = part.parse()?;
+    let document = &own.domains.value;
+    let spot = document.application.spot;
+    let mut sizes = part.topologies.iter().map(|topology| topology.matrix.len());
+    if let Some(large) = sizes.find(|nodes| *nodes > MAX_DOMAINS) {
+        return Err(out_of_range(spot, "the number of domains", &large, "at most 200").into());
+    }
+    let second = Span::from_secs(1);
+    let short = (Span::from_millis(1), MAX_DURATION);
+    let duration = bounded(
+        &document.duration,
+        "duration",
+        (second, MAX_DURATION),
+        "from 1s to 1000000s",
+    );
+    let application = application(&document.application, part);
+    let propose = &document.propose;
+    let every = bounded(&propose.every, "every", short, "from 1ms to 1000000s");
+    let timeout = bounded(&propose.timeout, "timeout", short, "from 1ms to 1000000s");
+    let seeds = match document.seeds.as_ref().filter(|at| at.value == 0) {
+        Some(at) => Err(out_of_range(at.spot, "seeds", &0, "at least 1")),
+        None => Ok(()),
+    };
+    let independent = check_all([failure_of(delays_only(part)), failure_of(seeds)]);
+    let ((application, duration), ((every, timeout), ())) = both(
+        both(application, duration),
+        both(both(every, timeout), independent),
+    )?;
+    for topology in part.topologies {
+        if let Some(message) = too_far(topology, timeout) {
+            return Err((propose.timeout.spot, PlanErrorKind::Form(message)).into());
+        }
+    }
+    let events = timeline(part, &own.timeline, duration, |event, spot| {
+        let who = |name: &str| who(name, spot, part.topologies);
+        Ok(match event {
+            EventDocument::Fail(name) => TimelineEvent::Fail(who(name)?),
+            EventDocument::Restart(name) => TimelineEvent::Restart(who(name)?),
+            EventDocument::Cut(name) => TimelineEvent::Cut(who(name)?),
+            EventDocument::Rejoin(name) => TimelineEvent::Rejoin(who(name)?),
+            EventDocument::Link(rule) => TimelineEvent::Link(LinkChangeEvent::new(rule)),
+        })
+    })?;
+    Ok(DomainsScenario {
+        application,
+        duration,
+        every,
+        timeout,
+        seeds: document.seeds.as_ref().map(|at| at.value),
+        disk: document.disk.map_or(Span::from_millis(1), |text| text.0),
+        events,
+    })
+}
+
+fn application(
+    at: &Located<ApplicationDocument>,
+    part: &ScenarioInput,
+) -> Result<ApplicationSource, PlanBuildError> {
+    let spot = at.spot;
+    match &at.value {
+        ApplicationDocument::File(path) => {
+            Ok(file(path, spot, part.topologies, &part.read(path)?)?)
+        }
+        ApplicationDocument::Generated(generated) if !(1..=100).contains(&generated.each) => {
+            Err(out_of_range(spot, "each", &generated.each, "from 1 to 100").into())
+        }
+        ApplicationDocument::Generated(generated) if generated.links > 100 => {
+            Err(out_of_range(spot, "links", &generated.links, "at most 100").into())
+        }
+        ApplicationDocument::Generated(generated) => Ok(ApplicationSource::Generated(*generated)),
+    }
+}
+
+/// Returns a message if the round trips are too long for managers to reach agreement.
+fn too_far(topology: &Topology, timeout: Span) -> Option<String> {
+    let matrix = &topology.matrix;
+    let nodes = matrix.len();
+    let name = &topology.name;
+    // For each node, the round trips to all other nodes in ascending order.
+    let trips: Vec<Vec<Rtt>> = (0..nodes)
+        .map(|from| {
+            let mut trips: Vec<Rtt> = (0..nodes)
+                .filter(|to| *to != from)
+                .map(|to| matrix.round_trip(from, to))
+                .collect();
+            trips.sort_unstable();
+            trips
+        })
+        .collect();
+    let longest = trips.iter().flatten().max()?;
+    if *longest > MAX_ROUND_TRIP {
+        return Some(format!(
+            "topology {name} has round-trip times of up to {longest}, but managers lose contact above {MAX_ROUND_TRIP}"
+        ));
+    }
+    // A majority needs replies from half of all domains besides the proposer.
+    let majority = (nodes / 2).checked_sub(1)?;
+    let votes = *trips.iter().filter_map(|trips| trips.get(majority)).min()?;
+    (Span::from(votes) >= timeout).then(|| {
+        format!(
+            "timeout is {timeout}, but a vote in topology {name} takes at least {votes}, so no \
+             proposal could pass; raise the timeout"
+        )
+    })
+}
+
+/// Parses an application file, whose domains must be the nodes of each topology.
+fn file(
+    path: &Path,
+    spot: YamlLocation,
+    topologies: &[Topology],
+    bytes: &[u8],
+) -> Result<ApplicationSource, LocatedPlanError> {
+    let mut domains = Vec::new();
+    for topology in topologies {
+        let names: Vec<String> = topology
+            .matrix
+            .names()
+            .iter()
+            .map(ToString::to_string)
+            .collect();
+        let parsed = DomainModel::parse(&path.display().to_string(), bytes, &names);
+        domains.push(parsed.map_err(|error| (spot, PlanErrorKind::PointFile(error.to_string())))?);
+    }
+    let name = path.file_name().unwrap_or_default();
+    Ok(ApplicationSource::File {
+        name: name.to_string_lossy().into_owned(),
+        domains,
+    })
+}
+
+/// Parses the manager that an event targets: `leader`, or the name of a node that all topologies
+/// have.
+fn who(
+    name: &str,
+    spot: YamlLocation,
+    topologies: &[Topology],
+) -> Result<ManagerSelector, LocatedPlanError> {
+    if name == "leader" {
+        return Ok(ManagerSelector::Leader);
+    }
+    for topology in topologies {
+        if topology
+            .matrix
+            .names()
+            .iter()
+            .all(|other| other.as_str() != name)
+        {
+            let known = format!(" in {}; name one of its nodes, or `leader`", topology.name);
+            return Err(unknown(spot, "node", name, known));
+        }
+    }
+    match name.parse() {
+        Ok(node) => Ok(ManagerSelector::Node(node)),
+        Err(_) => Err(unknown(spot, "node", name, String::new())),
+    }
+}

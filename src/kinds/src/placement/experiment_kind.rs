@@ -1,0 +1,193 @@
+//! The [`ExperimentKind`] and [`Scenario`] implementations for placement.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::build_scenario::placing;
+use super::plan_schema::PlacementDocument;
+use super::scenario_description::words;
+use super::solve::solve_with;
+use super::{ALIKE_METRICS, METRICS, PlacementScenario, ServiceSource, compare, figures, solve};
+use longhaul_core::yaml::Located;
+use longhaul_experiment::kind_traits::{
+    ExperimentKind, KindReportSections, PolicyDescriptor, ReportParameters, Scenario,
+    SimulationResult, TrialClock, TrialError,
+};
+use longhaul_experiment::plan::{PlanBuildError, ScenarioInput, Strategy, Trial};
+use longhaul_experiment::report::FigureInput;
+use longhaul_experiment::run::TrialRecord;
+use longhaul_experiment::trial_outcome::MetricSpec;
+use longhaul_external::PolicyConnection;
+use longhaul_external::common_messages::parameters;
+use longhaul_external::placement_protocol::ProgramPlacer;
+use longhaul_policies::placement;
+use longhaul_report::page::Block;
+
+/// Name of this kind's section in a plan.
+const NAME: &str = "placement";
+
+/// The experiment kind that assigns services to nodes.
+pub(crate) static KIND: PlacementKind = PlacementKind;
+
+pub(crate) struct PlacementKind;
+
+#[derive(Deserialize)]
+struct PlanSections {
+    placement: Located<PlacementDocument>,
+}
+
+impl ExperimentKind for PlacementKind {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn title(&self) -> &'static str {
+        "Placing services"
+    }
+
+    fn template(&self) -> &'static str {
+        include_str!("template.yaml")
+    }
+
+    fn policies(&self) -> Vec<PolicyDescriptor> {
+        placement::policies()
+            .map(|policy| PolicyDescriptor {
+                kind: NAME,
+                name: policy.name,
+                what: policy.what,
+                parameters: policy.parameters,
+            })
+            .collect()
+    }
+
+    fn program(&self) -> Option<PolicyDescriptor> {
+        Some(PolicyDescriptor::program(NAME))
+    }
+
+    fn scenario(&self, part: &ScenarioInput) -> Result<Arc<dyn Scenario>, PlanBuildError> {
+        let own: PlanSections = part.parse()?;
+        part.undisturbed()?;
+        Ok(Arc::new(placing(&own.placement.value, part)?))
+    }
+
+    fn facts(&self, written: Value) -> serde_json::Result<ReportParameters> {
+        let facts: PlacementReportParameters = serde_json::from_value(written)?;
+        Ok(ReportParameters::from_report(NAME, facts))
+    }
+}
+
+/// Scenario parameters that the placement figures need.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PlacementReportParameters {
+    /// True if all services are identical members of one group, like the pods of the network-aware
+    /// scheduler study.
+    pub alike: bool,
+    /// Number of services on each topology.
+    pub services: Vec<usize>,
+    pub timed: bool,
+}
+
+impl Scenario for PlacementScenario {
+    fn metrics(&self) -> &'static [MetricSpec] {
+        if self.is_alike() {
+            &ALIKE_METRICS
+        } else {
+            &METRICS
+        }
+    }
+
+    fn words(&self) -> Vec<(String, String)> {
+        words(self)
+    }
+
+    fn facts(&self) -> ReportParameters {
+        let services = match &self.services {
+            ServiceSource::Graph { graph, .. } => vec![graph.services.len()],
+            ServiceSource::Generated(generated) => vec![generated.services],
+            ServiceSource::Alike { counts, .. } => counts.clone(),
+        };
+        let facts = PlacementReportParameters {
+            alike: self.is_alike(),
+            services,
+            timed: self.time.is_some(),
+        };
+        ReportParameters::from_report(NAME, facts)
+    }
+
+    fn simulate(&self, trial: &Trial, clock: TrialClock) -> Result<SimulationResult, String> {
+        let policy = trial.strategy.policy.name;
+        let policy = placement::find(policy)
+            .ok_or_else(|| format!("`{policy}` is not a placement policy"))?;
+        let outcome = solve(self, policy, trial, clock).map_err(|error| error.to_string())?;
+        Ok(SimulationResult { outcome, events: 0 })
+    }
+
+    fn simulate_program(
+        &self,
+        trial: &Trial,
+        clock: TrialClock,
+        partner: &mut dyn PolicyConnection,
+    ) -> Option<Result<SimulationResult, TrialError>> {
+        Some(self.solve_by_program(trial, clock, partner))
+    }
+
+    fn is_timed(&self, _: &Strategy) -> bool {
+        true
+    }
+}
+
+impl PlacementScenario {
+    /// Runs a trial in which an external program places the services. Overloaded nodes are counted
+    /// in the same way as for built-in policies.
+    fn solve_by_program(
+        &self,
+        trial: &Trial,
+        clock: TrialClock,
+        partner: &mut dyn PolicyConnection,
+    ) -> Result<SimulationResult, TrialError> {
+        let parameters = parameters(&trial.strategy.free);
+        let mut placer = ProgramPlacer::start(partner, &parameters, program_seed(trial), false)?;
+        let outcome = solve_with(self, trial, clock, &mut placer)?;
+        placer.check()?;
+        Ok(SimulationResult { outcome, events: 0 })
+    }
+}
+
+/// Returns the seed of an external placer. It has 53 bits because some JSON parsers read numbers as
+/// floats.
+pub(crate) fn program_seed(trial: &Trial) -> u64 {
+    trial.streams.below("program", 0).seed() >> 11
+}
+
+impl KindReportSections for PlacementReportParameters {
+    fn headlines(&self) -> Vec<&str> {
+        if self.alike {
+            vec!["time", "latency", "cpuAllocated", "memoryAllocated"]
+        } else {
+            vec!["ratio", "missed", "time"]
+        }
+    }
+
+    fn figures(&self, given: &FigureInput) -> Vec<Block> {
+        figures::figures(self, given)
+    }
+
+    fn shared(&self) -> &'static str {
+        "solve the same problem"
+    }
+
+    fn caveat(&self) -> Option<&'static str> {
+        Some(
+            "Placements are computed, not deployed. Their cost is traffic times delay, not the \
+             latency that users would see. Computing times depend on this machine and its other \
+             load, and vary between runs. Trials are timed one at a time.",
+        )
+    }
+
+    fn compare(&self, records: &mut [TrialRecord]) {
+        compare(records);
+    }
+}

@@ -1,0 +1,155 @@
+//! The [`ExperimentKind`] and [`Scenario`] implementations for real programs.
+
+use std::sync::Arc;
+
+use serde_json::Value;
+
+use super::build::programs;
+use super::events::fault_kinds;
+use super::fault::FaultKind;
+use super::figures::ProgramsReportParameters;
+use super::referenced_files::mentioned;
+use super::{ProgramsScenario, figures};
+use longhaul_experiment::kind_traits::{
+    CommandDependencies, ExperimentKind, KindReportSections, PolicyDescriptor, ReportParameters,
+    Scenario, SimulationResult, TrialClock,
+};
+use longhaul_experiment::lab::RealProcessScenario;
+use longhaul_experiment::plan::{
+    PlanBuildError, ScenarioInput, Strategy, TestbedKind, TestbedLabels, Trial,
+};
+use longhaul_experiment::report::FigureInput;
+use longhaul_experiment::trial_outcome::MetricSpec;
+use longhaul_report::page::Block;
+use longhaul_testbed::lab::program::ResourceLimits;
+
+/// Name of this kind's section in a plan.
+const NAME: &str = "programs";
+
+/// Error message for an attempt to simulate this kind.
+const NOT_SIMULATED: &str =
+    "real programs cannot be simulated; set `testbed` to lab, virtual, hosts or kubernetes";
+
+/// Maximum number of metrics that get their own figure.
+const MAX_HEADLINES: usize = 6;
+
+/// The experiment kind that runs real programs on the nodes of a lab.
+pub(crate) static KIND: ProgramsKind = ProgramsKind;
+
+pub(crate) struct ProgramsKind;
+
+impl ExperimentKind for ProgramsKind {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn title(&self) -> &'static str {
+        "Real programs"
+    }
+
+    fn template(&self) -> &'static str {
+        include_str!("template.yaml")
+    }
+
+    fn policies(&self) -> Vec<PolicyDescriptor> {
+        Vec::new()
+    }
+
+    fn unnamed(&self) -> Option<PolicyDescriptor> {
+        Some(PolicyDescriptor {
+            kind: NAME,
+            name: NAME,
+            what: "the plan's own programs, with parameters",
+            parameters: &[],
+        })
+    }
+
+    fn draws_faults(&self) -> bool {
+        true
+    }
+
+    fn scenario(&self, part: &ScenarioInput) -> Result<Arc<dyn Scenario>, PlanBuildError> {
+        Ok(Arc::new(programs(part)?))
+    }
+
+    fn facts(&self, written: Value) -> serde_json::Result<ReportParameters> {
+        ReportParameters::read::<ProgramsReportParameters>(NAME, written)
+    }
+}
+
+impl Scenario for ProgramsScenario {
+    fn metrics(&self) -> &[MetricSpec] {
+        &self.metrics
+    }
+
+    fn words(&self) -> Vec<(String, String)> {
+        self.in_words().0
+    }
+
+    fn facts(&self) -> ReportParameters {
+        let events = self.events.iter();
+        let headlines = self.metrics.iter().take(MAX_HEADLINES);
+        let drawn = self
+            .measures
+            .iter()
+            .filter(|measure| measure.is_drawn())
+            .map(|measure| (measure.name.clone(), measure.axis.clone()));
+        let facts = ProgramsReportParameters {
+            duration: self.duration,
+            events: events
+                .map(|(at, change)| (*at, change.words(self)))
+                .collect(),
+            headlines: headlines.map(|metric| metric.name.to_string()).collect(),
+            drawn: drawn.collect(),
+        };
+        ReportParameters::from_report(NAME, facts)
+    }
+
+    fn refusal(&self, testbed: TestbedLabels) -> Option<&'static str> {
+        let testbed = TestbedKind::from(testbed);
+        if testbed == TestbedKind::Virtual
+            && self
+                .commands()
+                .iter()
+                .any(|command| command.limits != ResourceLimits::default())
+        {
+            return Some(
+                "in virtual time, computation takes no time and --memory limits all programs \
+                 together; remove `cores` and `memory`",
+            );
+        }
+        if testbed.is_simulated() {
+            return Some(NOT_SIMULATED);
+        }
+        let drawn = self.faults.iter().flat_map(|faults| faults.kinds.clone());
+        let mut kinds = drawn.chain(fault_kinds(&self.events));
+        (testbed != TestbedKind::Virtual && kinds.any(FaultKind::needs_virtual_time))
+            .then_some("`powerLoss` and `skew` work only in virtual time; set `testbed: virtual`")
+    }
+
+    fn mentioned(&self, strategy: &Strategy) -> CommandDependencies {
+        mentioned(self, &strategy.free)
+    }
+
+    fn simulate(&self, _: &Trial, _: TrialClock) -> Result<SimulationResult, String> {
+        Err(NOT_SIMULATED.to_owned())
+    }
+
+    fn live(&self) -> Option<&dyn RealProcessScenario> {
+        Some(self)
+    }
+}
+
+impl KindReportSections for ProgramsReportParameters {
+    fn headlines(&self) -> Vec<&str> {
+        self.headlines.iter().map(String::as_str).collect()
+    }
+
+    fn figures(&self, given: &FigureInput) -> Vec<Block> {
+        figures::figures(self, given)
+    }
+
+    fn shared(&self) -> &'static str {
+        "run one after the other on the same nodes"
+    }
+}

@@ -1,0 +1,90 @@
+//! Applies the events of a timeline to programs, and confirms their effect.
+//!
+//! An event is sent to all its nodes before the first confirmation is awaited.
+
+use anyhow::bail;
+
+use super::TrialProcesses;
+use super::running_program::RunningProgram;
+use crate::programs::events::{ActionKind, ProgramEvent, TimelineEvent};
+use longhaul_core::topology::NodeIndex;
+use longhaul_experiment::lab::lab_trial::LabTrial;
+use longhaul_experiment::run::ProgramFailure;
+
+impl<'a> TrialProcesses<'a> {
+    pub(super) fn apply(&mut self, lab: &LabTrial, change: &TimelineEvent) -> anyhow::Result<()> {
+        match change {
+            TimelineEvent::Link(_) | TimelineEvent::Begin(..) | TimelineEvent::End(..) => {}
+            TimelineEvent::Do(action) => {
+                let mut affected = Vec::new();
+                for node in action.nodes(&self.plan.start, self.site.node_names()) {
+                    affected.push((node, self.begin(lab, action, node)?));
+                }
+                for (node, mut service) in affected {
+                    self.confirm(lab, &mut service, action.verb)?;
+                    if action.verb != ActionKind::Kill {
+                        self.services.insert((action.program, node), service);
+                    }
+                }
+            }
+            TimelineEvent::Run(command, _) => {
+                let mut started = Vec::new();
+                for node in self.site.nodes_of(command) {
+                    started.push(RunningProgram::start(
+                        lab,
+                        self.site,
+                        command,
+                        node,
+                        |_| {},
+                    )?);
+                }
+                for mut running in started {
+                    self.confirm(lab, &mut running, ActionKind::Start)?;
+                    self.commands.push((running, command.may_fail));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Begins an action on one node, and takes its program out of the running ones.
+    fn begin(
+        &mut self,
+        lab: &LabTrial,
+        action: &ProgramEvent,
+        node: NodeIndex,
+    ) -> anyhow::Result<RunningProgram<'a>> {
+        let verb = action.verb;
+        if verb == ActionKind::Start {
+            return self.start_service(lab, action.program, node);
+        }
+        let Some(mut service) = self.services.remove(&(action.program, node)) else {
+            let program = &self.plan.start[action.program];
+            bail!(ProgramFailure::new(format!(
+                "{verb} {} on {} had no effect: the program had ended; its log is {}",
+                program.name,
+                self.site.names[node],
+                self.site.log(&program.command, node).display()
+            )));
+        };
+        match verb {
+            ActionKind::Stop => service.stop()?,
+            ActionKind::Continue => service.resume()?,
+            _ => service.terminate(),
+        }
+        Ok(service)
+    }
+
+    fn confirm(
+        &mut self,
+        lab: &LabTrial,
+        program: &mut RunningProgram,
+        verb: ActionKind,
+    ) -> anyhow::Result<()> {
+        if verb == ActionKind::Kill || program.reports_state() {
+            return program.confirm(lab, verb);
+        }
+        self.has_unconfirmed_events = true;
+        Ok(())
+    }
+}

@@ -1,0 +1,275 @@
+//! [`RunningProgram`]: a program on a node. Dropping it kills all its processes.
+
+use std::cell::RefCell;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, bail, ensure};
+
+use super::super::events::ActionKind;
+use super::super::node_command::NodeCommand;
+use super::environment::TrialEnvironment;
+use longhaul_core::sanitize::short;
+use longhaul_core::topology::NodeIndex;
+use longhaul_experiment::lab::lab_trial::LabTrial;
+use longhaul_experiment::lab::trial_process::{
+    EVENT_TICK, EVENT_TIMEOUT, MAX_QUOTED_CHARS, TrialProcess,
+};
+use longhaul_experiment::run::ProgramFailure;
+use longhaul_testbed::hosts::RemoteProgramConnections;
+use longhaul_testbed::lab::program::{
+    HOLD_COMMAND, NOT_FOUND, PAUSE, ProgramConfig, RESUME, StateReport,
+};
+
+/// Polling interval for a program's exit.
+pub(super) const TICK: Duration = Duration::from_millis(10);
+
+/// The longest time for which an interruption by the user stays unnoticed.
+const MAX_WAIT: Duration = Duration::from_millis(250);
+/// Exit codes which mean that a program is missing or not executable, or that its limits or user
+/// could not be applied.
+const NOT_RUN: std::ops::RangeInclusive<i32> = 125..=NOT_FOUND;
+
+/// Exit codes of a killed program: by SIGKILL, or by SIGTERM if it has no PID namespace.
+const KILLED: [i32; 2] = [128 + 9, 128 + 15];
+
+/// A program on a node.
+pub(super) struct RunningProgram<'a> {
+    /// Display name, such as `etcd on a`.
+    name: String,
+    holder: ProgramSupervisor<'a>,
+    /// The exit code, once the program has exited.
+    code: Option<i32>,
+    /// The last output line of a remote program.
+    last_line: String,
+    reports: SupervisorReports,
+}
+
+/// The reports of a local supervisor.
+#[derive(Default)]
+struct SupervisorReports {
+    /// The incomplete last line.
+    partial: Vec<u8>,
+    is_ready: bool,
+    state: Option<StateReport>,
+}
+
+impl SupervisorReports {
+    fn update(&mut self, holder: &mut TrialProcess) -> anyhow::Result<&Self> {
+        holder.read_pending(&mut self.partial)?;
+        for report in StateReport::take_from(&mut self.partial) {
+            match report {
+                StateReport::Ready => self.is_ready = true,
+                state => self.state = Some(state),
+            }
+        }
+        Ok(self)
+    }
+}
+
+/// The process that supervises a program.
+enum ProgramSupervisor<'a> {
+    /// A supervisor process on this machine.
+    Local(TrialProcess),
+    /// A remote supervisor, and the program's ID there.
+    Remote(&'a RefCell<RemoteProgramConnections>, u64),
+}
+
+/// Hint for a program that is not installed on a host.
+const MISSING_ON_HOST: &str =
+    "install it on that host, or put it next to the plan and use a relative path such as ./tool";
+
+/// Hint for a program that is missing from the pod image in a cluster.
+const MISSING_IN_IMAGE: &str = "the image of the testbed's pods does not contain it; add it (see \
+    `Own programs` in docs/kubernetes/README.md), or put it next to the plan and use a relative path \
+    such as ./tool";
+
+impl<'a> RunningProgram<'a> {
+    /// Starts a command on a node. `configure` sets any further options.
+    pub(super) fn start(
+        lab: &LabTrial,
+        site: &'a TrialEnvironment,
+        command: &NodeCommand,
+        node: NodeIndex,
+        configure: impl FnOnce(&mut ProgramConfig),
+    ) -> anyhow::Result<Self> {
+        lab.check_stop()?;
+        let mut order = site.order(command, node);
+        configure(&mut order);
+        let name = format!("{} on {}", command.name, site.names[node]);
+        let holder = if let Some(programs) = &site.remote {
+            ProgramSupervisor::Remote(programs, programs.borrow_mut().start(node, order)?)
+        } else {
+            let order =
+                serde_json::to_string(&order).context("serialize the program's launch settings")?;
+            let args = [HOLD_COMMAND.to_owned(), order];
+            ProgramSupervisor::Local(lab.program(&name, &args, node)?)
+        };
+        Ok(Self {
+            name,
+            holder,
+            code: None,
+            last_line: String::new(),
+            reports: SupervisorReports::default(),
+        })
+    }
+
+    /// Blocks until one of `programs` exits or `timeout` elapses. It may return earlier.
+    pub(super) fn wait_for_any(programs: impl Iterator<Item = &'a Self>, timeout: Duration) {
+        let running = programs.filter(|program| program.code.is_none());
+        let local = running.map(|program| match &program.holder {
+            ProgramSupervisor::Local(holder) => Some(holder),
+            ProgramSupervisor::Remote(..) => None,
+        });
+        match local.collect::<Option<Vec<_>>>() {
+            Some(holders) => TrialProcess::wait_for_any(holders.into_iter(), timeout.min(MAX_WAIT)),
+            None => std::thread::sleep(timeout.min(TICK)),
+        }
+    }
+
+    pub(super) fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Returns the exit code once all of the program's processes have exited.
+    pub(super) fn ended(&mut self) -> anyhow::Result<Option<i32>> {
+        if self.code.is_none() {
+            self.code = match &mut self.holder {
+                ProgramSupervisor::Local(program) => program.ended()?,
+                ProgramSupervisor::Remote(programs, id) => {
+                    let end = programs.borrow_mut().end(*id)?;
+                    end.map(|end| {
+                        self.last_line = end.said;
+                        end.code
+                    })
+                }
+            };
+        }
+        Ok(self.code)
+    }
+
+    /// Returns `true` if the program's port accepts connections.
+    pub(super) fn accepts(&mut self) -> anyhow::Result<bool> {
+        match &mut self.holder {
+            ProgramSupervisor::Local(program) => Ok(self.reports.update(program)?.is_ready),
+            ProgramSupervisor::Remote(programs, id) => Ok(programs.borrow_mut().is_ready(*id)?),
+        }
+    }
+
+    /// Returns `false` if the program's node has an earlier longhaul, which reports only exits.
+    pub(super) fn reports_state(&self) -> bool {
+        match &self.holder {
+            ProgramSupervisor::Local(_) => true,
+            ProgramSupervisor::Remote(programs, id) => programs.borrow().reports_state(*id),
+        }
+    }
+
+    fn state(&mut self) -> anyhow::Result<Option<StateReport>> {
+        match &mut self.holder {
+            ProgramSupervisor::Local(program) => Ok(self.reports.update(program)?.state.clone()),
+            ProgramSupervisor::Remote(programs, id) => Ok(programs.borrow_mut().state(*id)?),
+        }
+    }
+
+    /// Waits until the program is in the state that `verb` leads to.
+    pub(super) fn confirm(&mut self, lab: &LabTrial, verb: ActionKind) -> anyhow::Result<()> {
+        let deadline = Instant::now() + EVENT_TIMEOUT;
+        loop {
+            // The exit is read first, so that no report before it is missed.
+            match (verb, self.ended()?, self.state()?) {
+                (_, _, Some(StateReport::Failed(why))) => bail!("{verb} {}: {why}", self.name),
+                (ActionKind::Kill, Some(code), _) if KILLED.contains(&code) => return Ok(()),
+                (ActionKind::Stop, None, Some(StateReport::Stopped))
+                | (ActionKind::Start | ActionKind::Continue, _, Some(StateReport::Running)) => {
+                    return Ok(());
+                }
+                (_, Some(code), _) => return Err(self.exit_error(code)),
+                _ => {}
+            }
+            ensure!(
+                Instant::now() < deadline,
+                "{verb} {} had no effect within {EVENT_TIMEOUT:?}",
+                self.name
+            );
+            lab.check_stop()?;
+            std::thread::sleep(EVENT_TICK);
+        }
+    }
+
+    /// Returns the error for an exit with `code`. The error fails only this trial rather than the
+    /// whole run, unless the node cannot start the program at all.
+    pub(super) fn exit_error(&self, code: i32) -> anyhow::Error {
+        let error = self.describe_exit(code);
+        if NOT_RUN.contains(&code) {
+            return error;
+        }
+        ProgramFailure::new(error.to_string()).into()
+    }
+
+    /// Fails if `code` means that the node cannot start the program at all.
+    pub(super) fn require_started(&self, code: i32) -> anyhow::Result<()> {
+        ensure!(!NOT_RUN.contains(&code), self.describe_exit(code));
+        Ok(())
+    }
+
+    /// Returns an error that describes the program's exit and quotes its last line of output.
+    fn describe_exit(&self, code: i32) -> anyhow::Error {
+        let what = format!("has ended with exit code {code}");
+        let (programs, id) = match &self.holder {
+            ProgramSupervisor::Local(program) => return program.error_with_stderr(&what),
+            ProgramSupervisor::Remote(programs, id) => (programs, *id),
+        };
+        let last_line = match self.last_line.as_str() {
+            "" => String::new(),
+            last_line => format!(": {}", short(last_line, MAX_QUOTED_CHARS)),
+        };
+        let advice = match (code, programs.borrow().place(id).plain) {
+            (NOT_FOUND, true) => format!("; {MISSING_IN_IMAGE}"),
+            (NOT_FOUND, false) => format!("; {MISSING_ON_HOST}"),
+            _ => String::new(),
+        };
+        anyhow::anyhow!("{} {what}{last_line}{advice}", self.name)
+    }
+
+    pub(super) fn stop(&self) -> anyhow::Result<()> {
+        match &self.holder {
+            ProgramSupervisor::Local(program) => program.signal(PAUSE),
+            ProgramSupervisor::Remote(programs, id) => programs.borrow_mut().stop(*id)?,
+        }
+        Ok(())
+    }
+
+    pub(super) fn resume(&self) -> anyhow::Result<()> {
+        match &self.holder {
+            ProgramSupervisor::Local(program) => program.signal(RESUME),
+            ProgramSupervisor::Remote(programs, id) => programs.borrow_mut().resume(*id)?,
+        }
+        Ok(())
+    }
+
+    /// Asks all of the program's processes to exit, without waiting.
+    pub(super) fn terminate(&mut self) {
+        match &mut self.holder {
+            ProgramSupervisor::Local(program) => program.finish(),
+            // Ignore errors, since the programs on a lost node exit by themselves.
+            ProgramSupervisor::Remote(programs, id) => drop(programs.borrow_mut().kill(*id)),
+        }
+    }
+
+    /// Kills all of the program's processes and waits until they have exited.
+    pub(super) fn kill(&mut self) {
+        if self.code.is_some() {
+            return;
+        }
+        self.terminate();
+        let deadline = Instant::now() + EVENT_TIMEOUT;
+        while matches!(self.ended(), Ok(None)) && Instant::now() < deadline {
+            std::thread::sleep(TICK);
+        }
+    }
+}
+
+impl Drop for RunningProgram<'_> {
+    fn drop(&mut self) {
+        self.kill();
+    }
+}

@@ -1,0 +1,282 @@
+//! Builds [`ReschedulingScenario`] from its plan section and validates it against every topology.
+
+use std::ffi::OsStr;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use longhaul_application::ServiceGraph;
+use longhaul_core::units::{Rtt, Span};
+use longhaul_core::yaml::{FromStrValue, Located, OrderedMap};
+use longhaul_policies::placement::trade::rescheduling_trigger::Rule;
+
+use super::plan_schema::{
+    ApplicationDocument, EventDocument, LoadDocument, PlanSections, ReschedulingDocument,
+    TriggerDocument,
+};
+use super::service_layout::{ServiceLayout, service};
+use super::{
+    InitialPlacement, Load, RequestSource, ReschedulingScenario, TimelineEvent, TrafficUnit,
+    TriggerSettings,
+};
+use crate::node_capacities::capacities;
+use crate::shared_plan_fields::{
+    MAX_DURATION, bounded, cores, delays_only, event_matrix, profile, service_time, trace, unknown,
+    word,
+};
+use crate::timeline::timeline;
+use longhaul_experiment::link_change_event::LinkChangeEvent;
+use longhaul_experiment::plan::{
+    LocatedPlanError, PlanBuildError, PlanErrorKind, ScenarioInput, all, both, check_all,
+    failure_of, out_of_range,
+};
+
+/// Builds the scenario from a plan. Fails if any topology does not support it.
+pub(super) fn rescheduling(part: &ScenarioInput) -> Result<ReschedulingScenario, PlanBuildError> {
+    let own: PlanSections = part.parse()?;
+    let document = &own.rescheduling.value;
+    let independent = check_all([
+        failure_of(delays_only(part)),
+        failure_of(times(&document.duration, document.warm_up.as_ref())),
+        failure_of(start(document.start.as_ref())),
+        failure_of(service_time(&document.service.time)),
+        failure_of(cores(document.service.cores.as_ref())),
+        failure_of(watch(&document.trigger, document.traffic.as_ref())),
+    ]);
+    let ((), (application, text)) = both(independent, application(&document.application, part))?;
+    let mut built = without_events(document, application, part)?;
+    built.text = text;
+    built.changes = timeline(part, &own.timeline, built.duration, |event, spot| {
+        Ok(match event {
+            EventDocument::Matrix(path) => TimelineEvent::Delays(event_matrix(part, path, spot)?),
+            EventDocument::Link(rule) => TimelineEvent::Link(LinkChangeEvent::new(rule)),
+            EventDocument::FailMove(name) => {
+                TimelineEvent::FailMove(service(name, spot, &built.application)?)
+            }
+        })
+    })?;
+    built.layout = ServiceLayout::read(document, &built.application, part)?;
+    Ok(built)
+}
+
+/// Parses the application definition and returns it with its source text.
+fn application(
+    Located { value, spot }: &Located<ApplicationDocument>,
+    part: &ScenarioInput,
+) -> Result<(ServiceGraph, String), PlanBuildError> {
+    let (application, text) = match value {
+        ApplicationDocument::File(path) => {
+            let bytes = part.read(path)?;
+            let application = ServiceGraph::parse(&path.display().to_string(), &bytes)?;
+            (application, String::from_utf8_lossy(&bytes).into_owned())
+        }
+        ApplicationDocument::Inline(fields) => {
+            let mut fields = fields.clone();
+            fields.insert("apiVersion", "longhaul/v1".into());
+            let text = fields.to_string();
+            let application = ServiceGraph::parse("application", text.as_bytes());
+            // Locations in the generated text would mean nothing to the plan's author.
+            let application = application
+                .map_err(|error| (*spot, PlanErrorKind::Form(error.message().to_owned())))?;
+            (application, text)
+        }
+    };
+    if application.requests.is_empty() {
+        let what = "request type in the application's `requests`";
+        return Err((*spot, PlanErrorKind::NoneOf(what)).into());
+    }
+    Ok((application, text))
+}
+
+/// Returns the duration and the warm-up.
+pub(super) fn times(
+    duration: &Located<FromStrValue<Span>>,
+    warm_up: Option<&Located<FromStrValue<Span>>>,
+) -> Result<(Span, Span), LocatedPlanError> {
+    let second = Span::from_secs(1);
+    let duration = bounded(
+        duration,
+        "duration",
+        (second, MAX_DURATION),
+        "from 1s to 1000000s",
+    )?;
+    let warm_up = match warm_up {
+        None => Span::ZERO,
+        Some(at) => {
+            let bounds = (Span::ZERO, duration.saturating_sub(second));
+            let wanted = "at least 1s less than the duration";
+            bounded(at, "warmUp", bounds, wanted)?
+        }
+    };
+    Ok((duration, warm_up))
+}
+
+pub(super) fn start(given: Option<&Located<String>>) -> Result<InitialPlacement, LocatedPlanError> {
+    let starts = [
+        ("kubernetes", InitialPlacement::Kubernetes),
+        ("spread", InitialPlacement::Spread),
+        ("random", InitialPlacement::Random),
+    ];
+    word(given, "start", &starts)
+}
+
+/// Builds the scenario without its events.
+fn without_events(
+    document: &ReschedulingDocument,
+    application: ServiceGraph,
+    part: &ScenarioInput,
+) -> Result<ReschedulingScenario, PlanBuildError> {
+    let (duration, warm_up) = times(&document.duration, document.warm_up.as_ref())?;
+    let pinned = document
+        .pinned
+        .0
+        .iter()
+        .map(|(at, _)| service(&at.value, at.spot, &application));
+    let load = load(&document.load, duration, &application, part);
+    let (capacities, (pinned, load)) =
+        both(capacities(&document.nodes, part), both(all(pinned), load))?;
+    let file = match &document.application.value {
+        ApplicationDocument::File(path) => path.file_name().unwrap_or_default(),
+        ApplicationDocument::Inline(_) => OsStr::new("defined in the plan"),
+    };
+    Ok(ReschedulingScenario {
+        layout: ServiceLayout::default(),
+        duration,
+        warm_up,
+        file: file.to_string_lossy().into_owned(),
+        capacities,
+        pinned,
+        start: start(document.start.as_ref())?,
+        load,
+        time: service_time(&document.service.time)?,
+        cores: cores(document.service.cores.as_ref())?,
+        timeout: document.timeout.map_or(Span::from_secs(3), |text| text.0),
+        local_rtt: document
+            .local_rtt
+            .map_or(Rtt::from_micros(500), |text| text.0),
+        start_time: document
+            .start_time
+            .map_or(Span::from_secs(2), |text| text.0),
+        watch: watch(&document.trigger, document.traffic.as_ref())?,
+        application,
+        text: String::new(),
+        changes: Vec::new(),
+    })
+}
+
+pub(super) fn load(
+    at: &Located<LoadDocument>,
+    duration: Span,
+    graph: &ServiceGraph,
+    part: &ScenarioInput,
+) -> Result<Load, PlanBuildError> {
+    let document = &at.value;
+    let even = 1.0 / graph.requests.len() as f64;
+    let is_timed = document.arrivals.is_some() || !document.stages.is_empty();
+    let source = match (document.rate, &document.trace) {
+        (Some(rate), None) => {
+            let kind = document.arrivals.as_ref();
+            RequestSource::Drawn(profile(rate.0, kind, &document.stages, duration)?)
+        }
+        (None, Some(file)) if !is_timed => traced(file, document.mix.as_ref(), graph, part)?,
+        _ => return Err((at.spot, PlanErrorKind::Load).into()),
+    };
+    Ok(Load {
+        source,
+        mix: match &document.mix {
+            None => vec![even; graph.requests.len()],
+            Some(at) => mix(at, graph)?,
+        },
+    })
+}
+
+fn traced(
+    file: &Located<PathBuf>,
+    mix: Option<&Located<OrderedMap<f64>>>,
+    graph: &ServiceGraph,
+    part: &ScenarioInput,
+) -> Result<RequestSource, PlanBuildError> {
+    let kinds: Vec<Arc<str>> = graph
+        .requests
+        .iter()
+        .map(|kind| kind.name.as_str().into())
+        .collect();
+    let (name, trace) = trace(file, &kinds, part)?;
+    let to = "balancing experiments; in rescheduling, `service: {time: …}` sets the processing time of all services";
+    if trace.slots().iter().any(|slot| slot.work.is_some()) {
+        let field = "a trace's work time";
+        return Err((file.spot, PlanErrorKind::Belongs { field, to }).into());
+    }
+    if let Some(mix) = mix.filter(|_| trace.has_kinds()) {
+        let to = "traces without the column `request`";
+        return Err((mix.spot, PlanErrorKind::Belongs { field: "mix", to }).into());
+    }
+    Ok(RequestSource::Traced { file: name, trace })
+}
+
+/// Normalizes the weights of the request kinds into fractions that sum to 1.
+fn mix(at: &Located<OrderedMap<f64>>, graph: &ServiceGraph) -> Result<Vec<f64>, LocatedPlanError> {
+    let kinds: Vec<&str> = graph
+        .requests
+        .iter()
+        .map(|kind| kind.name.as_str())
+        .collect();
+    let mut mix = vec![0.0; kinds.len()];
+    for (name, weight) in &at.value.0 {
+        let Some(kind) = kinds.iter().position(|kind| *kind == name.value) else {
+            let known = format!("; expected one of {}", kinds.join(", "));
+            return Err(unknown(name.spot, "request type", &name.value, known));
+        };
+        if !(0.0..=1e6).contains(weight) {
+            return Err(out_of_range(
+                name.spot,
+                "a weight",
+                weight,
+                "from 0 to 1000000",
+            ));
+        }
+        mix[kind] = *weight;
+    }
+    let sum: f64 = mix.iter().sum();
+    if sum <= 0.0 {
+        let what = "the sum of all weights";
+        return Err(out_of_range(at.spot, what, &sum, "more than 0"));
+    }
+    Ok(mix.into_iter().map(|weight| weight / sum).collect())
+}
+
+pub(super) fn watch(
+    document: &TriggerDocument,
+    traffic: Option<&Located<String>>,
+) -> Result<TriggerSettings, LocatedPlanError> {
+    let every = bounded(
+        &document.every,
+        "every",
+        (Span::from_millis(100), MAX_DURATION),
+        "at least 100ms",
+    )?;
+    let window = bounded(
+        &document.window,
+        "window",
+        (every, MAX_DURATION),
+        "at least as long as `every`",
+    )?;
+    // A shorter cool-down would use traffic from before the last moves.
+    let cool_down = bounded(
+        &document.cool_down,
+        "coolDown",
+        (window, MAX_DURATION),
+        "at least as long as `window`",
+    )?;
+    let units = [("bytes", TrafficUnit::Bytes), ("calls", TrafficUnit::Calls)];
+    Ok(TriggerSettings {
+        every,
+        window,
+        rule: Rule {
+            target: document.target.0,
+            errors: document.errors.map_or(1.0, |text| text.0.as_f64()),
+            cool_down,
+            least_gain: document.least_gain.map_or(0.0, |text| text.0.as_f64()),
+        },
+        traffic: word(traffic, "traffic", &units)?,
+    })
+}

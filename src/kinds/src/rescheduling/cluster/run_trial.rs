@@ -1,0 +1,293 @@
+//! Runs a trial in a cluster: deploys the application, puts it under load, changes the delays, and
+//! finally removes the application.
+
+use std::collections::BTreeMap;
+use std::fmt::Write;
+use std::net::SocketAddr;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant, SystemTime};
+
+use anyhow::{Context, ensure};
+
+use longhaul_core::topology::NodeIndex;
+use longhaul_core::units::{Moment, Span};
+use longhaul_kubernetes::workloads::{
+    ApplicationObjects, ReschedulerActivity, TrialError, TrialNamespace,
+};
+use longhaul_rescheduler::moves::{Phase, PodMove};
+use longhaul_rescheduler::time::Timestamp;
+
+use super::load_test;
+use super::{ClusterScenario, workload};
+use crate::rescheduling::TimelineEvent;
+use crate::rescheduling::lab::trial_outcome::{ended, outcome_of_requests};
+use crate::rescheduling::request_generator::RequestGenerator;
+use crate::rescheduling::rescheduler::ServiceMove;
+use crate::rescheduling::trial_driver::{HistoryEntry, HistoryEvent};
+use longhaul_experiment::lab::lab_trial::LabTrial;
+use longhaul_experiment::lab::trial_programs::{TrialPrograms, load_args_to};
+use longhaul_experiment::lab::{InterruptedError, RealProcessScenario};
+use longhaul_experiment::plan::{PlanErrorKind, Trial};
+use longhaul_experiment::time_scale::TimeScale;
+use longhaul_experiment::trial_outcome::TrialOutcome;
+
+const TICK: Duration = Duration::from_millis(100);
+
+impl RealProcessScenario for ClusterScenario {
+    fn check(&self, scale: TimeScale) -> Result<(), PlanErrorKind> {
+        if !scale.is_one() {
+            return Err(PlanErrorKind::Unplayable(
+                "`timeScale` cannot scale the clocks of real programs; remove it",
+            ));
+        }
+        RealProcessScenario::check(&self.plan, scale)
+    }
+
+    fn duration(&self) -> Span {
+        self.steps
+            .last()
+            .map_or(self.plan.duration, |step| step.end().since(Moment::START))
+    }
+
+    fn play(&self, trial: &Trial, lab: LabTrial) -> anyhow::Result<TrialOutcome> {
+        self.run(trial, lab)
+            .map_err(|error| match error.downcast_ref() {
+                Some(TrialError::Interrupted) => InterruptedError.into(),
+                _ => error,
+            })
+    }
+}
+
+impl ClusterScenario {
+    fn run(&self, trial: &Trial, mut lab: LabTrial) -> anyhow::Result<TrialOutcome> {
+        let kubectl = lab.kubectl.clone().context("manifests need a cluster")?;
+        let stop = lab.stop_flag();
+        let is_stopped = || stop.load(Ordering::Relaxed);
+        let nodes: Vec<String> = lab
+            .nodes()
+            .iter()
+            .map(|node| node.name.to_string())
+            .collect();
+        let objects = ApplicationObjects::parse(&kubectl, &self.manifests)?;
+        let deployments = objects.deployments();
+        for name in self.pinned.keys() {
+            ensure!(
+                deployments.iter().any(|(known, _)| known == name),
+                "pinned: there is no Deployment `{name}`"
+            );
+        }
+        let start = self.start_nodes(&deployments, trial);
+        let start_names: BTreeMap<String, Vec<String>> = start
+            .iter()
+            .map(|(name, indices)| {
+                (
+                    name.clone(),
+                    indices.iter().map(|node| nodes[*node].clone()).collect(),
+                )
+            })
+            .collect();
+
+        let namespace =
+            TrialNamespace::create(&kubectl, self.plan.watch.window.as_duration(), &is_stopped)?;
+        namespace.deploy(objects, &nodes, &start_names)?;
+        let address = namespace.address(&self.entry, self.port)?;
+        let named = trial
+            .topology
+            .matrix
+            .names()
+            .iter()
+            .position(|name| Some(name) == self.clients.as_ref());
+        let clients = named
+            .or_else(|| start.get(&self.entry)?.first().copied())
+            .unwrap_or(0);
+        let mut programs = self.start_loads(trial, &lab, clients, address)?;
+        namespace.start_rescheduler(&self.spec(trial.strategy))?;
+        lab.reset_counters()?;
+        programs.start_load(&mut lab)?;
+        let begun =
+            Timestamp(SystemTime::now() + lab.start.saturating_duration_since(Instant::now()));
+        let mut history = self.play_timeline(&mut lab, &mut programs)?;
+        let summary = namespace.summary()?;
+        if let Some(last) = self.steps.last() {
+            // The controller would blame the overload on its last round, and roll that back.
+            namespace.stop_rescheduler()?;
+            wait_until(last.end(), &mut lab, &mut programs)?;
+        }
+        programs.wait_for_loads(&lab, self.plan.timeout, |_| {})?;
+        let requests = programs.records(&lab)?;
+        let conduct = lab.conduct()?;
+        namespace.delete()?;
+
+        let mut plan = self.plan.clone();
+        plan.application.services = deployments
+            .into_iter()
+            .map(|(name, _)| workload(name))
+            .collect();
+        let workloads: Vec<&String> = plan
+            .application
+            .services
+            .iter()
+            .map(|service| &service.name)
+            .collect();
+        history.extend(
+            summary
+                .moves
+                .iter()
+                .filter_map(|pod_move| history_entry(pod_move, &workloads, &nodes, begun)),
+        );
+        history.sort_by_key(|event| event.at);
+        let (regular, tested): (Vec<_>, Vec<_>) = requests
+            .iter()
+            .cloned()
+            .partition(|(_, record)| record.intended < Moment::START + plan.duration);
+        let tested: Vec<_> = tested
+            .iter()
+            .map(|(kind, record)| ended(&plan, *kind, record))
+            .collect();
+        let mut outcome = outcome_of_requests(&plan, trial, &regular, &history);
+        load_test::add_results(&mut outcome, &self.steps, &tested);
+        add_summary(&mut outcome, &summary);
+        let departures: Vec<_> = requests
+            .iter()
+            .map(|(_, record)| record.departure())
+            .collect();
+        conduct.note(
+            &mut outcome,
+            &departures,
+            plan.watch.rule.target,
+            TimeScale::ONE,
+        );
+        Ok(outcome)
+    }
+
+    /// Starts one load generator per request kind. They wait for a shared start time.
+    fn start_loads(
+        &self,
+        trial: &Trial,
+        lab: &LabTrial,
+        node: NodeIndex,
+        address: SocketAddr,
+    ) -> anyhow::Result<TrialPrograms> {
+        let mut traces = BTreeMap::<usize, String>::new();
+        let steps = self.steps.iter().flat_map(|step| step.sends(trial.streams));
+        for (at, kind) in RequestGenerator::new(&self.plan, trial.streams).chain(steps) {
+            let trace = traces
+                .entry(kind)
+                .or_insert_with(|| "at_ms,client\n".to_owned());
+            writeln!(trace, "{:.6},0", at.since(Moment::START).as_millis_f64())?;
+        }
+        let mut programs = TrialPrograms::default();
+        let timeout = self.plan.timeout;
+        for (kind, trace) in traces {
+            let args = load_args_to(
+                &format!("http://{address}{}", self.paths[kind]),
+                kind,
+                timeout,
+                timeout,
+            );
+            programs.add_numbered_load(lab, node, kind, &trace, &args)?;
+        }
+        programs.wait_until_ready(lab)?;
+        Ok(programs)
+    }
+
+    fn play_timeline(
+        &self,
+        lab: &mut LabTrial,
+        programs: &mut TrialPrograms,
+    ) -> anyhow::Result<Vec<HistoryEntry>> {
+        let mut history = Vec::new();
+        for (at, change) in &self.plan.changes {
+            wait_until(*at, lab, programs)?;
+            let begun = lab.now();
+            let (description, what) = match change {
+                TimelineEvent::Delays(new) => {
+                    lab.set_delays(&new.matrix)?;
+                    (new.words(), HistoryEvent::Delays)
+                }
+                TimelineEvent::Link(link) => {
+                    lab.set_link(link)?;
+                    (link.words(), HistoryEvent::Links(link.words()))
+                }
+                TimelineEvent::FailMove(_) => continue,
+            };
+            lab.note(description, *at, begun);
+            history.push(HistoryEntry { at: *at, what });
+        }
+        wait_until(Moment::START + self.plan.duration, lab, programs)?;
+        Ok(history)
+    }
+}
+
+fn wait_until(
+    moment: Moment,
+    lab: &mut LabTrial,
+    programs: &mut TrialPrograms,
+) -> anyhow::Result<()> {
+    while let Some(left) = lab.instant(moment).checked_duration_since(Instant::now()) {
+        lab.check_stop()?;
+        programs.check()?;
+        std::thread::sleep(left.min(TICK));
+    }
+    lab.check_nodes()
+}
+
+/// Converts the result of a pod move to an entry in the trial's history, using the controller's
+/// timestamp.
+fn history_entry(
+    pod_move: &PodMove,
+    workloads: &[&String],
+    nodes: &[String],
+    begun: Timestamp,
+) -> Option<HistoryEntry> {
+    let [from, to] = [&pod_move.spec.from, &pod_move.spec.to]
+        .map(|name| nodes.iter().position(|node| node == name));
+    let moved = ServiceMove {
+        service: workloads
+            .iter()
+            .position(|name| **name == pod_move.spec.workload)?,
+        from: from?,
+        to: to?,
+    };
+    let elapsed = u64::try_from(pod_move.status.since?.since(begun).as_nanos()).ok()?;
+    Some(HistoryEntry {
+        at: Moment::START + Span::from_nanos(elapsed),
+        what: match pod_move.status.phase {
+            Phase::Done => HistoryEvent::Moved(moved),
+            phase if phase.is_final() => {
+                HistoryEvent::Stayed(moved, pod_move.status.message.clone())
+            }
+            _ => HistoryEvent::Stayed(moved, "the trial ended before the move finished".to_owned()),
+        },
+    })
+}
+
+fn add_summary(outcome: &mut TrialOutcome, summary: &ReschedulerActivity) {
+    let durations: Vec<f64> = (summary.moves.iter())
+        .filter(|pod_move| pod_move.status.phase == Phase::Done)
+        .filter_map(|pod_move| {
+            Some(
+                pod_move
+                    .status
+                    .since?
+                    .since(pod_move.metadata.creation_timestamp?)
+                    .as_secs_f64(),
+            )
+        })
+        .collect();
+    let move_time =
+        (!durations.is_empty()).then(|| durations.iter().sum::<f64>() / durations.len() as f64);
+    for (name, value) in [
+        ("moveTime", move_time),
+        ("rollbacks", Some(summary.rollbacks as f64)),
+        ("predictionError", summary.prediction_error),
+    ] {
+        outcome
+            .metrics
+            .extend(value.map(|value| (name.to_owned(), value)));
+    }
+    let problem = summary.problem.as_ref();
+    outcome.caveats.extend(problem.map(|problem| {
+        format!("At the end the rescheduler could not observe the application: {problem}.")
+    }));
+}

@@ -1,0 +1,144 @@
+//! The [`ExperimentKind`] and [`Scenario`] implementations for rescheduling.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::build_scenario::rescheduling;
+use super::metrics::METRICS;
+use super::trial_driver::PlacementDecider;
+use super::{ReschedulingScenario, cluster, later_delays, simulate};
+use longhaul_core::units::{Moment, Span};
+use longhaul_experiment::kind_traits::{
+    ExperimentKind, PolicyDescriptor, ReportParameters, Scenario, SimulationResult, TrialClock,
+    TrialError,
+};
+use longhaul_experiment::lab::RealProcessScenario;
+use longhaul_experiment::plan::{PlanBuildError, ScenarioInput, Trial};
+use longhaul_experiment::trial_outcome::MetricSpec;
+use longhaul_external::PolicyConnection;
+use longhaul_matrix::DelayMatrix;
+use longhaul_policies::placement;
+
+/// Name of this kind's section in a plan.
+const NAME: &str = "rescheduling";
+
+/// The experiment kind that moves an application's services while it runs.
+pub(crate) static KIND: ReschedulingKind = ReschedulingKind;
+
+pub(crate) struct ReschedulingKind;
+
+impl ExperimentKind for ReschedulingKind {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn title(&self) -> &'static str {
+        "Rescheduling services"
+    }
+
+    fn template(&self) -> &'static str {
+        include_str!("template.yaml")
+    }
+
+    fn policies(&self) -> Vec<PolicyDescriptor> {
+        placement::policies()
+            .map(|policy| PolicyDescriptor {
+                kind: NAME,
+                name: policy.name,
+                what: policy.what,
+                parameters: policy.parameters,
+            })
+            .collect()
+    }
+
+    fn metrics(&self) -> Option<&'static [MetricSpec]> {
+        Some(&METRICS)
+    }
+
+    fn program(&self) -> Option<PolicyDescriptor> {
+        Some(PolicyDescriptor::program(NAME))
+    }
+
+    fn scenario(&self, part: &ScenarioInput) -> Result<Arc<dyn Scenario>, PlanBuildError> {
+        if cluster::has_manifests(part) {
+            return Ok(Arc::new(cluster::ClusterScenario::read(part)?));
+        }
+        Ok(Arc::new(rescheduling(part)?))
+    }
+
+    fn facts(&self, written: Value) -> serde_json::Result<ReportParameters> {
+        ReportParameters::read::<ReschedulingReportParameters>(NAME, written)
+    }
+}
+
+impl Scenario for ReschedulingScenario {
+    fn metrics(&self) -> &'static [MetricSpec] {
+        &METRICS
+    }
+
+    fn words(&self) -> Vec<(String, String)> {
+        let mut words = self.in_words();
+        self.layout.describe(&self.application, &mut words);
+        words.0
+    }
+
+    fn facts(&self) -> ReportParameters {
+        let facts = ReschedulingReportParameters {
+            duration: self.duration,
+            warm_up: self.warm_up,
+            target: self.watch.rule.target,
+            window: self.watch.window,
+            requests: self
+                .application
+                .requests
+                .iter()
+                .map(|kind| kind.name.clone())
+                .collect(),
+            changes: self.path_changes().collect(),
+        };
+        ReportParameters::from_report(NAME, facts)
+    }
+
+    fn later_delays(&self) -> Vec<(String, &DelayMatrix)> {
+        later_delays(&self.changes)
+    }
+
+    fn simulate(&self, trial: &Trial, clock: TrialClock) -> Result<SimulationResult, String> {
+        let policy = trial.strategy.policy.name;
+        let policy = placement::find(policy)
+            .ok_or_else(|| format!("`{policy}` is not a placement policy"))?;
+        let decider = PlacementDecider::policy(policy, trial);
+        simulate::simulate(self, decider, trial, clock).map_err(|error| error.to_string())
+    }
+
+    fn simulate_program(
+        &self,
+        trial: &Trial,
+        clock: TrialClock,
+        partner: &mut dyn PolicyConnection,
+    ) -> Option<Result<SimulationResult, TrialError>> {
+        let decider = PlacementDecider::program(partner, trial).map_err(TrialError::Program);
+        Some(decider.and_then(|decider| simulate::simulate(self, decider, trial, clock)))
+    }
+
+    fn live(&self) -> Option<&dyn RealProcessScenario> {
+        Some(self)
+    }
+}
+
+/// Scenario parameters that the figures need. Times are in nanoseconds.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct ReschedulingReportParameters {
+    pub(super) duration: Span,
+    pub(super) warm_up: Span,
+    /// Target for the mean response time.
+    pub(super) target: Span,
+    /// Length of the sliding window over which response times are averaged.
+    pub(super) window: Span,
+    pub(super) requests: Vec<String>,
+    /// Times at which delays change.
+    pub(super) changes: Vec<Moment>,
+}

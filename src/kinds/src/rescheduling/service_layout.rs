@@ -1,0 +1,266 @@
+//! Per-service settings, and the node that the clients run on.
+//!
+//! Policies place *replicas*. The first replica of a service has the same index as the service.
+//! Additional replicas are numbered after all first replicas.
+
+use std::collections::BTreeMap;
+
+use longhaul_application::ServiceGraph;
+use longhaul_core::topology::{NodeIndex, NodeName};
+use longhaul_core::yaml::{Located, YamlLocation};
+use longhaul_dataplane::workload::ServiceTime;
+use longhaul_policies::placement::Placement;
+use longhaul_policies::placement::problem::ServiceIndex;
+
+use super::ReschedulingScenario;
+use super::plan_schema::{ReschedulingDocument, ServiceSettingsDocument};
+use crate::node_capacities::known;
+use crate::shared_plan_fields::{cores, service_time, time_in_words, unknown};
+use longhaul_experiment::kind_traits::ScenarioDescription;
+use longhaul_experiment::plan::{LocatedPlanError, PlanErrorKind, ScenarioInput, out_of_range};
+
+const MAX_REPLICAS: usize = 100;
+
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(crate) struct ServiceLayout {
+    services: BTreeMap<ServiceIndex, ServiceSettings>,
+    clients: Option<NodeName>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq)]
+struct ServiceSettings {
+    extra_replicas: usize,
+    time: Option<ServiceTime>,
+    cores: Option<usize>,
+    /// Initial nodes, assigned to the replicas round-robin.
+    start: Vec<NodeName>,
+    /// The nodes that the service may run on; empty means all nodes.
+    nodes: Vec<NodeName>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Replica {
+    pub(super) service: ServiceIndex,
+    /// Index of this replica among those of its service.
+    pub(super) number: usize,
+    pub(super) start: Option<NodeIndex>,
+    pub(super) allowed: Option<Vec<NodeIndex>>,
+}
+
+pub(super) fn service(
+    name: &str,
+    spot: YamlLocation,
+    graph: &ServiceGraph,
+) -> Result<usize, LocatedPlanError> {
+    graph
+        .services
+        .iter()
+        .position(|service| service.name == name)
+        .ok_or_else(|| unknown(spot, "service", name, String::new()))
+}
+
+pub(super) fn node(
+    name: &Located<String>,
+    part: &ScenarioInput,
+) -> Result<NodeName, LocatedPlanError> {
+    let parsed = name
+        .value
+        .parse()
+        .map_err(|_| unknown(name.spot, "node", &name.value, String::new()))?;
+    known(&parsed, name.spot, part.topologies)?;
+    Ok(parsed)
+}
+
+fn position(nodes: &[NodeName], name: &NodeName) -> Option<NodeIndex> {
+    nodes.iter().position(|node| node == name)
+}
+
+impl ServiceSettings {
+    fn read(
+        document: &ServiceSettingsDocument,
+        part: &ScenarioInput,
+    ) -> Result<Self, LocatedPlanError> {
+        let replicas = match &document.replicas {
+            None => 1,
+            Some(at) if (1..=MAX_REPLICAS).contains(&at.value) => at.value,
+            Some(at) => {
+                return Err(out_of_range(
+                    at.spot,
+                    "replicas",
+                    &at.value,
+                    "from 1 to 100",
+                ));
+            }
+        };
+        let mut settings = Self {
+            extra_replicas: replicas - 1,
+            time: document.time.as_ref().map(service_time).transpose()?,
+            cores: document
+                .cores
+                .as_ref()
+                .map(|at| cores(Some(at)))
+                .transpose()?,
+            start: Vec::new(),
+            nodes: document
+                .nodes
+                .iter()
+                .map(|name| node(name, part))
+                .collect::<Result<_, _>>()?,
+        };
+        for name in document
+            .start
+            .iter()
+            .flat_map(|start| start.value.names(start.spot))
+        {
+            settings.add_start(&name, part)?;
+        }
+        Ok(settings)
+    }
+
+    fn add_start(
+        &mut self,
+        name: &Located<String>,
+        part: &ScenarioInput,
+    ) -> Result<(), LocatedPlanError> {
+        let start = node(name, part)?;
+        let message = if self.start.len() > self.extra_replicas {
+            "`start` lists more nodes than this service has replicas"
+        } else if !self.nodes.is_empty() && !self.nodes.contains(&start) {
+            "this node is in the service's `start`, but not among its allowed `nodes`"
+        } else {
+            self.start.push(start);
+            return Ok(());
+        };
+        Err((name.spot, PlanErrorKind::Form(message.to_owned())))
+    }
+}
+
+impl ReschedulingScenario {
+    pub(super) fn service_time(&self, service: ServiceIndex) -> ServiceTime {
+        self.layout
+            .services
+            .get(&service)
+            .and_then(|settings| settings.time)
+            .unwrap_or(self.time)
+    }
+
+    pub(super) fn service_cores(&self, service: ServiceIndex) -> usize {
+        self.layout
+            .services
+            .get(&service)
+            .and_then(|settings| settings.cores)
+            .unwrap_or(self.cores)
+    }
+}
+
+impl ServiceLayout {
+    pub(super) fn read(
+        document: &ReschedulingDocument,
+        graph: &ServiceGraph,
+        part: &ScenarioInput,
+    ) -> Result<Self, LocatedPlanError> {
+        let mut layout = Self {
+            services: BTreeMap::new(),
+            clients: document
+                .clients
+                .as_ref()
+                .map(|name| node(name, part))
+                .transpose()?,
+        };
+        for (name, settings) in &document.services.0 {
+            let index = service(&name.value, name.spot, graph)?;
+            layout
+                .services
+                .insert(index, ServiceSettings::read(settings, part)?);
+        }
+        for (name, start) in &document.pinned.0 {
+            if let Some(start) = start {
+                let index = service(&name.value, name.spot, graph)?;
+                layout
+                    .services
+                    .entry(index)
+                    .or_default()
+                    .add_start(start, part)?;
+            }
+        }
+        Ok(layout)
+    }
+
+    pub(super) fn replica_count(&self, service: ServiceIndex) -> usize {
+        1 + self
+            .services
+            .get(&service)
+            .map_or(0, |settings| settings.extra_replicas)
+    }
+
+    pub(super) fn replicas(&self, services: usize, nodes: &[NodeName]) -> Vec<Replica> {
+        let first = (0..services).map(|service| (service, 0));
+        let further = (0..services).flat_map(|service| {
+            (1..self.replica_count(service)).map(move |number| (service, number))
+        });
+        first
+            .chain(further)
+            .map(|(service, number)| {
+                let settings = self.services.get(&service);
+                let start = settings.and_then(|settings| settings.start.iter().cycle().nth(number));
+                let allowed = settings
+                    .map(|settings| &settings.nodes)
+                    .filter(|names| !names.is_empty());
+                Replica {
+                    service,
+                    number,
+                    start: start.and_then(|name| position(nodes, name)),
+                    allowed: allowed.map(|names| {
+                        names
+                            .iter()
+                            .filter_map(|name| position(nodes, name))
+                            .collect()
+                    }),
+                }
+            })
+            .collect()
+    }
+
+    /// Returns the node that runs the clients whose requests enter the application at service
+    /// `entry`.
+    pub(super) fn clients(
+        &self,
+        entry: ServiceIndex,
+        start: &Placement,
+        nodes: &[NodeName],
+    ) -> NodeIndex {
+        let named = self.clients.as_ref().and_then(|name| position(nodes, name));
+        named.unwrap_or_else(|| start.node(entry))
+    }
+
+    pub(super) fn describe(&self, graph: &ServiceGraph, words: &mut ScenarioDescription) {
+        if let Some(node) = &self.clients {
+            words.add("clients run on", node);
+        }
+        for (service, settings) in &self.services {
+            let mut parts = Vec::new();
+            if settings.extra_replicas > 0 {
+                parts.push(format!("{} replicas", 1 + settings.extra_replicas));
+            }
+            parts.extend(
+                settings
+                    .time
+                    .map(|time| format!("takes {}", time_in_words(time))),
+            );
+            parts.extend(settings.cores.map(|cores| format!("{cores} cores")));
+            for (what, names) in [
+                ("starts on", &settings.start),
+                ("runs only on", &settings.nodes),
+            ] {
+                if !names.is_empty() {
+                    let names: Vec<&str> = names.iter().map(NodeName::as_str).collect();
+                    parts.push(format!("{what} {}", names.join(", ")));
+                }
+            }
+            words.add(
+                &format!("service {}", graph.services[*service].name),
+                parts.join("; "),
+            );
+        }
+    }
+}

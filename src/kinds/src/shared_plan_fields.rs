@@ -1,0 +1,272 @@
+//! Plan fields shared by several experiment kinds.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use serde::Deserialize;
+
+use longhaul_core::sheet::text_decoding::decode;
+use longhaul_core::units::Span;
+use longhaul_core::yaml::{FromStrValue, Located, YamlLocation};
+use longhaul_dataplane::workload::load::{RequestTrace, TraceError};
+use longhaul_dataplane::workload::{
+    ArrivalProcess, RateProfile, RateRamp, RequestRate, ServiceTime,
+};
+use longhaul_experiment::plan::{
+    LocatedPlanError, PlanBuildError, PlanErrorKind, ScenarioInput, out_of_range,
+};
+use longhaul_formats::{ReadOptions, parse};
+use longhaul_matrix::DelayMatrix;
+
+/// Maximum duration of an experiment.
+pub(crate) const MAX_DURATION: Span = Span::from_secs(1_000_000);
+
+/// A service time distribution as written in a plan.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub(crate) enum ServiceTimeDocument {
+    Fixed(FromStrValue<Span>),
+    LogNormal(LogNormalDocument),
+    Exponential(FromStrValue<Span>),
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct LogNormalDocument {
+    mean: FromStrValue<Span>,
+    cv: f64,
+}
+
+pub(crate) fn service_time(
+    at: &Located<ServiceTimeDocument>,
+) -> Result<ServiceTime, LocatedPlanError> {
+    match &at.value {
+        ServiceTimeDocument::Fixed(time) => Ok(ServiceTime::Fixed(time.0)),
+        ServiceTimeDocument::Exponential(mean) => Ok(ServiceTime::Exponential(mean.0)),
+        ServiceTimeDocument::LogNormal(LogNormalDocument { mean, cv }) => {
+            if !(0.0..=10.0).contains(cv) {
+                return Err(out_of_range(at.spot, "cv", cv, "from 0 to 10"));
+            }
+            Ok(ServiceTime::LogNormal {
+                mean: mean.0,
+                cv: *cv,
+            })
+        }
+    }
+}
+
+/// Describes a service time in a phrase.
+pub(crate) fn time_in_words(time: ServiceTime) -> String {
+    match time {
+        ServiceTime::Fixed(time) => format!("{time}, constant"),
+        ServiceTime::LogNormal { mean, cv } => {
+            format!("log-normal, mean {mean}, coefficient of variation {cv}")
+        }
+        ServiceTime::Exponential(mean) => format!("exponential, mean {mean}"),
+    }
+}
+
+/// A load stage as written in a plan.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct LoadStageDocument {
+    #[serde(rename = "for")]
+    span: FromStrValue<Span>,
+    to: FromStrValue<RequestRate>,
+}
+
+/// Maximum number of stages of a load.
+const MAX_STAGES: usize = 1_000;
+
+/// Builds a load profile from an initial `rate` and `stages`, which must start by `end`.
+pub(crate) fn profile(
+    rate: RequestRate,
+    kind: Option<&Located<String>>,
+    stages: &[Located<LoadStageDocument>],
+    end: Span,
+) -> Result<RateProfile, LocatedPlanError> {
+    let mut begin = Span::ZERO;
+    for (index, stage) in stages.iter().enumerate() {
+        if index == MAX_STAGES {
+            let wanted = "at most 1000";
+            return Err(out_of_range(
+                stage.spot,
+                "number of stages",
+                &stages.len(),
+                wanted,
+            ));
+        }
+        if begin > end {
+            return Err((stage.spot, PlanErrorKind::AfterEnd { at: begin, end }));
+        }
+        begin = begin + stage.value.span.0;
+    }
+    let stages = stages.iter().map(|stage| RateRamp {
+        span: stage.value.span.0,
+        to: stage.value.to.0,
+    });
+    Ok(RateProfile {
+        pace: rate,
+        arrivals: arrivals(kind)?,
+        stages: stages.collect(),
+    })
+}
+
+/// Describes a load profile in a phrase such as `10/s, Poisson, to 100/s within 60s`.
+pub(crate) fn profile_in_words(profile: &RateProfile) -> String {
+    let arrivals = match profile.arrivals {
+        ArrivalProcess::Fixed => "evenly",
+        ArrivalProcess::Poisson => "Poisson",
+    };
+    let mut text = format!("{}, {arrivals}", profile.pace);
+    for RateRamp { span, to } in &profile.stages {
+        let stage = if *span == Span::ZERO {
+            format!(", then a step to {to}")
+        } else {
+            format!(", then a ramp to {to} over {span}")
+        };
+        text.push_str(&stage);
+    }
+    text
+}
+
+/// Reads a trace file and returns its name and requests. Request kinds must be among `kinds`.
+pub(crate) fn trace(
+    at: &Located<PathBuf>,
+    kinds: &[Arc<str>],
+    part: &ScenarioInput,
+) -> Result<(String, RequestTrace), PlanBuildError> {
+    let file = at.value.display().to_string();
+    let bytes = part.read(&at.value)?;
+    let text = decode(&bytes).map_err(|problem| {
+        let message = format!("{file}: {problem}");
+        (at.spot, PlanErrorKind::Form(message))
+    })?;
+    let trace = RequestTrace::parse(&text, kinds).map_err(|problem| {
+        let field = "the trace column `request`";
+        let to = "rescheduling";
+        let file = file.clone();
+        let problem = match problem {
+            TraceError::NoApplication => PlanErrorKind::Belongs { field, to },
+            problem => PlanErrorKind::Trace { file, problem },
+        };
+        (at.spot, problem)
+    })?;
+    if trace.slots().is_empty() {
+        return Err((at.spot, PlanErrorKind::NoneOf("request in the trace")).into());
+    }
+    Ok((file, trace))
+}
+
+/// Validates the number of cores of a service, which defaults to 1.
+pub(crate) fn cores(at: Option<&Located<u32>>) -> Result<usize, LocatedPlanError> {
+    match at {
+        None => Ok(1),
+        Some(at) if (1..=1_024).contains(&at.value) => Ok(at.value as usize),
+        Some(at) => Err(out_of_range(at.spot, "cores", &at.value, "from 1 to 1024")),
+    }
+}
+
+fn arrivals(at: Option<&Located<String>>) -> Result<ArrivalProcess, LocatedPlanError> {
+    let keywords = [
+        ("poisson", ArrivalProcess::Poisson),
+        ("fixed", ArrivalProcess::Fixed),
+    ];
+    word(at, "arrival process", &keywords)
+}
+
+/// Looks up a keyword in a table of choices. If no keyword is given, the first choice is used.
+pub(crate) fn word<T: Copy>(
+    given: Option<&Located<String>>,
+    what: &'static str,
+    keywords: &[(&str, T)],
+) -> Result<T, LocatedPlanError> {
+    let Some(at) = given else {
+        return Ok(keywords[0].1);
+    };
+    if let Some((_, meaning)) = keywords.iter().find(|(word, _)| *word == at.value) {
+        return Ok(*meaning);
+    }
+    let known: Vec<&str> = keywords.iter().map(|(word, _)| *word).collect();
+    let known = format!("; expected {}", known.join(" or "));
+    Err(unknown(at.spot, what, &at.value, known))
+}
+
+/// Returns an error for an unknown name. `known` is appended to the message, and lists the valid
+/// names or says where to find them.
+pub(crate) fn unknown(
+    spot: YamlLocation,
+    what: &'static str,
+    name: &str,
+    known: String,
+) -> LocatedPlanError {
+    let name = name.to_owned();
+    (spot, PlanErrorKind::Unknown { what, name, known })
+}
+
+/// Checks that a duration is within bounds. `wanted` describes the bounds in the error message.
+pub(crate) fn bounded(
+    at: &Located<FromStrValue<Span>>,
+    what: &'static str,
+    (min, max): (Span, Span),
+    wanted: &'static str,
+) -> Result<Span, LocatedPlanError> {
+    let span = at.value.0;
+    if (min..=max).contains(&span) {
+        Ok(span)
+    } else {
+        Err(out_of_range(at.spot, what, &span, wanted))
+    }
+}
+
+/// Reads the delay matrix of an event and checks that its nodes match every topology.
+pub(crate) fn event_matrix(
+    part: &ScenarioInput,
+    path: &Path,
+    spot: YamlLocation,
+) -> Result<ReplacementMatrix, PlanBuildError> {
+    let name = path.display().to_string();
+    let matrix = parse(&name, &part.read(path)?, ReadOptions::default())?;
+    for topology in part.topologies {
+        if topology.matrix.names() != matrix.names() {
+            let known = format!(" with the same nodes as topology {}", topology.name);
+            return Err(unknown(spot, "matrix", &name, known).into());
+        }
+    }
+    let file = path
+        .file_name()
+        .unwrap_or(path.as_os_str())
+        .to_string_lossy()
+        .into_owned();
+    Ok(ReplacementMatrix { file, matrix })
+}
+
+/// Delays that replace those of the topology.
+#[derive(Debug, Clone, PartialEq)]
+pub struct ReplacementMatrix {
+    /// Name of the file that the delays were read from.
+    pub file: String,
+    pub matrix: DelayMatrix,
+}
+
+impl ReplacementMatrix {
+    pub(crate) fn words(&self) -> String {
+        format!("the delays of {}", self.file)
+    }
+}
+
+/// Fails if any topology has jitter or loss.
+pub(crate) fn delays_only(part: &ScenarioInput) -> Result<(), PlanBuildError> {
+    if part
+        .topologies
+        .iter()
+        .all(|topology| !topology.has_impairments())
+    {
+        return Ok(());
+    }
+    let problem = PlanErrorKind::Belongs {
+        field: "jitter or loss",
+        to: "balancing",
+    };
+    Err((part.spot("topologies"), problem).into())
+}

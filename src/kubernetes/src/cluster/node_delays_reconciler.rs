@@ -1,0 +1,346 @@
+//! Reconciler of `NodeDelays`. A session with the node's agent keeps the delays applied while the
+//! object asks for them.
+
+use std::time::{Duration, Instant, SystemTime};
+
+use kube::api::DynamicObject;
+use kube::{Api, Client, ResourceExt};
+use longhaul_agent::hold_request;
+use serde_json::json;
+use tokio::sync::watch;
+
+use super::delay_cleanup::sweep_node;
+use super::delay_session::DelaySession;
+use super::delay_status::{DelayInterruptions, DelayState, status, stopped_at};
+use super::node_resource_watch::{follow, objects};
+use super::timeout_client::{ConflictPolicy, ThrottlingPolicy, client, is_answer, patch_status};
+use crate::connectivity_monitor::ConnectivityMonitor;
+use crate::delay_lifetime::resolved_spec;
+use crate::delay_verification::VerificationOutcome;
+use crate::node_delays::{
+    DELAYS_KIND, NodeDelays, NodeDelaysSpec, NodeDelaysStatus, ValidatedSpec,
+};
+use crate::spec_parsing::{SpecError, parse_spec};
+use crate::testbeds::NODE_DELAYS_TOKEN;
+
+/// Interval between checks that the delays are still applied and the API server is reachable.
+const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+/// Interval between connectivity checks while the API server does not respond.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// Interval between verifications of the delays by ping.
+const VERIFY_INTERVAL: Duration = Duration::from_secs(60);
+/// Timeout for a request to the API server.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Applies the delays of the node's `NodeDelays` object until `shutdown` completes.
+pub(super) async fn run(
+    client: Client,
+    node: &str,
+    shutdown: impl Future<Output = ()>,
+) -> anyhow::Result<()> {
+    // A previous agent that was killed may have left delays behind.
+    sweep_node();
+    let api = objects::<NodeDelays>(client);
+    let (sender, object) = watch::channel(None);
+    let mut reconciler = NodeDelaysReconciler::new(api.clone(), node, sender.clone());
+    tokio::select! {
+        () = follow(api, node.to_owned(), sender) => anyhow::bail!("the watch on the NodeDelays object `{node}` ended unexpectedly"),
+        ended = reconciler.run(object) => ended?,
+        () = shutdown => {}
+    }
+    reconciler.stop().await;
+    Ok(())
+}
+
+/// Waits until the `NodeDelays` object is deleted, replaced or gets a new spec. Ignores status
+/// changes, which the agent itself makes.
+async fn replaced(
+    object: &mut watch::Receiver<Option<DynamicObject>>,
+    desired: &DesiredState,
+) -> Result<(), watch::error::RecvError> {
+    loop {
+        object.changed().await?;
+        if object.borrow_and_update().as_ref().map(version).as_ref() != Some(&desired.version) {
+            return Ok(());
+        }
+    }
+}
+
+/// The desired state of a node, read from its `NodeDelays` object. The spec may be invalid.
+struct DesiredState {
+    /// UID and generation of the object.
+    version: (Option<String>, i64),
+    spec: Result<NodeDelaysSpec, SpecError>,
+    status: NodeDelaysStatus,
+}
+
+impl DesiredState {
+    fn from_object(object: &DynamicObject) -> Self {
+        let status = object.data.get("status").cloned();
+        Self {
+            version: version(object),
+            spec: resolved_spec(&json!(object)).and_then(|spec| parse_spec(&spec)),
+            status: status
+                .and_then(|status| serde_json::from_value(status).ok())
+                .unwrap_or_default(),
+        }
+    }
+
+    fn task(&self, now: SystemTime) -> Result<ValidatedSpec, SpecError> {
+        self.spec.as_ref().map_err(Clone::clone)?.task(now)
+    }
+
+    /// Returns the time until the delays expire.
+    fn time_left(&self, now: SystemTime) -> Duration {
+        match self.task(now) {
+            Ok(ValidatedSpec::Delay(_, _, Some(until))) => {
+                until.duration_since(now).unwrap_or_default()
+            }
+            _ => Duration::MAX,
+        }
+    }
+}
+
+pub(super) fn version(object: &impl ResourceExt) -> (Option<String>, i64) {
+    (object.uid(), object.meta().generation.unwrap_or_default())
+}
+
+/// State of the reconciler for this node's delays.
+struct NodeDelaysReconciler<'a> {
+    api: Api<DynamicObject>,
+    node: &'a str,
+    /// Publishes a newer version of the `NodeDelays` object when polling finds one before the watch
+    /// does.
+    object: watch::Sender<Option<DynamicObject>>,
+    holder: DelaySession,
+    start: Instant,
+    contact: ConnectivityMonitor,
+    /// True if the API server responded to the last poll.
+    is_answering: bool,
+    /// UID and generation of the object that the `contact`, `gaps` and `proof` fields refer to.
+    current_version: Option<(Option<String>, i64)>,
+    gaps: DelayInterruptions,
+    off_since: Option<(SystemTime, Instant)>,
+    proof: Option<(Instant, VerificationOutcome)>,
+    /// True until this agent has applied delays for the first time.
+    is_first: bool,
+}
+
+impl<'a> NodeDelaysReconciler<'a> {
+    fn new(
+        api: Api<DynamicObject>,
+        node: &'a str,
+        object: watch::Sender<Option<DynamicObject>>,
+    ) -> Self {
+        Self {
+            api,
+            node,
+            object,
+            holder: DelaySession::new(
+                node,
+                None,
+                hold_request::DelayHolder {
+                    by: format!("{DELAYS_KIND} `{node}`"),
+                    token: NODE_DELAYS_TOKEN.to_owned(),
+                },
+            ),
+            start: Instant::now(),
+            contact: ConnectivityMonitor::new(Duration::ZERO),
+            is_answering: false,
+            current_version: None,
+            gaps: DelayInterruptions::default(),
+            off_since: None,
+            proof: None,
+            is_first: true,
+        }
+    }
+
+    async fn run(
+        &mut self,
+        mut object: watch::Receiver<Option<DynamicObject>>,
+    ) -> anyhow::Result<()> {
+        loop {
+            let desired = object
+                .borrow_and_update()
+                .as_ref()
+                .map(DesiredState::from_object);
+            let Some(desired) = desired else {
+                self.holder.release();
+                self.off_since = None;
+                object.changed().await?;
+                continue;
+            };
+            // A change of the object, or its expiry, cancels any pending request or verification.
+            let time_left = desired.time_left(SystemTime::now());
+            tokio::select! {
+                biased;
+                changed = replaced(&mut object, &desired) => changed?,
+                _ = tokio::time::timeout(time_left, self.reconcile(&desired)) => {}
+            }
+        }
+    }
+
+    /// Removes the delays at shutdown and records that in the status, because there may be no
+    /// successor agent to do so.
+    async fn stop(mut self) {
+        let was_delaying = self.holder.release();
+        let desired = self.object.borrow().as_ref().map(DesiredState::from_object);
+        if let Some(desired) = desired.filter(|_| was_delaying) {
+            let status = status(
+                DelayState::Stopped,
+                &self.gaps,
+                desired.version.1,
+                SystemTime::now(),
+                &desired.status,
+            );
+            self.write(&status).await;
+        }
+    }
+
+    /// Reconciles the node with its `NodeDelays` object, then sleeps until the next check is due.
+    async fn reconcile(&mut self, desired: &DesiredState) {
+        if self.current_version.as_ref() != Some(&desired.version) {
+            self.current_version = Some(desired.version.clone());
+            self.contact = ConnectivityMonitor::new(self.start.elapsed());
+            self.gaps = DelayInterruptions::default();
+            self.proof = None;
+        }
+        // `longhaul panic` deletes the object before it removes the delays.
+        if self.holder.is_lost() && !self.poll_server(desired).await {
+            return;
+        }
+        let outcome = self.apply(desired).await;
+        if !self.poll_server(desired).await {
+            return;
+        }
+        if outcome == DelayState::CheckingContact {
+            // Return without the usual sleep, so that a response restores the delays at once.
+            // Requests may also fail immediately, so pause briefly to avoid a busy loop.
+            if self.contact.is_on_trial() {
+                tokio::time::sleep(RETRY_INTERVAL / 10).await;
+            }
+            return;
+        }
+        let generation = desired.version.1;
+        let status = status(
+            outcome,
+            &self.gaps,
+            generation,
+            SystemTime::now(),
+            &desired.status,
+        );
+        if status != desired.status && self.is_answering {
+            self.write(&status).await;
+        }
+        let pause = if self.contact.is_fine() {
+            CHECK_INTERVAL
+        } else {
+            RETRY_INTERVAL
+        };
+        tokio::time::sleep(pause.min(self.contact.time_left(self.start.elapsed()))).await;
+    }
+
+    async fn apply(&mut self, desired: &DesiredState) -> DelayState {
+        let (row, choice) = match desired.task(SystemTime::now()) {
+            Ok(ValidatedSpec::Delay(row, choice, _)) => (row, choice),
+            other => {
+                self.holder.release();
+                self.off_since = None;
+                return match other {
+                    Err(error) => DelayState::Invalid(error),
+                    Ok(ValidatedSpec::Suspended) => DelayState::Suspended,
+                    Ok(_) => DelayState::Expired,
+                };
+            }
+        };
+        if !self.contact.allows_delays(self.start.elapsed()) {
+            if self.holder.release() {
+                self.off_since = Some((SystemTime::now(), Instant::now()));
+            }
+            return if self.contact.is_cut_off() {
+                DelayState::CutOff
+            } else {
+                DelayState::CheckingContact
+            };
+        }
+        match self.holder.hold(&row, choice) {
+            Ok(backend) => {
+                if let Some((at, since)) = self.off_since.take() {
+                    self.gaps.add(at, since.elapsed());
+                } else if let Some(at) =
+                    self.is_first.then(|| stopped_at(&desired.status)).flatten()
+                {
+                    self.gaps.restarted(at, SystemTime::now());
+                }
+                self.is_first = false;
+                DelayState::Held(backend, row.paths.len(), self.proof().await)
+            }
+            Err(error) => {
+                tracing::warn!(%error, "cannot apply the delays on this node");
+                DelayState::Refused(error.to_string())
+            }
+        }
+    }
+
+    /// Fetches the object's version from the API server. Returns `false` if the server reports that
+    /// the object has changed or was deleted.
+    async fn poll_server(&mut self, desired: &DesiredState) -> bool {
+        if self.contact.is_on_trial()
+            // A connection that lost packets retransmits late. A new connection shows immediately
+            // whether the server is reachable.
+            && let Ok(client) = client(ThrottlingPolicy::Return).await
+        {
+            self.api = objects::<NodeDelays>(client);
+        }
+        let timeout = REQUEST_TIMEOUT.min(self.contact.time_left(self.start.elapsed()));
+        let answer = tokio::time::timeout(timeout, self.api.get_metadata(self.node)).await;
+        self.is_answering = answer
+            .as_ref()
+            .is_ok_and(|answer| answer.as_ref().map_or_else(is_answer, |_| true));
+        if self.is_answering {
+            self.contact.heard(self.start.elapsed());
+        }
+        match answer {
+            Ok(Ok(found)) if version(&found) != desired.version => {
+                match self.api.get(self.node).await {
+                    Ok(newer) => {
+                        self.object.send_replace(Some(newer));
+                        false
+                    }
+                    Err(_) => true,
+                }
+            }
+            // An unknown kind does not mean that the object was deleted: the server may be
+            // starting.
+            Ok(Err(kube::Error::Api(status)))
+                if status.code == 404
+                    && status
+                        .details
+                        .as_ref()
+                        .is_some_and(|details| details.name == self.node) =>
+            {
+                self.object.send_replace(None);
+                false
+            }
+            _ => true,
+        }
+    }
+
+    async fn write(&self, status: &NodeDelaysStatus) {
+        let patch = json!({ "status": status });
+        patch_status(&self.api, self.node, patch, ConflictPolicy::Log).await;
+    }
+
+    /// Returns the latest result of verifying the delays by ping, verifying again if it is older
+    /// than `VERIFY_INTERVAL`.
+    async fn proof(&mut self) -> VerificationOutcome {
+        if let Some((at, finding)) = &self.proof
+            && at.elapsed() < VERIFY_INTERVAL
+        {
+            return finding.clone();
+        }
+        let finding = self.holder.prove().await;
+        self.proof = Some((Instant::now(), finding.clone()));
+        finding
+    }
+}

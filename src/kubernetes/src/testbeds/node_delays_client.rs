@@ -1,0 +1,295 @@
+//! Writes and reads `NodeDelays` objects, which keep delays in place after a command has exited.
+
+use std::collections::BTreeSet;
+use std::time::{Instant, SystemTime};
+
+use serde_json::{Value, json};
+
+use super::{AGENT_TIMEOUT, POLL_INTERVAL};
+use crate::delay_lifetime::set_end;
+use crate::kubectl::{Kubectl, TestbedNode};
+use crate::{
+    DELAYS_KIND, GROUP, NodeDelaysSpec, UnvalidatedNodeDelays, VERSION, ValidatedSpec, instant,
+};
+use longhaul_core::topology::Node;
+use longhaul_shaping::{Backend, BackendChoice, Row, RowPath};
+use longhaul_testbed::port::{DelayExpiry, OperationReport};
+use longhaul_testbed::{ErrorKind, TestbedError};
+
+/// Conditions that are all true when a node has applied its object.
+const REQUIRED_CONDITIONS: [&str; 3] = ["Accepted", "Applied", "Effective"];
+
+/// The `NodeDelays` objects of a set of nodes.
+pub(super) struct NodeDelaysClient<'a> {
+    pub(super) kubectl: &'a Kubectl,
+    pub(super) nodes: &'a [TestbedNode],
+}
+
+impl NodeDelaysClient<'_> {
+    /// Builds a Kubernetes `List` with one `NodeDelays` object for each node's outgoing
+    /// impairments.
+    pub(super) fn list(
+        &self,
+        nodes: &[Node],
+        rows: &[(Row, BackendChoice)],
+        lifetime: DelayExpiry,
+    ) -> Value {
+        let items = self.nodes.iter().zip(rows).map(|(node, (row, backend))| {
+            let mut object = object(node, &spec(nodes, row, *backend, SystemTime::UNIX_EPOCH));
+            set_end(&mut object, lifetime);
+            object
+        });
+        json!({ "apiVersion": "v1", "kind": "List", "items": items.collect::<Vec<_>>() })
+    }
+
+    /// Writes `NodeDelays` objects that keep the impairments in `rows` applied until `until`, and
+    /// waits for every agent to apply its object.
+    pub(super) fn keep(
+        &self,
+        nodes: &[Node],
+        rows: &[(Row, BackendChoice)],
+        until: SystemTime,
+    ) -> Result<OperationReport, TestbedError> {
+        let known = self.kubectl.delays()?;
+        let now = SystemTime::now();
+        let mut new = Vec::new();
+        let mut changed = Vec::new();
+        for (node, (row, backend)) in self.nodes.iter().zip(rows) {
+            let spec = spec(nodes, row, *backend, until);
+            let mut object = object(node, &spec);
+            // The object is garbage-collected with its node.
+            object["metadata"]["ownerReferences"] =
+                json!([{ "apiVersion": "v1", "kind": "Node", "name": node.name, "uid": node.uid }]);
+            let Some(known) = known.iter().find(|known| known.metadata.name == node.name) else {
+                new.push(object);
+                continue;
+            };
+            if !matches!(&known.spec, Ok(known) if is_equivalent(known, &spec, now)) {
+                object["metadata"]["resourceVersion"] = json!(known.metadata.resource_version);
+                changed.push(object);
+            }
+        }
+        self.kubectl.write("create", &new)?;
+        self.kubectl.write("replace", &changed)?;
+        let found = self.wait_for_agents()?;
+        Ok(OperationReport {
+            lines: lines(&found),
+            is_success: found.len() == self.nodes.len() && !found.iter().any(has_failed),
+        })
+    }
+
+    /// Waits until each object's status refers to its latest spec, and returns the objects.
+    pub(super) fn wait_for_agents(&self) -> Result<Vec<UnvalidatedNodeDelays>, TestbedError> {
+        let start = Instant::now();
+        loop {
+            let found = self.declared()?;
+            let silent: Vec<&str> = found
+                .iter()
+                .filter(|object| !is_status_current(object))
+                .map(|object| &*object.metadata.name)
+                .collect();
+            if silent.is_empty() {
+                return Ok(found);
+            }
+            if start.elapsed() > AGENT_TIMEOUT {
+                let message = format!(
+                    "timed out waiting for the agents on {}; see: kubectl -n longhaul-testbed get \
+                     pods -o wide",
+                    silent.join(", ")
+                );
+                return Err(TestbedError::new(ErrorKind::Node, message));
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
+    }
+
+    /// Reads the `NodeDelays` objects of these nodes.
+    pub(super) fn declared(&self) -> Result<Vec<UnvalidatedNodeDelays>, TestbedError> {
+        let mut found = self.kubectl.delays()?;
+        found.retain(|object| {
+            self.nodes
+                .iter()
+                .any(|node| node.name == object.metadata.name)
+        });
+        Ok(found)
+    }
+
+    /// Fails if any of the nodes has a `NodeDelays` object, because its agent would revert any
+    /// change.
+    pub(super) fn ensure_none(&self) -> Result<(), TestbedError> {
+        let Some(first) = self.declared()?.into_iter().next() else {
+            return Ok(());
+        };
+        let message = format!(
+            "node `{}` already has delays from a {DELAYS_KIND} object; delete it with `longhaul \
+             clear --kube`, or replace it with `apply --for`",
+            first.metadata.name
+        );
+        Err(TestbedError::new(ErrorKind::Held, message))
+    }
+}
+
+/// Returns the backend choice that keeps a node on its current backend.
+pub(super) const fn backend_choice(backend: Option<Backend>) -> BackendChoice {
+    match backend {
+        None => BackendChoice::Auto,
+        Some(Backend::Netem) => BackendChoice::Netem,
+        Some(Backend::Userspace) => BackendChoice::Userspace,
+    }
+}
+
+/// Returns `true` if an object is neither expired nor suspended. An invalid object counts as
+/// active.
+pub(super) fn is_active(object: &UnvalidatedNodeDelays, now: SystemTime) -> bool {
+    let task = object.spec.as_ref().map(|spec| spec.task(now));
+    !matches!(
+        task,
+        Ok(Ok(ValidatedSpec::Expired | ValidatedSpec::Suspended))
+    )
+}
+
+fn spec(nodes: &[Node], row: &Row, backend: BackendChoice, until: SystemTime) -> NodeDelaysSpec {
+    let expires = Some(humantime::format_rfc3339_seconds(until).to_string());
+    NodeDelaysSpec {
+        expires,
+        backend,
+        ..NodeDelaysSpec::from_row(row, |path| receiver(nodes, path))
+    }
+}
+
+/// Returns the name of the node that `path` leads to.
+fn receiver(nodes: &[Node], path: &RowPath) -> Option<String> {
+    nodes
+        .iter()
+        .find(|node| {
+            let prefixes = node.prefixes();
+            path.selectors
+                .iter()
+                .any(|selector| prefixes.contains(&selector.prefix))
+        })
+        .map(|node| node.name.to_string())
+}
+
+/// Returns `true` if `known` equals `wanted`, except that it may expire early by up to 1 % of the
+/// remaining time.
+fn is_equivalent(known: &NodeDelaysSpec, wanted: &NodeDelaysSpec, now: SystemTime) -> bool {
+    let [Some(known_end), Some(wanted_end)] =
+        [known, wanted].map(|spec| instant(spec.expires.as_deref()?))
+    else {
+        return false;
+    };
+    let remaining = wanted_end.duration_since(now).unwrap_or_default();
+    let early = wanted_end.duration_since(known_end);
+    let expires = wanted.expires.clone();
+    let known = known.clone();
+    early.is_ok_and(|early| early <= remaining / 100)
+        && *wanted == NodeDelaysSpec { expires, ..known }
+}
+
+fn object(node: &TestbedNode, spec: &NodeDelaysSpec) -> Value {
+    json!({
+        "apiVersion": format!("{GROUP}/{VERSION}"),
+        "kind": DELAYS_KIND,
+        "metadata": { "name": node.name },
+        "spec": spec,
+    })
+}
+
+/// Returns `true` if the status refers to the current generation of the spec.
+fn is_status_current(object: &UnvalidatedNodeDelays) -> bool {
+    let status = object.status.as_ref();
+    status.is_some_and(|status| Some(status.observed_generation) == object.metadata.generation)
+}
+
+/// Returns the status of a condition and its message, or its reason if it has no message.
+fn condition<'a>(object: &'a UnvalidatedNodeDelays, kind: &str) -> Option<(&'a str, &'a str)> {
+    let conditions = &object.status.as_ref()?.conditions;
+    let found = conditions.iter().find(|condition| condition.kind == kind)?;
+    let detail = if found.message.is_empty() {
+        &found.reason
+    } else {
+        &found.message
+    };
+    Some((&found.status, detail))
+}
+
+/// Returns `true` if any required condition is false.
+pub(super) fn has_failed(object: &UnvalidatedNodeDelays) -> bool {
+    REQUIRED_CONDITIONS
+        .iter()
+        .any(|kind| matches!(condition(object, kind), Some(("False", _))))
+}
+
+pub(super) fn lines(all: &[UnvalidatedNodeDelays]) -> Vec<String> {
+    if all.is_empty() {
+        return Vec::new();
+    }
+    let mut effective = 0;
+    let mut ends = BTreeSet::new();
+    let mut problems = Vec::new();
+    for object in all {
+        let name = &object.metadata.name;
+        if let Ok(spec) = &object.spec {
+            ends.insert(spec.expires.as_deref().unwrap_or("deleted"));
+        }
+        effective += usize::from(matches!(condition(object, "Effective"), Some(("True", _))));
+        let unmet = REQUIRED_CONDITIONS.iter().find_map(|kind| {
+            let (status, detail) = condition(object, kind)?;
+            (status != "True").then(|| format!("{name}: not {}: {detail}", kind.to_lowercase()))
+        });
+        problems.extend(unmet);
+        if let Some(("True", gap)) = condition(object, "Interrupted") {
+            problems.push(format!("{name}: {gap}"));
+        }
+    }
+    let until = if ends.is_empty() {
+        "deleted".to_owned()
+    } else {
+        Vec::from_iter(ends).join(" or ")
+    };
+    let count = all.len();
+    let mut lines = vec![format!(
+        "the cluster keeps these delays until {until}; pings confirm them on {effective} of \
+         {count} nodes"
+    )];
+    lines.extend(problems);
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    fn ends(text: &str) -> NodeDelaysSpec {
+        NodeDelaysSpec {
+            expires: Some(text.to_owned()),
+            ..NodeDelaysSpec::default()
+        }
+    }
+
+    #[test]
+    fn specs_with_slightly_different_expiry_are_equivalent() {
+        let now = humantime::parse_rfc3339("2026-12-22T12:00:00Z").unwrap();
+        let wanted = ends("2026-12-22T14:00:00Z");
+        let permanent = NodeDelaysSpec {
+            permanent: true,
+            ..NodeDelaysSpec::default()
+        };
+        let other = NodeDelaysSpec {
+            backend: BackendChoice::Netem,
+            ..wanted.clone()
+        };
+        for (known, expected) in [
+            (wanted.clone(), true),
+            (ends("2026-12-22T13:58:48Z"), true),
+            (ends("2026-12-22T13:58:47Z"), false),
+            // The requested lifetime is shorter.
+            (ends("2026-12-22T14:00:01Z"), false),
+            (permanent, false),
+            (other, false),
+        ] {
+            assert_eq!(is_equivalent(&known, &wanted, now), expected, "{known:?}");
+        }
+    }
+}

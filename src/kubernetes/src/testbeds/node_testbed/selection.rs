@@ -1,0 +1,77 @@
+//! Connects to the selected nodes of a cluster, and declares or clears their delays.
+
+use super::super::{pod_cleanup, pod_delays_objects};
+use super::{NodeSelection, hosts, without_testbed};
+use crate::DELAYS_KIND;
+use longhaul_core::topology::NodeName;
+use longhaul_rescheduler::moves;
+use longhaul_testbed::TestbedError;
+use longhaul_testbed::port::{
+    CleanupReport, ConnectPurpose, ConnectedTestbed, DelayExpiry, OperationReport,
+    TestbedSelection, TrialNodes, UnresolvedDelays,
+};
+use serde_json::Value;
+
+impl TestbedSelection for NodeSelection {
+    fn connect(&self, purpose: ConnectPurpose) -> Result<ConnectedTestbed, TestbedError> {
+        self.connect_nodes(self.nodes(purpose)?)
+    }
+
+    /// Takes the first nodes in name order.
+    fn connect_for_trials(&self, names: &[NodeName]) -> Result<TrialNodes, TestbedError> {
+        let nodes = self.nodes(ConnectPurpose::Inspect)?;
+        self.objects_of(&nodes).ensure_none()?;
+        super::super::trial_nodes::connect(&self.kubectl, hosts(&nodes)?, names.len())
+    }
+
+    fn objects(
+        &self,
+        delays: &UnresolvedDelays,
+        lifetime: DelayExpiry,
+    ) -> Result<Value, TestbedError> {
+        let nodes = self.nodes(ConnectPurpose::Apply)?;
+        let target = self.connect_nodes(nodes.clone())?;
+        let rows = target
+            .fit(delays.table.clone(), &delays.place)?
+            .to_rows(target.nodes());
+        let rows: Vec<_> = rows
+            .into_iter()
+            .zip(delays.backends.choices(target.nodes())?)
+            .collect();
+        Ok(self
+            .objects_of(&nodes)
+            .list(target.nodes(), &rows, lifetime))
+    }
+
+    fn clear(&self) -> Result<OperationReport, TestbedError> {
+        let mut report = match self.delete_objects()? {
+            (deleted, None) => OperationReport::success(without_testbed(deleted)),
+            (deleted, Some(nodes)) => {
+                let mut target = self.connect_nodes(nodes)?;
+                let cleared = target.clear()?;
+                match deleted {
+                    0 => cleared,
+                    _ => OperationReport::success(format!(
+                        "cleared {target}: deleted the {DELAYS_KIND} objects of {deleted} nodes"
+                    )),
+                }
+            }
+        };
+        let remaining = pod_delays_objects::describe_active(&self.kubectl)?;
+        report.is_success = remaining.is_empty();
+        report.lines.extend(remaining);
+        Ok(report)
+    }
+
+    fn activity(&self) -> Vec<String> {
+        moves::client::activity(&self.kubectl)
+    }
+
+    fn sweep(&self, dry_run: bool) -> Result<Option<CleanupReport>, TestbedError> {
+        let sweep = || self.sweep_nodes(dry_run);
+        if self.is_whole() {
+            return pod_cleanup::suspend_before(&self.kubectl, dry_run, sweep).map(Some);
+        }
+        sweep().map(Some)
+    }
+}

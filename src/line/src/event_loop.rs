@@ -1,0 +1,359 @@
+//! The event loop of a delay line, which captures packets, holds them and sends them when they are
+//! due. A node's own line has one sender, and a central line one for each node.
+
+mod commands;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::os::fd::AsFd;
+use std::sync::Arc;
+use std::thread::JoinHandle;
+
+use nix::errno::Errno;
+use nix::sys::epoll::{Epoll, EpollCreateFlags, EpollEvent, EpollTimeout};
+
+use crate::capture::{MAX_SOCKETS, ReceiveBuffers};
+use crate::command_queue::CommandQueue;
+use crate::deadline_timer::{self, DeadlineTimer};
+use crate::error::LineError;
+use crate::interface_sender::{InterfaceSender, SenderId, SentBatch, SharedSenderResources};
+use crate::monotonic_time::MonotonicTime;
+use crate::packet_buffer::{self, BufferPool, Packet};
+use crate::shared_links::SharedLinks;
+use crate::timestamp_conversion::{self, TimestampConverter};
+use crate::wakeup::{self, IterationSummary, SendProgress, WaitPlan, WakeupLatency};
+use crate::{THREAD_NAME, random_seed};
+use longhaul_core::units::{Delay, Span};
+
+/// Minimum number of packets per poll at which periodic polling is cheaper than waking up for each
+/// packet.
+const MIN_FLOW: u64 = 2;
+const TRIM_INTERVAL: Span = Span::from_millis(1_000);
+
+/// The senders that a thread serves.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LineMode {
+    /// One sender, with which the thread ends.
+    Single,
+    Central,
+}
+
+#[derive(Debug)]
+pub(crate) struct EventLoop {
+    role: LineMode,
+    inbox: Arc<CommandQueue>,
+    senders: BTreeMap<SenderId, InterfaceSender>,
+    links: SharedLinks<Packet>,
+    /// The next event of each sender that has one.
+    events: BTreeSet<(MonotonicTime, SenderId)>,
+    /// The senders that have work in this iteration.
+    active: Vec<SenderId>,
+    /// All capture sockets, each under its [`token`].
+    sockets: Epoll,
+    /// Room for an event of each socket.
+    ready: Vec<EpollEvent>,
+    workspace: SharedSenderResources,
+    alarm: DeadlineTimer,
+    /// Next wake-up conditions of the thread.
+    plan: WaitPlan,
+    lead: WakeupLatency,
+    niceness: i32,
+    /// The shortest delay of any captured packet.
+    shortest: Option<Delay>,
+    /// Time at which the capture sockets were last drained.
+    emptied: MonotonicTime,
+    /// All packets captured up to this time are in their schedules.
+    complete: MonotonicTime,
+    flowing: bool,
+    trimmed: MonotonicTime,
+    /// The reason why the only sender has ended.
+    ended: Option<String>,
+}
+
+/// Identifies a sender's capture socket in an `epoll` event.
+fn token(sender: SenderId, position: usize) -> u64 {
+    sender * MAX_SOCKETS as u64 + position as u64
+}
+
+fn sender_and_position(event: &EpollEvent) -> (SenderId, usize) {
+    let position = usize::try_from(event.data() % MAX_SOCKETS as u64).unwrap_or(0);
+    (event.data() / MAX_SOCKETS as u64, position)
+}
+
+fn kernel_error(operation: &'static str) -> impl Fn(io::Error) -> LineError {
+    move |source| LineError::kernel(operation, "the delay line", source)
+}
+
+/// Closes the inbox when the thread ends, even by a panic.
+struct QueueCloseGuard(Arc<CommandQueue>, String);
+
+impl Drop for QueueCloseGuard {
+    fn drop(&mut self) {
+        self.0.close(std::mem::take(&mut self.1));
+    }
+}
+
+impl EventLoop {
+    /// Starts a thread without senders.
+    pub(crate) fn spawn(role: LineMode) -> Result<(Arc<CommandQueue>, JoinHandle<()>), LineError> {
+        let worker = Self::new(role).map_err(kernel_error("set up"))?;
+        let inbox = Arc::clone(&worker.inbox);
+        let thread = std::thread::Builder::new()
+            .name(THREAD_NAME.to_owned())
+            .spawn(move || worker.run())
+            .map_err(kernel_error("start a thread for"))?;
+        Ok((inbox, thread))
+    }
+
+    fn new(role: LineMode) -> io::Result<Self> {
+        let mut pool = BufferPool::default();
+        Ok(Self {
+            role,
+            inbox: Arc::new(CommandQueue::new()?),
+            senders: BTreeMap::new(),
+            links: SharedLinks::new(random_seed()),
+            events: BTreeSet::new(),
+            active: Vec::new(),
+            sockets: Epoll::new(EpollCreateFlags::EPOLL_CLOEXEC)?,
+            ready: vec![EpollEvent::empty()],
+            workspace: SharedSenderResources {
+                slots: ReceiveBuffers::new(&mut pool)?,
+                pool,
+                converter: TimestampConverter::new(timestamp_conversion::read()),
+                arrivals: Vec::new(),
+                needs_shrink: false,
+            },
+            alarm: DeadlineTimer::new()?,
+            plan: WaitPlan {
+                until: None,
+                exact: false,
+                empty_at: None,
+            },
+            lead: WakeupLatency::new(),
+            niceness: 0,
+            shortest: None,
+            emptied: MonotonicTime::START,
+            complete: MonotonicTime::START,
+            flowing: false,
+            trimmed: MonotonicTime::START,
+            ended: None,
+        })
+    }
+
+    fn run(mut self) {
+        let mut exit = QueueCloseGuard(Arc::clone(&self.inbox), "its thread panicked".to_owned());
+        self.niceness = deadline_timer::raise_priority();
+        exit.1 = loop {
+            if let Err(error) = self.round() {
+                for sender in self.senders.values() {
+                    sender.shared.fail(error.to_string());
+                }
+                break error.to_string();
+            }
+            if let Some(reason) = self.ended.take() {
+                break reason;
+            }
+        };
+    }
+
+    /// Waits for the next event and handles it.
+    fn round(&mut self) -> Result<(), LineError> {
+        let [has_command, arrived] = self.sleep()?;
+        if has_command {
+            self.handle_command()?;
+        }
+        let should_poll = match self.plan.empty_at {
+            Some(MonotonicTime::END) => false,
+            // Links cannot advance beyond the time up to which all sockets have been read.
+            _ if arrived || self.links.has_links() => true,
+            empty_at => empty_at.is_some_and(|at| at <= timestamp_conversion::now()),
+        };
+        let more = should_poll && self.drain_capture()?;
+        let emission = self.emit_due(timestamp_conversion::now());
+        let round = IterationSummary {
+            now: timestamp_conversion::now(),
+            emptied: self.emptied,
+            flowing: self.flowing,
+            more,
+            emission,
+            next_due: self.next_due(),
+        };
+        self.plan = wakeup::wait(round, wakeup::quantum(self.shortest));
+        self.reclaim_memory();
+        Ok(())
+    }
+
+    /// Sleeps until the planned wake-up. Returns two flags: whether a command has arrived, and
+    /// whether packets have.
+    fn sleep(&mut self) -> Result<[bool; 2], LineError> {
+        let listening = self.plan.empty_at.is_none();
+        let others = [
+            Some(self.inbox.wake().as_fd()),
+            listening.then(|| self.sockets.0.as_fd()),
+        ];
+        let due = self.plan.until.filter(|_| self.plan.exact);
+        let set = due.map_or(self.plan.until, |due| {
+            Some(self.lead.before(due, timestamp_conversion::now()))
+        });
+        let woken = self.alarm.wait(set, others).map_err(io::Error::from);
+        let woken = woken.map_err(kernel_error("wait for the timer of"))?;
+        if let (Some(due), Some(set), [false, false]) = (due, set, woken) {
+            let mut now = timestamp_conversion::now();
+            if set < due {
+                self.lead.learn(now.since(set));
+            }
+            while now < due {
+                std::hint::spin_loop();
+                now = timestamp_conversion::now();
+            }
+        }
+        Ok(woken)
+    }
+
+    fn next_due(&self) -> Option<MonotonicTime> {
+        let own = self.events.first().map(|(time, _)| *time);
+        own.into_iter().chain(self.links.next_due()).min()
+    }
+
+    /// Moves captured packets into the schedules. Returns `true` if more are waiting.
+    fn drain_capture(&mut self) -> Result<bool, LineError> {
+        self.workspace
+            .converter
+            .update(timestamp_conversion::read());
+        let started = timestamp_conversion::now();
+        let count = match self.sockets.wait(&mut self.ready, EpollTimeout::ZERO) {
+            Ok(count) => count,
+            Err(Errno::EINTR) => return Ok(true),
+            Err(errno) => return Err(kernel_error("poll the sockets of")(errno.into())),
+        };
+        self.emptied = started;
+        self.complete = started;
+        let mut ready = std::mem::take(&mut self.ready);
+        ready[..count].sort_unstable_by_key(EpollEvent::data);
+        let mut more = false;
+        let mut captured = 0;
+        let mut unmatched = 0;
+        for events in
+            ready[..count].chunk_by(|a, b| sender_and_position(a).0 == sender_and_position(b).0)
+        {
+            let (id, _) = sender_and_position(&events[0]);
+            let Some(sender) = self.senders.get_mut(&id) else {
+                continue;
+            };
+            let positions = events.iter().map(|event| sender_and_position(event).1);
+            match sender.receive(positions, started, &mut self.workspace) {
+                Ok(unfinished) => {
+                    more |= unfinished.is_some();
+                    self.complete = self.complete.min(unfinished.unwrap_or(started));
+                    captured += sender.schedule.counts.captured;
+                    unmatched += sender.schedule.counts.unmatched;
+                    self.update(id);
+                }
+                Err(error) => self.fail(id, &error),
+            }
+        }
+        self.ready = ready;
+        self.flowing = captured >= MIN_FLOW && unmatched == 0;
+        Ok(more)
+    }
+
+    /// Sends the packets that are due at `now`, at most one batch so that receiving is not starved.
+    fn emit_due(&mut self, now: MonotonicTime) -> SendProgress {
+        let mut batch = SentBatch::default();
+        let mut active = std::mem::take(&mut self.active);
+        let pool = &mut self.workspace.pool;
+        let mut horizon = self.complete.min(now);
+        for (time, id) in self.events.iter().take_while(|(time, _)| *time <= now) {
+            if batch.is_full() {
+                horizon = horizon.min(*time);
+                break;
+            }
+            if let Some(sender) = self.senders.get_mut(id) {
+                sender.release([now, self.emptied], &mut batch, &mut self.links, pool);
+                let unreleased = sender
+                    .schedule
+                    .next_due()
+                    .filter(|_| sender.retry().is_none());
+                horizon = horizon.min(unreleased.unwrap_or(horizon));
+                active.push(*id);
+            }
+        }
+        self.links.advance(horizon);
+        while !batch.is_full()
+            && let Some((due, travel)) = self.links.pop_due(now)
+        {
+            if let Some(sender) = self.senders.get_mut(&travel.sender) {
+                active.push(travel.sender);
+                sender.deliver(travel, [due, now], &mut batch, pool);
+            }
+        }
+        for (loss, travel) in self.links.dropped.drain(..) {
+            if let Some(sender) = self.senders.get_mut(&travel.sender) {
+                active.push(travel.sender);
+                sender.lose(travel, loss, pool);
+            }
+        }
+        active.dedup();
+        for id in active.drain(..) {
+            self.flush(id, now);
+        }
+        self.active = active;
+        match self.next_due() {
+            Some(due) if due <= now && batch.is_full() => SendProgress::Unfinished,
+            Some(due) if due <= now => SendProgress::Blocked,
+            _ => SendProgress::after_sending(batch.packets),
+        }
+    }
+
+    fn flush(&mut self, id: SenderId, now: MonotonicTime) {
+        let Some(sender) = self.senders.get_mut(&id) else {
+            return;
+        };
+        match sender.flush(now, &mut self.workspace.pool) {
+            Ok(()) => self.update(id),
+            Err(error) => self.fail(id, &error),
+        }
+    }
+
+    /// Publishes a sender's counters and lists its next event. Removes it if it is retired and
+    /// holds no packets.
+    fn update(&mut self, id: SenderId) {
+        let Some(sender) = self.senders.get_mut(&id) else {
+            return;
+        };
+        sender.publish(self.emptied);
+        if sender.is_retired && sender.held() == 0 {
+            return self.remove(id, "it was shut down".to_owned());
+        }
+        let next = sender.next_event();
+        let previous = std::mem::replace(&mut sender.listed, next);
+        if previous != next {
+            if let Some(time) = previous {
+                self.events.remove(&(time, id));
+            }
+            self.events.extend(next.map(|time| (time, id)));
+        }
+    }
+
+    /// Frees memory that was not needed recently, and almost all of it when the line is idle.
+    fn reclaim_memory(&mut self) {
+        let SharedSenderResources {
+            pool,
+            slots,
+            needs_shrink,
+            ..
+        } = &mut self.workspace;
+        if self.emptied.since(self.trimmed) > TRIM_INTERVAL {
+            self.trimmed = self.emptied;
+            pool.trim();
+        }
+        if *needs_shrink && self.plan.until.is_none() && self.links.len() == 0 {
+            slots.shrink(pool);
+            for sender in self.senders.values_mut() {
+                sender.schedule.shrink();
+            }
+            packet_buffer::release();
+            *needs_shrink = false;
+        }
+    }
+}

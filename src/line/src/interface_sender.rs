@@ -1,0 +1,371 @@
+//! The part of a line that serves one interface: its sockets, schedule and counters.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use crate::capture::{CaptureSockets, ReceiveBuffers};
+use crate::counters::{SenderStatus, add};
+use crate::error::LineError;
+use crate::frame_emitter::FrameEmitter;
+use crate::monotonic_time::MonotonicTime;
+use crate::packet_buffer::{BufferPool, Packet};
+use crate::packet_preprocessor::PacketPreprocessor;
+use crate::packet_scheduler::PacketScheduler;
+use crate::path_table::PathTable;
+use crate::schedulable_packet;
+use crate::shared_links::{DropReason, PacketInTransit, SharedLinks};
+use crate::timestamp_conversion::{self, TimestampConverter};
+use longhaul_core::units::Span;
+
+/// Maximum number of packets received from a single socket before due packets are sent.
+const RECEIVE_BUDGET: usize = 256;
+/// Maximum number of packets and of bytes sent before the capture sockets are polled again.
+const BATCH_PACKETS: usize = 64;
+const BATCH_BYTES: usize = 1 << 20;
+/// Packets that leave more than this long after their due time are counted as late.
+const LATE: Span = Span::from_millis(1);
+/// Packet size in bytes, and number of held packets, from which the thread frees memory the next
+/// time it is idle.
+const LARGE_PACKET: usize = 4096;
+const MANY_PACKETS: usize = 4096;
+const LINK_CHECK_INTERVAL: Span = Span::from_millis(100);
+/// The time that a cut path is said to need while earlier packets are on shared links.
+const LINK_WAIT: Span = Span::from_millis(10);
+
+pub(crate) type SenderId = u64;
+
+/// The resources that the senders of one thread use in turn.
+#[derive(Debug)]
+pub(crate) struct SharedSenderResources {
+    pub(crate) pool: BufferPool,
+    pub(crate) slots: ReceiveBuffers,
+    pub(crate) converter: TimestampConverter,
+    /// Packets that were captured but not yet offered to a schedule.
+    pub(crate) arrivals: Vec<(MonotonicTime, Packet)>,
+    /// True if a burst has allocated memory.
+    pub(crate) needs_shrink: bool,
+}
+
+/// The packets that one iteration of the thread has sent.
+#[derive(Debug, Default)]
+pub(crate) struct SentBatch {
+    pub(crate) packets: usize,
+    bytes: usize,
+}
+
+impl SentBatch {
+    pub(crate) fn is_full(&self) -> bool {
+        self.packets >= BATCH_PACKETS || self.bytes >= BATCH_BYTES
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct InterfaceSender {
+    pub(crate) id: SenderId,
+    pub(crate) shared: Arc<SenderStatus>,
+    pub(crate) capture: Arc<CaptureSockets>,
+    pub(crate) schedule: PacketScheduler<Packet>,
+    emit: FrameEmitter,
+    intake: PacketPreprocessor,
+    /// The time under which the thread has listed this sender.
+    pub(crate) listed: Option<MonotonicTime>,
+    /// True if the sender captures no more packets.
+    pub(crate) is_retired: bool,
+    /// Time to retry packets that the driver refused.
+    retry: Option<MonotonicTime>,
+    /// Time to check whether the capture interface still exists, while it is down.
+    next_check: Option<MonotonicTime>,
+    /// Number of packets on shared links.
+    on_links: usize,
+    /// The time of the last change of the paths, if some of them are cut.
+    cut_at: Option<MonotonicTime>,
+    /// Number of packets on shared links that were captured before `cut_at`.
+    before_cut: usize,
+}
+
+impl InterfaceSender {
+    pub(crate) fn new(
+        id: SenderId,
+        capture: Arc<CaptureSockets>,
+        emit: FrameEmitter,
+        schedule: PacketScheduler<Packet>,
+    ) -> Self {
+        let mut intake = PacketPreprocessor::default();
+        intake.is_downlink = emit.returns_to.is_some();
+        Self {
+            id,
+            shared: Arc::default(),
+            capture,
+            schedule,
+            emit,
+            intake,
+            listed: None,
+            is_retired: false,
+            retry: None,
+            next_check: None,
+            on_links: 0,
+            cut_at: None,
+            before_cut: 0,
+        }
+    }
+
+    pub(crate) fn replace(
+        &mut self,
+        mut paths: PathTable,
+        links: &mut SharedLinks<Packet>,
+        now: MonotonicTime,
+    ) {
+        paths.resolve_routes(|hop| links.index(hop, self.schedule.framing, now));
+        self.schedule.replace(paths, now);
+        self.cut_at = self.schedule.has_cut_paths().then_some(now);
+        self.before_cut = self.cut_at.map_or(0, |_| self.on_links);
+    }
+
+    /// Moves the packets of the sockets at `positions` into the schedule. If more are waiting,
+    /// returns the capture time up to which it has read.
+    ///
+    /// With one socket, packets arrive in order and reading can stop at [`RECEIVE_BUDGET`]. With
+    /// several, everything captured before `started` must be read, because the other sockets may
+    /// hold older packets.
+    pub(crate) fn receive(
+        &mut self,
+        positions: impl Iterator<Item = usize>,
+        started: MonotonicTime,
+        workspace: &mut SharedSenderResources,
+    ) -> Result<Option<MonotonicTime>, LineError> {
+        let mut unfinished = None;
+        for position in positions {
+            unfinished = self.receive_from(position, started, workspace)?;
+        }
+        // With several sockets, packets arrive out of order, but queues must see them in order.
+        workspace.arrivals.sort_by_key(|(stamp, _)| *stamp);
+        self.offer(workspace);
+        workspace.needs_shrink |= self.schedule.len() + self.on_links > MANY_PACKETS;
+        let counts = self.schedule.counts;
+        self.next_check
+            .take_if(|_| counts.captured > counts.dropped_memory);
+        Ok(unfinished)
+    }
+
+    fn receive_from(
+        &mut self,
+        position: usize,
+        started: MonotonicTime,
+        workspace: &mut SharedSenderResources,
+    ) -> Result<Option<MonotonicTime>, LineError> {
+        let medium = self.schedule.framing.medium;
+        let mut last = MonotonicTime::START;
+        let mut count = 0;
+        while count < RECEIVE_BUDGET || !self.capture.is_single() {
+            let SharedSenderResources {
+                pool,
+                slots,
+                converter,
+                arrivals,
+                needs_shrink,
+            } = workspace;
+            let batch = self
+                .capture
+                .receive(position, medium, slots, pool, |stamp, mut packet| {
+                    last = converter.moment(stamp, timestamp_conversion::now());
+                    schedulable_packet::complete_inner(packet.bytes_mut(), medium);
+                    *needs_shrink |= packet.bytes().len() > LARGE_PACKET;
+                    arrivals.push((last, packet));
+                    count += 1;
+                });
+            if self.capture.is_single() {
+                self.offer(workspace);
+            }
+            let batch = match batch {
+                Ok(batch) => batch,
+                Err(source) => return self.check_alive(source, started).map(|()| None),
+            };
+            add(&self.shared.numbers.dropped_unsupported, batch.refused);
+            if !batch.more || last > started && !self.capture.is_single() {
+                return Ok(None);
+            }
+        }
+        Ok(Some(last))
+    }
+
+    fn offer(&mut self, workspace: &mut SharedSenderResources) {
+        for (stamp, packet) in workspace.arrivals.drain(..) {
+            self.intake
+                .offer(stamp, packet, &mut self.schedule, &mut workspace.pool);
+        }
+    }
+
+    /// Fails if the capture interface has been removed.
+    ///
+    /// An interface that goes down causes one error, but its subsequent removal causes none. It is
+    /// therefore checked periodically while it is down.
+    fn check_alive(&mut self, source: std::io::Error, now: MonotonicTime) -> Result<(), LineError> {
+        if !self.capture.is_alive() {
+            return Err(self.capture.failed(source));
+        }
+        self.next_check = Some(now.plus(LINK_CHECK_INTERVAL));
+        Ok(())
+    }
+
+    /// Takes the packets that are due at `now` from the schedule, until `batch` is full. They enter
+    /// their `links`, or wait for the next [`flush`](Self::flush). The sockets have been read up to
+    /// `emptied`.
+    pub(crate) fn release(
+        &mut self,
+        [now, emptied]: [MonotonicTime; 2],
+        batch: &mut SentBatch,
+        links: &mut SharedLinks<Packet>,
+        pool: &mut BufferPool,
+    ) {
+        let is_complete = self.capture.is_single() || self.is_retired;
+        let complete = if is_complete {
+            MonotonicTime::END
+        } else {
+            emptied
+        };
+        while !batch.is_full()
+            && self.emit.len() < BATCH_PACKETS
+            && let Some(mut held) = self.schedule.pop_due(now, complete)
+        {
+            let Some(itinerary) = held.itinerary.take() else {
+                self.queue(held.packet, [held.due, now], batch, pool);
+                continue;
+            };
+            self.on_links += 1;
+            self.before_cut += usize::from(self.is_before_cut(held.stamp));
+            self.schedule.bytes_on_links += held.size;
+            links.enter(held.due, PacketInTransit::new(self.id, held, itinerary));
+        }
+    }
+
+    fn is_before_cut(&self, stamp: MonotonicTime) -> bool {
+        self.cut_at.is_some_and(|cut| stamp <= cut)
+    }
+
+    /// Takes back a packet that has crossed its links at `due`.
+    pub(crate) fn deliver(
+        &mut self,
+        travel: PacketInTransit<Packet>,
+        [due, now]: [MonotonicTime; 2],
+        batch: &mut SentBatch,
+        pool: &mut BufferPool,
+    ) {
+        if let Some(packet) = self.leave_links(travel) {
+            self.queue(packet, [due, now], batch, pool);
+        }
+    }
+
+    /// Counts a packet that a link has dropped.
+    pub(crate) fn lose(
+        &mut self,
+        travel: PacketInTransit<Packet>,
+        loss: DropReason,
+        pool: &mut BufferPool,
+    ) {
+        let counts = &mut self.schedule.counts;
+        counts.lost += u64::from(loss == DropReason::Lost);
+        counts.dropped_queue += u64::from(loss != DropReason::Lost);
+        counts.dropped_early += u64::from(loss == DropReason::Early);
+        if let Some(packet) = self.leave_links(travel) {
+            pool.recycle(packet);
+        }
+    }
+
+    fn leave_links(&mut self, travel: PacketInTransit<Packet>) -> Option<Packet> {
+        self.on_links -= 1;
+        self.before_cut -= usize::from(self.is_before_cut(travel.stamp));
+        self.schedule.bytes_on_links -= travel.size;
+        self.schedule.counts.marked += travel.marks;
+        travel.packet
+    }
+
+    fn queue(
+        &mut self,
+        packet: Packet,
+        [due, now]: [MonotonicTime; 2],
+        batch: &mut SentBatch,
+        pool: &mut BufferPool,
+    ) {
+        add(&self.shared.numbers.late, u64::from(now.since(due) > LATE));
+        batch.packets += 1;
+        batch.bytes += packet.size();
+        self.emit.kernel_segments = self.shared.kernel_segments.load(Ordering::Relaxed);
+        self.emit.push(packet, now, pool);
+    }
+
+    /// Queues all packets of the schedule, whether they are due or not.
+    pub(crate) fn release_all(&mut self, now: MonotonicTime, pool: &mut BufferPool) {
+        self.schedule.replace(PathTable::default(), now);
+        while let Some(held) = self
+            .schedule
+            .pop_due(MonotonicTime::END, MonotonicTime::END)
+        {
+            self.emit.push(held.packet, now, pool);
+        }
+    }
+
+    /// Sends the queued packets. Fails if an interface is gone.
+    pub(crate) fn flush(
+        &mut self,
+        now: MonotonicTime,
+        pool: &mut BufferPool,
+    ) -> Result<(), LineError> {
+        if self.next_check.is_some_and(|check| check <= now) {
+            self.check_alive(nix::errno::Errno::ENODEV.into(), now)?;
+        }
+        if self.emit.is_empty() || self.retry.is_some_and(|retry| retry > now) {
+            return Ok(());
+        }
+        let flush = self.emit.flush(now, pool)?;
+        add(&self.shared.numbers.emitted, flush.emitted);
+        add(&self.shared.numbers.dropped_emit, flush.dropped);
+        if let Some(failure) = flush.failure {
+            self.shared.fail(failure);
+        }
+        self.retry = flush.again;
+        Ok(())
+    }
+
+    /// Returns the time to retry packets that the driver has refused.
+    pub(crate) fn retry(&self) -> Option<MonotonicTime> {
+        self.retry
+    }
+
+    /// Returns the next time at which this sender has work.
+    pub(crate) fn next_event(&self) -> Option<MonotonicTime> {
+        // Nothing can be sent before the retry time, even if packets are due.
+        let packets = self.retry.or_else(|| self.schedule.next_due());
+        packets.into_iter().chain(self.next_check).min()
+    }
+
+    pub(crate) fn held(&self) -> usize {
+        self.schedule.len() + self.on_links + self.emit.len()
+    }
+
+    /// Updates the shared counters with the schedule's state and the outcomes of delayed packets.
+    pub(crate) fn publish(&mut self, now: MonotonicTime) {
+        let numbers = &self.shared.numbers;
+        let counts = std::mem::take(&mut self.schedule.counts);
+        add(&numbers.captured, counts.captured);
+        add(&numbers.unmatched, counts.unmatched);
+        add(&numbers.lost, counts.lost);
+        add(&numbers.duplicated, counts.duplicated);
+        add(&numbers.dropped_memory, counts.dropped_memory);
+        add(&numbers.dropped_queue, counts.dropped_queue);
+        add(&numbers.dropped_early, counts.dropped_early);
+        add(&numbers.marked, counts.marked);
+        let uplink_free = self
+            .schedule
+            .uplink_free(now)
+            .map_or(0, MonotonicTime::as_nanos);
+        numbers.uplink_free.store(uplink_free, Ordering::Relaxed);
+        let on_links = (self.before_cut > 0).then(|| now.plus(LINK_WAIT));
+        let cut_due = self
+            .schedule
+            .cut_due()
+            .max(on_links)
+            .map_or(0, MonotonicTime::as_nanos);
+        numbers.cut_due.store(cut_due, Ordering::Relaxed);
+        numbers.held.store(self.held() as u64, Ordering::Release);
+    }
+}

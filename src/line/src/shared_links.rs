@@ -1,0 +1,335 @@
+//! Moves the packets of all senders over the links that they share. Performs no I/O.
+//!
+//! ```text
+//! enter ─► loss ─► queue ─► transmission ─► delay ─► next link … ─► pop_due
+//! ```
+//!
+//! Every step happens at its computed time, in the order of those times. The caller must not
+//! [`advance`](SharedLinks::advance) beyond a time before which further packets may enter.
+
+mod direction_state;
+mod packet_in_transit;
+#[cfg(test)]
+mod tests;
+mod usage;
+
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::sync::Arc;
+
+use self::direction_state::LinkDirectionState;
+use self::packet_in_transit::ScheduledPacket;
+pub(crate) use self::packet_in_transit::{PacketInTransit, PacketRoute};
+pub use self::usage::{LinkLoad, LinkUsage};
+use crate::bottleneck::{Bottleneck, DropCounts};
+use crate::frame_parser::LinkFraming;
+use crate::monotonic_time::MonotonicTime;
+use crate::packet_scheduler::SchedulablePacket;
+use crate::queues::QueueEntry;
+use longhaul_core::units::{Delay, Span};
+use longhaul_shaping::Hop;
+
+pub(crate) type HopIndex = usize;
+
+/// The reason why a packet does not leave its links.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum DropReason {
+    /// Random loss, a failed link or a missing route.
+    Lost,
+    FullQueue,
+    /// A queue discipline dropped it although the queue had room.
+    Early,
+}
+
+#[derive(Debug)]
+pub(crate) struct SharedLinks<T> {
+    directions: Vec<LinkDirectionState<T>>,
+    /// The index of each direction, by the name of its link and of its start.
+    indices: BTreeMap<(String, String), HopIndex>,
+    /// The packets that are on their way to a queue.
+    arrivals: BinaryHeap<ScheduledPacket<T>>,
+    /// The next departure from each busy queue.
+    departures: BTreeSet<(MonotonicTime, HopIndex)>,
+    /// The packets that have passed their last queue.
+    deliveries: BinaryHeap<ScheduledPacket<T>>,
+    /// The time of the latest step.
+    clock: MonotonicTime,
+    /// The shortest delay of any link.
+    shortest: Delay,
+    /// Number of packets for which links may take less than their delay.
+    hurried: usize,
+    len: usize,
+    sequence: u64,
+    next_seed: u64,
+    drops: DropCounts<PacketInTransit<T>>,
+    /// The dropped packets, until the caller takes them.
+    pub(crate) dropped: Vec<(DropReason, PacketInTransit<T>)>,
+}
+
+impl<T: SchedulablePacket> SharedLinks<T> {
+    /// Creates a network without links. `next_seed` seeds the links that have no seed of their own.
+    pub(crate) fn new(next_seed: u64) -> Self {
+        Self {
+            directions: Vec::new(),
+            indices: BTreeMap::new(),
+            arrivals: BinaryHeap::new(),
+            departures: BTreeSet::new(),
+            deliveries: BinaryHeap::new(),
+            clock: MonotonicTime::START,
+            shortest: Delay::from_nanos(u64::MAX),
+            hurried: 0,
+            len: 0,
+            sequence: 0,
+            next_seed,
+            drops: DropCounts::default(),
+            dropped: Vec::new(),
+        }
+    }
+
+    /// Returns `true` if any link has been set.
+    pub(crate) fn has_links(&self) -> bool {
+        !self.directions.is_empty()
+    }
+
+    /// Returns the number of packets on the links.
+    pub(crate) fn len(&self) -> usize {
+        self.len
+    }
+
+    /// Returns the index of a direction, which is created if it is new.
+    pub(crate) fn index(
+        &mut self,
+        hop: &Arc<Hop>,
+        framing: LinkFraming,
+        now: MonotonicTime,
+    ) -> HopIndex {
+        let key = (hop.link.clone(), hop.from.clone());
+        if let Some(index) = self.indices.get(&key) {
+            return *index;
+        }
+        self.next_seed = self.next_seed.wrapping_add(1);
+        self.shortest = self.shortest.min(hop.impairment.shortest_delay());
+        self.directions
+            .push(LinkDirectionState::new(hop, framing, self.next_seed, now));
+        self.indices.insert(key, self.directions.len() - 1);
+        self.directions.len() - 1
+    }
+
+    /// Changes a direction at `now`. Waiting packets leave at the new rate, and those on the wire
+    /// keep their time. A failure drops both.
+    pub(crate) fn set(&mut self, hop: &Arc<Hop>, framing: LinkFraming, now: MonotonicTime) {
+        self.advance(now);
+        let now = now.max(self.clock);
+        let index = self.index(hop, framing, now);
+        if self.directions[index].hop == *hop {
+            return;
+        }
+        self.shortest = self.shortest.min(hop.impairment.shortest_delay());
+        let previous = self.directions[index].next_departure();
+        let released = self.directions[index].set(hop, framing, now);
+        self.reschedule(index, previous);
+        for travel in released.into_iter().flat_map(Bottleneck::release) {
+            if hop.is_failed {
+                self.drop_at_failure(index, now, travel);
+            } else {
+                self.transmit(index, now, travel);
+            }
+        }
+        if hop.is_failed {
+            self.empty_wire(index, now);
+        }
+    }
+
+    fn empty_wire(&mut self, index: HopIndex, now: MonotonicTime) {
+        let mut lost = Vec::new();
+        for heap in [&mut self.arrivals, &mut self.deliveries] {
+            let mut all = std::mem::take(heap).into_vec();
+            lost.extend(all.extract_if(.., |timed| {
+                timed.time > now && timed.travel.previous_hop() == Some(index)
+            }));
+            *heap = all.into();
+        }
+        for timed in lost {
+            self.drop_at_failure(index, now, timed.travel);
+        }
+    }
+
+    fn drop_at_failure(&mut self, index: HopIndex, now: MonotonicTime, travel: PacketInTransit<T>) {
+        self.directions[index].record(now, |load| load.failure_drops += 1);
+        self.discard(DropReason::Lost, travel);
+    }
+
+    /// Adds a packet that reaches its first link at `time`.
+    pub(crate) fn enter(&mut self, time: MonotonicTime, travel: PacketInTransit<T>) {
+        self.len += 1;
+        self.hurried += usize::from(travel.is_hurried);
+        if travel.next_hop().is_none() {
+            return self.discard(DropReason::Lost, travel);
+        }
+        self.push(time, travel);
+    }
+
+    fn push(&mut self, time: MonotonicTime, travel: PacketInTransit<T>) {
+        self.sequence += 1;
+        let heap = match travel.next_hop() {
+            Some(_) => &mut self.arrivals,
+            None => &mut self.deliveries,
+        };
+        heap.push(ScheduledPacket {
+            time,
+            sequence: self.sequence,
+            travel,
+        });
+    }
+
+    /// Takes all steps up to `until`.
+    pub(crate) fn advance(&mut self, until: MonotonicTime) {
+        while let Some(time) = self.next_step().filter(|time| *time <= until) {
+            // A packet that its sender's socket has delivered late enters now.
+            self.clock = self.clock.max(time);
+            // A queue must release what is due before it takes a packet.
+            if let Some(&(_, index)) = self
+                .departures
+                .first()
+                .filter(|(due, _)| *due <= self.clock)
+            {
+                self.depart(index);
+            } else if let Some(ScheduledPacket { travel, .. }) = self.arrivals.pop() {
+                self.arrive(travel);
+            }
+        }
+    }
+
+    fn next_step(&self) -> Option<MonotonicTime> {
+        let arrival = self.arrivals.peek().map(|timed| timed.time);
+        let departure = self.departures.first().map(|(time, _)| *time);
+        arrival.into_iter().chain(departure).min()
+    }
+
+    fn arrive(&mut self, mut travel: PacketInTransit<T>) {
+        let now = self.clock;
+        let Some(index) = travel.next_hop() else {
+            return;
+        };
+        let direction = &mut self.directions[index];
+        if direction.hop.is_failed {
+            return self.drop_at_failure(index, now, travel);
+        }
+        if !direction.survives(&mut travel) {
+            direction.record(now, |load| load.lost += 1);
+            return self.discard(DropReason::Lost, travel);
+        }
+        travel.queued = now;
+        let previous = direction.next_departure();
+        let Some(bottleneck) = &mut direction.bottleneck else {
+            return self.transmit(index, now, travel);
+        };
+        let entry = QueueEntry {
+            since: now,
+            length: travel.length,
+            item: travel,
+        };
+        bottleneck.offer(now, entry, &mut self.drops);
+        self.reschedule(index, previous);
+        self.count_drops(index);
+    }
+
+    fn depart(&mut self, index: HopIndex) {
+        let direction = &mut self.directions[index];
+        let previous = direction.next_departure();
+        let bottleneck = direction.bottleneck.as_mut();
+        let departed = bottleneck.and_then(|queue| queue.depart(self.clock, &mut self.drops));
+        self.reschedule(index, previous);
+        self.count_drops(index);
+        if let Some((time, travel)) = departed {
+            self.transmit(index, time, travel);
+        }
+    }
+
+    /// Puts a packet on the wire of a link at `now`.
+    fn transmit(&mut self, index: HopIndex, now: MonotonicTime, mut travel: PacketInTransit<T>) {
+        let arrival = self.directions[index].transmit(now, &mut travel);
+        travel.position += 1;
+        self.push(arrival, travel);
+    }
+
+    fn reschedule(&mut self, index: HopIndex, previous: Option<MonotonicTime>) {
+        let next = self.directions[index].next_departure();
+        if next != previous {
+            if let Some(time) = previous {
+                self.departures.remove(&(time, index));
+            }
+            self.departures.extend(next.map(|time| (time, index)));
+        }
+    }
+
+    fn count_drops(&mut self, index: HopIndex) {
+        while let Some(travel) = self.drops.packets.pop() {
+            let is_early = self.drops.early > 0;
+            self.drops.early -= u64::from(is_early);
+            self.directions[index].record(self.clock, |load| {
+                load.queue_drops += 1;
+                load.early_drops += u64::from(is_early);
+            });
+            self.discard(
+                if is_early {
+                    DropReason::Early
+                } else {
+                    DropReason::FullQueue
+                },
+                travel,
+            );
+        }
+    }
+
+    fn discard(&mut self, loss: DropReason, travel: PacketInTransit<T>) {
+        self.leave(&travel);
+        self.dropped.push((loss, travel));
+    }
+
+    fn leave(&mut self, travel: &PacketInTransit<T>) {
+        self.len -= 1;
+        self.hurried -= usize::from(travel.is_hurried);
+    }
+
+    /// Returns the time at which a packet is due, or by which the links must advance. That is well
+    /// before their packets can be due, as a very short sleep would end late.
+    pub(crate) fn next_due(&self) -> Option<MonotonicTime> {
+        let shortest = if self.hurried > 0 {
+            Delay::ZERO
+        } else {
+            Delay::from_nanos(self.shortest.as_nanos() / 2)
+        };
+        let queued = self.next_step().map(|time| time.after(shortest));
+        let delivery = self.deliveries.peek().map(|timed| timed.time);
+        queued.into_iter().chain(delivery).min()
+    }
+
+    /// Removes the next packet that has crossed its last link by `now`, with the time at which it
+    /// did.
+    pub(crate) fn pop_due(
+        &mut self,
+        now: MonotonicTime,
+    ) -> Option<(MonotonicTime, PacketInTransit<T>)> {
+        if self.deliveries.peek()?.time > now {
+            return None;
+        }
+        let ScheduledPacket { time, travel, .. } = self.deliveries.pop()?;
+        self.leave(&travel);
+        Some((time, travel))
+    }
+
+    /// Returns what each direction has carried up to `now`.
+    pub(crate) fn usage(&self, now: MonotonicTime, with_history: bool) -> Vec<LinkUsage> {
+        let directions = self.directions.iter();
+        directions
+            .map(|direction| direction.usage(now, with_history))
+            .collect()
+    }
+
+    /// Discards the history of all links, and records it from `now` on in intervals of `step`.
+    pub(crate) fn record_history(&mut self, now: MonotonicTime, step: Span) {
+        for direction in &mut self.directions {
+            direction.record_history(now, step);
+        }
+    }
+}

@@ -1,0 +1,322 @@
+//! Loads an [`IntendedNetwork`] from a matrix, topology or impairment file and the files it refers
+//! to.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use super::distribution_files::DistributionFiles;
+use super::error::{ImpairmentFileErrorKind, NetworkLoadError};
+use super::file_syntax::{ImpairmentDocument, MatrixFiles};
+use super::impairment_grids::{ImpairmentGrid, ImpairmentGrids, ImportedQuantities};
+use super::impairment_resolver::{ExpandedRegionMatrix, ImpairmentResolver};
+use super::node_resolver::NodeResolver;
+use super::shared_links::topology_of;
+use super::{ImpairmentTableFiles, IntendedNetwork, display_name, is_impairment_file};
+use longhaul_core::topology::{NodeIndex, NodeName};
+use longhaul_core::yaml::{Located, YamlLocation};
+use longhaul_formats::internal::{NonDelayImpairments, import};
+use longhaul_formats::topology::parse_topology_with_links;
+use longhaul_formats::{Grid, Quantity, ReadError, ReadOptions};
+use longhaul_matrix::DelayMatrix;
+
+/// Loader of a file and of all files that it refers to.
+pub(super) struct NetworkFileLoader<R> {
+    pub(super) options: ReadOptions,
+    pub(super) read: R,
+}
+
+impl<R: Fn(&Path) -> Result<Vec<u8>, ReadError>> NetworkFileLoader<R> {
+    pub(super) fn load(
+        &self,
+        path: &Path,
+        files: &ImpairmentTableFiles,
+    ) -> Result<IntendedNetwork, NetworkLoadError> {
+        let name = display_name(path);
+        let bytes = (self.read)(path)?;
+        if let Some((paths, links)) = parse_topology_with_links(&name, &bytes, self.options)? {
+            if *files != ImpairmentTableFiles::default() {
+                return Err(NetworkLoadError::new(
+                    &name,
+                    YamlLocation::File,
+                    ImpairmentFileErrorKind::TopologyHasAll,
+                ));
+            }
+            return IntendedNetwork::from_topology(paths)
+                .map(|intended| intended.with_imported_links(links.as_ref()))
+                .map_err(|problem| NetworkLoadError::new(&name, YamlLocation::File, problem));
+        }
+        if is_impairment_file(path) {
+            let document = ImpairmentDocument::parse(&name, &bytes)?;
+            let folder = path.parent().unwrap_or(Path::new(""));
+            let in_file = document.matrices.files(folder);
+            let (matrix, imported) = self.matrix(&name, &document, folder)?;
+            let sides = self.sides(files, &in_file, imported, &matrix, None)?;
+            return self.resolved(&name, &document, folder, &matrix, &sides, None);
+        }
+        let (matrix, imported) = self.import(&name, &bytes)?;
+        let mut only_links = NonDelayImpairments::default();
+        only_links.links.clone_from(&imported.quantities.links);
+        if *files == ImpairmentTableFiles::default() && imported.quantities == only_links {
+            return Ok(
+                IntendedNetwork::plain(matrix).with_imported_links(only_links.links.as_ref())
+            );
+        }
+        let sides = self.sides(
+            files,
+            &ImpairmentTableFiles::default(),
+            imported,
+            &matrix,
+            None,
+        )?;
+        self.resolved(
+            &name,
+            &ImpairmentDocument::empty(),
+            Path::new(""),
+            &matrix,
+            &sides,
+            None,
+        )
+    }
+
+    /// Parses a file of delays, together with its other quantities.
+    pub(super) fn import(
+        &self,
+        file: &str,
+        bytes: &[u8],
+    ) -> Result<(DelayMatrix, ImportedQuantities), ReadError> {
+        let import = import(file, bytes, self.options)?;
+        let imported = ImportedQuantities {
+            file: file.to_owned(),
+            quantities: import.quantities,
+        };
+        Ok((import.matrix, imported))
+    }
+
+    fn matrix(
+        &self,
+        name: &str,
+        document: &ImpairmentDocument,
+        folder: &Path,
+    ) -> Result<(DelayMatrix, ImportedQuantities), NetworkLoadError> {
+        let file = match (&document.matrix, &document.matrices.delay) {
+            (Some(_), Some(second)) => {
+                return Err(NetworkLoadError::new(
+                    name,
+                    second.spot,
+                    ImpairmentFileErrorKind::TwoMatrices,
+                ));
+            }
+            (first, second) => first.as_ref().or(second.as_ref()),
+        };
+        if let Some(file) = file {
+            let path = folder.join(&file.value);
+            let bytes = (self.read)(&path)?;
+            return Ok(self.import(&display_name(&path), &bytes)?);
+        }
+        let delays = document.delays.as_ref();
+        let first_link = document.links.0.first().map(|(link, _)| link.spot);
+        let Some(spot) = delays.map(|delays| delays.spot).or(first_link) else {
+            return Err(NetworkLoadError::new(
+                name,
+                YamlLocation::File,
+                ImpairmentFileErrorKind::NoDelays,
+            ));
+        };
+        if self.options.split_rtt.is_some() {
+            return Err(NetworkLoadError::new(
+                name,
+                spot,
+                ImpairmentFileErrorKind::NothingToSplit,
+            ));
+        }
+        if self.options.rows.is_some() {
+            return Err(NetworkLoadError::new(
+                name,
+                spot,
+                ImpairmentFileErrorKind::NoRows,
+            ));
+        }
+        let names = NodeResolver::listed(document).map_err(NetworkLoadError::in_file(name))?;
+        let nodes = NodeResolver::new(&names, document).map_err(NetworkLoadError::in_file(name))?;
+        let links = topology_of(document, &nodes).map_err(NetworkLoadError::in_file(name))?;
+        Ok((
+            nodes
+                .matrix(delays, links.as_ref())
+                .map_err(NetworkLoadError::in_file(name))?,
+            ImportedQuantities::default(),
+        ))
+    }
+
+    /// Reads the jitter, loss and rate tables. Those that are `given` override those `in_file`.
+    pub(super) fn sides(
+        &self,
+        given: &ImpairmentTableFiles,
+        in_file: &ImpairmentTableFiles,
+        imported: ImportedQuantities,
+        matrix: &DelayMatrix,
+        expansion: Option<&ExpandedRegionMatrix<'_>>,
+    ) -> Result<ImpairmentGrids, NetworkLoadError> {
+        Ok(ImpairmentGrids {
+            jitter: self.side(
+                "jitter",
+                given.jitter.as_deref(),
+                in_file.jitter.as_deref(),
+                matrix,
+                expansion,
+            )?,
+            imported,
+            loss: self.side(
+                "loss",
+                given.loss.as_deref(),
+                in_file.loss.as_deref(),
+                matrix,
+                expansion,
+            )?,
+            rate: self.side(
+                "rate",
+                given.rate.as_deref(),
+                in_file.rate.as_deref(),
+                matrix,
+                expansion,
+            )?,
+        })
+    }
+
+    pub(super) fn resolved(
+        &self,
+        name: &str,
+        document: &ImpairmentDocument,
+        folder: &Path,
+        matrix: &DelayMatrix,
+        sides: &ImpairmentGrids,
+        expansion: Option<&ExpandedRegionMatrix<'_>>,
+    ) -> Result<IntendedNetwork, NetworkLoadError> {
+        let rules = std::iter::once(&document.defaults).chain(&document.paths);
+        let shapes = DistributionFiles::load(rules, folder, &self.read)?;
+        let resolver = ImpairmentResolver::new(name, document, matrix, sides, &shapes, expansion)?;
+        let (delays, paths, provenances) = resolver.paths()?;
+        let networks = resolver.networks()?;
+        let mut effective = DelayMatrix::new(matrix.names().to_vec(), delays)
+            .map_err(|error| NetworkLoadError::new(name, YamlLocation::File, error.into()))?;
+        effective.keep_origin_of(matrix);
+        let notes = [
+            side_notes(sides.jitter.as_ref()),
+            side_notes(sides.loss.as_ref()),
+            side_notes(sides.rate.as_ref()),
+            sides.imported.overridden(&document.defaults),
+            sides.overridden(&document.paths),
+        ];
+        for note in notes.concat() {
+            effective.remark(note);
+        }
+        // Links of its own take the place of those that the file of delays has.
+        let imported = sides.imported.quantities.links.as_ref();
+        let imported = imported.filter(|_| resolver.topology.is_none() && expansion.is_none());
+        let intended = IntendedNetwork {
+            paths,
+            provenances,
+            networks,
+            regions: resolver.regions(),
+            node_queues: resolver.node_queues(),
+            default_queue: resolver.default_queue(),
+            downlinks: resolver.downlinks,
+            has_programs: document.programs.is_some(),
+            mtu: document.mtu.map(|mtu| mtu.0),
+            tcp: document.tcp.clone(),
+            topology: resolver.topology.map(Arc::new),
+            ..IntendedNetwork::plain(effective)
+        };
+        Ok(intended.with_imported_links(imported))
+    }
+
+    fn side<T: Quantity>(
+        &self,
+        field: &str,
+        given: Option<&Path>,
+        in_file: Option<&Path>,
+        matrix: &DelayMatrix,
+        expansion: Option<&ExpandedRegionMatrix<'_>>,
+    ) -> Result<Option<ImpairmentGrid<T>>, NetworkLoadError> {
+        let Some(path) = given.or(in_file) else {
+            return Ok(None);
+        };
+        let mut file = display_name(path);
+        // A value in place of the name of a table applies to every path, unless such a file exists.
+        let value = given.and_then(|path| path.to_str()?.parse().ok());
+        let grid = match ((self.read)(path), value) {
+            (Ok(bytes), _) => Grid::parse(&file, &bytes, self.options.rows)?,
+            (Err(_), Some(value)) => {
+                file = format!("--{field} {file}");
+                let nodes = expansion.map_or(matrix, |expansion| expansion.regions);
+                Grid::uniform(nodes.len(), value)
+            }
+            (Err(error), None) => return Err(error.into()),
+        };
+        let order = match expansion {
+            Some(expansion) => order(&grid, expansion.regions.names())
+                .map(|order| expansion.homes.iter().map(|home| order[*home]).collect()),
+            None => order(&grid, matrix.names()),
+        };
+        match order {
+            Ok(order) => Ok(Some(ImpairmentGrid { file, order, grid })),
+            Err(why) => {
+                let problem = ImpairmentFileErrorKind::OtherNodes(why.to_string());
+                Err(NetworkLoadError::new(&file, YamlLocation::File, problem))
+            }
+        }
+    }
+}
+
+fn side_notes<T: Quantity>(side: Option<&ImpairmentGrid<T>>) -> Vec<String> {
+    let Some(ImpairmentGrid { file, grid, .. }) = side else {
+        return Vec::new();
+    };
+    grid.notes()
+        .iter()
+        .map(|note| format!("{file}: {note}"))
+        .collect()
+}
+
+/// A mismatch between the nodes of a jitter, loss or rate table and those of the delay matrix.
+#[derive(Debug, thiserror::Error)]
+enum NodeMismatch {
+    #[error("it has {found} nodes, but the matrix has {expected}")]
+    Count { found: usize, expected: usize },
+    #[error("it has no node `{0}`")]
+    Missing(NodeName),
+}
+
+/// Returns the index in `grid` of each matrix node. Fails if the table has different nodes.
+fn order<T: Quantity>(grid: &Grid<T>, names: &[NodeName]) -> Result<Vec<NodeIndex>, NodeMismatch> {
+    let found = grid.len();
+    let expected = names.len();
+    if found != expected {
+        return Err(NodeMismatch::Count { found, expected });
+    }
+    let Some(grid_names) = &grid.names else {
+        return Ok((0..expected).collect());
+    };
+    names
+        .iter()
+        .map(|name| {
+            grid_names
+                .iter()
+                .position(|other| other == name)
+                .ok_or_else(|| NodeMismatch::Missing(name.clone()))
+        })
+        .collect()
+}
+
+fn path_in(folder: &Path, at: Option<&Located<PathBuf>>) -> Option<PathBuf> {
+    at.map(|at| folder.join(&at.value))
+}
+
+impl MatrixFiles {
+    pub(super) fn files(&self, folder: &Path) -> ImpairmentTableFiles {
+        ImpairmentTableFiles {
+            jitter: path_in(folder, self.jitter.as_ref()),
+            loss: path_in(folder, self.loss.as_ref()),
+            rate: path_in(folder, self.rate.as_ref()),
+        }
+    }
+}

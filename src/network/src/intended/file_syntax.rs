@@ -1,0 +1,217 @@
+//! Syntax of the impairment file: its fields with their source locations, before names are
+//! resolved.
+
+use std::path::PathBuf;
+use std::str::FromStr;
+
+use ipnet::IpNet;
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+
+use super::error::{ImpairmentFileErrorKind, LocatedFileError, NetworkLoadError};
+use super::mtu::Mtu;
+use super::rule_fields::Rule;
+use super::shared_links::{LinkDocument, RoutingDocument, SharedLinkError};
+use super::tcp_settings::TcpSettings;
+use longhaul_core::units::{Delay, Rate};
+use longhaul_core::yaml::{self, FromStrValue, Located, OrderedMap, YamlLocation};
+use longhaul_shaping::QueueDocument;
+use longhaul_shaping::{AccessLink, PacketSelector, QueueConfig, SelectorError};
+
+const VERSION: &str = "longhaul/v1";
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub(super) struct ImpairmentDocument {
+    api_version: Located<String>,
+    /// Path of the delay matrix, relative to the file.
+    pub(super) matrix: Option<Located<PathBuf>>,
+    /// Separate matrices for delay, jitter, loss and rate.
+    #[serde(default)]
+    pub(super) matrices: MatrixFiles,
+    #[serde(default)]
+    pub(super) regions: OrderedMap<Located<Vec<Located<String>>>>,
+    pub(super) delays: Option<Located<RegionDelays>>,
+    #[serde(default)]
+    pub(super) routers: Vec<Located<String>>,
+    #[serde(default)]
+    pub(super) links: OrderedMap<LinkDocument>,
+    pub(super) routing: Option<Located<RoutingDocument>>,
+    /// Per-node settings.
+    #[serde(default)]
+    pub(super) nodes: OrderedMap<NodeSettings>,
+    pub(super) seed: Option<FromStrValue<Seed>>,
+    pub(super) mtu: Option<FromStrValue<Mtu>>,
+    #[serde(default)]
+    pub(super) tcp: TcpSettings,
+    #[serde(default)]
+    pub(super) defaults: Rule,
+    /// Path rules; later rules override earlier ones field by field.
+    #[serde(default)]
+    pub(super) paths: Vec<Rule>,
+    /// Programs that a lab starts. This parser ignores them; the experiment code parses them.
+    pub(super) programs: Option<IgnoredAny>,
+}
+
+pub(super) type RegionDelays = OrderedMap<OrderedMap<Located<FromStrValue<Delay>>>>;
+
+/// File paths of the delay, jitter, loss and rate matrices, relative to the impairment file.
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase", default)]
+pub(super) struct MatrixFiles {
+    pub(super) delay: Option<Located<PathBuf>>,
+    pub(super) jitter: Option<Located<PathBuf>>,
+    pub(super) loss: Option<Located<PathBuf>>,
+    pub(super) rate: Option<Located<PathBuf>>,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub(super) struct NodeSettings {
+    /// Networks that are reached through the node.
+    #[serde(default)]
+    pub(super) networks: Vec<FromStrValue<IpPrefix>>,
+    /// Rate of the uplink, shared by all paths from the node.
+    pub(super) up: Option<Located<FromStrValue<Rate>>>,
+    /// Rate of the downlink, shared by all paths to the node.
+    pub(super) down: Option<Located<FromStrValue<Rate>>>,
+    /// Queue setting for both the uplink and the downlink.
+    pub(super) queue: Option<Located<QueueDocument>>,
+    /// Queue of the uplink, in place of `queue`.
+    up_queue: Option<Located<QueueDocument>>,
+    /// Queue of the downlink, in place of `queue`.
+    down_queue: Option<Located<QueueDocument>>,
+}
+
+impl NodeSettings {
+    pub(super) fn has_separate_queues(&self) -> bool {
+        self.up_queue.is_some() || self.down_queue.is_some()
+    }
+
+    /// Returns the node's uplink and downlink.
+    pub(super) fn links(&self) -> Result<[Option<AccessLink>; 2], LocatedFileError> {
+        if let (Some(queue), None, None) = (&self.queue, &self.up, &self.down) {
+            return Err((queue.spot, ImpairmentFileErrorKind::QueueAlone));
+        }
+        if let (Some(queue), None) = (self.up_queue, self.up) {
+            return Err((queue.spot, ImpairmentFileErrorKind::Alone("upQueue", "up")));
+        }
+        if let (Some(queue), None) = (self.down_queue, self.down) {
+            return Err((
+                queue.spot,
+                ImpairmentFileErrorKind::Alone("downQueue", "down"),
+            ));
+        }
+
+        Ok([
+            self.up
+                .map(|rate| link(rate, self.up_queue.or(self.queue)))
+                .transpose()?,
+            self.down
+                .map(|rate| link(rate, self.down_queue.or(self.queue)))
+                .transpose()?,
+        ])
+    }
+}
+
+fn link(
+    rate: Located<FromStrValue<Rate>>,
+    queue: Option<Located<QueueDocument>>,
+) -> Result<AccessLink, LocatedFileError> {
+    AccessLink {
+        rate: rate.value.0,
+        queue: queue.map_or(QueueConfig::DEFAULT, |queue| queue.value.0),
+    }
+    .checked()
+    .map_err(|cause| (rate.spot, ImpairmentFileErrorKind::Link(cause)))
+}
+
+/// An IP address with an optional prefix length.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct IpPrefix(pub(super) IpNet);
+
+impl FromStr for IpPrefix {
+    type Err = SelectorError;
+
+    fn from_str(text: &str) -> Result<Self, SelectorError> {
+        Ok(Self(text.parse::<PacketSelector>()?.prefix))
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Seed(pub(super) u64);
+
+#[derive(Debug, thiserror::Error)]
+#[error("`{0}` is not a seed; write a whole number from 0 to {max}", max = u64::MAX)]
+pub(super) struct InvalidSeed(String);
+
+impl FromStr for Seed {
+    type Err = InvalidSeed;
+
+    fn from_str(text: &str) -> Result<Self, InvalidSeed> {
+        text.parse()
+            .map(Self)
+            .map_err(|_| InvalidSeed(text.to_owned()))
+    }
+}
+
+impl ImpairmentDocument {
+    /// Returns a document without settings, used when the input is only a delay matrix.
+    pub(super) fn empty() -> Self {
+        Self {
+            api_version: Located {
+                value: VERSION.to_owned(),
+                spot: YamlLocation::File,
+            },
+            matrix: None,
+            matrices: MatrixFiles::default(),
+            regions: OrderedMap::default(),
+            delays: None,
+            routers: Vec::new(),
+            links: OrderedMap::default(),
+            routing: None,
+            nodes: OrderedMap::default(),
+            seed: None,
+            mtu: None,
+            tcp: TcpSettings::default(),
+            defaults: Rule::default(),
+            paths: Vec::new(),
+            programs: None,
+        }
+    }
+
+    /// Parses an impairment file; `name` is used in error messages.
+    pub(super) fn parse(name: &str, bytes: &[u8]) -> Result<Self, NetworkLoadError> {
+        let document: Self = yaml::parse(bytes).map_err(|error| {
+            NetworkLoadError::new(name, error.spot, ImpairmentFileErrorKind::Form(error.words))
+        })?;
+        document
+            .check()
+            .map_err(|(spot, problem)| NetworkLoadError::new(name, spot, problem))?;
+        Ok(document)
+    }
+
+    fn check(&self) -> Result<(), LocatedFileError> {
+        let version = &self.api_version;
+        if version.value != VERSION {
+            return Err((
+                version.spot,
+                ImpairmentFileErrorKind::Version(version.value.clone()),
+            ));
+        }
+        let defaults = &self.defaults;
+        if let Some(end) = defaults.from.as_ref().or(defaults.to.as_ref()) {
+            return Err((end.spot, ImpairmentFileErrorKind::DefaultsWithEnds));
+        }
+        if let Some(between) = &defaults.between {
+            return Err((between.spot, ImpairmentFileErrorKind::DefaultsBetween));
+        }
+        for rule in self.paths.iter().chain([defaults]) {
+            let name = rule.name.as_ref().map(|name| name.spot);
+            if let Some(spot) = name.or(rule.state.map(|state| state.spot)) {
+                return Err((spot, SharedLinkError::InPathRule.into()));
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,353 @@
+//! Combines delays, tables and rules into the impairment of each path.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::distribution_files::DistributionFiles;
+use super::error::{LocatedFileError, NetworkLoadError};
+use super::file_syntax::{ImpairmentDocument, NodeSettings};
+use super::impairment_builder::{FieldSourceLocation, ImpairmentBuilder};
+use super::impairment_grids::ImpairmentGrids;
+use super::node_resolver::{NodeResolver, RegionalDelays, Regions};
+use super::provenance::{ImpairmentProvenance, ProvenanceTable};
+use super::resolved_rule::ResolvedRule;
+use super::rule_fields::Rule;
+use super::shared_links::{SharedLinkError, topology_of};
+use longhaul_core::topology::NodeIndex;
+use longhaul_core::units::{Delay, Probability};
+use longhaul_core::yaml::{FromStrValue, Located, YamlLocation};
+use longhaul_matrix::DelayMatrix;
+use longhaul_shaping::{
+    AccessLink, Impairment, PathImpairments, ProtocolPorts, QueueConfig, Route, Topology,
+};
+
+/// A region-to-region delay matrix, expanded with extra entries for services and nodes.
+pub(super) struct ExpandedRegionMatrix<'a> {
+    /// The original delay matrix. Its regions are the first entries of the expanded one.
+    pub(super) regions: &'a DelayMatrix,
+    /// The region index of each entry in the expanded matrix.
+    pub(super) homes: Vec<NodeIndex>,
+    /// Each region and service, with the matrix entries that belong to it.
+    pub(super) groups: Regions,
+}
+
+impl Rule {
+    fn names_both_ends(&self) -> bool {
+        self.between.is_some() || (self.from.is_some() && self.to.is_some())
+    }
+}
+
+/// The paths that have impairments other than delay.
+pub(super) type ImpairedPaths = BTreeMap<(NodeIndex, NodeIndex), PathImpairments>;
+
+/// Resolves each path's impairment from the matrix, tables and rules.
+pub(super) struct ImpairmentResolver<'a> {
+    file: &'a str,
+    document: &'a ImpairmentDocument,
+    nodes: NodeResolver,
+    matrix: &'a DelayMatrix,
+    sides: &'a ImpairmentGrids,
+    defaults: ResolvedRule<'a>,
+    steps: Vec<ResolvedRule<'a>>,
+    /// Delays between regions, with their source location.
+    regional: Option<(RegionalDelays, YamlLocation)>,
+    /// The region of each node, if the matrix was expanded from a table of regions.
+    homes: Option<&'a [NodeIndex]>,
+    /// Each node's uplink, which all of its outgoing paths share.
+    uplinks: BTreeMap<NodeIndex, AccessLink>,
+    /// Each node's downlink, which all of its incoming paths share.
+    pub(super) downlinks: BTreeMap<NodeIndex, AccessLink>,
+    pub(super) topology: Option<Topology>,
+}
+
+impl<'a> ImpairmentResolver<'a> {
+    /// Resolves the names in all rules. `file` is the name used in error messages.
+    pub(super) fn new(
+        file: &'a str,
+        document: &'a ImpairmentDocument,
+        matrix: &'a DelayMatrix,
+        sides: &'a ImpairmentGrids,
+        shapes: &DistributionFiles,
+        expansion: Option<&'a ExpandedRegionMatrix<'_>>,
+    ) -> Result<Self, NetworkLoadError> {
+        let groups = expansion.map(|expansion| expansion.groups.clone());
+        let nodes = NodeResolver::in_groups(matrix.names(), groups, document)
+            .map_err(NetworkLoadError::in_file(file))?;
+        let steps = document
+            .paths
+            .iter()
+            .map(|rule| ResolvedRule::new(file, rule, &nodes, shapes))
+            .collect::<Result<_, _>>()?;
+        let defaults = ResolvedRule::new(file, &document.defaults, &nodes, shapes)?;
+        let regional = match &document.delays {
+            Some(delays) => Some((
+                nodes
+                    .delays(delays)
+                    .map_err(NetworkLoadError::in_file(file))?,
+                delays.spot,
+            )),
+            None => None,
+        };
+        let mut uplinks = BTreeMap::new();
+        let mut downlinks = BTreeMap::new();
+        let mut settings = vec![NodeSettings::default(); matrix.len()];
+        for (name, extras) in &document.nodes.0 {
+            let node = nodes.named(name).map_err(NetworkLoadError::in_file(file))?;
+            settings[node].clone_from(extras);
+        }
+        let imported = &sides.imported.quantities;
+        for (node, mut extras) in settings.into_iter().enumerate() {
+            let home = expansion.map_or(node, |expansion| expansion.homes[node]);
+            for (setting, rates) in [
+                (&mut extras.up, &imported.uplinks),
+                (&mut extras.down, &imported.downlinks),
+            ] {
+                *setting = setting.or(rates.get(&home).map(|rate| Located {
+                    value: FromStrValue(*rate),
+                    spot: YamlLocation::File,
+                }));
+            }
+            let [up, down] = extras.links().map_err(NetworkLoadError::in_file(file))?;
+            uplinks.extend(up.map(|link| (node, link)));
+            downlinks.extend(down.map(|link| (node, link)));
+        }
+        Ok(Self {
+            topology: topology_of(document, &nodes).map_err(NetworkLoadError::in_file(file))?,
+            file,
+            document,
+            nodes,
+            matrix,
+            sides,
+            defaults,
+            steps,
+            regional,
+            homes: expansion.map(|expansion| expansion.homes.as_slice()),
+            uplinks,
+            downlinks,
+        })
+    }
+
+    /// Returns the row-major delays of all paths, and the impairments of those paths that have more
+    /// than a delay.
+    pub(super) fn paths(
+        &self,
+    ) -> Result<(Vec<Delay>, ImpairedPaths, ProvenanceTable), NetworkLoadError> {
+        let n = self.matrix.len();
+        let mut delays = vec![Delay::ZERO; n * n];
+        let mut intents = ImpairedPaths::new();
+        let mut provenances = ProvenanceTable::new();
+        let routing = self.topology.as_ref().map(Topology::router);
+        for from in 0..n {
+            let routes = routing
+                .as_ref()
+                .map_or_else(Vec::new, |router| router.routes(from));
+            let steps: Vec<&ResolvedRule<'_>> = self
+                .steps
+                .iter()
+                .filter(|step| step.matches_from(from))
+                .collect();
+            for to in (0..n).filter(|to| *to != from) {
+                let base = self.base((from, to), routes.get(to).cloned().flatten())?;
+                let intent = self.path((from, to), &base, &steps, &mut provenances)?;
+                delays[from * n + to] = intent.all.delay;
+                if intent != PathImpairments::all(Impairment::delay(intent.all.delay)) {
+                    intents.insert((from, to), intent);
+                }
+            }
+        }
+        Ok((delays, intents, provenances))
+    }
+
+    /// Returns the IP networks that are reached through each node, in addition to its own
+    /// addresses.
+    pub(super) fn networks(
+        &self,
+    ) -> Result<BTreeMap<NodeIndex, Vec<ipnet::IpNet>>, NetworkLoadError> {
+        let mut all = BTreeMap::new();
+        for (name, extras) in &self.document.nodes.0 {
+            let node = self
+                .nodes
+                .named(name)
+                .map_err(|problem| self.error(problem))?;
+            if extras.networks.is_empty() {
+                continue;
+            }
+            let networks = extras.networks.iter().map(|network| network.0.0);
+            all.insert(node, networks.collect());
+        }
+        Ok(all)
+    }
+
+    pub(super) fn node_queues(&self) -> BTreeMap<NodeIndex, QueueConfig> {
+        self.document
+            .nodes
+            .0
+            .iter()
+            .filter(|(_, extras)| extras.has_separate_queues())
+            .filter_map(|(name, extras)| {
+                let queue = extras
+                    .queue
+                    .map_or(QueueConfig::DEFAULT, |queue| queue.value.0);
+                Some((self.nodes.named(name).ok()?, queue))
+            })
+            .collect()
+    }
+
+    pub(super) fn default_queue(&self) -> Option<QueueConfig> {
+        self.defaults
+            .rule
+            .queue
+            .map(|queue| queue.value.0)
+            .filter(|_| self.defaults.is_for(ProtocolPorts::All))
+    }
+
+    pub(super) fn regions(&self) -> Regions {
+        self.nodes.regions.clone()
+    }
+
+    fn error(&self, (spot, problem): LocatedFileError) -> NetworkLoadError {
+        NetworkLoadError::new(self.file, spot, problem)
+    }
+
+    /// Returns `true` if only rules that name both ends apply to a path: it lies within one region
+    /// of an expanded matrix, or between separate parts of a topology.
+    fn is_exempt(&self, path: (NodeIndex, NodeIndex)) -> bool {
+        let (from, to) = self.in_file(path);
+        from == to || self.is_unreachable(path)
+    }
+
+    fn is_unreachable(&self, path: (NodeIndex, NodeIndex)) -> bool {
+        let unreachable = &self.sides.imported.quantities.unreachable;
+        unreachable.contains(&self.in_file(path))
+    }
+
+    /// Resolves one path. `steps` are the rules that match any path of its sender.
+    fn path(
+        &self,
+        (from, to): (NodeIndex, NodeIndex),
+        base: &ImpairmentBuilder<'a>,
+        steps: &[&ResolvedRule<'_>],
+        provenances: &mut ProvenanceTable,
+    ) -> Result<PathImpairments, NetworkLoadError> {
+        let is_exempt = self.is_exempt((from, to));
+        let steps: Vec<&ResolvedRule<'_>> = steps
+            .iter()
+            .filter(|step| step.matches((from, to)) && (!is_exempt || step.rule.names_both_ends()))
+            .copied()
+            .collect();
+        let mut services = BTreeSet::new();
+        let mut except = BTreeSet::new();
+        for step in steps
+            .iter()
+            .copied()
+            .chain((!is_exempt).then_some(&self.defaults))
+        {
+            services.extend(step.rule.service.map(|service| service.value));
+            except.extend(step.rule.except.iter().map(|service| service.value));
+        }
+        let mut intent = PathImpairments::all(self.impairment(
+            (from, to),
+            base,
+            &steps,
+            ProtocolPorts::All,
+            provenances,
+        )?);
+        for service in services {
+            let impairment = self.impairment((from, to), base, &steps, service, provenances)?;
+            intent.services.push((service, impairment));
+        }
+        intent.except.extend(except);
+        Ok(intent)
+    }
+
+    /// Resolves the impairment of a service by applying, in file order, the general rules and those
+    /// that cover the service.
+    fn impairment(
+        &self,
+        path: (NodeIndex, NodeIndex),
+        base: &ImpairmentBuilder<'a>,
+        steps: &[&ResolvedRule<'_>],
+        service: ProtocolPorts,
+        provenances: &mut ProvenanceTable,
+    ) -> Result<Impairment, NetworkLoadError> {
+        let names = self.matrix.names();
+        let mut layer = base.clone();
+        let mut provenance = ImpairmentProvenance::default();
+        if !self.is_exempt(path) {
+            if self.defaults.is_for(service) {
+                self.defaults.apply(names, path, &mut layer)?;
+                provenance.record(self.defaults.rule);
+            }
+            self.sides
+                .apply(path, self.in_file(path), self.defaults.rule, &mut layer);
+        } else if self.is_unreachable(path) {
+            layer.impairment.loss = Probability::ONE.into();
+        }
+        for step in steps.iter().filter(|step| step.is_for(service)) {
+            step.apply(names, path, &mut layer)?;
+            provenance.record(step.rule);
+        }
+        if provenance != ImpairmentProvenance::default() {
+            provenances
+                .entry(path)
+                .or_default()
+                .push((service, provenance));
+        }
+        // A default queue only applies to paths that have a rate.
+        let names_queue = steps.iter().any(|step| step.rule.queue.is_some());
+        if layer.impairment.rate.is_none() && !names_queue {
+            layer.impairment.queue = None;
+        }
+        layer.impairment.uplink = self.uplinks.get(&path.0).copied();
+        layer.checked(names, path)
+    }
+
+    /// Returns a path as it is before any rule.
+    fn base(
+        &self,
+        (from, to): (NodeIndex, NodeIndex),
+        route: Option<Route>,
+    ) -> Result<ImpairmentBuilder<'a>, NetworkLoadError> {
+        let mut delay = self.matrix.delay(from, to);
+        let mut spot = YamlLocation::File;
+        if let Some((delays, at)) = &self.regional
+            && let Some(regional) = delays.delay(from, to)
+        {
+            delay = regional;
+            spot = *at;
+        }
+        let base = Impairment::delay(delay).with_seed(self.document.seed.map(|seed| seed.0.0));
+        if let Some(route) = &route {
+            let [from, to] = [from, to].map(|node| self.matrix.names()[node].clone());
+            let first_link = self
+                .document
+                .links
+                .0
+                .first()
+                .map_or(spot, |(link, _)| link.spot);
+            let links = route.delay();
+            if route.hops.is_empty() {
+                return Err(self.error((first_link, SharedLinkError::NoRoute(from, to).into())));
+            }
+            if delay != Delay::ZERO && links != Delay::ZERO {
+                let problem = SharedLinkError::TwoDelays {
+                    from,
+                    to,
+                    own: delay,
+                    links,
+                };
+                return Err(self.error((first_link, problem.into())));
+            }
+        }
+        let file = self.file;
+        Ok(ImpairmentBuilder::new(
+            base.rerouted(route),
+            FieldSourceLocation { file, spot },
+        ))
+    }
+
+    /// Returns the path in the file of delays that a path has its values from.
+    fn in_file(&self, (from, to): (NodeIndex, NodeIndex)) -> (NodeIndex, NodeIndex) {
+        self.homes
+            .map_or((from, to), |homes| (homes[from], homes[to]))
+    }
+}

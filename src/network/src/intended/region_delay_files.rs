@@ -1,0 +1,206 @@
+//! Impairment files that specify delays between regions. Their rules may name regions, or the
+//! services and nodes in them.
+
+use std::path::Path;
+
+use super::file_loader::NetworkFileLoader;
+use super::file_syntax::{ImpairmentDocument, RegionDelays};
+use super::impairment_grids::ImportedQuantities;
+use super::impairment_resolver::ExpandedRegionMatrix;
+use super::lookup_table::{LookupNode, find_region};
+use super::{
+    ImpairmentFileErrorKind, ImpairmentTableFiles, IntendedNetwork, NetworkLoadError, Regions,
+    display_name,
+};
+use longhaul_core::topology::{NodeIndex, NodeName};
+use longhaul_core::units::Delay;
+use longhaul_core::yaml::{Located, YamlLocation};
+use longhaul_formats::{Problem, ReadError, ReadOptions, RegionTable, parse_table};
+use longhaul_matrix::DelayMatrix;
+
+impl IntendedNetwork {
+    /// Reads an impairment file for nodes that are in regions.
+    ///
+    /// The matrix may have delays within regions, `delays` needs no list of regions, and rules may
+    /// name the `members` and their services.
+    #[doc(hidden)]
+    pub fn load_for_members(
+        path: &Path,
+        beside: &ImpairmentTableFiles,
+        options: ReadOptions,
+        members: &[LookupNode],
+        read: impl Fn(&Path) -> Result<Vec<u8>, ReadError>,
+    ) -> Result<Self, NetworkLoadError> {
+        let loader = NetworkFileLoader { options, read };
+        let error = match loader.load(path, beside) {
+            Ok(intended) => return Ok(intended),
+            Err(error) => error,
+        };
+        let name = display_name(path);
+        let Ok(mut document) = ImpairmentDocument::parse(&name, &(loader.read)(path)?) else {
+            return Err(error);
+        };
+        let folder = path.parent().unwrap_or(Path::new(""));
+        let Some((table, imported)) = loader.region_table(&name, &mut document, folder)? else {
+            return Err(error);
+        };
+        let in_file = document.matrices.files(folder);
+        let sides = loader.sides(beside, &in_file, imported, &table.matrix, None)?;
+        let resolved = loader.resolved(&name, &document, folder, &table.matrix, &sides, None);
+        let names_members = matches!(
+            &resolved,
+            Err(NetworkLoadError::File { problem, .. }) if matches!(**problem, ImpairmentFileErrorKind::UnknownNode(_))
+        );
+        if !names_members {
+            return Ok(resolved?.with_within(table.within));
+        }
+        let (entries, expansion) = expand(&table.matrix, members);
+        let expanded = table
+            .spread(&entries)
+            .map_err(|error| NetworkLoadError::new(&name, YamlLocation::File, error.into()))?;
+        let sides = loader.sides(
+            beside,
+            &in_file,
+            sides.imported,
+            &expanded.matrix,
+            Some(&expansion),
+        )?;
+        let within = expansion.homes.iter().map(|home| table.within(*home));
+        Ok(Self {
+            within: within.collect(),
+            region_entries: table.matrix.len(),
+            ..loader.resolved(
+                &name,
+                &document,
+                folder,
+                &expanded.matrix,
+                &sides,
+                Some(&expansion),
+            )?
+        })
+    }
+}
+
+impl<R: Fn(&Path) -> Result<Vec<u8>, ReadError>> NetworkFileLoader<R> {
+    /// Reads the delays between and within regions. Returns `None` if the file does not specify
+    /// delays by region.
+    fn region_table(
+        &self,
+        name: &str,
+        document: &mut ImpairmentDocument,
+        folder: &Path,
+    ) -> Result<Option<(IntendedNetwork, ImportedQuantities)>, NetworkLoadError> {
+        let file = match (&document.matrix, &document.matrices.delay) {
+            (Some(_), Some(_)) => return Ok(None),
+            (first, second) => first.as_ref().or(second.as_ref()),
+        };
+        let Some(file) = file else {
+            let has_table_options = self.options.split_rtt.is_some() || self.options.rows.is_some();
+            if has_table_options || !document.regions.0.is_empty() {
+                return Ok(None);
+            }
+            return document
+                .delays
+                .take()
+                .map(|delays| listed(&delays).map(|table| (table, ImportedQuantities::default())))
+                .transpose()
+                .map_err(|(spot, problem)| NetworkLoadError::new(name, spot, problem));
+        };
+        let path = folder.join(&file.value);
+        let file = display_name(&path);
+        let bytes = (self.read)(&path)?;
+        match self.import(&file, &bytes) {
+            Err(error) if matches!(*error.problem, Problem::Diagonal { .. }) => {
+                let table = RegionTable::parse(&file, &bytes, self.options)?;
+                let within = (0..table.names.len()).map(|region| table.within(region));
+                let matrix = parse_table(&file, &bytes, self.options)?;
+                let table = IntendedNetwork::plain(matrix).with_within(within.collect());
+                Ok(Some((table, ImportedQuantities::default())))
+            }
+            Err(error) => Err(error.into()),
+            Ok((matrix, imported)) => Ok(Some((IntendedNetwork::plain(matrix), imported))),
+        }
+    }
+}
+
+/// Builds the delay table for the regions that `delays` mentions. A missing reverse delay defaults
+/// to the forward one.
+fn listed(
+    delays: &Located<RegionDelays>,
+) -> Result<IntendedNetwork, (YamlLocation, ImpairmentFileErrorKind)> {
+    let mut regions: Vec<&Located<String>> = Vec::new();
+    for (from, row) in &delays.value.0 {
+        for region in [from].into_iter().chain(row.0.iter().map(|(to, _)| to)) {
+            if regions.iter().all(|known| known.value != region.value) {
+                regions.push(region);
+            }
+        }
+    }
+    let mut names = Vec::new();
+    let mut cells = Vec::new();
+    let mut within = Vec::new();
+    for from in &regions {
+        let name = from.value.parse::<NodeName>();
+        names.push(name.map_err(|error| (from.spot, ImpairmentFileErrorKind::Name(error)))?);
+        within.push(listed_delay(&delays.value, &from.value, &from.value));
+        for to in &regions {
+            let delay = if from.value == to.value {
+                Some(Delay::ZERO)
+            } else {
+                listed_delay(&delays.value, &from.value, &to.value)
+                    .or_else(|| listed_delay(&delays.value, &to.value, &from.value))
+            };
+            cells.push(delay.ok_or_else(|| {
+                let problem =
+                    ImpairmentFileErrorKind::NoRegionDelay(from.value.clone(), to.value.clone());
+                (delays.spot, problem)
+            })?);
+        }
+    }
+    let matrix = DelayMatrix::new(names, cells).map_err(|error| (delays.spot, error.into()))?;
+    Ok(IntendedNetwork::plain(matrix).with_within(within))
+}
+
+fn listed_delay(delays: &RegionDelays, from: &str, to: &str) -> Option<Delay> {
+    let (_, row) = delays.0.iter().find(|(name, _)| name.value == from)?;
+    let (_, delay) = row.0.iter().find(|(name, _)| name.value == to)?;
+    Some(delay.value.0)
+}
+
+/// Lists every name that a rule may use, each with its region: first the regions, then the services
+/// and nodes in them.
+fn expand<'a>(
+    regions: &'a DelayMatrix,
+    members: &[LookupNode],
+) -> (Vec<(NodeName, NodeIndex)>, ExpandedRegionMatrix<'a>) {
+    let mut entries: Vec<(NodeName, NodeIndex)> =
+        regions.names().iter().cloned().zip(0..).collect();
+    let mut services = vec![None; entries.len()];
+    for member in members {
+        let region = member.region.as_ref();
+        let Some(home) = region.and_then(|region| find_region(regions.names(), region)) else {
+            continue;
+        };
+        let service = member.service.as_ref().and_then(|name| name.parse().ok());
+        for name in service.into_iter().chain([member.name.clone()]) {
+            if entries.iter().all(|(known, _)| *known != name) {
+                entries.push((name, home));
+                services.push(member.service.as_deref());
+            }
+        }
+    }
+    let homes: Vec<NodeIndex> = entries.iter().map(|(_, home)| *home).collect();
+    let mut groups = Regions::new(regions.names(), &homes);
+    for service in services.iter().flatten() {
+        groups.add(
+            service,
+            services.iter().map(|own| *own == Some(*service)).collect(),
+        );
+    }
+    let expansion = ExpandedRegionMatrix {
+        regions,
+        homes,
+        groups,
+    };
+    (entries, expansion)
+}

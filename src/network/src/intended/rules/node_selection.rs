@@ -1,0 +1,234 @@
+//! The names in rules, and the nodes that they select at a given time.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use crate::intended::lookup_table::fold;
+use crate::intended::node_resolver::{REGION, matches_pattern};
+use crate::intended::resolved_rule::NodePair;
+use crate::intended::{ImpairmentFileErrorKind, LookupNode, Regions};
+use longhaul_core::topology::{Node, NodeIndex};
+use longhaul_shaping::PacketSelector;
+
+/// The current nodes of a testbed, and the other names that rules may use.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NameScope {
+    pub nodes: Vec<Node>,
+    /// The name, service and region by which rules select each node.
+    pub members: Vec<LookupNode>,
+    /// For each node, the incoming packets that are never impaired. May be empty.
+    pub protected: Vec<Vec<PacketSelector>>,
+    /// Members that may start later.
+    pub absent: Vec<LookupNode>,
+    /// The entries of the delay table, if members may join as any of them.
+    pub entries: Vec<String>,
+}
+
+/// One end of a rule.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct RuleEndpoint {
+    /// Names and patterns of nodes and services.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    names: BTreeSet<String>,
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    regions: BTreeSet<String>,
+}
+
+/// The paths that a rule selects, whichever nodes exist.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct PathSelection {
+    pub(super) from: RuleEndpoint,
+    pub(super) to: RuleEndpoint,
+    pub(super) both_ways: bool,
+}
+
+impl NameScope {
+    /// Creates the scope of a fixed set of nodes, each in at most one of `regions`.
+    pub fn new(nodes: &[Node], regions: &Regions) -> Self {
+        let members = nodes.iter().enumerate().map(|(index, node)| LookupNode {
+            name: node.name.clone(),
+            service: None,
+            region: regions
+                .iter()
+                .find(|(_, inside)| inside.get(index) == Some(&true))
+                .map(|(name, _)| name.to_owned()),
+        });
+        Self {
+            nodes: nodes.to_vec(),
+            members: members.collect(),
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn peers(&self, from: NodeIndex) -> impl Iterator<Item = NodeIndex> + use<> {
+        (0..self.nodes.len()).filter(move |to| *to != from)
+    }
+
+    pub(super) fn paths(&self) -> impl Iterator<Item = NodePair> {
+        (0..self.nodes.len()).flat_map(|from| self.peers(from).map(move |to| (from, to)))
+    }
+
+    /// Returns `true` if members that start later may be at the ends of `paths`.
+    pub(super) fn may_gain(&self, paths: &PathSelection) -> bool {
+        let is_one_node = paths.from == paths.to
+            && (self.members.iter())
+                .any(|member| paths.from == RuleEndpoint::named(member.name.as_str()));
+        let is_open = !self.absent.is_empty() || !self.entries.is_empty();
+        is_open && !is_one_node
+    }
+
+    /// Returns the side that lists the nodes for which `inside` is true.
+    pub(super) fn listing(&self, inside: &[bool]) -> RuleEndpoint {
+        let members = self.members.iter().zip(inside);
+        RuleEndpoint {
+            names: members
+                .filter(|(_, is_inside)| **is_inside)
+                .map(|(member, _)| member.name.to_string())
+                .collect(),
+            ..RuleEndpoint::default()
+        }
+    }
+
+    /// Decides what each of `names` refers to, so that its meaning stays as members come and go.
+    /// The regions `given` with the command take precedence, and those of the `file` come last.
+    pub(super) fn resolve(
+        &self,
+        names: &[String],
+        given: &Regions,
+        file: &BTreeMap<String, RuleEndpoint>,
+    ) -> Result<RuleEndpoint, ImpairmentFileErrorKind> {
+        let mut all = RuleEndpoint::default();
+        for text in names {
+            let region = text.strip_prefix(REGION);
+            let name = region.unwrap_or(text);
+            let side = self
+                .given_region(name, given)
+                .or_else(|| self.find(name, region.is_some()))
+                .or_else(|| file.get(name).cloned())
+                .ok_or_else(|| match region {
+                    Some(_) => ImpairmentFileErrorKind::UnknownRegion(name.to_owned()),
+                    None => ImpairmentFileErrorKind::UnknownNode(name.to_owned()),
+                })?;
+            all.names.extend(side.names);
+            all.regions.extend(side.regions);
+        }
+        Ok(all)
+    }
+
+    fn given_region(&self, name: &str, given: &Regions) -> Option<RuleEndpoint> {
+        let (_, inside) = given.iter().find(|(known, _)| *known == name)?;
+        let by_label = [RuleEndpoint::region(name), RuleEndpoint::named(name)]
+            .into_iter()
+            .find(|side| {
+                let selected = self.members.iter().map(|member| side.contains(member));
+                selected.eq(inside.iter().copied())
+            });
+        Some(by_label.unwrap_or_else(|| self.listing(inside)))
+    }
+
+    fn find(&self, name: &str, is_region: bool) -> Option<RuleEndpoint> {
+        let known = || self.members.iter().chain(&self.absent);
+        let region = RuleEndpoint::region(name);
+        let named = RuleEndpoint::named(name);
+        let has_region = known().any(|member| region.contains(member));
+        let entry = self.entries.iter().find(|entry| fold(entry) == fold(name));
+        if is_region {
+            return (has_region || entry.is_some()).then_some(region);
+        }
+        // A pattern is never a region, although `eu*` and `eu-` fold to the same text.
+        let is_node = name.contains('*') || known().any(|member| member.name.as_str() == name);
+        if has_region && !is_node {
+            Some(region)
+        } else if named.is_everyone() || known().any(|member| named.contains(member)) {
+            Some(named)
+        } else {
+            entry.map(|entry| RuleEndpoint::entries([entry.as_str()]))
+        }
+    }
+}
+
+impl RuleEndpoint {
+    pub(super) fn everyone() -> Self {
+        Self::named("*")
+    }
+
+    /// Selects the members of entries of a table, each of which may be a service or a region.
+    pub(super) fn entries<'a>(entries: impl IntoIterator<Item = &'a str>) -> Self {
+        let (names, regions) = entries
+            .into_iter()
+            .map(|entry| (entry.to_owned(), fold(entry)))
+            .unzip();
+        Self { names, regions }
+    }
+
+    fn named(name: &str) -> Self {
+        Self {
+            names: [name.to_owned()].into(),
+            ..Self::default()
+        }
+    }
+
+    fn region(name: &str) -> Self {
+        Self {
+            regions: [fold(name)].into(),
+            ..Self::default()
+        }
+    }
+
+    fn is_everyone(&self) -> bool {
+        self.names.contains("*")
+    }
+
+    fn contains(&self, member: &LookupNode) -> bool {
+        let matches =
+            |name: &str| (self.names.iter()).any(|pattern| matches_pattern(pattern, name));
+        let region = member.region.as_ref().filter(|_| !self.regions.is_empty());
+        matches(member.name.as_str())
+            || member.service.as_deref().is_some_and(matches)
+            || region.is_some_and(|region| self.regions.contains(&fold(region)))
+    }
+
+    fn covers(&self, other: &Self) -> bool {
+        self.is_everyone()
+            || self.names.is_superset(&other.names) && self.regions.is_superset(&other.regions)
+    }
+}
+
+impl PathSelection {
+    /// Returns `true` if a selected path can start at `from`.
+    pub(super) fn starts_at(&self, scope: &NameScope, from: NodeIndex) -> bool {
+        let from = &scope.members[from];
+        self.from.contains(from) || self.both_ways && self.to.contains(from)
+    }
+
+    /// Returns whether the sides select a path in the stated direction, and in the reverse one.
+    fn directions(&self, scope: &NameScope, (from, to): NodePair) -> [bool; 2] {
+        [(from, to), (to, from)].map(|(first, second)| {
+            self.from.contains(&scope.members[first]) && self.to.contains(&scope.members[second])
+        })
+    }
+
+    pub(super) fn contains(&self, scope: &NameScope, path: NodePair) -> bool {
+        let [forward, reverse] = self.directions(scope, path);
+        forward || self.both_ways && reverse
+    }
+
+    /// Like [`contains`](Self::contains), except for a path whose nodes are both on both sides.
+    pub(super) fn separates(&self, scope: &NameScope, path: NodePair) -> bool {
+        let [forward, reverse] = self.directions(scope, path);
+        forward != reverse && (forward || self.both_ways)
+    }
+
+    /// Returns `true` if these paths include those of `other` for any set of nodes.
+    pub(super) fn covers(&self, other: &Self) -> bool {
+        let forward = self.from.covers(&other.from) && self.to.covers(&other.to);
+        let reverse = self.from.covers(&other.to) && self.to.covers(&other.from);
+        if self.both_ways {
+            forward || reverse
+        } else {
+            forward && (reverse || !other.both_ways)
+        }
+    }
+}

@@ -1,0 +1,241 @@
+//! Reads `links`, `routers` and `routing` of an impairment file.
+
+use std::collections::{BTreeSet, HashSet};
+use std::sync::Arc;
+
+use serde::Deserialize;
+
+use super::SharedLinkError;
+use super::link_changes::changed;
+use crate::intended::burst_length::BurstLength;
+use crate::intended::error::LocatedFileError;
+use crate::intended::file_syntax::ImpairmentDocument;
+use crate::intended::node_resolver::{NodeResolver, REGION};
+use crate::intended::rule_field_types::{
+    DistributionSpec, EndpointPair, FourStateSpec, GilbertElliottSpec, NodeSelector, RateOrNone,
+};
+use crate::intended::rule_fields::Rule;
+use crate::intended::{DelayChange, ImpairmentFileErrorKind};
+use longhaul_core::routing::RoutingMetric;
+use longhaul_core::topology::NodeName;
+use longhaul_core::units::{Delay, Probability, Span};
+use longhaul_core::yaml::{FromStrValue, Located, YamlLocation};
+use longhaul_formats::internal::MAX_DIRECTED_LINKS;
+use longhaul_shaping::{Hop, Impairment, NodeAttachment, QueueDocument, Topology};
+
+/// A link, or the settings of its reverse direction.
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase", default)]
+pub(in crate::intended) struct LinkDocument {
+    between: Option<Located<EndpointPair>>,
+    delay: Option<Located<FromStrValue<Delay>>>,
+    jitter: Option<Located<FromStrValue<Span>>>,
+    distribution: Option<Located<DistributionSpec>>,
+    loss: Option<Located<FromStrValue<Probability>>>,
+    burst_length: Option<Located<FromStrValue<BurstLength>>>,
+    bursts: Option<Located<GilbertElliottSpec>>,
+    states: Option<Located<FourStateSpec>>,
+    corrupt: Option<Located<FromStrValue<Probability>>>,
+    rate: Option<Located<RateOrNone>>,
+    queue: Option<Located<QueueDocument>>,
+    /// The settings that differ from the second end to the first.
+    back: Option<Located<Box<LinkDocument>>>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(in crate::intended) struct RoutingDocument {
+    by: RoutingMetric,
+    convergence: Option<FromStrValue<Span>>,
+}
+
+impl LinkDocument {
+    /// Returns the names of the two ends. `name` is that of the link.
+    fn ends(&self, name: &Located<String>) -> Result<[Located<String>; 2], LocatedFileError> {
+        let Some(Located {
+            value: EndpointPair::Ends(first, second),
+            spot,
+        }) = &self.between
+        else {
+            let spot = self
+                .between
+                .as_ref()
+                .map_or(name.spot, |between| between.spot);
+            return Err((spot, SharedLinkError::Ends.into()));
+        };
+        let ends = [single(first)?, single(second)?];
+        if ends[0].value == ends[1].value {
+            return Err((*spot, SharedLinkError::Loop(ends[0].value.clone()).into()));
+        }
+        Ok(ends)
+    }
+
+    fn rule(&self) -> Rule {
+        Rule {
+            delay: self.delay.map(|delay| Located {
+                value: FromStrValue(DelayChange::To(delay.value.0)),
+                spot: delay.spot,
+            }),
+            jitter: self.jitter,
+            distribution: self.distribution.clone(),
+            loss: self.loss,
+            burst_length: self.burst_length,
+            bursts: self.bursts,
+            states: self.states,
+            corrupt: self.corrupt,
+            rate: self.rate,
+            queue: self.queue,
+            ..Rule::default()
+        }
+    }
+
+    /// Returns the two directions of the link `name`.
+    fn hops(&self, name: &Located<String>) -> Result<[Arc<Hop>; 2], LocatedFileError> {
+        let [first, second] = self.ends(name)?;
+        let there = self.rule();
+        let mut rules = vec![&there];
+        let forward = changed(&name.value, Impairment::default(), &rules, name.spot)?;
+        let back = self.back.as_ref().map(|back| back.value.rule());
+        if let Some(Located { value, spot }) = &self.back
+            && (value.between.is_some() || value.back.is_some())
+        {
+            let message = "`back` describes the reverse direction of its link, so it cannot contain \
+                 `between` or another `back`; remove them";
+            return Err((*spot, ImpairmentFileErrorKind::Form(message.to_owned())));
+        }
+        rules.extend(&back);
+        let reverse = changed(&name.value, Impairment::default(), &rules, name.spot)?;
+        let directions = [(&first, &second, forward), (&second, &first, reverse)];
+        Ok(directions.map(|(from, to, impairment)| {
+            Arc::new(Hop {
+                link: name.value.clone(),
+                from: from.value.clone(),
+                to: to.value.clone(),
+                impairment,
+                is_failed: false,
+                is_avoided: false,
+            })
+        }))
+    }
+}
+
+fn single(ends: &Located<NodeSelector>) -> Result<Located<String>, LocatedFileError> {
+    match &ends.value {
+        NodeSelector::One(name) if !name.contains('*') => Ok(Located {
+            value: name.strip_prefix(REGION).unwrap_or(name).to_owned(),
+            spot: ends.spot,
+        }),
+        _ => Err((ends.spot, SharedLinkError::Ends.into())),
+    }
+}
+
+impl ImpairmentDocument {
+    /// Returns the ends of links that are not routers, in the order of the file.
+    pub(in crate::intended) fn link_ends(&self) -> Result<Vec<Located<String>>, LocatedFileError> {
+        let mut known: HashSet<String> = self
+            .routers
+            .iter()
+            .map(|router| router.value.clone())
+            .collect();
+        let mut ends = Vec::new();
+        for (name, link) in &self.links.0 {
+            ends.extend(
+                link.ends(name)?
+                    .into_iter()
+                    .filter(|end| known.insert(end.value.clone())),
+            );
+        }
+        Ok(ends)
+    }
+}
+
+/// Returns the links of a file between `nodes`, if it has any.
+pub(in crate::intended) fn topology_of(
+    document: &ImpairmentDocument,
+    nodes: &NodeResolver,
+) -> Result<Option<Topology>, LocatedFileError> {
+    let links = &document.links.0;
+    if let (Some(routing), []) = (&document.routing, &links[..]) {
+        return Err((
+            routing.spot,
+            SharedLinkError::WithoutLinks("routing").into(),
+        ));
+    }
+    if let Some((name, _)) = links.get(MAX_DIRECTED_LINKS / 2) {
+        return Err((name.spot, SharedLinkError::TooMany(links.len()).into()));
+    }
+    let mut hops = Vec::new();
+    for (name, link) in links {
+        check_name(name)?;
+        hops.extend(link.hops(name)?);
+    }
+    let mut routers = BTreeSet::new();
+    for router in &document.routers {
+        check_name(router)?;
+        let name = &router.value;
+        if nodes.members(name).is_some() || !routers.insert(name) {
+            return Err((
+                router.spot,
+                SharedLinkError::RouterName(name.clone()).into(),
+            ));
+        }
+        if hops.iter().all(|hop| hop.from != *name) {
+            return Err((
+                router.spot,
+                SharedLinkError::UnusedRouter(name.clone()).into(),
+            ));
+        }
+    }
+    if links.is_empty() {
+        return Ok(None);
+    }
+    let routing = document.routing.as_ref().map(|routing| &routing.value);
+    let convergence = routing.and_then(|routing| routing.convergence);
+    let mut topology = Topology {
+        hops,
+        nodes: attachments(document, nodes)?.into(),
+        metric: routing.map(|routing| routing.by).unwrap_or_default(),
+        convergence: convergence.map_or(Span::ZERO, |time| time.0),
+        is_imported: false,
+        is_unshared: false,
+    };
+    topology.seed(document.seed.map(|seed| seed.0.0));
+    Ok(Some(topology))
+}
+
+/// Holds the name of a link or router to the rules for those of nodes.
+fn check_name(name: &Located<String>) -> Result<(), (YamlLocation, ImpairmentFileErrorKind)> {
+    let parsed = name.value.parse::<NodeName>();
+    parsed.map(drop).map_err(|error| (name.spot, error.into()))
+}
+
+fn attachments(
+    document: &ImpairmentDocument,
+    nodes: &NodeResolver,
+) -> Result<Vec<NodeAttachment>, LocatedFileError> {
+    let names = nodes.names().iter().cloned();
+    let mut attachments: Vec<NodeAttachment> = names
+        .map(|node| NodeAttachment { node, end: None })
+        .collect();
+    for Located { value: end, spot } in document.link_ends()? {
+        let Some(members) = nodes.members(&end) else {
+            return Err((spot, SharedLinkError::UnknownEnd(end).into()));
+        };
+        for member in members {
+            let attachment = &mut attachments[member];
+            if let Some(first) = attachment.end.replace(end.clone()) {
+                let node = attachment.node.clone();
+                return Err((
+                    spot,
+                    SharedLinkError::Overlap {
+                        node,
+                        first,
+                        second: end,
+                    }
+                    .into(),
+                ));
+            }
+        }
+    }
+    Ok(attachments)
+}

@@ -1,0 +1,495 @@
+//! Parses the lines of a trace according to its header.
+
+mod link_line;
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+use std::f64::consts::FRAC_1_SQRT_2;
+use std::iter::Peekable;
+use std::slice::Iter;
+
+use super::super::timestamp::Timestamp;
+use super::super::trace_error::{TraceError, TraceErrorKind};
+use super::header::{
+    FIELDS, TraceHeader, gives_time_unit, header_error, parse_header, round_trip_note, title_unit,
+};
+use super::impairment_columns::ImpairmentColumns;
+use super::link_columns::{CellError, LinkColumns};
+use super::path_values::{is_gap, is_zero};
+use super::{NodeEntry, PathLine, PathValues, TraceLine};
+use crate::intended::RateOrNone;
+use longhaul_core::sanitize::excerpt;
+use longhaul_core::sheet::{
+    ColumnHeader, ColumnMeaning, DirectiveKey, NodeNameIndex, NumberFormatDetector, Row, Sheet,
+    SheetErrorKind, SheetNote, is_missing_value,
+};
+use longhaul_core::topology::NodeIndex;
+use longhaul_core::units::{DeclaredUnit, Delay, DelayUnit, Span, scaled_decimal};
+use longhaul_formats::internal::unused_columns;
+use longhaul_formats::{Quantity, RttSplit};
+use longhaul_matrix::MAX_DELAY;
+
+/// The number of [`FIELDS`] whose cells a line of a path cannot leave out.
+const REQUIRED_CELLS: usize = 4;
+
+/// The text of a numeric cell, and the default unit from its header.
+type NumericCell<'r> = (Cow<'r, str>, Option<DeclaredUnit>);
+
+/// Parser state for a trace file.
+pub(super) struct TraceReader<'s> {
+    sheet: &'s Sheet<'s>,
+    numbers: NumberFormatDetector,
+    notes: Peekable<Iter<'s, SheetNote>>,
+    /// Default unit of delays and jitters whose header has none.
+    unit: DelayUnit,
+    /// The `# start:` time, as text and parsed, which is subtracted from all timestamps.
+    start: Option<(String, Timestamp)>,
+    pub(super) base: Option<String>,
+    /// Column of each of [`FIELDS`], with the unit from its header.
+    columns: Vec<Option<(ColumnHeader, Option<DeclaredUnit>)>>,
+    links: LinkColumns,
+    further: ImpairmentColumns,
+    unused: Vec<usize>,
+    pub(super) has_round_trips: bool,
+    is_jitter_deviation: bool,
+    /// The first line and the number of the missing samples, by column.
+    gaps: BTreeMap<usize, (u64, usize)>,
+    /// The lines with an empty cell for a rate.
+    empty_rates: BTreeSet<u64>,
+    pub(super) roster: NodeNameIndex,
+}
+
+fn in_field(
+    field: ColumnMeaning,
+) -> impl Fn(TraceErrorKind) -> (Option<ColumnMeaning>, TraceErrorKind) {
+    move |problem: TraceErrorKind| (Some(field), problem)
+}
+
+impl<'s> TraceReader<'s> {
+    /// Creates a parser from the header row and the `#` comment directives above it.
+    pub(super) fn new(
+        sheet: &'s Sheet<'s>,
+        header: &Row,
+        split: Option<RttSplit>,
+    ) -> Result<Self, TraceError> {
+        let round_trips = round_trip_note(sheet);
+        if let (Some(note), None) = (round_trips, split) {
+            let problem = TraceErrorKind::RoundTrips(note.title().text);
+            return Err(TraceError::at_line(sheet.file(), note.line, problem));
+        }
+        let TraceHeader {
+            columns,
+            links,
+            further,
+            unused,
+        } = parse_header(sheet, header, split)?;
+        let rtt = columns.find(ColumnMeaning::Rtt);
+        let jitter = columns
+            .find(ColumnMeaning::Jitter)
+            .map(|column| column.text.to_lowercase());
+        let mut reader = Self {
+            sheet,
+            numbers: sheet.numbers(),
+            notes: sheet.notes().iter().peekable(),
+            unit: title_unit(sheet)?,
+            start: None,
+            base: None,
+            columns: vec![],
+            links,
+            further,
+            unused,
+            has_round_trips: round_trips.is_some() || rtt.is_some(),
+            is_jitter_deviation: jitter
+                .is_some_and(|text| !text.contains("jitter") && !text.contains("varia")),
+            gaps: BTreeMap::new(),
+            empty_rates: BTreeSet::new(),
+            roster: NodeNameIndex::default(),
+        };
+        reader.apply_notes_before(header.line)?;
+
+        for field in FIELDS {
+            let field = if field == ColumnMeaning::Delay && rtt.is_some() {
+                ColumnMeaning::Rtt
+            } else {
+                field
+            };
+            let Some(column) = columns.find(field).cloned() else {
+                reader.columns.push(None);
+                continue;
+            };
+            let unit = column
+                .unit_for(field)
+                .map_err(|problem| header_error(sheet, header, column.place, problem.into()))?;
+            if field == ColumnMeaning::Time
+                && unit.is_none()
+                && let Some(note) = sheet
+                    .notes()
+                    .iter()
+                    .find(|note| note.stated().is_none() && gives_time_unit(note))
+            {
+                let problem = TraceErrorKind::UnitOfTimes(note.text.clone());
+                return Err(TraceError::at_line(sheet.file(), note.line, problem));
+            }
+            reader.columns.push(Some((column, unit)));
+        }
+        Ok(reader)
+    }
+
+    /// Returns the notes on the lines that were read. The `lifted` lines remove a rate.
+    pub(super) fn remarks(&self, header: &Row, lifted: &BTreeSet<u64>) -> Vec<String> {
+        let mut remarks = Vec::from_iter(unused_columns(self.sheet, Some(header), &self.unused));
+        for (index, (first, count)) in &self.gaps {
+            let is_sampled = self
+                .indices(FIELDS.len())
+                .chain(self.links.rate_indices())
+                .any(|known| known == *index);
+            let effect = if is_sampled {
+                "the previous value is kept"
+            } else {
+                "the base network's value applies"
+            };
+            remarks.push(format!(
+                "column `{}` has missing samples on {count} of its lines, starting at line \
+                 {first}; {effect}",
+                excerpt(header.get(*index))
+            ));
+        }
+        let mut emptied = lifted.intersection(&self.empty_rates);
+        if let Some(first) = emptied.next() {
+            remarks.push(format!(
+                "empty cells remove the rate limit on {} of the lines, starting at line {first}; \
+                 write `none` if that is intended, `NaN` for a missing sample, or 0 for an outage",
+                1 + emptied.count()
+            ));
+        }
+        remarks
+    }
+
+    /// Records the missing samples and the empty rates of a line.
+    fn record_gaps(&mut self, row: &Row, line: &TraceLine) {
+        let mut samples: Vec<usize> = self.links.queue_index().into_iter().collect();
+        let rates: Vec<usize> = match line {
+            TraceLine::Node(_) => self.links.rate_indices().collect(),
+            TraceLine::Link(_) => return,
+            TraceLine::Path(_) => {
+                samples.extend(
+                    [ColumnMeaning::Jitter, ColumnMeaning::Loss]
+                        .into_iter()
+                        .filter_map(|field| self.index(field)),
+                );
+                samples.extend(self.further.indices());
+                self.index(ColumnMeaning::Rate).into_iter().collect()
+            }
+        };
+        if rates.iter().any(|index| row.get(*index).is_empty()) {
+            self.empty_rates.insert(row.line);
+        }
+        samples.extend(rates);
+        samples.retain(|index| is_gap(row.get(*index)));
+        if matches!(line, TraceLine::Path(path) if path.values.delay.is_none()) {
+            samples.extend(self.index(ColumnMeaning::Delay));
+        }
+        for index in samples {
+            self.gaps.entry(index).or_insert((row.line, 0)).1 += 1;
+        }
+    }
+
+    fn index(&self, field: ColumnMeaning) -> Option<usize> {
+        self.column(field).map(|(column, _)| column.place)
+    }
+
+    /// Fails if a directive such as `# unit:` follows the last line.
+    pub(super) fn check_last_notes(&mut self) -> Result<(), TraceError> {
+        if let Some(note) = self.notes.find(|note| {
+            matches!(
+                note.stated(),
+                Some((
+                    DirectiveKey::Unit | DirectiveKey::Start | DirectiveKey::Base,
+                    _
+                ))
+            )
+        }) {
+            let problem = TraceErrorKind::TooLow(note.text.clone());
+            return Err(TraceError::at_line(self.sheet.file(), note.line, problem));
+        }
+        Ok(())
+    }
+
+    /// Applies the `#` comment directives, such as `# unit:`, that precede `line`.
+    fn apply_notes_before(&mut self, line: u64) -> Result<(), TraceError> {
+        while let Some(note) = self.notes.next_if(|note| note.line < line) {
+            self.apply_note(note)
+                .map_err(|problem| TraceError::at_line(self.sheet.file(), note.line, problem))?;
+        }
+        Ok(())
+    }
+
+    fn apply_note(&mut self, note: &SheetNote) -> Result<(), TraceErrorKind> {
+        match note.stated() {
+            Some((DirectiveKey::Unit, _)) => self.unit = note.delay_unit()?.unwrap_or(self.unit),
+            Some((DirectiveKey::Start, value)) => {
+                self.start = Some((value.to_owned(), Timestamp::parse(value, None)?));
+            }
+            Some((DirectiveKey::Base, value)) => self.base = Some(value.to_owned()),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Parses a trace line. The caller sets the line's `at` field from the returned timestamp.
+    pub(super) fn line(&mut self, row: &Row) -> Result<(Timestamp, TraceLine), TraceError> {
+        self.apply_notes_before(row.line)?;
+        self.path_or_node(row)
+            .inspect(|(_, line)| self.record_gaps(row, line))
+            .map_err(|(column, problem)| TraceError {
+                column: column.map(|(index, name)| (self.sheet.column(index), name)),
+                ..TraceError::at_line(self.sheet.file(), row.line, problem)
+            })
+    }
+
+    fn path_or_node(&mut self, row: &Row) -> Result<(Timestamp, TraceLine), CellError> {
+        if let Some(index) = self.link_index(row) {
+            return self.link_line(row, index);
+        }
+        if let Some(state) = self
+            .links
+            .state()
+            .filter(|state| !row.get(state.index).is_empty())
+        {
+            return Err(state.error(TraceErrorKind::StateAlone));
+        }
+        let has_paths = self.column(ColumnMeaning::To).is_some();
+        let node = self
+            .links
+            .node()
+            .map(|column| column.index)
+            .filter(|index| !has_paths || !row.get(*index).is_empty());
+        self.check_width(row, node)
+            .map_err(|problem| (None, problem))?;
+        let when = self
+            .when(row)
+            .map_err(|problem| self.in_column(Some(ColumnMeaning::Time), problem))?;
+        let up = self.links.rate("up", row, self.numbers)?;
+        let down = self.links.rate("down", row, self.numbers)?;
+        let queue = self.links.queue(row, self.numbers)?;
+        let rule = self.further.rule(row, self.numbers)?;
+        let Some(index) = node else {
+            if [up, down].iter().flatten().any(|rate| rate.0.is_some()) {
+                return Err((None, TraceErrorKind::PathAndNode));
+            }
+            let mut entry = self
+                .entry(row)
+                .map_err(|(field, problem)| self.in_column(field, problem))?;
+            entry.values.queue = queue;
+            entry.values.rule = rule.map(Box::new);
+            return Ok((when, TraceLine::Path(entry)));
+        };
+        if rule.is_some()
+            || FIELDS[1..]
+                .iter()
+                .any(|field| !is_missing_value(self.text(row, *field)))
+        {
+            return Err((None, TraceErrorKind::PathAndNode));
+        }
+        let node = self
+            .roster
+            .get_or_insert(row.get(index), row.line)
+            .map_err(|problem| (Some((index, "node")), TraceErrorKind::from(problem)))?;
+        let entry = NodeEntry {
+            line: row.line,
+            at: Span::ZERO,
+            node: self.roster.names()[node].clone(),
+            up,
+            down,
+            queue,
+        };
+        Ok((when, TraceLine::Node(entry)))
+    }
+
+    /// Returns the column indices of the first `count` of [`FIELDS`].
+    fn indices(&self, count: usize) -> impl Iterator<Item = usize> {
+        self.columns[..count]
+            .iter()
+            .flatten()
+            .map(|(column, _)| column.place)
+    }
+
+    /// Checks the number of cells; those after the last required column may be missing. `node` is
+    /// the index of the node's name, if the line has one.
+    fn check_width(&self, row: &Row, node: Option<usize>) -> Result<(), TraceErrorKind> {
+        let last = self
+            .indices(FIELDS.len())
+            .chain(self.links.indices())
+            .chain(self.further.indices())
+            .chain(self.unused.iter().copied())
+            .max();
+        let last_needed = self
+            .indices(if node.is_some() { 1 } else { REQUIRED_CELLS })
+            .chain(node)
+            .max();
+        let [needed, wanted] = [last_needed, last].map(|index| index.map_or(0, |index| index + 1));
+        let found = row.len();
+        if !(needed..=wanted).contains(&found) {
+            return Err(TraceErrorKind::Fields { found, wanted });
+        }
+        Ok(())
+    }
+
+    fn in_column(&self, field: Option<ColumnMeaning>, problem: TraceErrorKind) -> CellError {
+        let column = field.and_then(|field| Some((self.column(field)?.0.place, field.name())));
+        (column, problem)
+    }
+
+    fn column(&self, field: ColumnMeaning) -> Option<&(ColumnHeader, Option<DeclaredUnit>)> {
+        self.columns[FIELDS.iter().position(|known| *known == field)?].as_ref()
+    }
+
+    fn entry(&mut self, row: &Row) -> Result<PathLine, (Option<ColumnMeaning>, TraceErrorKind)> {
+        let from = self
+            .node(row, ColumnMeaning::From)
+            .map_err(in_field(ColumnMeaning::From))?;
+        let to = self
+            .node(row, ColumnMeaning::To)
+            .map_err(in_field(ColumnMeaning::To))?;
+        let name = |index: NodeIndex| self.roster.names()[index].clone();
+        if from == to {
+            return Err((
+                Some(ColumnMeaning::To),
+                TraceErrorKind::Itself(name(to).to_string()),
+            ));
+        }
+        let mut delay = self
+            .span(row, ColumnMeaning::Delay)
+            .map_err(in_field(ColumnMeaning::Delay))?;
+        let loss = self
+            .quantity(row, ColumnMeaning::Loss)
+            .map_err(in_field(ColumnMeaning::Loss))?;
+        let mut jitter = self
+            .span(row, ColumnMeaning::Jitter)
+            .map_err(in_field(ColumnMeaning::Jitter))?;
+        let rate = self
+            .quantity(row, ColumnMeaning::Rate)
+            .map_err(in_field(ColumnMeaning::Rate))?;
+        if self.has_round_trips {
+            delay = delay.map(|rtt| Span::from_nanos(rtt.as_nanos() / 2));
+            // The variances of independent directions add up.
+            jitter =
+                jitter.and_then(|span| Span::from_millis_f64(span.as_millis_f64() * FRAC_1_SQRT_2));
+        }
+        let values = PathValues {
+            delay: delay.map(|span| Delay::from_nanos(span.as_nanos())),
+            jitter: self
+                .has_sample(row, ColumnMeaning::Jitter)
+                .then(|| jitter.unwrap_or_default()),
+            is_jitter_deviation: self.is_jitter_deviation,
+            loss: self
+                .has_sample(row, ColumnMeaning::Loss)
+                .then(|| loss.unwrap_or_default()),
+            rate: self
+                .has_sample(row, ColumnMeaning::Rate)
+                .then_some(RateOrNone(rate)),
+            ..PathValues::default()
+        };
+        // Without a delay, only the base shows whether the line is valid.
+        if delay.is_some() {
+            values
+                .impairment()
+                .checked_with_outage()
+                .map_err(|error| (None, error.into()))?;
+        }
+        Ok(PathLine {
+            line: row.line,
+            at: Span::ZERO,
+            from: name(from),
+            to: name(to),
+            values,
+        })
+    }
+
+    fn has_sample(&self, row: &Row, field: ColumnMeaning) -> bool {
+        self.index(field)
+            .is_some_and(|index| !is_gap(row.get(index)))
+    }
+
+    /// Returns the numeric cell for `field`, or `None` if it is empty or has no column.
+    fn cell<'r>(
+        &self,
+        row: &'r Row,
+        field: ColumnMeaning,
+    ) -> Result<Option<NumericCell<'r>>, SheetErrorKind> {
+        let Some((column, scale)) = self.column(field) else {
+            return Ok(None);
+        };
+        let text = self.numbers.plain(row.get(column.place))?;
+        Ok(text.map(|text| (text, *scale)))
+    }
+
+    fn text<'r>(&self, row: &'r Row, field: ColumnMeaning) -> &'r str {
+        self.column(field)
+            .map_or("", |(column, _)| row.get(column.place))
+    }
+
+    fn node(&mut self, row: &Row, field: ColumnMeaning) -> Result<NodeIndex, TraceErrorKind> {
+        let text = self.text(row, field);
+        Ok(self.roster.get_or_insert(text, row.line)?)
+    }
+
+    fn when(&self, row: &Row) -> Result<Timestamp, TraceErrorKind> {
+        let (text, unit) = self.cell(row, ColumnMeaning::Time)?.unwrap_or_default();
+        let scale = unit.and_then(DeclaredUnit::time).map(DelayUnit::nanos);
+        let when = match Timestamp::parse(&text, scale) {
+            Ok(when) => when,
+            Err(_) if text.contains([':', '/']) => {
+                return Err(TraceErrorKind::Clock(text.into_owned()));
+            }
+            Err(error) => return Err(error.into()),
+        };
+        let Some((start, from)) = &self.start else {
+            return Ok(when);
+        };
+        match when.nanos().checked_sub(from.nanos()) {
+            Some(since) => Ok(Timestamp::Since(since)),
+            None => Err(TraceErrorKind::BeforeStart {
+                time: text.into_owned(),
+                start: start.clone(),
+            }),
+        }
+    }
+
+    fn span(&self, row: &Row, field: ColumnMeaning) -> Result<Option<Span>, TraceErrorKind> {
+        let Some((text, unit)) = self.cell(row, field)? else {
+            return Ok(None);
+        };
+        let unit = unit.and_then(DeclaredUnit::time).unwrap_or(self.unit);
+        let ns = match scaled_decimal(&text, unit.nanos()) {
+            Some(ns) => ns,
+            None if text.starts_with('-') => {
+                return Err(TraceErrorKind::Negative(text.into_owned()));
+            }
+            None => match text.parse::<Span>() {
+                Ok(span) => u128::from(span.as_nanos()),
+                Err(_) => return Err(TraceErrorKind::Duration(text.into_owned())),
+            },
+        };
+        match u64::try_from(ns) {
+            Ok(ns) if ns <= MAX_DELAY.as_nanos() => Ok(Some(Span::from_nanos(ns))),
+            _ => Err(TraceErrorKind::TooLong(self.text(row, field).to_owned())),
+        }
+    }
+
+    /// Parses a loss or a rate; plain numbers take their unit from the header.
+    fn quantity<Q: Quantity>(
+        &self,
+        row: &Row,
+        field: ColumnMeaning,
+    ) -> Result<Option<Q>, TraceErrorKind> {
+        let Some((text, unit)) = self.cell(row, field)? else {
+            return Ok(None);
+        };
+        Ok(Some(match Q::plain(&text, unit) {
+            Some(value) => value,
+            None if is_zero(&text) && field == ColumnMeaning::Rate => "0bit".parse()?,
+            None => text.parse()?,
+        }))
+    }
+}

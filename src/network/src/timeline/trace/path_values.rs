@@ -1,0 +1,154 @@
+//! The values that the lines of a trace give to paths, and the handling of missing samples.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{NodeEntry, TraceEntry};
+use crate::intended::{PathRule, RateOrNone};
+use longhaul_core::sheet::is_missing_value;
+use longhaul_core::topology::NodeName;
+use longhaul_core::units::{Delay, Probability, Span};
+use longhaul_shaping::{Impairment, QueueConfig};
+
+/// The values of a path from one instant on. The base supplies those that are `None`.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(crate) struct PathValues {
+    /// An impairment that replaces the one of the base.
+    pub(crate) whole: Option<Box<Impairment>>,
+    pub(crate) delay: Option<Delay>,
+    pub(crate) jitter: Option<Span>,
+    pub(crate) is_jitter_deviation: bool,
+    pub(crate) loss: Option<Probability>,
+    pub(crate) rate: Option<RateOrNone>,
+    pub(crate) queue: Option<QueueConfig>,
+    /// Values from additional columns such as `duplicate`.
+    pub(crate) rule: Option<Box<PathRule>>,
+}
+
+/// A trace line that sets a path.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct PathLine {
+    pub(crate) line: u64,
+    pub(crate) at: Span,
+    pub(crate) from: NodeName,
+    pub(crate) to: NodeName,
+    pub(crate) values: PathValues,
+}
+
+impl PathValues {
+    /// Returns the impairment without a base and without the additional columns.
+    pub(crate) fn impairment(&self) -> Impairment {
+        if let Some(whole) = &self.whole {
+            return Impairment::clone(whole);
+        }
+        let mut impairment = Impairment::delay(self.delay.unwrap_or_default())
+            .with_loss(self.loss.unwrap_or_default().into())
+            .with_rate(self.rate.and_then(|rate| rate.0))
+            .with_queue(self.queue);
+        impairment.jitter.span = self.jitter.unwrap_or_default();
+        impairment
+    }
+}
+
+impl PathLine {
+    pub(super) fn entry(&self) -> TraceEntry {
+        TraceEntry {
+            line: self.line,
+            at: self.at,
+            from: self.from.clone(),
+            to: self.to.clone(),
+            does: self.values.impairment(),
+        }
+    }
+
+    /// Returns the line for the other half of a round trip.
+    fn reversed(&self) -> Self {
+        const JITTER_FIELDS: [&str; 3] = ["distribution", "jitter_correlation", "keep_order"];
+        let values = &self.values;
+        Self {
+            line: self.line,
+            at: self.at,
+            from: self.to.clone(),
+            to: self.from.clone(),
+            values: PathValues {
+                delay: values.delay,
+                jitter: values.jitter,
+                is_jitter_deviation: values.is_jitter_deviation,
+                rule: values
+                    .rule
+                    .as_ref()
+                    .map(|rule| Box::new(rule.filtered(|field| JITTER_FIELDS.contains(&field)))),
+                ..PathValues::default()
+            },
+        }
+    }
+}
+
+/// Returns `true` if a cell marks a missing sample, as `NaN` does. An empty cell, a dash and `none`
+/// switch a value off instead.
+pub(super) fn is_gap(cell: &str) -> bool {
+    let word = cell.trim().trim_matches(['-', '–', '—', '−']);
+    is_missing_value(cell) && !word.is_empty() && !word.eq_ignore_ascii_case("none")
+}
+
+/// Removes a fraction of zero, as in the `1500.0` that data frames write for a count.
+pub(super) fn without_zero_fraction(text: &str) -> &str {
+    match text.split_once('.') {
+        Some((whole, fraction)) if fraction.bytes().all(|digit| digit == b'0') => whole,
+        _ => text,
+    }
+}
+
+/// Returns `true` for a bare 0, which needs no unit.
+pub(super) fn is_zero(text: &str) -> bool {
+    without_zero_fraction(text) == "0"
+}
+
+/// Replaces missing samples with the previous value of their path or node. The lines are in
+/// chronological order. Returns the numbers of the lines that remove a rate of the previous one.
+pub(super) fn fill_gaps(paths: &mut [PathLine], nodes: &mut [NodeEntry]) -> BTreeSet<u64> {
+    let mut lifted = BTreeSet::new();
+    let mut fill_rate = |line: u64, rate: &mut Option<RateOrNone>, previous: Option<RateOrNone>| {
+        if let (Some(RateOrNone(None)), Some(RateOrNone(Some(_)))) = (*rate, previous) {
+            lifted.insert(line);
+        }
+        *rate = rate.or(previous);
+    };
+    let mut latest: BTreeMap<_, &PathValues> = BTreeMap::new();
+    for PathLine {
+        line,
+        from,
+        to,
+        values,
+        ..
+    } in paths
+    {
+        let path = (&*from, &*to);
+        if let Some(previous) = latest.get(&path) {
+            values.delay = values.delay.or(previous.delay);
+            values.jitter = values.jitter.or(previous.jitter);
+            values.loss = values.loss.or(previous.loss);
+            fill_rate(*line, &mut values.rate, previous.rate);
+        }
+        latest.insert(path, values);
+    }
+    let mut latest: BTreeMap<&NodeName, &NodeEntry> = BTreeMap::new();
+    for entry in nodes {
+        if let Some(previous) = latest.get(&entry.node) {
+            fill_rate(entry.line, &mut entry.up, previous.up);
+            fill_rate(entry.line, &mut entry.down, previous.down);
+        }
+        latest.insert(&entry.node, entry);
+    }
+    lifted
+}
+
+/// Gives the other half of each round trip to the reverse path, unless that has lines of its own.
+pub(super) fn add_reverse_paths(lines: &mut Vec<PathLine>) {
+    let listed: BTreeSet<_> = lines.iter().map(|line| (&line.from, &line.to)).collect();
+    let reversed: Vec<PathLine> = lines
+        .iter()
+        .filter(|line| !listed.contains(&(&line.to, &line.from)))
+        .map(PathLine::reversed)
+        .collect();
+    lines.extend(reversed);
+}

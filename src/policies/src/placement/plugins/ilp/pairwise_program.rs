@@ -1,0 +1,220 @@
+//! [`PairwiseProgram`]: an exact integer program for small service groups.
+//!
+//! It accounts for delays and shared nodes among the services being placed, and is linearised with
+//! one variable per pair of services and pair of nodes.
+
+use good_lp::{Expression, ProblemVariables, Variable, variable};
+
+use crate::placement::Problem;
+use crate::placement::problem::ServiceIndex;
+use crate::placement::sequential_scheduling::Cluster;
+use longhaul_core::topology::NodeIndex;
+
+use super::super::objectives::{NormalisedWeights, Objectives};
+use super::solver::SolverBackend;
+
+/// A group's score, split into terms for single services and terms for pairs.
+#[derive(Debug)]
+pub(super) struct PairwiseProgram<'a> {
+    objectives: Objectives,
+    weighing: NormalisedWeights,
+    cluster: &'a Cluster<'a>,
+    problem: &'a Problem,
+    pods: &'a [ServiceIndex],
+    /// For each service, the nodes that it fits on by itself.
+    nodes: Vec<Vec<NodeIndex>>,
+    /// Number of other services in each service's group.
+    others: usize,
+}
+
+/// One solver variable for each service and candidate node.
+type AssignmentVariables = Vec<Vec<Variable>>;
+
+impl<'a> PairwiseProgram<'a> {
+    /// Builds the program for unplaced services of one group.
+    pub(super) fn new(
+        objectives: &Objectives,
+        cluster: &'a Cluster<'a>,
+        pods: &'a [ServiceIndex],
+    ) -> Self {
+        let peers = pods.first().map_or(0, |pod| cluster.peers(*pod));
+        Self {
+            objectives: *objectives,
+            weighing: objectives.weighing(cluster.problem()),
+            cluster,
+            problem: cluster.problem(),
+            pods,
+            nodes: pods.iter().map(|pod| cluster.candidates(*pod)).collect(),
+            others: (pods.len() + peers).saturating_sub(1),
+        }
+    }
+
+    pub(super) fn variables(&self) -> usize {
+        let counts: Vec<usize> = self.nodes.iter().map(Vec::len).collect();
+        let all: usize = counts.iter().sum();
+        let same: usize = counts.iter().map(|count| count * count).sum();
+        (all * all - same) / 2
+    }
+
+    /// Returns the optimal nodes, or `None` if not all pods fit.
+    pub(super) fn solve(&self, engine: SolverBackend) -> Option<Vec<NodeIndex>> {
+        if self.nodes.iter().any(Vec::is_empty) {
+            return None;
+        }
+        let mut variables = ProblemVariables::new();
+        let mut shares: AssignmentVariables = Vec::new();
+        for nodes in &self.nodes {
+            shares.push(variables.add_vector(variable().binary(), nodes.len()));
+        }
+        let mut objective = Expression::default();
+        let mut constraints = Vec::new();
+        for (index, shares) in shares.iter().enumerate() {
+            let sum: Expression = shares.iter().copied().sum();
+            constraints.push(sum.eq(1.0));
+            for (share, node) in shares.iter().zip(&self.nodes[index]) {
+                objective.add_mul(self.single_value(index, *node), *share);
+            }
+        }
+        self.add_capacity_constraints(&shares, &mut constraints);
+        for first in 0..self.pods.len() {
+            for second in first + 1..self.pods.len() {
+                self.add_pair(
+                    (first, second),
+                    &shares,
+                    &mut variables,
+                    &mut objective,
+                    &mut constraints,
+                );
+            }
+        }
+        let outputs: Vec<Variable> = shares.iter().flatten().copied().collect();
+        let mut values = engine
+            .maximise(variables, objective, constraints, &outputs)?
+            .into_iter();
+        self.nodes
+            .iter()
+            .map(|nodes| {
+                let values: Vec<f64> = values.by_ref().take(nodes.len()).collect();
+                let index = values.iter().position(|value| *value > 0.5)?;
+                Some(nodes[index])
+            })
+            .collect()
+    }
+
+    /// Adds the Adams–Johnson linearisation for a pair of services. The pair's variables sum to
+    /// each service's assignment variables, so in an integer solution each equals the product of
+    /// two assignment variables.
+    fn add_pair(
+        &self,
+        (first, second): (usize, usize),
+        shares: &AssignmentVariables,
+        variables: &mut ProblemVariables,
+        objective: &mut Expression,
+        constraints: &mut Vec<good_lp::Constraint>,
+    ) {
+        let left = &self.nodes[first];
+        let right = &self.nodes[second];
+        let mut rows = vec![Expression::default(); left.len()];
+        let mut columns = vec![Expression::default(); right.len()];
+        for (row, node) in left.iter().enumerate() {
+            for (column, second_node) in right.iter().enumerate() {
+                let both = variables.add(variable().min(0.0));
+                objective.add_mul(
+                    self.pair_value((first, *node), (second, *second_node)),
+                    both,
+                );
+                rows[row].add_mul(1.0, both);
+                columns[column].add_mul(1.0, both);
+            }
+        }
+        for (sum, share) in rows.into_iter().zip(&shares[first]) {
+            constraints.push((sum - *share).eq(0.0));
+        }
+        for (sum, share) in columns.into_iter().zip(&shares[second]) {
+            constraints.push((sum - *share).eq(0.0));
+        }
+    }
+
+    fn add_capacity_constraints(
+        &self,
+        shares: &AssignmentVariables,
+        constraints: &mut Vec<good_lp::Constraint>,
+    ) {
+        for node in 0..self.problem.hosts().len() {
+            for resource in 0..self.problem.resources().len() {
+                let mut asked = Expression::default();
+                for (index, pod) in self.pods.iter().enumerate() {
+                    if let Some(option) =
+                        self.nodes[index].iter().position(|option| *option == node)
+                    {
+                        let demand = self.problem.demand(*pod)[resource];
+                        asked.add_mul(demand as f64, shares[index][option]);
+                    }
+                }
+                let free = self.problem.free(node)[resource];
+                let used = self.cluster.loads().asked(node)[resource];
+                constraints.push(asked.leq(free.saturating_sub(used) as f64));
+            }
+        }
+    }
+
+    /// Returns the score contribution of a service on a node, ignoring the other unplaced services.
+    fn single_value(&self, index: usize, node: NodeIndex) -> f64 {
+        let pod = self.pods[index];
+        let loads = self.cluster.loads();
+        let demand = self.problem.demand(pod);
+        let usages = self
+            .objectives
+            .usages(&self.weighing, loads, self.problem, node, demand);
+        let services = self.problem.services();
+        let near: f64 = self
+            .cluster
+            .placed()
+            .filter(|(other, _)| services[*other].group == services[pod].group)
+            .map(|(_, at)| self.benefit(node, at))
+            .sum();
+        let near = if self.others == 0 {
+            1.0
+        } else {
+            near / self.others as f64
+        };
+        self.weighing.resources(usages) + self.weighing.latency * near
+    }
+
+    /// Returns the score contribution that arises between two services on the given nodes.
+    fn pair_value(
+        &self,
+        (first, node): (usize, NodeIndex),
+        (second, second_node): (usize, NodeIndex),
+    ) -> f64 {
+        let near = (self.benefit(node, second_node) + self.benefit(second_node, node))
+            / self.others as f64;
+        let shared = if node == second_node {
+            self.shared(first, second, node)
+        } else {
+            0.0
+        };
+        self.weighing.latency * near + shared
+    }
+
+    /// Returns how the resource usage scores of two services change if both run on `node`.
+    fn shared(&self, first: usize, second: usize, node: NodeIndex) -> f64 {
+        let capacity = &self.problem.hosts()[node].capacity;
+        let first = self.problem.demand(self.pods[first]);
+        let second = self.problem.demand(self.pods[second]);
+        let shares: Vec<f64> = (0..capacity.len())
+            .map(|index| match capacity[index] {
+                0 => 0.0,
+                capacity => (first[index] + second[index]) as f64 / capacity as f64,
+            })
+            .collect();
+        let sign = if self.objectives.packing { 1.0 } else { -1.0 };
+        sign * self.weighing.resources(self.weighing.places(&shares))
+    }
+
+    fn benefit(&self, from: NodeIndex, to: NodeIndex) -> f64 {
+        let longest = self.problem.longest_delay_ms();
+        let delay = self.problem.delay_ms(from, to);
+        self.objectives.benefit(delay, longest)
+    }
+}

@@ -1,0 +1,255 @@
+//! Tracks the progress of a replay, and prints each switch (change to the next step) once every
+//! node has made it.
+
+use std::collections::BTreeMap;
+use std::io::Write;
+use std::time::{Duration, Instant};
+
+use serde_json::Value;
+
+use crate::ReplayError;
+use longhaul_agent::protocol::{ReplayPhase, ReplayState};
+use longhaul_core::sanitize::OneLine;
+use longhaul_core::topology::NodeIndex;
+use longhaul_core::units::Span;
+use longhaul_network::timeline::{StepSwitch, Timeline, write_moment};
+use longhaul_report::replay::{
+    LostNode, ReplayRecord, replay_json, replay_lines, switch_line, switch_summary,
+};
+use longhaul_testbed::port::{ConnectedTestbed, MonitorEvent};
+use longhaul_testbed::{NodeFailure, OperationError, ReplayStart, Testbed};
+
+/// Time from a scheduled step change until the nodes are first polled about it, and between further
+/// polls.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Maximum time that a node may be unresponsive. This leaves time for a failed agent to be replaced
+/// within its lease, or for an interface to come back.
+const TIMEOUT: Duration = Duration::from_secs(20);
+/// Longest wait between checks whether another command has stopped the replay.
+const MAX_WAIT: Duration = Duration::from_secs(2);
+
+/// The user's side of a replay.
+pub trait ReplayFrontend {
+    /// Waits up to `timeout` for a signal that stops the replay, and returns its number.
+    fn wait_for_signal(&self, timeout: Duration) -> Option<u8>;
+
+    /// Shows events of the testbed, such as a node that has joined.
+    fn show(&self, events: Vec<MonitorEvent>);
+}
+
+/// The reason for which a replay ended.
+pub enum ReplayEndReason {
+    /// The replay ran to the end of its last step.
+    Over,
+    /// The signal with this number stopped the replay.
+    Signal(u8),
+    /// Another command stopped the replay.
+    Stopped,
+}
+
+/// The observed progress of a replay on all nodes.
+pub struct ReplayTracker<'a> {
+    timeline: &'a Timeline,
+    /// The start time of the replay, according to each node's clock.
+    pub(crate) begun: ReplayStart,
+    pub(crate) progress: ReplayRecord,
+    /// Unresponsive nodes, with the time of their first failed poll.
+    silent: BTreeMap<NodeIndex, Instant>,
+}
+
+impl<'a> ReplayTracker<'a> {
+    /// Creates the state of a replay that has just started.
+    pub fn new(timeline: &'a Timeline, begun: ReplayStart) -> Self {
+        let n = timeline.names().len();
+        let progress = ReplayRecord {
+            start_ns: begun.start_ns,
+            starts_ns: begun.theirs_ns.clone(),
+            stamps: vec![Vec::new(); n],
+            gaps: vec![Vec::new(); n],
+            ..ReplayRecord::default()
+        };
+        Self {
+            timeline,
+            begun,
+            progress,
+            silent: BTreeMap::new(),
+        }
+    }
+
+    /// Formats the replay as JSON, including the probe `results` if there are any.
+    pub fn json(&self, results: Option<&Value>) -> String {
+        replay_json(self.timeline, &self.progress, results)
+    }
+
+    /// Summarises the replay in a few lines.
+    pub fn lines(&self) -> Vec<String> {
+        replay_lines(self.timeline.names(), &self.progress)
+    }
+
+    /// Returns the time at which a signal stopped the replay, in nanoseconds since the Unix epoch.
+    pub fn cut_short_ns(&self) -> Option<u64> {
+        let cut_short = self.progress.cut_short?.as_nanos();
+        Some(self.begun.start_ns.saturating_add(cut_short))
+    }
+
+    /// Returns `true` if a step could not be applied, or a node was lost or temporarily stopped
+    /// replaying.
+    pub fn failed(&self) -> bool {
+        let progress = &self.progress;
+        !progress.lost.is_empty()
+            || progress
+                .switches
+                .iter()
+                .any(|switch| !switch.failed.is_empty())
+            || progress.gaps.iter().any(|gaps| !gaps.is_empty())
+    }
+
+    /// Prints each step change once all remaining nodes have made it. Returns after the last change
+    /// or, if `to_the_end` is set, after the last step has ended.
+    pub fn run(
+        &mut self,
+        target: &mut ConnectedTestbed,
+        terminal: &dyn ReplayFrontend,
+        to_the_end: bool,
+        out: &mut dyn Write,
+    ) -> Result<ReplayEndReason, ReplayError> {
+        let mut switches = self.timeline.switches();
+        let mut next = switches.next();
+        loop {
+            terminal.show(target.find_newcomers(false)?);
+            let testbed = target.testbed();
+            let until = match next {
+                Some(switch) => Some(switch.at),
+                None if to_the_end => self.timeline.end(),
+                None => return Ok(ReplayEndReason::Over),
+            };
+            let due_ns = until.map_or(u64::MAX, |at| {
+                self.begun.start_ns.saturating_add(at.as_nanos())
+            });
+            let left = Duration::from_nanos(due_ns.saturating_sub(testbed.now_ns()));
+            let timeout = if next.is_some() {
+                left + POLL_INTERVAL
+            } else {
+                left
+            };
+            if let Some(signal) = terminal.wait_for_signal(timeout.min(MAX_WAIT)) {
+                self.stop(testbed)?;
+                return Ok(ReplayEndReason::Signal(signal));
+            }
+            let Some(switch) = next else {
+                if left.is_zero() {
+                    return Ok(ReplayEndReason::Over);
+                }
+                continue;
+            };
+            if !self.poll(testbed, switch.number, out)? {
+                return Ok(ReplayEndReason::Stopped);
+            }
+            while let Some(switch) = next.filter(|switch| self.is_complete(*switch)) {
+                self.print_switch(switch, out)?;
+                next = switches.next();
+            }
+        }
+    }
+
+    fn live_nodes(&self) -> Vec<NodeIndex> {
+        (0..self.timeline.names().len())
+            .filter(|node| !self.progress.lost.contains_key(node))
+            .collect()
+    }
+
+    /// Stops the replay, and records the progress of every node.
+    fn stop(&mut self, testbed: &mut dyn Testbed) -> Result<(), ReplayError> {
+        let nodes = self.live_nodes();
+        for (node, state) in nodes.iter().zip(testbed.stop_replay(&nodes)?) {
+            if let Ok(state) = state {
+                self.update(*node, state, 0);
+            }
+        }
+        self.progress.cut_short = Some(self.since_start(testbed));
+        Ok(())
+    }
+
+    /// Returns the time since the start of the replay, truncated to milliseconds.
+    fn since_start(&self, testbed: &dyn Testbed) -> Span {
+        Span::from_millis(testbed.now_ns().saturating_sub(self.begun.start_ns) / 1_000_000)
+    }
+
+    /// Polls the remaining nodes, and records their step changes numbered `from` or higher. Returns
+    /// `false` if another command has stopped the replay.
+    fn poll(
+        &mut self,
+        testbed: &mut dyn Testbed,
+        from: u64,
+        out: &mut dyn Write,
+    ) -> Result<bool, ReplayError> {
+        let nodes = self.live_nodes();
+        let mut newly_silent = Vec::new();
+        for (node, answer) in nodes.iter().copied().zip(testbed.switches(&nodes, from)?) {
+            let why = match answer {
+                Ok(state) => {
+                    if matches!(
+                        state.phase,
+                        ReplayPhase::Stopped | ReplayPhase::None | ReplayPhase::Armed
+                    ) {
+                        return Ok(false);
+                    }
+                    self.silent.remove(&node);
+                    self.update(node, state, from);
+                    continue;
+                }
+                Err(why) => why,
+            };
+            let name = self.timeline.names()[node].clone();
+            let waited = self.silent.get(&node).map(Instant::elapsed);
+            if testbed.is_lost(node) || waited.is_some_and(|waited| waited > TIMEOUT) {
+                let at = self.since_start(testbed);
+                let why = why.trim_end_matches('.').to_owned();
+                writeln!(
+                    out,
+                    "note: +{} node `{name}` is lost: {}; the replay continues on the other nodes",
+                    write_moment(at),
+                    OneLine(&why)
+                )?;
+                out.flush()?;
+                self.progress.lost.insert(node, LostNode { at, why });
+            } else if waited.is_none() {
+                self.silent.insert(node, Instant::now());
+                newly_silent.push(NodeFailure::new(&testbed.nodes()[node], why));
+            }
+        }
+        if !newly_silent.is_empty() {
+            let error = OperationError::Nodes(newly_silent);
+            writeln!(out, "note: {error}; retrying for {TIMEOUT:?}")?;
+            out.flush()?;
+        }
+        if self.live_nodes().is_empty() {
+            return Err(ReplayError::AllNodesLost);
+        }
+        Ok(true)
+    }
+
+    /// Replaces a node's recorded step changes numbered `from` or higher with those in `state`.
+    fn update(&mut self, node: NodeIndex, state: ReplayState, from: u64) {
+        let stamps = &mut self.progress.stamps[node];
+        stamps.retain(|stamp| stamp.number < from);
+        stamps.extend(state.stamps);
+        self.progress.gaps[node] = state.gaps;
+    }
+
+    fn is_complete(&self, switch: StepSwitch) -> bool {
+        self.live_nodes().into_iter().all(|node| {
+            let last = self.progress.stamps[node].last();
+            last.is_some_and(|stamp| stamp.number >= switch.number)
+        })
+    }
+
+    fn print_switch(&mut self, switch: StepSwitch, out: &mut dyn Write) -> Result<(), ReplayError> {
+        if let Some(summary) = switch_summary(switch, &self.progress) {
+            writeln!(out, "{}", switch_line(self.timeline, &summary))?;
+            out.flush()?;
+            self.progress.switches.push(summary);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,65 @@
+//! Common parts of two-axis charts: heading, legend, y axis and threshold lines.
+
+use super::axes::{Axis, PlotArea};
+use super::heading::{Heading, MARGIN};
+use super::legend::{BOUND, Legend, LegendSymbol};
+use super::svg::{GREY, SvgWriter};
+use super::{PageFormat, ThresholdLine};
+
+pub(super) struct ChartFrame<'a> {
+    pub(super) paper: PageFormat,
+    pub(super) title: &'a str,
+    pub(super) subtitle: &'a [String],
+    pub(super) x: &'a Axis,
+    pub(super) y: &'a Axis,
+    /// Legend entries other than those of the threshold lines.
+    pub(super) keys: Vec<(LegendSymbol, String)>,
+    pub(super) bounds: &'a [ThresholdLine],
+    /// The space between the legend and the plot.
+    pub(super) gap: f64,
+    /// The height of the plot.
+    pub(super) height: f64,
+    /// The space below the plot.
+    pub(super) below: f64,
+}
+
+/// Returns the left and right edges of a plot of `height` with the y axis `y`.
+pub(super) fn sides(y: &Axis, height: f64, paper: PageFormat) -> (f64, f64) {
+    (PlotArea::left_of(y, height), paper.width - MARGIN - 10.0)
+}
+
+impl<'a> ChartFrame<'a> {
+    pub(super) fn draw(self) -> (SvgWriter, PlotArea<'a>) {
+        let (left, right) = sides(self.y, self.height, self.paper);
+        let heading = Heading::on(self.paper, self.title, self.subtitle);
+        let bounds = self.bounds.iter().map(|bound| match bound {
+            ThresholdLine::Upright(_, name) | ThresholdLine::Level(_, name) => {
+                (LegendSymbol::Bound, name.clone())
+            }
+        });
+        let legend = Legend::new(self.keys.into_iter().chain(bounds), right - left);
+        let top = (heading.bottom() + 8.0 + legend.height() + self.gap).ceil();
+        let frame = PlotArea {
+            left,
+            right,
+            top,
+            bottom: top + self.height,
+            x: self.x,
+            y: self.y,
+        };
+        let mut svg = SvgWriter::new(self.paper.width, frame.bottom + self.below);
+        heading.draw(&mut svg);
+        legend.draw(&mut svg, (left, heading.bottom() + 8.0));
+        frame.draw_y_axis(&mut svg);
+        for bound in self.bounds {
+            let (from, to) = match bound {
+                ThresholdLine::Upright(at, _) => {
+                    ((frame.x(*at), top), (frame.x(*at), frame.bottom))
+                }
+                ThresholdLine::Level(at, _) => ((left, frame.y(*at)), (right, frame.y(*at))),
+            };
+            svg.line(from, to, GREY, BOUND);
+        }
+        (svg, frame)
+    }
+}

@@ -1,0 +1,206 @@
+//! Judges a round of moves, and reports on its rollback. Performs no I/O.
+
+use std::time::Duration;
+
+use super::custom_resource::{GainStatus, RecentMove};
+use super::response_stats::{MeasurementWindow, ResponseStats, RollbackVerdict, judge};
+use super::round_planner::{DEGRADED, LAST_ROUND, MOVING, NamespaceObservation, RoundPlanner};
+use crate::kubernetes_events::KubernetesEvent;
+use crate::moves::rollback::RollbackProgress;
+use crate::recommend::CostObjective;
+
+/// The time for which the pods must have been back before a rollback ends.
+const MIN_RESTORED: Duration = Duration::from_secs(5);
+/// The time that responses get to recover after the pods are back.
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(120);
+
+impl RoundPlanner<'_> {
+    /// Compares the first full window after a round with the one before it.
+    pub(super) fn judge_round(&mut self, observation: &NamespaceObservation) {
+        let Some(round) = &self.status.round else {
+            return;
+        };
+        let windows = round.baseline.zip(observation.window);
+        let (verdict, mut note) = match windows {
+            Some((before, after)) => judge(before, after, self.spec.rollback),
+            None if round.baseline.is_some() && observation.recommendation.is_err() => {
+                let message =
+                    "the last round of moves cannot be evaluated yet; see the Ready condition";
+                return self.hold(&("CannotObserve", message.to_owned()));
+            }
+            None => (
+                RollbackVerdict::Inconclusive,
+                "there are no response times to compare before and after the moves".to_owned(),
+            ),
+        };
+        if round.failed_probes > 0 {
+            note = format!(
+                "{note}; failed probes while pods were moving: {}",
+                round.failed_probes
+            );
+        }
+        self.status.last_gain = windows
+            .filter(|_| {
+                self.spec.by == CostObjective::Calls
+                    && verdict != RollbackVerdict::Failing
+                    && !round.done.is_empty()
+            })
+            .map(|(before, after)| GainStatus {
+                predicted_ms: round.done.iter().map(|done| done.gain).sum(),
+                observed_ms: before.responses.mean_ms - after.responses.mean_ms,
+            });
+        if verdict.is_harmful() {
+            return self.start_rollback(note, verdict == RollbackVerdict::Failing);
+        }
+        let Some(round) = self
+            .status
+            .round
+            .take()
+            .filter(|round| !round.done.is_empty())
+        else {
+            return;
+        };
+        self.status.rollbacks = 0;
+        if verdict == RollbackVerdict::Kept {
+            self.status.keep(&round);
+            self.end_round(true, "Kept", note);
+        } else {
+            self.end_round(true, "Inconclusive", note);
+        }
+    }
+
+    fn end_round(&mut self, is_kept: bool, outcome: &'static str, note: String) {
+        self.status.round = None;
+        self.status
+            .set_condition(LAST_ROUND, is_kept, outcome, &note, self.now);
+        self.hold(&(outcome, note.clone()));
+        self.events.push(KubernetesEvent {
+            reason: outcome,
+            note,
+            is_warning: outcome != "Kept",
+        });
+        self.outcome = Some(outcome);
+    }
+
+    /// Stops the round, and makes the state before it the desired one.
+    pub(super) fn start_rollback(&mut self, harm: String, is_outage: bool) {
+        let status = &mut *self.status;
+        let Some(round) = &mut status.round else {
+            return;
+        };
+        // The first pending move may have begun.
+        round.checkpoints.truncate(round.attempts + 1);
+        round.pending.clear();
+        round.is_rollback = true;
+        round.is_outage = is_outage;
+        round.harm.clone_from(&harm);
+        status
+            .budget
+            .barred
+            .extend(round.checkpoints.iter().map(|checkpoint| RecentMove {
+                workload: checkpoint.workload.clone(),
+                to: checkpoint.to.clone(),
+                at: self.now,
+            }));
+        status.rollbacks += 1;
+        status.recommendation = None;
+        status.last_gain.take_if(|_| is_outage);
+        let reason = "RollingBack";
+        status.set_condition(LAST_ROUND, false, reason, &harm, self.now);
+        status.set_condition(MOVING, true, reason, &harm, self.now);
+        self.events.push(KubernetesEvent {
+            reason,
+            note: harm,
+            is_warning: true,
+        });
+    }
+
+    /// Reports the state of the rollback, and ends it once the pods are back and `responses`, the
+    /// latest ones since then, are no worse than before the round.
+    pub(super) fn follow_rollback(
+        &mut self,
+        progress: RollbackProgress,
+        responses: Option<ResponseStats>,
+    ) {
+        let now = self.now;
+        let Some(round) = &mut self.status.round else {
+            return;
+        };
+        let restored = round.restored.take().unwrap_or(now);
+        let (placement, is_ready) = match progress {
+            RollbackProgress::Moving(message) => {
+                return self
+                    .status
+                    .set_condition(MOVING, true, "RollingBack", &message, now);
+            }
+            RollbackProgress::Blocked(message) => return self.report_blocked(message),
+            RollbackProgress::Restored {
+                placement,
+                is_ready,
+            } => (placement, is_ready),
+        };
+        round.restored = Some(restored);
+        let problem = match (round.baseline, responses) {
+            (Some(before), Some(after)) => {
+                let (verdict, change) = judge(
+                    before,
+                    MeasurementWindow::from_responses(after),
+                    self.spec.rollback,
+                );
+                verdict.is_harmful().then_some(change)
+            }
+            (Some(_), None) => Some("too few responses were observed".to_owned()),
+            (None, _) => (!is_ready).then(|| "not all pods are ready".to_owned()),
+        };
+        let harm = &round.harm;
+        let (outcome, note) = match problem {
+            None if now.since(restored) >= MIN_RESTORED => {
+                ("RolledBack", format!("{harm}; now {placement}"))
+            }
+            Some(problem) if now.since(restored) >= RECOVERY_TIMEOUT => (
+                "NotRecovered",
+                format!("the moves were rolled back and {placement}, but {problem}"),
+            ),
+            _ => {
+                return self.hold(&(
+                    "Recovering",
+                    format!("{placement}; waiting for the application to recover"),
+                ));
+            }
+        };
+        self.status.last_round_ended = Some(now);
+        self.end_round(false, outcome, note);
+    }
+
+    fn report_blocked(&mut self, note: String) {
+        let reason = "RollbackBlocked";
+        let is_known = self
+            .status
+            .condition(MOVING)
+            .is_some_and(|condition| condition.reason == reason);
+        self.hold(&(reason, note.clone()));
+        if !is_known {
+            self.events.push(KubernetesEvent {
+                reason,
+                note,
+                is_warning: true,
+            });
+        }
+    }
+
+    /// Sets the condition `Degraded`.
+    pub(super) fn publish_health(&mut self, is_entry_failing: bool) {
+        let rollback = self.status.round.as_ref().filter(|round| round.is_rollback);
+        let is_degraded = rollback.is_some() || is_entry_failing;
+        let (reason, message) = match rollback {
+            Some(round) => ("RollbackPending", round.harm.clone()),
+            None if is_entry_failing => (
+                "EntryFailing",
+                "most requests to the entry point fail".to_owned(),
+            ),
+            None => ("NoHarmSeen", String::new()),
+        };
+        self.status
+            .set_condition(DEGRADED, is_degraded, reason, &message, self.now);
+    }
+}

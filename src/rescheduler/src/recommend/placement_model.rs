@@ -1,0 +1,493 @@
+//! Builds the placement problem of a namespace. Performs no I/O.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use longhaul_core::topology::NodeIndex;
+use longhaul_policies::placement::problem::{Draft, Host, Resource, Service, ServiceIndex};
+use longhaul_policies::placement::{Objective, Problem};
+
+use super::cost::CostScale;
+use super::forecast::WorkloadTraffic;
+use super::links::{self, CallerCalleeTraffic};
+use super::node_distances::NodeDistances;
+use super::{CostObjective, PodMoveBlockers, RecommendError, RecommendationRequest};
+use crate::cluster::{PodAssignment, SchedulingObstacle};
+use crate::moves;
+use crate::traffic::{ReplicaTraffic, TrafficEndpoint};
+
+/// The share of a node's CPU and memory that moves may fill.
+pub(super) const FILL_PERCENT: u64 = 80;
+
+/// The resources that placement policies consider. Each entry holds the name, the divisor that
+/// converts thousandths of the Kubernetes unit to the placement problem's amounts, and the
+/// problem's unit.
+const RESOURCES: [(&str, u64, u64); 3] = [
+    ("cpu", 1, 1_000),
+    ("memory", 1_000, 1 << 30),
+    ("pods", 1, 1_000),
+];
+
+/// The replica of a workload that may move.
+#[derive(Debug, Clone)]
+pub(super) struct MovableReplica {
+    pub(super) workload: String,
+    pub(super) pod: usize,
+}
+
+/// The weight of a replica's traffic with each node.
+type NodeTrafficWeights = BTreeMap<NodeIndex, f64>;
+
+pub(super) struct PlacementModel<'a> {
+    pub(super) request: RecommendationRequest<'a>,
+    pub(super) layout: PodAssignment<'a>,
+    pub(super) workloads: BTreeMap<String, Vec<usize>>,
+    pub(super) scale: CostScale,
+    /// For each node of the placement problem, its index in the cluster snapshot.
+    pub(super) nodes: Vec<usize>,
+    pub(super) free: BTreeMap<ServiceIndex, MovableReplica>,
+    /// For each workload of the namespace that has no movable replica, the reason why.
+    pub(super) fixed: BTreeMap<String, String>,
+    pub(super) notes: Vec<String>,
+    pub(super) links: Vec<WorkloadTraffic<'a>>,
+    pub(super) problem: Problem,
+}
+
+struct ModelBuilder<'a> {
+    blockers: PodMoveBlockers,
+    request: RecommendationRequest<'a>,
+    layout: PodAssignment<'a>,
+    workloads: BTreeMap<String, Vec<usize>>,
+    sites: NodeDistances,
+    /// The node of each replica of every caller and callee.
+    positions: BTreeMap<&'a TrafficEndpoint, Vec<NodeIndex>>,
+    services: Vec<Service>,
+    free: BTreeMap<ServiceIndex, MovableReplica>,
+    fixed: BTreeMap<String, String>,
+    notes: Vec<String>,
+}
+
+impl<'a> PlacementModel<'a> {
+    pub(super) fn new(
+        request: RecommendationRequest<'a>,
+        blockers: PodMoveBlockers,
+    ) -> Result<Self, RecommendError> {
+        let workloads = request.snapshot.workloads();
+        if let Some(entry) = request
+            .entries
+            .iter()
+            .find(|name| !workloads.contains_key(*name))
+        {
+            return Err(RecommendError::NoWorkload(entry.clone()));
+        }
+        let scale = CostScale::new(request.by, request.traffic, request.entries);
+        let mut builder = ModelBuilder {
+            blockers,
+            request,
+            layout: PodAssignment::new(request.snapshot),
+            workloads,
+            sites: NodeDistances::new(request)?,
+            positions: BTreeMap::new(),
+            services: Vec::new(),
+            free: BTreeMap::new(),
+            fixed: BTreeMap::new(),
+            notes: Vec::new(),
+        };
+        let routes = builder.routes(&scale)?;
+        let services = builder.add_services(&routes, &scale);
+        let links = links::links(&routes, &services, request.traffic, &scale);
+        let draft = Draft {
+            resources: RESOURCES
+                .map(|(name, _, unit)| Resource {
+                    name: name.to_owned(),
+                    unit,
+                })
+                .into(),
+            hosts: builder.hosts(),
+            services: builder.services,
+            edges: links::edges(&links),
+            delays: builder.sites.delays,
+            objective: Objective {
+                max_moves: request.restrictions.max_moves,
+                ..Objective::default()
+            },
+            ..Draft::default()
+        };
+        Ok(Self {
+            request,
+            layout: builder.layout,
+            workloads: builder.workloads,
+            scale,
+            nodes: builder.sites.nodes,
+            free: builder.free,
+            fixed: builder.fixed,
+            notes: builder.notes,
+            links,
+            problem: Problem::new(draft)?,
+        })
+    }
+}
+
+impl<'a> ModelBuilder<'a> {
+    /// Returns the edges whose caller and callee both run on nodes with known delays.
+    fn routes(
+        &mut self,
+        scale: &CostScale,
+    ) -> Result<Vec<CallerCalleeTraffic<'a>>, RecommendError> {
+        let RecommendationRequest {
+            snapshot,
+            traffic,
+            by,
+            ..
+        } = self.request;
+        let mut routes = Vec::new();
+        let mut left_out = BTreeSet::new();
+        let mut without_calls = Vec::new();
+        for (from, to, edge) in traffic.assigned() {
+            // The controller's own probes are not part of the application's traffic.
+            if matches!(from, TrafficEndpoint::Workload(name) if name.rsplit('/').next() == Some(moves::NAME))
+            {
+                continue;
+            }
+            for peer in [from, to] {
+                if !self.positions.contains_key(peer) {
+                    match self.locate(peer) {
+                        Ok(hosts) => _ = self.positions.insert(peer, hosts),
+                        Err(error) if peer.local().is_some() => return Err(error),
+                        Err(_) => _ = left_out.insert(peer.to_string()),
+                    }
+                }
+            }
+            if self.positions.contains_key(from) && self.positions.contains_key(to) {
+                if by != CostObjective::Calls && edge.bytes().is_none() {
+                    return Err(RecommendError::NoBytes {
+                        from: from.to_string(),
+                        to: to.to_string(),
+                    });
+                }
+                let ends = (from.clone(), to.clone());
+                routes.push((
+                    from,
+                    to,
+                    ReplicaTraffic::new(snapshot, &self.workloads, traffic, &ends),
+                ));
+                if scale.lacks_calls(edge) {
+                    without_calls.push(format!("{from} → {to}"));
+                }
+            }
+        }
+        if !routes
+            .iter()
+            .any(|(from, _, _)| matches!(from, TrafficEndpoint::Workload(_)))
+        {
+            return Err(RecommendError::NoTraffic);
+        }
+        if !left_out.is_empty() {
+            let names = Vec::from_iter(left_out).join(", ");
+            self.notes.push(format!(
+                "ignoring traffic with these peers, because the delay or zone of their nodes is \
+                 unknown: {names}"
+            ));
+        }
+        if !without_calls.is_empty() {
+            let names = without_calls.join(", ");
+            self.notes.push(format!(
+                "call counts are estimated from byte counts for {names}"
+            ));
+        }
+        Ok(routes)
+    }
+
+    fn locate(&self, peer: &TrafficEndpoint) -> Result<Vec<NodeIndex>, RecommendError> {
+        let all = &self.request.snapshot.nodes;
+        let nodes: Vec<usize> = match peer {
+            TrafficEndpoint::Node(name) => all
+                .iter()
+                .position(|node| node.metadata.name == *name)
+                .into_iter()
+                .collect(),
+            _ => self
+                .workloads
+                .get(&peer.to_string())
+                .into_iter()
+                .flatten()
+                .filter_map(|pod| self.layout.position(*pod))
+                .collect(),
+        };
+        if nodes.is_empty() {
+            return Err(RecommendError::NoWorkload(peer.to_string()));
+        }
+        nodes
+            .into_iter()
+            .map(|index| {
+                self.sites.host(index).ok_or_else(|| {
+                    let node = all[index].metadata.name.clone();
+                    let workload = peer.to_string();
+                    match self.request.by {
+                        CostObjective::Zones => RecommendError::NoZone { node, workload },
+                        _ => RecommendError::NoDelay { node, workload },
+                    }
+                })
+            })
+            .collect()
+    }
+
+    /// Adds every caller and callee to the placement problem. Returns the service of each replica.
+    fn add_services(
+        &mut self,
+        routes: &[CallerCalleeTraffic<'a>],
+        scale: &CostScale,
+    ) -> BTreeMap<&'a TrafficEndpoint, Vec<ServiceIndex>> {
+        let peers: BTreeSet<&TrafficEndpoint> = routes
+            .iter()
+            .flat_map(|(from, to, _)| [*from, *to])
+            .collect();
+        let services = peers.into_iter().map(|peer| {
+            let pulls = self.pulls(peer, routes, scale);
+            (peer, self.add_peer(peer, &pulls))
+        });
+        services.collect()
+    }
+
+    fn pulls(
+        &self,
+        peer: &TrafficEndpoint,
+        routes: &[CallerCalleeTraffic<'_>],
+        scale: &CostScale,
+    ) -> Vec<NodeTrafficWeights> {
+        let mut pulls = vec![NodeTrafficWeights::new(); self.positions[peer].len()];
+        for (from, to, split) in routes {
+            if *from == peer {
+                for ((replica, host), edge) in
+                    split.grouped(|own| own, |other| self.positions[to][other])
+                {
+                    *pulls[replica].entry(host).or_default() +=
+                        scale.weight(&edge).kilobytes.expected;
+                }
+            }
+            if *to == peer {
+                for ((host, replica), edge) in
+                    split.grouped(|other| self.positions[from][other], |own| own)
+                {
+                    *pulls[replica].entry(host).or_default() +=
+                        scale.weight(&edge).kilobytes.expected;
+                }
+            }
+        }
+        pulls
+    }
+
+    /// Adds a caller or callee to the placement problem: one service for its movable replica, and
+    /// one pinned service per node for its other replicas. Returns the service of each replica.
+    fn add_peer(
+        &mut self,
+        peer: &TrafficEndpoint,
+        pulls: &[NodeTrafficWeights],
+    ) -> Vec<ServiceIndex> {
+        let hosts = self.positions[peer].clone();
+        let is_single = hosts.len() == 1;
+        let mut services = vec![0; hosts.len()];
+        let mut pinned: Vec<usize> = (0..hosts.len()).collect();
+        if let Some(workload) = peer.local() {
+            match self.choose_replica(workload, &hosts, pulls) {
+                Ok((replica, allowed)) => {
+                    let pod = self.workloads[workload][replica];
+                    let snapshot = self.request.snapshot;
+                    let demand = snapshot.demand(&snapshot.pods[pod]);
+                    let workload = workload.to_owned();
+                    services[replica] = self.services.len();
+                    pinned.remove(replica);
+                    self.services.push(Service {
+                        name: workload.clone(),
+                        demand: RESOURCES
+                            .map(|(name, scale, _)| demand.get(name) / scale)
+                            .into(),
+                        allowed: Some(allowed),
+                        current: Some(hosts[replica]),
+                        group: 0,
+                    });
+                    self.free
+                        .insert(self.services.len() - 1, MovableReplica { workload, pod });
+                }
+                Err(why) => _ = self.fixed.insert(workload.to_owned(), why),
+            }
+        }
+        pinned.sort_by_key(|replica| hosts[*replica]);
+        for replicas in pinned.chunk_by(|a, b| hosts[*a] == hosts[*b]) {
+            let host = hosts[replicas[0]];
+            for replica in replicas {
+                services[*replica] = self.services.len();
+            }
+            self.services.push(Service {
+                name: if is_single {
+                    peer.to_string()
+                } else {
+                    format!("{peer}@{}", self.sites.names[host])
+                },
+                demand: vec![0; RESOURCES.len()],
+                allowed: Some(vec![host]),
+                current: Some(host),
+                group: 0,
+            });
+        }
+        services
+    }
+
+    /// Chooses the replica whose move alone would reduce the cost most, or else the one with the
+    /// highest cost. Returns its index among the replicas, and the nodes it may move to.
+    fn choose_replica(
+        &self,
+        workload: &str,
+        hosts: &[NodeIndex],
+        pulls: &[NodeTrafficWeights],
+    ) -> Result<(usize, Vec<NodeIndex>), String> {
+        let snapshot = self.request.snapshot;
+        let replicas = &self.workloads[workload];
+        if let Some(why) = self.request.restrictions.pinned.get(workload) {
+            return Err(why.clone());
+        }
+        if let Some(service) = self.node_local_callee(workload) {
+            return Err(format!(
+                "the workload calls the Service {service}, which is reachable only from nodes \
+                 that run its pods"
+            ));
+        }
+        let mut costs = Vec::new();
+        let mut best = None;
+        let mut refusal = String::new();
+        let mut tried = BTreeSet::new();
+        for (replica, (index, host)) in replicas.iter().zip(hosts).enumerate() {
+            let pod = &snapshot.pods[*index];
+            // Replicas with the same traffic and the same node are equivalent.
+            if replica == 0 || pulls[replica] != pulls[replica - 1] {
+                costs = self.costs(&pulls[replica]);
+                tried.clear();
+            }
+            if tried.contains(host) {
+                continue;
+            }
+            let blockers = snapshot.blockers(pod, replicas);
+            if let Some(why) = blockers.iter().find(|why| self.blockers.includes(why)) {
+                refusal = why.to_string();
+                continue;
+            }
+            tried.insert(*host);
+            let mut services = snapshot.services.iter().filter(|_| replicas.len() > 1);
+            if let Some(service) = services.find(|service| {
+                service.routes_by_topology() && service.selects(&pod.metadata.labels)
+            }) {
+                let name = &service.metadata.name;
+                return Err(format!(
+                    "the Service {name} already routes callers to nearby replicas"
+                ));
+            }
+            let allowed = self.allowed_hosts(workload, *index, *host);
+            let min_cost = allowed
+                .iter()
+                .map(|host| costs[*host])
+                .fold(f64::MAX, f64::min);
+            let rank = (costs[*host] - min_cost, costs[*host]);
+            if best.as_ref().is_none_or(|(best, _)| rank > *best) {
+                best = Some((rank, (replica, allowed)));
+            }
+        }
+        best.map(|(_, choice)| choice).ok_or(refusal)
+    }
+
+    /// Returns a Service that a workload calls, and could not reach from every node.
+    fn node_local_callee(&self, workload: &str) -> Option<&str> {
+        let snapshot = self.request.snapshot;
+        let mut local = snapshot
+            .services
+            .iter()
+            .filter(|service| service.is_internally_local());
+        let service = local.find(|service| {
+            let nodes: BTreeSet<&str> = (self.request.traffic.assigned())
+                .filter(|(from, _, _)| from.local() == Some(workload))
+                .filter_map(|(_, to, _)| self.workloads.get(to.local()?))
+                .flatten()
+                .map(|index| &snapshot.pods[*index])
+                .filter(|pod| service.selects(&pod.metadata.labels))
+                .filter_map(|pod| pod.node())
+                .collect();
+            !nodes.is_empty() && nodes.len() < snapshot.nodes.len()
+        })?;
+        Some(&service.metadata.name)
+    }
+
+    /// Returns the cost of a replica on each node.
+    fn costs(&self, pull: &NodeTrafficWeights) -> Vec<f64> {
+        (0..self.sites.nodes.len())
+            .map(|host| {
+                pull.iter()
+                    .map(|(other, weight)| weight * self.sites.delay_ms(host, *other))
+                    .sum()
+            })
+            .collect()
+    }
+
+    fn allowed_hosts(&self, workload: &str, pod: usize, current: NodeIndex) -> Vec<NodeIndex> {
+        let constraints = self.layout.constraints(pod);
+        let snapshot = self.request.snapshot;
+        let demand = snapshot.demand(&snapshot.pods[pod]);
+        let needs_devices = demand.iter().any(|(name, _)| !is_modelled(name));
+        (0..self.sites.nodes.len())
+            .filter(|host| {
+                let node = self.sites.nodes[*host];
+                // Other moves may free the resources that the policy models, but not other
+                // resources such as devices.
+                let lacks_devices = needs_devices
+                    && matches!(
+                        self.layout.check_room(pod, node, FILL_PERCENT),
+                        Err(SchedulingObstacle::NoRoom(name)) if !is_modelled(&name)
+                    );
+                *host == current
+                    || (!lacks_devices
+                        && !self.request.is_barred(workload, node)
+                        && constraints.check(&snapshot.nodes[node]).is_ok()
+                        && self
+                            .layout
+                            .check_diversity(pod, &self.workloads[workload], node)
+                            .is_ok())
+            })
+            .collect()
+    }
+
+    fn hosts(&self) -> Vec<Host> {
+        let mut hosts: Vec<Host> = (self.sites.nodes.iter().zip(&self.sites.names))
+            .map(|(node, name)| Host {
+                name: name.clone(),
+                // A node that is already filled beyond the limit must not count as overloaded.
+                capacity: RESOURCES
+                    .map(|(name, scale, _)| {
+                        let limit = self.layout.capacity(*node, name, FILL_PERCENT);
+                        limit.max(self.layout.load(*node, name)) / scale
+                    })
+                    .into(),
+                used: RESOURCES
+                    .map(|(name, scale, _)| self.layout.load(*node, name) / scale)
+                    .into(),
+            })
+            .collect();
+        for service in &self.services {
+            let used = service.current.map(|host| &mut hosts[host].used);
+            for (used, demand) in used.into_iter().flatten().zip(&service.demand) {
+                *used = used.saturating_sub(*demand);
+            }
+        }
+        hosts
+    }
+}
+
+fn is_modelled(resource: &str) -> bool {
+    RESOURCES.iter().any(|(name, ..)| *name == resource)
+}
+
+impl RecommendationRequest<'_> {
+    pub(super) fn is_barred(&self, workload: &str, node: usize) -> bool {
+        let node = &self.snapshot.nodes[node].metadata.name;
+        self.restrictions
+            .barred
+            .iter()
+            .any(|pair| pair.0 == workload && pair.1 == *node)
+    }
+}

@@ -1,0 +1,252 @@
+//! Traffic as a graph of workloads. Performs no I/O.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::time::Duration;
+
+use crate::cluster::ClusterSnapshot;
+
+/// The prefix that distinguishes a node's name from a workload's.
+const NODE_PREFIX: &str = "node:";
+
+/// The caller or callee of a traffic edge.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum TrafficEndpoint {
+    /// A workload, written `cart`, or `other/cart` if it is in another namespace.
+    Workload(String),
+    /// A node's own processes, and callers whose addresses it masquerades.
+    Node(String),
+    Unknown,
+}
+
+impl TrafficEndpoint {
+    pub(super) fn parse(text: &str) -> Self {
+        match text.strip_prefix(NODE_PREFIX) {
+            Some(node) => Self::Node(node.to_owned()),
+            None => Self::Workload(text.to_owned()),
+        }
+    }
+
+    /// Returns the workload's name if this peer is a workload in the observed namespace.
+    pub fn local(&self) -> Option<&str> {
+        match self {
+            Self::Workload(name) if !name.contains('/') => Some(name),
+            _ => None,
+        }
+    }
+}
+
+impl fmt::Display for TrafficEndpoint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Workload(name) => f.write_str(name),
+            Self::Node(name) => write!(f, "{NODE_PREFIX}{name}"),
+            Self::Unknown => f.write_str("(unknown)"),
+        }
+    }
+}
+
+/// Traffic totals from one caller to one callee over the observation window. `None` means that the
+/// traffic source does not report the value.
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+pub struct TrafficEdge {
+    /// Bytes from the caller.
+    pub request: Option<f64>,
+    /// Bytes to the caller.
+    pub response: Option<f64>,
+    pub calls: Option<f64>,
+    pub failed: Option<f64>,
+    /// The sum of the response times of all calls.
+    pub milliseconds: Option<f64>,
+    /// Number of new connections, each of which costs a round trip.
+    pub connections: Option<f64>,
+    /// The largest amount by which `calls` may be too high.
+    pub excess_calls: f64,
+    /// True if a proxy chooses a replica for each call.
+    pub is_balanced: bool,
+}
+
+pub(super) fn sum(a: Option<f64>, b: Option<f64>) -> Option<f64> {
+    a.into_iter().chain(b).reduce(|a, b| a + b)
+}
+
+impl TrafficEdge {
+    pub fn bytes(&self) -> Option<f64> {
+        sum(self.request, self.response)
+    }
+
+    pub(crate) fn add(&mut self, other: &Self) {
+        self.request = sum(self.request, other.request);
+        self.response = sum(self.response, other.response);
+        self.calls = sum(self.calls, other.calls);
+        self.failed = sum(self.failed, other.failed);
+        self.milliseconds = sum(self.milliseconds, other.milliseconds);
+        self.connections = sum(self.connections, other.connections);
+        self.excess_calls += other.excess_calls;
+        self.is_balanced |= other.is_balanced;
+    }
+
+    pub(crate) fn scaled(mut self, factor: f64) -> Self {
+        let amounts = [
+            &mut self.request,
+            &mut self.response,
+            &mut self.calls,
+            &mut self.failed,
+            &mut self.milliseconds,
+            &mut self.connections,
+        ];
+        for amount in amounts.into_iter().flatten() {
+            *amount *= factor;
+        }
+        self.excess_calls *= factor;
+        self
+    }
+
+    /// Returns `true` if `calls` may be more than 10 % too high.
+    pub fn is_estimate(&self) -> bool {
+        self.least_calls()
+            .is_some_and(|least| self.excess_calls > least / 10.0)
+    }
+
+    pub fn least_calls(&self) -> Option<f64> {
+        self.calls.map(|calls| calls - self.excess_calls)
+    }
+
+    fn is_idle(&self) -> bool {
+        sum(self.bytes(), self.calls).is_none_or(|total| total <= 0.0)
+    }
+}
+
+/// The traffic from and to the workloads of a namespace.
+#[derive(Debug, Clone, PartialEq)]
+pub struct TrafficGraph {
+    pub source: String,
+    pub window: Duration,
+    /// Edges by caller and callee.
+    pub edges: BTreeMap<(TrafficEndpoint, TrafficEndpoint), TrafficEdge>,
+    /// The parts of each edge by the names of the calling and the called pod, if the source reports
+    /// them. The name is empty for an end that is not a pod.
+    pub(super) pairs:
+        BTreeMap<(TrafficEndpoint, TrafficEndpoint), BTreeMap<[String; 2], TrafficEdge>>,
+    /// Calls through a waypoint, with that waypoint. `edges` holds their two hops instead.
+    pub(super) relayed:
+        BTreeMap<(TrafficEndpoint, TrafficEndpoint), (TrafficEndpoint, TrafficEdge)>,
+    /// Warnings about the data, to be shown to the user.
+    pub notes: Vec<String>,
+    /// True if the traffic source is known to have missed some traffic.
+    pub is_incomplete: bool,
+}
+
+impl TrafficGraph {
+    pub(crate) fn new(source: &str, window: Duration) -> Self {
+        Self {
+            source: source.to_owned(),
+            window,
+            edges: BTreeMap::new(),
+            pairs: BTreeMap::new(),
+            relayed: BTreeMap::new(),
+            notes: Vec::new(),
+            is_incomplete: false,
+        }
+    }
+
+    /// Adds traffic to an edge, unless the traffic is zero or neither end is in the namespace.
+    pub(crate) fn add(&mut self, from: TrafficEndpoint, to: TrafficEndpoint, edge: &TrafficEdge) {
+        if !edge.is_idle() && (from.local().is_some() || to.local().is_some()) {
+            self.edges.entry((from, to)).or_default().add(edge);
+        }
+    }
+
+    /// Adds traffic like [`Self::add`], and records the pods at its ends.
+    pub(crate) fn add_pair(
+        &mut self,
+        from: TrafficEndpoint,
+        to: TrafficEndpoint,
+        pods: [&str; 2],
+        edge: &TrafficEdge,
+    ) {
+        self.add(from.clone(), to.clone(), edge);
+        let ends = (from, to);
+        if !edge.is_idle() && self.edges.contains_key(&ends) {
+            let pairs = self.pairs.entry(ends).or_default();
+            pairs.entry(pods.map(str::to_owned)).or_default().add(edge);
+        }
+    }
+
+    /// Returns the edges whose caller and callee are both known.
+    pub fn assigned(
+        &self,
+    ) -> impl Iterator<Item = (&TrafficEndpoint, &TrafficEndpoint, &TrafficEdge)> {
+        self.edges
+            .iter()
+            .map(|((from, to), edge)| (from, to, edge))
+            .filter(|(from, to, _)| {
+                **from != TrafficEndpoint::Unknown && **to != TrafficEndpoint::Unknown
+            })
+    }
+
+    /// Returns the fraction of calls or of bytes, whichever is larger, whose caller or callee is
+    /// unknown. Traffic from unknown callers to the workloads in `entries` is excluded, because
+    /// requests are expected to enter there from outside.
+    pub fn unassigned_share(&self, entries: &[String]) -> f64 {
+        self.share(entries, TrafficEdge::bytes)
+            .max(self.share(entries, |edge| edge.calls))
+    }
+
+    fn share(&self, entries: &[String], amount: fn(&TrafficEdge) -> Option<f64>) -> f64 {
+        let mut unknown = 0.0;
+        let mut total = 0.0;
+        for ((from, to), edge) in &self.edges {
+            let is_entry = entries.iter().any(|entry| to.local() == Some(entry));
+            if is_entry && *from == TrafficEndpoint::Unknown {
+                continue;
+            }
+            let amount = amount(edge).unwrap_or_default();
+            total += amount;
+            if *from == TrafficEndpoint::Unknown || *to == TrafficEndpoint::Unknown {
+                unknown += amount;
+            }
+        }
+        if total > 0.0 { unknown / total } else { 0.0 }
+    }
+
+    /// Returns the total traffic to `workloads` from all other peers.
+    pub(crate) fn arriving_at(&self, workloads: &[String]) -> TrafficEdge {
+        let mut total = TrafficEdge::default();
+        for ((from, to), edge) in &self.edges {
+            if workloads.iter().any(|name| to.local() == Some(name))
+                && !workloads.iter().any(|name| from.local() == Some(name))
+            {
+                total.add(edge);
+            }
+        }
+        total
+    }
+
+    /// Replaces the workloads and nodes that do not exist in a cluster by
+    /// [`TrafficEndpoint::Unknown`].
+    pub fn resolve(&mut self, snapshot: &ClusterSnapshot) {
+        let workloads = snapshot.workloads();
+        let mut missing = BTreeSet::new();
+        for ((from, to), edge) in std::mem::take(&mut self.edges) {
+            let ends = [from, to].map(|peer| match &peer {
+                TrafficEndpoint::Workload(name) if workloads.contains_key(name) => peer,
+                TrafficEndpoint::Node(name) if snapshot.node(name).is_some() => peer,
+                TrafficEndpoint::Unknown => peer,
+                _ => {
+                    missing.insert(peer.to_string());
+                    TrafficEndpoint::Unknown
+                }
+            });
+            self.edges.entry(ends.into()).or_default().add(&edge);
+        }
+        if !missing.is_empty() {
+            let names = Vec::from_iter(missing).join(", ");
+            self.notes.push(format!(
+                "these workloads or nodes are not in the cluster, so their traffic is not assigned \
+                 to any workload: {}",
+                longhaul_core::sanitize::short(&names, 300)
+            ));
+        }
+    }
+}

@@ -1,0 +1,146 @@
+//! [`NetemDeviation`]: settings that netem accepts, but implements differently from their definition.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::fmt;
+
+use crate::{Impairment, LossModel, PacketSelector, ProtocolPorts, Row, RowPath};
+use longhaul_core::units::{Probability, Rate};
+
+/// Rate above which the delay line may be too slow, so that netem is the better approximation.
+const MAX_LINE_RATE: Rate = Rate::from_gigabits(2);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum NetemDeviation {
+    SharedWithService,
+    Fragments,
+    ReorderingWithRate,
+    Queue,
+    RateChange,
+    RandomStateChange,
+}
+
+impl NetemDeviation {
+    /// Returns the ways in which netem would deviate from `row`.
+    pub fn in_row(row: &Row) -> Vec<Self> {
+        let row = &*collapsed(row);
+        let misses_fragments = row
+            .paths
+            .iter()
+            .flat_map(|path| &path.selectors)
+            .any(|selector| selector.misses_fragments(true))
+            || row
+                .exclusions
+                .iter()
+                .any(|selector| selector.misses_fragments(false));
+        let mut impairments = row.paths.iter().map(|path| &path.impairment);
+        [
+            (Self::SharedWithService, shares_with_service(row)),
+            (Self::Fragments, !row.paths.is_empty() && misses_fragments),
+            (
+                Self::ReorderingWithRate,
+                impairments
+                    .clone()
+                    .any(|path| path.rate.is_some() && path.reorder.is_some()),
+            ),
+            (
+                Self::Queue,
+                impairments.any(|path| path.rate.is_some_and(|rate| rate <= MAX_LINE_RATE)),
+            ),
+        ]
+        .into_iter()
+        .filter_map(|(deviation, applies)| applies.then_some(deviation))
+        .collect()
+    }
+
+    /// Returns a way in which netem would deviate when `before` is replaced by `after`.
+    pub fn in_change(before: &Row, after: &Row) -> Option<Self> {
+        let [before, after] = [before, after].map(collapsed);
+        let new: BTreeMap<&[PacketSelector], &Impairment> = after
+            .paths
+            .iter()
+            .map(|path| (&path.selectors[..], &path.impairment))
+            .collect();
+        before.paths.iter().find_map(|path| {
+            let old = &path.impairment;
+            let new = new.get(&path.selectors[..]).copied();
+            let is_reseeded = new.is_some_and(|new| new.seed.is_some() && new.seed != old.seed);
+            if old.rate.is_some() && new.is_none_or(|new| new.rate != old.rate) {
+                Some(Self::RateChange)
+            } else if new != Some(old)
+                && !is_reseeded
+                && (old.seed.is_some() || depends_on_earlier_packets(old))
+            {
+                Some(Self::RandomStateChange)
+            } else {
+                None
+            }
+        })
+    }
+}
+
+/// Returns `row` with the impairments that netem would implement in place of routes.
+fn collapsed(row: &Row) -> Cow<'_, Row> {
+    if row.paths.iter().all(|path| path.impairment.route.is_none()) {
+        return Cow::Borrowed(row);
+    }
+    let mut row = row.clone();
+    for path in &mut row.paths {
+        path.impairment = path.impairment.collapsed();
+    }
+    Cow::Owned(row)
+}
+
+/// Returns `true` if a service has a rule of its own on a path whose packets affect each other.
+fn shares_with_service(row: &Row) -> bool {
+    let mut by_prefix: BTreeMap<_, Vec<(ProtocolPorts, &Impairment)>> = BTreeMap::new();
+    for RowPath {
+        selectors,
+        impairment,
+    } in &row.paths
+    {
+        for selector in selectors {
+            by_prefix
+                .entry(selector.prefix)
+                .or_default()
+                .push((selector.service, impairment));
+        }
+    }
+    by_prefix.values().any(|services| {
+        services.iter().any(|(wider, path)| {
+            (path.rate.is_some() || path.keep_order || depends_on_earlier_packets(path))
+                && services
+                    .iter()
+                    .any(|(service, _)| service != wider && wider.covers(service))
+        })
+    })
+}
+
+fn depends_on_earlier_packets(impairment: &Impairment) -> bool {
+    matches!(
+        impairment.loss,
+        LossModel::Gilbert(_) | LossModel::States(_)
+    ) || impairment.reorder.is_some_and(|reorder| reorder.gap > 1)
+        || impairment
+            .shares()
+            .iter()
+            .any(|(_, share)| share.correlation != Probability::ZERO)
+}
+
+impl fmt::Display for NetemDeviation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::SharedWithService => "netem applies rate limits, packet order and loss bursts to each protocol or port rule separately, not to the whole path",
+            Self::Fragments => {
+                "netem applies a protocol or port rule to only some fragments of a fragmented datagram"
+            }
+            Self::ReorderingWithRate => "netem lets reordered packets exceed the rate limit",
+            Self::Queue => "netem has a longer queue on rate-limited paths, because it also counts packets in flight",
+            Self::RateChange => "when a rate changes, netem keeps the old rate for queued packets",
+            Self::RandomStateChange => {
+                "netem resets seeded random sequences and loss bursts whenever a path changes"
+            }
+        })
+    }
+}

@@ -1,0 +1,170 @@
+//! A Compose project as the subject of a job.
+
+use std::ffi::OsString;
+use std::process::Command;
+
+use super::{CiError, JobFrontend, SystemUnderTest};
+use crate::TestbedError;
+use crate::containers::{ComposeCli, ComposeSelector, ProjectReadiness, ProjectSnapshot};
+use crate::lab::LAB_VARIABLE;
+use crate::port::{
+    ConnectedTestbed, DelayHolder, HOLDER_VARIABLE, MonitorEvent, UnresolvedDelays, is_positional,
+    this_command,
+};
+
+/// Environment variable that names the job's project to the commands of its test.
+pub const CI_PROJECT_VARIABLE: &str = "LONGHAUL_PROJECT";
+
+#[derive(Debug, Clone)]
+pub struct ComposeOptions {
+    pub host_region: Option<String>,
+    /// The region of services without a label.
+    pub default_region: Option<String>,
+    /// The user that runs the test.
+    pub user: Option<String>,
+    pub build: bool,
+    /// True to leave the project running.
+    pub keep: bool,
+    /// True to remove the project's volumes with its containers.
+    pub volumes: bool,
+}
+
+/// A Compose project whose lock this process holds.
+pub struct ComposeUnderTest {
+    compose: ComposeCli,
+    options: ComposeOptions,
+    project: ComposeSelector,
+    before: ProjectSnapshot,
+    holder: DelayHolder,
+    target: ConnectedTestbed,
+}
+
+impl ComposeUnderTest {
+    pub fn claim(compose: ComposeCli, options: ComposeOptions) -> Result<Self, TestbedError> {
+        compose.check_rights()?;
+        let mut project =
+            ComposeSelector::new(compose.project.clone(), options.host_region.clone())
+                .serving(&compose.possible_nodes(), options.user.as_deref())?;
+        project.default_region.clone_from(&options.default_region);
+        let holder = this_command("ci");
+        let mut target = project.connect_empty()?;
+        target.claim(&holder)?;
+        Ok(Self {
+            before: ProjectSnapshot::take(&compose.project)?,
+            compose,
+            options,
+            project,
+            holder,
+            target,
+        })
+    }
+
+    fn restore(&self, frontend: &dyn JobFrontend) -> Result<(), TestbedError> {
+        if !self.before.is_empty() {
+            return self.before.restore(self.options.volumes);
+        }
+        let down = self.down(frontend);
+        // `down` skips one-off containers and other profiles, and then cannot remove the networks.
+        if !self.before.has_containers_now()? {
+            return down;
+        }
+        self.before.restore(self.options.volumes)?;
+        self.down(frontend)
+    }
+
+    fn down(&self, frontend: &dyn JobFrontend) -> Result<(), TestbedError> {
+        let mut command = self.compose.command(&["down"]);
+        frontend.prepare_tool(command.args(self.options.volumes.then_some("--volumes")));
+        let failure = match command.status() {
+            Ok(status) if status.success() => return Ok(()),
+            Ok(status) => status.to_string(),
+            Err(error) => error.to_string(),
+        };
+        Err(format!("`{} down` failed: {failure}", self.compose.program()).into())
+    }
+}
+
+/// Returns `true` for a matrix without names. It is matched to the containers by position, so all
+/// must be running.
+fn needs_all(delays: &UnresolvedDelays) -> bool {
+    is_positional(delays.table.matrix().names())
+}
+
+impl SystemUnderTest for ComposeUnderTest {
+    fn target(&mut self) -> &mut ConnectedTestbed {
+        &mut self.target
+    }
+
+    fn begin(&mut self, delays: &UnresolvedDelays) -> Result<Option<Command>, TestbedError> {
+        if !needs_all(delays) {
+            self.target.follow(delays)?;
+        }
+        let mut command = self.compose.command(&["up", "-d"]);
+        command.args(self.options.build.then_some("--build"));
+        Ok(Some(command))
+    }
+
+    fn readiness(&self) -> Result<ProjectReadiness, TestbedError> {
+        self.before.readiness()
+    }
+
+    fn complete(&mut self, delays: &UnresolvedDelays) -> Result<(), TestbedError> {
+        if needs_all(delays) {
+            self.target.follow(delays)?;
+        }
+        Ok(())
+    }
+
+    fn check(&self, delays: &UnresolvedDelays) -> Result<(), TestbedError> {
+        self.project.check(delays)
+    }
+
+    fn watch(&mut self, is_final: bool) -> Result<Vec<MonitorEvent>, TestbedError> {
+        if is_final {
+            self.target.watch_now()
+        } else {
+            self.target.watch()
+        }
+    }
+
+    fn launcher(&self) -> Vec<OsString> {
+        match &self.options.user {
+            Some(user) => ["runuser", "--user", user, "--"].map(OsString::from).into(),
+            None => Vec::new(),
+        }
+    }
+
+    fn environment(&self) -> Vec<(&'static str, OsString)> {
+        let mut variables = self.compose.environment();
+        variables.push((HOLDER_VARIABLE, (&self.holder.token).into()));
+        variables.push((CI_PROJECT_VARIABLE, (&self.compose.project).into()));
+        // A lab that the caller has selected would take precedence.
+        variables.push((LAB_VARIABLE, OsString::new()));
+        variables
+    }
+
+    fn advice_without_packets(&self) -> &'static str {
+        match self.options.host_region {
+            Some(_) => "check that the test connects to the project's services",
+            None => {
+                "check that the test connects to the project's services, and add --host-region \
+                 for published ports"
+            }
+        }
+    }
+
+    /// Clears the delays and, unless the project is kept, takes down what this job started.
+    fn clean_up(&mut self, frontend: &dyn JobFrontend) -> Result<(), CiError> {
+        let released = self.target.release();
+        for line in released.iter().flat_map(|report| &report.lines) {
+            frontend.print(line);
+        }
+        if !self.options.keep {
+            self.restore(frontend).map_err(CiError::Down)?;
+        }
+        released?
+            .is_success
+            .then_some(())
+            .ok_or(CiError::NotCleared)
+    }
+}

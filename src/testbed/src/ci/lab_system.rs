@@ -1,0 +1,134 @@
+//! A lab as the subject of a job.
+
+use std::ffi::OsString;
+use std::fs;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use super::{CiError, JobFrontend, SystemUnderTest};
+use crate::TestbedError;
+use crate::containers::ProjectReadiness;
+use crate::lab::{LAB_VARIABLE, Lab, LabHealthChecker, LabProblem, own_program, program_control};
+use crate::port::{ConnectedTestbed, MonitorEvent, UnresolvedDelays};
+
+/// Pause between checks during the test. They only make warnings timely, as the last check covers
+/// the whole time.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Minimum ratio of the pause to the duration of a check, which matters in large labs.
+const CHECK_SHARE: u32 = 20;
+
+/// The folder for the programs' logs, inside that of the results.
+const LOGS: &str = "lab-logs";
+
+/// A running lab with its delays and programs. Dropping it removes the lab.
+pub struct LabUnderTest {
+    target: ConnectedTestbed,
+    judge: LabHealthChecker,
+    /// The node that runs the test; `None` for this machine.
+    node: Option<String>,
+    /// The folder of the job's results.
+    out: Option<PathBuf>,
+    /// The programs' logs.
+    logs: Vec<PathBuf>,
+    crashes: Vec<String>,
+    /// A finding before the test fails the job at once, as a lab does not repair itself.
+    first_finding: Option<String>,
+    next_check: Instant,
+}
+
+impl LabUnderTest {
+    pub fn new(lab: Lab, node: Option<String>, out: Option<PathBuf>) -> Result<Self, TestbedError> {
+        if let Some(node) = &node {
+            lab.find_node(node)?;
+        }
+        let programs = program_control::list(&lab.info().name)?;
+        Ok(Self {
+            judge: LabHealthChecker::connect(&lab.info().name)?,
+            target: lab.into(),
+            node,
+            out,
+            logs: programs.into_iter().map(|program| program.log).collect(),
+            crashes: Vec::new(),
+            first_finding: None,
+            next_check: Instant::now(),
+        })
+    }
+}
+
+impl SystemUnderTest for LabUnderTest {
+    fn target(&mut self) -> &mut ConnectedTestbed {
+        &mut self.target
+    }
+
+    fn readiness(&self) -> Result<ProjectReadiness, TestbedError> {
+        Ok(match &self.first_finding {
+            Some(finding) => ProjectReadiness::Failed(finding.clone(), Vec::new()),
+            None => ProjectReadiness::Ready(Vec::new()),
+        })
+    }
+
+    fn check(&self, delays: &UnresolvedDelays) -> Result<(), TestbedError> {
+        self.target
+            .fit(delays.table.clone(), &delays.place)
+            .map(drop)
+    }
+
+    fn watch(&mut self, is_final: bool) -> Result<Vec<MonitorEvent>, TestbedError> {
+        let started = Instant::now();
+        let mut events = Vec::new();
+        if !is_final && started < self.next_check {
+            return Ok(events);
+        }
+        for finding in self.judge.check()? {
+            match finding {
+                LabProblem::Gap(gap) => {
+                    self.first_finding.get_or_insert_with(|| gap.to_string());
+                    events.push(MonitorEvent::Gap(gap));
+                }
+                LabProblem::Crash(crash) => {
+                    events.push(MonitorEvent::Note(format!("warning: {crash}")));
+                    self.first_finding.get_or_insert_with(|| crash.clone());
+                    self.crashes.push(crash);
+                }
+            }
+        }
+        self.next_check = Instant::now() + CHECK_INTERVAL.max(started.elapsed() * CHECK_SHARE);
+        Ok(events)
+    }
+
+    fn crashes(&self) -> Option<&[String]> {
+        Some(&self.crashes)
+    }
+
+    fn launcher(&self) -> Vec<OsString> {
+        let Some(node) = &self.node else {
+            return Vec::new();
+        };
+        let mut words = vec![own_program().get_program().to_owned()];
+        words.extend(["lab", "exec", node, "--"].map(OsString::from));
+        words
+    }
+
+    fn environment(&self) -> Vec<(&'static str, OsString)> {
+        vec![(LAB_VARIABLE, (&self.target.identity.name).into())]
+    }
+
+    fn advice_without_packets(&self) -> &'static str {
+        "run clients with --on, `lab exec` or `lab forward --client`, as only packets between nodes \
+         are delayed"
+    }
+
+    /// Saves the programs' logs, which are removed with the lab.
+    fn clean_up(&mut self, _frontend: &dyn JobFrontend) -> Result<(), CiError> {
+        let Some(folder) = self.out.as_ref().map(|out| out.join(LOGS)) else {
+            return Ok(());
+        };
+        for log in self.logs.iter().filter(|log| log.exists()) {
+            fs::create_dir_all(&folder).map_err(CiError::file("make", &folder))?;
+            let copy = folder.join(log.file_name().unwrap_or_default());
+            fs::copy(log, &copy).map_err(CiError::file("write", &copy))?;
+        }
+        Ok(())
+    }
+}

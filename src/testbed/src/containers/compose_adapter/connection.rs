@@ -1,0 +1,110 @@
+//! Connects to the containers of a Compose project, and clears them.
+
+use super::super::compose::{self};
+use super::super::control::Client;
+use super::super::delay_record::DelayRecord;
+use super::super::project_nodes::ProjectNodes;
+use super::ComposeSelector;
+use crate::hosts::{RemoteShell, sweep_hosts};
+use crate::port::{
+    CleanupReport, ConnectPurpose, ConnectedTestbed, OperationReport, TestbedSelection,
+};
+use crate::{ErrorKind, TestbedError};
+use longhaul_network::intended::LookupNode;
+
+impl TestbedSelection for ComposeSelector {
+    fn members(&self) -> Result<Option<Vec<LookupNode>>, TestbedError> {
+        let roster = self.roster(ConnectPurpose::Apply)?;
+        // Check this before reading the file, because the members determine whether the file may be
+        // a table of regions.
+        if roster.residents.is_empty() {
+            roster.check()?;
+            return Err(self.no_nodes());
+        }
+        let members = roster.members();
+        Ok(members
+            .iter()
+            .any(|member| member.region.is_some())
+            .then_some(members))
+    }
+
+    fn connect(&self, purpose: ConnectPurpose) -> Result<ConnectedTestbed, TestbedError> {
+        if purpose == ConnectPurpose::Change
+            && let Some(holder) = Client::connect(&self.name)
+        {
+            return holder.into_target(self);
+        }
+        let roster = self.roster(purpose)?;
+        if purpose == ConnectPurpose::Apply {
+            roster.check()?;
+            if let [only] = roster.members().as_slice()
+                && !roster.residents.is_empty()
+            {
+                let message = format!(
+                    "only service `{}` is running; delays need at least two services",
+                    only.name
+                );
+                return Err(TestbedError::new(ErrorKind::NoNodes, message));
+            }
+        }
+        if roster.residents.is_empty() {
+            return Err(self.no_nodes());
+        }
+        self.target(roster)
+    }
+
+    fn kept_without_nodes(&self) -> Result<Option<OperationReport>, TestbedError> {
+        let Some(record) = DelayRecord::read(&self.name) else {
+            return Ok(None);
+        };
+        if compose::has_nodes(&self.name)? {
+            return Ok(None);
+        }
+        let line = format!(
+            "no container of compose project `{}` is running; its delays are kept until {}, or \
+             until `longhaul clear --compose …`",
+            self.name,
+            humantime::format_rfc3339_seconds(record.until)
+        );
+        Ok(Some(OperationReport {
+            lines: vec![line],
+            is_success: false,
+        }))
+    }
+
+    fn clear(&self) -> Result<OperationReport, TestbedError> {
+        let had_holders = self.stop_holders()?;
+        match self.connect(ConnectPurpose::Inspect) {
+            Ok(mut target) => target.clear(),
+            Err(error) if error.kind() != ErrorKind::NoNodes => {
+                Err(error.with_advice("`longhaul panic --compose …` removes the delays anyway"))
+            }
+            Err(_) if had_holders => Ok(OperationReport::success(self.cleared_without_nodes())),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn sweep(&self, dry_run: bool) -> Result<Option<CleanupReport>, TestbedError> {
+        let had_holders = !dry_run && self.stop_holders()?;
+        let roster = ProjectNodes {
+            machine: None,
+            ..self.roster(ConnectPurpose::Inspect)?
+        };
+        if !roster.residents.is_empty() {
+            return sweep_hosts(
+                &roster.inventory(&self.name)?,
+                &RemoteShell::Here,
+                false,
+                dry_run,
+            )
+            .map(Some);
+        }
+        if !had_holders {
+            return Err(self.no_nodes());
+        }
+        Ok(Some(CleanupReport {
+            removed: vec![self.cleared_without_nodes()],
+            ..CleanupReport::default()
+        }))
+    }
+}

@@ -1,0 +1,240 @@
+//! The follower: a background process that watches containers after a command such as `apply --for`
+//! has exited. It applies delays to containers that start later, and exits when the delays expire
+//! or a later command removes its record file.
+
+use std::io::{self, BufRead, BufReader, Write};
+use std::os::unix::process::CommandExt;
+use std::process::{Command, ExitCode, Stdio};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use nix::sys::signal::SigSet;
+use serde::{Deserialize, Serialize};
+
+use super::delay_record::{DelayRecord, LockedRecord};
+use super::reconciler::{DelayOwner, Reconciler};
+use crate::hosts::{HostTestbed, RemoteShell};
+use crate::inventory::{HostAccess, Inventory};
+use crate::port::{BackendChoices, MonitorEvent, UnresolvedDelays, mismatch};
+use crate::{Testbed, TestbedError};
+use longhaul_agent::process_control::{leave_starter, set_name};
+use longhaul_core::program::version;
+use longhaul_network::intended::EncodedTable;
+use longhaul_shaping::BackendChoice;
+
+/// The hidden subcommand that runs this program as the background process that watches containers.
+pub const COMMAND: &str = "follow-containers";
+
+const READY: &str = "ready";
+
+const TICK: Duration = Duration::from_millis(50);
+
+/// Interval between checks of whether the delays have been cleared or lost.
+const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The containers that the background process watches.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum WatchTarget {
+    /// The containers of an inventory, which get their previous impairments back after a restart.
+    Inventory {
+        inventory: Inventory,
+        /// The ssh command for the inventory's hosts that are not containers.
+        ssh: Vec<String>,
+    },
+    /// All current and future containers of a Compose project, starting with those of the
+    /// inventory.
+    Project {
+        inventory: Inventory,
+        host_region: Option<String>,
+        table: Box<EncodedTable>,
+        place: String,
+        backend: BackendChoice,
+    },
+}
+
+/// Starts the background process that watches containers, and returns once it has connected to
+/// them.
+pub(crate) fn start(task: WatchTarget, stay: Duration) -> Result<(), TestbedError> {
+    spawn(task, stay).map_err(|error| {
+        format!(
+            "cannot watch the containers for restarts, so their delays last only until they exit: \
+             {error}"
+        )
+        .into()
+    })
+}
+
+fn spawn(task: WatchTarget, stay: Duration) -> io::Result<()> {
+    let mut child = Command::new("/proc/self/exe")
+        .arg0("longhaul")
+        .arg(COMMAND)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .spawn()?;
+    if let Some(stdin) = child.stdin.take() {
+        serde_json::to_writer(io::BufWriter::new(stdin), &(task, stay))?;
+    }
+    let mut answer = String::new();
+    if let Some(stdout) = child.stdout.take() {
+        BufReader::new(stdout).read_line(&mut answer)?;
+    }
+    match answer.trim_end() {
+        READY => Ok(()),
+        "" => Err(io::Error::other(
+            "the background process that watches the containers exited during start-up",
+        )),
+        why => Err(io::Error::other(why)),
+    }
+}
+
+struct ContainerWatcher {
+    // Declared first so that it is dropped first: the sessions must close before the record's lock
+    // is released to the next command.
+    testbed: Box<dyn Testbed>,
+    reconciler: Option<Reconciler>,
+    record: LockedRecord,
+    until: Instant,
+}
+
+impl ContainerWatcher {
+    fn connect() -> Result<Self, TestbedError> {
+        let (task, stay): (WatchTarget, Duration) =
+            serde_json::from_reader(BufReader::new(io::stdin())).map_err(|error| {
+                format!(
+                    "the background process that watches the containers cannot read its \
+                     configuration: {error}"
+                )
+            })?;
+        let until = Instant::now() + stay;
+        match task {
+            WatchTarget::Inventory { inventory, ssh } => Ok(Self {
+                record: hold_record(&inventory, None, stay)?,
+                testbed: Box::new(HostTestbed::connect(
+                    &inventory,
+                    &RemoteShell::Ssh(ssh),
+                    version(),
+                    false,
+                )?),
+                reconciler: None,
+                until,
+            }),
+            WatchTarget::Project {
+                mut inventory,
+                host_region,
+                table,
+                place,
+                backend,
+            } => {
+                let record = hold_record(&inventory, host_region.as_deref(), stay)?;
+                let delays = UnresolvedDelays {
+                    table: (*table).try_into().map_err(mismatch)?,
+                    place,
+                    backends: BackendChoices {
+                        default: backend,
+                        by_node: Vec::new(),
+                    },
+                };
+                let mut reconciler = Reconciler::start(
+                    &inventory.testbed,
+                    host_region.as_deref(),
+                    DelayOwner::Until(until),
+                    delays,
+                )?;
+                inventory.hosts.clear();
+                let mut testbed: Box<dyn Testbed> = Box::new(HostTestbed::connect(
+                    &inventory,
+                    &RemoteShell::Here,
+                    version(),
+                    false,
+                )?);
+                reconciler.step(&mut testbed, true)?;
+                Ok(Self {
+                    testbed,
+                    reconciler: Some(reconciler),
+                    record,
+                    until,
+                })
+            }
+        }
+    }
+
+    /// Runs until the delays expire, are cleared or are replaced.
+    fn run(&mut self) {
+        let mut next_check = Instant::now() + CHECK_INTERVAL;
+        while Instant::now() < self.until {
+            sleep(TICK);
+            if !self.record.is_current() {
+                return;
+            }
+            // A failed attempt is retried at the next tick, and `status` reports containers that
+            // remain without delays.
+            match &mut self.reconciler {
+                Some(reconciler) => {
+                    for event in reconciler
+                        .step(&mut self.testbed, false)
+                        .unwrap_or_default()
+                    {
+                        if let MonitorEvent::Gap(gap) = event {
+                            let _ = self.record.save_gap(&gap);
+                        }
+                    }
+                }
+                None => _ = self.testbed.follow(),
+            }
+            self.testbed.newly_lost();
+            if Instant::now() >= next_check {
+                next_check = Instant::now() + CHECK_INTERVAL;
+                if !self.has_delays() {
+                    // Keep the record, as these delays were lost rather than cleared.
+                    return;
+                }
+            }
+        }
+        self.record.expire();
+    }
+
+    /// Returns `true` if a node has delays, or will have them when its container has restarted.
+    fn has_delays(&mut self) -> bool {
+        if let Some(reconciler) = &self.reconciler {
+            return !reconciler.is_cleared();
+        }
+        let statuses = self.testbed.statuses().unwrap_or_default();
+        statuses
+            .iter()
+            .enumerate()
+            .any(|(node, status)| match status {
+                Ok(status) => status.backend.is_some(),
+                Err(_) => !self.testbed.is_lost(node),
+            })
+    }
+}
+
+fn hold_record(
+    inventory: &Inventory,
+    host_region: Option<&str>,
+    stay: Duration,
+) -> Result<LockedRecord, TestbedError> {
+    let containers = inventory.hosts.iter().filter_map(|host| match &host.reach {
+        HostAccess::Container(container) => Some(container.name.clone()),
+        _ => None,
+    });
+    DelayRecord::hold_with(&inventory.testbed, containers.collect(), host_region, stay)
+}
+
+/// Entry point of the background process that watches containers.
+pub fn main() -> ExitCode {
+    set_name("lh-follower");
+    // The parent process may have blocked signals.
+    let _ = SigSet::empty().thread_set_mask();
+    let follower = ContainerWatcher::connect();
+    let answer = match &follower {
+        Ok(_) => READY.to_owned(),
+        Err(error) => error.to_string().replace('\n', " "),
+    };
+    let answered = writeln!(io::stdout(), "{answer}");
+    let (Ok(mut follower), Ok(()), Ok(())) = (follower, answered, leave_starter()) else {
+        return ExitCode::from(2);
+    };
+    follower.run();
+    ExitCode::SUCCESS
+}

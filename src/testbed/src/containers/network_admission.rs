@@ -1,0 +1,292 @@
+//! Keeps containers from using the network before their delays are in place, and reports those
+//! that use it without any.
+//!
+//! The [gate](super::start_gate) pauses their programs, and the [guard](super::guard) holds and
+//! counts their packets. Where the engine's bridges are out of reach, as with rootless engines, the
+//! containers' own counters, their [neighbours](super::neighbour_scanner) and the engine's events
+//! have to do.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::time::{Duration, Instant};
+
+use super::compose::{self, NO_REGION, ProjectNode};
+use super::connection_snapshot::ConnectionSnapshot;
+use super::guard::BridgeMonitor;
+use super::neighbour_scanner::NeighbourScanner;
+use super::project_nodes::ProjectNodes;
+use super::run_tracker::{RunTracker, gap, run_of};
+use super::start_gate::{self, StartGate};
+use super::{Container, procfs};
+use crate::TestbedError;
+use crate::inventory::Engine;
+use crate::port::{MonitorEvent, UnresolvedDelays, missing_entry};
+use longhaul_shaping::{PathImpairments, Row};
+
+/// Pause between the lookups for held packets, whose container the engine may not list yet.
+const LOOKUP_INTERVAL: Duration = Duration::from_millis(200);
+
+/// The reason why packets are not counted.
+#[derive(Debug, thiserror::Error)]
+enum UnmonitoredReason {
+    #[error(
+        "this user cannot access the container engine's bridges; with Podman, run `podman unshare \
+         --rootless-netns longhaul ci --keep …`"
+    )]
+    NotPermitted,
+    #[error("counting undelayed packets needs Linux 5.12 with nftables for bridges ({0})")]
+    Unsupported(io::Error),
+    #[error("`{0}` is in a network without a bridge on this machine")]
+    NoBridge(String),
+    #[error("the delays were cleared")]
+    Cleared,
+}
+
+pub(super) struct NetworkAdmission {
+    gate: StartGate,
+    guard: Result<BridgeMonitor, UnmonitoredReason>,
+    pub(super) ledger: RunTracker,
+    pub(super) neighbours: NeighbourScanner,
+    /// The containers of the last lookup.
+    listed: Vec<Container>,
+    last_lookup: Instant,
+    is_machine_left_out: bool,
+}
+
+fn is_cut(path: &PathImpairments) -> bool {
+    path.all.expected_loss() >= 1.0 && path.services.is_empty()
+}
+
+fn guard_error(error: impl std::fmt::Display) -> TestbedError {
+    format!("cannot monitor packets on the container engine's network bridges: {error}").into()
+}
+
+impl NetworkAdmission {
+    pub(super) fn start(project: &str, host_region: Option<&str>, gate: StartGate) -> Self {
+        let guard =
+            BridgeMonitor::start(project, host_region).map_err(|error| match error.kind() {
+                io::ErrorKind::PermissionDenied => UnmonitoredReason::NotPermitted,
+                _ => UnmonitoredReason::Unsupported(error),
+            });
+        Self {
+            gate,
+            guard,
+            ledger: RunTracker::default(),
+            neighbours: NeighbourScanner::default(),
+            listed: Vec::new(),
+            last_lookup: Instant::now(),
+            is_machine_left_out: host_region == Some(NO_REGION),
+        }
+    }
+
+    /// Returns `true` if a program, a packet or a new port is waiting for a lookup.
+    pub(super) fn is_holding(&self) -> bool {
+        let is_waiting = self
+            .guard
+            .as_ref()
+            .is_ok_and(|guard| guard.is_holding() || guard.has_new_ports());
+        self.gate.is_holding() || (is_waiting && self.last_lookup.elapsed() >= LOOKUP_INTERVAL)
+    }
+
+    /// Returns notes on the containers and the machine that have the region `none`, which no
+    /// partition affects.
+    pub(super) fn left_out(&self, project: &str) -> Vec<String> {
+        let machine = self.is_machine_left_out.then(|| {
+            format!(
+                "this machine has the region `{NO_REGION}`, so traffic through published ports \
+                 bypasses the partition"
+            )
+        });
+        self.listed
+            .iter()
+            .filter(|Container { labels, .. }| {
+                compose::region(labels) == Some(NO_REGION)
+                    && compose::owner(labels).is_some_and(|owner| owner == project)
+            })
+            .map(|Container { name, .. }| {
+                format!(
+                    "`{name}` has the region `{NO_REGION}`, so the partition does not affect it"
+                )
+            })
+            .chain(machine)
+            .collect()
+    }
+
+    /// Returns the reason why some packets are not counted, if any.
+    fn blind_spot(&self) -> Option<String> {
+        match &self.guard {
+            Ok(guard) => {
+                let name = guard.unguarded().values().next()?;
+                Some(UnmonitoredReason::NoBridge(name.clone()).to_string())
+            }
+            Err(why) => Some(why.to_string()),
+        }
+    }
+
+    /// Takes note of a lookup, before any delays are changed. Removes from `roster` the containers
+    /// that have no entry in the delay table. `unchanged` has the init PIDs of the nodes that keep
+    /// their agents.
+    pub(super) fn prepare(
+        &mut self,
+        roster: &mut ProjectNodes,
+        UnresolvedDelays { table, place, .. }: &UnresolvedDelays,
+        unchanged: &BTreeSet<u32>,
+        events: &mut Vec<MonitorEvent>,
+    ) -> Result<(), TestbedError> {
+        let mut uncovered = Vec::new();
+        let entries = table.entries(&roster.members());
+        for (resident, entry) in std::mem::take(&mut roster.residents)
+            .into_iter()
+            .zip(entries)
+        {
+            if entry.is_some() {
+                roster.residents.push(resident);
+            } else {
+                let why = missing_entry(&resident.member, table, place);
+                uncovered.push((resident, why));
+            }
+        }
+        self.listed = std::mem::take(&mut roster.listed);
+        if let Ok(guard) = &mut self.guard {
+            guard
+                .prepare(roster, &uncovered, &self.listed, unchanged)
+                .map_err(guard_error)?;
+        }
+        let is_blind = self.blind_spot().is_some();
+        for (resident, why) in &uncovered {
+            if self.ledger.settled.insert(run_of(resident)) && is_blind {
+                events.push(gap(
+                    resident.member.name.as_str(),
+                    format!("has no delays: {why}"),
+                ));
+            }
+        }
+        for (resident, why) in roster.obstacles() {
+            // Its packets count as those of the namespace's owner, which hides a region of its own.
+            let is_hidden = is_blind || resident.member.region.is_some();
+            let run = run_of(resident);
+            if is_hidden && procfs::is_online(run.1) && !self.ledger.settled.contains(&run) {
+                events.push(gap(
+                    resident.member.name.as_str(),
+                    format!("has no delays: it {why}"),
+                ));
+            }
+        }
+        self.ledger
+            .settled
+            .extend(roster.unconnected.iter().map(run_of));
+        Ok(())
+    }
+
+    /// Returns the event for a container that has just received its delays. `is_new` means that
+    /// this run of the container had none before.
+    pub(super) fn announce(&self, resident: &ProjectNode, is_new: bool) -> MonitorEvent {
+        let name = resident.member.name.as_str();
+        let pid = run_of(resident).1;
+        let is_guarded = self
+            .guard
+            .as_ref()
+            .is_ok_and(|guard| !guard.unguarded().contains_key(&pid));
+        if !is_new {
+            let cause = "briefly had no delays, because its networks changed or its agent exited; to cut \
+                 it off, use `longhaul partition`";
+            gap(name, cause.to_owned())
+        } else if !is_guarded && procfs::has_had_traffic(pid) {
+            let cause = "used the network before its delays were in place; wait a second between starting a \
+                         container and using its network";
+            gap(name, cause.to_owned())
+        } else {
+            MonitorEvent::Note(format!(
+                "container `{name}` had its network delays in place before its first packet"
+            ))
+        }
+    }
+
+    /// Lets the containers of the last lookup use the network. `delayed` has the nodes whose delays
+    /// are in force, and is `None` if another command has cleared them.
+    pub(super) fn admit(
+        &mut self,
+        delayed: Option<&ProjectNodes>,
+        engines: &[Engine],
+        events: &mut Vec<MonitorEvent>,
+    ) -> Result<(), TestbedError> {
+        match (&mut self.guard, delayed) {
+            (Ok(guard), Some(delayed)) => {
+                let running = self
+                    .listed
+                    .iter()
+                    .filter_map(|container| container.pid)
+                    .collect();
+                guard.admit(&running, delayed).map_err(guard_error)?;
+            }
+            (Ok(_), None) => self.guard = Err(UnmonitoredReason::Cleared),
+            (Err(UnmonitoredReason::NotPermitted), Some(delayed)) => {
+                self.neighbours.update(delayed, &self.listed);
+            }
+            (Err(_), _) => {}
+        }
+        for container in &self.listed {
+            self.gate.admit(container);
+        }
+        if let Ok(guard) = &mut self.guard
+            && guard.is_holding_strangers()
+        {
+            guard.find_strangers(engines).map_err(guard_error)?;
+        }
+        self.last_lookup = Instant::now();
+        let missed = self.ledger.take_missed_runs();
+        if self.blind_spot().is_some() {
+            let cause = format!(
+                "ran and exited before its network delays could be applied; {}",
+                start_gate::advice()
+            );
+            events.extend(missed.iter().map(|name| gap(name, cause.clone())));
+        }
+        Ok(())
+    }
+
+    /// Extends the total loss of paths in `rows` to the packets that the nodes do not impair.
+    pub(super) fn cut<'a>(
+        &mut self,
+        ConnectionSnapshot { roster, nodes, .. }: &ConnectionSnapshot,
+        rows: impl IntoIterator<Item = &'a Row>,
+    ) -> Result<(), TestbedError> {
+        let Ok(guard) = &mut self.guard else {
+            return Ok(());
+        };
+        let mut paths = Vec::new();
+        for (from, row) in rows.into_iter().enumerate() {
+            let cut = (0..nodes.len()).filter(|to| is_cut(&row.to_node(&nodes[*to])));
+            paths.extend(cut.map(|to| (from, to)));
+        }
+        guard.cut(roster, &paths).map_err(guard_error)
+    }
+
+    /// Stops holding programs and packets, after the delays could not be applied.
+    pub(super) fn release_all(&mut self) {
+        self.gate.release_all();
+        if let Ok(guard) = &mut self.guard {
+            // The caller reports the earlier error.
+            let _ = guard.open_all();
+        }
+    }
+
+    /// Passes held packets on, and returns the findings that are due. With `is_final`, all are due.
+    pub(super) fn step(
+        &mut self,
+        engines: &[Engine],
+        is_final: bool,
+    ) -> Result<Vec<MonitorEvent>, TestbedError> {
+        let mut events = match &mut self.guard {
+            Ok(guard) => guard.step(engines, is_final).map_err(guard_error)?,
+            Err(_) => self.neighbours.step(is_final),
+        };
+        if is_final && let Some(why) = self.blind_spot() {
+            events.push(MonitorEvent::Note(format!(
+                "note: undelayed packets from this machine or other containers may go unnoticed: \
+                 {why}"
+            )));
+        }
+        Ok(events)
+    }
+}

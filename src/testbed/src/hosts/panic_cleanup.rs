@@ -1,0 +1,111 @@
+//! Removes all longhaul state from hosts by running the agent's `panic` command on each.
+//!
+//! This works without a session, and even if the keeper (the agent's daemon) is unresponsive.
+
+use std::io;
+use std::process::Command;
+use std::time::Duration;
+
+use super::agentless_hosts::NO_AGENT;
+use super::local_namespaces::LocalNamespaces;
+use super::ssh::{RemoteShell, SshCommandBuilder};
+use super::ssh_scripts::{AgentChoice, panic_args, printed};
+use super::{agent_push, ssh_diagnosis};
+use crate::bounded_command::{self, StdinSource};
+use crate::inventory::{Host, HostAccess, Inventory};
+use crate::{TestbedError, parallel};
+use longhaul_core::sanitize::OneLine;
+
+/// Timeout for cleaning one host, which includes connecting, stopping a hung agent daemon and
+/// scanning all interfaces.
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Maximum number of output bytes kept per host.
+const MAX_OUTPUT: u64 = 4 << 20;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum CleanupOutcome {
+    /// No longhaul state is left. Contains the agent's output lines.
+    Clear(Vec<String>),
+    /// Some state could not be removed. Contains the agent's output lines.
+    Stuck(Vec<String>),
+    /// The host is unreachable or has no agent. Contains the reason.
+    Unknown(String),
+}
+
+/// Removes all longhaul state from the hosts of an inventory; with `dry_run` only reports what
+/// would be removed. With `push` this program is copied there first, as the agent. Results are in
+/// the inventory's order.
+pub fn clean_all(
+    inventory: &Inventory,
+    caller: &RemoteShell,
+    version: &str,
+    push: bool,
+    dry_run: bool,
+) -> Result<Vec<CleanupOutcome>, TestbedError> {
+    let ssh = &SshCommandBuilder::new(caller);
+    let mut inventory = inventory.clone();
+    let local = LocalNamespaces::find_places(&mut inventory)?;
+    let pushed = if push {
+        agent_push::push_all(&inventory, ssh, version)?
+    } else {
+        vec![Ok(()); inventory.hosts.len()]
+    };
+    let found = pushed
+        .into_iter()
+        .enumerate()
+        .map(|(node, pushed)| pushed.and_then(|()| local.check(node)));
+    let choice = AgentChoice {
+        version,
+        use_pushed: push,
+    };
+    let args = panic_args(dry_run);
+    let hosts = inventory.hosts.iter().zip(found).collect();
+    let cleanups = parallel::map(hosts, |(host, pushed): (&Host, _)| match pushed {
+        Ok(()) if host.reach == HostAccess::Address => {
+            CleanupOutcome::Clear(vec![NO_AGENT.to_owned()])
+        }
+        Ok(()) => clean(ssh.agent(host, choice, &args), &ssh.name),
+        Err(why) => CleanupOutcome::Unknown(why),
+    });
+    Ok(cleanups
+        .into_iter()
+        .map(|cleanup| {
+            cleanup.unwrap_or_else(|| {
+                CleanupOutcome::Unknown("the request thread panicked".to_owned())
+            })
+        })
+        .collect())
+}
+
+fn clean(mut call: Command, program: &str) -> CleanupOutcome {
+    let output =
+        match bounded_command::output_limited(&mut call, StdinSource::Null, TIMEOUT, MAX_OUTPUT) {
+            Ok(output) => output,
+            Err(error) if error.kind() == io::ErrorKind::TimedOut => {
+                return CleanupOutcome::Unknown(format!(
+                    "the clean-up timed out after {TIMEOUT:?}"
+                ));
+            }
+            Err(error) => {
+                return CleanupOutcome::Unknown(format!("cannot run `{program}`: {error}"));
+            }
+        };
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    let lines: Vec<String> = printed(&stdout)
+        .lines()
+        .map(|line| OneLine(line).to_string())
+        .collect();
+    match output.status.code() {
+        Some(0) => CleanupOutcome::Clear(lines),
+        // The agent prints what is left. Without any output, something other than the agent failed.
+        Some(2) if !lines.is_empty() => CleanupOutcome::Stuck(lines),
+        code => CleanupOutcome::Unknown(
+            OneLine(ssh_diagnosis::describe(
+                code,
+                &String::from_utf8_lossy(&output.stderr),
+            ))
+            .to_string(),
+        ),
+    }
+}

@@ -1,0 +1,84 @@
+//! Judges whether a running lab has been what its file describes: delays in place, servers running.
+//!
+//! The lab's own processes keep the evidence, so one check at the end covers the whole time.
+
+use std::fmt;
+
+use super::Lab;
+use super::program_control::{self, ControlRequest};
+use crate::port::DelayGap;
+use crate::{Testbed, TestbedError};
+
+/// A reason to distrust a test that ran in a lab.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum LabProblem {
+    Gap(DelayGap),
+    /// Describes a program that has ended although no command asked for that.
+    Crash(String),
+}
+
+impl fmt::Display for LabProblem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Gap(gap) => gap.fmt(f),
+            Self::Crash(crash) => f.write_str(crash),
+        }
+    }
+}
+
+/// Reports each finding of a lab once.
+pub struct LabHealthChecker {
+    lab: Lab,
+    reported_gaps: usize,
+    reported_crashes: usize,
+    has_lost_programs: bool,
+}
+
+impl LabHealthChecker {
+    pub fn connect(name: &str) -> Result<Self, TestbedError> {
+        Ok(Self {
+            lab: Lab::connect(name)?,
+            reported_gaps: 0,
+            reported_crashes: 0,
+            has_lost_programs: false,
+        })
+    }
+
+    /// Inspects the lab, and returns the findings since the previous call or the lab's start.
+    /// Fails if the lab has ended.
+    pub fn check(&mut self) -> Result<Vec<LabProblem>, TestbedError> {
+        let crashes = self.new_crashes();
+        // The holder records the differences in these statuses.
+        let statuses = (&mut self.lab as &mut dyn Testbed).statuses()?;
+        let gaps = self.lab.gaps()?;
+        for (node, status) in self.lab.nodes().iter().zip(statuses) {
+            if let Err(why) = status
+                && gaps.iter().all(|gap| gap.node != node.name)
+            {
+                return Err(format!("cannot check the delays of `{}`: {why}", node.name).into());
+            }
+        }
+        let reported = std::mem::replace(&mut self.reported_gaps, gaps.len());
+        let gaps = gaps.into_iter().skip(reported).map(LabProblem::Gap);
+        Ok(gaps
+            .chain(crashes.into_iter().map(LabProblem::Crash))
+            .collect())
+    }
+
+    fn new_crashes(&mut self) -> Vec<String> {
+        if self.has_lost_programs {
+            return Vec::new();
+        }
+        match program_control::ask(&self.lab.info().name, &ControlRequest::Crashes) {
+            Ok(crashes) => {
+                let reported = std::mem::replace(&mut self.reported_crashes, crashes.len());
+                crashes.into_iter().skip(reported).collect()
+            }
+            Err(program_control::ControlError::NoPrograms(_)) => Vec::new(),
+            Err(error) => {
+                self.has_lost_programs = true;
+                vec![error.to_string()]
+            }
+        }
+    }
+}
