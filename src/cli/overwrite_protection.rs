@@ -244,8 +244,8 @@ mod tests {
     ];
 
     /// Output options with their own overwrite protection: directories, which
-    /// [`longhaul_core::storage::output_directory`] checks, and the page that `longhaul claims` checks
-    /// itself.
+    /// [`longhaul_core::storage::output_directory`] checks, and the page that `longhaul claims`
+    /// checks itself.
     const FOLDERS: [(&str, &str); 11] = [
         ("merge", "output"),
         ("place", "save"),

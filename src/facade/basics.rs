@@ -18,12 +18,12 @@ pub mod topology {
 }
 
 pub mod units {
-    //! Quantities with units: one-way [`Delay`], round-trip [`Rtt`], signed [`Deviation`], [`Span`],
-    //! [`Moment`], [`Rate`] and [`Probability`], all in integers.
+    //! Quantities with units: one-way [`Delay`], round-trip [`Rtt`], signed [`Deviation`],
+    //! [`Span`], [`Moment`], [`Rate`] and [`Probability`], all in integers.
     //!
-    //! One-way delay and round-trip time are different types on purpose: an addition or comparison that
-    //! mixes them does not compile. Everything is integer nanoseconds, so a value survives any number
-    //! of conversions unchanged.
+    //! One-way delay and round-trip time are different types on purpose: an addition or comparison
+    //! that mixes them does not compile. Everything is integer nanoseconds, so a value survives any
+    //! number of conversions unchanged.
 
     pub use longhaul_core::units::{
         DeclaredUnit as Unit, Delay, DelayUnit, Deviation, DurationParseError as TimeProblem,

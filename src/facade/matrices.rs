@@ -25,8 +25,8 @@ pub mod matrix {
         pub use longhaul_formats::csv::{CsvOptions, Delimiter, to_csv};
     }
 
-    /// Matrix generators: pure functions of their parameters and seed, with identical results on every
-    /// machine.
+    /// Matrix generators: pure functions of their parameters and seed, with identical results on
+    /// every machine.
     pub mod generate {
         pub use longhaul_formats::generate::{
             Cities, City, GenerateError, Pairs, Random, Regions, Spread, parse_cities, parse_pairs,
@@ -41,8 +41,8 @@ pub mod matrix {
         };
     }
 
-    /// Reads other emulators' topologies and combines their links' delay, jitter, loss and rate into
-    /// end-to-end paths.
+    /// Reads other emulators' topologies and combines their links' delay, jitter, loss and rate
+    /// into end-to-end paths.
     pub mod topology {
         pub use longhaul_formats::compat::TopologyProblem;
         pub use longhaul_formats::topology::{

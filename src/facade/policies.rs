@@ -3,13 +3,13 @@
 pub mod balance {
     //! Request balancing: picks the instance of a service for each request. Performs no I/O.
     //!
-    //! Time is an argument and randomness comes from a seeded stream, so the simulator and the proxy
-    //! run the same code.
+    //! Time is an argument and randomness comes from a seeded stream, so the simulator and the
+    //! proxy run the same code.
     //!
     //! A policy implements [`Balancer`] and is described by a [`Policy`] (name, parameters,
-    //! constructor). Built-in policies are listed in [`POLICIES`]; a custom binary registers its own
-    //! with `longhaul::cli().balancer(…)`. [`Roster`] stores per-instance state, [`Flights`] stores
-    //! per-request state, and [`Setting`] provides the random stream for `longhaul::random`.
+    //! constructor). Built-in policies are listed in [`POLICIES`]; a custom binary registers its
+    //! own with `longhaul::cli().balancer(…)`. [`Roster`] stores per-instance state, [`Flights`]
+    //! stores per-request state, and [`Setting`] provides the random stream for `longhaul::random`.
 
     pub use longhaul_policies::balance::{
         Balancer, Completion, Flights, InstanceId, Outcome, POLICIES, Policy, Qos, Questions,
@@ -19,14 +19,14 @@ pub mod balance {
     pub mod oracle {
         //! Optimal traffic shares, computed with complete information, and regret relative to them.
         //!
-        //! The QEdgeProxy paper rates learning policies by their loss relative to the optimal shares,
-        //! equations (8) and (9), and assumes that shares exist that meet every balancer's target.
-        //! [`best_shares`] finds these, or the shares that miss the target least, with a linear program
-        //! over all balancers.
+        //! The QEdgeProxy paper rates learning policies by their loss relative to the optimal
+        //! shares, equations (8) and (9), and assumes that shares exist that meet every balancer's
+        //! target. [`best_shares`] finds these, or the shares that miss the target least, with a
+        //! linear program over all balancers.
         //!
-        //! Congestion is modelled as a rate limit: below it, an instance is as slow as at the limit,
-        //! and above it every request is late. The result is therefore achievable, but slightly
-        //! conservative.
+        //! Congestion is modelled as a rate limit: below it, an instance is as slow as at the
+        //! limit, and above it every request is late. The result is therefore achievable, but
+        //! slightly conservative.
 
         pub use longhaul_policies::balance::oracle::{
             Best, Demand, OracleError, PerSecond, ServiceTime, best_alone, best_shares, chances,
@@ -55,9 +55,9 @@ pub mod chains {
         //! Finds the same path as [`labels`](super::labels) with the integer program of the mesh
         //! scheduling study: a flow through the replicas of all hops.
         //!
-        //! Using only the cheapest replica of each region would give the same optimum with far fewer
-        //! variables. However, plans measure how long the study's program takes and how it scales with
-        //! the replicas.
+        //! Using only the cheapest replica of each region would give the same optimum with far
+        //! fewer variables. However, plans measure how long the study's program takes and how it
+        //! scales with the replicas.
 
         pub use longhaul_policies::chains::integer_program::{MAX_EDGES, MOST_WAYS, fits, solve};
     }
@@ -75,47 +75,48 @@ pub mod parameters {
 }
 
 pub mod placement {
-    //! Service placement: assigns services to nodes so that their traffic sees low delay. Performs no
-    //! I/O.
+    //! Service placement: assigns services to nodes so that their traffic sees low delay. Performs
+    //! no I/O.
     //!
     //! Randomness comes from a seeded stream, and the deadline is a closure.
     //!
     //! # The model
     //!
-    //! A [`Problem`] has services with demands, nodes with capacities, edges with request and response
-    //! bytes, and one-way delays. A [`Placement`] gives each service a node. Its [`Cost`] is the sum
-    //! over all edges u → v of
+    //! A [`Problem`] has services with demands, nodes with capacities, edges with request and
+    //! response bytes, and one-way delays. A [`Placement`] gives each service a node. Its [`Cost`]
+    //! is the sum over all edges u → v of
     //!
     //! ```text
     //! wf · requests(u, v) · delay(P(u), P(v))  +  wb · responses(u, v) · delay(P(v), P(u))
     //! ```
     //!
-    //! in kilobytes times milliseconds. With `wf` = `wb` = ½ and symmetric delays, this is equation (1)
-    //! of the TraDE paper applied to the stress of its equation (3). With `wf` = 1 and no responses, it
-    //! is equation (1) for arbitrary one-way delays.
+    //! in kilobytes times milliseconds. With `wf` = `wb` = ½ and symmetric delays, this is equation
+    //! (1) of the TraDE paper applied to the stress of its equation (3). With `wf` = 1 and no
+    //! responses, it is equation (1) for arbitrary one-way delays.
     //!
     //! Capacities are hard constraints: [`Rank::beats`] prefers less overload first and lower cost
-    //! second. [`Overload::Priced`] selects the paper's penalty instead, which can trade overload for
-    //! cost. Moves are counted from [`Service::current`](problem::Service::current) and may have a
-    //! price and a limit.
+    //! second. [`Overload::Priced`] selects the paper's penalty instead, which can trade overload
+    //! for cost. Moves are counted from [`Service::current`](problem::Service::current) and may
+    //! have a price and a limit.
     //!
     //! # Writing a policy
     //!
     //! A policy is described by a [`Policy`] (name, parameters, constructor). Built-in policies are
-    //! listed in [`POLICIES`]; a custom binary registers its own with `longhaul::cli().placer(…)`. A
-    //! policy implements one of two traits:
+    //! listed in [`POLICIES`]; a custom binary registers its own with `longhaul::cli().placer(…)`.
+    //! A policy implements one of two traits:
     //!
-    //! - A [`Placer`] takes the problem and returns a placement. [`start`] gives an initial placement
-    //!   to improve. An [`Evaluator`] tries a move in O(links of the service) with
+    //! - A [`Placer`] takes the problem and returns a placement. [`start`] gives an initial
+    //!   placement to improve. An [`Evaluator`] tries a move in O(links of the service) with
     //!   [`rank_after`](Evaluator::rank_after) and makes it with [`apply`](Evaluator::apply).
-    //! - A [`scheduling::Scorer`] takes a partly filled [`scheduling::Cluster`], an unplaced service
-    //!   and the nodes that it fits on. It scores each node from 0 to 100, as kube-scheduler expects.
-    //!   [`scheduling::OneByOne`] turns it into a placer.
+    //! - A [`scheduling::Scorer`] takes a partly filled [`scheduling::Cluster`], an unplaced
+    //!   service and the nodes that it fits on. It scores each node from 0 to 100, as
+    //!   kube-scheduler expects. [`scheduling::OneByOne`] turns it into a placer.
     //!
     //! A placer must always respect [`Problem::allows`], and capacities where possible; the caller
-    //! ranks the result. It must poll [`TimeUp`] often enough to stop within milliseconds. It must draw
-    //! only from its [`Setting`]'s stream, so that the same problem, parameters and seed give the same
-    //! placement on every machine. `contract_tests.rs` tests every built-in policy against these rules.
+    //! ranks the result. It must poll [`TimeUp`] often enough to stop within milliseconds. It must
+    //! draw only from its [`Setting`]'s stream, so that the same problem, parameters and seed give
+    //! the same placement on every machine. `contract_tests.rs` tests every built-in policy against
+    //! these rules.
 
     pub use longhaul_policies::placement::{
         Cost, Evaluator, FALLBACK_NOTE, IGNORE_PROGRESS, Kubernetes, Loads, NO_DEADLINE, NO_HURRY,
@@ -161,17 +162,17 @@ pub mod placement {
     }
 
     pub mod plugins {
-        //! Scheduler plug-ins of the network-aware scheduler study. They score nodes from 0 to 100 by
-        //! CPU usage, memory usage and the mean delay to the placed members of a service's group, or
-        //! place a whole group at once.
+        //! Scheduler plug-ins of the network-aware scheduler study. They score nodes from 0 to 100
+        //! by CPU usage, memory usage and the mean delay to the placed members of a service's
+        //! group, or place a whole group at once.
         //!
         //! Each [`Plugin`] is listed in [`PLUGINS`] and in the list of policies. It provides
         //!
         //! - a `Scorer` for the loop that takes services one by one
         //!   ([`scheduling::schedule`](super::scheduling::schedule),
         //!   [`OneByOne`](super::scheduling::OneByOne)), as kube-scheduler calls it, and
-        //! - a [`GroupScheduler`] that gives all services of a group their nodes at once ([`pending`],
-        //!   [`schedule_group`]).
+        //! - a [`GroupScheduler`] that gives all services of a group their nodes at once
+        //!   ([`pending`], [`schedule_group`]).
         //!
         //! [`Objectives`] defines the score, and [`worth`] rates the placement of a whole group.
 
@@ -181,9 +182,9 @@ pub mod placement {
         };
 
         pub mod tiered {
-            //! Tiered scoring: uses the result of a slow plug-in if it arrives in time, and that of a
-            //! fast one otherwise. [`Question`] holds the decision logic and reads no clock. [`Tiered`]
-            //! runs the two plug-ins against a [`Clock`].
+            //! Tiered scoring: uses the result of a slow plug-in if it arrives in time, and that of
+            //! a fast one otherwise. [`Question`] holds the decision logic and reads no clock.
+            //! [`Tiered`] runs the two plug-ins against a [`Clock`].
 
             pub use longhaul_policies::placement::plugins::tiered_scoring::{
                 Clock, Question, Step, Still, Tier, Tiered,
@@ -201,8 +202,8 @@ pub mod placement {
 
     pub mod scheduling {
         //! Schedules one service at a time, as kube-scheduler does: filter nodes by capacity, score
-        //! them, pick the highest. A [`Scorer`] provides the scores and [`OneByOne`] turns it into a
-        //! `Placer`.
+        //! them, pick the highest. A [`Scorer`] provides the scores and [`OneByOne`] turns it into
+        //! a `Placer`.
 
         pub use longhaul_policies::placement::sequential_scheduling::{
             Cluster, OneByOne, Scorer, Ties, schedule,
@@ -212,27 +213,28 @@ pub mod placement {
     pub mod search {
         //! The default solver, an anytime search: greedy start, multilevel annealing and kicks.
         //!
-        //! - A small problem starts with TraDE's greedy algorithm ([`Pga`](super::pga::Pga)), so the
-        //!   result is never worse than that. Without a proof of optimality, it is rerun at the end
-        //!   with other numbers of workers.
-        //! - Placements are then grown from scratch. Communicating services are merged repeatedly, and
-        //!   the levels are annealed from the coarsest to the original (`scales`). With many nodes,
-        //!   services are first assigned to `regions`. The worse half of the candidates is dropped
-        //!   repeatedly.
+        //! - A small problem starts with TraDE's greedy algorithm ([`Pga`](super::pga::Pga)), so
+        //!   the result is never worse than that. Without a proof of optimality, it is rerun at the
+        //!   end with other numbers of workers.
+        //! - Placements are then grown from scratch. Communicating services are merged repeatedly,
+        //!   and the levels are annealed from the coarsest to the original (`scales`). With many
+        //!   nodes, services are first assigned to `regions`. The worse half of the candidates is
+        //!   dropped repeatedly.
         //! - `cycles` improve them: co-located services are merged again and annealed from a random
-        //!   temperature, which may move whole applications or only single services. The better parts
-        //!   of each result are adopted (`recombine`). Large problems run several cycles in parallel.
+        //!   temperature, which may move whole applications or only single services. The better
+        //!   parts of each result are adopted (`recombine`). Large problems run several cycles in
+        //!   parallel.
         //! - A small problem does this in rounds of increasing length. Each round ends with kicks
         //!   (`kick`), which a `descent` repairs and which are undone if the result is worse.
         //!   Branch and bound then tries to prove optimality, which ends the search.
         //!
-        //! A large problem first grows one placement with few trials, in case time is short. A separate
-        //! search then assigns services to regions (`outline`). After that, re-solving each region
-        //! (`resettle`) alternates with global cycles. The outline and each region have few nodes, so
-        //! they use tables of costs and population methods (`tables`).
+        //! A large problem first grows one placement with few trials, in case time is short. A
+        //! separate search then assigns services to regions (`outline`). After that, re-solving
+        //! each region (`resettle`) alternates with global cycles. The outline and each region have
+        //! few nodes, so they use tables of costs and population methods (`tables`).
         //!
-        //! All phases stop by counting trials, never by an own clock, and parallel work does not depend
-        //! on the number of CPUs. The result is therefore the same on every machine.
+        //! All phases stop by counting trials, never by an own clock, and parallel work does not
+        //! depend on the number of CPUs. The result is therefore the same on every machine.
 
         pub use longhaul_policies::placement::search::Search;
     }
@@ -240,9 +242,9 @@ pub mod placement {
     pub mod trade {
         //! `TraDE`'s components other than its placement algorithm, which is the policy `pga`.
         //!
-        //! [`stress`] turns byte counters into a traffic graph, [`trigger`] decides when to compute a
-        //! new placement, [`knee`] derives the latency target, and [`filter`] selects the moves to
-        //! apply.
+        //! [`stress`] turns byte counters into a traffic graph, [`trigger`] decides when to compute
+        //! a new placement, [`knee`] derives the latency target, and [`filter`] selects the moves
+        //! to apply.
 
         /// Selects the moves to carry out: TraDE exempts some services from moving after the
         /// placement has been computed.

@@ -1,4 +1,5 @@
-//! [`ResultTable`]: a trial's CSV file, with columns defined by a [`TableRow`] struct. Performs no I/O.
+//! [`ResultTable`]: a trial's CSV file, with columns defined by a [`TableRow`] struct. Performs no
+//! I/O.
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};

@@ -1,4 +1,5 @@
-//! [`TrialOutcome`]: a trial's results. Metrics are compared and summarised; tables feed the figures.
+//! [`TrialOutcome`]: a trial's results. Metrics are compared and summarised; tables feed the
+//! figures.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;

@@ -33,7 +33,8 @@ pub struct ProbePlan {
     pub warm_up: u32,
     /// Time between two probes of a path.
     pub interval: Span,
-    /// Order in which the measured probes are sent. Warm-up probes always use [`ProbePattern::Rounds`].
+    /// Order in which the measured probes are sent. Warm-up probes always use
+    /// [`ProbePattern::Rounds`].
     pub pattern: ProbePattern,
 }
 

@@ -1,4 +1,5 @@
-//! [`FilterPattern`]: the match condition of a single kernel filter rule, derived from traffic selectors.
+//! [`FilterPattern`]: the match condition of a single kernel filter rule, derived from traffic
+//! selectors.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,5 +1,5 @@
-//! Kernel capabilities available to this user ([`KernelCapabilities`]), and the choice of a backend from
-//! them.
+//! Kernel capabilities available to this user ([`KernelCapabilities`]), and the choice of a backend
+//! from them.
 
 use std::fmt;
 use std::str::FromStr;

@@ -1,4 +1,5 @@
-//! [`NetemDeviation`]: settings that netem accepts, but implements differently from their definition.
+//! [`NetemDeviation`]: settings that netem accepts, but implements differently from their
+//! definition.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;

@@ -1,10 +1,11 @@
 //! Discrete-event simulation. Pure: the same inputs and seed give identical results.
 //!
 //! - [`EventQueue`]: events in time order; simultaneous ones in the order of scheduling.
-//! - [`RandomStreams`]: an independent random stream per component, so that an extra draw in one does
-//!   not affect the others.
+//! - [`RandomStreams`]: an independent random stream per component, so that an extra draw in one
+//!   does not affect the others.
 //! - [`FifoServer`], [`ProcessorSharingServer`]: server models.
-//! - [`SimulatedNetwork`]: packet delays from a matrix, with jitter and loss from [`JitterAndLoss`].
+//! - [`SimulatedNetwork`]: packet delays from a matrix, with jitter and loss from
+//!   [`JitterAndLoss`].
 
 mod event_queue;
 mod fifo_server;

@@ -1,7 +1,8 @@
 //! Runs commands of longhaul in virtual time.
 //!
 //! A [`UmlMachine`] boots a User-Mode Linux kernel whose clock advances only while all its threads
-//! sleep. Its init process is this executable: [`guest_init::main`] runs one [`GuestJob`] and powers off.
+//! sleep. Its init process is this executable: [`guest_init::main`] runs one [`GuestJob`] and
+//! powers off.
 //!
 //! ```text
 //! host: Machine::run ── a temporary folder ── guest: init ─► longhaul …

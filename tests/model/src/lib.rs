@@ -27,7 +27,8 @@ use scenario::{Path, Scenario, pairs};
 pub use statistics::Statistics;
 use traffic::Run;
 
-/// Returns the seeds that `LONGHAUL_MODEL_SEEDS` names, such as `17` or `0..2000`, or else `default`.
+/// Returns the seeds that `LONGHAUL_MODEL_SEEDS` names, such as `17` or `0..2000`, or else
+/// `default`.
 ///
 /// # Panics
 ///

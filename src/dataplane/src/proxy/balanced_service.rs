@@ -224,7 +224,8 @@ impl BalancedService {
         self.state.lock().generation = generation;
     }
 
-    /// Picks the instance for a request, which counts as in flight there until [`UpstreamInstance::leave`].
+    /// Picks the instance for a request, which counts as in flight there until
+    /// [`UpstreamInstance::leave`].
     ///
     /// If the policy picks an instance in `tried`, it is told that the pick failed and another
     /// instance is used. No request ID is returned in that case.

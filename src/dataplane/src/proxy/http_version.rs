@@ -1,5 +1,5 @@
-//! [`UpstreamProtocol`]: the HTTP version of a service's instances, and request conversion. Performs no
-//! I/O.
+//! [`UpstreamProtocol`]: the HTTP version of a service's instances, and request conversion.
+//! Performs no I/O.
 
 use std::net::SocketAddr;
 

@@ -1,5 +1,5 @@
-//! [`InFlightRequest`]: a request assigned to an instance. Its outcome is reported to the policy exactly
-//! once.
+//! [`InFlightRequest`]: a request assigned to an instance. Its outcome is reported to the policy
+//! exactly once.
 
 use std::io;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! [`RequestSender`]: sends a request over either HTTP version and classifies failures by whether a retry
-//! is safe.
+//! [`RequestSender`]: sends a request over either HTTP version and classifies failures by whether a
+//! retry is safe.
 
 use std::io;
 use std::task::Context;

@@ -1,4 +1,5 @@
-//! [`TrafficRegistry`]: bytes and outcomes of requests by caller and service, since the proxy's start.
+//! [`TrafficRegistry`]: bytes and outcomes of requests by caller and service, since the proxy's
+//! start.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! [`PreciseTimers`]: sleeps with the precision of kernel timers. Tokio's timers have a resolution of one
-//! millisecond.
+//! [`PreciseTimers`]: sleeps with the precision of kernel timers. Tokio's timers have a resolution
+//! of one millisecond.
 
 use std::collections::BTreeMap;
 use std::io;

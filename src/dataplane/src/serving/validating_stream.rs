@@ -1,5 +1,5 @@
-//! [`ValidatingStream`]: a client connection that validates every byte before hyper sees it, and tracks how
-//! long the client has been stalled.
+//! [`ValidatingStream`]: a client connection that validates every byte before hyper sees it, and
+//! tracks how long the client has been stalled.
 
 use std::collections::BTreeMap;
 use std::io;

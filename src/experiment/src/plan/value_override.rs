@@ -151,8 +151,8 @@ pub(super) fn plan(
     })
 }
 
-/// Converts the settings to [`PlanValueOverrides`] if all of them can be applied without rewriting the
-/// plan's text. Rewriting could reformat numbers.
+/// Converts the settings to [`PlanValueOverrides`] if all of them can be applied without rewriting
+/// the plan's text. Rewriting could reformat numbers.
 fn as_overrides(settings: &[PlanOverride]) -> Option<PlanValueOverrides> {
     let mut overrides = PlanValueOverrides::default();
     for PlanOverride { path, value } in settings {

@@ -1,4 +1,5 @@
-//! [`NetworkConsistencyCheck`]: keeps the networks of new trials equal to those that a run has recorded.
+//! [`NetworkConsistencyCheck`]: keeps the networks of new trials equal to those that a run has
+//! recorded.
 
 use std::path::Path;
 

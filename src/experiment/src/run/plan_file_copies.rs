@@ -1,4 +1,5 @@
-//! [`PlanFileCopies`]: copies of the files that a plan names, which make a run directory self-contained.
+//! [`PlanFileCopies`]: copies of the files that a plan names, which make a run directory
+//! self-contained.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

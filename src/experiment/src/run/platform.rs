@@ -1,5 +1,5 @@
-//! [`ExecutionPlatform`]: where the trials of a command run, and `virtual.json`, which records it for a run
-//! in virtual time.
+//! [`ExecutionPlatform`]: where the trials of a command run, and `virtual.json`, which records it
+//! for a run in virtual time.
 
 use std::path::Path;
 

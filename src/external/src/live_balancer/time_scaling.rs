@@ -1,4 +1,5 @@
-//! [`TimeScaling`]: converts between real time and plan time, for plans that are sped up or slowed down.
+//! [`TimeScaling`]: converts between real time and plan time, for plans that are sped up or slowed
+//! down.
 //!
 //! External policy programs always see plan time.
 

@@ -1,5 +1,5 @@
-//! [`ValueDeclarations`]: the unit of a file's values and their kind (one-way or round-trip), inferred from
-//! its comment lines, titles and headers.
+//! [`ValueDeclarations`]: the unit of a file's values and their kind (one-way or round-trip),
+//! inferred from its comment lines, titles and headers.
 
 use super::metadata_comments::{key_and_value, parse_kind};
 use super::orientation::Orientation;

@@ -1,4 +1,5 @@
-//! [`EdgeBatches`]: splits the edges of a GraphML file into small documents to limit DOM memory use.
+//! [`EdgeBatches`]: splits the edges of a GraphML file into small documents to limit DOM memory
+//! use.
 //!
 //! The streaming reader only locates the edges. It tolerates malformed XML, so the DOM parser still
 //! checks every byte.

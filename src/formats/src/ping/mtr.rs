@@ -88,8 +88,8 @@ impl MtrReport {
         })
     }
 
-    /// Converts the last hop's statistics to a [`HostPingResult`], using whichever packet count columns
-    /// `mtr -o` selected.
+    /// Converts the last hop's statistics to a [`HostPingResult`], using whichever packet count
+    /// columns `mtr -o` selected.
     fn run(&self) -> Result<HostPingResult, Problem> {
         let [average, sent, received, dropped, loss] = &self.values;
         let average = milliseconds(average.as_deref().ok_or(PingProblem::NoAverage)?)?;

@@ -1,5 +1,5 @@
-//! [`ActiveFaults`]: the state in which a trial's events and faults keep its programs, paths and clocks.
-//! Performs no I/O.
+//! [`ActiveFaults`]: the state in which a trial's events and faults keep its programs, paths and
+//! clocks. Performs no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 

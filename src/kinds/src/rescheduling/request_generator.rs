@@ -1,4 +1,5 @@
-//! [`RequestGenerator`]: generates send times and request kinds, identically in simulation and on testbeds.
+//! [`RequestGenerator`]: generates send times and request kinds, identically in simulation and on
+//! testbeds.
 
 use rand_chacha::ChaCha8Rng;
 

@@ -1,5 +1,5 @@
-//! Programs that run inside a cluster: the measuring [`measuring_agent`] of each node, `refresh`, and the
-//! `scheduler` extender.
+//! Programs that run inside a cluster: the measuring [`measuring_agent`] of each node, `refresh`,
+//! and the `scheduler` extender.
 
 mod delay_cleanup;
 mod delay_session;

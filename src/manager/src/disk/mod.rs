@@ -1,5 +1,5 @@
-//! [`StateFile`]: a manager's persistent state, kept in an append-only file that is rewritten at each
-//! snapshot.
+//! [`StateFile`]: a manager's persistent state, kept in an append-only file that is rewritten at
+//! each snapshot.
 
 mod legacy_upgrade;
 mod line_format;

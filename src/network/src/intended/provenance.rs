@@ -1,5 +1,5 @@
-//! [`ImpairmentProvenance`]: the part of a file's rules that the resolved impairments do not show, but that a
-//! trace over them needs.
+//! [`ImpairmentProvenance`]: the part of a file's rules that the resolved impairments do not show,
+//! but that a trace over them needs.
 
 use std::collections::{BTreeMap, BTreeSet};
 

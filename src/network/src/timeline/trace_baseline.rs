@@ -1,4 +1,5 @@
-//! [`TraceBaseline`]: the network below a trace, which supplies every value that the trace does not.
+//! [`TraceBaseline`]: the network below a trace, which supplies every value that the trace does
+//! not.
 
 use std::collections::BTreeMap;
 

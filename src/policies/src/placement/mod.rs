@@ -31,9 +31,9 @@
 //! - A [`Placer`] takes the problem and returns a placement. [`start`] gives an initial placement
 //!   to improve. An [`Evaluator`] tries a move in O(links of the service) with
 //!   [`rank_after`](Evaluator::rank_after) and makes it with [`apply`](Evaluator::apply).
-//! - A [`sequential_scheduling::Scorer`] takes a partly filled [`sequential_scheduling::Cluster`], an unplaced service
-//!   and the nodes that it fits on. It scores each node from 0 to 100, as kube-scheduler expects.
-//!   [`sequential_scheduling::OneByOne`] turns it into a placer.
+//! - A [`sequential_scheduling::Scorer`] takes a partly filled [`sequential_scheduling::Cluster`],
+//!   an unplaced service and the nodes that it fits on. It scores each node from 0 to 100, as
+//!   kube-scheduler expects. [`sequential_scheduling::OneByOne`] turns it into a placer.
 //!
 //! A placer must always respect [`Problem::allows`], and capacities where possible; the caller
 //! ranks the result. It must poll [`TimeUp`] often enough to stop within milliseconds. It must draw

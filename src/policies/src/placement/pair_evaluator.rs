@@ -1,4 +1,5 @@
-//! [`PairEvaluator`]: evaluates moving two communicating services at once, in O(1) per pair of nodes.
+//! [`PairEvaluator`]: evaluates moving two communicating services at once, in O(1) per pair of
+//! nodes.
 
 use longhaul_core::topology::NodeIndex;
 

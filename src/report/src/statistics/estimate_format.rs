@@ -1,4 +1,5 @@
-//! [`EstimateFormat`]: formats a mean with its interval consistently in tables, pages and terminals.
+//! [`EstimateFormat`]: formats a mean with its interval consistently in tables, pages and
+//! terminals.
 
 use super::MeanEstimate;
 use crate::heat_map::number;

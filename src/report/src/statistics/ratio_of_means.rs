@@ -1,4 +1,5 @@
-//! [`RatioOfMeans`]: the ratio of two means of paired values, with its 95 % interval by Fieller's theorem.
+//! [`RatioOfMeans`]: the ratio of two means of paired values, with its 95 % interval by Fieller's
+//! theorem.
 //!
 //! This differs from the mean of per-pair ratios, which small divisors dominate and a zero divisor
 //! leaves undefined.

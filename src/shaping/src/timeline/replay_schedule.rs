@@ -1,4 +1,5 @@
-//! [`ReplaySchedule`]: how often a replay repeats, when it ends, and the resulting sequence of step changes.
+//! [`ReplaySchedule`]: how often a replay repeats, when it ends, and the resulting sequence of step
+//! changes.
 
 use std::fmt;
 use std::str::FromStr;

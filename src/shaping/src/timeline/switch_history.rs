@@ -1,4 +1,5 @@
-//! [`SwitchHistory`]: determines which step of a replayed timeline was in effect when a probe was sent.
+//! [`SwitchHistory`]: determines which step of a replayed timeline was in effect when a probe was
+//! sent.
 
 use serde::{Deserialize, Serialize};
 

@@ -18,7 +18,8 @@ const MIN_RATE: Rate = Rate::from_bits_per_second(500_000);
 const MIN_RETURN_RATE: Rate = Rate::from_bits_per_second(50_000);
 /// Number of full packets that a queue must hold, so that the check's own bursts fit.
 const BURST: u64 = 44;
-/// Minimum number of bursts that must be lost entirely for [`LargePacketTestMode::AnyArrives`] to fail.
+/// Minimum number of bursts that must be lost entirely for [`LargePacketTestMode::AnyArrives`] to
+/// fail.
 const MIN_ATTEMPTS: i32 = 2;
 /// Permitted probability of failing a correct path.
 const BY_CHANCE: f64 = 1.0 / 16_000.0;

@@ -1,5 +1,5 @@
-//! [`RequestMix`]: the request kinds that an application's clients send, and their weights. Performs no
-//! I/O.
+//! [`RequestMix`]: the request kinds that an application's clients send, and their weights.
+//! Performs no I/O.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;

@@ -31,7 +31,8 @@ pub(super) enum GuestResponse {
 
 type TransferredTable = (String, Vec<String>, Vec<Vec<String>>);
 
-/// An [`TrialOutcome`] with floats stored as bits, since JSON has no NaN and may round the last digit.
+/// An [`TrialOutcome`] with floats stored as bits, since JSON has no NaN and may round the last
+/// digit.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct TransferredOutcome {
     numbers: [BTreeMap<String, u64>; 2],

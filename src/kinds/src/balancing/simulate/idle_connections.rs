@@ -1,5 +1,5 @@
-//! [`IdleConnections`]: the balancers' pools of idle connections. A connection carries one request at a
-//! time.
+//! [`IdleConnections`]: the balancers' pools of idle connections. A connection carries one request
+//! at a time.
 
 use std::collections::HashMap;
 

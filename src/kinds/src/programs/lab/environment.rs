@@ -1,4 +1,5 @@
-//! [`TrialEnvironment`]: the folders of a trial's nodes and the placeholder values of their commands.
+//! [`TrialEnvironment`]: the folders of a trial's nodes and the placeholder values of their
+//! commands.
 //!
 //! ```text
 //! work/nodes/NODE/    scratch, files, tmp: as /tmp/lhrun…/ on the node

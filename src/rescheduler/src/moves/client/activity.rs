@@ -1,4 +1,4 @@
-//! Lists everything that moves pods in a cluster, and suspends its `UntypedRescheduler` objects.
+//! Lists everything that moves pods in a cluster, and suspends its `Rescheduler` objects.
 
 use serde_json::{Value, json};
 
@@ -8,7 +8,7 @@ use super::{CleanupReport, open_moves};
 use crate::api::{ApiClient, ApiError, PatchKind, RESCHEDULERS, decode, list};
 use crate::moves::release::released_pods;
 
-/// A `UntypedRescheduler`, untyped so that an invalid one can still be suspended.
+/// A `Rescheduler`, untyped so that an invalid one can still be suspended.
 #[derive(serde::Deserialize)]
 struct UntypedRescheduler(Value);
 
@@ -55,7 +55,8 @@ fn is_installed(api: &dyn ApiClient) -> Result<bool, ApiError> {
     Ok(kinds.any(|kind| kind["name"] == RESCHEDULERS.plural))
 }
 
-/// Sets every `UntypedRescheduler` to the mode `Recommend`. `kubectl` begins the suggested commands.
+/// Sets every `Rescheduler` to the mode `Recommend`. `kubectl` begins the suggested
+/// commands.
 pub fn suspend(api: &dyn ApiClient, kubectl: &str, dry_run: bool) -> CleanupReport {
     let mut cleared = CleanupReport::default();
     let objects = reschedulers(api).unwrap_or_else(|error| {

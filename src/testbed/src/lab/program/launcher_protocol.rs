@@ -1,5 +1,5 @@
-//! The JSON Lines protocol between `longhaul run` and the [`remote_launcher`](super::remote_launcher),
-//! which runs programs on a remote node.
+//! The JSON Lines protocol between `longhaul run` and the
+//! [`remote_launcher`](super::remote_launcher), which runs programs on a remote node.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

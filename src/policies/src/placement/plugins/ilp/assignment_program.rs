@@ -1,4 +1,5 @@
-//! [`AssignmentProgram`]: a linear program that counts only delays to services that are already placed.
+//! [`AssignmentProgram`]: a linear program that counts only delays to services that are already
+//! placed.
 
 use good_lp::{Constraint, Expression, ProblemVariables, Variable, variable};
 

@@ -8,8 +8,8 @@
 //! not depend on the temperature, and a random size limit bounds the clusters instead.
 //!
 //! Replacing hard capacities with resource prices until the temperature is low
-//! ([`gibbs`](super::gibbs_sampling)) is faster and suits a connected traffic graph. It is worse for
-//! separate applications on nearly full nodes.
+//! ([`gibbs`](super::gibbs_sampling)) is faster and suits a connected traffic graph. It is worse
+//! for separate applications on nearly full nodes.
 
 use super::anneal::tolerance;
 use super::compact_service_graph::Graph;

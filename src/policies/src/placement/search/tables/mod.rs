@@ -3,8 +3,8 @@
 //!
 //! A table holds the cost of every service on every node ([`cost_table`]). An annealing trial
 //! ([`anneal`]) looks up a few entries, or one row when resource prices replace hard capacities
-//! ([`gibbs_sampling`]). Coarsening ([`compact_service_graph`], [`construction`], [`graph_hierarchy`], [`ensemble_coarsening`]) works
-//! on plain arrays.
+//! ([`gibbs_sampling`]). Coarsening ([`compact_service_graph`], [`construction`],
+//! [`graph_hierarchy`], [`ensemble_coarsening`]) works on plain arrays.
 //!
 //! Every move updates the row of each communicating service, so this only pays off for few nodes.
 //! It requires hard capacities and moves without a cost; other objectives use

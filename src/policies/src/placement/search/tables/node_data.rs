@@ -1,5 +1,5 @@
-//! [`NodeData`]: per-node data for annealing with cost tables: delays, capacities and candidate move
-//! targets.
+//! [`NodeData`]: per-node data for annealing with cost tables: delays, capacities and candidate
+//! move targets.
 
 use crate::placement::Problem;
 use crate::placement::search::anneal::to_signed;
